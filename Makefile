@@ -53,7 +53,7 @@ soak: ## do all of that at random, for SOAK=30m; RLSERVER_TEST_SEED repeats what
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## run the tests of the root module under the race detector, but for simulations, and where nodes must keep their times (needs gcc)
-	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test race . -race -skip '^Test(Fault|SlotMove|NodesComeAndGo|LastOwnerStops|Simulation|Mutants)' -shuffle=on -timeout=30m
+	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test race . -race -skip '^Test(Fault|SlotMove|NodesComeAndGo|LastOwnerStops|Simulation|Mutants|UpgradeFromRelease)' -shuffle=on -timeout=30m
 
 .PHONY: fuzz-short
 fuzz-short: ## fuzz each target for a few seconds (FUZZTIME=10s)
@@ -81,6 +81,17 @@ lint: $(TOOLS)/golangci-lint ## check style, formatting and the arrows between p
 		(cd "$$module" && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-serial-runners --config $(CURDIR)/.golangci.yaml ./...) || status=1; \
 	done; exit $$status
 
+.PHONY: vet
+vet: ## run go vet on all modules
+	@status=0; for module in $(MODULES); do \
+		echo "vet $$module"; \
+		go -C "$$module" vet ./... || status=1; \
+	done; exit $$status
+
+.PHONY: apidiff
+apidiff: $(TOOLS)/apidiff ## fail if a Go API is incompatible with the last release
+	@APIDIFF=$(CURDIR)/$(TOOLS)/apidiff scripts/apidiff
+
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## format all Go files as lint wants them
 	@for module in $(MODULES); do \
@@ -107,7 +118,7 @@ vuln: $(TOOLS)/govulncheck ## look for known vulnerabilities in what is called (
 	$(TOOLS)/govulncheck ./...
 
 .PHONY: tools
-tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck) ## build all pinned tools, and say where they are
+tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck apidiff) ## build all pinned tools, and say where they are
 	@ls $^
 
 .PHONY: clean
