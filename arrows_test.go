@@ -93,6 +93,10 @@ func houses() map[string]house {
 			},
 			why: "scripts start the command as a process; a main package is not a library",
 		},
+		"tests/upgrade": {
+			tests: []string{"internal/servertest"},
+			why:   "it tests two versions of the server as processes, so it must not depend on the code of either",
+		},
 		".": {why: "the root holds this test, and no code"},
 	}
 }

@@ -1,0 +1,152 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/redis/rueidis"
+)
+
+// window is so long that no unit returns during a test.
+const window = "366d"
+
+// setPolicies stores policies that together use every word of RL.POLICY.SET.
+// None of them decides for the buckets of newBuckets.
+func setPolicies(t *testing.T, n *node, prefix string) {
+	t.Helper()
+	for i, words := range [][]string{
+		{},
+		{"BURST", "20", "TIER", "gold", "PRIORITY", "10"},
+		{"CLIENT", "acme", "ONERROR", "open"},
+		{"CLIENT", "müller & söhne", "ONERROR", "local"},
+		{"ENDPOINT", "GET /api/*/search/**", "ONERROR", "error"},
+		{"ENDPOINT", "/login", "SCOPE", "logins", "ONERROR", "closed", "ONLOSS", "empty", "FORCE"},
+		{"ATTR", "plan", "trial*", "ATTR", "region", "eu-?", "PER", "tenant,endpoint"},
+		{"TIER", "free", "PER", "-"},
+		{"TIER", "free", "MODE", "shadow"},
+		{"MODE", "off"},
+		// The release accepts these likely mistakes, so they must load unchanged.
+		{"PER", "CLIENT"},
+		{"PER", "client,CLIENT"},
+		{"PER", "none"},
+		{"ATTR", "Tier", "gold"},
+		{"ENDPOINT", "ANY /login"},
+		{"CLIENT", "acme "},
+	} {
+		n.retry(t, append([]string{"RL.POLICY.SET", fmt.Sprint(prefix, "-", i), "LIMIT", "5", "WINDOW", "90m"}, words...)...)
+	}
+	n.retry(t, "RL.POLICY.SET", prefix+"-deleted", "LIMIT", "1", "WINDOW", "1500ms")
+	n.retry(t, "RL.POLICY.DEL", prefix+"-deleted")
+}
+
+// policies returns all policies with their fields and versions.
+func policies(t *testing.T, n *node) any {
+	t.Helper()
+	list, err := n.do("RL.POLICY.LIST", "COUNT", "1000").ToAny()
+	must(t, err)
+	return list
+}
+
+// checkPolicies waits until all nodes list the wanted policies.
+func checkPolicies(t *testing.T, nodes []*node, want any) {
+	t.Helper()
+	eventually(t, func() error {
+		for _, n := range nodes {
+			if diff := cmp.Diff(want, policies(t, n)); diff != "" {
+				return fmt.Errorf("policies of %s (-want +got):\n%s", n.name, diff)
+			}
+		}
+		return nil
+	})
+}
+
+// bucket records the replies that clients got for one bucket.
+type bucket struct {
+	request []string
+	limit   int64
+	allowed atomic.Int64
+	unknown atomic.Int64 // failed requests, which may have been charged
+}
+
+// newBuckets returns buckets of keys and of policies for all algorithms, enough
+// for every node to own some. It stores the policies through n.
+func newBuckets(t *testing.T, n *node, prefix string, limit int64) (buckets []*bucket) {
+	t.Helper()
+	units := strconv.FormatInt(limit, 10)
+	for algo, per := range map[string]string{
+		"token-bucket": "client", "leaky-bucket": "tenant", "sliding-log": "client,tenant",
+		"sliding-window": "tier,endpoint", "fixed-window": "client",
+	} {
+		name := prefix + "-" + algo
+		n.retry(t, "RL.POLICY.SET", name, "LIMIT", units, "WINDOW", window, "ALGO", algo, "TIER", name, "PER", per)
+		for i := range 6 {
+			key := fmt.Sprint(name, "-", i)
+			buckets = append(buckets,
+				&bucket{limit: limit, request: []string{"RL.ALLOW", key, units, window, "ALGO", algo}},
+				&bucket{limit: limit, request: []string{"RL.CHECK", key, "TIER", name, "ENDPOINT", "GET /" + key, "ATTR", "tenant", "t" + key}})
+		}
+	}
+	return buckets
+}
+
+// newStrictBucket returns a bucket of a policy with ONLOSS empty.
+func newStrictBucket(t *testing.T, n *node) *bucket {
+	t.Helper()
+	n.retry(t, strings.Fields("RL.POLICY.SET strict LIMIT 1000 WINDOW "+window+" TIER strict PER - ONLOSS empty FORCE")...)
+	return &bucket{limit: 1000, request: strings.Fields("RL.CHECK alice TIER strict")}
+}
+
+// charge requests one unit through n and records the result.
+func (b *bucket) charge(n *node) error {
+	allowed, err := number(n.do(b.request...), 0)
+	if err != nil {
+		b.unknown.Add(1)
+		return fmt.Errorf("%s: %q: %w", n.name, b.request, err)
+	}
+	b.allowed.Add(allowed)
+	return nil
+}
+
+// used returns the used units that n reports.
+func (b *bucket) used(t *testing.T, n *node) int64 {
+	t.Helper()
+	remaining, err := number(n.retry(t, slices.Concat(b.request, []string{"COST", "0"})...), 2)
+	must(t, err)
+	return b.limit - remaining
+}
+
+// number returns element i of a decision.
+func number(reply rueidis.RedisResult, i int) (int64, error) {
+	decision, err := reply.ToArray()
+	if err != nil {
+		return 0, err
+	}
+	return decision[i].AsInt64()
+}
+
+// chargeAll gets one decision for each bucket through n.
+func chargeAll(t *testing.T, n *node, buckets []*bucket) {
+	t.Helper()
+	for _, b := range buckets {
+		eventually(t, func() error { return b.charge(n) })
+	}
+}
+
+// checkBuckets checks through every node that no charge was lost or repeated,
+// and that no limit was exceeded.
+func checkBuckets(t *testing.T, nodes []*node, buckets []*bucket) {
+	t.Helper()
+	for _, b := range buckets {
+		allowed, unknown := b.allowed.Load(), b.unknown.Load()
+		for _, n := range nodes {
+			if used := b.used(t, n); used == 0 || used < allowed || used > allowed+unknown || allowed > b.limit {
+				t.Errorf("%s: %q: %d of %d units used, after %d allowed and %d failed requests", n.name, b.request, used, b.limit, allowed, unknown)
+			}
+		}
+	}
+}

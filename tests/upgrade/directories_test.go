@@ -1,0 +1,98 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// testDirectories fills data directories with the release, stops or kills all
+// nodes, and opens the directories with the current code.
+func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
+	t.Helper()
+	t.Parallel()
+	nodes := newNodes(t, size, "--sync", "always")
+	first := nodes[0]
+
+	// A running node writes its first Raft snapshot after 30 seconds or more.
+	// Recovery writes one at once, and the other nodes receive it when they join.
+	start(t, bin.released, first)
+	setPolicies(t, first, "raft-snapshot")
+	stop(t, syscall.SIGTERM, first)
+	run(t, bin.released, "cluster", "recover", "--dir", filepath.Join(first.dir, "data"))
+	start(t, bin.released, first)
+	start(t, bin.released, nodes[1:]...)
+	settle(t, nodes)
+	setPolicies(t, first, "raft-log")
+	applyFile(t, bin.released, first)
+
+	saved, changed, added := newBuckets(t, first, "saved", 1), newBuckets(t, first, "changed", 10), newBuckets(t, first, "added", 10)
+	strict := []*bucket{newStrictBucket(t, first)}
+	wantPolicies := policies(t, first)
+	checkPolicies(t, nodes, wantPolicies)
+	chargeAll(t, first, slices.Concat(saved, changed, strict))
+	for _, n := range nodes {
+		n.retry(t, "RL.SAVE")
+	}
+	chargeAll(t, first, slices.Concat(changed, added)) // these charges are only in the journal
+
+	signal, files := syscall.SIGTERM, []string{"raft/log.db", "raft/snapshots/*/state.bin", "buckets/*.snapshot"}
+	if kill {
+		signal, files = syscall.SIGKILL, append(files, "buckets/*.journal")
+	}
+	stop(t, signal, nodes...)
+	for _, n := range nodes {
+		for _, pattern := range files {
+			if found, _ := filepath.Glob(filepath.Join(n.dir, "data", pattern)); len(found) == 0 {
+				t.Fatalf("%s has no %s, so the test does not cover that format", n.name, pattern)
+			}
+		}
+	}
+
+	start(t, bin.current, nodes...)
+	checkPolicies(t, nodes, wantPolicies)
+	buckets := slices.Concat(saved, changed, added)
+	checkBuckets(t, nodes, buckets)
+	if !kill {
+		checkBuckets(t, nodes, strict)
+	} else if used := strict[0].used(t, first); used != strict[0].limit {
+		t.Errorf("the strict bucket has %d used units after a crash, want all", used)
+	}
+	for _, n := range nodes {
+		info, err := n.do("INFO", "persistence").ToString()
+		if err != nil || !strings.Contains(info, "buckets_damaged:0\r\n") {
+			t.Errorf("%s found damage: %v\n%s", n.name, err, info)
+		}
+	}
+	chargeAll(t, first, buckets)
+	checkBuckets(t, nodes, buckets)
+	first.retry(t, "RL.POLICY.SET", "upgraded", "LIMIT", "1", "WINDOW", "1s")
+	checkPolicies(t, nodes, policies(t, first))
+}
+
+// applyFile adds a policy with "policies apply", which has its own type of Raft log entry.
+func applyFile(t *testing.T, bin string, n *node) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "policies.yaml")
+	text := fmt.Sprintf("policies:\n  - {name: file-%s, limit: 7, window: 1d, client: 'acme ', per: CLIENT}\n", n.name)
+	must(t, os.WriteFile(file, []byte(text), 0o600))
+	addr := regexp.MustCompile(`"admin-addr":"([^"]+)"`).FindStringSubmatch(n.server.Log())
+	if addr == nil {
+		t.Fatalf("%s did not log its admin-addr", n.name)
+	}
+	run(t, bin, "policies", "apply", "--keep", "--url", "http://"+addr[1], file)
+}
+
+// run runs a subcommand of the binary in bin.
+func run(t *testing.T, bin string, args ...string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "rlserver"), args...).CombinedOutput(); err != nil {
+		t.Fatalf("rlserver %q: %v\n%s", args, err, out)
+	}
+}

@@ -1,0 +1,162 @@
+package upgrade_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/rueidis"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+// node is a server that keeps its directory and flags across restarts.
+type node struct {
+	name, dir string
+	flags     []string
+
+	server *servertest.Server
+	exited chan struct{}
+	client rueidis.Client
+
+	// inService is read-locked for each request of the load. Locking it takes the
+	// node out of service, as a load balancer would.
+	inService sync.RWMutex
+}
+
+// newNodes prepares a standalone node, or a cluster that the first node bootstraps.
+func newNodes(t *testing.T, count int, flags ...string) []*node {
+	t.Helper()
+	secret := filepath.Join(t.TempDir(), "secret")
+	must(t, os.WriteFile(secret, []byte("the secret of the upgrade tests\n"), 0o600))
+	discovery := []string{"--bootstrap-expect", "1"}
+	nodes := make([]*node, count)
+	for i := range nodes {
+		n := &node{name: fmt.Sprint("n", i+1), dir: t.TempDir()}
+		nodes[i] = n
+		// Long timeouts prevent takeovers on a busy machine. A fallback is an error,
+		// so that it cannot be mistaken for a decision.
+		n.flags = append([]string{"--node-name", n.name, "--raft-multiplier", "3", "--drain-timeout", "1m", "--on-error", "error"}, flags...)
+		if count == 1 {
+			break
+		}
+		ln, err := servertest.Listen()
+		must(t, err)
+		defer ln.Close()
+		n.flags = append(n.flags, "--cluster-secret-file", secret, "--bus-addr", ln.Addr().String())
+		n.flags = append(n.flags, discovery...)
+		if i == 0 {
+			discovery = []string{"--join", ln.Addr().String()}
+		}
+	}
+	return nodes
+}
+
+// start runs the nodes with the binary in bin and waits until all are ready.
+func start(t *testing.T, bin string, nodes ...*node) {
+	t.Helper()
+	for _, n := range nodes {
+		server, exited := servertest.New(bin, n.dir, n.flags...), make(chan struct{})
+		must(t, server.Start())
+		go func() {
+			defer close(exited)
+			_ = server.Wait() // stop checks the exit code
+		}()
+		t.Cleanup(func() {
+			_ = server.Process.Kill() // it may have exited
+			<-exited
+			if t.Failed() {
+				t.Logf("server log of %s (%s):\n%s", n.name, bin, server.Log())
+			}
+		})
+		n.server, n.exited = server, exited
+	}
+	for _, n := range nodes {
+		select {
+		case <-n.server.Ready:
+		case <-n.exited:
+			t.Fatalf("%s did not start: %s", n.name, n.server.ProcessState)
+		case <-time.After(patience):
+			t.Fatalf("%s is not ready after %s", n.name, patience)
+		}
+		// The client uses only this node, so the node has to forward requests.
+		client, err := rueidis.NewClient(rueidis.ClientOption{
+			InitAddress: []string{n.server.Addr}, ForceSingleClient: true, DisableCache: true, DisableRetry: true,
+		})
+		must(t, err)
+		t.Cleanup(client.Close)
+		n.client = client
+	}
+}
+
+// stop sends a signal to the nodes and waits until all have exited.
+func stop(t *testing.T, signal syscall.Signal, nodes ...*node) {
+	t.Helper()
+	for _, n := range nodes {
+		n.client.Close()
+	}
+	for _, n := range nodes {
+		must(t, n.server.Process.Signal(signal))
+	}
+	for _, n := range nodes {
+		select {
+		case <-n.exited:
+		case <-time.After(patience):
+			t.Fatalf("%s still runs after %s", n.name, patience)
+		}
+		if signal != syscall.SIGKILL && !n.server.ProcessState.Success() {
+			t.Fatalf("%s: %s", n.name, n.server.ProcessState)
+		}
+	}
+}
+
+func (n *node) do(args ...string) rueidis.RedisResult {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	return n.client.Do(ctx, n.client.B().Arbitrary(args...).Build())
+}
+
+// retry sends an idempotent command until it succeeds.
+func (n *node) retry(t *testing.T, args ...string) (reply rueidis.RedisResult) {
+	t.Helper()
+	eventually(t, func() error {
+		if reply = n.do(args...); reply.Error() != nil {
+			return fmt.Errorf("%s: %q: %w", n.name, args, reply.Error())
+		}
+		return nil
+	})
+	return reply
+}
+
+func (n *node) status(t *testing.T) map[string]string {
+	t.Helper()
+	status, err := n.do("RL.CLUSTER.STATUS").AsStrMap()
+	must(t, err)
+	return status
+}
+
+// settle waits until all nodes vote and own equal shares of the slots, with replicas.
+func settle(t *testing.T, nodes []*node) {
+	t.Helper()
+	if len(nodes) == 1 {
+		return
+	}
+	eventually(t, func() error {
+		for _, n := range nodes {
+			s := n.status(t)
+			owned, err := strconv.Atoi(s["slots_owned"])
+			must(t, err)
+			if s["state"] != "ok" || s["voters_alive"] != strconv.Itoa(len(nodes)) ||
+				owned < 16384/len(nodes) || s["slots_to_move"] != "0" || s["slots_without_replica"] != "0" {
+				return fmt.Errorf("the cluster has not settled: %v", s)
+			}
+		}
+		return nil
+	})
+}
