@@ -57,6 +57,7 @@ type config struct {
 	commandTimeout    time.Duration
 	writeTimeout      time.Duration
 	drainTimeout      time.Duration
+	shutdownDelay     time.Duration
 	maxArgs           int
 	maxBulk           bytesValue
 	maxQuery          bytesValue
@@ -132,6 +133,7 @@ func (c *config) flags() *flag.FlagSet {
 	fs.Var((*durationValue)(&c.commandTimeout), "command-timeout", "`time` in which a command that has begun to arrive must be complete")
 	fs.Var((*durationValue)(&c.writeTimeout), "write-timeout", "`time` in which a client must take its replies")
 	fs.Var((*durationValue)(&c.drainTimeout), "drain-timeout", "`time` that clients have to finish on SIGTERM")
+	fs.Var((*durationValue)(&c.shutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz returns 503, so that load balancers notice before the listeners close")
 	fs.IntVar(&c.maxArgs, "max-args", limits.MaxArgs, "most `arguments` of a command")
 	fs.Var(&c.maxBulk, "max-bulk", "longest argument in `bytes`")
 	fs.Var(&c.maxQuery, "max-query", "most `bytes` of a command that is not complete")

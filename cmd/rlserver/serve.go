@@ -9,17 +9,18 @@ import (
 	"os"
 	"time"
 
-	"github.com/rlserver/rlserver/cluster"
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/state"
 )
 
 // serve runs a node, or a gateway, until ctx ends, a client shuts it down or it
 // must end, then drains it.
 func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.Logger) error {
-	ctx, stop := context.WithCancel(ctx)
+	requested, stop := context.WithCancel(ctx)
 	defer stop()
-	doors, err := openDoors(ctx, cfg)
+	// Background work continues during the shutdown delay.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	doors, err := openDoors(requested, cfg)
 	if err != nil {
 		return err
 	}
@@ -60,7 +61,9 @@ func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.
 	}
 	started, patience := p.started(ctx), time.NewTimer(startPatience)
 	defer patience.Stop()
-	var loaded <-chan struct{} // nil: not yet, or that is over
+	var loaded <-chan struct{}   // nil: not yet, or that is over
+	var delayed <-chan time.Time // nil until the shutdown delay begins
+	stopping := requested.Done()
 	for {
 		select {
 		case err := <-started:
@@ -83,7 +86,12 @@ func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.
 		case err := <-p.fatal:
 			_ = doors.close() // those that were never opened, too
 			return p.cut(err)
-		case <-ctx.Done():
+		case <-stopping:
+			stopping, started, loaded = nil, nil, nil
+			patience.Stop()
+			delayed = p.delayShutdown(cfg.shutdownDelay, log)
+		case <-delayed:
+			cancel()
 			return p.end(ctx, doors, side, log)
 		}
 	}
@@ -130,90 +138,6 @@ func (p *parts) describe(cfg *config, doors doors, side *sideDoor) []any {
 		all = append(all, "dir", cfg.cluster.dir, "max-memory", cfg.maxMemory.String())
 	}
 	return append(all, "version", version)
-}
-
-// cut ends all connections at once, for a process that must end. The disk may
-// hang: nothing here waits for it.
-func (p *parts) cut(why error) error {
-	ctx, now := context.WithCancel(context.Background())
-	now()
-	_ = p.node.sockets.Shutdown(ctx)
-	return why
-}
-
-// end drains the process. Should it turn out meanwhile that it must end, a disk
-// that hangs does not keep it, and with it the leadership; one that is full may
-// still take what was counted.
-func (p *parts) end(ctx context.Context, doors doors, side *sideDoor, log *slog.Logger) error {
-	drained := make(chan struct{})
-	go func() {
-		defer close(drained)
-		p.drain(ctx, doors, side, log)
-	}()
-	select {
-	case <-drained:
-		return nil
-	case err := <-p.fatal:
-		select {
-		case <-drained:
-			return nil
-		case <-time.After(p.node.drainTimeout()):
-			return p.cut(err)
-		}
-	}
-}
-
-// drain lets clients finish, within a bound, and saves what they counted.
-func (p *parts) drain(ctx context.Context, doors doors, side *sideDoor, log *slog.Logger) {
-	p.watch.serving.Store(false)
-	p.dispatcher.Unpause()
-	patience := p.node.drainTimeout()
-	log.Info("stopping", "drain-timeout", patience.String())
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	defer cancel()
-	_ = doors.close() // those that were never opened, too
-	if p.member != nil {
-		switch err := p.member.Drain(ctx); {
-		case errors.Is(err, cluster.ErrNobody):
-			log.Info("no other node is there to take slots: they stay with this one, and its disk has what was counted")
-		case err != nil:
-			log.Warn("not all slots were handed over: others that take them over go on with what their replicas have", "err", err)
-		}
-	}
-	if err := p.node.sockets.Shutdown(ctx); err != nil {
-		log.Warn("clients were cut", "err", err)
-	}
-	if err := side.shut(ctx); err != nil {
-		log.Warn("requests over HTTP were cut", "err", err)
-	}
-	p.close(ctx, log)
-	allowed, denied := decisions(p.dispatcher)
-	log.Info("stopped", "keys", p.node.store.Len(), "allowed", allowed, "denied", denied)
-}
-
-// close saves the buckets and leaves the cluster, when nobody decides any more.
-func (p *parts) close(ctx context.Context, log *slog.Logger) {
-	if p.member == nil {
-		p.watch.gateway.Close()
-		return
-	}
-	p.member.Cease()
-	p.keeper.close()
-	if err := p.member.Leave(ctx); err != nil {
-		log.Warn("the leadership was not handed over: the others elect a leader", "err", err)
-	}
-	if err := p.member.Close(); err != nil {
-		log.Error("the node did not close well", "err", err)
-	}
-}
-
-// decisions sums up all that were made.
-func decisions(d *commands.Dispatcher) (allowed, denied uint64) {
-	for _, o := range d.Decisions() {
-		allowed += o.Allowed
-		denied += o.Denied
-	}
-	return allowed, denied
 }
 
 // newStore seeds the store's hash and its choice of victims from the system,

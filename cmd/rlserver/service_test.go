@@ -35,6 +35,8 @@ func TestServiceConfig(t *testing.T) {
 			t.Errorf("%s: %v", mode, err)
 		} else if c.cluster.mode() != mode || !c.roster.users.Protected() {
 			t.Errorf("%s: it is %s, access %s", mode, c.cluster.mode(), c.describeAccess())
+		} else if c.shutdownDelay == 0 {
+			t.Errorf("%s: shutdown-delay is not set", mode)
 		}
 	}
 }

@@ -47,6 +47,9 @@ func (c *config) checkBounds() (errs []error) {
 	if c.maxLog < 1 || c.maxLog > 100_000_000 {
 		bad("--max-log must be 1 to 100000000 units, got %d", c.maxLog)
 	}
+	if c.shutdownDelay < 0 {
+		bad("--shutdown-delay must not be negative, got %s", c.shutdownDelay)
+	}
 	if c.drainTimeout < 0 {
 		bad("--drain-timeout must not be negative, got %s", c.drainTimeout)
 	}
