@@ -104,6 +104,7 @@ func TestWhatWasUsedStaysUsed(t *testing.T) {
 	used := func(a limit.Algorithm, units, window, n, after int64) *key {
 		k := &key{tb: t}
 		k.decide(rule(t, a, units, window, 0), now-after, limit.Request{Cost: n})
+		k.charged = now // as after a restart, so that the new rate has returned no units yet
 		return k
 	}
 	token := rule(t, limit.TokenBucket, 100, second, 0)

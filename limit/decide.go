@@ -18,7 +18,8 @@ const never = -1
 // Log are untouched and the rule stored stays in force.
 //
 // Where the rules differ, what was used by the stored rule stays used, and the
-// request is admitted if that leaves room for it in spec's capacity.
+// request is admitted if that leaves room for it in spec's capacity. Used
+// units return at the rate of stored; DecideSince also applies the rate of spec.
 func Decide(stored, spec Spec, b *Bucket, now int64, req Request) (d Decision, changed bool) {
 	old, rule := &algorithms[stored.Algorithm], &algorithms[spec.Algorithm]
 	whole, part := old.used(stored, *b, now)
@@ -72,13 +73,10 @@ func Decide(stored, spec Spec, b *Bucket, now int64, req Request) (d Decision, c
 // window stays as it is if only the limit changed, the two buckets keep a
 // unit's fraction, and between all others whole units are carried over.
 func converted(stored, spec Spec, b Bucket, now int64) Bucket {
-	if stored == spec {
+	if keepsState(stored, spec) {
 		return b
 	}
 	old, rule := &algorithms[stored.Algorithm], &algorithms[spec.Algorithm]
-	if rule.windowed && spec.Algorithm == stored.Algorithm && spec.Window == stored.Window {
-		return b
-	}
 	whole, part := old.used(stored, b, now)
 	if old.windowed || rule.windowed {
 		whole, part = roundUp(whole, part), 0

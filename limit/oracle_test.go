@@ -12,7 +12,8 @@ import (
 // rationals and lists, and with every wait found by trying. It answers for one
 // key.
 type oracle struct {
-	rule limit.Spec // the rule the key is kept under
+	rule    limit.Spec // the rule the key is kept under
+	charged int64      // the time of the last charge
 
 	fullAt *big.Rat // token-bucket, leaky-bucket: when it is full, in ns
 
@@ -125,7 +126,32 @@ func (o *oracle) wait(now, room, step int64) int64 {
 
 const ms = 1_000_000
 
+// decide compares the stored bucket with a bucket that has earned at the new rate
+// since the last charge.
 func (o *oracle) decide(rule limit.Spec, now int64, req limit.Request) limit.Decision {
+	onlyLimit := rule.Algorithm == o.rule.Algorithm && !isBucket(rule.Algorithm) && rule.Window == o.rule.Window
+	if onlyLimit || unitNS(rule).Cmp(unitNS(o.rule)) >= 0 && rule.Window >= o.rule.Window {
+		return o.decideStored(rule, now, req)
+	}
+	used := o.used(big.NewInt(o.charged))
+	fast := newOracle(limit.Spec{Limit: rule.Limit, Window: rule.Window, Burst: ceil(used).Int64()})
+	fast.fullAt.SetFrac(ceil(used.Mul(used, rat(rule.Window))), big.NewInt(rule.Limit))
+	fast.fullAt.Add(fast.fullAt, rat(o.charged))
+	less, more := o, fast
+	if fast.used(big.NewInt(now)).Cmp(o.used(big.NewInt(now))) < 0 {
+		less, more = fast, o
+	}
+	d := less.decideStored(rule, now, req)
+	if d.Allowed == 0 || req.Cost == 0 {
+		other := more.decideStored(rule, now, req)
+		d.WaitMS, d.ResetMS = min(d.WaitMS, other.WaitMS), min(d.ResetMS, other.ResetMS)
+	} else if !req.Peek {
+		*o = *less
+	}
+	return d
+}
+
+func (o *oracle) decideStored(rule limit.Spec, now int64, req limit.Request) limit.Decision {
 	d := limit.Decision{Limit: rule.Burst, Remaining: o.free(rule.Burst, now)}
 
 	granted := req.Cost
@@ -163,6 +189,7 @@ func (o *oracle) decide(rule limit.Spec, now int64, req limit.Request) limit.Dec
 	d.ResetMS = after.wait(now, 0, ms)
 	if !req.Peek {
 		*o = *after
+		o.charged = now
 	}
 	return d
 }

@@ -30,10 +30,11 @@ func rule(tb testing.TB, a limit.Algorithm, units, window, burst int64) limit.Sp
 
 // key keeps one bucket as a store does: under the rule of its last admission.
 type key struct {
-	tb     rapid.TB
-	stored limit.Spec
-	bucket limit.Bucket
-	used   bool
+	tb      rapid.TB
+	stored  limit.Spec
+	bucket  limit.Bucket
+	used    bool
+	charged int64
 }
 
 // ask asks, and does as a store with the answer.
@@ -41,9 +42,9 @@ func (k *key) ask(spec limit.Spec, now int64, req limit.Request) (d limit.Decisi
 	if !k.used {
 		k.stored = spec
 	}
-	d, changed = limit.Decide(k.stored, spec, &k.bucket, now, req)
+	d, changed = limit.DecideSince(k.stored, spec, &k.bucket, k.charged, now, req)
 	if changed {
-		k.stored, k.used = spec, true
+		k.stored, k.used, k.charged = spec, true, now
 	}
 	return d, changed
 }

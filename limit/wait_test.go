@@ -69,16 +69,17 @@ func TestResetIsExact(t *testing.T) {
 		req := genRequest(spec.Capacity()).Filter(func(r limit.Request) bool { return !r.Peek }).Draw(t, "request")
 
 		d := k.decide(spec, now, req)
-		if d.ResetMS > 0 {
-			if early := now + (d.ResetMS-1)*ms; k.fullIn(early) == 0 {
-				t.Fatalf("%+v, but as new 1 ms before the reset", d)
-			}
-		}
+		full := func(at int64) bool { return k.decide(spec, at, limit.Request{}).Remaining == spec.Capacity() }
 		due := now + d.ResetMS*ms
-		if left := k.fullIn(due); left != 0 {
+		if d.ResetMS > 0 && full(due-ms) {
+			t.Fatalf("%+v, but full 1 ms before the reset", d)
+		}
+		// A stored spec that is slower can need more time.
+		left := k.fullIn(due)
+		if !full(due) || k.stored == spec && left != 0 {
 			t.Fatalf("%+v, but full only in another %d ns", d, left)
 		}
-		asNew(t, k, rules, due)
+		asNew(t, k, rules, due+left)
 	})
 }
 

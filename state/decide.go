@@ -144,7 +144,8 @@ func (s *Store) decideNew(q *question, room int64) (d limit.Decision, need int64
 // and has collectors told.
 func (s *Store) enter(q *question, id uint32, b *limit.Bucket, tell Collector) *entry {
 	e := newEntry(q.key)
-	e.spec, e.seen = id|q.flags(), steps(q.now)
+	e.spec = id | q.flags()
+	e.setCharged(q.now)
 	e.put(b)
 	q.slot.insert(q.hash, e)
 	s.mark(q.slot, q.hash, e, tell)
@@ -169,7 +170,7 @@ func (s *Store) decideChanged(e *entry, stored limit.Spec, q *question) (d limit
 	b := e.bucket()
 	probe := q.req
 	probe.Peek = true
-	if d, _ = limit.Decide(stored, q.spec, &b, q.now, probe); d.Allowed == 0 || !takes(q.req) {
+	if d, _ = limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, probe); d.Allowed == 0 || !takes(q.req) {
 		return d, 0, nil
 	}
 	id, added, ok := s.specs.acquire(q.spec)
@@ -201,18 +202,18 @@ func (s *Store) charge(e *entry, stored limit.Spec, q *question) (d limit.Decisi
 		// The bucket cannot hold what it would become, even alone.
 		probe := q.req
 		probe.Peek = true
-		if d, _ = limit.Decide(stored, q.spec, &b, q.now, probe); d.Allowed == 0 || !takes(q.req) {
+		if d, _ = limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, probe); d.Allowed == 0 || !takes(q.req) {
 			return d, 0, nil
 		}
 		return limit.Decision{}, 0, ErrNoRoom
 	}
-	d, taken := limit.Decide(stored, q.spec, &b, q.now, q.req)
+	d, taken := limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, q.req)
 	if !taken {
 		return d, 0, nil
 	}
 	grown = stateBytes(&b) - before
 	e.put(&b)
-	e.seen = steps(q.now)
+	e.setCharged(q.now)
 	e.spec = e.spec&^flags | q.flags()
 	s.mark(q.slot, q.hash, e, s.collect)
 	return d, grown, nil

@@ -11,7 +11,7 @@ import (
 // Every field but key is guarded by the slot's lock; key never changes.
 type entry struct {
 	key  string
-	a, b int64  // limit.Bucket's A and B
+	a, b int64  // limit.Bucket's A and B; see setCharged for the high bits of b
 	spec uint32 // id in the table of specs and the flags below, or goneSpec
 	seen uint32 // the step of the last admission, see steps
 	ext  *extra // nil for nearly all
@@ -50,7 +50,7 @@ func (e *entry) is(at *address) bool {
 
 // bucket is the entry's state in the form the algorithms take.
 func (e *entry) bucket() limit.Bucket {
-	b := limit.Bucket{A: e.a, B: e.b}
+	b := limit.Bucket{A: e.a, B: e.b & countMask}
 	if e.ext != nil {
 		b.C, b.Log = e.ext.c, e.ext.log
 	}
@@ -59,7 +59,7 @@ func (e *entry) bucket() limit.Bucket {
 
 // put stores what an algorithm made of bucket().
 func (e *entry) put(b *limit.Bucket) {
-	e.a, e.b = b.A, b.B
+	e.a, e.b = b.A, e.b&^countMask|b.B
 	switch {
 	case e.ext != nil:
 		e.ext.c, e.ext.log = b.C, b.Log
@@ -141,6 +141,26 @@ const (
 )
 
 func steps(now int64) uint32 { return uint32(now >> stepShift) }
+
+// B is at most limit.MaxUnits, so it needs only the low 40 bits of entry.b. The
+// high 24 bits hold the time within the step, in units of 16 ns.
+const (
+	countMask = 1<<40 - 1
+	fineShift = 64 - stepShift
+)
+
+// setCharged records the time of the last charge.
+func (e *entry) setCharged(now int64) {
+	e.seen = steps(now)
+	e.b = e.b&countMask | now<<fineShift&^countMask
+}
+
+// charged returns the time of the last charge, rounded down to 16 ns. For a
+// bucket from the disk or from another node, it is the time of its arrival.
+func (e *entry) charged(now int64) int64 {
+	ago := int64(steps(now)-e.seen+stepsBack) - stepsBack
+	return (now>>stepShift-ago)<<stepShift | int64(uint64(e.b&^countMask)>>fineShift)
+}
 
 // idle is the time since the last admission in nanoseconds, less at most two
 // steps, never more than it was.

@@ -29,7 +29,7 @@ func (m *model) decide(key string, spec limit.Spec, req limit.Request, now int64
 	if b == nil {
 		b = &modelBucket{spec: spec}
 	}
-	d, changed := limit.Decide(b.spec, spec, &b.bucket, now, req)
+	d, changed := limit.DecideSince(b.spec, spec, &b.bucket, b.seen&^15, now, req)
 	if changed {
 		b.spec, b.seen = spec, now
 		m.keys[key] = b

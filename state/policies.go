@@ -185,15 +185,15 @@ func (s *Store) probeAll(t *together, out []limit.Decision) (need int64, allowed
 	for i := range t.parts {
 		p := &t.parts[i]
 		p.entry = s.found(&p.question, p.near)
-		stored, b := p.spec, limit.Bucket{}
+		stored, b, charged := p.spec, limit.Bucket{}, p.now
 		if p.entry != nil {
-			stored, b = *s.specs.at(p.entry.spec), p.entry.bucket()
+			stored, b, charged = *s.specs.at(p.entry.spec), p.entry.bucket(), p.entry.charged(p.now)
 		} else {
 			b = p.fresh()
 		}
 		probe := p.req
 		probe.Peek = true
-		out[i], _ = limit.Decide(stored, p.spec, &b, p.now, probe)
+		out[i], _ = limit.DecideSince(stored, p.spec, &b, charged, p.now, probe)
 		allowed = allowed && out[i].Allowed > 0
 		p.need = 0
 		if p.entry == nil {
@@ -239,9 +239,9 @@ func (s *Store) chargeAll(t *together, out []limit.Decision) (grown int64, err e
 		}
 		b := p.entry.bucket()
 		before := stateBytes(&b)
-		out[i], _ = limit.Decide(*s.specs.at(p.entry.spec), p.spec, &b, p.now, p.req)
+		out[i], _ = limit.DecideSince(*s.specs.at(p.entry.spec), p.spec, &b, p.entry.charged(p.now), p.now, p.req)
 		p.entry.put(&b)
-		p.entry.seen = steps(p.now)
+		p.entry.setCharged(p.now)
 		grown += stateBytes(&b) - before
 		if p.took {
 			if s.specs.release(p.entry.spec) {
@@ -352,6 +352,7 @@ func (s *Store) Lose(slot uint16, at int64) {
 				before := e.bytes()
 				spent := limit.Spent(*s.specs.at(e.spec), at)
 				e.put(&spent)
+				e.setCharged(max(at, e.charged(at)))
 				s.mark(sl, h, e, s.collect)
 				grown += e.bytes() - before
 			}

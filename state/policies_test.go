@@ -135,6 +135,7 @@ func TestDecideAllAgainstModel(t *testing.T) {
 	type bucket struct {
 		spec limit.Spec
 		limit.Bucket
+		charged int64
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		s, err := New(Config{Hash: testHash, Rand: testRand(1)})
@@ -148,9 +149,9 @@ func TestDecideAllAgainstModel(t *testing.T) {
 			if b == nil {
 				b = &bucket{spec: a.Spec}
 			}
-			d, changed := limit.Decide(b.spec, a.Spec, &b.Bucket, now, req)
+			d, changed := limit.DecideSince(b.spec, a.Spec, &b.Bucket, b.charged, now, req)
 			if changed {
-				b.spec = a.Spec
+				b.spec, b.charged = a.Spec, now
 				model[string(a.Key)] = b
 			}
 			return d

@@ -245,14 +245,14 @@ func (s *Store) install(at address, r *Record, now int64, tell Collector, lock f
 		s.enter(&q, id, &r.Bucket, tell)
 	} else {
 		old := e.bucket()
-		d, _ := limit.Decide(*s.specs.at(e.spec), r.Spec, &old, now, limit.Request{})
+		d, _ := limit.DecideSince(*s.specs.at(e.spec), r.Spec, &old, e.charged(now), now, limit.Request{})
 		remained = d.Remaining
 		size -= e.bytes()
 		if s.specs.release(e.spec) {
 			size -= specBytes
 		}
 		e.spec = id | e.spec&marks | q.flags()
-		e.seen = steps(now)
+		e.setCharged(now)
 		e.put(&r.Bucket)
 		s.mark(at.slot, at.hash, e, tell)
 	}

@@ -1,0 +1,65 @@
+package limit
+
+// DecideSince is Decide for a caller that knows when b was last charged, in Unix
+// nanoseconds. If in doubt, pass a later time.
+//
+// If spec has a faster rate or a shorter window than stored, the used units
+// return at the rate of spec from that time on, unless stored returns them
+// sooner. So a limit that is corrected from 3 per day to 3 per second helps
+// within a second.
+func DecideSince(stored, spec Spec, b *Bucket, charged, now int64, req Request) (d Decision, changed bool) {
+	if keepsState(stored, spec) {
+		return Decide(stored, spec, b, now, req)
+	}
+	fastSpec, fast, ok := atNewRate(stored, spec, *b, charged)
+	if !ok {
+		return Decide(stored, spec, b, now, req)
+	}
+	// The bucket with fewer used units decides.
+	slowSpec, slow := stored, *b
+	if !usesLess(fastSpec, fast, slowSpec, slow, now) {
+		fastSpec, fast, slowSpec, slow = slowSpec, slow, fastSpec, fast
+	}
+	d, changed = Decide(fastSpec, spec, &fast, now, req)
+	switch {
+	case changed:
+		*b = fast
+	case d.Allowed == 0 || req.Cost == 0:
+		// The other bucket can still be first, for example when its window ends.
+		other, _ := Decide(slowSpec, spec, &slow, now, req)
+		d.WaitMS, d.ResetMS = min(d.WaitMS, other.WaitMS), min(d.ResetMS, other.ResetMS)
+	}
+	return d, changed
+}
+
+// atNewRate returns a token bucket that starts with the units that b used at its
+// last charge, and earns at the rate of spec. ok is false if the units must
+// return as stored defines it.
+func atNewRate(stored, spec Spec, b Bucket, charged int64) (_ Spec, _ Bucket, ok bool) {
+	faster := !product(spec.Limit, stored.Window).atMost(product(stored.Limit, spec.Window))
+	if !faster && spec.Window >= stored.Window {
+		return Spec{}, Bucket{}, false
+	}
+	whole, part := algorithms[stored.Algorithm].used(stored, b, charged)
+	if !product(whole, spec.Window).atMost(product(spec.Limit, maxRefill)) {
+		return Spec{}, Bucket{}, false // the time would overflow, and stored is sooner anyway
+	}
+	rate := Spec{Limit: spec.Limit, Window: spec.Window, Burst: roundUp(whole, part)}
+	return rate, debtStart(rate, charged, whole, part, stored.Window), true
+}
+
+// keepsState reports whether a bucket of stored is valid for spec as it is. That
+// includes a log or window in which only the limit differs.
+func keepsState(stored, spec Spec) bool {
+	return stored == spec || algorithms[spec.Algorithm].windowed && spec.Algorithm == stored.Algorithm && spec.Window == stored.Window
+}
+
+// usesLess reports whether a has fewer used units than b at now.
+func usesLess(specA Spec, a Bucket, specB Spec, b Bucket, now int64) bool {
+	wholeA, partA := algorithms[specA.Algorithm].used(specA, a, now)
+	wholeB, partB := algorithms[specB.Algorithm].used(specB, b, now)
+	if wholeA != wholeB {
+		return wholeA < wholeB
+	}
+	return !product(partB, specA.Window).atMost(product(partA, specB.Window))
+}
