@@ -117,8 +117,8 @@ linters:
         policy:
           files: ["**/policy/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy]
-          deny: [{ pkg: github.com/rlserver/rlserver, desc: "policy imports limit alone" }]
+          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/internal/input, github.com/rlserver/rlserver/internal/yamldoc]
+          deny: [{ pkg: github.com/rlserver/rlserver, desc: "policy imports only limit and the readers of text" }]
         state:
           files: ["**/state/*.go", "!$test"]
           list-mode: lax
@@ -136,7 +136,7 @@ linters:
         commands:
           files: ["**/commands/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/resp$]
+          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/resp$, github.com/rlserver/rlserver/internal/input]
           deny: [{ pkg: github.com/rlserver/rlserver, desc: "commands declares the interfaces it needs of the rest" }]
         client:
           files: ["**/client/**/*.go", "!$test"]

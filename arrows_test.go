@@ -22,8 +22,16 @@ func houses() map[string]house {
 		"limit": {
 			why: "the algorithms are pure functions; whoever stores buckets calls them",
 		},
-		"policy": {
+		"internal/input": {
 			imports: []string{"limit"},
+			why:     "every reader of files and values uses it, so it must not depend on any of them",
+		},
+		"internal/yamldoc": {
+			imports: []string{"internal/input"},
+			why:     "it parses documents without knowing their fields",
+		},
+		"policy": {
+			imports: []string{"limit", "internal/input", "internal/yamldoc"},
 			why:     "matching is a function of a request and the policies; it knows no bucket and no wire",
 		},
 		"state": {
@@ -59,12 +67,12 @@ func houses() map[string]house {
 			why:     "it moves bytes for resp, and could serve anything else",
 		},
 		"commands": {
-			imports: []string{"limit", "policy", "resp"},
+			imports: []string{"limit", "policy", "resp", "internal/input"},
 			tests:   []string{"state", "resp/server"},
 			why:     "commands declares the interfaces it needs (ports.go), so that a command runs on any store and any socket",
 		},
 		"admin": {
-			imports: []string{"limit", "policy"},
+			imports: []string{"limit", "policy", "internal/input"},
 			tests:   []string{"state"},
 			why:     "admin declares the interfaces it needs; a status page must not reach into the state",
 		},
@@ -81,7 +89,7 @@ func houses() map[string]house {
 		"cmd/rlserver": {
 			imports: []string{
 				"limit", "policy", "state", "snapshot", "raftfsm", "cluster", "cluster/bus",
-				"resp", "resp/server", "commands", "admin", "client",
+				"resp", "resp/server", "commands", "admin", "client", "internal/input",
 			},
 			tests: []string{"internal/pagecache", "internal/servertest"},
 			why:   "the composition root knows every house, and no script",

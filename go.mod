@@ -10,7 +10,6 @@ require (
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.8.0
 	github.com/hashicorp/raft-boltdb/v2 v2.3.0
-	github.com/peterbourgon/ff/v3 v3.4.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/tidwall/btree v1.8.2
 	github.com/tidwall/redcon v1.6.4
@@ -23,6 +22,8 @@ require (
 require github.com/redis/rueidis v1.0.79
 
 require github.com/HdrHistogram/hdrhistogram-go v1.4.0
+
+require github.com/agnivade/levenshtein v1.2.2
 
 require (
 	github.com/armon/go-metrics v0.4.1 // indirect

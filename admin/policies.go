@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -34,9 +36,9 @@ type Policies interface {
 
 // Bounds of what is sent.
 const (
-	maxPolicyBody = 64 << 10 // bytes of one policy
-	maxSetBody    = 16 << 20 // bytes of a set
-	maxListed     = 1000     // policies in one answer
+	maxPolicyBody = 64 << 10      // bytes of one policy
+	maxSetBody    = input.MaxFile // bytes of a set
+	maxListed     = 1000          // policies in one answer
 	defaultListed = 100
 )
 
@@ -46,7 +48,7 @@ const setTimeout = time.Minute
 
 // policyRoutes serves policies: readers look, admins change.
 func (s *Server) policyRoutes(mux *http.ServeMux) {
-	h := policyHandlers{s.cfg.Policies, s.cfg.Now}
+	h := policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}
 	route := func(pattern string, least Role, handler func(w http.ResponseWriter, r *http.Request) error) {
 		mux.Handle(pattern, s.allow(least, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := handler(w, r); err != nil {
@@ -96,20 +98,25 @@ type policyHandlers struct {
 	Policies
 
 	now func() int64 // Unix nanoseconds
+	log *slog.Logger
+}
+
+func (h policyHandlers) warn(name, warning string) {
+	h.log.Warn("a policy may not do what is meant", "policy", name, "warning", warning)
 }
 
 // list answers {"policies": [...], "next": "..."}: at most `count` policies
 // from the name `from` on; next is where to go on, and absent at the end.
 func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
-	count := defaultListed
+	count := int64(defaultListed)
 	if text := r.FormValue("count"); text != "" {
 		var err error
-		if count, err = strconv.Atoi(text); err != nil || count < 1 || count > maxListed {
+		if count, err = input.Int(text); err != nil || count < 1 || count > maxListed {
 			return refused(http.StatusBadRequest, "count must be 1 to %d, got %q", maxListed, text)
 		}
 	}
 	text, next := []byte(`{"policies": [`), ""
-	n := 0
+	n := int64(0)
 	for rule := range h.View().From(r.FormValue("from")) {
 		if n == count {
 			next = rule.Name
@@ -181,7 +188,11 @@ func (h policyHandlers) put(w http.ResponseWriter, r *http.Request, about subjec
 	if err != nil {
 		return err
 	}
-	writePolicy(w, status, rule.WithVersion(version), view.Warnings(rule))
+	warnings := view.Warnings(rule)
+	for _, warning := range warnings {
+		h.warn(rule.Name, warning)
+	}
+	writePolicy(w, status, rule.WithVersion(version), warnings)
 	return nil
 }
 
@@ -198,51 +209,6 @@ func (h policyHandlers) delete(w http.ResponseWriter, r *http.Request, about sub
 		return noSuchPolicy(about)
 	}
 	w.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// replace sets all policies at once. It answers {"changes": ["+ ...", ...]},
-// which with ?dry_run=true is what it would do.
-func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
-	var flags [2]bool
-	for i, name := range []string{"dry_run", "keep"} {
-		if text := r.URL.Query().Get(name); text != "" {
-			var err error
-			if flags[i], err = strconv.ParseBool(text); err != nil {
-				return refused(http.StatusBadRequest, "%s must be true or false, got %q", name, text)
-			}
-		}
-	}
-	dryRun, keep := flags[0], flags[1]
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout)) // else the client goes without an answer
-	body, err := readBody(w, r, maxSetBody)
-	if err != nil {
-		return err
-	}
-	set, err := policy.ReadSet(strings.NewReader(string(body)), h.Bounds())
-	if err != nil {
-		return refused(http.StatusBadRequest, "%w", err)
-	}
-	latest, err := wait(r.Context(), h.Latest)
-	if err != nil {
-		return err
-	}
-	changes := latest.Diff(set, keep)
-	if !dryRun && len(changes) > 0 {
-		if _, err := wait(r.Context(), func(done func(struct{}, error)) {
-			h.Replace(set, keep, func(err error) { done(struct{}{}, err) })
-		}); err != nil {
-			return err
-		}
-	}
-	text := []byte(`{"changes": [`)
-	for i, change := range changes {
-		if i > 0 {
-			text = append(text, ',')
-		}
-		text = append(append(text, '\n'), jsonText(change.String())...)
-	}
-	writeJSON(w, http.StatusOK, append(text, "\n]}"...))
 	return nil
 }
 
@@ -297,16 +263,20 @@ func readBody(w http.ResponseWriter, r *http.Request, most int64) ([]byte, error
 // writePolicy answers a policy, with its version as the ETag too.
 func writePolicy(w http.ResponseWriter, status int, rule *policy.Rule, warnings []string) {
 	w.Header().Set("ETag", fmt.Sprintf("%q", strconv.FormatUint(rule.Version, 10)))
-	text := rule.AppendJSON(nil)
-	if len(warnings) > 0 {
-		text = append(text[:len(text)-1], `, "warnings": [`...)
-		for i, warning := range warnings {
-			if i > 0 {
-				text = append(text, ", "...)
-			}
-			text = append(text, jsonText(warning)...)
-		}
-		text = append(text, "]}"...)
+	writeJSON(w, status, withWarnings(rule.AppendJSON(nil), warnings))
+}
+
+// withWarnings adds the field "warnings" to a JSON object, unless the list is empty.
+func withWarnings(object []byte, warnings []string) []byte {
+	if len(warnings) == 0 {
+		return object
 	}
-	writeJSON(w, status, text)
+	text := append(object[:len(object)-1], `, "warnings": [`...)
+	for i, warning := range warnings {
+		if i > 0 {
+			text = append(text, ", "...)
+		}
+		text = append(text, jsonText(warning)...)
+	}
+	return append(text, "]}"...)
 }

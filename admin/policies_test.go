@@ -138,7 +138,7 @@ func TestPolicyAPI(t *testing.T) {
 		{`PUT /v1/policies/free | If-Match: 3`, `{"limit": 1, "window": "1m"}`, 400, "", "If-Match must be the ETag of a policy"},
 		{"PUT /v1/policies/free", `{"limit": 0, "window": "1m"}`, 400, "", `limit must be an integer between 1 and 1000000000000, got \"0\"`},
 		{"PUT /v1/policies/free", `{"name": "other", "limit": 1, "window": "1m"}`, 400, "", `name must be \"free\", got \"other\"`},
-		{"PUT /v1/policies/free", `{"limit": 1`, 400, "", "yaml"},
+		{"PUT /v1/policies/free", `{"limit": 1`, 400, "", "line 1: invalid JSON"},
 		{"PUT /v1/policies/free", strings.Repeat("x", maxPolicyBody+1), 413, "", "the body must be at most 65536 bytes"},
 		{"PUT /v1/policies/login", `{"limit": 5, "window": "1m", "endpoint": "POST /login"}`, 201, `"4"`, `"endpoint": "POST /login"`},
 		{
@@ -188,7 +188,7 @@ func TestPolicySetAPI(t *testing.T) {
 		{"PUT /v1/policies", first, 200, "{\"changes\": [\n]}\n", "a1 b1"},
 		{"PUT /v1/policies?keep=1", second, 200, "~ a  LIMIT 1 -> 2", "a2 b1 c2"},
 		{"PUT /v1/policies", second, 200, "- b  LIMIT 1 WINDOW 1s", "a2 c2"},
-		{"PUT /v1/policies", second[:len(second)-2] + `, {"name": "d"}]}`, 400, "policies[2]: LIMIT and WINDOW must be given", "a2 c2"},
+		{"PUT /v1/policies", second[:len(second)-2] + `, {"name": "d"}]}`, 400, "policies[2] (line 1): LIMIT and WINDOW must be given", "a2 c2"},
 		{"PUT /v1/policies?keep=maybe", second, 400, `keep must be true or false, got \"maybe\"`, "a2 c2"},
 	} {
 		w := call(s, step.request, step.body)

@@ -371,20 +371,6 @@ func lookup(index map[string]*entry, name []byte) *entry {
 	return index[string(typed[:len(name)])]
 }
 
-// unknownCommand is Redis' text: the name as typed, then the beginning of the
-// arguments, 128 bytes in all.
-func unknownCommand(args [][]byte) error {
-	const most = 128
-	var rest strings.Builder
-	for _, arg := range args[1:] {
-		if rest.Len() >= most {
-			break
-		}
-		rest.WriteString("'" + clean(arg, most-rest.Len()) + "' ")
-	}
-	return replyError("ERR unknown command '" + clean(args[0], most) + "', with args beginning with: " + rest.String())
-}
-
 // clean makes a client's bytes fit for an error line as Redis does: cut to
 // most bytes and at the first NUL.
 func clean(b []byte, most int) string {

@@ -24,7 +24,7 @@ func explainCommand() Command {
 			"candidates: maps of policy, version and lost, why another went before it; lost is null for the pick. The most specific come first.",
 			"decision: allowed, limit, remaining, wait_ms, reset_ms of this policy alone; null if the node that counts cannot be asked.",
 			"shadow: the policy in shadow mode that is asked beside it, or null.",
-			"warnings: what the operator of the policy should know.",
+			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
 			"near_misses: maps of policy, version and missed, the one word of the policy that the request does not fit; at most 10.",
 		},
 		Run: runExplain,
@@ -168,6 +168,9 @@ func (s *explainedScope) write(c *Call, view *policy.View) {
 	var warnings []string
 	if s.Rule != nil {
 		warnings = view.Warnings(s.Rule)
+	}
+	for _, typo := range s.Typos {
+		warnings = append(warnings, typo.String())
 	}
 	c.lines(warnings)
 	w.BulkString("near_misses")

@@ -93,16 +93,15 @@ func (r *reader) isNumber() bool {
 	return c >= '0' && c <= '9' || c == '-' || c == '+' || c == '.'
 }
 
-// window reads a span: a number and ms, s, m, h or d, or whole seconds.
-// The result is in nanoseconds.
+// window reads a duration and returns nanoseconds.
 func (r *reader) window() int64 {
 	word := r.take("window")
 	if r.err != nil {
 		return 0
 	}
 	ns, ok := limit.ParseWindow(word)
-	if !ok || ns < limit.MinWindow || ns > limit.MaxWindow {
-		r.fail("window must be 1ms to 366d, a whole number and a unit (1500ms, 1s, 5m, 1h, 1d) or of seconds, got %s", quote(word))
+	if !ok || !limit.ValidWindow(ns) {
+		r.fail("window must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got %s", quote(word))
 		return 0
 	}
 	return ns

@@ -1,13 +1,9 @@
 package commands
 
 import (
-	"bufio"
 	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -64,20 +60,30 @@ func OpenUsers() *Users {
 // who may do everything. An empty password leaves default open to everybody,
 // and admin out.
 func PasswordUsers(password, adminPassword string) *Users {
-	app := &User{
+	return PasswordListUsers([]string{password}, []string{adminPassword})
+}
+
+// PasswordListUsers is PasswordUsers with several passwords for each user. It
+// ignores empty passwords.
+func PasswordListUsers(passwords, adminPasswords []string) *Users {
+	secrets, adminSecrets := digests(passwords), digests(adminPasswords)
+	return userSet(&User{
 		Name: UserDefault, anyKey: true,
 		may:     map[Category]bool{CategoryConnection: true, CategoryDecide: true, CategoryRead: true},
-		account: account{enabled: true, open: password == ""},
+		account: account{enabled: true, open: len(secrets) == 0, secrets: secrets},
+	}, &User{
+		Name: UserAdmin, anyKey: true, may: mayAll(),
+		account: account{enabled: len(adminSecrets) > 0, secrets: adminSecrets},
+	})
+}
+
+func digests(passwords []string) (all [][sha256.Size]byte) {
+	for _, password := range passwords {
+		if password != "" {
+			all = append(all, sha256.Sum256([]byte(password)))
+		}
 	}
-	if password != "" {
-		app.secrets = append(app.secrets, sha256.Sum256([]byte(password)))
-	}
-	admin := &User{Name: UserAdmin, anyKey: true, may: mayAll()}
-	if adminPassword != "" {
-		admin.enabled = true
-		admin.secrets = append(admin.secrets, sha256.Sum256([]byte(adminPassword)))
-	}
-	return userSet(app, admin)
+	return all
 }
 
 func userSet(users ...*User) *Users {
@@ -187,104 +193,4 @@ func (u *User) String() string {
 		}
 	}
 	return strings.Join(words, " ")
-}
-
-// ParseACL reads an ACL file in Redis' form, a user a line:
-//
-//	user gateway on >secret ~user:* ~ip:* +@decide
-//	user ops on #<SHA-256 of the password in hex> ~* +@all
-//
-// Words: on, off, nopass, >password, #digest, ~pattern, allkeys, +@category,
-// -@category with @decide, @read, @admin, @all. A user starts off, without
-// passwords, keys and categories. Without a line for `default` nobody gets in
-// unauthenticated. Every mistake is reported, with its line.
-func ParseACL(r io.Reader) (*Users, error) {
-	set := userSet()
-	var errs []error
-	lines := bufio.NewScanner(r)
-	for n := 1; lines.Scan(); n++ {
-		words := strings.Fields(lines.Text())
-		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
-			continue
-		}
-		user, err := parseUser(words)
-		if err == nil && set.byName[user.Name] != nil {
-			err = fmt.Errorf("user %q stands twice", user.Name)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%w: line %d: %w", ErrACL, n, err))
-			continue
-		}
-		set.byName[user.Name] = user
-	}
-	if err := lines.Err(); err != nil {
-		errs = append(errs, fmt.Errorf("%w: %w", ErrACL, err))
-	}
-	if len(errs) == 0 && len(set.byName) == 0 {
-		errs = append(errs, fmt.Errorf("%w: it names no user", ErrACL))
-	}
-	return set, errors.Join(errs...)
-}
-
-func parseUser(words []string) (*User, error) {
-	if words[0] != "user" || len(words) < 2 {
-		return nil, errors.New("want `user NAME word ...`")
-	}
-	user := &User{Name: words[1], may: map[Category]bool{}}
-	for i, word := range words[2:] {
-		if err := user.apply(word); err != nil {
-			return nil, fmt.Errorf("user %s: word %d: %w", user.Name, i+1, err)
-		}
-	}
-	if user.enabled && !user.open && len(user.secrets) == 0 {
-		return nil, fmt.Errorf("user %s is on and has neither a password nor nopass", user.Name)
-	}
-	return user, nil
-}
-
-// apply reads one word. Errors never repeat what may be a secret.
-func (u *User) apply(word string) error {
-	switch {
-	case word == "on":
-		u.enabled = true
-	case word == "off":
-		u.enabled = false
-	case word == "nopass":
-		u.open = true
-	case word == "allkeys" || word == "~*":
-		u.anyKey = true
-	case strings.HasPrefix(word, "~") && len(word) > 1:
-		compiled, err := compileGlob(word[1:])
-		if err != nil {
-			return err
-		}
-		u.patterns = append(u.patterns, keyPattern{word[1:], compiled})
-	case strings.HasPrefix(word, ">") && len(word) > 1:
-		u.secrets = append(u.secrets, sha256.Sum256([]byte(word[1:])))
-	case strings.HasPrefix(word, "#"):
-		sum, err := hex.DecodeString(word[1:])
-		if err != nil || len(sum) != sha256.Size {
-			return errors.New("a # is followed by the SHA-256 of the password, 64 hex digits")
-		}
-		u.secrets = append(u.secrets, [sha256.Size]byte(sum))
-	case strings.HasPrefix(word, "+@"), strings.HasPrefix(word, "-@"):
-		return u.grant(word[2:], word[0] == '+')
-	default:
-		return errors.New("want on, off, nopass, >password, #digest, ~pattern, allkeys, +@category or -@category")
-	}
-	return nil
-}
-
-func (u *User) grant(name string, granted bool) error {
-	switch c := Category(name); c {
-	case CategoryDecide, CategoryRead, CategoryAdmin:
-		u.may[c] = granted
-	case "all":
-		for c := range mayAll() {
-			u.may[c] = granted
-		}
-	default:
-		return fmt.Errorf("unknown category @%s; allowed are @decide, @read, @admin, @all", name)
-	}
-	return nil
 }

@@ -101,7 +101,7 @@ func TestParseACLMistakes(t *testing.T) {
 		"user a on >x +@everything":       "user a: word 3: unknown category @everything; allowed are @decide, @read, @admin, @all",
 		"user a on hunter2":               "user a: word 2: want on, off, nopass, >password, #digest, ~pattern, allkeys, +@category or -@category",
 		"user a on #1234":                 "user a: word 2: a # is followed by the SHA-256 of the password, 64 hex digits",
-		"user a on nopass >" + " ~":       "user a: word 3: want on",
+		"user a on nopass >" + " ~":       "user a: word 3: the password has no value",
 		"\n\n# c\nuser a on >x\nuser b x": "line 5: user b: word 1:",
 	} {
 		_, err := ParseACL(strings.NewReader(text))

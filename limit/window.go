@@ -5,57 +5,104 @@ import (
 	"strconv"
 )
 
-// spans are the units of a window's text, the largest first.
-func spans() [5]span {
-	return [...]span{
-		{"d", 24 * 3600 * 1_000_000_000},
-		{"h", 3600 * 1_000_000_000},
-		{"m", 60 * 1_000_000_000},
-		{"s", 1_000_000_000},
-		{"ms", 1_000_000},
-	}
-}
+const second = 1_000_000_000 // nanoseconds
 
-// span is a unit of time.
-type span struct {
-	unit string
-	ns   int64
-}
-
-// ParseWindow reads a span as clients write it, 1500ms, 1s, 5m, 1h, 1d, or a
-// bare number of seconds, and returns nanoseconds. It is false if the text is
-// no span, or one that does not fit 64 bits. It does not say whether the span
-// is within MinWindow..MaxWindow.
+// ParseWindow reads a duration and returns nanoseconds. Commands, policies and
+// settings all use this grammar: a number of seconds (90), or numbers with the
+// units d, h, m, s, ms, us and ns (1d, 1h30m, 1.5s). A sign may come first.
+//
+// It returns false if text is no duration or does not fit 64 bits. It does not
+// check the range; see ValidWindow.
 func ParseWindow(text []byte) (int64, bool) {
-	n, i := int64(0), 0
-	for ; i < len(text) && text[i] >= '0' && text[i] <= '9'; i++ {
-		digit := int64(text[i] - '0')
-		if n > (math.MaxInt64-digit)/10 {
+	sign := int64(1)
+	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
+		if text[0] == '-' {
+			sign = -1
+		}
+		text = text[1:]
+	}
+	total := int64(0)
+	for first := true; first || len(text) > 0; first = false {
+		ns, rest, ok := parseTerm(text, first)
+		if !ok || ns > math.MaxInt64-total {
 			return 0, false
 		}
-		n = n*10 + digit
+		total, text = total+ns, rest
 	}
-	if i == 0 || text[0] == '0' && i > 1 {
-		return 0, false
-	}
-	unit := string(text[i:]) // short, so that it stays on the stack
-	if unit == "" {
-		unit = "s"
-	}
-	for _, span := range spans() {
-		if span.unit == unit {
-			return n * span.ns, n <= math.MaxInt64/span.ns
-		}
-	}
-	return 0, false
+	return sign * total, true
 }
 
-// FormatWindow is the shortest text that ParseWindow reads as ns nanoseconds,
-// which must be whole milliseconds.
+// parseTerm reads one number and its unit. A number that is the whole duration
+// needs no unit.
+func parseTerm(text []byte, first bool) (ns int64, rest []byte, ok bool) {
+	i, whole := 0, int64(0)
+	for ; i < len(text) && isDigit(text[i]); i++ {
+		digit := int64(text[i] - '0')
+		if whole > (math.MaxInt64-digit)/10 {
+			return 0, nil, false
+		}
+		whole = whole*10 + digit
+	}
+	hasDigits := i > 0
+	fraction, scale := int64(0), int64(1)
+	if i < len(text) && text[i] == '.' {
+		for i++; i < len(text) && isDigit(text[i]); i++ {
+			hasDigits = true
+			if scale < math.MaxInt64/10 { // further digits are far below a nanosecond
+				fraction, scale = fraction*10+int64(text[i]-'0'), scale*10
+			}
+		}
+	}
+	end := i
+	for end < len(text) && !isDigit(text[end]) && text[end] != '.' {
+		end++
+	}
+	unit := unitLength(text[i:end])
+	if first && i == len(text) {
+		unit = second
+	}
+	sum := product(whole, unit)
+	if fraction > 0 {
+		part, _ := product(fraction, unit).quoRem(scale)
+		sum = sum.plus64(part)
+	}
+	return int64(sum.lo), text[end:], hasDigits && unit > 0 && sum.atMost(wide{lo: math.MaxInt64})
+}
+
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+
+// unitLength returns the nanoseconds of a unit, or 0 if the unit is unknown.
+func unitLength(unit []byte) int64 {
+	switch string(unit) {
+	case "d":
+		return 24 * 3600 * second
+	case "h":
+		return 3600 * second
+	case "m":
+		return 60 * second
+	case "s":
+		return second
+	case "ms":
+		return 1_000_000
+	case "us", "\u00b5s", "\u03bcs": // the micro sign and the Greek mu
+		return 1000
+	case "ns":
+		return 1
+	}
+	return 0
+}
+
+// ValidWindow reports whether ns nanoseconds are whole milliseconds from
+// MinWindow to MaxWindow, as commands and policies require.
+func ValidWindow(ns int64) bool { return ns >= MinWindow && ns <= MaxWindow && ns%MinWindow == 0 }
+
+// FormatWindow writes ns nanoseconds, which must be whole milliseconds, as one
+// whole number with the largest possible unit. The Raft log stores this form, and
+// every version can read it.
 func FormatWindow(ns int64) string {
-	for _, span := range spans() {
-		if ns%span.ns == 0 {
-			return strconv.FormatInt(ns/span.ns, 10) + span.unit
+	for _, unit := range [...]string{"d", "h", "m", "s", "ms"} {
+		if length := unitLength([]byte(unit)); ns%length == 0 {
+			return strconv.FormatInt(ns/length, 10) + unit
 		}
 	}
 	return strconv.FormatInt(ns, 10) + "ns"

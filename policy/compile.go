@@ -63,6 +63,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	}
 	r.order = r.specificity()
 	r.identity = r.identityPrefix()
+	r.suspect = len(r.typos()) > 0
 	return r, nil
 }
 

@@ -43,7 +43,7 @@ func TestReadSet(t *testing.T) {
 			t.Errorf("%s\nwant %s", c, want[i])
 		}
 	}
-	if set, err := ReadSet(strings.NewReader("policies:\n"), limit.DefaultBounds()); err != nil || len(set) != 0 {
+	if set, err := ReadSet(strings.NewReader("policies: []\n"), limit.DefaultBounds()); err != nil || len(set) != 0 {
 		t.Errorf("an empty set: %v, %v", set, err)
 	}
 }
@@ -65,7 +65,7 @@ func TestDocumentMistakes(t *testing.T) {
 		"policies:\n- {name: a, limit: 1, window: 1s, force: maybe}":                      `force must be true or false, got "maybe"`,
 		"policies:\n- {name: a, limit: 1, window: 1s, attr: x}":                           "must be a mapping of names and patterns",
 		"policies:\n- {name: a, limit: 1, window: 1s}\n- {name: a, limit: 1, window: 1s}": `policies[1] (line 3): policy "a" is in the document twice`,
-		`{"policies": [{"name": "a", "limit": 1, "window": "1s", "on_error": "never"}]}`:  `policies[0]: on_error must be one of open, closed, local, error, got "never"`,
+		`{"policies": [{"name": "a", "limit": 1, "window": "1s", "on_error": "never"}]}`:  `policies[0] (line 1): on_error must be one of open, closed, local, error, got "never"`,
 		`{"policies": [{"name": "a", "limit": 1, "window": "1s", "client": null}]}`:       "must be one value",
 		"policies: [{name: a, limit: 1, window: 1s, client: *x}]":                         "unknown anchor",
 	} {

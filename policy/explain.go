@@ -21,21 +21,22 @@ type Explanation struct {
 	Why        string      // in words: what decided
 	Candidates []Candidate // all that match, the most specific first, at most 100
 	Near       []NearMiss  // at most 10; of a large set not all are found
+	Typos      []Warning   // mistakes that may keep policies from matching; of at most 10 policies
 }
 
 // Explain is Resolve for people. It also lists policies that are off, and those
 // that nearly match, with scopes where there is nothing else.
 func (v *View) Explain(req *Request) []Explanation {
 	var all []Explanation
-	matching, near := v.matching(req), v.nearMisses(req)
+	matching, near, typos := v.matching(req), v.nearMisses(req), v.typosFor(req)
 	for _, scope := range v.scopes() {
 		end := slices.IndexFunc(matching, func(r *Rule) bool { return r.Scope != scope })
 		if end < 0 {
 			end = len(matching)
 		}
 		e := explain(matching[:end])
-		e.Scope, e.Near = scopeName(scope), near[scope]
-		if e.Rule != nil || e.Shadow != nil || len(e.Near) > 0 {
+		e.Scope, e.Near, e.Typos = scopeName(scope), near[scope], typos[scope]
+		if e.Rule != nil || e.Shadow != nil || len(e.Near) > 0 || len(e.Typos) > 0 {
 			all = append(all, e)
 		}
 		matching = matching[end:]

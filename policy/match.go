@@ -9,7 +9,9 @@ const (
 	attrEndpoint = "endpoint"
 )
 
-// attr returns the request's attribute of that name; false if it has none.
+// attr returns the request's attribute of that name; false if it has none. The
+// built-in names match in any case, unless the request has an attribute with exactly
+// that spelling.
 func (q *Request) attr(name string) (value []byte, has bool) {
 	switch name {
 	case attrClient:
@@ -24,7 +26,20 @@ func (q *Request) attr(name string) (value []byte, has bool) {
 			return q.Attrs[i].Value, true
 		}
 	}
+	if builtin := builtinName(name); builtin != "" {
+		return q.attr(builtin)
+	}
 	return nil, false
+}
+
+// builtinName returns the built-in attribute that name spells in any case, or "".
+func builtinName(name string) string {
+	for _, builtin := range [...]string{attrClient, attrTier, attrEndpoint} {
+		if strings.EqualFold(name, builtin) {
+			return builtin
+		}
+	}
+	return ""
 }
 
 // Lacks returns the first attribute that the rule counts by and the request

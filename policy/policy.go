@@ -116,6 +116,7 @@ type Rule struct {
 	endpoint *pattern // nil: any
 	order    string   // the smaller, the more specific
 	identity string   // what the identities of its buckets begin with
+	suspect  bool     // typos finds something; cached for Explain
 	since    uint64   // the version that was the first one for these requests; 0: this one, as far as is known
 }
 

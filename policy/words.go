@@ -86,11 +86,11 @@ func numberWord(name, help string, lo, hi int64, field func(*Policy) *int64) Wor
 func windowWord() Word {
 	return Word{
 		Name: "WINDOW", Field: "window", Values: 1,
-		Help: "the time in which LIMIT units are earned, 1ms to 366d: a whole number and ms, s, m, h or d, or of seconds",
+		Help: "the time in which LIMIT units are earned, 1ms to 366d: a duration such as 500ms, 1h30m or 1d, or a number of seconds",
 		Set: func(p *Policy, values [][]byte) error {
 			ns, ok := limit.ParseWindow(values[0])
-			if !ok || ns < limit.MinWindow || ns > limit.MaxWindow {
-				return wrong("WINDOW", "must be 1ms to 366d, a whole number and a unit (1500ms, 1s, 5m, 1h, 1d) or of seconds, got %s", quote(values[0]))
+			if !ok || !limit.ValidWindow(ns) {
+				return wrong("WINDOW", "must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got %s", quote(values[0]))
 			}
 			p.Window = ns
 			return nil

@@ -2,20 +2,23 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // roster is who may come in, as the passwords or the ACL file say it.
 type roster struct {
-	users *commands.Users
-	said  map[string]digest // of all that is said of a user, secrets included
+	users    *commands.Users
+	said     map[string]digest // of all that is said of a user, secrets included
+	warnings []string
 }
 
 type digest [sha256.Size]byte
@@ -25,45 +28,60 @@ func (c *config) readRoster() (roster, error) {
 	if c.aclFile != "" {
 		return readACL(c.aclFile)
 	}
-	password, err1 := c.password.read(c.passwordFile)
-	adminPassword, err2 := c.adminPassword.read(c.adminPasswordFile)
+	passwords, warnings, err1 := c.readPasswords("password", c.password, c.passwordFile)
+	adminPasswords, adminWarnings, err2 := c.readPasswords("admin-password", c.adminPassword, c.adminPasswordFile)
 	if err := errors.Join(err1, err2); err != nil {
 		return roster{}, err
 	}
 	switch {
-	case password == "" && adminPassword == "":
+	case passwords == nil && adminPasswords == nil:
 		return roster{users: commands.OpenUsers()}, nil
-	case password == adminPassword:
-		return roster{}, errors.New("the passwords of default and admin are the same: applications could change everything")
+	case slices.ContainsFunc(passwords, func(p string) bool { return slices.Contains(adminPasswords, p) }):
+		return roster{}, errors.New("the passwords of default and admin are the same: applications could change everything; " +
+			"change --admin-password or --admin-password-file")
 	}
 	return roster{
-		users: commands.PasswordUsers(password, adminPassword),
+		users: commands.PasswordListUsers(passwords, adminPasswords),
 		said: map[string]digest{
-			commands.UserDefault: sha256.Sum256([]byte(password)),
-			commands.UserAdmin:   sha256.Sum256([]byte(adminPassword)),
+			commands.UserDefault: sha256.Sum256(fmt.Appendf(nil, "%q", passwords)),
+			commands.UserAdmin:   sha256.Sum256(fmt.Appendf(nil, "%q", adminPasswords)),
 		},
+		warnings: append(warnings, adminWarnings...),
 	}, nil
 }
 
-// read returns the secret, from file if there is one.
-func (s *secretValue) read(file string) (string, error) {
+// readPasswords returns the accepted forms of one password, or nil if it is not set.
+// A password also works as written, with its quotes or byte order mark, because
+// existing clients may send it that way.
+func (c *config) readPasswords(flag string, value secretValue, file string) (forms, warnings []string, err error) {
+	password, written, where := string(value), c.lines[flag].written, cmp.Or(c.lines[flag].place, "--"+flag)
 	if file != "" {
-		return readSecret(file)
+		if password, written, err = readSecretForms(file); err != nil {
+			return nil, nil, err
+		}
+		where = file + ": line 1"
 	}
-	return string(*s), nil
+	if password == "" {
+		return nil, nil, nil
+	}
+	forms = []string{password}
+	if len(written) > len(password) {
+		forms = append(forms, written)
+	}
+	return forms, secretWarnings(password, where), nil
 }
 
 func readACL(file string) (roster, error) {
-	text, err := os.ReadFile(file)
+	acl, err := input.ReadFile(file)
 	if err != nil {
 		return roster{}, err
 	}
-	users, err := commands.ParseACL(bytes.NewReader(text))
+	users, err := commands.ParseACL(bytes.NewReader(acl.Raw))
 	if err != nil {
-		return roster{}, fmt.Errorf("%s: %w", file, err)
+		return roster{}, mapErrors(err, func(err error) error { return fmt.Errorf("%s: %w", file, err) })
 	}
 	said := make(map[string]digest)
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(acl.Text)) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] == "user" {
 			said[words[1]] = sha256.Sum256([]byte(strings.Join(words, " ")))
 		}

@@ -1,9 +1,9 @@
 package main
 
 import (
-	"errors"
 	"strconv"
-	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // bytesValue is a flag of bytes, written as Redis does: 100, 64kb, 1mb, 2gb; 1k is 1000.
@@ -19,18 +19,11 @@ func (b *bytesValue) String() string {
 }
 
 func (b *bytesValue) Set(text string) error {
-	digits, unit := strings.ToLower(text), int64(1)
-	for _, u := range append(byteUnits(), byteUnit{"g", 1e9}, byteUnit{"m", 1e6}, byteUnit{"k", 1e3}) {
-		if rest, found := strings.CutSuffix(digits, u.name); found {
-			digits, unit = rest, u.bytes
-			break
-		}
+	n, err := input.Bytes(text)
+	if err != nil {
+		return err
 	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 || n > (1<<62)/unit {
-		return errors.New("want a number of bytes such as 1048576, 64kb, 1mb or 2gb")
-	}
-	*b = bytesValue(n * unit)
+	*b = bytesValue(n)
 	return nil
 }
 

@@ -5,11 +5,13 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // clusterConfig is where this node keeps what it must not forget, and which
@@ -36,6 +38,7 @@ type clusterConfig struct {
 	secret        string                    // what secretFile holds
 	gatewaySecret string                    // what gatewayFile holds; empty: no gateways are let in by it
 	certs         *fromPEM[bus.Credentials] // of busCert, busKey and busCA; nil: a secret counts, or the node is alone
+	warnings      []string                  // about the secrets
 }
 
 func (c *clusterConfig) flags(fs *flag.FlagSet) {
@@ -45,11 +48,11 @@ func (c *clusterConfig) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.announceBusAddr, "announce-bus-addr", "", "`address` under which other nodes reach this node, where that is not --bus-addr")
 	fs.StringVar(&c.join, "join", "", "`addresses` of the bus of members of the cluster to join, with commas between; one is enough")
 	fs.StringVar(&c.peers, "peers", "", "`addresses` of the bus of all nodes that found a cluster together, this one included, with commas between; the same on all")
-	fs.IntVar(&c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that found a cluster: 1, or as many as --peers names; a directory that holds a cluster needs it no more")
-	fs.IntVar(&c.voters, "voters", 3, "`number` of nodes that vote, the first that join; further ones follow")
+	intVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that found a cluster: 1, or as many as --peers names; a directory that holds a cluster needs it no more")
+	intVar(fs, &c.voters, "voters", 3, "`number` of nodes that vote, the first that join; further ones follow")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "", "`file` whose first line is the secret that the nodes of a cluster share, 16 bytes or more; without it the node is alone")
-	fs.IntVar(&c.raftMultiplier, "raft-multiplier", 1, "`factor` of Raft's time-outs, for slow networks")
-	fs.BoolVar(&c.redirect, "redirect", false, "answer MOVED to who asks for a key that another node counts, as Redis Cluster does, instead of asking that node: for clients that know clusters")
+	intVar(fs, &c.raftMultiplier, "raft-multiplier", 1, "`factor` of Raft's time-outs, for slow networks")
+	fs.Var((*boolValue)(&c.redirect), "redirect", "answer MOVED to who asks for a key that another node counts, as Redis Cluster does, instead of asking that node: for clients that know clusters")
 	fs.StringVar(&c.role, "role", "server", "`what` this process is: server, or gateway: no member of the cluster, but beside applications that ask it as if it were one")
 	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "", "`file` whose first line is the secret of gateways, 16 bytes or more: a gateway shows it, and nodes with it let gateways in")
 	fs.StringVar(&c.busCert, "bus-cert", "", "`file` with the certificate that this process shows on the bus, in PEM form, instead of a secret; it states the role rlserver:member or rlserver:gateway as OU or as URI")
@@ -99,6 +102,8 @@ func (c *clusterConfig) validate(addr string) (errs []error) {
 	}
 	if c.dir == "" {
 		bad("--dir must name a directory")
+	} else if _, err := os.Stat(c.dir + "/."); err != nil && !errors.Is(err, os.ErrNotExist) {
+		bad("--dir %s must be a directory that this user can open: %w", c.dir, errors.Unwrap(err))
 	}
 	errs = append(errs, c.validateShared()...)
 	errs = append(errs, c.readCertificates()...)
@@ -142,13 +147,13 @@ func (c *clusterConfig) validate(addr string) (errs []error) {
 	if c.busCert != "" {
 		return errs
 	}
-	if c.secret, err = busSecret("cluster-secret-file", c.secretFile); err != nil {
+	if c.secret, err = c.busSecret("cluster-secret-file", c.secretFile); err != nil {
 		errs = append(errs, err)
 	}
 	if c.gatewayFile == "" {
 		return errs
 	}
-	c.gatewaySecret, err = busSecret("gateway-secret-file", c.gatewayFile)
+	c.gatewaySecret, err = c.busSecret("gateway-secret-file", c.gatewayFile)
 	switch {
 	case err != nil:
 		errs = append(errs, err)
@@ -173,7 +178,7 @@ func (c *clusterConfig) validateShared() (errs []error) {
 		{"join", c.join}, {"peers", c.peers}, {"announce-addr", c.announceAddr}, {"announce-bus-addr", c.announceBusAddr}, {"bus-addr", c.busAddr},
 	} {
 		for _, a := range addresses(f.list) {
-			if _, _, err := net.SplitHostPort(a); err != nil {
+			if _, ok := hostOf(a); !ok {
 				bad("--%s: %q is no host:port", f.name, a)
 			}
 		}
@@ -227,16 +232,22 @@ func (c *clusterConfig) credentials() (func() *bus.Credentials, error) {
 	return func() *bus.Credentials { return made }, err
 }
 
-// busSecret reads a secret by which processes know each other on the bus.
-func busSecret(flag, file string) (string, error) {
-	secret, err := readSecret(file)
-	switch {
-	case err != nil:
+// busSecret reads a secret for the bus. It keeps the bytes as they are on disk,
+// because nodes of every version must derive the same keys from them.
+func (c *clusterConfig) busSecret(flag, name string) (string, error) {
+	file, err := input.ReadFile(name)
+	if file.Raw == nil { // a decoding error does not matter: the secret may be binary
 		return "", fmt.Errorf("--%s: %w", flag, err)
-	case len(secret) < minClusterSecret:
-		return "", fmt.Errorf("--%s: the secret must have at least %d bytes, got %d; `head -c 32 /dev/urandom | base64` makes one", flag, minClusterSecret, len(secret))
 	}
-	return secret, nil
+	secret, where := firstLine(file.Raw), fmt.Sprintf("--%s: %s: line 1", flag, name)
+	if len(secret) < minClusterSecret {
+		return "", fmt.Errorf("%s: the secret must have at least %d bytes, got %d; `head -c 32 /dev/urandom | base64` makes one", where, minClusterSecret, len(secret))
+	}
+	if secret != firstLine(file.Text) {
+		c.warnings = append(c.warnings, where+": the file has a byte order mark or is UTF-16; these bytes count as part of the secret, so every process needs an exact copy")
+	}
+	c.warnings = append(c.warnings, secretWarnings(secret, where)...)
+	return secret, checkSecret(secret, where)
 }
 
 // anyAddress says whether an address stands for all of the machine's.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -30,10 +31,11 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 	addr := fs.String("addr", "127.0.0.1:7379", "`host:port` of any node, for Redis clients")
 	user := fs.String("user", "", "`name` of the user; empty: default")
 	passwordFile := fs.String("password-file", "", "`file` with the user's password")
-	secure := fs.Bool("tls", false, "--addr is a --tls-addr")
+	var secure bool
+	fs.Var((*boolValue)(&secure), "tls", "--addr is a --tls-addr")
 	var t trust
 	t.flags(fs)
-	err := fs.Parse(args)
+	err := cmp.Or(missingValue(fs, args), fs.Parse(args))
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, clusterUsage)
@@ -50,7 +52,7 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 		}
 	}
 	option := rueidis.ClientOption{InitAddress: []string{*addr}, Username: *user, Password: password, ForceSingleClient: true, DisableCache: true}
-	if *secure || t != (trust{}) {
+	if secure || t != (trust{}) {
 		if option.TLSConfig, err = t.tlsConfig(); err != nil {
 			return err
 		}

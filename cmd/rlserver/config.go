@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
@@ -71,11 +72,12 @@ type config struct {
 
 	version bool
 
-	set          *flag.FlagSet // the flags these values belong to
-	typedSecrets []string      // the flags of secrets that the command line shows
-	roster       roster        // who may come in at the start
-	certs        *certificates // nil without TLS
-	machine      machine       // what it runs on
+	set          *flag.FlagSet         // the flags these values belong to
+	typedSecrets []string              // the flags of secrets that the command line shows
+	lines        map[string]configLine // the settings that the --config file decides
+	roster       roster                // who may come in at the start
+	certs        *certificates         // nil without TLS
+	machine      machine               // what it runs on
 }
 
 // flags declares every setting, with the default a bare `rlserver` runs with.
@@ -86,8 +88,6 @@ func (c *config) flags() *flag.FlagSet {
 	c.maxBulk = bytesValue(limits.MaxBulk)
 	c.maxQuery = bytesValue(limits.MaxQuery)
 	c.maxOutput = bytesValue(limits.MaxOutput)
-	c.maxClients = sockets.MaxClients
-	c.maxClientsPerAddr = sockets.MaxClientsPerAddr
 	c.handshakeTimeout = sockets.HandshakeTimeout
 	c.idleTimeout = sockets.IdleTimeout
 	c.commandTimeout = sockets.CommandTimeout
@@ -101,7 +101,7 @@ func (c *config) flags() *flag.FlagSet {
 	fs.StringVar(&c.addr, "addr", "127.0.0.1:7379", "`address` on which Redis clients are served; empty: none but that of --tls-addr")
 	fs.StringVar(&c.tlsAddr, "tls-addr", "", "`address` on which Redis clients are served over TLS; empty: none")
 	fs.StringVar(&c.adminAddr, "admin-addr", "127.0.0.1:8379", "`address` of the HTTP server with health, metrics and the status page; empty: none")
-	fs.BoolVar(&c.adminTLS, "admin-tls", false, "serve HTTP over TLS, with the same certificates as --tls-addr")
+	fs.Var((*boolValue)(&c.adminTLS), "admin-tls", "serve HTTP over TLS, with the same certificates as --tls-addr")
 	fs.StringVar(&c.adminHost, "admin-host", "", "further `names`, with commas between, by which the HTTP server may be called")
 	fs.StringVar(&c.nodeName, "node-name", "", "`name` of this node in replies and logs (default: the host's name)")
 
@@ -122,23 +122,23 @@ func (c *config) flags() *flag.FlagSet {
 	fs.Var(&c.diskReserve, "disk-reserve", "`bytes` of the disk that are left to others, the log of policies among them: with less buckets are no longer written")
 
 	fs.Var(&c.maxMemory, "max-memory", "most `bytes` of bucket state, logs included: 64mb, 1gb, ...; when it is full the buckets that forget least make room")
-	fs.BoolVar(&c.hugePages, "huge-pages", false, "keep buckets in memory pages of 2 MB where Linux has them: decisions among many keys take up to a third less CPU, the slowest ones longer on some virtual machines")
+	fs.Var((*boolValue)(&c.hugePages), "huge-pages", "keep buckets in memory pages of 2 MB where Linux has them: decisions among many keys take up to a third less CPU, the slowest ones longer on some virtual machines")
 	fs.Var((*durationValue)(&c.sweepIdle), "sweep-idle", "a bucket that is full and has been idle for this `time` is dropped")
-	fs.IntVar(&c.maxKey, "max-key", commands.DefaultMaxKey, "longest key in `bytes`")
-	fs.Int64Var(&c.maxLog, "max-log", limit.DefaultBounds().MaxLog, "largest limit, in `units`, that a sliding-log may have")
+	intVar(fs, &c.maxKey, "max-key", commands.DefaultMaxKey, "longest key in `bytes`")
+	intVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog, "largest limit, in `units`, that a sliding-log may have")
 
-	fs.Var((*countValue)(&c.maxClients), "max-clients", "most `connections` at once; fewer where the system lets the process open too few files")
-	fs.Var((*countValue)(&c.maxClientsPerAddr), "max-clients-per-addr", "most `connections` of one address that have not authenticated; 0: no bound")
+	intVar(fs, &c.maxClients, "max-clients", sockets.MaxClients, "most `connections` at once; fewer where the system lets the process open too few files")
+	intVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr, "most `connections` of one address that have not authenticated; 0: no bound")
 	fs.Var((*durationValue)(&c.idleTimeout), "idle-timeout", "a connection that asks nothing for this `time` is closed; 0: never")
 	fs.Var((*durationValue)(&c.commandTimeout), "command-timeout", "`time` in which a command that has begun to arrive must be complete")
 	fs.Var((*durationValue)(&c.writeTimeout), "write-timeout", "`time` in which a client must take its replies")
 	fs.Var((*durationValue)(&c.drainTimeout), "drain-timeout", "`time` that clients have to finish on SIGTERM")
 	fs.Var((*durationValue)(&c.shutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz returns 503, so that load balancers notice before the listeners close")
-	fs.IntVar(&c.maxArgs, "max-args", limits.MaxArgs, "most `arguments` of a command")
+	intVar(fs, &c.maxArgs, "max-args", limits.MaxArgs, "most `arguments` of a command")
 	fs.Var(&c.maxBulk, "max-bulk", "longest argument in `bytes`")
 	fs.Var(&c.maxQuery, "max-query", "most `bytes` of a command that is not complete")
 	fs.Var(&c.maxOutput, "max-output", "`bytes` of replies after which they are sent before more is read")
-	fs.IntVar(&c.maxBatch, "max-batch", limits.MaxBatch, "most `commands` answered in one write")
+	intVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "most `commands` answered in one write")
 
 	fs.Var(&c.loops, "loops", "`number` of event loops that serve clients without TLS, on Linux; auto: one for two cores; 0: a goroutine for each connection, as always with TLS, with --sync always and on other systems")
 
@@ -146,7 +146,7 @@ func (c *config) flags() *flag.FlagSet {
 	fs.Var(levelValue{&c.logLevel}, "log-level", "least `level` that is logged: debug, info, warn, error")
 
 	fs.String("config", "", "`file` of lines `name value`, named as these flags")
-	fs.BoolVar(&c.version, "version", false, "print the version and exit")
+	fs.Var((*boolValue)(&c.version), "version", "print the version and exit")
 	return fs
 }
 
@@ -157,7 +157,8 @@ func parseConfig(args []string, getenv func(string) string, help io.Writer) (*co
 	fs := c.flags()
 	c.set = fs
 	fs.SetOutput(io.Discard)
-	typed, err := readSettings(fs, args, getenv)
+	typed, lines, err := readSettings(fs, args, getenv)
+	c.lines = lines
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		usage(help, fs)
@@ -170,6 +171,9 @@ func parseConfig(args []string, getenv func(string) string, help io.Writer) (*co
 			c.typedSecrets = append(c.typedSecrets, "--"+name)
 		}
 	}
+	for _, word := range []*string{&c.logFormat, &c.cluster.role, &c.cluster.onError} {
+		*word = strings.ToLower(strings.TrimSpace(*word))
+	}
 	if c.nodeName == "" {
 		var unnamed error
 		c.nodeName, unnamed = os.Hostname()
@@ -177,7 +181,7 @@ func parseConfig(args []string, getenv func(string) string, help io.Writer) (*co
 			err = errors.Join(err, fmt.Errorf("no host name (set --node-name): %w", unnamed))
 		}
 	}
-	if err := errors.Join(err, c.validate()); err != nil {
+	if err := errors.Join(err, c.withLines(c.validate())); err != nil {
 		return nil, fmt.Errorf("%w\nrlserver --help lists what can be set", err)
 	}
 	return &c, nil
@@ -205,11 +209,12 @@ func usage(w io.Writer, fs *flag.FlagSet) {
 
 Usage:
   rlserver [flags]         serve
-  rlserver policies ...    read and change the policies of a running server
+  rlserver check [flags]   validate the configuration and its files, and exit
+  rlserver policies ...    check a policy file, apply it, or export the policies
   rlserver cluster ...     watch slots move, recover a cluster that lost its majority
   rlserver inspect FILE    print a file of buckets for people
 
-Each of the others has a --help of its own. The flags:
+policies, cluster and inspect have their own --help. The flags:
 
 `, filepath.Base(fs.Name()))
 	fs.SetOutput(w)

@@ -47,11 +47,41 @@ wins over the environment, the environment over the file.
     RLSERVER_MAX_MEMORY=64mb rlserver
     rlserver --config rlserver.conf        # with a line: max-memory 64mb
 
-In the file a `+"`#`"+` begins a comment, at the start of a line or behind a space, so
-secrets belong into files of their own. A flag or a line that is unknown, and any
-value out of range, is refused at the start, with every mistake named; an unknown
-or empty environment variable is ignored. In the file `+"`\"\"`"+` is an empty value. Sizes are
-bytes, or end in kb, mb or gb; times are written 500ms, 10s, 5m.
+An unknown flag or line, a missing value, or a value out of range stops the start.
+The error lists every mistake, with its file and line. Unknown and empty environment
+variables are ignored; an empty one that controls access causes a warning.
+
+## Checking a configuration
+
+    rlserver check --config rlserver.conf
+
+This validates the settings and reads the password, ACL, secret and certificate files
+that they name. It prints warnings, and exits with 1 on an error. It opens no port and
+does not read the data in `+"`--dir`"+`, so it can run beside a server.
+
+## Files
+
+Files may be UTF-8 or UTF-16, with or without a byte order mark, with the line ends of any
+system, and up to 16 MiB long. Only cluster and gateway secrets are not decoded:
+every process needs the same bytes.
+
+In the configuration file, spaces or tabs separate the name from the value. Only a boolean
+setting may have no value. A `+"`#`"+` at the start of a line or after white space starts a
+comment. Quotes and escapes work as in redis.conf, and `+"`\"\"`"+` is an empty value. Clients may
+also send a password as it is written in the file, with its quotes.
+
+## Values
+
+Flags, variables, the configuration file and policy files share these forms:
+
+| kind | examples | notes |
+|---|---|---|
+| duration | 500ms, 1.5s, 1h30m, 1d, 90 | The units are d, h, m, s, ms, us and ns. A plain number is seconds. |
+| whole number | 1000, 1_000, 1000.0, 1e3, 0x3e8 | 1,000 and 1.000 are refused as ambiguous. |
+| size | 1048576, 64kb, 1.5gb | 1kb is 1024 bytes and 1k is 1000, as in Redis. |
+| boolean | true, yes, on, 1; false, no, off, 0 | Case does not matter. A flag takes the form --redirect=no. |
+
+## Settings
 
 Two nodes on one machine need two `+"`--addr`"+` and two `+"`--admin-addr`"+`: the second
 would do without its HTTP door, and warn.

@@ -29,7 +29,7 @@ func (c *clusterConfig) validateGateway() []error {
 		return append(errs, fmt.Errorf("--role gateway needs --gateway-secret-file, with the same secret as the members' own, or --bus-cert"))
 	}
 	var err error
-	if c.gatewaySecret, err = busSecret("gateway-secret-file", c.gatewayFile); err != nil {
+	if c.gatewaySecret, err = c.busSecret("gateway-secret-file", c.gatewayFile); err != nil {
 		errs = append(errs, err)
 	}
 	return errs

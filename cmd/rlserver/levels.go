@@ -18,6 +18,10 @@ func (l levelValue) String() string {
 }
 
 func (l levelValue) Set(text string) error {
+	text = strings.TrimSpace(text)
+	if ours, err := levelFromRedis(text); err == nil {
+		text = ours
+	}
 	if err := l.level.UnmarshalText([]byte(text)); err != nil {
 		return errors.New("want debug, info, warn or error")
 	}

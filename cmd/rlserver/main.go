@@ -43,6 +43,10 @@ func run(ctx context.Context, m machine, args []string, getenv func(string) stri
 	if len(args) > 0 && args[0] == "policies" {
 		return policiesCommand(ctx, args[1:], shell{getenv, os.Stdin, stdout}, stderr)
 	}
+	checkOnly := len(args) > 0 && args[0] == "check"
+	if checkOnly {
+		args = args[1:]
+	}
 	cfg, err := parseConfig(args, getenv, stdout)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -51,6 +55,9 @@ func run(ctx context.Context, m machine, args []string, getenv func(string) stri
 		return report(stderr, err)
 	case cfg.version:
 		fmt.Fprintf(stdout, "rlserver %s\n", version)
+		return 0
+	case checkOnly:
+		printCheck(cfg, stdout, stderr)
 		return 0
 	}
 	log := openLogs(stderr, cfg.logFormat, &cfg.logLevel)

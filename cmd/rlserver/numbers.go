@@ -2,15 +2,17 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/snapshot"
 )
 
-// durationValue is a flag of time, written as Go does: 1500ms, 1s, 5m, 1h30m.
+// durationValue is a flag that input.Duration reads.
 type durationValue time.Duration
 
 func (d *durationValue) String() string {
@@ -24,26 +26,55 @@ func (d *durationValue) String() string {
 }
 
 func (d *durationValue) Set(text string) error {
-	span, err := time.ParseDuration(text)
+	span, err := input.Duration(text)
 	if err != nil {
-		return errors.New("want a time such as 1500ms, 1s, 5m or 1h")
+		return err
 	}
 	*d = durationValue(span)
 	return nil
 }
 
-// countValue is a flag of a whole number.
-type countValue int
+// intValue is a flag that input.Int reads.
+type intValue[T int | int64] struct{ n *T }
 
-func (c *countValue) String() string { return strconv.Itoa(int(*c)) }
+func intVar[T int | int64](fs *flag.FlagSet, n *T, name string, value T, usage string) {
+	*n = value
+	fs.Var(intValue[T]{n}, name, usage)
+}
 
-func (c *countValue) Set(text string) error {
-	n, err := strconv.Atoi(text)
-	if err != nil {
+func (v intValue[T]) String() string {
+	if v.n == nil { // package flag prints the zero value
+		return "0"
+	}
+	return strconv.FormatInt(int64(*v.n), 10)
+}
+
+func (v intValue[T]) Set(text string) error {
+	n, err := input.Int(text)
+	if err != nil || int64(T(n)) != n {
 		return errors.New("want a whole number")
 	}
-	*c = countValue(n)
+	*v.n = T(n)
 	return nil
+}
+
+// boolValue is a flag that input.Bool reads. Without a value, it is true.
+type boolValue bool
+
+func (b *boolValue) IsBoolFlag() bool { return true }
+func (b *boolValue) String() string   { return strconv.FormatBool(bool(*b)) }
+
+func (b *boolValue) Set(text string) error {
+	value, err := input.Bool(text)
+	if err == nil {
+		*b = boolValue(value)
+	}
+	return err
+}
+
+func isBool(f *flag.Flag) bool {
+	_, ok := f.Value.(*boolValue)
+	return ok
 }
 
 // loopsValue is the flag of how many event loops there are; auto, below 0, leaves
@@ -60,9 +91,9 @@ func (l *loopsValue) String() string {
 }
 
 func (l *loopsValue) Set(text string) error {
-	n, err := strconv.Atoi(text)
+	n, err := input.Int(text)
 	switch {
-	case text == "auto":
+	case strings.EqualFold(text, "auto"):
 		n = autoLoops
 	case err != nil || n < 0:
 		return errors.New("want a whole number or auto")
@@ -102,12 +133,14 @@ func (s *syncValue) String() string {
 }
 
 func (s *syncValue) Set(text string) error {
-	every, err := time.ParseDuration(text)
+	every, err := input.Duration(text)
 	switch {
 	case strings.EqualFold(text, "always"):
 		*s = syncValue(snapshot.SyncAlways)
-	case strings.EqualFold(text, "off"):
+	case strings.EqualFold(text, "off"), strings.EqualFold(text, "no"): // no and everysec are Redis' words
 		*s = syncValue(snapshot.SyncOff)
+	case strings.EqualFold(text, "everysec"):
+		*s = syncValue(time.Second)
 	case err != nil || every < minSync || every > maxSync:
 		return errors.New("want a time from 100ms to 1h, always or off")
 	default:

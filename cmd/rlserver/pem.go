@@ -3,9 +3,7 @@ package main
 import (
 	"bytes"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -25,18 +23,21 @@ type fromPEM[T any] struct {
 
 // pemFiles are the contents of the three files. They are compared rather than
 // the files' times: they are a few kilobytes, and a time can be set back.
-type pemFiles struct{ cert, key, ca []byte }
+type pemFiles struct {
+	cert, key, ca []byte
+	damage        []error // parts of the files that cannot be used
+}
 
 // reload loads the files if they changed; it says whether they did. What does
 // not load leaves the old ones in use.
 func (f *fromPEM[T]) reload() (changed bool, err error) {
-	files, err := f.read()
+	files, err := readPEMFiles(f.certFile, f.keyFile, f.caFile)
 	if err != nil || files.equal(f.loaded) {
 		return false, err
 	}
 	made, err := f.build(files)
 	if err != nil {
-		return false, err
+		return false, files.explain(err)
 	}
 	_, until, err := files.valid()
 	if err != nil {
@@ -46,16 +47,6 @@ func (f *fromPEM[T]) reload() (changed bool, err error) {
 	f.until.Store(until.Unix())
 	f.loaded = files
 	return true, nil
-}
-
-func (f *fromPEM[T]) read() (files pemFiles, err error) {
-	var errs [3]error
-	files.cert, errs[0] = os.ReadFile(f.certFile)
-	files.key, errs[1] = os.ReadFile(f.keyFile)
-	if f.caFile != "" {
-		files.ca, errs[2] = os.ReadFile(f.caFile)
-	}
-	return files, errors.Join(errs[:]...)
 }
 
 // expires is when the certificate in use ends.

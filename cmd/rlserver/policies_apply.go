@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 
 	"github.com/rlserver/rlserver/limit"
@@ -34,16 +32,15 @@ given. All changes are made at once or none is; they are listed: + is a new
 policy, - one that goes, ~ one that changes.
 `
 
-// maxPolicySet is the longest file in bytes; the server takes no more.
-const maxPolicySet = 16 << 20
-
 // applyPolicies is `rlserver policies apply`.
-func applyPolicies(ctx context.Context, args []string, sh shell) error {
+func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer) error {
 	var server remote
 	fs := flag.NewFlagSet("rlserver policies apply", flag.ContinueOnError)
 	server.flags(fs)
-	dryRun := fs.Bool("dry-run", false, "list the changes, and change nothing")
-	keep := fs.Bool("keep", false, "keep the policies that the file does not name")
+	var dryRun bool
+	fs.Var((*boolValue)(&dryRun), "dry-run", "list the changes, and change nothing")
+	var keep bool
+	fs.Var((*boolValue)(&keep), "keep", "keep the policies that the file does not name")
 	files, err := parsePoliciesFlags(fs, args, applyUsage, sh.stdout)
 	if err != nil {
 		return err
@@ -51,10 +48,15 @@ func applyPolicies(ctx context.Context, args []string, sh shell) error {
 	if len(files) != 1 {
 		return fmt.Errorf("apply: want one FILE, or - for standard input, got %d", len(files))
 	}
+	var file policyFile
 	var changes []string
 	if err = server.open(fs, sh.getenv); err == nil {
 		defer server.close()
-		changes, err = server.apply(ctx, files[0], sh.stdin, *dryRun, *keep)
+		// The server checks its own --max-log.
+		file, err = readPolicyFile(files[0], sh.stdin, limit.Bounds{MaxLog: limit.MaxUnits})
+	}
+	if err == nil {
+		changes, err = server.apply(ctx, file, dryRun, keep)
 	}
 	switch {
 	case errors.Is(err, policy.ErrOutcomeUnknown):
@@ -62,61 +64,27 @@ func applyPolicies(ctx context.Context, args []string, sh shell) error {
 	case err != nil:
 		return fmt.Errorf("apply: %w\nNothing was changed", err)
 	}
-	printChanges(sh.stdout, changes, *dryRun)
+	file.printWarnings(stderr)
+	printChanges(sh.stdout, changes, dryRun)
 	return nil
 }
 
 // apply returns the changes that the server made, or would make.
-func (r *remote) apply(ctx context.Context, file string, stdin io.Reader, dryRun, keep bool) ([]string, error) {
-	text, err := readPolicySet(file, stdin)
-	if err != nil {
-		return nil, err
-	}
-	// One bound is the server's own, --max-log: it is not checked here.
-	if _, err := policy.ReadSet(bytes.NewReader(text), limit.Bounds{MaxLog: limit.MaxUnits}); err != nil {
-		return nil, fmt.Errorf("%s: %w", fileName(file), err)
-	}
+func (r *remote) apply(ctx context.Context, file policyFile, dryRun, keep bool) ([]string, error) {
 	answer, err := r.ask(ctx, request{
 		method:  http.MethodPut,
 		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}, "keep": {strconv.FormatBool(keep)}},
-		body:    text,
+		body:    file.text,
 		changes: !dryRun,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", fileName(file), err)
+		return nil, fmt.Errorf("%s: %w", file.name, err)
 	}
 	var made struct{ Changes []string }
 	if json.Unmarshal(answer, &made) != nil || made.Changes == nil {
 		return nil, r.foreign(!dryRun)
 	}
 	return made.Changes, nil
-}
-
-func readPolicySet(file string, stdin io.Reader) ([]byte, error) {
-	from := stdin
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close() //nolint:errcheck // it was only read
-		from = f
-	}
-	text, err := io.ReadAll(io.LimitReader(from, maxPolicySet+1))
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("%s cannot be read: %w", fileName(file), err)
-	case len(text) > maxPolicySet:
-		return nil, fmt.Errorf("%s is longer than %d bytes, the most that the server takes at once: apply parts of it with --keep", fileName(file), maxPolicySet)
-	}
-	return text, nil
-}
-
-func fileName(file string) string {
-	if file == "-" {
-		return "standard input"
-	}
-	return file
 }
 
 // printChanges prints a line for each change, and one that counts them.

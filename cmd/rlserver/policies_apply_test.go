@@ -37,17 +37,17 @@ func TestApplyBadFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"policies:\n- {name: a, limit: 1, window: 1s}\n- {name: b, limit: 0, window: 1s}\n": "limits.yaml: policies[1] (line 3): limit must be",
 		document("a 1", "a 2"):                "limits.yaml: policies[1] (line 3): policy \"a\" is in the document twice",
-		"policies:\n  - {name: a\n":           "limits.yaml: yaml: line",
+		"policies:\n  - {name: a\n":           "limits.yaml: line 2: invalid YAML",
 		"policies:\n- {name: a, limt: 1}\n":   `policies[0] (line 2): "limt" is no field of a policy`,
-		`{"policies": [{"name": "a"}]}`:       "limits.yaml: policies[0]: ",
-		"":                                    "limits.yaml: the document is empty",
-		strings.Repeat("#", maxPolicySet+1):   "limits.yaml is longer than 16777216 bytes",
-		"policies: []\nother: 1\n":            "limits.yaml: the document must be a mapping with one field",
+		`{"policies": [{"name": "a"}]}`:       "limits.yaml: policies[0] (line 1): ",
+		"":                                    "limits.yaml: line 1: the document is empty",
+		strings.Repeat("#", 16<<20+1):         "limits.yaml is longer than 16777216 bytes",
+		"policies: []\nother: 1\n":            "limits.yaml: line 2: the document must be a mapping with one field",
 		"policies: [{name: \"a\\u001b[2J\"}]": "limits.yaml: policies[0] (line 1): ",
 	} {
 		h.run(t, "", "apply", written(t, "limits.yaml", text)).expect(t, 1, "", want)
 	}
-	h.run(t, "nonsense", "apply", "-").expect(t, 1, "", "standard input: the document must be a mapping")
+	h.run(t, "nonsense", "apply", "-").expect(t, 1, "", "standard input: line 1: the document must be a mapping")
 	h.run(t, "", "apply", "no-such-file.yaml").expect(t, 1, "", "no-such-file.yaml")
 	// Only the server knows its --max-log.
 	h.run(t, "policies: [{name: a, limit: 200000, window: 1s, algo: sliding-log}]", "apply", "-").
@@ -59,8 +59,8 @@ func TestApplyBadFile(t *testing.T) {
 
 func TestPolicyCommandLine(t *testing.T) {
 	for words, want := range map[string]string{
-		"":                                      "want apply or export",
-		"aply":                                  `want apply or export, got "aply"`,
+		"":                                      "want check, apply or export",
+		"aply":                                  `want check, apply or export, got "aply"`,
 		"apply":                                 "want one FILE",
 		"apply a b":                             "want one FILE, or - for standard input, got 2",
 		"apply --dryrun -":                      "rlserver policies apply --help lists the flags",

@@ -20,7 +20,7 @@ type shell struct {
 // policiesCommand is `rlserver policies`, which reads and changes the policies
 // of a running server. It returns the exit code, which policiesExits explains.
 func policiesCommand(ctx context.Context, args []string, sh shell, stderr io.Writer) int {
-	err := runPolicies(ctx, args, sh)
+	err := runPolicies(ctx, args, sh, stderr)
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -38,35 +38,41 @@ Exit codes:
   2  the outcome is unknown: the request was sent, and no certain answer came
 `
 
-const policiesUsage = `rlserver policies: read and change the policies of a running server
+const policiesUsage = `rlserver policies: check a policy file, apply it, or export the policies
 
 Usage:
+  rlserver policies check [flags] FILE    validate the file; needs no server
   rlserver policies apply [flags] FILE    make the file's policies those of the server
   rlserver policies export [flags]        print the server's policies as such a file
 
-rlserver policies apply --help and rlserver policies export --help list the flags.
+Each command lists its flags with --help.
 ` + policiesExits
 
-func runPolicies(ctx context.Context, args []string, sh shell) error {
+func runPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer) error {
 	if len(args) == 0 {
-		return errors.New("want apply or export; rlserver policies --help tells more")
+		return errors.New("want check, apply or export; rlserver policies --help tells more")
 	}
 	switch args[0] {
+	case "check":
+		return checkPolicies(args[1:], sh, stderr)
 	case "apply":
-		return applyPolicies(ctx, args[1:], sh)
+		return applyPolicies(ctx, args[1:], sh, stderr)
 	case "export":
 		return exportPolicies(ctx, args[1:], sh)
 	case "help", "-h", "-help", "--help":
 		fmt.Fprint(sh.stdout, policiesUsage)
 		return nil
 	}
-	return fmt.Errorf("want apply or export, got %q; rlserver policies --help tells more", args[0])
+	return fmt.Errorf("want check, apply or export, got %q; rlserver policies --help tells more", args[0])
 }
 
 // parsePoliciesFlags returns the words that are no flags; flags may stand on
 // both sides of them. Asked for help, it prints about and the flags, and
 // returns flag.ErrHelp.
 func parsePoliciesFlags(fs *flag.FlagSet, args []string, about string, stdout io.Writer) (words []string, err error) {
+	if err := missingValue(fs, args); err != nil {
+		return nil, err
+	}
 	fs.SetOutput(io.Discard)
 	for {
 		err := fs.Parse(args)

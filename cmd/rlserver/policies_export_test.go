@@ -81,7 +81,7 @@ func TestExportOfOldPolicies(t *testing.T) {
 	defer s.Close()
 	out := runPolicyWords(t, nil, "", "export", "--url", s.URL)
 	out.expect(t, 0, "endpoint: HEAD /a", "")
-	runPolicyWords(t, nil, out.stdout, "apply", "--url", s.URL, "-").expect(t, 1, "", `policies[0] (line 2): ENDPOINT cannot name HEAD`)
+	runPolicyWords(t, nil, out.stdout, "apply", "--url", s.URL, "-").expect(t, 1, "", `policies[0] (line 5): ENDPOINT cannot name HEAD`)
 }
 
 // A server that is none, or an endless one, prints nothing.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -126,13 +125,13 @@ func (t *trust) flags(fs *flag.FlagSet) {
 func (t *trust) tlsConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if t.ca != "" {
-		text, err := os.ReadFile(t.ca)
+		files, err := readPEMFiles("", "", t.ca)
 		if err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("--ca %s: %w", t.ca, errNoCertificate)
+		if !config.RootCAs.AppendCertsFromPEM(files.ca) {
+			return nil, fmt.Errorf("--ca %s: %w", t.ca, files.explain(errNoCertificate))
 		}
 	}
 	switch {
@@ -141,9 +140,13 @@ func (t *trust) tlsConfig() (*tls.Config, error) {
 	case t.cert == "" || t.key == "":
 		return nil, errors.New("--cert and --key need each other")
 	}
-	pair, err := tls.LoadX509KeyPair(t.cert, t.key)
+	files, err := readPEMFiles(t.cert, t.key, "")
 	if err != nil {
-		return nil, fmt.Errorf("--cert %s, --key %s: %w", t.cert, t.key, err)
+		return nil, fmt.Errorf("--cert, --key: %w", err)
+	}
+	pair, err := tls.X509KeyPair(files.cert, files.key)
+	if err != nil {
+		return nil, fmt.Errorf("--cert %s, --key %s: %w", t.cert, t.key, files.explain(err))
 	}
 	config.Certificates = []tls.Certificate{pair}
 	return config, nil

@@ -53,6 +53,9 @@ func (r *reloader) users() {
 		r.log.Error("the new users cannot be used; the old ones stay", "err", err)
 		return
 	}
+	for _, warning := range r.access.current.Load().warnings {
+		warnOfSetting(r.log, warning)
+	}
 	cut := r.kill(func(client resp.ClientInfo) bool { return client.User != "" && changed(client.User) })
 	r.log.Info("users reloaded", "users", len(r.access.users().Names()), "connections-cut", cut)
 }

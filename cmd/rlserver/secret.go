@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // hidden is shown instead of a secret that is set.
@@ -31,25 +29,43 @@ func (s *secretValue) Set(text string) error {
 	return nil
 }
 
-// readSecret returns the first line of a file, without what ends the line.
-func readSecret(file string) (string, error) {
-	f, err := os.Open(file)
+// readSecret returns the first line of a password file.
+func readSecret(name string) (string, error) {
+	secret, _, err := readSecretForms(name)
+	return secret, err
+}
+
+// readSecretForms returns the first line of a password file, decoded and as it is
+// on disk. The two differ if the file has a byte order mark, for example.
+func readSecretForms(name string) (decoded, written string, err error) {
+	file, err := input.ReadFile(name)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	defer f.Close() //nolint:errcheck // it was only read
-	const lineEnd = 2
-	line, err := bufio.NewReader(io.LimitReader(f, maxSecret+lineEnd+1)).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return "", fmt.Errorf("%s: %w", file, err)
+	decoded, _, _ = strings.Cut(string(file.Text), "\n")
+	return decoded, firstLine(file.Raw), checkSecret(decoded, name+": line 1")
+}
+
+// firstLine returns the bytes before the first line end.
+func firstLine(raw []byte) string {
+	line, _, _ := strings.Cut(string(raw), "\n")
+	return strings.TrimSuffix(line, "\r")
+}
+
+// secretWarnings returns a warning if a secret probably has unintended characters.
+func secretWarnings(secret, where string) []string {
+	switch {
+	case strings.Trim(secret, " \t\r\n\"'") != secret:
+		return []string{where + ": the secret starts or ends with white space or a quote, which counts as part of it"}
+	case input.IsTemplate(secret):
+		return []string{where + ": the secret looks like a template variable that was not replaced"}
 	}
-	line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
-	return line, checkSecret(line, file)
+	return nil
 }
 
 func checkSecret(secret, where string) error {
 	switch {
-	case secret == "":
+	case strings.TrimSpace(secret) == "":
 		return fmt.Errorf("%s: the password is empty", where)
 	case len(secret) > maxSecret:
 		return fmt.Errorf("%s: the password has more than %d bytes", where, maxSecret)

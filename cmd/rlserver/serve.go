@@ -48,8 +48,8 @@ func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.
 	if cfg.hugePages {
 		go useHugePages(ctx)
 	}
+	cfg.logWarnings(log)
 	go reload(ctx, cfg, p.access, p.node, hangup, log)
-	cfg.warnOfSecrets(log)
 	cfg.warnOfFiles(log)
 
 	var shut <-chan error // nil: the doors were not opened yet
@@ -75,6 +75,7 @@ func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.
 			serveDoors()
 		case <-loaded:
 			loaded = nil
+			warnOfPolicies(p.policies.View(), log)
 			log.Info("ready", p.describe(cfg, doors, side)...)
 		case <-patience.C:
 			if why := p.watch.joined(); why != nil {
@@ -94,12 +95,6 @@ func serve(ctx context.Context, cfg *config, hangup <-chan os.Signal, log *slog.
 			cancel()
 			return p.end(ctx, doors, side, log)
 		}
-	}
-}
-
-func (c *config) warnOfSecrets(log *slog.Logger) {
-	for _, name := range c.typedSecrets {
-		log.Warn("a secret on the command line can be read by everybody on this machine", "flag", name, "remedy", name+"-file")
 	}
 }
 

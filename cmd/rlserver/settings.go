@@ -4,11 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
-	"slices"
 	"strings"
-
-	"github.com/peterbourgon/ff/v3"
 )
 
 // settings fills a flag set from the command line, the environment and the
@@ -18,23 +14,25 @@ type settings struct {
 	fs     *flag.FlagSet
 	getenv func(string) string
 
-	given map[string]bool // by what wins over the source that is being read
+	given map[string]bool       // by what wins over the source that is being read
+	lines map[string]configLine // the settings that were taken from the file
 	errs  []error
 }
 
-// readSettings returns the names of the flags that stood on the command line.
+// readSettings returns the names of the flags on the command line, and the lines
+// of the file that took effect.
 // Asking for help is the only mistake it returns alone, as flag.ErrHelp.
-func readSettings(fs *flag.FlagSet, args []string, getenv func(string) string) (typed map[string]bool, err error) {
-	s := &settings{fs: fs, getenv: getenv}
+func readSettings(fs *flag.FlagSet, args []string, getenv func(string) string) (typed map[string]bool, lines map[string]configLine, err error) {
+	s := &settings{fs: fs, getenv: getenv, lines: map[string]configLine{}}
 	if err := s.readArgs(args); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	typed = s.names()
 	s.given = typed
 	s.readEnvironment()
 	s.given = s.names()
 	s.readFile(fs.Lookup("config").Value.String())
-	return typed, errors.Join(s.errs...)
+	return typed, s.lines, errors.Join(s.errs...)
 }
 
 func (s *settings) bad(format string, a ...any) { s.errs = append(s.errs, fmt.Errorf(format, a...)) }
@@ -50,11 +48,14 @@ func (s *settings) readArgs(args []string) error {
 		}
 		read := rest[:len(rest)-s.fs.NArg()]
 		rest = s.fs.Args()
-		if err != nil {
-			s.restore(read)
+		s.errs = append(s.errs, missingValue(s.fs, read))
+		if err != nil && strings.HasPrefix(err.Error(), "bad flag syntax") {
+			// Package flag does not consume this word, and its error would quote the value.
+			err = fmt.Errorf("word %d after rlserver is not a flag; write --name value or --name=value", len(args)-len(rest)+1)
+			rest = rest[1:]
 		}
 		if err == nil && len(rest) > 0 {
-			err = errors.New("unexpected argument: the first word behind rlserver must be a flag, policies, cluster or inspect")
+			err = errors.New("unexpected argument: the first word behind rlserver must be a flag, check, policies, cluster or inspect")
 			if word := len(args) - len(rest) + 1; word > 1 { // it could be a password, and is not repeated
 				err = fmt.Errorf("unexpected argument: word %d behind rlserver is no flag; one that is true or false is written --flag=false", word)
 			}
@@ -76,63 +77,35 @@ func (s *settings) readEnvironment() {
 		// RLSERVER_VERSION is what images call the version they hold.
 		name := environment(f.Name)
 		if value := s.getenv(name); value != "" && !s.given[f.Name] && f.Name != "version" {
-			s.set(f, value, name)
+			s.errs = append(s.errs, s.set(f, value, name))
 		}
 	})
 }
 
-func (s *settings) readFile(name string) {
-	if name == "" {
-		return
-	}
-	file, err := os.Open(name)
-	if err != nil {
-		s.bad("--config: %w", err)
-		return
-	}
-	defer file.Close() //nolint:errcheck // it was only read
-	seen := make(map[string]bool)
-	err = ff.PlainParser(file, func(setting, value string) error {
-		f := s.fs.Lookup(setting)
-		if value == `""` { // as in redis.conf
-			value = ""
-		}
-		switch {
-		case f == nil || setting == "config" || setting == "version":
-			s.bad("%s: there is no setting %q", name, setting)
-		case seen[setting]:
-			s.bad("%s: %s stands twice", name, setting)
-		case !s.given[setting]:
-			s.set(f, value, name+": "+setting)
-		}
-		seen[setting] = true
-		return nil
-	})
-	if err != nil {
-		s.bad("--config %s: %w", name, err)
-	}
-}
-
-func (s *settings) set(f *flag.Flag, value, where string) {
-	if err := s.fs.Set(f.Name, value); err != nil {
-		s.bad("invalid value %q for %s: %w", value, where, err)
-		_ = f.Value.Set(f.DefValue) // see restore
-	}
-}
-
-// restore gives the last flag among words its default again: one that was
-// refused is left at 0, which may look like a further mistake.
-func (s *settings) restore(words []string) {
-	for _, word := range slices.Backward(words) {
+// missingValue returns an error if a flag has taken the next flag as its value.
+// That happens when a shell variable is empty, as in --password $UNSET --redirect.
+func missingValue(fs *flag.FlagSet, args []string) error {
+	lookup := func(word string) *flag.Flag {
 		if !strings.HasPrefix(word, "-") {
-			continue
+			return nil
 		}
-		name, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
-		if f := s.fs.Lookup(name); f != nil {
-			_ = f.Value.Set(f.DefValue)
-		}
-		return
+		return fs.Lookup(strings.TrimLeft(word, "-"))
 	}
+	for i := 1; i < len(args); i++ {
+		name, _, _ := strings.Cut(args[i], "=")
+		if f, next := lookup(args[i-1]), lookup(name); f != nil && !isBool(f) && next != nil {
+			return fmt.Errorf("--%s has no value: the next word is the flag --%s", f.Name, next.Name)
+		}
+	}
+	return nil
+}
+
+// set gives a flag its value. The error calls the setting name.
+func (s *settings) set(f *flag.Flag, value, name string) error {
+	if err := s.fs.Set(f.Name, value); err != nil {
+		return fmt.Errorf("invalid value %q for %s: %w", value, name, err)
+	}
+	return nil
 }
 
 // names are the flags that were set so far.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
@@ -157,7 +158,7 @@ func bytesToRedis(text string) string {
 
 // secondsToRedis rounds up: 0 would be no timeout.
 func secondsToRedis(text string) string {
-	span, err := time.ParseDuration(text)
+	span, err := input.Duration(text)
 	if err != nil {
 		return text
 	}

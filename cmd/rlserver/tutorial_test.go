@@ -123,7 +123,7 @@ func newReader(t *testing.T) *reader {
 	}
 	for name, script := range map[string]string{
 		"redis-cli": fmt.Sprintf(`exec '%s' -h %s --no-raw "$@"`, cli, r.address),
-		"rlserver": fmt.Sprintf(`if [ "$1" = policies ]; then
+		"rlserver": fmt.Sprintf(`if [ "$1" = policies ] && [ "$2" != check ]; then
 	verb=$2; shift 2
 	set -- policies "$verb" --url http://%s:8379 "$@"
 fi

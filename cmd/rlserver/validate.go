@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
@@ -23,6 +24,7 @@ func (c *config) validate() error {
 	errs = append(errs, c.checkDoors(c.roster.users)...)
 	errs = append(errs, c.checkTLS()...)
 	errs = append(errs, c.cluster.validate(c.addr)...)
+	errs = append(errs, c.checkSameAddresses()...)
 	return errors.Join(errs...)
 }
 
@@ -94,6 +96,11 @@ func (c *config) checkSecrets() (errs []error) {
 			}
 		}
 	}
+	for _, name := range []string{"password-file", "admin-password-file", "acl-file"} {
+		if c.isSet(name) && c.set.Lookup(name).Value.String() == "" {
+			bad("--%s has no value; name a file or remove the setting", name)
+		}
+	}
 	return errs
 }
 
@@ -116,14 +123,34 @@ func (c *config) checkDoors(users *commands.Users) (errs []error) {
 		if door.addr == "" {
 			continue
 		}
-		host, _, err := net.SplitHostPort(door.addr)
+		host, ok := hostOf(door.addr)
 		switch {
-		case err != nil:
+		case !ok:
 			errs = append(errs, fmt.Errorf("--%s %q is no host:port", door.flag, door.addr))
 		case !loopback(host) && !door.safe && users != nil && !users.Protected():
 			errs = append(errs, fmt.Errorf("--%s %s would be open to the network, and nobody there needs a password: "+
 				"set --password-file or --acl-file, or listen on a loopback address such as 127.0.0.1, or %s", door.flag, door.addr, door.without))
 		}
+	}
+	return errs
+}
+
+// checkSameAddresses refuses two listeners with the same address.
+func (c *config) checkSameAddresses() (errs []error) {
+	names := []string{"addr", "tls-addr"}
+	if c.isSet("admin-addr") { // if the default is taken, the server only warns
+		names = append(names, "admin-addr")
+	}
+	if c.cluster.member() {
+		names = append(names, "bus-addr")
+	}
+	used := map[string]string{}
+	for _, name := range names {
+		addr := c.set.Lookup(name).Value.String()
+		if other := used[addr]; other != "" && addr != "" && !strings.HasSuffix(addr, ":0") {
+			errs = append(errs, fmt.Errorf("--%s and --%s are both %s; each needs its own port", name, other, addr))
+		}
+		used[addr] = name
 	}
 	return errs
 }
@@ -150,6 +177,17 @@ func (c *config) checkTLS() (errs []error) {
 	}
 	c.certs = certs
 	return errs
+}
+
+// hostOf returns the host of a host:port, and reports whether the address is valid.
+// It refuses an empty port, because the system would choose a random one.
+func hostOf(addr string) (host string, ok bool) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil || port == "" || strings.ContainsAny(host, " \t/") {
+		return "", false
+	}
+	_, err = net.LookupPort("tcp", port)
+	return host, err == nil
 }
 
 // loopback says whether host can only be reached from this machine.

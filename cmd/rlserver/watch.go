@@ -59,10 +59,8 @@ func newWatch(n *node, joined func() error, now func() int64) *watch {
 // commandEvents counts and logs what commands meet.
 func (w *watch) commandEvents(log *slog.Logger) commands.Events {
 	return commands.Events{
-		PolicyWarning: func(name, warning string) {
-			log.Warn("a policy may not do what is meant", "policy", oneLine(name), "warning", warning)
-		},
-		Decided: w.latency.Observe,
+		PolicyWarning: func(name, warning string) { warnOfPolicy(log, name, warning) },
+		Decided:       w.latency.Observe,
 		Fallback: func(how policy.OnError, why error) {
 			log.Warn("a request was answered without its owner", "answer", fallbackName(how), "err", why)
 		},

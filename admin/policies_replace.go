@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// replace sets all policies at once. It answers {"changes": ["+ ...", ...]},
+// which with ?dry_run=true is what it would do. The reply also lists warnings.
+func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
+	dryRun, err1 := boolParameter(r, "dry_run")
+	keep, err2 := boolParameter(r, "keep")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout)) // else the client goes without an answer
+	body, err := readBody(w, r, maxSetBody)
+	if err != nil {
+		return err
+	}
+	set, found, err := policy.CheckSet(bytes.NewReader(body), h.Bounds())
+	if err != nil {
+		return refused(http.StatusBadRequest, "%w", err)
+	}
+	latest, err := wait(r.Context(), h.Latest)
+	if err != nil {
+		return err
+	}
+	changes := latest.Diff(set, keep)
+	if !dryRun && len(changes) > 0 {
+		if _, err := wait(r.Context(), func(done func(struct{}, error)) {
+			h.Replace(set, keep, func(err error) { done(struct{}{}, err) })
+		}); err != nil {
+			return err
+		}
+	}
+	var warnings []string
+	for _, warning := range found {
+		warnings = append(warnings, warning.String())
+		if !dryRun && len(changes) > 0 {
+			h.warn(warning.Policy, warning.Text)
+		}
+	}
+	text := []byte(`{"changes": [`)
+	for i, change := range changes {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(append(text, '\n'), jsonText(change.String())...)
+	}
+	writeJSON(w, http.StatusOK, withWarnings(append(text, "\n]}"...), warnings))
+	return nil
+}
+
+// boolParameter reads a query parameter that defaults to false. It refuses a missing
+// value and a misspelled name, because ignoring dry_run or keep deletes policies.
+func boolParameter(r *http.Request, name string) (bool, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return false, refused(http.StatusBadRequest, "the query must look like dry_run=true&keep=true: %w", err)
+	}
+	for given := range query {
+		if given != name && input.Nearest(given, name) != "" {
+			return false, refused(http.StatusBadRequest, "there is no parameter %q; did you mean %s?", given, name)
+		}
+	}
+	if !query.Has(name) {
+		return false, nil
+	}
+	value, err := input.Bool(query.Get(name))
+	if err != nil {
+		return false, refused(http.StatusBadRequest, "%s must be true or false, got %q", name, query.Get(name))
+	}
+	return value, nil
+}

@@ -1,0 +1,238 @@
+package main
+
+import (
+	"encoding/binary"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"unicode/utf16"
+)
+
+// savedForms returns a text as different editors save it.
+func savedForms(text string) map[string]string {
+	windows := strings.ReplaceAll(text, "\n", "\r\n")
+	wide := func(text string, order binary.ByteOrder) string {
+		b, _ := binary.Append(nil, order, utf16.Encode([]rune(text)))
+		return string(b)
+	}
+	return map[string]string{
+		"BOM": "\ufeff" + windows, "CR": strings.ReplaceAll(text, "\n", "\r"),
+		"UTF-16LE": wide("\ufeff"+windows, binary.LittleEndian), "UTF-16BE": wide("\ufeff"+text, binary.BigEndian),
+		"UTF-16 without BOM": wide(windows, binary.LittleEndian),
+	}
+}
+
+func mustParse(t *testing.T, args ...string) *config {
+	t.Helper()
+	cfg, err := parseConfig(args, environ(nil), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+func logsIn(cfg *config, user, password string) bool {
+	_, ok := cfg.roster.users.Authenticate([]byte(user), []byte(password))
+	return ok
+}
+
+func TestConfigMistakes(t *testing.T) {
+	for line, want := range map[string]string{
+		"admin-password":                "admin-password has no value",
+		"password # later":              "password has no value",
+		"password\t#hunter2":            "password has no value",
+		"dir":                           "dir has no value",
+		"password ''":                   "the password is empty",
+		`acl-file ""`:                   "--acl-file has no value",
+		"password = hunter2":            "write `password VALUE`",
+		"password=hunter2":              "did you mean `password VALUE`?",
+		"RLSERVER_PASSWORD=hunter2":     "did you mean `password VALUE`?",
+		"requirepass hunter2":           "did you mean `password VALUE`?",
+		"hunter2":                       "a line must be `name value`",
+		"max_memory 64mb":               "did you mean `max-memory 64mb`?",
+		"max-memory=64mb":               "did you mean `max-memory 64mb`?",
+		"--max-memroy: 64mb":            "did you mean `max-memory 64mb`?",
+		`dir "/var/lib`:                 "matching \" or '",
+		"max-memory 1kb":                "must be at least 1mb",
+		"max-args 0":                    "must be 16 to",
+		"max-clients-per-addr -1":       "must be at least 0",
+		"max-clients 5.000":             "want a whole number",
+		"addr 127.0.0.1:":               "is no host:port",
+		"addr 127.0.0.1:99999":          "is no host:port",
+		"admin-addr 127.0.0.1:7379":     "each needs its own port",
+		"dir /dev/null":                 "must be a directory",
+		"password-file /nonexistent/pw": "no such file",
+	} {
+		t.Run(line, func(t *testing.T) {
+			file := write(t, "rlserver.conf", "# comment\n"+line+"\n")
+			_, err := parseConfig([]string{"--config", file}, environ(nil), io.Discard)
+			if err == nil {
+				t.Fatal("no error")
+			}
+			rest, located := strings.CutPrefix(err.Error(), file+": line 2: ")
+			if !located || !strings.Contains(rest, want) || strings.Contains(rest, "hunter2") {
+				t.Errorf("got %v\nwant line 2 and %s", err, want)
+			}
+		})
+	}
+}
+
+func TestFlagMistakes(t *testing.T) {
+	for args, want := range map[string]string{
+		"--admin-password --huge-pages": "--admin-password has no value",
+		"--dir --password=hunter2":      "--dir has no value",
+		"--password-file=":              "--password-file has no value",
+		"---password=hunter2":           "word 1 after rlserver is not a flag",
+	} {
+		_, err := parseConfig(strings.Fields(args), environ(nil), io.Discard)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want %s", args, err, want)
+		}
+	}
+}
+
+// A flag, a variable and a line of the file accept the same values.
+func TestSettingValues(t *testing.T) {
+	for _, test := range []struct{ name, value, want string }{
+		{"idle-timeout", "1d", "24h"},
+		{"idle-timeout", "300", "5m"},
+		{"sync", "2", "2s"},
+		{"sync", "no", "off"},
+		{"log-level", "warning", "WARN"},
+		{"log-format", "JSON", "json"},
+		{"huge-pages", "yes", "true"},
+		{"huge-pages", "Off", "false"},
+		{"max-clients", "1_000", "1000"},
+		{"max-log", "1e3", "1000"},
+		{"max-key", "0100", "100"},
+		{"max-memory", "1.5 GB", "1536mb"},
+	} {
+		t.Run(test.name+" "+test.value, func(t *testing.T) {
+			fromVariable, err := parseConfig(nil, environ(map[string]string{environment(test.name): test.value}), io.Discard)
+			if err != nil {
+				t.Fatal(err)
+			}
+			fromFile := mustParse(t, "--config", write(t, "conf", test.name+" "+test.value))
+			for i, cfg := range []*config{fromVariable, fromFile, mustParse(t, "--"+test.name+"="+test.value)} {
+				if got := cfg.set.Lookup(test.name).Value.String(); got != test.want {
+					t.Errorf("source %d: got %s, want %s", i, got, test.want)
+				}
+			}
+		})
+	}
+}
+
+func TestConfigLines(t *testing.T) {
+	for line, want := range map[string]string{
+		"max-memory\t64mb\t# tabs":      "64mb",
+		`max-memory "64mb"`:             "64mb",
+		`node-name 'it\'s # a' # "b"`:   "it's # a",
+		`node-name "a\x41\"\\" # "b"`:   `aA"\`,
+		"huge-pages # stands alone":     "true",
+		"node-name\ta#b # Latin-1 \xe4": "a#b",
+	} {
+		t.Run(line, func(t *testing.T) {
+			cfg := mustParse(t, "--config", write(t, "conf", line))
+			if got := cfg.set.Lookup(strings.Fields(line)[0]).Value.String(); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestPasswordAlsoWorksAsWritten(t *testing.T) {
+	cfg := mustParse(t, "--config", write(t, "conf", `password "x #y" # comment`), "--admin-password-file", write(t, "pw", "\ufeffz\n"))
+	for login, want := range map[[2]string]bool{
+		{"default", "x #y"}: true, {"default", `"x #y"`}: true, {"default", `"x`}: false, {"default", ""}: false,
+		{"admin", "z"}: true, {"admin", "\ufeffz"}: true, {"admin", "x #y"}: false,
+	} {
+		if got := logsIn(cfg, login[0], login[1]); got != want {
+			t.Errorf("%q: got %v, want %v", login, got, want)
+		}
+	}
+	cfg = mustParse(t, "--config", write(t, "conf", `password "old one"`), "--password", "new")
+	if logsIn(cfg, "default", `"old one"`) {
+		t.Error("the file's password works although a flag overrides it")
+	}
+}
+
+func TestFilesAsSaved(t *testing.T) {
+	ca := newAuthority(t, "ca")
+	cert, key := ca.server(t)
+	for form := range savedForms("") {
+		t.Run(form, func(t *testing.T) {
+			saved := func(text string) string { return write(t, "file", savedForms(text)[form]) }
+			for flag, text := range map[string]string{
+				"--config": "max-key 5\npassword pä😀\n", "--password-file": "pä😀\n", "--acl-file": "user a off\nuser default on >pä😀\n",
+			} {
+				if cfg := mustParse(t, flag, saved(text)); !logsIn(cfg, "default", "pä😀") || logsIn(cfg, "default", "other") {
+					t.Errorf("%s: the password is not the file's", flag)
+				}
+			}
+			files := tlsFiles{saved(string(cert)), saved(strings.ReplaceAll(string(key), "\n", "\n  ")), saved(string(inPEM(ca.cert)))}
+			mustParse(t, files.flags(true)...)
+			if _, err := (&trust{files.ca, files.cert, files.key}).tlsConfig(); err != nil {
+				t.Error(err)
+			}
+			hostPolicies(t, nil, nil).run(t, "", "apply", saved(`{"policies": [{"name": "ä\/", "limit": 1, "window": "1s"}]}`)).
+				expect(t, 0, "+ ä/  LIMIT 1", "")
+		})
+	}
+}
+
+func TestBusSecretKeepsItsBytes(t *testing.T) {
+	const secret = "\ufeff0123456789abcdef"
+	file := write(t, "secret", secret+"\r\n")
+	if got := mustParse(t, "--cluster-secret-file", file).cluster.secret; got != secret {
+		t.Errorf("got %q", got)
+	}
+	s := startServer(t, "--cluster-secret-file", file, "--bootstrap-expect", "1")
+	if log := s.log.String(); !strings.Contains(log, "byte order mark") || strings.Contains(log, "0123456789abcdef") {
+		t.Errorf("want a warning without the secret:\n%s", log)
+	}
+}
+
+func TestPasswordAfterNopassIsRequired(t *testing.T) {
+	cfg := mustParse(t, "--acl-file", write(t, "acl", "user default on nopass ~* +@all >pw\n"))
+	if logsIn(cfg, "default", "other") || !logsIn(cfg, "default", "pw") {
+		t.Error("nopass is still in effect")
+	}
+}
+
+func TestCheck(t *testing.T) {
+	ca := newAuthority(t, "ca")
+	files := ca.files(t)
+	const damaged = "# comment\n-----BEGIN CERTIFICATE-----\nhunter2!\n"
+	withTLS := func(more ...string) []string { return append(files.flags(true), more...) }
+	acl := func(line string) []string { return []string{"--acl-file", write(t, "acl", "user\n"+line)} }
+	for name, test := range map[string]struct {
+		args   []string
+		env    string
+		exit   int
+		stderr string
+	}{
+		"valid":            {args: withTLS()},
+		"empty variable":   {env: "RLSERVER_PASSWORD=", stderr: "warning: RLSERVER_PASSWORD has no value"},
+		"space":            {args: []string{"--password-file", write(t, "pw", "hunter2 \n")}, stderr: "pw: line 1: the secret starts or ends with white space"},
+		"only a BOM":       {args: []string{"--password-file", write(t, "pw", "\ufeff\r\n")}, exit: 1, stderr: "pw: line 1: the password is empty"},
+		"damaged bundle":   {args: withTLS("--tls-ca", write(t, "ca", damaged+string(inPEM(ca.cert)))), stderr: "ca: line 2: the PEM block is damaged"},
+		"damaged key":      {args: withTLS("--tls-key", write(t, "key", damaged)), exit: 1, stderr: "key: line 2: the PEM block is damaged"},
+		"no user name":     {args: acl("user >hunter2 on"), exit: 1, stderr: "acl: bad ACL: line 2: the user has no name"},
+		"no password":      {args: acl(`user a on >""`), exit: 1, stderr: "the password has no value"},
+		"no spaces in ACL": {args: acl("user a>hunter2 on +@all>hunter2"), exit: 1, stderr: "line 2: user a: word 2: unknown category"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := serverCommand(t, append([]string{"check"}, test.args...)...)
+			cmd.Env = append(cmd.Env, strings.Fields(test.env)...)
+			got := execute(t, cmd)
+			if got.exit != test.exit || strings.Contains(got.stdout, "is ok") != (test.exit == 0) || strings.Contains(got.stderr, "hunter2") ||
+				!strings.Contains(got.stderr, test.stderr) || test.stderr == "" && got.stderr != "" {
+				t.Errorf("got %+v, want exit %d and %q", got, test.exit, test.stderr)
+			}
+			if created, err := os.ReadDir(cmd.Dir); err != nil || len(created) > 0 {
+				t.Errorf("check created %v, %v", created, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const checkUsage = `rlserver policies check: validate a policy file without a server
+
+Usage: rlserver policies check [flags] FILE
+
+FILE is YAML or JSON, - is standard input. Warnings go to standard error and do
+not change the exit code.
+`
+
+// checkPolicies is `rlserver policies check`.
+func checkPolicies(args []string, sh shell, stderr io.Writer) error {
+	fs := flag.NewFlagSet("rlserver policies check", flag.ContinueOnError)
+	var bounds limit.Bounds
+	intVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog, "the server's --max-log: the largest limit of a sliding-log, in `units`")
+	files, err := parsePoliciesFlags(fs, args, checkUsage, sh.stdout)
+	if err != nil {
+		return err
+	}
+	if len(files) != 1 {
+		return fmt.Errorf("check: want one FILE, or - for standard input, got %d", len(files))
+	}
+	file, err := readPolicyFile(files[0], sh.stdin, bounds)
+	if err != nil {
+		return fmt.Errorf("check: %w", err)
+	}
+	file.warnings = append(file.warnings, policy.Conflicts(file.policies)...)
+	file.printWarnings(stderr)
+	fmt.Fprintf(sh.stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
+	return nil
+}
+
+// policyFile is a valid policy file.
+type policyFile struct {
+	name     string
+	text     []byte // in UTF-8
+	policies []*policy.Rule
+	warnings []policy.Warning
+}
+
+// readPolicyFile reads and validates a file. The name - means stdin.
+func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (_ policyFile, err error) {
+	var file input.File
+	if name == "-" {
+		name = "standard input"
+		file, err = input.Read(stdin, name)
+	} else {
+		file, err = input.ReadFile(name)
+	}
+	if errors.Is(err, input.ErrTooLong) {
+		err = fmt.Errorf("%w, the most that the server takes at once: apply parts of it with --keep", err)
+	}
+	if err != nil {
+		return policyFile{}, err
+	}
+	set, warnings, err := policy.CheckSet(bytes.NewReader(file.Text), bounds)
+	if err != nil {
+		return policyFile{}, fmt.Errorf("%s: %w", name, err)
+	}
+	return policyFile{name, file.Text, set, warnings}, nil
+}
+
+func (f policyFile) printWarnings(w io.Writer) {
+	for _, warning := range f.warnings {
+		fmt.Fprintf(w, "warning: %s: %s\n", f.name, warning)
+	}
+}

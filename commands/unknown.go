@@ -1,0 +1,43 @@
+package commands
+
+import "strings"
+
+// unknownCommand is Redis' text: the name as typed, then the beginning of the
+// arguments, 128 bytes in all. Advice comes last, because clients match the start.
+func unknownCommand(args [][]byte) error {
+	const most = 128
+	var rest strings.Builder
+	for _, arg := range args[1:] {
+		if rest.Len() >= most {
+			break
+		}
+		rest.WriteString("'" + clean(arg, most-rest.Len()) + "' ")
+	}
+	if advice := alternative(clean(args[0], most)); advice != "" {
+		rest.WriteString("(" + advice + ")")
+	}
+	return replyError("ERR unknown command '" + clean(args[0], most) + "', with args beginning with: " + rest.String())
+}
+
+// alternative returns advice for a Redis command that this server lacks, or "".
+func alternative(command string) string {
+	switch strings.ToUpper(command) {
+	case "KEYS", "RANDOMKEY":
+		return "use SCAN 0 MATCH pattern, or redis-cli --scan"
+	case "SAVE", "BGSAVE", "BGREWRITEAOF":
+		return "use RL.SAVE; the server also saves buckets continuously"
+	case "LASTSAVE":
+		return "use INFO persistence"
+	case "MONITOR":
+		return "use RL.TOP for the busiest keys, or SLOWLOG GET"
+	case "INCR", "INCRBY", "INCREX", "SET", "SETEX", "SETNX", "EXPIRE", "PEXPIRE", "EVAL", "EVALSHA", "SCRIPT", "FCALL":
+		return "use RL.ALLOW key limit window to count and limit requests"
+	case "DECR", "DECRBY":
+		return "use RL.REFUND to return units"
+	case "MGET", "HGET", "HGETALL", "DUMP":
+		return "use RL.INSPECT to see a bucket"
+	case "REPLICAOF", "SLAVEOF":
+		return "start the node with --join to add it to a cluster"
+	}
+	return ""
+}

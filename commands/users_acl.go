@@ -1,0 +1,133 @@
+package commands
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// ParseACL reads an ACL file in Redis' form, a user a line:
+//
+//	user gateway on >secret ~user:* ~ip:* +@decide
+//	user ops on #<SHA-256 of the password in hex> ~* +@all
+//
+// Words: on, off, nopass, >password, #digest, ~pattern, allkeys, +@category,
+// -@category with @decide, @read, @admin, @all. A user starts off, without
+// passwords, keys and categories. Without a line for `default` nobody gets in
+// unauthenticated. Every mistake is reported, with its line.
+func ParseACL(r io.Reader) (*Users, error) {
+	set := userSet()
+	file, err := input.Read(r, "the ACL")
+	if err != nil {
+		return set, fmt.Errorf("%w: %w", ErrACL, err)
+	}
+	var errs []error
+	for i, line := range strings.Split(string(file.Text), "\n") {
+		words := strings.Fields(line)
+		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+			continue
+		}
+		user, err := parseUser(words)
+		if err == nil && set.byName[user.Name] != nil {
+			err = fmt.Errorf("user %q stands twice", user.Name)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%w: line %d: %w", ErrACL, i+1, err))
+			continue
+		}
+		set.byName[user.Name] = user
+	}
+	if len(errs) == 0 && len(set.byName) == 0 {
+		errs = append(errs, fmt.Errorf("%w: it names no user; want lines such as `user NAME on >PASSWORD ~* +@decide`", ErrACL))
+	}
+	return set, errors.Join(errs...)
+}
+
+func parseUser(words []string) (*User, error) {
+	if words[0] != "user" || len(words) < 2 {
+		return nil, errors.New("want `user NAME word ...`")
+	}
+	// An empty template variable moves the next word into the place of the name.
+	switched := slices.Contains(words[2:], "on") || slices.Contains(words[2:], "off")
+	if words[1] == "on" && !switched || strings.ContainsAny(words[1][:1], ">#") {
+		return nil, errors.New("the user has no name; want `user NAME word ...`")
+	}
+	shown, _, _ := strings.Cut(words[1], ">") // a missing space must not reveal the password
+	user := &User{Name: words[1], may: map[Category]bool{}}
+	for i, word := range words[2:] {
+		if err := user.apply(word); err != nil {
+			return nil, fmt.Errorf("user %s: word %d: %w", shown, i+1, err)
+		}
+	}
+	if user.enabled && !user.open && len(user.secrets) == 0 {
+		return nil, fmt.Errorf("user %s is on and has neither a password nor nopass", shown)
+	}
+	return user, nil
+}
+
+// apply reads one word. Errors never repeat what may be a secret.
+func (u *User) apply(word string) error {
+	switch {
+	case word == "on":
+		u.enabled = true
+	case word == "off":
+		u.enabled = false
+	case word == "nopass":
+		u.open = true
+	case word == "allkeys" || word == "~*":
+		u.anyKey = true
+	case strings.HasPrefix(word, "~") && len(word) > 1:
+		compiled, err := compileGlob(word[1:])
+		if err != nil {
+			return err
+		}
+		u.patterns = append(u.patterns, keyPattern{word[1:], compiled})
+	case strings.HasPrefix(word, ">"):
+		return u.addPassword(sha256.Sum256([]byte(word[1:])))
+	case strings.HasPrefix(word, "#"):
+		sum, err := hex.DecodeString(word[1:])
+		if err != nil || len(sum) != sha256.Size {
+			return errors.New("a # is followed by the SHA-256 of the password, 64 hex digits")
+		}
+		return u.addPassword([sha256.Size]byte(sum))
+	case strings.HasPrefix(word, "+@"), strings.HasPrefix(word, "-@"):
+		return u.grant(word[2:], word[0] == '+')
+	default:
+		return errors.New("want on, off, nopass, >password, #digest, ~pattern, allkeys, +@category or -@category")
+	}
+	return nil
+}
+
+// addPassword adds a password's digest. As in Redis, it cancels an earlier nopass.
+func (u *User) addPassword(sum [sha256.Size]byte) error {
+	for _, empty := range []string{"", `""`, "''"} {
+		if sum == sha256.Sum256([]byte(empty)) {
+			return errors.New("the password has no value; want >password, #digest or nopass")
+		}
+	}
+	u.open, u.secrets = false, append(u.secrets, sum)
+	return nil
+}
+
+func (u *User) grant(name string, granted bool) error {
+	switch c := Category(name); c {
+	case CategoryDecide, CategoryRead, CategoryAdmin:
+		u.may[c] = granted
+	case "all":
+		for c := range mayAll() {
+			u.may[c] = granted
+		}
+	default:
+		if i := strings.IndexAny(name, ">#"); i >= 0 {
+			name = name[:i+1] + "..." // a missing space must not reveal the password
+		}
+		return fmt.Errorf("unknown category @%s; allowed are @decide, @read, @admin, @all", name)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+// Package input reads text files, numbers, durations and booleans as people write
+// them. Flags, environment variables, files and HTTP bodies all use it, so that a
+// value has the same meaning everywhere.
+package input
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// MaxFile is the size limit of a file, in bytes.
+const MaxFile = 16 << 20
+
+// ErrTooLong is returned for a file of more than MaxFile bytes.
+var ErrTooLong = fmt.Errorf("longer than %d bytes", MaxFile)
+
+// File is the content of a text file.
+type File struct {
+	Text []byte // the result of Decode
+	Raw  []byte // the bytes on disk
+}
+
+// ReadFile reads and decodes a file. Errors name the file and never quote its
+// content. If only the decoding fails, the result still has Raw.
+func ReadFile(name string) (File, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return File{}, err
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	return Read(f, name)
+}
+
+// Read is ReadFile for an open file, such as standard input.
+func Read(r io.Reader, name string) (File, error) {
+	raw, err := io.ReadAll(io.LimitReader(r, MaxFile+1))
+	switch {
+	case err != nil:
+		return File{}, fmt.Errorf("%s cannot be read: %w", name, err)
+	case len(raw) > MaxFile:
+		return File{}, fmt.Errorf("%s is %w", name, ErrTooLong)
+	}
+	text, err := Decode(raw)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", name, err)
+	}
+	return File{Text: text, Raw: raw}, err
+}
+
+// Decode converts UTF-16 to UTF-8, removes byte order marks, and ends lines with
+// \n. It keeps bytes that are not UTF-8, because passwords and comments may
+// contain them. Errors name the line.
+func Decode(raw []byte) (text []byte, err error) {
+	text = raw
+	if order := utf16Order(raw); order != nil {
+		if text, err = fromUTF16(raw, order); err != nil {
+			return nil, err
+		}
+	}
+	lineEnd := "\r\n"
+	if !bytes.Contains(text, []byte("\n")) && utf8.Valid(text) { // a \r must not shorten a binary password
+		lineEnd = "\r"
+	}
+	text = bytes.ReplaceAll(text, []byte(lineEnd), []byte("\n"))
+	// Concatenated files, such as a certificate chain, have a mark for each part.
+	text = bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))
+	return bytes.TrimLeft(text, "\ufeff"), nil
+}
+
+// utf16Order returns the byte order of UTF-16 text, or nil for other text. Text
+// without a byte order mark must start with two characters below U+0100.
+func utf16Order(raw []byte) binary.ByteOrder {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(raw) >= 2 && order.Uint16(raw) == 0xfeff ||
+			len(raw) >= 4 && order.Uint16(raw) < 0x100 && order.Uint16(raw[2:]) < 0x100 {
+			return order
+		}
+	}
+	return nil
+}
+
+func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
+	text := make([]byte, 0, len(raw)/2)
+	for len(raw) >= 2 {
+		c, size := rune(order.Uint16(raw)), 2
+		if utf16.IsSurrogate(c) && len(raw) >= 4 {
+			c, size = utf16.DecodeRune(c, rune(order.Uint16(raw[2:]))), 4
+		}
+		if c == 0 || utf16.IsSurrogate(c) || size == 4 && c == utf8.RuneError {
+			break // damaged, or UTF-32
+		}
+		text, raw = utf8.AppendRune(text, c), raw[size:]
+	}
+	if len(raw) > 0 {
+		return nil, fmt.Errorf("line %d: the text is neither UTF-8 nor valid UTF-16; save it as UTF-8", LineAt(text, len(text)))
+	}
+	return text, nil
+}
+
+// LineAt returns the number of the line that contains a byte offset, starting at 1.
+func LineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }

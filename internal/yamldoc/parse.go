@@ -1,0 +1,107 @@
+// Package yamldoc parses a YAML or JSON document into a tree of mappings, lists
+// and scalars. The tree has line numbers and no aliases or merge keys, so its
+// readers need no special cases for them.
+package yamldoc
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"sort"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// ErrEmpty is returned for a document without content.
+var ErrEmpty = errors.New("line 1: the document is empty")
+
+// Parse returns the top node of a document, in any encoding that input.Decode
+// reads. Callers must not change the tree, because aliases share nodes. Errors
+// name the line.
+func Parse(raw []byte) (*yaml.Node, error) {
+	text, err := input.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	// A comment may use another encoding, such as Latin-1. The resolver refuses
+	// such bytes in values.
+	r := resolver{replaced: !utf8.Valid(text), sizes: map[*yaml.Node]int{}}
+	if r.replaced {
+		text = bytes.ToValidUTF8(text, []byte(string(utf8.RuneError)))
+	}
+	parse := parseYAML
+	if json.Valid(text) { // the YAML parser refuses some JSON
+		parse = parseJSON
+	}
+	top, err := parse(text)
+	if err != nil {
+		return nil, locate(text, err)
+	}
+	top, _, err = r.resolve(top)
+	return top, err
+}
+
+// IsNull reports whether a value is missing or null.
+func IsNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.Tag == "!!null" }
+
+// IsValue reports whether a node is a single value other than null.
+func IsValue(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && !IsNull(node) }
+
+// parseYAML skips empty parts, such as the part after a trailing ---.
+func parseYAML(text []byte) (top *yaml.Node, err error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	for {
+		var part yaml.Node
+		switch err := decoder.Decode(&part); {
+		case errors.Is(err, io.EOF) && top == nil:
+			return nil, ErrEmpty
+		case errors.Is(err, io.EOF):
+			return top, nil
+		case err != nil:
+			return nil, err
+		case IsNull(part.Content[0]):
+		case top != nil:
+			return nil, fmt.Errorf("line %d: the document has more than one part: one is allowed", part.Line)
+		default:
+			top = part.Content[0]
+		}
+	}
+}
+
+var (
+	jsonStart    = regexp.MustCompile(`^\s*\{\s*"`)
+	syntaxPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
+)
+
+// maxLocated is the size limit, in bytes, for the search in locate.
+const maxLocated = 1 << 20
+
+// locate finds the line of a syntax error. The YAML parser often names only the
+// start of the enclosing list, so locate searches for the fewest lines that cause
+// the same error.
+func locate(text []byte, err error) error {
+	prefix := syntaxPrefix.FindString(err.Error())
+	if prefix == "" {
+		return err
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(struct{}))); ok && jsonStart.Match(text) {
+		return fmt.Errorf("line %d: invalid JSON: %w", input.LineAt(text, int(syntax.Offset)-1), syntax)
+	}
+	if len(text) > maxLocated {
+		return err
+	}
+	lines := bytes.SplitAfter(text, []byte("\n"))
+	line := sort.Search(len(lines), func(n int) bool {
+		_, early := parseYAML(bytes.Join(lines[:n], nil))
+		return early != nil && early.Error() == err.Error()
+	})
+	return fmt.Errorf("line %d: invalid YAML: %s; align fields with spaces, and quote values that contain special characters",
+		line, strings.TrimPrefix(err.Error(), prefix))
+}

@@ -1,0 +1,172 @@
+package policy
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/yamldoc"
+)
+
+// readRule reads a mapping as a policy and compiles it. With an error, it returns
+// the line of the wrong field.
+func readRule(node *yaml.Node, name string, words []Word, compile func(Policy) (*Rule, error)) (rule *Rule, line int, err error) {
+	if node.Kind != yaml.MappingNode {
+		return nil, node.Line, errors.New("a policy must be a mapping of its fields, such as name, limit and window")
+	}
+	p := Policy{Name: name}
+	seen := map[string]bool{}
+	for pair := range slices.Chunk(node.Content, 2) {
+		key, value := pair[0], pair[1]
+		if seen[key.Value] {
+			return nil, key.Line, wrong(key.Value, "is given twice")
+		}
+		seen[key.Value] = true
+		if err := readField(&p, words, key.Value, value, name); err != nil {
+			return nil, key.Line, err
+		}
+	}
+	rule, err = compile(p)
+	if e, ok := errors.AsType[*Error](err); ok {
+		return nil, lineOf(node, words, e.Word), err
+	}
+	return rule, node.Line, err
+}
+
+// lineOf returns the line of a word such as BURST or `ATTR country` in a policy's
+// mapping. If the word is absent, it returns the line of the policy.
+func lineOf(node *yaml.Node, words []Word, word string) int {
+	path := strings.Split(word, " ")
+	if i := slices.IndexFunc(words, func(w Word) bool { return w.Name == path[0] }); i >= 0 {
+		path[0] = words[i].Field
+	}
+	line := node.Line
+	for _, field := range path {
+		for pair := range slices.Chunk(node.Content, 2) {
+			if pair[0].Value == field {
+				line, node = pair[0].Line, pair[1]
+				break
+			}
+		}
+	}
+	return line
+}
+
+func readField(p *Policy, words []Word, field string, value *yaml.Node, name string) error {
+	switch field {
+	case "name":
+		if err := oneValue(field, value); err != nil {
+			return err
+		}
+		if name != "" && value.Value != name {
+			return wrong("name", "must be %s, got %s", quote(name), quote(value.Value))
+		}
+		p.Name = value.Value
+		return nil
+	case "version":
+		return nil
+	}
+	i := slices.IndexFunc(words, func(w Word) bool { return w.Field == field })
+	if i < 0 {
+		return unknownField(field, words)
+	}
+	err := words[i].read(p, value)
+	if e, ok := errors.AsType[*Error](err); ok && e.Word == words[i].Name {
+		return &Error{Word: field, Msg: e.Msg}
+	}
+	return err
+}
+
+func unknownField(field string, words []Word) error {
+	all := []string{"name"}
+	for _, word := range words {
+		all = append(all, word.Field)
+	}
+	hint := ""
+	if near := input.Nearest(field, all...); near != "" {
+		hint = "; did you mean " + near + "?"
+	}
+	return wrong(quote(field), "is no field of a policy; there are %s%s", strings.Join(all, ", "), hint)
+}
+
+// oneValue refuses a list, a mapping and a missing value.
+func oneValue(word string, value *yaml.Node) error {
+	switch {
+	case yamldoc.IsNull(value):
+		return wrong(word, "has no value; it must be one value")
+	case value.Kind != yaml.ScalarNode:
+		return wrong(word, "must be one value")
+	}
+	return nil
+}
+
+// read sets the word to a field's value.
+func (w *Word) read(p *Policy, value *yaml.Node) error {
+	switch {
+	case w.Repeat:
+		return w.readPairs(p, value)
+	case w.List && value.Kind == yaml.SequenceNode:
+		return w.readNames(p, value)
+	}
+	if err := oneValue(w.Name, value); err != nil {
+		return err
+	}
+	text := value.Value
+	switch {
+	case w.Values == 0:
+		given, err := input.Bool(text)
+		if err != nil {
+			return wrong(w.Name, "must be true or false, got %s", quote(text))
+		}
+		if !given {
+			return nil
+		}
+		return w.Set(p, nil)
+	case w.Number, w.Field == "window": // a window can be a number of seconds
+		if n, err := input.Int(text); err == nil {
+			text = strconv.FormatInt(n, 10)
+		}
+	case w.Field == "on_error" && text == "fail_open": // the words of API gateways
+		text = "local"
+	case w.Field == "on_error" && text == "fail_closed":
+		text = "closed"
+	}
+	return w.Set(p, [][]byte{[]byte(text)})
+}
+
+// readNames reads [name, ...].
+func (w *Word) readNames(p *Policy, list *yaml.Node) error {
+	var names []string
+	for _, item := range list.Content {
+		if !yamldoc.IsValue(item) {
+			return wrong(w.Name, "must be a list of names; the item in line %d is no name", item.Line)
+		}
+		names = append(names, item.Value)
+	}
+	if len(names) == 0 {
+		names = []string{oneForAll}
+	}
+	return w.Set(p, [][]byte{[]byte(strings.Join(names, ","))})
+}
+
+// readPairs reads {name: pattern, ...}.
+func (w *Word) readPairs(p *Policy, value *yaml.Node) error {
+	const want = "must be a mapping of names and patterns"
+	if value.Kind != yaml.MappingNode {
+		return wrong(w.Name, want)
+	}
+	for pair := range slices.Chunk(value.Content, 2) {
+		name, pattern := pair[0], pair[1]
+		if err := oneValue(quote(name.Value), pattern); err != nil {
+			return wrong(w.Name, "%s; in line %d, %v", want, name.Line, err)
+		}
+		if err := w.Set(p, [][]byte{[]byte(name.Value), []byte(pattern.Value)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

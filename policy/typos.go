@@ -1,0 +1,144 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// typos returns a warning for each value that requests are unlikely to match.
+// These values are no errors, because an application may really send them.
+func (r *Rule) typos() (all []Warning) {
+	add := func(word, value, advice string) {
+		if advice != "" {
+			all = append(all, r.warning(word, fmt.Sprintf("%s %s %s", word, quote(value), advice)))
+		}
+	}
+	add("CLIENT", r.Client, exactTypo("CLIENT", r.Client))
+	add("TIER", r.Tier, exactTypo("TIER", r.Tier))
+	if r.endpoint != nil {
+		add("ENDPOINT", r.Endpoint, r.endpoint.methodTypo())
+		add("ENDPOINT", r.Endpoint, r.endpoint.pathTypo())
+	}
+	for _, attr := range r.Attrs {
+		add("ATTR", attr.Name, nameTypo(attr.Name))
+		add("ATTR "+attr.Name, attr.Pattern, patternTypo(attr.Pattern))
+	}
+	for _, name := range r.Per {
+		add("PER", name, perTypo(name))
+	}
+	return all
+}
+
+// typosFor returns, by scope, the typos of policies that might match a request if
+// they were corrected. It has the same bounds as nearMisses.
+func (v *View) typosFor(req *Request) map[string][]Warning {
+	all := map[string][]Warning{}
+	method, path := splitEndpoint(req.Endpoint)
+	seen := 0
+	for r := range v.From("") {
+		if seen++; seen > maxNearSeen {
+			break
+		}
+		if !r.suspect || r.Mode == Off || len(all[r.Scope]) >= maxNear {
+			continue
+		}
+		typos := r.typos()
+		if _, n := r.misses(req, method, path); n > 0 && n <= len(typos) {
+			all[r.Scope] = append(all[r.Scope], typos...)
+		}
+	}
+	return all
+}
+
+// The functions below return advice about one value, or "" if it looks right.
+
+func textTypo(value string) string {
+	if clean := strings.Trim(value, " \"'“”‘’"); clean != value {
+		return "matches only values with the same spaces or quotes around them; did you mean " + quote(clean) + "?"
+	}
+	if input.IsTemplate(value) {
+		return "looks like a template variable; replace it with its value"
+	}
+	return ""
+}
+
+func exactTypo(word, value string) string {
+	switch {
+	case isOneOf(value, "*", "**", "any", "all"):
+		return "matches only this exact text; leave " + word + " out to match all requests"
+	case strings.Contains(value, "*"):
+		return "matches only this exact text; use ATTR for a pattern"
+	case strings.Contains(value, ",") && !strings.Contains(value, "="): // CN=a,O=b is one name
+		return "matches only this exact text; set one policy for each value"
+	}
+	return textTypo(value)
+}
+
+func patternTypo(pattern string) string {
+	if strings.HasPrefix(pattern, "^") || strings.HasSuffix(pattern, "$") || strings.Contains(pattern, "|") {
+		return "is not read as a regular expression; use * and ?, or one policy for each value"
+	}
+	return textTypo(pattern)
+}
+
+const needsAttribute = "matches only requests with an ATTR of this name; "
+
+func nameTypo(name string) string {
+	if builtinName(name) != "" {
+		return ""
+	}
+	if near := input.Nearest(name, attrClient, attrTier, attrEndpoint); near != "" {
+		return needsAttribute + "did you mean " + near + "?"
+	}
+	return ""
+}
+
+func perTypo(name string) string {
+	switch {
+	case isOneOf(name, "none", "null", "nil", "nothing", "false", "all", "any", "global", "shared", "total", "everyone", "everybody"):
+		return needsAttribute + "use PER - (per: [] in a file) for one shared bucket"
+	case isOneOf(name, "second", "minute", "hour", "day"):
+		return needsAttribute + "use WINDOW for the time"
+	}
+	return nameTypo(name)
+}
+
+func (p *pattern) methodTypo() string {
+	common := []string{"GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY"}
+	switch {
+	case p.method == headMethod: // only Recompile accepts it
+		return "matches no request, because HEAD counts as GET; use " + quote("GET "+p.path)
+	case p.method == "", slices.Contains(common, p.method),
+		isOneOf(p.method, "PURGE", "PROPFIND", "PROPPATCH", "MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK", "REPORT", "SEARCH", "LINK", "UNLINK"):
+		return ""
+	}
+	advice := "matches only requests with the method " + p.method + "; "
+	if near := input.Nearest(p.method, common...); near != "" {
+		return advice + "did you mean " + quote(near+" "+p.path) + "?"
+	}
+	return advice + "use " + quote(p.path) + " for all methods"
+}
+
+func (p *pattern) pathTypo() string {
+	segments := strings.Split(p.path, "/")
+	for i, segment := range segments {
+		switch {
+		case strings.HasPrefix(segment, "{") && strings.HasSuffix(segment, "...}"):
+			segments[i] = anySegments
+		case strings.IndexAny(segment, `:{<[(\`) == 0 || segment == ".+": // a router's parameter or a regular expression
+			segments[i] = oneSegment
+		}
+	}
+	meant := strings.TrimRight(strings.ReplaceAll(strings.Join(segments, "/"), "//", "/"), "$,;")
+	if meant != p.path {
+		return "has a path that is compared literally, except for * and **; did you mean " + quote(meant) + "?"
+	}
+	return textTypo(p.path)
+}
+
+func isOneOf(word string, words ...string) bool {
+	return slices.ContainsFunc(words, func(w string) bool { return strings.EqualFold(w, word) })
+}
