@@ -271,7 +271,7 @@ func TestPrometheus(t *testing.T) {
 	if up := ask(`up{job="rlserver"} == 1`); len(up) != 1 {
 		t.Errorf("up: %v", up)
 	}
-	ask(readDashboard(t).Annotations.List[0].Expr) // it need not have happened
+	ask(readDashboardExprs(t)["annotations"][0]) // it need not have happened
 	if rules := ask(`count(count by (alertname) (ALERTS))`); len(rules) > 1 {
 		t.Errorf("alerts: %v", rules)
 	}
