@@ -163,3 +163,10 @@ func randomCommand(tb testing.TB, rng *rand.Rand) Command {
 	}
 	return PolicySet{randomRule(random("p q r")), wanted()}
 }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

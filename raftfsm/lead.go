@@ -45,7 +45,7 @@ func (n *Node) tend() error {
 	defer cancel()
 	if !n.leading.Load() {
 		// All that former leaders committed is applied first.
-		if err := n.raft.Barrier(n.times(writeTimeout)).Error(); err != nil {
+		if err := await(n.ctx, n.raft.Barrier(n.times(writeTimeout))); err != nil {
 			return err
 		}
 		n.leading.Store(true)

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -46,5 +48,9 @@ func usual(msg string, args []any) bool {
 		i := slices.Index(args, any("last-leader-id"))
 		return i >= 0 && i+1 < len(args) && fmt.Sprint(args[i+1]) == ""
 	}
-	return false
+	// Close interrupts calls in flight. Raft does not always wrap their errors.
+	return slices.ContainsFunc(args, func(arg any) bool {
+		err, ok := arg.(error)
+		return ok && strings.Contains(err.Error(), net.ErrClosed.Error())
+	})
 }

@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"bytes"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 
@@ -17,6 +18,7 @@ func TestUsualWarnings(t *testing.T) {
 	const election = "heartbeat timeout reached, starting election"
 	log.Warn(election, "last-leader-addr", raft.ServerAddress(""), "last-leader-id", raft.ServerID(""))
 	log.Error("failed to decode incoming command", "error", "EOF")
+	log.Error("failed to heartbeat to", "error", net.ErrClosed)
 	if out.Len() > 0 {
 		t.Errorf("logged: %s", &out)
 	}

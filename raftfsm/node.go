@@ -141,7 +141,7 @@ func (n *Node) openTransport() error {
 	trans := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: n,
 		Logger:                raftLogger(n.cfg.Log),
-		Stream:                raftStream{stream},
+		Stream:                raftStream{stream, n.ctx},
 		MaxPool:               maxPool,
 		MaxRPCsInFlight:       1, // more can leave a follower behind that looks healthy (hashicorp/raft #612)
 		Timeout:               n.times(rpcTimeout),
@@ -344,10 +344,13 @@ func await(ctx context.Context, f raft.Future) error {
 	}
 }
 
-// Close stops the node and lets go of its directory.
+// Close stops the node and lets go of its directory. It does not wait for other nodes.
 func (n *Node) Close() error {
+	// Raft waits for all calls in flight before it closes the transport. So end
+	// them first: stop ends outgoing calls, and the transport ends incoming ones.
 	n.stop()
-	err := n.raft.Shutdown().Error()
+	shutdown := n.raft.Shutdown()
+	err := errors.Join(n.trans.Close(), shutdown.Error())
 	n.loops.Wait()
 	return errors.Join(err, n.closeAll())
 }

@@ -308,7 +308,11 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 	if _, _, err := Decode(entry); err != nil { // all nodes would halt
 		return Result{}, &RefusedError{err.Error()}
 	}
-	f := n.raft.Apply(entry, n.times(writeTimeout))
+	timeout := n.times(writeTimeout)
+	if deadline, ok := ctx.Deadline(); ok { // Apply blocks until Raft takes the entry
+		timeout = min(timeout, max(deadline.Sub(n.cfg.Now()), retryEach))
+	}
+	f := n.raft.Apply(entry, timeout)
 	if err := await(ctx, f); err != nil {
 		return Result{}, err
 	}
