@@ -150,12 +150,8 @@ func (n *asker) keep(wanted map[string]bool) error {
 }
 
 func (n *asker) closePeers() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, p := range n.peers {
-		p.close()
-	}
-	clear(n.peers)
+	// keep closes peers without holding n.mu, which their callbacks may need.
+	_ = n.keep(nil) // only opening a peer can fail
 }
 
 // forward carries a write to the leader. It is raftfsm.Config's Forward. It does

@@ -61,11 +61,14 @@ func newReplicas(n *Node) *replicas {
 // lastRound is for how long the streams may tell what is left.
 const lastRound = 250 * time.Millisecond
 
+// maxLastRound limits lastRound for any multiplier, so that a paused replica cannot hold up a stop.
+const maxLastRound = time.Second
+
 // finish ends the streams, when nothing is counted any more. What is saved later is
 // then at least as new as what the replicas have.
 func (r *replicas) finish() {
 	close(r.last)
-	late := time.AfterFunc(r.n.times(lastRound), r.stop)
+	late := time.AfterFunc(min(r.n.times(lastRound), maxLastRound), r.stop)
 	defer late.Stop()
 	<-r.ended
 }

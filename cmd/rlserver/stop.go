@@ -80,6 +80,10 @@ func (p *parts) drain(ctx context.Context, doors doors, side *sideDoor, log *slo
 	log.Info("stopped", "keys", p.node.store.Len(), "allowed", allowed, "denied", denied)
 }
 
+// leaveTimeout limits the transfer of the leadership. It is separate from the
+// drain's timeout, which may have expired or may be long.
+const leaveTimeout = 2 * time.Second
+
 // close saves the buckets and leaves the cluster, when nobody decides any more.
 func (p *parts) close(ctx context.Context, log *slog.Logger) {
 	if p.member == nil {
@@ -88,6 +92,8 @@ func (p *parts) close(ctx context.Context, log *slog.Logger) {
 	}
 	p.member.Cease()
 	p.keeper.close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
 	if err := p.member.Leave(ctx); err != nil {
 		log.Warn("the leadership was not handed over: the others elect a leader", "err", err)
 	}

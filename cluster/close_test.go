@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The callback of a forwarded request may forward another one while Close waits
+// for it. Nodes and gateways share this code.
+func TestCloseWithRunningCallback(t *testing.T) {
+	m := newMember(t, "n1").start(found).ready()
+	other := newMember(t, "n2").start(join(m)).ready()
+	p, err := m.peer(other.ID())
+	if err != nil {
+		t.Fatal(err)
+	}
+	running, locked := make(chan struct{}), make(chan bool, 1)
+	callback := func([]byte, error) {
+		close(running)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		closing := false
+		for ; !closing && ctx.Err() == nil; pause(ctx, lookEvery) {
+			if m.mu.TryLock() { // forwarding needs this lock
+				closing = len(m.peers) == 0
+				m.mu.Unlock()
+			}
+		}
+		locked <- closing
+	}
+	eventually(t, "a connection", func() bool { return p.client.Start(callWrite, nil, time.Hour, callback) == nil })
+	<-running
+	m.close()
+	if !<-locked {
+		t.Error("Close holds the lock of the peers while it waits for a callback")
+	}
+}
+
+func TestFinishWithPausedReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &replicas{n: &Node{asker: asker{multiplier: 10}}, last: make(chan struct{}), ended: make(chan struct{})}
+		r.stop = func() { close(r.ended) }
+		start := time.Now()
+		r.finish()
+		if waited := time.Since(start); waited != time.Second {
+			t.Errorf("waited %s of simulated time, want 1s", waited)
+		}
+	})
+}
