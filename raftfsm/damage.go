@@ -48,12 +48,12 @@ func checkLog(dir, cluster string) (err error) {
 		return damaged(path, err)
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	root, pages, err := checkMetas(f, info.Size())
+	root, pages, pageSize, err := checkMetas(f, info.Size())
 	if err == nil {
-		err = checkHeads(f, root, pages)
+		err = checkHeads(f, root, pages, pageSize)
 	}
 	if err == nil {
-		err = readPages(path, func(root uint64) error { return checkHeads(f, root, pages) })
+		err = readPages(path, func(root uint64) error { return checkHeads(f, root, pages, pageSize) })
 	}
 	if err != nil {
 		return damaged(path, err)
@@ -63,31 +63,37 @@ func checkLog(dir, cluster string) (err error) {
 
 // checkMetas checks both of the pages of which bbolt needs one, since without
 // the other the last write may be missing, and whether all pages are there. It
-// returns the first of the newest, and how many there are.
-func checkMetas(f io.ReaderAt, size int64) (root, pages uint64, err error) {
+// returns the first of the newest, how many there are, and their size. The size is
+// that of the machine that created the file.
+func checkMetas(f io.ReaderAt, size int64) (root, pages uint64, pageSize int64, err error) {
 	const magic = 0xED0CDAED
 	const pageSizeAt, rootAt, pagesAt, writeAt, sumAt = 8, 16, 40, 48, 56 // behind the page's header
 	var newest uint64
-	for i := range 2 {
+	for i := range int64(2) {
 		meta := make([]byte, sumAt+8)
-		if _, err := f.ReadAt(meta, int64(i*os.Getpagesize()+pageHeader)); err != nil && !errors.Is(err, io.EOF) {
-			return 0, 0, err
+		if _, err := f.ReadAt(meta, i*pageSize+pageHeader); err != nil && !errors.Is(err, io.EOF) {
+			return 0, 0, 0, err
 		}
 		sum := fnv.New64a()
 		_, _ = sum.Write(meta[:sumAt]) // it never fails
 		number := binary.NativeEndian
 		if number.Uint32(meta) != magic || number.Uint64(meta[sumAt:]) != sum.Sum64() {
-			return 0, 0, fmt.Errorf("page %d is damaged", i)
+			return 0, 0, 0, fmt.Errorf("page %d is damaged", i)
 		}
+		stated := int64(number.Uint32(meta[pageSizeAt:]))
+		if stated < int64(pageHeader+len(meta)) || i > 0 && stated != pageSize {
+			return 0, 0, 0, fmt.Errorf("page %d has the invalid page size %d", i, stated)
+		}
+		pageSize = stated
 		if write := number.Uint64(meta[writeAt:]); write >= newest {
 			newest, root = write, number.Uint64(meta[rootAt:])
 		}
 		pages = max(pages, number.Uint64(meta[pagesAt:]))
-		if uint64(size)/uint64(number.Uint32(meta[pageSizeAt:])) < pages {
-			return 0, 0, fmt.Errorf("it has %d bytes, and should have %d pages", size, pages)
+		if uint64(size/pageSize) < pages {
+			return 0, 0, 0, fmt.Errorf("it has %d bytes, and should have %d pages", size, pages)
 		}
 	}
-	return root, pages, nil
+	return root, pages, pageSize, nil
 }
 
 // subtree is a page with all that it leads to, and which of the log's numbers may
@@ -97,11 +103,11 @@ type subtree struct{ page, from, to uint64 }
 // checkHeads checks what reading all keys and values does not look at, from one
 // page on: how many pages each continues on, and the keys of those that lead to
 // others. Only pages of the log's entries are so many that there are such.
-func checkHeads(f io.ReaderAt, root, pages uint64) error {
+func checkHeads(f io.ReaderAt, root, pages uint64, pageSize int64) error {
 	const flagsAt, countAt, moreAt = 8, 10, 12
 	const branch, leaf = 1, 2
 	const element, toAt, inLeaf, keySize = 16, 8, 4, 8 // inLeaf: where an element says its key's place, in a branch at 0
-	number, page := binary.NativeEndian, make([]byte, os.Getpagesize())
+	number, page := binary.NativeEndian, make([]byte, pageSize)
 	todo := []subtree{{page: root, to: math.MaxUint64}}
 	for seen := uint64(0); len(todo) > 0; seen++ {
 		at := todo[len(todo)-1]
