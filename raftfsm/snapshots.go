@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,23 @@ func openSnapshots(dir string, log *slog.Logger) (*snapshots, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &snapshots{files, filepath.Join(path, "snapshots")}, errors.Join(syncDir(path), syncDir(dir))
+	s := &snapshots{files, filepath.Join(path, "snapshots")}
+	if err := s.deleteUnfinished(); err != nil {
+		log.Warn("cannot delete unfinished Raft snapshots", "err", err)
+	}
+	return s, errors.Join(syncDir(path), syncDir(dir))
+}
+
+// deleteUnfinished deletes the Raft snapshots that a crash interrupted. Raft
+// ignores them, but never deletes them.
+func (s *snapshots) deleteUnfinished() error {
+	entries, err := os.ReadDir(s.dir)
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) == ".tmp" {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, entry.Name())))
+		}
+	}
+	return err
 }
 
 // Create implements raft.SnapshotStore. Raft syncs the files of a snapshot and
