@@ -112,6 +112,8 @@ type FSM struct {
 	halt  func(error) // called once, when an entry cannot be understood
 	err   error       // why it halted
 
+	configurationIndex atomic.Uint64 // of the last configuration entry; 0 if none was applied since Restore
+
 	mu      sync.Mutex
 	applied uint64 // as View().Index, for those who wait
 	waiting map[chan struct{}]uint64
@@ -204,6 +206,7 @@ func (f *FSM) StoreConfiguration(index uint64, configuration raft.Configuration)
 	f.state.setVoters(index, configuration)
 	f.keepRecent(index, nil, f.state.votersIndex != before)
 	f.publish()
+	f.configurationIndex.Store(index)
 }
 
 func (s *state) setVoters(index uint64, configuration raft.Configuration) {
@@ -236,6 +239,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.state = s
+	f.configurationIndex.Store(0)
 	f.keepRecent(s.index, nil, true)
 	f.publish()
 	return nil

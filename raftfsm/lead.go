@@ -183,6 +183,11 @@ func (n *Node) promote(ctx context.Context, id string) error {
 // there are others. The index is that of the configuration that is to be
 // replaced, and of no other.
 func (n *Node) changeVoters() (index uint64, err error) {
+	// Read the index first, so that Raft refuses the change if the configuration
+	// changes during the checks.
+	if index, err = n.configurationIndex(); err != nil {
+		return 0, fmt.Errorf("the voters cannot change yet: %w; %w", err, policy.ErrNotWritten)
+	}
 	f := n.raft.GetConfiguration()
 	var voters []string
 	for _, s := range f.Configuration().Servers {
@@ -196,16 +201,31 @@ func (n *Node) changeVoters() (index uint64, err error) {
 		return 0, fmt.Errorf("the last change of voters is not complete: %w", policy.ErrNotWritten)
 	}
 	if n.cfg.VotersMayChange == nil {
-		return f.Index(), nil
+		return index, nil
 	}
 	by, ok := n.cfg.VotersMayChange(view.VotersIndex)
 	switch {
 	case ok:
-		return f.Index(), nil
+		return index, nil
 	case len(by) > 0:
 		return 0, fmt.Errorf("the voters cannot change before these have reported by whom they count, or were declared down: %s; %w", strings.Join(by, ", "), policy.ErrNotWritten)
 	}
 	return 0, fmt.Errorf("the voters cannot change yet: %w", policy.ErrNotWritten)
+}
+
+// configurationIndex returns the Raft log index of the last applied configuration.
+// It never succeeds with 0, which would turn off Raft's check of the index.
+// In raft v1.8.0, GetConfiguration().Index() is always 0.
+func (n *Node) configurationIndex() (uint64, error) {
+	if index := n.fsm.configurationIndex.Load(); index != 0 {
+		return index, nil
+	}
+	// Raft does not call StoreConfiguration when it restores a snapshot.
+	meta, err := n.snapshots.newest()
+	if err == nil && meta.ConfigurationIndex == 0 {
+		err = errors.New("no configuration has been applied")
+	}
+	return meta.ConfigurationIndex, err
 }
 
 // remove takes a node out of the cluster: its vote, its membership, its copy

@@ -25,6 +25,8 @@ type Node struct {
 	trans  *patient
 	closer []io.Closer // in the order in which they are closed
 
+	snapshots *snapshots
+
 	registered atomic.Uint64          // the epoch of this process; 0: not registered yet
 	ready      atomic.Bool            // it latches
 	leading    atomic.Bool            // it is the leader, and all before was applied
@@ -100,6 +102,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
+	n.snapshots = snapshots
 	if err := n.openTransport(); err != nil {
 		return err
 	}

@@ -56,3 +56,12 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	}
 	return sink, nil
 }
+
+// newest describes the newest Raft snapshot. The result is zero if there is none.
+func (s *snapshots) newest() (raft.SnapshotMeta, error) {
+	all, err := s.List()
+	if err != nil || len(all) == 0 {
+		return raft.SnapshotMeta{}, err
+	}
+	return *all[0], nil
+}
