@@ -113,6 +113,7 @@ type FSM struct {
 	err   error       // why it halted
 
 	configurationIndex atomic.Uint64 // of the last configuration entry; 0 if none was applied since Restore
+	bytesSinceSnapshot atomic.Int64  // size of the entries applied since the last Snapshot or Restore
 
 	mu      sync.Mutex
 	applied uint64 // as View().Index, for those who wait
@@ -184,6 +185,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 	}
 	defer f.publish()
 	f.state.index = log.Index
+	f.bytesSinceSnapshot.Add(int64(len(log.Data)))
 	if result, again := f.state.requests.find(id); again {
 		f.keepRecent(log.Index, nil, false)
 		return result
@@ -224,6 +226,7 @@ func (s *state) setVoters(index uint64, configuration raft.Configuration) {
 
 // Snapshot implements raft.FSM.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
+	f.bytesSinceSnapshot.Store(0)
 	if f.err != nil {
 		return nil, errHalted
 	}
@@ -239,6 +242,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.state = s
+	f.bytesSinceSnapshot.Store(0)
 	f.configurationIndex.Store(0)
 	f.keepRecent(s.index, nil, true)
 	f.publish()

@@ -28,7 +28,6 @@ func (n *Node) lead() {
 		if err := n.keepClusterID(); err != nil {
 			n.die(err)
 		}
-		n.growSnapshots()
 		if n.raft.State() != raft.Leader {
 			n.leading.Store(false)
 			continue

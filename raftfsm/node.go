@@ -58,6 +58,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.loops.Go(n.watchStore)
 	n.loops.Go(n.lead)
+	n.loops.Go(n.boundLog)
 	return n, nil
 }
 

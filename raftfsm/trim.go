@@ -1,0 +1,75 @@
+package raftfsm
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// snapshotBytes is the size of new entries that causes a Raft snapshot. If the
+// last Raft snapshot is larger, its size is used instead.
+const snapshotBytes = 4 << 20
+
+// boundLog limits the Raft log by bytes until the node closes. Raft's own
+// thresholds count entries, but one entry can hold all policies.
+func (n *Node) boundLog() {
+	tick := time.NewTicker(tendEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-tick.C:
+		}
+		n.growSnapshots()
+		if err := n.trimLog(); err != nil && n.ctx.Err() == nil {
+			n.cfg.Log.Warn("cannot trim the Raft log", "err", err)
+		}
+	}
+}
+
+// trimLog writes a Raft snapshot and deletes old entries, if enough bytes were
+// applied since the last attempt.
+func (n *Node) trimLog() error {
+	applied := n.fsm.bytesSinceSnapshot.Load()
+	if applied < snapshotBytes || n.Epoch() == 0 { // without an epoch, the node is still replaying entries
+		return nil
+	}
+	last, err := n.snapshots.newest()
+	if err != nil || applied < last.Size {
+		return err
+	}
+	// Twice the threshold reaches back to the last Raft snapshot of every other node.
+	if err := n.setTrailing(n.trailingEntries(2 * max(snapshotBytes, last.Size))); err != nil {
+		return err
+	}
+	return errors.Join(n.Snapshot(n.ctx), n.setTrailing(trailingLogs))
+}
+
+// trailingEntries returns how many of the last entries hold the given bytes, at
+// most trailingLogs.
+//
+// While a node is down, it returns trailingLogs. That node may be a former leader
+// with uncommitted entries. If they reach beyond a Raft snapshot that it receives,
+// raft v1.8.0 keeps them and rejects all later entries.
+func (n *Node) trailingEntries(bytes int64) (count uint64) {
+	if slices.ContainsFunc(n.View().Members(), func(m Member) bool { return m.Epoch == 0 }) {
+		return trailingLogs
+	}
+	for last := n.raft.LastIndex(); bytes > 0 && count < trailingLogs; count++ {
+		var entry raft.Log
+		if n.store.GetLog(last-count, &entry) != nil {
+			break // no older entry exists; the store itself reports other errors
+		}
+		bytes -= int64(len(entry.Data))
+	}
+	return count
+}
+
+func (n *Node) setTrailing(entries uint64) error {
+	c := n.raft.ReloadableConfig()
+	c.TrailingLogs = entries
+	return n.raft.ReloadConfig(c)
+}
