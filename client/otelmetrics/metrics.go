@@ -4,6 +4,8 @@ package otelmetrics
 import (
 	"context"
 	"errors"
+	"net"
+	"strconv"
 	"sync"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 //     the decisions, with the attributes source (counted, remembered, prefetched or
 //     fallback) and allowed
 //   - rlserver.client.node.up: 1 while a server is asked, else 0, by server.address
+//     and server.port
 func Events(provider metric.MeterProvider) (client.Events, error) {
 	meter := provider.Meter("github.com/rlserver/rlserver/client")
 	duration, err1 := meter.Float64Histogram("rlserver.client.decision.duration",
@@ -29,7 +32,7 @@ func Events(provider metric.MeterProvider) (client.Events, error) {
 		metric.WithDescription("Whether a server is asked: it is not while it does not answer."),
 		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
 			nodes.Range(func(addr, up any) bool {
-				observer.Observe(up.(int64), metric.WithAttributes(attribute.String("server.address", addr.(string))))
+				observer.Observe(up.(int64), metric.WithAttributes(serverAttributes(addr.(string))...))
 				return true
 			})
 			return nil
@@ -57,4 +60,14 @@ func Events(provider metric.MeterProvider) (client.Events, error) {
 		NodeDown: func(addr string, _ error) { nodes.Store(addr, int64(0)) },
 		NodeGone: func(addr string) { nodes.Delete(addr) },
 	}, nil
+}
+
+// serverAttributes splits host:port as OpenTelemetry's semantic conventions require.
+func serverAttributes(addr string) []attribute.KeyValue {
+	if host, port, err := net.SplitHostPort(addr); err == nil {
+		if number, err := strconv.Atoi(port); err == nil {
+			return []attribute.KeyValue{attribute.String("server.address", host), attribute.Int("server.port", number)}
+		}
+	}
+	return []attribute.KeyValue{attribute.String("server.address", addr)}
 }

@@ -22,6 +22,8 @@ func TestEvents(t *testing.T) {
 	}
 	events.NodeDown("gone:1", nil)
 	events.NodeGone("gone:1")
+	events.NodeUp("[2001:db8::1]:7379")
+	events.NodeUp("no-port")
 	// Without a server its fallback decides.
 	limiter, err := client.New(client.Options{Addrs: []string{"127.0.0.1:1"}, Events: events})
 	if err != nil {
@@ -54,7 +56,9 @@ func TestEvents(t *testing.T) {
 	if diff := cmp.Diff([]string{
 		"rlserver.client.decision.duration allowed=false,source=fallback 2",
 		"rlserver.client.decision.duration allowed=true,source=fallback 1",
-		"rlserver.client.node.up server.address=127.0.0.1:1 0",
+		"rlserver.client.node.up server.address=127.0.0.1,server.port=1 0",
+		"rlserver.client.node.up server.address=2001:db8::1,server.port=7379 1",
+		"rlserver.client.node.up server.address=no-port 1",
 	}, got); diff != "" {
 		t.Errorf("recorded (-want +got):\n%s", diff)
 	}
