@@ -5,6 +5,9 @@ package grpclimit
 import (
 	"context"
 	"errors"
+	"net"
+	"net/netip"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -18,13 +21,15 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/address"
+	"github.com/rlserver/rlserver/client/internal/nested"
 )
 
 // Rule says what is asked about a call. The zero Rule leaves all to the server's
 // policies, and counts by address.
 type Rule struct {
 	// Key says who is limited; nil: Peer. Calls for which it finds nothing share
-	// one key, and so do rules with a Limit that find the same.
+	// one key, and so do rules with a Limit that find the same, unless they are
+	// chained on one call.
 	Key func(ctx context.Context) string
 
 	// Limit is the rule; zero: the server's policies decide, about the client that
@@ -38,15 +43,34 @@ type Rule struct {
 
 // Peer is the address of who calls; of IPv6 it is the /64.
 func Peer(ctx context.Context) string {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return ""
+	return Address(Proxies{})(ctx)
+}
+
+// Proxies describes the proxies between the clients and this server.
+type Proxies struct {
+	// Trusted lists the addresses of the proxies.
+	Trusted []netip.Prefix
+	// Field is the metadata to which all proxies append: "X-Forwarded-For", the
+	// default, or "Forwarded".
+	Field string
+	// TrustUnix treats every peer on a Unix socket as a trusted proxy. Such a peer
+	// has no address, so otherwise all its clients share one bucket.
+	TrustUnix bool
+}
+
+// Address is like Peer for a server behind proxies. If the peer is a trusted
+// proxy, the key is the last address in the metadata that is not a trusted proxy.
+func Address(proxies Proxies) func(ctx context.Context) string {
+	return func(ctx context.Context) string {
+		p, ok := peer.FromContext(ctx)
+		if !ok {
+			return ""
+		}
+		_, unix := p.Addr.(*net.UnixAddr)
+		return address.Proxies(proxies).ClientKey(p.Addr.String(), unix, func(name string) []string {
+			return metadata.ValueFromIncomingContext(ctx, strings.ToLower(name))
+		})
 	}
-	addr, ok := address.Parse(p.Addr.String())
-	if !ok {
-		return ""
-	}
-	return address.Key(addr)
 }
 
 // Metadata is a value that comes with the call, such as an API key. Only what was
@@ -65,7 +89,8 @@ func Metadata(name string) func(ctx context.Context) string {
 // QuotaFailure that names the policy, if one denied.
 func UnaryServer(limiter *client.Client, rule Rule) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		if err := rule.admit(ctx, limiter, info.FullMethod); err != nil {
+		ctx, key := rule.key(ctx)
+		if err := rule.admit(ctx, limiter, key, info.FullMethod); err != nil {
 			return nil, err
 		}
 		return handler(ctx, request)
@@ -75,16 +100,26 @@ func UnaryServer(limiter *client.Client, rule Rule) grpc.UnaryServerInterceptor 
 // StreamServer is UnaryServer for streams: opening one is one call.
 func StreamServer(limiter *client.Client, rule Rule) grpc.StreamServerInterceptor {
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		if err := rule.admit(stream.Context(), limiter, info.FullMethod); err != nil {
+		ctx, key := rule.key(stream.Context())
+		if err := rule.admit(ctx, limiter, key, info.FullMethod); err != nil {
 			return err
 		}
-		return handler(server, stream)
+		return handler(server, &contextStream{stream, ctx})
 	}
 }
 
+// contextStream replaces the context of a stream.
+type contextStream struct {
+	grpc.ServerStream
+
+	ctx context.Context
+}
+
+func (s *contextStream) Context() context.Context { return s.ctx }
+
 // admit waits for the turn of a call, or returns the status that denies it.
-func (rule *Rule) admit(ctx context.Context, limiter *client.Client, method string) error {
-	decision, err := rule.decide(ctx, limiter, method)
+func (rule *Rule) admit(ctx context.Context, limiter *client.Client, key, method string) error {
+	decision, err := rule.decide(ctx, limiter, key, method)
 	switch {
 	case errors.Is(err, client.ErrInvalid):
 		return status.Error(codes.Internal, "the limit of this call is wrong")
@@ -100,14 +135,20 @@ func (rule *Rule) admit(ctx context.Context, limiter *client.Client, method stri
 	return nil
 }
 
-func (rule *Rule) decide(ctx context.Context, limiter *client.Client, method string) (client.Decision, error) {
-	key := ""
-	if rule.Key == nil {
-		key = Peer(ctx)
-	} else {
-		key = rule.Key(ctx)
+// key returns the context for the handler, and the key to charge.
+func (rule *Rule) key(ctx context.Context) (context.Context, string) {
+	find := rule.Key
+	if find == nil {
+		find = Peer
 	}
-	key = client.BoundedKey(key)
+	key := client.BoundedKey(find(ctx))
+	if rule.Limit == (client.Limit{}) {
+		return ctx, key
+	}
+	return nested.Claim(ctx, rule, key, rule.Limit)
+}
+
+func (rule *Rule) decide(ctx context.Context, limiter *client.Client, key, method string) (client.Decision, error) {
 	if rule.Limit != (client.Limit{}) {
 		return limiter.Allow(ctx, key, rule.Limit, rule.Options...)
 	}

@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -35,12 +36,23 @@ func writeFields(h http.Header, d *client.Decision, now time.Time) {
 		policy += ";w=" + strconv.FormatInt(int64(d.Window/time.Second), 10)
 	}
 	h.Set("RateLimit-Policy", policy)
-	// The time in which no more than remaining can be used.
-	window := d.Reset
+	h.Set("RateLimit", name+";a="+remaining+";w="+effectiveWindow(d))
+}
+
+// maxInteger is the largest integer of a structured field (RFC 9651).
+const maxInteger = 999_999_999_999_999
+
+// effectiveWindow returns the seconds within which a client may use no more than
+// the remaining units. Clients divide the two to pace themselves, so the time
+// until the bucket is full is not enough: for a nearly full bucket, it would
+// advertise many times the limit's rate.
+func effectiveWindow(d *client.Decision) string {
 	if !d.Allowed && d.Wait != client.Never {
-		window = d.Wait
+		return seconds(d.Wait)
 	}
-	h.Set("RateLimit", name+";a="+remaining+";w="+seconds(window))
+	paced := float64(d.Remaining) * float64(d.Window.Milliseconds()) / float64(d.Units*1000)
+	window := min(math.Ceil(max(paced, d.Reset.Seconds(), 1)), maxInteger)
+	return strconv.FormatInt(int64(window), 10)
 }
 
 // seconds is a time in whole seconds, rounded up: at least one, since who comes

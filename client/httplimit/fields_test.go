@@ -24,6 +24,21 @@ func TestFields(t *testing.T) {
 			`- 100 7 1031 "a";q=100;w=60 "a";a=7;w=30`,
 		},
 		{
+			"a nearly full bucket",
+			client.Decision{Allowed: true, Units: 60, Window: time.Minute, Remaining: 59, Reset: time.Second, Policy: "a"},
+			`- 60 59 1002 "a";q=60;w=60 "a";a=59;w=59`,
+		},
+		{
+			"a burst above the limit",
+			client.Decision{Allowed: true, Units: 10, Window: time.Second, Remaining: 99, Reset: time.Second / 10, Policy: "a"},
+			`- 10 99 1001 "a";q=10;w=1 "a";a=99;w=10`,
+		},
+		{
+			"the largest burst",
+			client.Decision{Allowed: true, Units: 1, Window: time.Hour, Remaining: 1e12, Policy: "a"},
+			`- 1 1000000000000 1001 "a";q=1;w=3600 "a";a=1000000000000;w=999999999999999`,
+		},
+		{
 			"the last one",
 			client.Decision{Allowed: true, Units: 1, Window: time.Hour, Reset: time.Hour, Policy: "a"},
 			`- 1 0 4601 "a";q=1;w=3600 "a";a=0;w=3600`,

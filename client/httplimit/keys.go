@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"net"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -70,63 +71,17 @@ type Proxies struct {
 	// Field is the one that all of them append to: "X-Forwarded-For", the default,
 	// or "Forwarded". The other one may be the client's own invention.
 	Field string
+	// TrustUnix treats every peer on a Unix socket as a trusted proxy. Such a peer
+	// has no address, so otherwise all its clients share one bucket.
+	TrustUnix bool
 }
 
 // Address is the address of the client: that of the peer or, if that is a trusted
 // proxy, the last one in the field that is none. Of IPv6 it is the /64, which is
 // what one customer gets; ports, zones and IPv4 in IPv6 make no difference.
 func Address(proxies Proxies) Key {
-	if proxies.Field == "" {
-		proxies.Field = "X-Forwarded-For"
-	}
 	return func(r *http.Request) string {
-		addr, ok := address.Parse(r.RemoteAddr)
-		if !ok {
-			return ""
-		}
-		if proxies.trust(addr) {
-			addr = proxies.client(addr, r.Header.Values(proxies.Field))
-		}
-		return address.Key(addr)
+		_, unix := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr)
+		return address.Proxies(proxies).ClientKey(r.RemoteAddr, unix, r.Header.Values)
 	}
-}
-
-func (p *Proxies) trust(addr netip.Addr) bool {
-	for _, prefix := range p.Trusted {
-		if prefix.Contains(addr) {
-			return true
-		}
-	}
-	return false
-}
-
-// client goes from the last address to the first as long as it can believe who
-// wrote it: the one before it, which is a proxy's.
-func (p *Proxies) client(proxy netip.Addr, fields []string) netip.Addr {
-	// Splitting at every comma ignores quotes. No address has a comma; and a quote
-	// that a client left open must not hide what the proxies wrote behind it.
-	entries := strings.Split(strings.Join(fields, ","), ",")
-	for i := len(entries) - 1; i >= 0 && p.trust(proxy); i-- {
-		entry := strings.TrimSpace(entries[i])
-		if strings.EqualFold(p.Field, "Forwarded") {
-			entry = forwardedFor(entry)
-		}
-		addr, ok := address.Parse(entry)
-		if !ok {
-			break // unknown or hidden: all that is known is the proxy
-		}
-		proxy = addr
-	}
-	return proxy
-}
-
-// forwardedFor is the value of for= in an element of Forwarded (RFC 7239).
-func forwardedFor(element string) string {
-	for pair := range strings.SplitSeq(element, ";") {
-		name, value, _ := strings.Cut(pair, "=")
-		if strings.EqualFold(strings.TrimSpace(name), "for") {
-			return strings.Trim(strings.TrimSpace(value), `"`)
-		}
-	}
-	return ""
 }

@@ -1,6 +1,8 @@
 package httplimit_test
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -39,6 +41,15 @@ func TestAddress(t *testing.T) {
 		{"Forwarded", "10.0.0.1:80", "Forwarded", []string{`for=1.1.1.1, For="198.51.100.1:99";proto=https;by=10.0.0.1`}, "198.51.100.1"},
 		{"Forwarded, IPv6", "10.0.0.1:80", "Forwarded", []string{`proto=https;for="[2001:db8::1]:99"`}, "2001:db8::/64"},
 		{"Forwarded, an open quote", "10.0.0.1:80", "Forwarded", []string{`for="1.1.1.1, for=198.51.100.1`}, "198.51.100.1"},
+		{"an empty element", "10.0.0.1:80", "", []string{"198.51.100.1, , 10.0.0.2", ""}, "198.51.100.1"},
+		{"Forwarded, obfuscated port", "10.0.0.1:80", "Forwarded", []string{`for="192.0.2.43:_hidden"`}, "192.0.2.43"},
+		{"Forwarded, IPv6, obfuscated port", "10.0.0.1:80", "Forwarded", []string{`for="[2001:db8::1]:_a.b-c"`}, "2001:db8::/64"},
+		{"Forwarded, any five digits", "10.0.0.1:80", "Forwarded", []string{`for="192.0.2.43:99999"`}, "192.0.2.43"},
+		{"Forwarded, quoted comma", "10.0.0.1:80", "Forwarded", []string{`for=192.0.2.43;host="a,for=9.9.9.9"`}, "192.0.2.43"},
+		{"Forwarded, quoted semicolon", "10.0.0.1:80", "Forwarded", []string{`a=";for=9.9.9.9";for=192.0.2.43;b=";for=9.9.9.9"`}, "192.0.2.43"},
+		{"Forwarded, escapes", "10.0.0.1:80", "Forwarded", []string{`for="192.0.2\.43";a=",\",\\"`}, "192.0.2.43"},
+		{"Forwarded, unknown with a port", "10.0.0.1:80", "Forwarded", []string{`for=1.1.1.1, for="unknown:_a"`}, "10.0.0.1"},
+		{"Forwarded, no for", "10.0.0.1:80", "Forwarded", []string{`for=1.1.1.1, proto=https`}, "10.0.0.1"},
 		{"Forwarded, hidden", "10.0.0.1:80", "Forwarded", []string{`for=1.1.1.1, for=_hidden`}, "10.0.0.1"},
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
@@ -87,4 +98,45 @@ func TestKeys(t *testing.T) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
+}
+
+func TestAddressOnUnixSocket(t *testing.T) {
+	for _, tc := range []struct {
+		name, peer, header, want string
+		local                    net.Addr
+		trust                    bool
+	}{
+		{"trusted", "@", "1.1.1.1, 192.0.2.43", "192.0.2.43", &net.UnixAddr{}, true},
+		{"peer with a name", "/run/proxy", "192.0.2.43", "192.0.2.43", &net.UnixAddr{}, true},
+		{"two proxies", "", "192.0.2.43, 10.0.0.1", "192.0.2.43", &net.UnixAddr{}, true},
+		{"no header", "@", "", "", &net.UnixAddr{}, true},
+		{"not trusted", "@", "192.0.2.43", "", &net.UnixAddr{}, false},
+		{"TCP", "198.51.100.1:1", "192.0.2.43", "198.51.100.1", &net.TCPAddr{}, true},
+		{"TCP without an address", "", "192.0.2.43", "", &net.TCPAddr{}, true},
+	} {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, tc.local)
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+		r.RemoteAddr = tc.peer
+		r.Header.Set("X-Forwarded-For", tc.header)
+		proxies := httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, TrustUnix: tc.trust}
+		if got := httplimit.Address(proxies)(r); got != tc.want {
+			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
+		}
+	}
+}
+
+// FuzzForwarded checks that no text from a client hides the element that the
+// proxy appends.
+func FuzzForwarded(f *testing.F) {
+	f.Add(`for="1.1.1.1\`)
+	f.Add(`";for=[::1]:_a,,`)
+	key := httplimit.Address(httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Field: "Forwarded"})
+	f.Fuzz(func(t *testing.T, sent string) {
+		r := &http.Request{RemoteAddr: "10.0.0.1:80", Header: http.Header{"Forwarded": {sent}}}
+		key(r) // must not panic
+		r.Header.Add("Forwarded", `for="192.0.2.43:_a";host="a,b"`)
+		if got := key(r); got != "192.0.2.43" {
+			t.Errorf("key = %q", got)
+		}
+	})
 }

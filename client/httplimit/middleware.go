@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/client"
+	"github.com/rlserver/rlserver/client/internal/nested"
 )
 
 // Rule says what is asked about a request. The zero Rule leaves all to the
@@ -32,8 +33,9 @@ type Rule struct {
 	Endpoint Key
 	Attrs    func(*http.Request) []client.Attr // that policies name in ATTR or PER
 
-	// Name is what the answers call Limit; "": default. Rules with a Limit count the
-	// same Key together unless they have other names. A policy has its own.
+	// Name is what the answers call Limit; "": default. A policy has its own.
+	// Rules with a Limit and the same Name share the bucket of a Key. Rules without
+	// a Name do so too, unless one is nested in the other.
 	Name string
 
 	Cost    func(*http.Request) int64 // nil: 1
@@ -62,7 +64,8 @@ func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handl
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			decision, err := rule.decide(limiter, r)
+			inner, key := rule.key(r)
+			decision, err := rule.decide(limiter, r, key)
 			if err != nil {
 				rule.fail(w, r, err)
 				return
@@ -75,7 +78,8 @@ func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handl
 			case !decision.Allowed:
 				rule.Denied.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), decisionKey{}, decision)))
 			case waitFor(r.Context(), decision.Wait):
-				next.ServeHTTP(w, r)
+				defer copyResults(r, inner)
+				serveMerged(next, w, inner)
 			default:
 				rule.fail(w, r, r.Context().Err())
 			}
@@ -88,16 +92,38 @@ func now() time.Time {
 	return time.Now() //nolint:forbidigo // a library has no main that could hand it a clock
 }
 
-func (rule *Rule) decide(limiter *client.Client, r *http.Request) (client.Decision, error) {
+// copyResults updates r with what handlers stored in its copy, inner. Outer
+// handlers read the pattern for their metrics, and net/http deletes only the
+// uploaded files that it finds in the original request.
+func copyResults(r, inner *http.Request) {
+	if inner.Pattern != r.Pattern {
+		r.Pattern = inner.Pattern
+	}
+	if inner.MultipartForm != r.MultipartForm {
+		r.MultipartForm = inner.MultipartForm
+	}
+}
+
+// key returns the request for the next handler, and the key to charge.
+func (rule *Rule) key(r *http.Request) (*http.Request, string) {
+	key := client.BoundedKey(rule.Key(r))
+	switch {
+	case rule.Limit == (client.Limit{}):
+		return r, key
+	case rule.Name != "":
+		return r, client.BoundedKey(rule.Name + ":" + key)
+	default:
+		ctx, claimed := nested.Claim(r.Context(), rule, key, rule.Limit)
+		return r.WithContext(ctx), claimed
+	}
+}
+
+func (rule *Rule) decide(limiter *client.Client, r *http.Request, key string) (client.Decision, error) {
 	options := rule.Options
 	if rule.Cost != nil {
 		options = append(options[:len(options):len(options)], client.Cost(rule.Cost(r)))
 	}
-	key := client.BoundedKey(rule.Key(r))
 	if rule.Limit != (client.Limit{}) {
-		if rule.Name != "" {
-			key = client.BoundedKey(rule.Name + ":" + key)
-		}
 		return limiter.Allow(r.Context(), key, rule.Limit, options...)
 	}
 	request := client.Request{Client: key, Endpoint: rule.Endpoint(r)}

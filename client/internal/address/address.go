@@ -2,15 +2,16 @@
 package address
 
 import (
+	"net"
 	"net/netip"
 	"strings"
 )
 
 // Parse reads an address with or without a port, brackets and a zone. IPv4 in IPv6
-// is IPv4.
+// is IPv4. The port may be any text, because proxies may obfuscate it (RFC 7239).
 func Parse(text string) (netip.Addr, bool) {
-	if withPort, err := netip.ParseAddrPort(text); err == nil {
-		return withPort.Addr().WithZone("").Unmap(), true
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		text = host
 	}
 	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
 	return addr.WithZone("").Unmap(), err == nil

@@ -1,0 +1,110 @@
+package httplimit
+
+import (
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Indexes of a fieldSet.
+const (
+	xLimit = iota
+	xRemaining
+	xReset
+	draftLimit
+	draftPolicy
+	fieldCount
+)
+
+// unknown is the remaining units of fields that do not state a number.
+const unknown = math.MaxInt64
+
+// fieldNames returns the canonical names in the order of a fieldSet.
+func fieldNames() [fieldCount]string {
+	return [...]string{"X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", "Ratelimit", "Ratelimit-Policy"}
+}
+
+// fieldSet holds the values of the header fields that describe a limit.
+type fieldSet [fieldCount][]string
+
+func readFields(h http.Header) (set fieldSet) {
+	for i, name := range fieldNames() {
+		set[i] = h[name]
+	}
+	return set
+}
+
+// fieldIndex returns the index of a name in any case, or -1.
+func fieldIndex(name string) int {
+	names := fieldNames()
+	return slices.IndexFunc(names[:], func(known string) bool { return strings.EqualFold(name, known) })
+}
+
+// added returns the values that were added to h or set in it since s was read.
+func (s *fieldSet) added(h http.Header) (added fieldSet, found bool) {
+	for name, values := range h {
+		i := fieldIndex(name)
+		if i < 0 || len(values) == 0 {
+			continue
+		}
+		// Header.Set makes a new slice, so the address shows a replaced value even
+		// if it is equal. Header.Add keeps the old value in front.
+		if own := s[i]; len(own) > 0 && (&values[0] == &own[0] || len(values) > 1 && values[0] == own[0]) {
+			values = values[1:]
+		}
+		added[i] = append(added[i], values...)
+		found = found || len(values) > 0
+	}
+	return added, found
+}
+
+// remaining returns the least remaining units that s states, and the position
+// of that number among the values of X-RateLimit-Remaining.
+func (s *fieldSet) remaining() (least int64, position int) {
+	least = unknown
+	for i, value := range s[xRemaining] {
+		for number := range strings.SplitSeq(value, ",") {
+			if n := parseUnits(number); n < least {
+				least, position = n, i
+			}
+		}
+	}
+	for _, value := range s[draftLimit] {
+		for parameter := range strings.FieldsFuncSeq(value, func(c rune) bool { return c == ';' || c == ',' }) {
+			// Earlier drafts call the parameter "r" or "remaining".
+			if name, number, _ := strings.Cut(strings.TrimSpace(parameter), "="); name == "a" || name == "r" || name == "remaining" {
+				least = min(least, parseUnits(number))
+			}
+		}
+	}
+	return least, position
+}
+
+// parseUnits returns the whole part of a number that is not negative, or unknown.
+func parseUnits(text string) int64 {
+	whole, _, _ := strings.Cut(strings.TrimSpace(text), ".")
+	if n, err := strconv.ParseInt(whole, 10, 64); err == nil && n >= 0 {
+		return n
+	}
+	return unknown
+}
+
+// replace makes s the only set in h. The X-RateLimit fields are not lists, so
+// they keep only the value at position.
+func (s *fieldSet) replace(h http.Header, position int) {
+	for name := range h {
+		if fieldIndex(name) >= 0 {
+			delete(h, name)
+		}
+	}
+	for i, name := range fieldNames() {
+		switch values := s[i]; {
+		case i <= xReset && position < len(values):
+			h[name] = values[position : position+1]
+		case i > xReset && len(values) > 0:
+			h[name] = values
+		}
+	}
+}

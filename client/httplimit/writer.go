@@ -1,0 +1,129 @@
+package httplimit
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+)
+
+// serveMerged calls next, and leaves one set of rate limit fields in the response
+// if next or its upstream writes such fields too.
+func serveMerged(next http.Handler, w http.ResponseWriter, r *http.Request) {
+	own := readFields(w.Header())
+	if len(own[xRemaining]) == 0 {
+		next.ServeHTTP(w, r)
+		return
+	}
+	merging := &mergingWriter{ResponseWriter: w, own: own}
+	if _, ok := w.(http.Hijacker); ok {
+		next.ServeHTTP(hijackWriter{merging}, r)
+	} else {
+		next.ServeHTTP(merging, r)
+	}
+	merging.finish(http.StatusOK)
+}
+
+// mergingWriter chooses the rate limit fields just before the header is sent. It
+// passes on the optional interfaces of net/http's writers.
+type mergingWriter struct {
+	http.ResponseWriter
+
+	own      fieldSet // as the middleware wrote them
+	interim  bool     // a 1xx response was sent; ReverseProxy then clears the header
+	finished bool
+	hijacked bool
+}
+
+// merge keeps the set with the least remaining units. The set of a denial always
+// wins, because it explains the response.
+func (w *mergingWriter) merge(status int) {
+	h := w.ResponseWriter.Header()
+	added, found := w.own.added(h)
+	if !found && !w.interim {
+		return
+	}
+	ours, _ := w.own.remaining()
+	theirs, position := added.remaining()
+	denied := status == http.StatusTooManyRequests || h.Get("Retry-After") != ""
+	if theirs < ours || denied && theirs != unknown {
+		added.replace(h, position)
+	} else {
+		w.own.replace(h, 0)
+	}
+}
+
+func (w *mergingWriter) finish(status int) {
+	if !w.finished {
+		w.finished = true
+		w.merge(status)
+	}
+}
+
+func (w *mergingWriter) Header() http.Header {
+	// For an upgrade, ReverseProxy hijacks the connection, adds the upstream's
+	// fields, and then gets the header to send it itself.
+	if w.hijacked {
+		w.merge(http.StatusSwitchingProtocols)
+	}
+	return w.ResponseWriter.Header()
+}
+
+func (w *mergingWriter) WriteHeader(status int) {
+	if status < http.StatusOK && status != http.StatusSwitchingProtocols {
+		w.interim = true
+	} else {
+		w.finish(status)
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *mergingWriter) Write(p []byte) (int, error) {
+	w.finish(http.StatusOK)
+	return w.ResponseWriter.Write(p)
+}
+
+func (w *mergingWriter) WriteString(s string) (int, error) {
+	w.finish(http.StatusOK)
+	return io.WriteString(w.ResponseWriter, s)
+}
+
+func (w *mergingWriter) ReadFrom(r io.Reader) (int64, error) {
+	w.finish(http.StatusOK)
+	return io.Copy(w.ResponseWriter, r)
+}
+
+func (w *mergingWriter) Flush() { _ = w.FlushError() }
+
+func (w *mergingWriter) FlushError() error {
+	w.finish(http.StatusOK)
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w *mergingWriter) Push(target string, options *http.PushOptions) error {
+	if pusher, ok := w.ResponseWriter.(http.Pusher); ok {
+		return pusher.Push(target, options)
+	}
+	return http.ErrNotSupported
+}
+
+func (w *mergingWriter) CloseNotify() <-chan bool {
+	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+		return notifier.CloseNotify()
+	}
+	return nil
+}
+
+func (w *mergingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// hijackWriter is a separate type because handlers test for http.Hijacker to
+// choose a protocol.
+type hijackWriter struct{ *mergingWriter }
+
+func (w hijackWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err == nil {
+		w.hijacked, w.finished = true, true
+	}
+	return conn, buffers, err
+}

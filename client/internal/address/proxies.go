@@ -1,0 +1,84 @@
+package address
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Proxies describes the trusted proxies. See httplimit.Proxies for the fields.
+type Proxies struct {
+	Trusted   []netip.Prefix
+	Field     string
+	TrustUnix bool
+}
+
+// ClientKey returns the Key of the client behind peer, or "" if no address is
+// known. The peer is on a Unix socket if unix is true. The function values
+// returns the values of a request header.
+func (p Proxies) ClientKey(peer string, unix bool, values func(name string) []string) string {
+	addr, ok := Parse(peer)
+	if p.trusts(addr) || !ok && unix && p.TrustUnix {
+		addr = p.client(addr, strings.Join(values(cmp.Or(p.Field, "X-Forwarded-For")), ","))
+	}
+	if !addr.IsValid() {
+		return ""
+	}
+	return Key(addr)
+}
+
+func (p Proxies) trusts(addr netip.Addr) bool {
+	return slices.ContainsFunc(p.Trusted, func(prefix netip.Prefix) bool { return prefix.Contains(addr) })
+}
+
+// client returns the last address in list that is not a trusted proxy. If that
+// address is missing or hidden, it returns the proxy nearest to the client.
+func (p Proxies) client(proxy netip.Addr, list string) netip.Addr {
+	for list != "" {
+		var element string
+		if list, element = cutLast(list, ','); element == "" {
+			continue
+		}
+		if strings.EqualFold(p.Field, "Forwarded") {
+			element = forwardedFor(element)
+		}
+		addr, ok := Parse(element)
+		if !ok {
+			break
+		}
+		if !p.trusts(addr) {
+			return addr
+		}
+		proxy = addr
+	}
+	return proxy
+}
+
+// forwardedFor returns the value of for= in an element of Forwarded (RFC 7239).
+func forwardedFor(element string) string {
+	for element != "" {
+		var pair string
+		element, pair = cutLast(element, ';')
+		name, value, _ := strings.Cut(pair, "=")
+		if strings.EqualFold(strings.TrimSpace(name), "for") {
+			return strings.ReplaceAll(strings.Trim(strings.TrimSpace(value), `"`), `\`, "")
+		}
+	}
+	return ""
+}
+
+// cutLast splits s at the last sep outside quotes. It reads from the end, so a
+// quote that a client left open cannot hide the text that proxies appended.
+func cutLast(s string, sep byte) (rest, last string) {
+	quoted := false
+	for i := len(s) - 1; i >= 0; i-- {
+		switch {
+		case s[i] == '"':
+			quoted = !quoted || strings.HasSuffix(s[:i], `\`)
+		case s[i] == sep && !quoted:
+			return s[:i], strings.TrimSpace(s[i+1:])
+		}
+	}
+	return "", strings.TrimSpace(s)
+}
