@@ -115,6 +115,7 @@ type contextStream struct {
 	ctx context.Context
 }
 
+// Context implements grpc.ServerStream.
 func (s *contextStream) Context() context.Context { return s.ctx }
 
 // admit waits for the turn of a call, or returns the status that denies it.

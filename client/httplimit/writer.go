@@ -60,6 +60,7 @@ func (w *mergingWriter) finish(status int) {
 	}
 }
 
+// Header implements http.ResponseWriter.
 func (w *mergingWriter) Header() http.Header {
 	// For an upgrade, ReverseProxy hijacks the connection, adds the upstream's
 	// fields, and then gets the header to send it itself.
@@ -69,6 +70,7 @@ func (w *mergingWriter) Header() http.Header {
 	return w.ResponseWriter.Header()
 }
 
+// WriteHeader implements http.ResponseWriter.
 func (w *mergingWriter) WriteHeader(status int) {
 	if status < http.StatusOK && status != http.StatusSwitchingProtocols {
 		w.interim = true
@@ -83,23 +85,28 @@ func (w *mergingWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
+// WriteString implements io.StringWriter.
 func (w *mergingWriter) WriteString(s string) (int, error) {
 	w.finish(http.StatusOK)
 	return io.WriteString(w.ResponseWriter, s)
 }
 
+// ReadFrom implements io.ReaderFrom.
 func (w *mergingWriter) ReadFrom(r io.Reader) (int64, error) {
 	w.finish(http.StatusOK)
 	return io.Copy(w.ResponseWriter, r)
 }
 
+// Flush implements http.Flusher.
 func (w *mergingWriter) Flush() { _ = w.FlushError() }
 
+// FlushError implements flushing for http.ResponseController.
 func (w *mergingWriter) FlushError() error {
 	w.finish(http.StatusOK)
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
+// Push implements http.Pusher.
 func (w *mergingWriter) Push(target string, options *http.PushOptions) error {
 	if pusher, ok := w.ResponseWriter.(http.Pusher); ok {
 		return pusher.Push(target, options)
@@ -107,6 +114,7 @@ func (w *mergingWriter) Push(target string, options *http.PushOptions) error {
 	return http.ErrNotSupported
 }
 
+// CloseNotify implements http.CloseNotifier.
 func (w *mergingWriter) CloseNotify() <-chan bool {
 	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
 		return notifier.CloseNotify()
@@ -120,6 +128,7 @@ func (w *mergingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // choose a protocol.
 type hijackWriter struct{ *mergingWriter }
 
+// Hijack implements http.Hijacker.
 func (w hijackWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
