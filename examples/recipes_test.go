@@ -26,6 +26,10 @@ type recipe struct {
 	command []string // begins to serve; in the folder of the file
 }
 
+// condaPython is installed by scripts/install-test-deps. The path is relative to
+// a recipe's folder.
+const condaPython = "../../../.cache/python/bin/python"
+
 func recipes() []recipe {
 	return []recipe{
 		{
@@ -34,6 +38,12 @@ func recipes() []recipe {
 			probe:   []string{"/usr/bin/python3", "-c", "import fastapi, redis.asyncio, uvicorn"},
 			install: "python3-fastapi python3-redis python3-uvicorn",
 			command: []string{"sh", "-c", `PYTHONDONTWRITEBYTECODE=1 exec /usr/bin/python3 -m uvicorn --log-level warning --port "$PORT" main:app`},
+		},
+		{
+			name: "fastapi with redis-py 7", file: "fastapi/main.py",
+			probe:   []string{condaPython, "-c", "import fastapi, redis.asyncio, uvicorn"},
+			install: "(no package: the script needs micromamba)",
+			command: []string{"sh", "-c", "exec " + condaPython + ` -B -m uvicorn --log-level warning --port "$PORT" main:app`},
 		},
 		{
 			name: "express", file: "express/main.mjs",
@@ -54,6 +64,13 @@ func recipes() []recipe {
 			command: []string{"sh", "-c", `exec php -S "127.0.0.1:$PORT" index.php`},
 		},
 		{
+			// Without the pool, phpredis does not check a connection before reusing it.
+			name: "php without pooling", file: "php/index.php",
+			probe:   []string{"php", "--ri", "redis"},
+			install: "php-cli php-redis",
+			command: []string{"sh", "-c", `exec php -d redis.pconnect.pooling_enabled=0 -S "127.0.0.1:$PORT" index.php`},
+		},
+		{
 			name: "nginx", file: "nginx/nginx.conf",
 			probe:   []string{"sh", "-c", "nginx -v && test -e /usr/share/nginx/modules-available/mod-http-lua.conf && test -e /usr/share/lua/5.1/nginx/redis.lua"},
 			install: "nginx-light libnginx-mod-http-lua lua-nginx-redis",
@@ -68,23 +85,9 @@ func TestRecipes(t *testing.T) {
 	for _, r := range recipes() {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			folder := filepath.Join("recipes", filepath.Dir(r.file))
-			probe := exec.CommandContext(t.Context(), r.probe[0], r.probe[1:]...)
-			probe.Dir = folder
-			if out, err := probe.CombinedOutput(); err != nil {
-				t.Logf("%v\n%s", err, out)
-				missing(t, r.name, r.install)
-			}
 			limiter := startServer(t)
 			redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "3", "WINDOW", "1h")
-			addr := freeAddr(t)
-			if r.command == nil {
-				startNginx(t, folder, addr, limiter.addr)
-			} else {
-				_, port, _ := strings.Cut(addr, ":")
-				start(t, folder, []string{"PORT=" + port, "RLSERVER=" + limiter.addr}, r.command...)
-			}
-			serves(t, addr)
+			addr := r.start(t, limiter.addr)
 
 			items := "http://" + addr + "/items"
 			for _, key := range []string{"ada", "bob"} {
@@ -123,6 +126,27 @@ func TestRecipes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// start runs the application with the rlserver at limiter, and returns its address.
+func (r recipe) start(t *testing.T, limiter string) string {
+	t.Helper()
+	folder := filepath.Join("recipes", filepath.Dir(r.file))
+	probe := exec.CommandContext(t.Context(), r.probe[0], r.probe[1:]...)
+	probe.Dir = folder
+	if out, err := probe.CombinedOutput(); err != nil {
+		t.Logf("%v\n%s", err, out)
+		missing(t, r.name, r.install)
+	}
+	addr := freeAddr(t)
+	if r.command == nil {
+		startNginx(t, folder, addr, limiter)
+	} else {
+		_, port, _ := strings.Cut(addr, ":")
+		start(t, folder, []string{"PORT=" + port, "RLSERVER=" + limiter}, r.command...)
+	}
+	serves(t, addr)
+	return addr
 }
 
 // startNginx starts nginx with the recipe, but for the addresses.

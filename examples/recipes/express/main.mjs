@@ -8,7 +8,7 @@ const limiter = new Redis({
   port: Number(port),
   commandTimeout: 50, // what takes longer is no decision
   enableOfflineQueue: false, // nor is one that waits for a connection
-  maxRetriesPerRequest: 0,
+  maxRetriesPerRequest: 0, // a retry would charge the request again
 });
 limiter.on("error", () => {}); // each call learns of it too
 

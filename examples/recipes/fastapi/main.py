@@ -6,11 +6,19 @@ import os
 from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
 from redis.asyncio import Redis
+from redis.asyncio.retry import Retry
+from redis.backoff import NoBackoff
 from redis.exceptions import RedisError
 
 host, port = os.environ.get("RLSERVER", "127.0.0.1:7379").split(":")
 # What takes longer than 50 ms is no decision.
-limiter = Redis(host=host, port=int(port), socket_timeout=0.05, socket_connect_timeout=0.05)
+limiter = Redis(
+    host=host,
+    port=int(port),
+    socket_timeout=0.05,
+    socket_connect_timeout=0.05,
+    retry=Retry(NoBackoff(), 0),  # a retry would charge the request again
+)
 customers = {"ada", "bob"}  # whose keys were sold: an invented one earns no limit of its own
 app = FastAPI()
 

@@ -12,6 +12,9 @@ function decide(string $client, string $endpoint): ?array
         $limiter->setOption(Redis::OPT_READ_TIMEOUT, 0.05);
         return $limiter->rawCommand('RL.CHECK', $client, 'ENDPOINT', $endpoint) ?: null;
     } catch (RedisException) {
+        if ($limiter->isConnected()) {
+            $limiter->close(); // otherwise the next request could read this one's late reply
+        }
         return null;
     }
 }

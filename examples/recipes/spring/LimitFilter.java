@@ -1,4 +1,6 @@
+import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
+import io.lettuce.core.RedisFuture;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.api.StatefulRedisConnection;
 import io.lettuce.core.codec.StringCodec;
@@ -34,8 +36,17 @@ public class LimitFilter extends OncePerRequestFilter {
     private static final Set<String> CUSTOMERS = Set.of("ada", "bob");
 
     // One connection serves all threads.
-    private final StatefulRedisConnection<String, String> limiter =
-            RedisClient.create(RedisURI.create("redis://127.0.0.1:7379")).connect();
+    private final StatefulRedisConnection<String, String> limiter = connect();
+
+    private static StatefulRedisConnection<String, String> connect() {
+        RedisClient redis = RedisClient.create(RedisURI.create("redis://127.0.0.1:7379"));
+        // By default, Lettuce keeps commands during an outage and sends them all afterwards.
+        redis.setOptions(ClientOptions.builder()
+                .disconnectedBehavior(ClientOptions.DisconnectedBehavior.REJECT_COMMANDS)
+                .replayFilter(command -> true) // true means: do not send it again
+                .build());
+        return redis.connect();
+    }
 
     @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
@@ -61,15 +72,19 @@ public class LimitFilter extends OncePerRequestFilter {
     private List<Object> decide(String client, String endpoint) {
         CommandArgs<String, String> args =
                 new CommandArgs<>(StringCodec.UTF8).addKey(client).add("ENDPOINT").add(endpoint);
+        RedisFuture<List<Object>> reply = null;
         try {
-            return limiter.async()
-                    .dispatch(Command.CHECK, new ArrayOutput<>(StringCodec.UTF8), args)
-                    .get(50, TimeUnit.MILLISECONDS);
+            reply = limiter.async().dispatch(Command.CHECK, new ArrayOutput<>(StringCodec.UTF8), args);
+            return reply.get(50, TimeUnit.MILLISECONDS);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return null;
         } catch (Exception e) {
             return null;
+        } finally {
+            if (reply != null && !reply.isDone()) {
+                reply.cancel(false); // otherwise it could still be sent
+            }
         }
     }
 }

@@ -1,0 +1,78 @@
+package examples_test
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+// responseTime is the recipes' timeout of 50 ms, plus slack for a busy machine.
+const responseTime = 3 * time.Second
+
+// TestRecipesChargeOnce loses the reply for ada. Her request must pass in time
+// and be sent once, and her late reply must not decide a request of bob.
+func TestRecipesChargeOnce(t *testing.T) {
+	t.Parallel()
+	for _, r := range recipes() {
+		for _, fault := range []servertest.Fault{servertest.Delay, servertest.Drop} {
+			t.Run(r.name+"/"+string(fault), func(t *testing.T) {
+				t.Parallel()
+				limiter := startServer(t)
+				redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "10000", "WINDOW", "300d")
+				redis(t, limiter.addr, "RL.CHECK", "ada", "COST", "9000")
+				proxy, err := servertest.NewProxy(fault, "ada", limiter.addr)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(proxy.Close)
+				items := "http://" + r.start(t, proxy.Addrs[0]) + "/items"
+				decidesForBob := func() bool {
+					_, h := ask(t, http.MethodGet, items, "X-Api-Key", "bob")
+					remaining, err := strconv.Atoi(h.Get("X-RateLimit-Remaining"))
+					if err == nil && remaining <= 1000 {
+						t.Error("bob got the reply for ada")
+					}
+					return err == nil
+				}
+				eventually(t, "a decision", decidesForBob)
+
+				// On a busy machine, a request may time out before it is sent.
+				requests := 0
+				eventually(t, "a command for ada", func() bool {
+					requests++
+					passesInTime(t, items, "ada")
+					return proxy.Sent() > 0
+				})
+				proxy.Heal()
+				eventually(t, "a decision after the fault", decidesForBob)
+				if sent := proxy.Sent(); sent > requests {
+					t.Errorf("%d charges for %d requests", sent, requests)
+				}
+			})
+		}
+	}
+}
+
+func passesInTime(t *testing.T, url, key string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), responseTime)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("X-Api-Key", key)
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	_ = response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Errorf("status %d, want 200", response.StatusCode)
+	}
+}
