@@ -3,6 +3,8 @@ package clients
 import (
 	"fmt"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,6 +30,7 @@ func clusteredClients() []clustered {
 			name: "redis-py", run: []string{"/usr/bin/python3", "python/clustered.py"},
 			version: []string{"/usr/bin/python3", "-c", "import redis; print(redis.__version__)"}, install: byApt + "python3-redis",
 		}},
+		{client: condaClient("python/clustered.py", 2)},
 		node("ioredis 5", "ioredis-clustered.mjs", "ioredis-5", "redirects"),
 		node("ioredis 6", "ioredis-clustered.mjs", "ioredis-6", "redirects"),
 		node("node-redis 4", "node-redis-clustered.mjs", "redis-4", ""),
@@ -56,6 +59,7 @@ func TestClusteredClients(t *testing.T) {
 				flags = []string{"--redirect"}
 			}
 			ports := startCluster(t, flags...)
+			balanced(t, ports)
 			oneMap(t, ports)
 			t.Run("redis-cli --cluster", func(t *testing.T) { redisCliAgrees(t, ports[0], len(ports)) })
 			for i, c := range clusteredClients() {
@@ -112,6 +116,22 @@ func redisCliAgrees(t *testing.T, port string, nodes int) {
 			t.Errorf("%s: %+v", command, r)
 		}
 	}
+}
+
+// balanced waits until every node owns its share of the slots. No handover
+// follows then, which matters to clients that do not follow MOVED.
+func balanced(t *testing.T, ports []string) {
+	t.Helper()
+	slotRange := regexp.MustCompile(`\[:(\d+) :(\d+) \["[^"]*" :(\d+)`)
+	waitFor(t, "equal shares of the slots", func() bool {
+		owned := map[string]int{}
+		for _, match := range slotRange.FindAllStringSubmatch(ask(t, "127.0.0.1:"+ports[0], "CLUSTER", "SLOTS"), -1) {
+			first, _ := strconv.Atoi(match[1])
+			last, _ := strconv.Atoi(match[2])
+			owned[match[3]] += last - first + 1
+		}
+		return !slices.ContainsFunc(ports, func(port string) bool { return owned[port] < 16384/len(ports) })
+	})
 }
 
 // oneMap waits until all nodes say the same about who owns what, and each owns

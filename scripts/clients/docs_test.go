@@ -46,7 +46,7 @@ func TestDocsSnippets(t *testing.T) {
 
 // TestDocsTable compares the table of clients with those that are tried here.
 func TestDocsTable(t *testing.T) {
-	doc := readFile(t, page)
+	_, doc, _ := strings.Cut(readFile(t, page), "\n## What was tried\n")
 	protocols := map[string][]string{}
 	for _, c := range clients() {
 		protocols[c.name] = append(protocols[c.name], fmt.Sprint(c.protocol))

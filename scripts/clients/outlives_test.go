@@ -38,12 +38,18 @@ func TestClientsOutliveANode(t *testing.T) {
 			ports := startCluster(t, flags...)
 			oneMap(t, ports)
 			goes, left := ports[1], []string{ports[0], ports[2]}
-			decideThrough(t, here, goes, left, "its slots moved", func() {
+			moved := decideThrough(t, here, goes, left, "its slots moved", func() {
 				ask(t, "127.0.0.1:"+left[0], "RL.NODE.DRAIN", "node2")
 				waitFor(t, "no slots on the node", func() bool {
 					return !strings.Contains(ask(t, "127.0.0.1:"+left[0], "CLUSTER", "SLOTS"), goes)
 				})
 			})
+			for _, o := range moved {
+				// Without retries, go-redis returns MOVED to its caller.
+				if o.name != "go-redis" || mode != "redirect" {
+					o.followedRedirects(t)
+				}
+			}
 			ask(t, "127.0.0.1:"+left[0], "RL.NODE.UNDRAIN", "node2")
 			oneMap(t, ports)
 			decideThrough(t, here, goes, left, "it was killed", func() { kill(t, goes) })
@@ -59,7 +65,7 @@ func TestClientsOutliveANode(t *testing.T) {
 
 // decideThrough lets clients, who know one node, decide before and after
 // something happens to it.
-func decideThrough(t *testing.T, here []client, port string, others []string, what string, happen func()) {
+func decideThrough(t *testing.T, here []client, port string, others []string, what string, happen func()) []*outliver {
 	t.Helper()
 	var all []*outliver
 	for _, c := range here {
@@ -79,6 +85,7 @@ func decideThrough(t *testing.T, here []client, port string, others []string, wh
 		o.says(t, "again")
 		t.Logf("%s: %s decides again after %s at most", what, o.name, time.Since(happened).Round(time.Millisecond))
 	}
+	return all
 }
 
 // outliver is a program that keeps its client while a node is killed.
@@ -88,6 +95,7 @@ type outliver struct {
 	tell  io.Writer
 	lines chan string
 	errs  bytes.Buffer
+	ended <-chan struct{}
 }
 
 // outlives starts the program for a client of clusters. It knows one node; only
@@ -126,8 +134,21 @@ func outlives(t *testing.T, c client, port string, others []string) *outliver {
 			t.Logf("%s: %s", o.name, o.errs.String())
 		}
 	})
-	start(t, cmd)
+	o.ended = start(t, cmd).ended
 	return o
+}
+
+// followedRedirects checks that no call of the program failed with MOVED.
+func (o *outliver) followedRedirects(t *testing.T) {
+	t.Helper()
+	select {
+	case <-o.ended:
+		if errs := o.errs.String(); strings.Contains(strings.ToUpper(errs), "MOVED") {
+			t.Errorf("%s did not follow a redirect: %s", o.name, errs)
+		}
+	case <-time.After(patience):
+		t.Errorf("%s has not ended", o.name)
+	}
 }
 
 func (o *outliver) says(t *testing.T, want string) {

@@ -56,6 +56,8 @@ func clients() []client {
 			version:  []string{"/usr/bin/python3", "-c", "import redis; print(redis.__version__)"},
 			install:  byApt + "python3-redis",
 		},
+		condaClient("python/limiter.py", 2),
+		condaClient("python/limiter.py", 3, "3"),
 		{
 			name:     "redis-rb",
 			snippet:  "ruby/limiter.rb",
@@ -119,5 +121,20 @@ func nodeClient(name, script, library string, protocol int, args ...string) clie
 		version: []string{"node", "-e", `if (parseInt(process.versions.node) < 20) process.exit(1);
 			console.log(require(` + strconv.Quote("./node/node_modules/"+library+"/package.json") + `).version)`},
 		install: byNpm,
+	}
+}
+
+// condaClient runs a script with redis-py from conda-forge. Unlike Debian's
+// version, it retries by default.
+func condaClient(script string, protocol int, args ...string) client {
+	const python = "../../.cache/python/bin/python"
+	return client{
+		name:     "redis-py 7",
+		snippet:  script,
+		run:      []string{python, script},
+		args:     args,
+		protocol: protocol,
+		version:  []string{python, "-c", "import redis; print(redis.__version__)"},
+		install:  "scripts/install-test-deps (needs micromamba)",
 	}
 }

@@ -51,8 +51,9 @@ static redisReply *await(redisContext *c, const char *name) {
 }
 
 static redisContext *dial(const char *host, const char *port) {
-    redisContext *c = redisConnect(host, atoi(port));
-    if (c == NULL || c->err) exit(1);
+    const struct timeval timeout = {.tv_sec = 2};
+    redisContext *c = redisConnectWithTimeout(host, atoi(port), timeout);
+    if (c == NULL || c->err || redisSetTimeout(c, timeout) != REDIS_OK) exit(1);
     return c;
 }
 

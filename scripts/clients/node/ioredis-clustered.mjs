@@ -1,7 +1,14 @@
 const [host, port, library = 'ioredis', redirects] = process.argv.slice(2);
 const { Cluster } = await import(library);
 
-const redis = new Cluster([{ host, port }]); // one node, from which it learns the others
+// One node, from which it learns the others.
+const redis = new Cluster([{ host, port }], {
+  retryDelayOnFailover: 0, // a retry would charge the request again
+  enableOfflineQueue: false, // fail at once while there is no connection
+  lazyConnect: true,
+  redisOptions: { commandTimeout: 2000, maxRetriesPerRequest: 0 },
+});
+await redis.connect();
 const range = (n) => [...Array(n).keys()];
 
 // Two requests an hour, for keys that all nodes count. The library does not know
@@ -18,6 +25,7 @@ const commands = range(30).map((i) => ['call', 'RL.ALLOW', `pipeline:${i}`, 2, '
 const replies = redirects
   ? await Promise.all(commands.map(([, ...words]) => redis.call(...words)))
   : (await redis.pipeline(commands).exec()).map(([error, reply]) => error ?? reply);
+for (const reply of replies) if (reply instanceof Error) throw reply;
 console.log('pipeline', replies.reduce((sum, reply) => sum + reply[0], 0));
 
 let checked = 0;

@@ -3,7 +3,14 @@ import { setTimeout } from 'node:timers/promises';
 const [host, ports, library = 'ioredis'] = process.argv.slice(2);
 const { Redis } = await import(library);
 
-const nodes = ports.split(',').map((port) => new Redis({ host, port }));
+const options = {
+  commandTimeout: 2000,
+  maxRetriesPerRequest: 0, // a retry would charge the request again
+  enableOfflineQueue: false, // fail at once while there is no connection
+  lazyConnect: true,
+};
+const nodes = ports.split(',').map((port) => new Redis({ host, port, ...options }));
+for (const node of nodes) await node.connect();
 const [redis] = nodes; // of one node, or of all of a cluster
 
 // Two requests an hour. The third is denied; that is a reply, not an exception.
@@ -19,14 +26,18 @@ for (let i = 0; i < 3; i++) {
 }
 
 // Several decisions in one round trip; each has its own error, or null.
+function allowedOf([error, reply]) {
+  if (error) throw error;
+  return reply[0];
+}
 const pipeline = redis.pipeline();
 for (let i = 0; i < 3; i++) pipeline.call('RL.ALLOW', 'user:9', 2, '1h');
-console.log('pipeline', ...(await pipeline.exec()).map(([error, reply]) => error ?? reply[0]));
+console.log('pipeline', ...(await pipeline.exec()).map(allowedOf));
 
 // MULTI ... EXEC.
 const multi = redis.multi();
 for (let i = 0; i < 3; i++) multi.call('RL.ALLOW', 'user:10', 2, '1h');
-console.log('transaction', ...(await multi.exec()).map(([error, reply]) => error ?? reply[0]));
+console.log('transaction', ...(await multi.exec()).map(allowedOf));
 
 // A map is an array of names and values in RESP2, and in RESP3 what the library makes of it.
 const fields = (reply) => (Array.isArray(reply) ? Object.fromEntries(reply.flatMap((name, i) => (i % 2 ? [] : [[name, reply[i + 1]]]))) : reply);

@@ -2,11 +2,24 @@ const [host, port, library = 'redis'] = process.argv.slice(2);
 const { createCluster } = await import(library);
 
 // One node, from which it learns the others.
-const redis = createCluster({ rootNodes: [{ url: `redis://${host}:${port}` }] });
+const redis = createCluster({
+  rootNodes: [{ url: `redis://${host}:${port}` }],
+  defaults: { disableOfflineQueue: true }, // fail at once while there is no connection
+});
+redis.on('error', (error) => console.error(error.message)); // it reconnects by itself
 await redis.connect();
 const range = (n) => [...Array(n).keys()];
 // The key is named apart, so that the library knows the node.
-const send = (name, key, ...more) => redis.sendCommand(key, false, [name, key, ...more]);
+const send = (name, key, ...more) => timed(redis.sendCommand(key, false, [name, key, ...more]));
+
+// The library's own timeout ends when a command is sent, so limit the wait here.
+function timed(reply) {
+  let timer;
+  const expired = new Promise((_, reject) => {
+    timer = setTimeout(() => reject(new Error('no reply in time')), 2000);
+  });
+  return Promise.race([reply, expired]).finally(() => clearTimeout(timer));
+}
 
 // Two requests an hour, for keys that all nodes count.
 for (let round = 0; round < 3; round++) {

@@ -9,13 +9,20 @@ const { Cluster, createCluster } = await import(library);
 async function open() {
   const url = (port) => `redis://${host}:${port}`;
   if (Cluster) {
-    const redis = new Cluster([{ host, port }]);
+    const redis = new Cluster([{ host, port }], {
+      retryDelayOnFailover: 0, // a retry would charge the request again
+      enableOfflineQueue: false, // fail at once while there is no connection
+      lazyConnect: true,
+      redisOptions: { commandTimeout: 2000, maxRetriesPerRequest: 0 },
+    });
     redis.on('error', () => {}); // it connects again by itself
+    await redis.connect();
     return (key, ...words) => redis.call(...words);
   }
   if (library !== 'redis-6') return replaced(createCluster, [port, ...others].map(url));
   const redis = createCluster({
     rootNodes: [{ url: url(port) }],
+    defaults: { disableOfflineQueue: true },
     topologyRefreshOnReconnectionAttemptStrategy: 1000, // ms; 5000 is the default
   });
   redis.on('error', () => {});

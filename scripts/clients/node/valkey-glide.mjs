@@ -5,7 +5,7 @@ import { Batch, GlideClient } from '@valkey/valkey-glide';
 const [host, ports] = process.argv.slice(2);
 const nodes = [];
 for (const port of ports.split(',')) {
-  nodes.push(await GlideClient.createClient({ addresses: [{ host, port: Number(port) }] }));
+  nodes.push(await GlideClient.createClient({ addresses: [{ host, port: Number(port) }], requestTimeout: 2000 }));
 }
 const [client] = nodes; // of one node, or of all of a cluster
 

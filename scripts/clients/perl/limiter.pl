@@ -4,7 +4,7 @@ use Redis;
 use Time::HiRes qw(sleep time);
 
 my ($host, $ports) = @ARGV; # the ports of one node, or of all of a cluster
-my @nodes = map { Redis->new(server => "$host:$_") } split /,/, $ports;
+my @nodes = map { Redis->new(server => "$host:$_", cnx_timeout => 2, read_timeout => 2, write_timeout => 2) } split /,/, $ports;
 my $redis = $nodes[0];
 
 # The module makes a command of a method's name; ours have a dot, which a string may have.

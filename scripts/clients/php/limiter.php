@@ -3,7 +3,8 @@
 $nodes = [];
 foreach (explode(',', $argv[2]) as $port) { // of one node, or of all of a cluster
     $node = new Redis();
-    $node->connect($argv[1], (int) $port);
+    $node->connect($argv[1], (int) $port, 2);
+    $node->setOption(Redis::OPT_READ_TIMEOUT, 2); // after a timeout, close(): the next call would read the late reply
     $nodes[] = $node;
 }
 $redis = $nodes[0];
@@ -20,7 +21,7 @@ for ($i = 0; $i < 3; $i++) {
     echo "throttle $limited $limit $remaining $retryAfter $resetAfter\n";
 }
 
-// Several decisions in one round trip.
+// Several decisions in one round trip. The read timeout applies to each reply.
 $redis->multi(Redis::PIPELINE);
 for ($i = 0; $i < 3; $i++) {
     $redis->rawCommand('RL.ALLOW', 'user:9', 2, '1h');

@@ -1,10 +1,20 @@
 import sys
 import time
+from typing import Any
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 host, ports = sys.argv[1], sys.argv[2].split(",")  # of one node, or of all of a cluster
-nodes = [redis.Redis(host=host, port=int(port), decode_responses=True) for port in ports]
+options: dict[str, Any] = {
+    "socket_timeout": 2,
+    "socket_connect_timeout": 2,
+    "retry": Retry(NoBackoff(), 0),  # a retry would charge the request again
+}
+if len(sys.argv) > 3:
+    options["protocol"] = int(sys.argv[3])
+nodes = [redis.Redis(host=host, port=int(port), decode_responses=True, **options) for port in ports]
 r = nodes[0]
 
 # Two requests an hour. The third is denied; that is a reply, not an exception.
@@ -31,8 +41,8 @@ print("transaction", *(allowed for allowed, *_ in pipe.execute()))
 
 
 def fields(reply):
-    """A map is a list of names and values in RESP2."""
-    return dict(zip(reply[::2], reply[1::2]))
+    """A map is a list of names and values in RESP2, and a dict in RESP3."""
+    return reply if isinstance(reply, dict) else dict(zip(reply[::2], reply[1::2]))
 
 
 # A policy is a limit that the server keeps and all of its users share.

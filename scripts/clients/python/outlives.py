@@ -1,11 +1,21 @@
+import logging
 import sys
 import time
+from typing import Any
 
+from redis.backoff import NoBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
+from redis.retry import Retry
 
+logging.disable()  # redis-py 4.3 logs even the redirects that it follows
 host, port, *others = sys.argv[1:]
-redis = RedisCluster(host=host, port=int(port))
+options: dict[str, Any] = {
+    "socket_timeout": 2,
+    "socket_connect_timeout": 2,
+    "retry": Retry(NoBackoff(), 0),  # a retry would charge the request again
+}
+redis = RedisCluster(host=host, port=int(port), **options)
 
 
 def decide():
@@ -20,7 +30,7 @@ lost = False
 while True:
     try:
         if lost:
-            redis = RedisCluster(startup_nodes=[ClusterNode(host, int(other)) for other in others])
+            redis = RedisCluster(startup_nodes=[ClusterNode(host, int(other)) for other in others], **options)
         decide()
         break
     except Exception as error:  # whatever the library makes of it

@@ -1,7 +1,8 @@
 require "redis"
 
 host, ports = ARGV[0], ARGV[1].split(",") # of one node, or of all of a cluster
-nodes = ports.map { |port| Redis.new(host: host, port: port) }
+# A reconnect attempt would send the command again, and charge it twice.
+nodes = ports.map { |port| Redis.new(host: host, port: port, timeout: 2, reconnect_attempts: 0) }
 redis = nodes.first
 
 # Two requests an hour. The third is denied; that is a reply, not an exception.

@@ -17,6 +17,7 @@ import (
 const (
 	keys    = 30
 	clients = 5
+	timeout = 2 * time.Second // of each call
 )
 
 // limiter is what both libraries can do.
@@ -73,23 +74,25 @@ func run(ctx context.Context, l limiter) error {
 // outlive decides until a line comes, which says that a node is gone, and then
 // until every key is answered again.
 func outlive(ctx context.Context, l limiter) error {
-	all := commands(keys, "RL.ALLOW", "outlives", "1000", "1s")
-	if _, err := l.ask(ctx, all); err != nil {
-		return err
-	}
+	decideAll(ctx, l)
 	fmt.Println("ready")
 	if _, err := bufio.NewReader(os.Stdin).ReadString('\n'); err != nil {
 		return err
 	}
+	decideAll(ctx, l)
+	fmt.Println("again")
+	return nil
+}
+
+// decideAll sends new requests until it gets a decision for every key.
+func decideAll(ctx context.Context, l limiter) {
 	for range time.Tick(50 * time.Millisecond) {
-		_, err := l.ask(ctx, all)
+		_, err := l.ask(ctx, commands(keys, "RL.ALLOW", "outlives", "1000", "1s"))
 		if err == nil {
-			break
+			return
 		}
 		fmt.Fprintln(os.Stderr, err)
 	}
-	fmt.Println("again")
-	return nil
 }
 
 // commands are the same for n keys.
@@ -105,7 +108,15 @@ type goRedis struct{ client *redis.ClusterClient }
 
 func newGoRedis(addr string) (limiter, error) {
 	return goRedis{redis.NewClusterClient(&redis.ClusterOptions{
-		Addrs: []string{addr},
+		Addrs:         []string{addr},
+		DialTimeout:   timeout,
+		DialerRetries: 1,
+		ReadTimeout:   timeout,
+		WriteTimeout:  timeout,
+		// A retry would charge the request again. MaxRedirects counts retries too,
+		// so MOVED becomes an error until the client has reloaded the owners.
+		MaxRetries:   -1,
+		MaxRedirects: -1,
 		// After a node's death its keys are asked of it for so long. The default is
 		// a minute.
 		ClusterStateReloadInterval: time.Second,
@@ -169,6 +180,8 @@ func (r rueidisClient) ask(ctx context.Context, commands [][]string) (allowed in
 }
 
 func (r rueidisClient) pipeline(ctx context.Context, commands [][]string) (allowed int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	var all []rueidis.Completed
 	for _, words := range commands {
 		all = append(all, r.client.B().Arbitrary(words[0]).Keys(words[1]).Args(words[2:]...).Build())

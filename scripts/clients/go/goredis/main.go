@@ -8,9 +8,13 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
+
+// timeout limits each call. In the path of a request, use about 50 ms.
+const timeout = 2 * time.Second
 
 func main() {
 	var protocol int // 2 or 3; 0 is the default, 3
@@ -19,7 +23,15 @@ func main() {
 	}
 	var nodes []*redis.Client // of one node, or of all of a cluster
 	for port := range strings.SplitSeq(os.Args[2], ",") {
-		nodes = append(nodes, redis.NewClient(&redis.Options{Addr: net.JoinHostPort(os.Args[1], port), Protocol: protocol}))
+		nodes = append(nodes, redis.NewClient(&redis.Options{
+			Addr:          net.JoinHostPort(os.Args[1], port),
+			Protocol:      protocol,
+			MaxRetries:    -1, // a retry would charge the request again
+			DialTimeout:   timeout,
+			DialerRetries: 1,
+			ReadTimeout:   timeout,
+			WriteTimeout:  timeout,
+		}))
 	}
 	err := run(context.Background(), nodes[0])
 	if err == nil {

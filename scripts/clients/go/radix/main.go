@@ -7,9 +7,13 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/mediocregopher/radix/v4"
 )
+
+// timeout limits each call. In the path of a request, use about 50 ms.
+const timeout = 2 * time.Second
 
 func main() {
 	var addrs []string // of one node, or of all of a cluster
@@ -36,7 +40,7 @@ func run(ctx context.Context, addr string) error {
 	// Two requests an hour. The third is denied; that is a reply, not an error.
 	for range 3 {
 		var d []int64
-		if err := client.Do(ctx, radix.FlatCmd(&d, "RL.ALLOW", "user:7", 2, "1h")); err != nil {
+		if err := do(ctx, client, radix.FlatCmd(&d, "RL.ALLOW", "user:7", 2, "1h")); err != nil {
 			return err
 		}
 		allowed, limit, remaining, waitMS, resetMS := d[0], d[1], d[2], d[3], d[4]
@@ -46,7 +50,7 @@ func run(ctx context.Context, addr string) error {
 	// As redis-cell: a burst of 1 + 1, then 2 an hour.
 	for range 3 {
 		var d []int64
-		if err := client.Do(ctx, radix.FlatCmd(&d, "CL.THROTTLE", "user:8", 1, 2, 3600)); err != nil {
+		if err := do(ctx, client, radix.FlatCmd(&d, "CL.THROTTLE", "user:8", 1, 2, 3600)); err != nil {
 			return err
 		}
 		limited, limit, remaining, retryAfter, resetAfter := d[0], d[1], d[2], d[3], d[4]
@@ -59,7 +63,7 @@ func run(ctx context.Context, addr string) error {
 	for i := range d {
 		pipe.Append(radix.FlatCmd(&d[i], "RL.ALLOW", "user:9", 2, "1h"))
 	}
-	if err := client.Do(ctx, pipe); err != nil {
+	if err := do(ctx, client, pipe); err != nil {
 		return err
 	}
 	fmt.Println("pipeline", d[0][0], d[1][0], d[2][0])
@@ -72,9 +76,16 @@ func run(ctx context.Context, addr string) error {
 		pipe.Append(radix.FlatCmd(nil, "RL.ALLOW", "user:10", 2, "1h"))
 	}
 	pipe.Append(radix.Cmd(&decisions, "EXEC"))
-	if err := client.Do(ctx, pipe); err != nil {
+	if err := do(ctx, client, pipe); err != nil {
 		return err
 	}
 	fmt.Println("transaction", decisions[0][0], decisions[1][0], decisions[2][0])
 	return nil
+}
+
+// do runs an action with a timeout.
+func do(ctx context.Context, client radix.Client, action radix.Action) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return client.Do(ctx, action)
 }

@@ -18,17 +18,17 @@ func policies(ctx context.Context, addrs []string) error {
 	defer func() { _ = client.Close() }()
 
 	set := radix.FlatCmd(nil, "RL.POLICY.SET", "logins", "LIMIT", 2, "WINDOW", "1h", "ENDPOINT", "POST /login")
-	if err := client.Do(ctx, set); err != nil {
+	if err := do(ctx, client, set); err != nil {
 		return err
 	}
 	var policy map[string]string
-	if err := client.Do(ctx, radix.Cmd(&policy, "RL.POLICY.GET", "logins")); err != nil {
+	if err := do(ctx, client, radix.Cmd(&policy, "RL.POLICY.GET", "logins")); err != nil {
 		return err
 	}
 	fmt.Println("policy", policy["limit"], policy["window"])
 	var cursor string
 	var all []map[string]string
-	if err := client.Do(ctx, radix.Cmd(&radix.Tuple{&cursor, &all}, "RL.POLICY.LIST")); err != nil {
+	if err := do(ctx, client, radix.Cmd(&radix.Tuple{&cursor, &all}, "RL.POLICY.LIST")); err != nil {
 		return err
 	}
 	fmt.Print("policies")
@@ -39,7 +39,7 @@ func policies(ctx context.Context, addrs []string) error {
 
 	for range 3 {
 		var d []string
-		if err := client.Do(ctx, radix.Cmd(&d, "RL.CHECK", "user:11", "ENDPOINT", "POST /login")); err != nil {
+		if err := do(ctx, client, radix.Cmd(&d, "RL.CHECK", "user:11", "ENDPOINT", "POST /login")); err != nil {
 			return err
 		}
 		allowed, limit, remaining, policy := d[0], d[1], d[2], d[5]
@@ -54,11 +54,11 @@ func policies(ctx context.Context, addrs []string) error {
 		fmt.Println("node", policy["limit"], policy["window"])
 	}
 	var reset, deleted int
-	if err := client.Do(ctx, radix.Cmd(&reset, "RL.RESET", "user:11", "POLICY", "logins")); err != nil {
+	if err := do(ctx, client, radix.Cmd(&reset, "RL.RESET", "user:11", "POLICY", "logins")); err != nil {
 		return err
 	}
 	fmt.Println("reset", reset)
-	if err := client.Do(ctx, radix.Cmd(&deleted, "RL.POLICY.DEL", "logins")); err != nil {
+	if err := do(ctx, client, radix.Cmd(&deleted, "RL.POLICY.DEL", "logins")); err != nil {
 		return err
 	}
 	fmt.Println("deleted", deleted)

@@ -6,9 +6,13 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
 )
+
+// timeout limits each call. In the path of a request, use about 50 ms.
+const timeout = 2 * time.Second
 
 func main() {
 	var addrs []string // of one node, or of all of a cluster
@@ -26,7 +30,7 @@ func main() {
 }
 
 func run(addr string) error {
-	conn, err := redis.Dial("tcp", addr) // a server takes it from a redis.Pool
+	conn, err := dial(addr) // a server takes it from a redis.Pool
 	if err != nil {
 		return err
 	}
@@ -69,6 +73,10 @@ func run(addr string) error {
 		return err
 	}
 	return printAllowed("transaction", conn, "EXEC")
+}
+
+func dial(addr string) (redis.Conn, error) {
+	return redis.Dial("tcp", addr, redis.DialConnectTimeout(timeout), redis.DialReadTimeout(timeout), redis.DialWriteTimeout(timeout))
 }
 
 func send(conn redis.Conn, key string) error {

@@ -19,7 +19,7 @@ type policy struct {
 // policies sets a policy: a limit that the server keeps and all of its users
 // share.
 func policies(addrs []string) error {
-	conn, err := redis.Dial("tcp", addrs[0])
+	conn, err := dial(addrs[0])
 	if err != nil {
 		return err
 	}

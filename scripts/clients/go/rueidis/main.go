@@ -7,9 +7,13 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/redis/rueidis"
 )
+
+// timeout limits each call. In the path of a request, use about 50 ms.
+const timeout = 2 * time.Second
 
 func main() {
 	var addrs []string // of one node, or of all of a cluster
@@ -35,7 +39,7 @@ func run(ctx context.Context, addr string) error {
 
 	// Two requests an hour. The third is denied; that is a reply, not an error.
 	for range 3 {
-		d, err := client.Do(ctx, allow(client, "user:7")).AsIntSlice()
+		d, err := do(ctx, client, allow(client, "user:7")).AsIntSlice()
 		if err != nil {
 			return err
 		}
@@ -45,7 +49,7 @@ func run(ctx context.Context, addr string) error {
 
 	// As redis-cell: a burst of 1 + 1, then 2 an hour.
 	for range 3 {
-		d, err := client.Do(ctx, client.B().Arbitrary("CL.THROTTLE").Keys("user:8").Args("1", "2", "3600").Build()).AsIntSlice()
+		d, err := do(ctx, client, client.B().Arbitrary("CL.THROTTLE").Keys("user:8").Args("1", "2", "3600").Build()).AsIntSlice()
 		if err != nil {
 			return err
 		}
@@ -54,7 +58,7 @@ func run(ctx context.Context, addr string) error {
 	}
 
 	// Several decisions in one round trip.
-	replies := client.DoMulti(ctx, allow(client, "user:9"), allow(client, "user:9"), allow(client, "user:9"))
+	replies := doMulti(ctx, client, allow(client, "user:9"), allow(client, "user:9"), allow(client, "user:9"))
 	fmt.Print("pipeline")
 	for _, reply := range replies {
 		d, err := reply.AsIntSlice()
@@ -65,7 +69,7 @@ func run(ctx context.Context, addr string) error {
 	}
 
 	// MULTI ... EXEC; the last reply has those of the commands.
-	replies = client.DoMulti(ctx,
+	replies = doMulti(ctx, client,
 		client.B().Multi().Build(),
 		allow(client, "user:10"), allow(client, "user:10"), allow(client, "user:10"),
 		client.B().Exec().Build())
@@ -88,4 +92,19 @@ func run(ctx context.Context, addr string) error {
 // allow names the key as such, so that a cluster's client knows the slot.
 func allow(client rueidis.Client, key string) rueidis.Completed {
 	return client.B().Arbitrary("RL.ALLOW").Keys(key).Args("2", "1h").Build()
+}
+
+// do sends a command with a timeout. The library retries only commands that are
+// marked as read-only or retryable.
+func do(ctx context.Context, client rueidis.Client, command rueidis.Completed) rueidis.RedisResult {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return client.Do(ctx, command)
+}
+
+// doMulti sends a pipeline with a timeout.
+func doMulti(ctx context.Context, client rueidis.Client, commands ...rueidis.Completed) []rueidis.RedisResult {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return client.DoMulti(ctx, commands...)
 }

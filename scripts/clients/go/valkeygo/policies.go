@@ -20,15 +20,15 @@ func policies(ctx context.Context, addrs []string) error {
 	defer client.Close()
 
 	set := client.B().Arbitrary("RL.POLICY.SET").Args("logins", "LIMIT", "2", "WINDOW", "1h", "ENDPOINT", "POST /login").Build()
-	if err := client.Do(ctx, set).Error(); err != nil {
+	if err := do(ctx, client, set).Error(); err != nil {
 		return err
 	}
-	policy, err := client.Do(ctx, get(client)).AsStrMap()
+	policy, err := do(ctx, client, get(client)).AsStrMap()
 	if err != nil {
 		return err
 	}
 	fmt.Println("policy", policy["limit"], policy["window"])
-	page, err := client.Do(ctx, client.B().Arbitrary("RL.POLICY.LIST").Build()).ToArray() // a cursor, and policies
+	page, err := do(ctx, client, client.B().Arbitrary("RL.POLICY.LIST").Build()).ToArray() // a cursor, and policies
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func policies(ctx context.Context, addrs []string) error {
 
 	for range 3 {
 		check := client.B().Arbitrary("RL.CHECK").Keys("user:11").Args("ENDPOINT", "POST /login").Build()
-		d, err := client.Do(ctx, check).ToArray()
+		d, err := do(ctx, client, check).ToArray()
 		if err != nil {
 			return err
 		}
@@ -70,12 +70,12 @@ func policies(ctx context.Context, addrs []string) error {
 		}
 		fmt.Println("node", policy["limit"], policy["window"])
 	}
-	reset, err := client.Do(ctx, client.B().Arbitrary("RL.RESET").Keys("user:11").Args("POLICY", "logins").Build()).AsInt64()
+	reset, err := do(ctx, client, client.B().Arbitrary("RL.RESET").Keys("user:11").Args("POLICY", "logins").Build()).AsInt64()
 	if err != nil {
 		return err
 	}
 	fmt.Println("reset", reset)
-	deleted, err := client.Do(ctx, client.B().Arbitrary("RL.POLICY.DEL").Args("logins").Build()).AsInt64()
+	deleted, err := do(ctx, client, client.B().Arbitrary("RL.POLICY.DEL").Args("logins").Build()).AsInt64()
 	if err != nil {
 		return err
 	}

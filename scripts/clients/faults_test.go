@@ -1,0 +1,115 @@
+package clients
+
+import (
+	"bytes"
+	"fmt"
+	"os/exec"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+const (
+	snippetTimeout = 2 * time.Second // as set in every snippet
+	slack          = 5 * time.Second // for the snippet to exit on a busy machine
+)
+
+// call identifies the call of a snippet that gets no reply.
+type call struct {
+	name  string
+	word  string // that no earlier call sends
+	times int    // how often the call contains the word
+}
+
+func TestSnippetsChargeOnce(t *testing.T) {
+	calls := []call{{"allow", "user:7", 1}, {"pipeline", "user:9", 3}, {"transaction", "EXEC", 1}, {"check", "RL.CHECK", 1}}
+	loseReplies(t, clients(), calls, startServer(t))
+}
+
+func TestClusterSnippetsChargeOnce(t *testing.T) {
+	ports := startCluster(t, "--raft-multiplier", "4")
+	oneMap(t, ports)
+	var nodes []string
+	for _, port := range ports {
+		nodes = append(nodes, "127.0.0.1:"+port)
+	}
+	var all []client
+	for _, c := range clusteredClients() {
+		// No option stops the retries of Debian's RedisCluster: see docs/clients.md.
+		if c.name != "redis-py" {
+			all = append(all, c.client)
+		}
+	}
+	loseReplies(t, all, []call{{"allow", "user:0", 1}, {"pipeline", "pipeline:0", 1}, {"check", "client:0", 1}}, nodes...)
+
+	// For these versions, outlives.mjs uses node-redis-anew.mjs.
+	replaced := []client{
+		nodeClient("node-redis 4 replaced", "outlives.mjs", "redis-4", 2),
+		nodeClient("node-redis 5 replaced", "outlives.mjs", "redis-5", 2),
+	}
+	loseReplies(t, replaced, []call{{"allow", "outlives:0", 1}}, nodes...)
+}
+
+// loseReplies runs each snippet once for each call and fault. The runs mostly
+// wait for a timeout, so more of them overlap than t.Parallel would allow.
+func loseReplies(t *testing.T, all []client, calls []call, servers ...string) {
+	t.Helper()
+	var running sync.WaitGroup
+	defer running.Wait()
+	permits := make(chan struct{}, 8)
+	for _, c := range all {
+		running.Go(func() {
+			permits <- struct{}{}
+			defer func() { <-permits }()
+			t.Run(fmt.Sprintf("%s/RESP%d", c.name, c.protocol), func(t *testing.T) {
+				c.installed(t)
+				c.compile(t)
+				for _, call := range calls {
+					for _, fault := range []servertest.Fault{servertest.Delay, servertest.Drop} {
+						t.Run(call.name+"/"+string(fault), func(t *testing.T) { c.loseReply(t, call, fault, servers) })
+					}
+				}
+			})
+		})
+	}
+}
+
+// loseReply checks that the snippet sends the call once and ends in time.
+func (c client) loseReply(t *testing.T, call call, fault servertest.Fault, servers []string) {
+	t.Helper()
+	proxy, err := servertest.NewProxy(fault, call.word, servers...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(proxy.Close)
+	host, port := split(t, proxy.Addrs[0])
+	cmd := exec.Command(c.run[0], slices.Concat(c.run[1:], []string{host, port}, c.args)...)
+	var stderr bytes.Buffer
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
+	p := start(t, cmd)
+	select {
+	case <-proxy.Hit:
+	case <-p.ended:
+	case <-time.After(patience):
+		t.Fatalf("%s was not sent within %s", call.word, patience)
+	}
+	failureTime := snippetTimeout + slack
+	if c.name == "phpredis" { // waits for each reply of a pipeline, even after a timeout
+		failureTime = time.Duration(call.times)*snippetTimeout + slack
+	}
+	select {
+	case <-p.ended:
+		// Node.js exits silently with code 13 if an awaited promise can never settle.
+		if code := cmd.ProcessState.ExitCode(); proxy.Sent() == 0 || code == 0 || code == 13 {
+			t.Errorf("the call reported no error: sent %d times, exit code %d\n%s", proxy.Sent(), code, &stderr)
+		}
+	case <-time.After(failureTime):
+		t.Errorf("the call has not returned after %s", failureTime)
+	}
+	if sent := proxy.Sent(); sent > call.times {
+		t.Errorf("%s was sent %d times, want at most %d", call.word, sent, call.times)
+	}
+}
