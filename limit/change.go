@@ -41,6 +41,9 @@ func atNewRate(stored, spec Spec, b Bucket, charged int64) (_ Spec, _ Bucket, ok
 		return Spec{}, Bucket{}, false
 	}
 	whole, part := algorithms[stored.Algorithm].used(stored, b, charged)
+	if whole == 0 && part == 0 {
+		return Spec{}, Bucket{}, false // all units were refunded
+	}
 	if !product(whole, spec.Window).atMost(product(spec.Limit, maxRefill)) {
 		return Spec{}, Bucket{}, false // the time would overflow, and stored is sooner anyway
 	}

@@ -130,10 +130,10 @@ const ms = 1_000_000
 // since the last charge.
 func (o *oracle) decide(rule limit.Spec, now int64, req limit.Request) limit.Decision {
 	onlyLimit := rule.Algorithm == o.rule.Algorithm && !isBucket(rule.Algorithm) && rule.Window == o.rule.Window
-	if onlyLimit || unitNS(rule).Cmp(unitNS(o.rule)) >= 0 && rule.Window >= o.rule.Window {
+	used := o.used(big.NewInt(o.charged))
+	if used.Sign() == 0 || onlyLimit || unitNS(rule).Cmp(unitNS(o.rule)) >= 0 && rule.Window >= o.rule.Window {
 		return o.decideStored(rule, now, req)
 	}
-	used := o.used(big.NewInt(o.charged))
 	fast := newOracle(limit.Spec{Limit: rule.Limit, Window: rule.Window, Burst: ceil(used).Int64()})
 	fast.fullAt.SetFrac(ceil(used.Mul(used, rat(rule.Window))), big.NewInt(rule.Limit))
 	fast.fullAt.Add(fast.fullAt, rat(o.charged))
