@@ -19,8 +19,8 @@ import (
 //
 // Words: on, off, nopass, >password, #digest, ~pattern, allkeys, +@category,
 // -@category with @decide, @read, @admin, @all. A user starts off, without
-// passwords, keys and categories. Without a line for `default` nobody gets in
-// unauthenticated. Every mistake is reported, with its line.
+// passwords, keys and categories. Without a line for `default`, every client must
+// authenticate. Every mistake is reported, with its line.
 func ParseACL(r io.Reader) (*Users, error) {
 	set := userSet()
 	file, err := input.Read(r, "the ACL")

@@ -26,7 +26,8 @@ import (
 //	    on_error: closed
 //
 // Each policy has the fields of Words. A version is allowed and ignored, so
-// that what was exported can be applied.
+// that what was exported can be applied. Top-level fields that start with x- are
+// ignored too.
 
 // maxDocument bounds a document.
 const maxDocument = 1 << 30 // bytes

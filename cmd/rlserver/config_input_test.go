@@ -214,10 +214,12 @@ func TestCheck(t *testing.T) {
 	}{
 		"valid":            {args: withTLS()},
 		"empty variable":   {env: "RLSERVER_PASSWORD=", stderr: "warning: RLSERVER_PASSWORD has no value"},
+		"empty file":       {args: []string{"--config", write(t, "conf", "")}, stderr: "conf has no effect"},
 		"space":            {args: []string{"--password-file", write(t, "pw", "hunter2 \n")}, stderr: "pw: line 1: the secret starts or ends with white space"},
 		"only a BOM":       {args: []string{"--password-file", write(t, "pw", "\ufeff\r\n")}, exit: 1, stderr: "pw: line 1: the password is empty"},
 		"damaged bundle":   {args: withTLS("--tls-ca", write(t, "ca", damaged+string(inPEM(ca.cert)))), stderr: "ca: line 2: the PEM block is damaged"},
 		"damaged key":      {args: withTLS("--tls-key", write(t, "key", damaged)), exit: 1, stderr: "key: line 2: the PEM block is damaged"},
+		"key as a name":    {args: withTLS("--tls-key", damaged), exit: 1, stderr: "want the file's name"},
 		"no user name":     {args: acl("user >hunter2 on"), exit: 1, stderr: "acl: bad ACL: line 2: the user has no name"},
 		"no password":      {args: acl(`user a on >""`), exit: 1, stderr: "the password has no value"},
 		"no spaces in ACL": {args: acl("user a>hunter2 on +@all>hunter2"), exit: 1, stderr: "line 2: user a: word 2: unknown category"},

@@ -30,9 +30,9 @@ func (p *parts) cut(why error) error {
 	return why
 }
 
-// end drains the process. Should it turn out meanwhile that it must end, a disk
-// that hangs does not keep it, and with it the leadership; one that is full may
-// still take what was counted.
+// end drains the process. After a fatal error, it waits for at most one more
+// --drain-timeout. So a full disk may still take the buckets, but a hanging disk
+// cannot keep the process and its Raft leadership alive.
 func (p *parts) end(ctx context.Context, doors doors, side *sideDoor, log *slog.Logger) error {
 	drained := make(chan struct{})
 	go func() {
@@ -84,7 +84,7 @@ func (p *parts) drain(ctx context.Context, doors doors, side *sideDoor, log *slo
 // drain's timeout, which may have expired or may be long.
 const leaveTimeout = 2 * time.Second
 
-// close saves the buckets and leaves the cluster, when nobody decides any more.
+// close saves the buckets and leaves the cluster. All decisions must have ended.
 func (p *parts) close(ctx context.Context, log *slog.Logger) {
 	if p.member == nil {
 		p.watch.gateway.Close()

@@ -16,6 +16,9 @@ const typedSecretWarning = "a secret on the command line can be read by everybod
 // reloader starts, because the reloader changes the certificates.
 func (c *config) warnings() []string {
 	all := slices.Concat(c.roster.warnings, c.cluster.warnings)
+	if file := c.set.Lookup("config").Value.String(); file != "" && len(c.lines) == 0 {
+		all = append(all, file+" has no effect: it is empty, or flags and variables override all its settings")
+	}
 	var damage []error
 	if c.certs != nil {
 		damage = c.certs.loaded.damage

@@ -6,9 +6,11 @@ package input
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -28,6 +30,9 @@ type File struct {
 // ReadFile reads and decodes a file. Errors name the file and never quote its
 // content. If only the decoding fails, the result still has Raw.
 func ReadFile(name string) (File, error) {
+	if strings.Contains(name, "\n") || strings.Contains(name, "-----BEGIN") { // the name may be a private key
+		return File{}, errors.New("a setting has the content of a file; want the file's name")
+	}
 	f, err := os.Open(name)
 	if err != nil {
 		return File{}, err

@@ -102,6 +102,6 @@ func locate(text []byte, err error) error {
 		_, early := parseYAML(bytes.Join(lines[:n], nil))
 		return early != nil && early.Error() == err.Error()
 	})
-	return fmt.Errorf("line %d: invalid YAML: %s; align fields with spaces, and quote values that contain special characters",
+	return fmt.Errorf("line %d: invalid YAML: %s; align fields with plain spaces, start comments with #, and quote values with special characters",
 		line, strings.TrimPrefix(err.Error(), prefix))
 }
