@@ -31,7 +31,7 @@ func main() {
 }
 
 func run(ctx context.Context, addr string) error {
-	client, err := (radix.PoolConfig{}).New(ctx, "tcp", addr)
+	client, err := (radix.PoolConfig{PingInterval: -1}).New(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
@@ -83,9 +83,11 @@ func run(ctx context.Context, addr string) error {
 	return nil
 }
 
-// do runs an action with a timeout.
+// do runs an action with a timeout. radix ignores the timeout of a call that is
+// queued after an unanswered one. So each call gets a connection to itself, which
+// the pool discards after a timeout, and the pool sends no pings.
 func do(ctx context.Context, client radix.Client, action radix.Action) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return client.Do(ctx, action)
+	return client.Do(ctx, radix.WithConn("", action.Perform))
 }

@@ -11,7 +11,7 @@ import (
 // policies sets a policy: a limit that the server keeps and all of its users
 // share.
 func policies(ctx context.Context, addrs []string) error {
-	client, err := (radix.PoolConfig{}).New(ctx, "tcp", addrs[0])
+	client, err := (radix.PoolConfig{PingInterval: -1}).New(ctx, "tcp", addrs[0])
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func policies(ctx context.Context, addrs []string) error {
 func await(ctx context.Context, addr string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	node, err := (radix.PoolConfig{}).New(ctx, "tcp", addr)
+	node, err := (radix.PoolConfig{PingInterval: -1}).New(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
