@@ -43,7 +43,7 @@ func TestAllow(t *testing.T) {
 			d.Wait, d.Reset, d.Source = 30*time.Minute, 30*time.Minute, client.Remembered
 		})},
 		{"another limit is asked for", "a", client.Limit{Units: 8, Window: time.Hour, Burst: 4}, []client.Option{client.Cost(9)}, client.Decision{
-			Limit: 4, Units: 8, Window: time.Hour, Remaining: 2, Wait: client.Never, Reset: 30 * time.Minute,
+			Limit: 4, Units: 8, Window: time.Hour, Remaining: 2, Wait: client.Never, Reset: 15 * time.Minute,
 		}},
 		{"turns", "b", client.Limit{Units: 1, Window: time.Hour, Burst: 2, Algorithm: client.LeakyBucket}, []client.Option{client.Cost(2)}, client.Decision{
 			Allowed: true, Granted: 2, Limit: 2, Units: 1, Window: time.Hour, Reset: 2 * time.Hour,

@@ -153,7 +153,7 @@ func TestSyncValue(t *testing.T) {
 			t.Errorf("%s: %s, %v; want %s", in, v.String(), err, want)
 		}
 	}
-	for _, in := range []string{"", "no", "0", "-1ns", "99ms", "61m", "1"} {
+	for _, in := range []string{"", "never", "0", "-1ns", "99ms", "61m", "1d"} {
 		if err := new(syncValue).Set(in); err == nil || err.Error() != "want a time from 100ms to 1h, always or off" {
 			t.Errorf("%q: %v", in, err)
 		}
