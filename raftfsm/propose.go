@@ -157,6 +157,10 @@ func (n *Node) ask(ctx context.Context, request []byte) (Result, error) {
 	limit := n.times(writeTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	// A retry just before the deadline cannot be answered in time, and would turn a
+	// certain failure into an unknown outcome.
+	retries, stop := context.WithTimeout(ctx, limit-2*retryEach)
+	defer stop()
 	unknown := false
 	for {
 		r, err := n.askOnce(ctx, request)
@@ -173,7 +177,9 @@ func (n *Node) ask(ctx context.Context, request []byte) (Result, error) {
 		again := time.NewTimer(retryEach)
 		select {
 		case <-again.C:
-			continue
+			if retries.Err() == nil {
+				continue
+			}
 		case <-ctx.Done():
 		case <-n.ctx.Done():
 		}
