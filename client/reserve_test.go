@@ -72,7 +72,8 @@ func usedByAda(t *testing.T, c *client.Client, policy string) int64 {
 	return usage.Limit.Units - usage.Remaining
 }
 
-// TestSettle expects the same results from a server and from the Local fallback.
+// TestSettle reserves an estimated cost and then settles it, which replaces the estimate with the
+// true cost. It expects the same remaining units from a server and from the Local fallback.
 func TestSettle(t *testing.T) {
 	t.Parallel()
 	c, s := withServer(t, client.Options{})

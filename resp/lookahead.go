@@ -4,8 +4,8 @@ package resp
 // into the CPU cache before the commands run.
 type Foreseer interface {
 	// Foresee receives the first argument, usually the key, of each of the next few commands in
-	// order. The arguments are unvalidated hints, and the commands may never run. words is valid
-	// only during the call.
+	// order, so that the handler can load their data into the CPU cache. The arguments are
+	// unvalidated hints, and the commands may never run. words is valid only during the call.
 	Foresee(s *Session, words [][]byte)
 }
 

@@ -1,6 +1,6 @@
 // Package yamldoc parses a YAML or JSON document into a tree of mappings, lists
-// and scalars. The tree has line numbers and no aliases or merge keys, so its
-// readers need no special cases for them.
+// and scalars. The tree has line numbers. Aliases and merge keys are replaced by
+// their values, so readers of the tree need no special cases for them.
 package yamldoc
 
 import (
