@@ -34,9 +34,16 @@ func components() map[string]component {
 			imports: []string{"limit"},
 			why:     "policies, files and forwarded requests all name calendars, so it must not depend on any of them",
 		},
+		"internal/access": {
+			why: "it is the interface between the listeners and the users, and must not depend on either",
+		},
 		"policy": {
 			imports: []string{"limit", "internal/calendar", "internal/input", "internal/yamldoc"},
 			why:     "matching is a function of a request and the policies, independent of buckets and protocols",
+		},
+		"internal/envoyconfig": {
+			imports: []string{"limit", "policy", "internal/input", "internal/yamldoc"},
+			why:     "the Raft log stores domains, so reading and matching them must not depend on gRPC",
 		},
 		"state": {
 			imports: []string{"limit", "policy"},
@@ -48,11 +55,11 @@ func components() map[string]component {
 			why:     "the file formats must not depend on the cluster",
 		},
 		"raftfsm": {
-			imports: []string{"limit", "policy", "state", "snapshot"},
+			imports: []string{"limit", "policy", "state", "snapshot", "internal/envoyconfig"},
 			why:     "the replicated state depends only on the Raft log, not on the bus or a client",
 		},
 		"cluster": {
-			imports: []string{"limit", "policy", "state", "snapshot", "raftfsm", "cluster/bus", "cluster/lease"},
+			imports: []string{"limit", "policy", "state", "snapshot", "raftfsm", "cluster/bus", "cluster/lease", "internal/envoyconfig"},
 			tests:   []string{"internal/servertest"},
 			why:     "nodes exchange their own frames, independent of the client protocols",
 		},
@@ -81,8 +88,18 @@ func components() map[string]component {
 			tests:   []string{"state", "resp/server"},
 			why:     "commands declares the interfaces it needs (ports.go), so that a command runs on any store and any socket",
 		},
+		"internal/httpapi": {
+			imports: []string{"limit", "policy", "internal/decide", "internal/access", "internal/input"},
+			tests:   []string{"state", "internal/servertest"},
+			why:     "it only translates between HTTP and the decision engine",
+		},
+		"internal/envoy": {
+			imports: []string{"limit", "policy", "internal/decide", "internal/access", "internal/envoyconfig"},
+			tests:   []string{"state", "internal/servertest"},
+			why:     "it only translates between Envoy's messages and the decision engine",
+		},
 		"admin": {
-			imports: []string{"limit", "policy", "internal/input"},
+			imports: []string{"limit", "policy", "internal/input", "internal/envoyconfig"},
 			tests:   []string{"state", "internal/servertest"},
 			why:     "admin declares the interfaces it needs; a status page must not reach into the state",
 		},

@@ -1,0 +1,36 @@
+// Package access defines how the HTTP and gRPC listeners check a caller's rights. Package node
+// implements the check with the same users as RESP.
+package access
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The kinds of errors, for errors.Is.
+var (
+	// ErrUnauthenticated means that the password is missing or wrong.
+	ErrUnauthenticated = errors.New("authentication required")
+	// ErrForbidden means that the user lacks @decide, or a pattern for the key.
+	ErrForbidden = errors.New("permission denied")
+)
+
+// User is an authenticated caller that has the category @decide.
+type User interface {
+	// Reaches reports whether one of the user's key patterns matches key.
+	Reaches(key []byte) bool
+}
+
+// Func returns the user that an Authorization header names. If the server requires no password, it
+// ignores the header. remoteAddr is called only to log a failed login. The error wraps
+// ErrUnauthenticated or ErrForbidden, and never contains the password.
+type Func func(authorization string, remoteAddr func() string) (User, error)
+
+// CheckKey returns an ErrForbidden unless user may use key. field names the request's field that
+// the key comes from.
+func CheckKey(user User, field string, key []byte) error {
+	if user.Reaches(key) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: none of the user's key patterns matches %.64q", ErrForbidden, field, key)
+}
