@@ -23,6 +23,10 @@ type Config struct {
 	AdminAddr string
 	AdminTLS  bool
 	adminHost string
+	HTTPAddr  string
+	HTTPTLS   bool
+	GRPCAddr  string
+	GRPCTLS   bool
 	NodeName  string
 
 	password          secretValue

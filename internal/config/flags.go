@@ -30,12 +30,17 @@ func (c *Config) flags() *flag.FlagSet {
 	c.Sync = snapshot.SyncPolicy(time.Second)
 
 	fs := flag.NewFlagSet("rlserver", flag.ContinueOnError)
-	fs.StringVar(&c.Addr, "addr", "127.0.0.1:7379", "listen `address` for Redis clients; empty to serve only --tls-addr")
+	fs.StringVar(&c.Addr, "addr", "127.0.0.1:7379", "listen `address` for Redis clients; empty disables it")
 	fs.StringVar(&c.TLSAddr, "tls-addr", "", "listen `address` for Redis clients that use TLS")
 	fs.StringVar(&c.AdminAddr, "admin-addr", "127.0.0.1:8379", "listen `address` of the admin HTTP server "+
 		"(health, metrics, status page); empty disables it")
 	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "serve the admin HTTP server over TLS, with the certificates of --tls-addr")
 	fs.StringVar(&c.adminHost, "admin-host", "", "additional host `names` that the admin HTTP server accepts, comma-separated")
+	fs.StringVar(&c.HTTPAddr, "http-addr", "", "listen `address` for decisions over HTTP: the JSON API, and "+
+		"forward-auth for nginx, Caddy and Traefik")
+	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "serve --http-addr over TLS, with the certificates of --tls-addr")
+	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "listen `address` of Envoy's rate limit service (gRPC)")
+	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "serve --grpc-addr over TLS, with the certificates of --tls-addr")
 	fs.StringVar(&c.NodeName, "node-name", "", "`name` of this node in replies and logs (default: the host name)")
 
 	fs.Var(&c.password, "password", "`password` of the default user, who may request decisions and read; prefer "+
@@ -67,11 +72,12 @@ func (c *Config) flags() *flag.FlagSet {
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog, "maximum `number` of units in a sliding-log, and of IDs in flight on one key")
 
-	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients, "maximum `number` of connections; the open file limit may lower it")
+	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients, "maximum `number` of Redis, HTTP and gRPC connections "+
+		"together; the open file limit may lower it")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr, "maximum `number` of unauthenticated "+
 		"connections per address; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle connection is closed; 0 means never")
-	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command")
+	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command or request")
 	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a client to read its replies")
 	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout", "`time` limit for finishing commands and handing over slots after SIGTERM")
 	fs.Var((*Duration)(&c.ShutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz "+

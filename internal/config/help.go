@@ -16,9 +16,9 @@ type flagTopic struct{ title, names string }
 func flagTopics() []flagTopic {
 	return []flagTopic{
 		{"General", "config node-name log-level log-format version"},
-		{"Listeners", "addr admin-addr admin-host"},
+		{"Listeners", "addr http-addr grpc-addr admin-addr admin-host"},
 		{"Authentication", "password-file password admin-password-file admin-password acl-file"},
-		{"TLS", "tls-addr admin-tls tls-cert tls-key tls-ca handshake-timeout"},
+		{"TLS", "tls-addr http-tls grpc-tls admin-tls tls-cert tls-key tls-ca handshake-timeout"},
 		{"Memory and disk", "max-memory sweep-idle huge-pages dir sync disk-reserve"},
 		{"Cluster", "role join peers bootstrap-expect voters bus-addr announce-addr announce-bus-addr on-error redirect raft-multiplier"},
 		{"Cluster credentials", "cluster-secret-file gateway-secret-file bus-cert bus-key bus-ca"},
@@ -62,6 +62,9 @@ Examples:
   # Run a local server. In a second terminal, allow a key 100 requests a minute.
   rlserver
   redis-cli -p 7379 RL.ALLOW user:42 100 1m
+
+  # Also decide for HTTP clients and proxies, and for Envoy.
+  rlserver --http-addr 127.0.0.1:9379 --grpc-addr 127.0.0.1:10379
 
   # Accept clients from the network, with a password.
   rlserver --addr 0.0.0.0:7379 --password-file app.secret

@@ -71,7 +71,7 @@ func TestEveryMistake(t *testing.T) {
 		"--admin-password and --acl-file cannot be combined: the ACL file contains the passwords",
 		"open /nonexistent/acl: no such file or directory",
 		`--addr "here" is not a valid host:port`,
-		"--tls-addr and --admin-tls need --tls-cert and --tls-key",
+		"TLS (--tls-addr, --admin-tls) needs --tls-cert and --tls-key",
 		"rlserver --help lists the settings",
 	}
 	if diff := cmp.Diff(want, strings.Split(err.Error(), "\n")); diff != "" {

@@ -8,9 +8,11 @@ import (
 	"fmt"
 )
 
-// ServerTLS returns the TLS configuration for the client listener and the admin HTTP server. Call
-// it only if --tls-addr or --admin-tls is set, because otherwise no certificate is loaded.
-func (c *Config) ServerTLS() *tls.Config { return c.certs.serverConfig() }
+// ServerTLS returns the TLS configuration for a listener that offers the given protocols by ALPN.
+// Call it only for a listener that is set to use TLS, because otherwise no certificate is loaded.
+func (c *Config) ServerTLS(protocols ...string) *tls.Config {
+	return c.certs.serverConfig(protocols...)
+}
 
 // listenerCert is the key pair of the TLS listeners, with the optional authorities
 // for client certificates.
@@ -26,11 +28,16 @@ func newListenerCert(certFile, keyFile, caFile string) (*listenerCert, error) {
 }
 
 // serverConfig returns a configuration that uses the latest certificate in each handshake.
-func (c *listenerCert) serverConfig() *tls.Config {
+func (c *listenerCert) serverConfig(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			return c.current.Load(), nil
+			config := c.current.Load()
+			if len(protocols) > 0 {
+				config = config.Clone()
+				config.NextProtos = protocols
+			}
+			return config, nil
 		},
 	}
 }

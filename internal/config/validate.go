@@ -106,8 +106,12 @@ func (c *Config) checkSecrets() (errs []error) {
 // without authentication. The server then does not start. This differs from Redis' protected mode,
 // which listens and then rejects such clients.
 func (c *Config) checkListeners(users *commands.Users) (errs []error) {
-	if c.Addr == "" && c.TLSAddr == "" && !c.embedded {
-		errs = append(errs, errors.New("--addr and --tls-addr are both empty: no client could connect"))
+	if c.Addr+c.TLSAddr+c.HTTPAddr+c.GRPCAddr == "" && !c.embedded {
+		errs = append(errs, errors.New("--addr and --tls-addr are both empty, as are --http-addr and --grpc-addr: no client could connect"))
+	}
+	if c.GRPCAddr != "" && c.embedded {
+		errs = append(errs, errors.New("--grpc-addr is not a setting of an embedded server, which does not link gRPC: "+
+			"run the rlserver command for Envoy"))
 	}
 	mutual := c.tlsCA != ""
 	for _, listener := range []struct {
@@ -117,6 +121,8 @@ func (c *Config) checkListeners(users *commands.Users) (errs []error) {
 		{"addr", c.Addr, "serve the network on --tls-addr with --tls-ca (client certificates)", false},
 		{"tls-addr", c.TLSAddr, "ask for client certificates with --tls-ca", mutual},
 		{"admin-addr", c.AdminAddr, "ask for client certificates with --admin-tls and --tls-ca", mutual && c.AdminTLS},
+		{"http-addr", c.HTTPAddr, "ask for client certificates with --http-tls and --tls-ca", mutual && c.HTTPTLS},
+		{"grpc-addr", c.GRPCAddr, "ask for client certificates with --grpc-tls and --tls-ca", mutual && c.GRPCTLS},
 	} {
 		if listener.addr == "" {
 			continue
@@ -135,7 +141,7 @@ func (c *Config) checkListeners(users *commands.Users) (errs []error) {
 
 // checkSameAddresses refuses two listeners with the same address.
 func (c *Config) checkSameAddresses() (errs []error) {
-	names := []string{"addr", "tls-addr"}
+	names := []string{"addr", "tls-addr", "http-addr", "grpc-addr"}
 	// Check --admin-addr only if the user set it. A conflict with its default is only a warning.
 	if c.IsSet("admin-addr") {
 		names = append(names, "admin-addr")
@@ -158,17 +164,30 @@ func (c *Config) checkSameAddresses() (errs []error) {
 // server certificate into c.certs.
 func (c *Config) checkTLS() (errs []error) {
 	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
-	if c.AdminTLS && c.AdminAddr == "" {
-		bad("--admin-tls needs --admin-addr")
+	var users []string // the flags that need the certificate
+	if c.TLSAddr != "" {
+		users = append(users, "--tls-addr")
 	}
-	if c.TLSAddr == "" && !c.AdminTLS {
+	for _, listener := range []struct {
+		name, addr string
+		secure     bool
+	}{{"admin", c.AdminAddr, c.AdminTLS}, {"http", c.HTTPAddr, c.HTTPTLS}, {"grpc", c.GRPCAddr, c.GRPCTLS}} {
+		if !listener.secure {
+			continue
+		}
+		users = append(users, "--"+listener.name+"-tls")
+		if listener.addr == "" {
+			bad("--%s-tls needs --%s-addr", listener.name, listener.name)
+		}
+	}
+	if len(users) == 0 {
 		if c.tlsCert != "" || c.tlsKey != "" || c.tlsCA != "" {
-			bad("--tls-cert, --tls-key and --tls-ca need --tls-addr or --admin-tls")
+			bad("--tls-cert, --tls-key and --tls-ca need --tls-addr, --http-tls, --grpc-tls or --admin-tls")
 		}
 		return errs
 	}
 	if c.tlsCert == "" || c.tlsKey == "" {
-		bad("--tls-addr and --admin-tls need --tls-cert and --tls-key")
+		bad("TLS (%s) needs --tls-cert and --tls-key", strings.Join(users, ", "))
 		return errs
 	}
 	certs, err := newListenerCert(c.tlsCert, c.tlsKey, c.tlsCA)

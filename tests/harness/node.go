@@ -115,6 +115,7 @@ func (n *Node) ExpectUnready(t *testing.T) {
 	t.Helper()
 	line := n.ExpectLog(t, "not ready yet")
 	n.Addr, n.BusAddr = LogField(line, "addr"), LogField(line, "bus-addr")
+	n.HTTPAddr, n.GRPCAddr = LogField(line, "http-addr"), LogField(line, "grpc-addr")
 }
 
 // ExpectReady waits until the node is part of its cluster.
@@ -122,6 +123,7 @@ func (n *Node) ExpectReady(t *testing.T) {
 	t.Helper()
 	line := n.ExpectLog(t, "ready")
 	n.Addr, n.BusAddr, n.AdminAddr = LogField(line, "addr"), LogField(line, "bus-addr"), LogField(line, "admin-addr")
+	n.HTTPAddr, n.GRPCAddr = LogField(line, "http-addr"), LogField(line, "grpc-addr")
 }
 
 // Kill sends SIGKILL and waits until the process has exited.

@@ -43,6 +43,12 @@ type Server struct {
 
 	Log                               *ServerLog
 	Addr, TLSAddr, AdminAddr, BusAddr string // "off" for a disabled listener
+	HTTPAddr, GRPCAddr                string // "off" without ProxyFlags
+}
+
+// ProxyFlags returns the flags that open --http-addr and --grpc-addr on free ports, followed by more.
+func ProxyFlags(more ...string) []string {
+	return append([]string{"--http-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0"}, more...)
 }
 
 // StartServer starts a server on free ports and waits until it is ready. It must stop
@@ -62,7 +68,7 @@ func StartCommand(t *testing.T, cmd *exec.Cmd) *Server {
 	s.Process = servertest.Start(t, cmd)
 	ready := s.ExpectLog(t, "ready")
 	s.Addr, s.TLSAddr, s.AdminAddr = ready["addr"].(string), ready["tls-addr"].(string), ready["admin-addr"].(string)
-	s.BusAddr = ready["bus-addr"].(string)
+	s.BusAddr, s.HTTPAddr, s.GRPCAddr = LogField(ready, "bus-addr"), LogField(ready, "http-addr"), LogField(ready, "grpc-addr")
 	t.Cleanup(func() { s.Stop(t) })
 	return s
 }
