@@ -276,6 +276,22 @@ func (g *Gateway) Members() (all []Member) {
 	return all
 }
 
+// ReadOnlyError returns the error with which a gateway refuses to change policies, domains, members
+// or slots. If a member is reachable, the error names it as the place to send the command.
+func (g *Gateway) ReadOnlyError() error {
+	for _, m := range g.Members() {
+		if m.Alive && m.Addr != "" {
+			return fmt.Errorf("a gateway cannot make changes: send this to a member, such as %s at %s", m.Name, m.Addr)
+		}
+	}
+	for _, m := range g.Members() {
+		if m.Alive { // an embedded member may have no client address, so give its name
+			return fmt.Errorf("a gateway cannot make changes: send this to a member, such as %s", m.Name)
+		}
+	}
+	return errors.New("a gateway cannot make changes, and no member is reachable now")
+}
+
 // Serve returns the slot version. ok is always false, because a gateway owns no slots.
 func (g *Gateway) Serve(slot uint16) (version uint64, ok bool) {
 	_, version = g.follower.View().OwnerNumber(slot)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"strconv"
 
 	"github.com/rlserver/rlserver/cluster"
@@ -9,22 +8,6 @@ import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
-
-// errReadOnly returns the error with which a gateway refuses to change policies, members or slots.
-// If a member is reachable, the error names it as the place to send the command.
-func errReadOnly(g *cluster.Gateway) error {
-	for _, m := range g.Members() {
-		if m.Alive && m.Addr != "" {
-			return fmt.Errorf("a gateway cannot make changes: send this to a member, such as %s at %s", m.Name, m.Addr)
-		}
-	}
-	for _, m := range g.Members() {
-		if m.Alive { // an embedded member may have no client address, so give its name
-			return fmt.Errorf("a gateway cannot make changes: send this to a member, such as %s", m.Name)
-		}
-	}
-	return fmt.Errorf("a gateway cannot make changes, and no member is reachable now")
-}
 
 // gatewayPolicies gives read-only access to the cluster's policies.
 type gatewayPolicies struct {
@@ -38,7 +21,7 @@ func (p gatewayPolicies) View() *policy.View { return p.gateway.View().Policies 
 
 // Latest implements admin.Policies. It always fails, because only a member can provide policies
 // that are certainly up to date.
-func (p gatewayPolicies) Latest(done func(*policy.View, error)) { done(nil, errReadOnly(p.gateway)) }
+func (p gatewayPolicies) Latest(done func(*policy.View, error)) { done(nil, p.gateway.ReadOnlyError()) }
 
 // Bounds implements admin.Policies. It returns the configured bounds that a policy's limit must
 // stay within.
@@ -46,17 +29,17 @@ func (p gatewayPolicies) Bounds() limit.Bounds { return p.bounds }
 
 // Set implements commands.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Set(_ *policy.Policy, _ *uint64, done func(version uint64, err error)) {
-	done(0, errReadOnly(p.gateway))
+	done(0, p.gateway.ReadOnlyError())
 }
 
 // Delete implements commands.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Delete(_ string, _ *uint64, done func(existed bool, err error)) {
-	done(false, errReadOnly(p.gateway))
+	done(false, p.gateway.ReadOnlyError())
 }
 
 // Replace implements admin.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Replace(_ []*policy.Rule, _ bool, done func(err error)) {
-	done(errReadOnly(p.gateway))
+	done(p.gateway.ReadOnlyError())
 }
 
 // gatewayAdapter adapts cluster.Gateway to commands.Cluster.
@@ -77,7 +60,7 @@ func (g gatewayAdapter) Nodes() (nodes []commands.NodeInfo) {
 // Change implements commands.Cluster. It always fails, because a gateway cannot change the
 // cluster's members.
 func (g gatewayAdapter) Change(_ commands.NodeChange, _ string, done func(error)) {
-	done(errReadOnly(g.gateway))
+	done(g.gateway.ReadOnlyError())
 }
 
 // Slots implements commands.Cluster. It returns the slot ranges and their owners, as far as the
@@ -86,11 +69,11 @@ func (g gatewayAdapter) Slots() []commands.SlotRange { return slotRanges(g.gatew
 
 // Move implements commands.Cluster. It always fails, because a gateway cannot change the owners of
 // slots.
-func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) { done(errReadOnly(g.gateway)) }
+func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) { done(g.gateway.ReadOnlyError()) }
 
 // Rebalance implements commands.Cluster. It always fails, because a gateway cannot turn the
 // automatic distribution of slots on or off.
-func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(errReadOnly(g.gateway)) }
+func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(g.gateway.ReadOnlyError()) }
 
 // Status implements commands.Cluster. It returns the gateway's fields of RL.CLUSTER.STATUS in
 // display order.
