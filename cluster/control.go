@@ -45,9 +45,10 @@ type statusReply struct {
 	Gateways  []string          `json:"gateways"`        // IDs of gateways that recently subscribed to the replying node
 	Lease     LeaseInfo         `json:"lease"`
 
-	// OldGateway names a gateway that subscribes to the replying node and runs a release older than
-	// raftfsm.ReservationLevel. It is empty if there is none.
-	OldGateway string `json:"old_gateway,omitempty"`
+	// OldGateways is the result of oldGateways on the replying node. Members of
+	// raftfsm.ReservationLevel send and read only OldGateway, its element for raftfsm.Level.
+	OldGateways map[uint64]string `json:"old_gateways,omitempty"`
+	OldGateway  string            `json:"old_gateway,omitempty"`
 }
 
 // openBus creates the bus (the network between nodes) and a listener for each lane (kind of
@@ -173,7 +174,8 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 		return nil, fmt.Errorf("cannot decode the request: %w", err)
 	}
 	g := statusReply{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Clock: n.cfg.Boottime(), InCluster: n.raft.InCluster(), BusAddrs: n.busAddrs(), Gateways: n.subscribers.ids(n.now()), Lease: n.Lease()}
-	g.OldGateway = n.oldGateway()
+	g.OldGateways = n.oldGateways()
+	g.OldGateway = g.OldGateways[raftfsm.Level]
 	if name, removed := n.raft.View().Removed(from.Node); removed {
 		g.Removed = name
 		return json.Marshal(g)

@@ -15,19 +15,25 @@ const idFeature = "ID, END and ALGO concurrency"
 // Otherwise it records that IDs are in use, which keeps such releases out of the cluster. Call it
 // before each request with an ID. It never blocks: the first use is written to the Raft log in the
 // background, so IDs also work without a Raft leader.
-func (n *Node) EnableIDs() error {
+func (n *Node) EnableIDs() error { return n.enableLevel(raftfsm.ReservationLevel, idFeature) }
+
+// enableLevel is EnableIDs for any feature of a request that needs the given level.
+func (n *Node) enableLevel(level uint64, feature string) error {
 	view := n.raft.View()
-	if view.UsedLevel() >= raftfsm.ReservationLevel {
+	if view.UsedLevel() >= level {
 		return nil
 	}
-	if err := view.CheckMembers(raftfsm.ReservationLevel, idFeature); err != nil {
+	if err := view.CheckMembers(level, feature); err != nil {
 		return err
 	}
 	// Epoch is 0 until this node has registered in the Raft log since its start. Until then it does
-	// not record the use of IDs, because it decides no requests yet and may not know all members.
-	if !n.raft.NotedReservations() && n.raft.Epoch() != 0 {
-		n.raft.NoteReservations()
-		n.firstIDOnce.Do(func() { close(n.firstID) })
+	// not record the level, because it decides no requests yet and may not know all members.
+	if n.raft.NotedLevel() < level && n.raft.Epoch() != 0 {
+		n.raft.NoteLevel(level)
+		select {
+		case n.levelNoted <- struct{}{}:
+		default:
+		}
 	}
 	return nil
 }
@@ -39,32 +45,31 @@ func (g *Gateway) EnableIDs() error {
 	return g.View().CheckMembers(raftfsm.ReservationLevel, idFeature)
 }
 
-// recordIDUse waits until this node accepts its first request with an ID. It then proposes
-// raftfsm.UseReservations until the Raft log records that IDs are in use.
-func (n *Node) recordIDUse() {
-	// Do not wait if this node has already accepted an ID, possibly before a restart.
-	if !n.raft.NotedReservations() {
-		select {
-		case <-n.firstID:
-		case <-n.ctx.Done():
-		}
-	}
-	for n.ctx.Err() == nil && n.raft.View().UsedLevel() < raftfsm.ReservationLevel {
-		if _, err := n.raft.Propose(n.ctx, raftfsm.UseReservations{}); err != nil {
-			n.cfg.Log.Debug("cannot record the use of request IDs; retrying", "err", err)
+// recordLevels runs until the node closes. Whenever this node has used a higher feature level than
+// the Raft log records, possibly before a restart, it proposes that level.
+func (n *Node) recordLevels() {
+	for n.ctx.Err() == nil {
+		level := n.raft.NotedLevel()
+		if level <= n.raft.View().UsedLevel() {
+			select {
+			case <-n.levelNoted:
+			case <-n.ctx.Done():
+			}
+		} else if _, err := n.raft.Propose(n.ctx, raftfsm.UseLevel{Level: level}); err != nil {
+			n.cfg.Log.Debug("cannot record the use of a feature level; retrying", "feature-level", level, "err", err)
 			pause(n.ctx, stepEvery)
 		}
 	}
 }
 
 // oldNodeReason returns why a peer may not join or restart if its release lacks a feature that the
-// cluster uses, and "" otherwise. Once this node has accepted a request ID, it refuses peers
-// without support for IDs, even before the Raft log records their use.
+// cluster uses, and "" otherwise. Once this node has used a feature level, it refuses peers with a
+// lower one, even before the Raft log records the use.
 func (n *Node) oldNodeReason(from bus.Hello) string {
 	view := n.raft.View()
 	used := view.UsedLevel()
-	if n.raft.NotedReservations() && view.Level() >= raftfsm.ReservationLevel {
-		used = max(used, raftfsm.ReservationLevel)
+	if noted := n.raft.NotedLevel(); noted <= view.Level() {
+		used = max(used, noted)
 	}
 	if uint64(from.Level) >= used {
 		return ""
@@ -78,36 +83,47 @@ type seenGateway struct {
 	at   time.Time
 }
 
-// oldGateway returns the name of a gateway that gets its Raft updates from this node and runs a
-// release older than raftfsm.ReservationLevel, or "" if there is none. The name is still returned
-// for three seconds (aliveFor) after the gateway disconnects, because the gateway may be about to
-// subscribe to another member.
-func (n *Node) oldGateway() string {
-	if g := n.subscribers.old.Load(); g != nil && n.now().Sub(g.at) < n.scaled(aliveFor) {
-		return g.name
+// oldGateways returns, for each feature level below raftfsm.MaxLevel, the name of one gateway of
+// that level that gets its Raft updates from this node. A name is still returned for three seconds
+// (aliveFor) after the gateway disconnects, because the gateway may be about to subscribe to
+// another member.
+func (n *Node) oldGateways() map[uint64]string {
+	names := map[uint64]string{}
+	for level := range n.subscribers.old {
+		if g := n.subscribers.old[level].Load(); g != nil && n.now().Sub(g.at) < n.scaled(aliveFor) {
+			names[uint64(level)] = g.name
+		}
 	}
-	return ""
+	return names
 }
 
 // checkReaders returns an error if the policy change c uses a feature for which a member or a
 // connected gateway runs too old a release.
 func (n *Node) checkReaders(c raftfsm.Command) error {
 	level, feature := raftfsm.Requires(c)
-	if level < raftfsm.ReservationLevel || n.bus == nil {
+	if level <= raftfsm.Level || n.bus == nil {
 		return nil
 	}
 	view := n.raft.View()
 	if err := view.CheckMembers(level, feature); err != nil {
 		return err
 	}
-	// If old gateways cannot read one of the existing policies, their requests are refused already,
-	// so there is no need to look for such gateways.
-	if view.UnreadablePolicy(raftfsm.Level) != "" {
+	// A gateway that cannot read one of the existing policies is refused already, so the change
+	// cannot harm it. If that is true of all lower levels, there is no need to ask the other members.
+	if view.UnreadablePolicy(level-1) != "" {
 		return nil
 	}
-	name := n.oldGateway()
+	found := []map[uint64]string{n.oldGateways()}
 	for _, status := range n.pollPeers() {
-		name = max(name, status.OldGateway)
+		found = append(found, status.OldGateways, map[uint64]string{raftfsm.Level: status.OldGateway})
+	}
+	name := ""
+	for _, names := range found {
+		for has, gateway := range names {
+			if has < level && view.UnreadablePolicy(has) == "" {
+				name = max(name, gateway)
+			}
+		}
 	}
 	if name == "" {
 		return nil

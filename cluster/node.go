@@ -28,8 +28,7 @@ type Node struct {
 
 	subscribers subscribers
 
-	firstID     chan struct{} // closed when the node accepts its first request ID
-	firstIDOnce sync.Once
+	levelNoted chan struct{} // wakes recordLevels after enableLevel has noted a feature level
 
 	handler    atomic.Pointer[forwardHandler] // nil until ServeDecisions is called
 	bufferPool sync.Pool                      // unused *callBuffers values
@@ -66,7 +65,7 @@ func Open(cfg Config) (*Node, error) {
 		served:     make(chan struct{}, maxServed),
 		registered: make(chan struct{}),
 		leaving:    make(chan struct{}),
-		firstID:    make(chan struct{}),
+		levelNoted: make(chan struct{}, 1),
 	}
 	n.forwarder = forwarder{now: n.monotonicNow, multiplier: cfg.Multiplier, local: n.executeLocal, peers: map[string]*peer{}}
 	n.ctx, n.stop = context.WithCancel(context.Background())
@@ -89,7 +88,7 @@ func Open(cfg Config) (*Node, error) {
 		n.serveBus()
 	}
 	n.loops.Go(n.run)
-	n.loops.Go(n.recordIDUse)
+	n.loops.Go(n.recordLevels)
 	return n, nil
 }
 

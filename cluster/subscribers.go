@@ -25,8 +25,8 @@ type subscribers struct {
 
 	sharers atomic.Int64 // number of members and gateways, cached by countSharers
 
-	// old is the most recently seen gateway with a release older than raftfsm.ReservationLevel.
-	old      atomic.Pointer[seenGateway]
+	// old holds the most recently seen gateway of each feature level below this node's.
+	old      [raftfsm.MaxLevel]atomic.Pointer[seenGateway]
 	warnings repeatFilter // suppresses repeated warnings about refused gateways
 }
 
@@ -133,8 +133,8 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 		if index, err = n.raft.TellLevel(w, index, uint64(c.Peer().Level)); err != nil {
 			return err
 		}
-		if c.Peer().Level < raftfsm.ReservationLevel {
-			n.subscribers.old.Store(&seenGateway{c.Peer().Name, n.now()})
+		if level := c.Peer().Level; level < raftfsm.MaxLevel {
+			n.subscribers.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
 		}
 		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader()})
 		if err := errors.Join(err, raftfsm.TellNews(w, text), w.Flush()); err != nil {

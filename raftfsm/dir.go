@@ -31,25 +31,32 @@ func lockDir(dir string) (io.Closer, error) {
 
 func nodeIDPath(dir string) string { return filepath.Join(dir, "node-id") }
 
-// loadOrCreateNodeID returns the node id stored in dir. On first use, it generates and saves one.
-func loadOrCreateNodeID(dir string, rand io.Reader) (string, error) {
+// loadOrCreateNodeID returns the node id stored in dir, and the feature level that the directory
+// needs, or 0 if any release can open it. On first use, it generates and saves an id.
+func loadOrCreateNodeID(dir string, rand io.Reader) (id string, level uint64, err error) {
 	path := nodeIDPath(dir)
 	text, err := os.ReadFile(path)
-	if err == nil {
-		id := strings.TrimSuffix(strings.TrimSpace(string(text)), levelNote)
-		if !isID(id) {
-			return "", fmt.Errorf("%s must hold 40 hex digits, but holds %q: restore it, or start with an empty directory", path, id)
+	if errors.Is(err, fs.ErrNotExist) {
+		if id, err = newID(rand); err != nil {
+			return "", 0, err
 		}
-		return id, nil
+		return id, 0, writeFile(path, []byte(id+"\n"))
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	id, err := newID(rand)
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
-	return id, writeFile(path, []byte(id+"\n"))
+	content := strings.TrimSpace(string(text))
+	id, note, noted := strings.Cut(content, "\n")
+	if noted {
+		_, err = fmt.Sscanf(note, levelNoteFormat, &level)
+	}
+	switch {
+	case err != nil || !isID(id):
+		return "", 0, fmt.Errorf("%s must hold 40 hex digits, but holds %q: restore it, or start with an empty directory", path, content)
+	case level > MaxLevel:
+		return "", 0, fmt.Errorf("%s: %s (it has feature level %d)", dir, note, MaxLevel)
+	}
+	return id, level, nil
 }
 
 // newID returns a random id of 40 hex digits.

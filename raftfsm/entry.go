@@ -29,6 +29,7 @@ const (
 	TypeSetBalance    Type = 14 // sets the rebalancing mode
 
 	TypeUseReservations Type = 15 // records the first use of a feature of ReservationLevel
+	TypeUseLevel        Type = 16 // records the first use of a higher feature level
 )
 
 // kind describes one type of Raft log entry.
@@ -58,6 +59,7 @@ func kinds() map[Type]kind {
 		TypeSetBalance:    {"set-balance", 3, readAs(readSetBalance)},
 
 		TypeUseReservations: {"use-reservations", ReservationLevel, readAs(readUseReservations)},
+		TypeUseLevel:        {"use-level", DomainLevel, readAs(readUseLevel)},
 	}
 }
 

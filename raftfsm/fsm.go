@@ -58,8 +58,8 @@ type View struct {
 	removed map[string]string
 	slots   *slotTable
 
-	oldest        *Member       // member with the lowest feature level; nil if all support MaxLevel
-	policyFeature func() string // names a policy that needs ReservationLevel, or returns ""; cached
+	oldest          *Member                 // member with the lowest feature level; nil if all support MaxLevel
+	policiesRequire func() (uint64, string) // calls policiesRequire for all policies; cached
 }
 
 // Member returns the member with the given id.
@@ -108,6 +108,10 @@ type FSM struct {
 	halt  func(error) // called once, when an entry cannot be decoded
 	err   error       // the decoding error that halted the FSM
 
+	// raised, if not nil, is called with a new feature level before a View shows it, so that the data
+	// directory is marked before this node acts on the level.
+	raised func(level uint64)
+
 	configurationIndex atomic.Uint64 // index of the last Raft configuration entry; 0 if none since Restore
 	bytesSinceSnapshot atomic.Int64  // size of the entries applied since the last Snapshot or Restore
 
@@ -137,9 +141,12 @@ func (f *FSM) publish() {
 		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(),
 	}
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
-		view.policyFeature = last.policyFeature
+		view.policiesRequire = last.policiesRequire
 	} else {
-		view.policyFeature = sync.OnceValue(func() string { return policyFeature(policies.From("")) })
+		view.policiesRequire = sync.OnceValues(func() (uint64, string) { return policiesRequire(policies.From("")) })
+	}
+	if f.raised != nil && s.level > f.View().level {
+		f.raised(s.level)
 	}
 	f.view.Store(view)
 	f.mu.Lock()

@@ -39,7 +39,8 @@ func golden(t *testing.T) map[string]Command {
 		"set-balance-1":    SetBalance{BalancePaused},
 		"set-replica-1":    SetReplica{nodeID(1), 7, nodeID(2), 8, []SlotVersion{{5, 6}, {16383, 300}}},
 
-		"use-reservations-1": UseReservations{},
+		"use-reservations-1": UseLevel{ReservationLevel},
+		"use-level-1":        UseLevel{DomainLevel},
 	}
 }
 

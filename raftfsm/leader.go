@@ -13,12 +13,12 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// maintenanceLoop runs until the node closes. It saves the cluster id and levelNote on every node,
-// and calls maintain periodically while this node is the leader.
+// maintenanceLoop runs until the node closes. It saves the cluster id and the noted feature level
+// on every node, and calls maintain periodically while this node is the leader.
 func (n *Node) maintenanceLoop() {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
-	defer n.saveLevelNote()
+	defer n.saveLevelNote(0)
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -27,7 +27,7 @@ func (n *Node) maintenanceLoop() {
 		case <-n.raft.LeaderCh():
 			n.leading.Store(false)
 		}
-		n.saveLevelNote()
+		n.saveLevelNote(0)
 		if err := n.persistClusterID(); err != nil {
 			n.reportFatal(err)
 		}

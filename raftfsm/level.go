@@ -21,47 +21,88 @@ const (
 	// ReservationLevel is the first feature level that supports request IDs, concurrency limits,
 	// calendar windows and costs from attributes.
 	ReservationLevel = 4
+	// DomainLevel is the first feature level that supports Envoy domains.
+	DomainLevel = 5
 	// MaxLevel is the feature level of this build.
-	MaxLevel = ReservationLevel
+	MaxLevel = DomainLevel
 )
 
-// UseReservations is the Raft log command that records the first use of a feature of
-// ReservationLevel, such as request IDs. From then on, nodes of older releases cannot join or
-// restart, because they cannot read buckets with request IDs.
-type UseReservations struct{}
+// UseLevel is the Raft log command that records the first use of a feature level above Level. From
+// then on, nodes with a lower level cannot join or restart.
+type UseLevel struct {
+	Level uint64 // ReservationLevel to MaxLevel
+}
 
-func (UseReservations) kind() Type                  { return TypeUseReservations }
-func (UseReservations) version() byte               { return 1 }
-func (UseReservations) append(b []byte) []byte      { return b }
-func (UseReservations) apply(*state, uint64) Result { return Result{} }
-func readUseReservations(*decoder) UseReservations  { return UseReservations{} }
+// ReservationLevel has an entry type of its own, because nodes of that level cannot read
+// TypeUseLevel.
+func (c UseLevel) kind() Type {
+	if c.Level == ReservationLevel {
+		return TypeUseReservations
+	}
+	return TypeUseLevel
+}
+
+func (c UseLevel) append(b []byte) []byte {
+	if c.kind() == TypeUseReservations {
+		return b
+	}
+	return appendNumber(b, c.Level)
+}
+
+func (UseLevel) version() byte               { return 1 }
+func (UseLevel) apply(*state, uint64) Result { return Result{} }
+func readUseReservations(*decoder) UseLevel  { return UseLevel{ReservationLevel} }
+
+func readUseLevel(d *decoder) UseLevel {
+	c := UseLevel{d.number()}
+	switch {
+	case c.Level > MaxLevel:
+		d.fail(fmt.Errorf("it needs feature level %d: upgrade this node", c.Level))
+	case c.Level <= ReservationLevel:
+		d.fail(fmt.Errorf("feature level %d is too low for this type", c.Level))
+	}
+	return c
+}
 
 // Requires returns the feature level that a node needs to read c, and the name of the feature for
 // error messages.
 func Requires(c Command) (level uint64, feature string) {
 	switch c := c.(type) {
+	case UseLevel:
+		level, feature = c.Level, "new features"
 	case PolicySet:
-		feature = policyFeature(slices.Values([]*policy.Rule{c.Rule}))
+		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}))
 	case PolicyReplace:
-		feature = policyFeature(slices.Values(c.Rules))
+		level, feature = policiesRequire(slices.Values(c.Rules))
 	}
-	if feature != "" {
-		return ReservationLevel, feature
+	if level != 0 {
+		return level, feature
 	}
 	k := kinds()[c.kind()]
 	return k.level, k.name
 }
 
-// policyFeature finds the first policy that uses a feature of ReservationLevel, and returns the
-// names of the feature and the policy for an error message. It returns "" if there is no such
-// policy.
-func policyFeature(rules iter.Seq[*policy.Rule]) string {
+// policyRequires returns the feature level that a node or gateway needs to read r, and the option
+// that needs it. It returns 0 if every release can read r. To give a new option a level, add a case
+// here; higher levels come first.
+func policyRequires(r *policy.Rule) (level uint64, word string) {
+	switch word := r.NewWord(); {
+	case word != "":
+		return ReservationLevel, word
+	default:
+		return 0, ""
+	}
+}
+
+// policiesRequire returns the highest result of policyRequires. For error messages, feature names
+// the first policy with that level, and its option.
+func policiesRequire(rules iter.Seq[*policy.Rule]) (level uint64, feature string) {
 	for r := range rules {
-		if word := r.NewWord(); word != "" {
-			return fmt.Sprintf("%s (policy %q)", word, r.Name)
+		if needed, word := policyRequires(r); needed > level {
+			level, feature = needed, fmt.Sprintf("%s (policy %q)", word, r.Name)
 		}
 	}
-	return ""
+	return level, feature
 }
 
 // Level returns the highest feature level that all members support.
@@ -89,10 +130,13 @@ func (v *View) CheckMembers(level uint64, feature string) error {
 // UnreadablePolicy describes a policy that a gateway with the given feature level cannot read. It
 // returns "" if there is none.
 func (v *View) UnreadablePolicy(level uint64) string {
-	if level >= ReservationLevel || v.level < ReservationLevel {
+	if level >= v.level {
 		return ""
 	}
-	return v.policyFeature()
+	if needed, feature := v.policiesRequire(); needed > level {
+		return feature
+	}
+	return ""
 }
 
 // oldestMember returns the member with the lowest feature level, or nil if all members support
@@ -106,12 +150,12 @@ func (s *state) oldestMember() (oldest *Member) {
 	return oldest
 }
 
-// useReservations raises the cluster's feature level to ReservationLevel by appending a
-// UseReservations entry to the Raft log. Only the leader calls it. If a member's release is too
-// old, it fails before it appends the entry, because an old node halts on an entry that it cannot
-// decode, even one that the other nodes refuse.
-func (n *Node) useReservations(ctx context.Context, feature string) error {
-	if n.View().level >= ReservationLevel {
+// useLevel raises the cluster's feature level by appending a UseLevel entry to the Raft log. Only
+// the leader calls it. If a member's release is too old, it fails before it appends the entry,
+// because an old node halts on an entry that it cannot decode, even one that the other nodes
+// refuse.
+func (n *Node) useLevel(ctx context.Context, level uint64, feature string) error {
+	if n.View().level >= level {
 		return nil
 	}
 	n.levelMu.Lock()
@@ -122,20 +166,20 @@ func (n *Node) useReservations(ctx context.Context, feature string) error {
 		return fmt.Errorf("cannot check the feature levels of the members: %w; %w", err, policy.ErrNotWritten)
 	}
 	view := n.View()
-	if err := view.CheckMembers(ReservationLevel, feature); err != nil || view.level >= ReservationLevel {
+	if err := view.CheckMembers(level, feature); err != nil || view.level >= level {
 		return err
 	}
 	var id RequestID
 	if _, err := io.ReadFull(n.cfg.Rand, id[:]); err != nil {
 		return err
 	}
-	r, err := n.commit(ctx, Encode(id, UseReservations{}))
+	r, err := n.commit(ctx, Encode(id, UseLevel{level}))
 	if err != nil {
 		return err
 	}
 	if r.Refusal != Done {
 		return &RefusedError{r.Reason}
 	}
-	n.cfg.Log.Info("the cluster now uses a new feature level; older nodes can no longer join", "feature-level", ReservationLevel)
+	n.cfg.Log.Info("the cluster now uses a new feature level; older nodes can no longer join", "feature-level", level)
 	return nil
 }

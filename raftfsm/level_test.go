@@ -20,7 +20,7 @@ func reservationCommands(t *testing.T) []Command {
 	t.Helper()
 	plain := rule(t, "a", `"limit": 1, "window": "1s", "tier": "a"`)
 	streams := rule(t, "streams", `"limit": 1, "window": "1s", "algo": "concurrency"`)
-	return []Command{UseReservations{}, PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}}
+	return []Command{UseLevel{ReservationLevel}, PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}}
 }
 
 func TestOldMembersAndReservationsExcludeEachOther(t *testing.T) {
@@ -67,7 +67,7 @@ func TestLeaderProtectsOldMembers(t *testing.T) {
 		serve(id, registerAt(MaxLevel))
 		var used bool
 		var wg sync.WaitGroup
-		wg.Go(func() { used = serve(id+1, UseReservations{}) })
+		wg.Go(func() { used = serve(id+1, UseLevel{ReservationLevel}) })
 		registered := serve(id+2, registerAt(Level))
 		if wg.Wait(); used == registered {
 			t.Fatalf("used: %t, registered: %t; want exactly one", used, registered)
@@ -90,7 +90,7 @@ func TestOldGateway(t *testing.T) {
 		}
 	}
 	follow(Found{nodeID(255)})
-	follow(UseReservations{})
+	follow(UseLevel{ReservationLevel})
 	follow(registerAt(Level)) // refused, because the node's feature level is too low
 	m.must(reservationCommands(t)[1])
 	for _, index := range []uint64{0, f.View().Index} {

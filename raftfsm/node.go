@@ -33,10 +33,9 @@ type Node struct {
 	leading    atomic.Bool            // this node is the leader and has applied all earlier entries
 	cluster    atomic.Pointer[string] // cluster id as saved in the cluster-id file
 	membersMu  sync.Mutex             // serializes changes of the Raft configuration
-	levelMu    sync.Mutex             // blocks registrations of old releases during useReservations
+	levelMu    sync.Mutex             // blocks registrations of old releases during useLevel
 
-	noted     atomic.Bool // this node uses features of ReservationLevel, such as request IDs
-	noteSaved bool        // the node-id file contains levelNote; owned by maintenanceLoop
+	note levelNote
 
 	busAddrsMu sync.Mutex
 	busAddrs   map[string]string // bus addresses by node id; they override those in the Raft log
@@ -77,12 +76,11 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.closers = append(n.closers, lock)
-	if n.id, err = loadOrCreateNodeID(n.cfg.Dir, n.cfg.Rand); err != nil {
+	if n.id, n.note.saved, err = loadOrCreateNodeID(n.cfg.Dir, n.cfg.Rand); err != nil {
 		return err
 	}
-	if err := n.loadLevelNote(); err != nil {
-		return err
-	}
+	n.NoteLevel(n.note.saved)
+	n.fsm.raised = n.saveLevelNote
 	cluster, err := readClusterID(n.cfg.Dir)
 	if err != nil {
 		return err

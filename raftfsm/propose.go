@@ -323,16 +323,16 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 	if err != nil {
 		return Result{}, &RefusedError{err.Error()}
 	}
-	if level, feature := Requires(c); level >= ReservationLevel {
-		if err := n.useReservations(ctx, feature); err != nil {
+	if level, feature := Requires(c); level > Level {
+		if err := n.useLevel(ctx, level, feature); err != nil {
 			return Result{}, err
 		}
 	}
 	switch c := c.(type) {
-	case UseReservations: // useReservations has already appended this entry
+	case UseLevel: // useLevel has already appended this entry
 		return Result{Index: n.View().Index}, nil
 	case Register:
-		if c.Level < ReservationLevel {
+		if c.Level < MaxLevel {
 			n.levelMu.Lock()
 			defer n.levelMu.Unlock()
 		}

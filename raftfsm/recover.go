@@ -28,7 +28,7 @@ func Recover(dir string, rand io.Reader, now func() time.Time, log *slog.Logger)
 		return "", err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if id, err = loadOrCreateNodeID(dir, rand); err != nil {
+	if id, _, err = loadOrCreateNodeID(dir, rand); err != nil {
 		return "", err
 	}
 	cluster, err := readClusterID(dir)
