@@ -73,12 +73,14 @@ func (s Spec) MaxUsed() int64 {
 	return min(units, MaxUnits)
 }
 
-// Check returns an *ArgError if req has an ID under LeakyBucket, or would charge a Concurrency limit
-// without an ID.
+// Check returns an *ArgError if req has an ID under LeakyBucket, would charge a Concurrency limit
+// without an ID, or cannot have Overdraw.
 func (a Algorithm) Check(req Request) error {
 	switch {
 	case a == LeakyBucket && req.ID != 0:
 		return &ArgError{"ID", "cannot be used with leaky-bucket, because later requests already have their start times"}
+	case req.Overdraw && (a != FixedWindow || req.AtMost || req.ID != 0):
+		return &ArgError{"ALGO", "must be fixed-window, without ATMOST and ID, to charge beyond the limit"}
 	case a == Concurrency && req.ID == 0 && req.Charges():
 		return &ArgError{"ID", "is required with concurrency, so that END can release the units"}
 	}

@@ -17,7 +17,7 @@ const never = -1
 //
 // changed reports whether units were charged. If so, the caller must store *b together with spec. A
 // denial, a peek or a cost of 0 leaves *b and its Log unchanged, and stored remains b's spec. With
-// an ID, any allowed call can change the bucket, unless it is a peek.
+// an ID, any allowed call can change the bucket, unless it is a peek. With Overdraw, a denial does.
 //
 // If the specs differ, used units stay used, and the request is allowed if its cost and the used
 // units fit into spec's capacity. The bucket refills at the rate of stored; DecideSince also
@@ -36,6 +36,9 @@ func decidePlain(stored, spec *Spec, b *Bucket, now int64, req *Request, d *Deci
 	same := *stored == *spec
 	if same && spec.Algorithm == TokenBucket && !req.AtMost && b.Reservations == nil {
 		return decideTokens(spec, b, now, req.Cost, req.Peek, d)
+	}
+	if req.Overdraw {
+		return decideOverdraw(stored, spec, b, now, req, d)
 	}
 	algo := &algorithms[spec.Algorithm]
 	whole, part := stored.used(b, now)

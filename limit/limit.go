@@ -62,6 +62,11 @@ type Request struct {
 	Peek   bool  // calculate the decision without charging the bucket
 	End    bool  // the request with ID is over, and Cost is its final cost
 
+	// Overdraw charges Cost even if the request is denied, up to MaxUnits used units. The request is
+	// denied if more than the capacity is used afterwards. It needs FixedWindow, and excludes AtMost
+	// and ID.
+	Overdraw bool
+
 	// ID identifies the request across several calls, or is 0. Cost is then its total cost, so a
 	// repeated call charges nothing twice. See IDState.
 	ID uint64

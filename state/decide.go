@@ -181,7 +181,7 @@ func (s *Store) decideNewSpec(e *entry, stored limit.Spec, q *decideArgs, d *lim
 	b := e.bucket()
 	peek := q.req
 	peek.Peek = true
-	if *d, _ = limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, peek); d.Allowed == 0 || !q.req.Charges() {
+	if *d, _ = limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, peek); d.Allowed == 0 && !q.req.Overdraw || !q.req.Charges() {
 		return 0, nil
 	}
 	id, added, ok := s.specs.acquire(q.spec)

@@ -14,7 +14,7 @@ type Ask = policy.Ask
 //
 // DecideAll returns an error and charges nothing if memory is short (ErrNoRoom), if a bucket
 // appears twice or has too many IDs, or if AtMost is used with several buckets.
-// It retains neither asks nor out.
+// It retains neither asks nor out. A request with Overdraw must have a single bucket.
 func (s *Store) DecideAll(asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
 	return s.decidePolicies(nil, asks, req, now, out)
 }
