@@ -39,18 +39,7 @@ func (c *Call) policyBucket(r *reader, client []byte) (*policy.Rule, PolicyAsk, 
 		}
 		return rule, bucket, c.requireLocal(target)
 	}
-	view, err := c.d.engine.Policies()
-	if err != nil {
-		return nil, PolicyAsk{}, err
-	}
-	rule := view.Get(string(name))
-	if rule == nil {
-		return nil, PolicyAsk{}, errorf("no policy is named %s; RL.POLICY.LIST lists them", decide.Quote(name))
-	}
-	if attr := rule.Lacks(&request); attr != "" {
-		return nil, PolicyAsk{}, errorf("policy %s counts by %s, which is not given", decide.Quote(name), attr)
-	}
-	bucket, err := c.d.engine.Bucket(rule, &request)
+	rule, bucket, err := c.d.engine.PolicyBucket(name, &request)
 	if err != nil {
 		return nil, PolicyAsk{}, err
 	}

@@ -41,12 +41,12 @@ func runRefund(c *Call) error {
 	return c.writeRefund(c.keyOps().Refund(key, n, c.Now))
 }
 
-func (c *Call) writeRefund(writeRefund, remaining int64, found bool, err error) error {
+func (c *Call) writeRefund(refunded, remaining int64, found bool, err error) error {
 	if err != nil {
 		return err
 	}
 	c.W.Array(2)
-	c.W.Int(writeRefund)
+	c.W.Int(refunded)
 	if found {
 		c.W.Int(remaining)
 	} else {

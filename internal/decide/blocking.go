@@ -39,13 +39,15 @@ func (e *Engine) Check(ctx context.Context, about *policy.Request, req limit.Req
 		func(now int64) (*Result, error) { return c.p.CheckLost(&c.about, req, now) })
 }
 
-// blockingCall is the reusable state of one Engine.Allow or Engine.Check. It is the Caller of its
+// blockingCall is the reusable state of one blocking method, such as Engine.Allow. It is the Caller of its
 // own Pipeline, on which it runs one request and waits for the result.
 type blockingCall struct {
 	p         *Pipeline
 	id        int64
 	about     policy.Request
 	usedSlots usedSlots
+	hits      hitBatch
+	rule      policy.Rule // holds the fallback mode of ChargeAll
 
 	woken   chan struct{}
 	wake    func() // sends to woken
@@ -76,11 +78,8 @@ func (c *blockingCall) end() {
 // result depends on, run returns the result of calling lost instead.
 func (c *blockingCall) run(ctx context.Context, req limit.Request, decide func(now int64) (*Result, Pending, error), lost func(now int64) (*Result, error)) (Result, error) {
 	e := c.p.e
-	if err := e.Ready(); err != nil {
+	if err := e.admit(ctx); err != nil {
 		return Result{}, err
-	}
-	if ctx.Err() != nil {
-		return Result{}, canceled(ctx, false)
 	}
 	now := e.cfg.Clock()
 	result, pending, err := decide(now)
@@ -95,18 +94,38 @@ func (c *blockingCall) run(ctx context.Context, req limit.Request, decide func(n
 		c.waiting, now = false, e.cfg.Clock()
 		result, pending, err = pending.Finish(now)
 	}
-	if err == nil && len(c.usedSlots) > 0 {
-		if !e.Confirm().stillOwnsAll(c.usedSlots) {
-			result, err = lost(now)
-		}
-		if e.cfg.OnConfirmed != nil {
-			e.cfg.OnConfirmed(c.id, max(e.cfg.Clock()-now, 0), len(c.usedSlots))
-		}
+	if err == nil && !c.confirm(now) {
+		result, err = lost(now)
 	}
 	if err != nil {
 		return Result{}, err
 	}
 	return *result, nil
+}
+
+// admit returns an error if the node cannot decide yet, or if ctx has ended.
+func (e *Engine) admit(ctx context.Context) error {
+	if err := e.Ready(); err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return canceled(ctx, false)
+	}
+	return nil
+}
+
+// confirm waits for the disk, and reports whether this node still owns the slots in which the call
+// has decided. decided is the time of those decisions.
+func (c *blockingCall) confirm(decided int64) bool {
+	if len(c.usedSlots) == 0 {
+		return true
+	}
+	e := c.p.e
+	owned := e.Confirm().stillOwnsAll(c.usedSlots)
+	if e.cfg.OnConfirmed != nil {
+		e.cfg.OnConfirmed(c.id, max(e.cfg.Clock()-decided, 0), len(c.usedSlots))
+	}
+	return owned
 }
 
 // canceled returns the error of a call after its context has ended.

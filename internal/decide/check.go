@@ -12,6 +12,9 @@ type check struct {
 	req          limit.Request
 	charges      bool   // the request changes a bucket if it is allowed
 	newestPolicy uint64 // the newest policy version that this node knows
+	// forHits is set if the buckets belong to ChargeAll instead of policies. Such a check needs exact
+	// decisions for all buckets, so it does not use the denial cache.
+	forHits bool
 
 	// These have one element for each scope in which a policy matches.
 	rules          []*policy.Rule
@@ -38,6 +41,11 @@ func (p *Pipeline) Check(about *policy.Request, req limit.Request, now int64) (*
 	if err != nil {
 		return nil, nil, err
 	}
+	return p.decideCheck(k, now)
+}
+
+// decideCheck charges all buckets of k or none, whichever nodes own them.
+func (p *Pipeline) decideCheck(k *check, now int64) (*Result, Pending, error) {
 	local, err := p.locateBuckets(k)
 	if err != nil {
 		return nil, nil, err
@@ -47,7 +55,7 @@ func (p *Pipeline) Check(about *policy.Request, req limit.Request, now int64) (*
 		return result, pending, nil
 	}
 	if len(k.buckets) > 0 {
-		if _, err := p.policies.DecideAll(k.buckets, req, now, k.decisions); err != nil {
+		if _, err := p.policies.DecideAll(k.buckets, k.req, now, k.decisions); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -63,14 +71,8 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	if err != nil {
 		return nil, err
 	}
-	if p.check == nil {
-		p.check = &check{}
-	}
-	k := p.check
-	k.rules, k.buckets, k.keys = k.rules[:0], k.buckets[:0], k.keys[:0]
-	k.shadowRules, k.shadowBuckets = k.shadowRules[:0], k.shadowBuckets[:0]
-	k.req, k.newestPolicy, k.picks = req, view.Newest(), view.Resolve(about, k.picks[:0])
-	k.charges = req.Charges()
+	k := p.beginCheck(req)
+	k.newestPolicy, k.picks = view.Newest(), view.Resolve(about, k.picks[:0])
 	for i := range k.picks {
 		pick := &k.picks[i]
 		if pick.Rule != nil {
@@ -92,6 +94,18 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	return k, nil
 }
 
+// beginCheck returns the pipeline's check for req, without any buckets.
+func (p *Pipeline) beginCheck(req limit.Request) *check {
+	if p.check == nil {
+		p.check = &check{}
+	}
+	k := p.check
+	k.rules, k.buckets, k.keys = k.rules[:0], k.buckets[:0], k.keys[:0]
+	k.shadowRules, k.shadowBuckets = k.shadowRules[:0], k.shadowBuckets[:0]
+	k.req, k.charges, k.newestPolicy, k.forHits = req, req.Charges(), 0, false
+	return k
+}
+
 // addBucket adds an enforced (not shadow) policy to the check, with the bucket that the policy
 // charges for the request.
 func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) error {
@@ -103,6 +117,24 @@ func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) e
 		k.charges = k.charges || bucket.Request(k.req).Charges()
 	}
 	return err
+}
+
+// PolicyBucket returns the policy with the given name, and the bucket that it charges for a request.
+// It fails with ErrInvalid if there is no such policy, or if about lacks one of its PER attributes.
+func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (*policy.Rule, BucketRef, error) {
+	view, err := e.Policies()
+	if err != nil {
+		return nil, BucketRef{}, err
+	}
+	rule := view.Get(string(name))
+	if rule == nil {
+		return nil, BucketRef{}, errorf(ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", Quote(name))
+	}
+	if attr := rule.Lacks(about); attr != "" {
+		return nil, BucketRef{}, errorf(ErrInvalid, "policy %s counts by %s, which is not given", Quote(name), attr)
+	}
+	bucket, err := e.Bucket(rule, about)
+	return rule, bucket, err
 }
 
 // Bucket returns the bucket that rule charges for a request. It fails with ErrInvalid
@@ -158,6 +190,12 @@ func (p *Pipeline) locateBuckets(k *check) (allLocal bool, err error) {
 // finishCheck combines the decisions of k's buckets into one result, and updates the statistics. It
 // also evaluates the shadow policies, which are counted but never change the result.
 func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
+	if k.forHits {
+		// ChargeAll reads the decisions from p.check. k is a copy of it if the check was forwarded.
+		copy(p.check.decisions, k.decisions)
+		p.result = Result{Source: source}
+		return &p.result
+	}
 	result := p.combine(k, source)
 	if len(k.shadowRules) > 0 && !k.req.Peek {
 		p.evaluateShadows(k, result, now)
@@ -206,7 +244,7 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 
 // copyFrom makes k a copy of src that shares no buffer with it. It copies no decisions.
 func (k *check) copyFrom(src *check) {
-	k.req, k.charges, k.newestPolicy = src.req, src.charges, src.newestPolicy
+	k.req, k.charges, k.newestPolicy, k.forHits = src.req, src.charges, src.newestPolicy, src.forHits
 	k.rules = append(k.rules[:0], src.rules...)
 	k.shadowRules = append(k.shadowRules[:0], src.shadowRules...)
 	k.remoteVersions = append(k.remoteVersions[:0], src.remoteVersions...)

@@ -149,9 +149,9 @@ func (part *ownerPart) complete(err error) {
 	part.charged = !part.req.Peek && !notExecuted && !errors.Is(err, limit.ErrTooManyIDs) &&
 		(err != nil || !slices.ContainsFunc(part.decisions, isDenial))
 	switch {
-	case err == nil:
+	case err == nil && !m.forHits:
 		part.cacheDenials()
-	case !part.slotMoved:
+	case err != nil && !part.slotMoved:
 		part.fallBack(err)
 	}
 	for n, i := range part.bucketIndexes {

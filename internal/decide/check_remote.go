@@ -54,7 +54,7 @@ func (p *Pipeline) denyFromCache(k *check, arrived, now int64) (denied bool, g *
 	for i := range k.buckets {
 		capacity := k.buckets[i].Spec.Burst
 		k.decisions[i] = limit.Decision{Allowed: 1, Limit: capacity, Remaining: capacity}
-		if k.remoteVersions[i] == 0 {
+		if k.remoteVersions[i] == 0 || k.forHits {
 			continue
 		}
 		if k.req.ID != 0 {
@@ -262,7 +262,11 @@ func (m *multiNodeCheck) Finish(now int64) (*Result, Pending, error) {
 		if part.ownerErr != nil && noFallback(m.req, part.ownerErr) == nil {
 			source = SourceFallback
 			for _, i := range part.bucketIndexes {
-				p.e.countPolicyFallback(m.rules[i], part.ownerErr)
+				if m.forHits {
+					p.e.countFallback(p.e.fallbackMode(m.rules[i]), part.ownerErr)
+				} else {
+					p.e.countPolicyFallback(m.rules[i], part.ownerErr)
+				}
 			}
 		}
 	}

@@ -32,8 +32,8 @@ type Config struct {
 	// OnFallback is called whenever the fallback mode replaces a decision of a bucket's owner.
 	// cause is why the owner's decision is missing.
 	OnFallback func(mode policy.OnError, cause error)
-	// OnConfirmed is called with the duration of an Engine.Allow or Engine.Check that used n of
-	// this node's buckets. lane is an arbitrary number for choosing a counter shard.
+	// OnConfirmed is called with the duration of a blocking method that used n of this
+	// node's buckets. lane is an arbitrary number for choosing a counter shard.
 	OnConfirmed func(lane, duration int64, n int)
 }
 
@@ -82,6 +82,7 @@ type KeyOps interface {
 // KeyStore holds the buckets of Allow.
 type KeyStore interface {
 	KeyOps
+	Refund(key []byte, n, now int64) (refunded, remaining int64, found bool, err error)
 	// Expect loads the buckets of keys into the CPU cache.
 	Expect(keys [][]byte)
 	// NoteDenied adds n denials by another node's cache to the statistics of key.
@@ -97,9 +98,10 @@ type PolicyOps interface {
 	DecideAll(buckets []BucketRef, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error)
 }
 
-// PolicyStore holds the buckets of Check.
+// PolicyStore holds the buckets of Check and of Envoy's descriptors.
 type PolicyStore interface {
 	PolicyOps
+	RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error)
 	// ExpectPolicies loads buckets into the CPU cache.
 	ExpectPolicies(buckets []BucketRef)
 	// Take is DecideAll with a charge that GiveBack can undo for two seconds.

@@ -5,6 +5,8 @@
 // [Engine.Check] block until they have a confirmed result. A [Pipeline] never waits
 // for another node, so the RESP server can run many commands in one batch.
 //
+// [Engine.ChargeEach] and [Engine.ChargeAll] decide the descriptors of an Envoy call.
+//
 // A request takes these steps:
 //
 //  1. If this node owns the buckets, it decides (allow.go, check.go).

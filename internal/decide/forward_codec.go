@@ -15,6 +15,10 @@ const (
 	opGiveBack      byte = 2 // a wireRequest with the ChargeID to undo
 	opCommand       byte = 3 // a Command
 	opReportDenials byte = 4 // a denialReport
+
+	// Only Envoy domains use these two, so every member of such a cluster knows them.
+	opOverdraw byte = 5 // a wireRequest with one fixed window, charged even beyond its limit
+	opSubtract byte = 6 // a wireRequest with one bucket, and the units to refund as its cost
 )
 
 // The flags of a wireRequest.
@@ -120,6 +124,12 @@ func (w *wireRequest) read(b []byte) error {
 	}
 	r.require(!w.req.End || w.req.Check() == nil)
 	return r.end()
+}
+
+// isHit reports whether w is a valid request for opOverdraw or opSubtract.
+func (w *wireRequest) isHit(op byte) bool {
+	return w.policies && len(w.buckets) == 1 && !w.buckets[0].HasCost && w.req == limit.Request{Cost: w.req.Cost} &&
+		(op == opSubtract || w.buckets[0].Spec.Algorithm == limit.FixedWindow)
 }
 
 // allowKey returns the key of a forwarded Allow, or nil for any other request.

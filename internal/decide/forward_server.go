@@ -77,6 +77,11 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 	switch {
 	case op == opDecide:
 		return f.decide(b)
+	case (op == opOverdraw || op == opSubtract) && r.isHit(op) && f.e.cfg.PolicyBuckets != nil:
+		if err := f.e.executeHit(op, r.buckets, r.req, f.now, f.decisions[:1]); err != nil {
+			return b, err
+		}
+		return appendDecisions(b, f.decisions[:1]), nil
 	case op == opGiveBack && r.id.By != 0 && f.e.cfg.PolicyBuckets != nil:
 		return binary.AppendUvarint(b, f.e.giveBack(r, f.now)), nil
 	}

@@ -1,0 +1,135 @@
+package decide
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Refunded is the result of a refund.
+type Refunded struct {
+	Units     int64 // the units that the bucket got back
+	Remaining int64 // the units available afterwards; valid if Found is set
+	Found     bool  // false for an unknown or full bucket
+}
+
+// Refund returns up to units to the bucket of key, as RL.REFUND does. It waits and confirms like
+// Allow, but has no fallback: if the key's owner does not answer, it returns an error.
+func (e *Engine) Refund(ctx context.Context, key []byte, units int64) (Refunded, error) {
+	if err := ValidateKey("key", key, e.cfg.MaxKey); err != nil {
+		e.CountError(err)
+		return Refunded{}, err
+	}
+	c := e.beginCall()
+	defer c.end()
+	return c.refund(ctx, &refund{key: key, units: units, target: Target{Slot: e.cfg.Ownership.Slot(key)}})
+}
+
+// RefundPolicy is like Refund, for the bucket that the named policy charges for the request about.
+func (e *Engine) RefundPolicy(ctx context.Context, name string, about *policy.Request, units int64) (Refunded, error) {
+	c := e.beginCall()
+	defer c.end()
+	if err := e.validateCheck(&c.about, about, limit.Request{}); err != nil {
+		e.CountError(err)
+		return Refunded{}, err
+	}
+	// A starting node may not know the policy yet, which must not look like a mistake of the client.
+	if err := e.Ready(); err != nil {
+		return Refunded{}, err
+	}
+	rule, bucket, err := e.PolicyBucket([]byte(name), &c.about)
+	if err != nil {
+		return Refunded{}, err
+	}
+	target := Target{Slot: bucket.Slot, Bucket: bucket.Key, PolicyVersion: rule.Version}
+	return c.refund(ctx, &refund{key: about.Client, policy: name, units: units, target: target})
+}
+
+// refund is a running refund. It is also the Pending while another node executes it.
+type refund struct {
+	key    []byte // the key, or the client if policy is set
+	policy string
+	units  int64
+	target Target
+
+	p      *Pipeline
+	ticket Ticket
+	result Refunded
+}
+
+func (c *blockingCall) refund(ctx context.Context, r *refund) (Refunded, error) {
+	if r.units < 1 || r.units > limit.MaxUnits {
+		return Refunded{}, errorf(ErrInvalid, "units must be between 1 and %d, got %d", int64(limit.MaxUnits), r.units)
+	}
+	r.p = c.p
+	lost := func(int64) (*Result, error) { return nil, c.p.e.SlotLost() }
+	if _, err := c.run(ctx, limit.Request{Cost: r.units}, r.execute, lost); err != nil {
+		return Refunded{}, err
+	}
+	return r.result, nil
+}
+
+// execute refunds to a local bucket, or queues the refund for the bucket's owner.
+func (r *refund) execute(now int64) (*Result, Pending, error) {
+	p, out := r.p, &r.result
+	_, local, err := p.Locate(r.target.Slot)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !local:
+		// Every release executes RL.REFUND for other nodes, so this works during a rolling upgrade.
+		args := [][]byte{[]byte("RL.REFUND"), r.key, strconv.AppendInt(nil, r.units, 10)}
+		if r.policy != "" {
+			args = append(args, []byte("POLICY"), []byte(r.policy))
+		}
+		r.deleteDenials()
+		r.ticket = p.ForwardCommand(&Command{Proto: 2, Category: "decide", Args: args, Target: r.target})
+		return nil, r, nil
+	case r.policy == "":
+		out.Units, out.Remaining, out.Found, err = p.e.cfg.Keys.Refund(r.key, r.units, now)
+	default:
+		out.Units, out.Remaining, out.Found, err = p.e.cfg.PolicyBuckets.RefundPolicy(r.target.Slot, r.target.Bucket, r.units, now)
+	}
+	if err != nil {
+		return nil, nil, &kindError{ErrInvalid, err} // the bucket's algorithm has no refunds
+	}
+	return &p.result, nil, nil
+}
+
+// deleteDenials deletes this node's cached denials of the bucket, which the refund makes wrong.
+func (r *refund) deleteDenials() {
+	if r.policy == "" {
+		r.p.e.DeleteDenials(r.key)
+	} else {
+		r.p.e.DeleteDenials(r.target.Bucket)
+	}
+}
+
+// Blocks implements Pending. It returns false, because the refund waits at no gate.
+func (*refund) Blocks() bool { return false }
+
+// Start implements Pending. It sends the refund to the bucket's owner.
+func (r *refund) Start(wake func()) { r.p.Send(wake) }
+
+// Finish implements Pending. It decodes the owner's RESP reply into r.result.
+func (r *refund) Finish(int64) (*Result, Pending, error) {
+	r.deleteDenials() // another request may have cached a denial while the refund was in flight
+	reply, err := r.p.CommandReply(r.ticket)
+	if err != nil {
+		return nil, nil, ForwardError(err, true)
+	}
+	if text, refused := bytes.CutPrefix(reply, []byte("-ERR ")); refused {
+		return nil, nil, errorf(ErrInvalid, "%s", bytes.TrimSpace(text))
+	}
+	// The second number is null for an unknown or full bucket.
+	n, _ := fmt.Sscanf(string(reply), "*2\r\n:%d\r\n:%d\r\n", &r.result.Units, &r.result.Remaining)
+	if n == 0 {
+		return nil, nil, errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner replied %s", Quote(bytes.TrimSpace(reply)))
+	}
+	r.result.Found = n == 2
+	return &r.p.result, nil, nil
+}
