@@ -1,6 +1,6 @@
-// Package yamldoc parses a YAML or JSON document into a tree of mappings, lists
-// and scalars. The tree has line numbers. Aliases and merge keys are replaced by
-// their values, so readers of the tree need no special cases for them.
+// Package yamldoc parses YAML or JSON documents into trees of mappings, lists
+// and scalars. A tree has line numbers. Aliases and merge keys are replaced by
+// their values, so its readers need no special cases for them.
 package yamldoc
 
 import (
@@ -11,6 +11,7 @@ import (
 	"io"
 	"regexp"
 	"sort"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -30,22 +31,36 @@ func Parse(raw []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	doc, err := newResolver().parse(text, 0)
+	return doc.Top, err
+}
+
+// Document is one parsed document.
+type Document struct {
+	Top  *yaml.Node
+	Text string // the source as valid UTF-8, with its comments
+}
+
+// parse parses one decoded document. skipped is the number of lines before it in its file.
+func (r *resolver) parse(text []byte, skipped int) (Document, error) {
 	// Replace bytes that are not UTF-8 with U+FFFD, so that a YAML comment in another encoding,
 	// such as Latin-1, causes no error. The resolver refuses replaced bytes in keys and values.
-	r := resolver{replaced: !utf8.Valid(text), sizes: map[*yaml.Node]int{}}
+	r.replaced, r.skipped = !utf8.Valid(text), skipped
 	if r.replaced {
 		text = bytes.ToValidUTF8(text, []byte(string(utf8.RuneError)))
 	}
-	parse := parseYAML
+	var top *yaml.Node
+	var err error
 	if json.Valid(text) { // the YAML parser refuses some JSON
-		parse = parseJSON
+		top, err = parseJSON(text)
+	} else {
+		top, err = parseYAML(text, skipped)
 	}
-	top, err := parse(text)
 	if err != nil {
-		return nil, locate(text, err)
+		return Document{}, locate(text, skipped, err)
 	}
 	top, _, err = r.resolve(top)
-	return top, err
+	return Document{Top: top, Text: string(text)}, err
 }
 
 // IsNull reports whether a value is missing or null.
@@ -56,7 +71,7 @@ func IsValue(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && !IsN
 
 // parseYAML returns the top node of the only non-empty YAML document in text. It skips empty
 // documents, such as the one after a trailing ---, and fails unless exactly one document remains.
-func parseYAML(text []byte) (top *yaml.Node, err error) {
+func parseYAML(text []byte, skipped int) (top *yaml.Node, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var part yaml.Node
@@ -69,7 +84,7 @@ func parseYAML(text []byte) (top *yaml.Node, err error) {
 			return nil, err
 		case IsNull(part.Content[0]):
 		case top != nil:
-			return nil, fmt.Errorf("line %d: the document has more than one part: one is allowed", part.Line)
+			return nil, fmt.Errorf("line %d: the document has more than one part: one is allowed", skipped+part.Line)
 		default:
 			top = part.Content[0]
 		}
@@ -78,7 +93,7 @@ func parseYAML(text []byte) (top *yaml.Node, err error) {
 
 var (
 	jsonStart    = regexp.MustCompile(`^\s*\{\s*"`)
-	syntaxPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
+	syntaxPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
 )
 
 // maxLocated is the size, in bytes, of the largest document that locate parses repeatedly to find
@@ -88,22 +103,22 @@ const maxLocated = 1 << 20
 // locate rewrites the syntax error err so that it names the faulty line of text. The YAML parser
 // often names only the start of the enclosing list, so locate searches for the smallest n for which
 // the first n lines cause the same error.
-func locate(text []byte, err error) error {
-	prefix := syntaxPrefix.FindString(err.Error())
-	if prefix == "" {
+func locate(text []byte, skipped int, err error) error {
+	prefix := syntaxPrefix.FindStringSubmatch(err.Error())
+	if prefix == nil {
 		return err
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(struct{}))); ok && jsonStart.Match(text) {
-		return fmt.Errorf("line %d: invalid JSON: %w", input.LineAt(text, int(syntax.Offset)-1), syntax)
+		return fmt.Errorf("line %d: invalid JSON: %w", skipped+input.LineAt(text, int(syntax.Offset)-1), syntax)
 	}
-	if len(text) > maxLocated {
-		return err
+	line, _ := strconv.Atoi(prefix[1]) // 0 if the parser names no line
+	if len(text) <= maxLocated {
+		lines := bytes.SplitAfter(text, []byte("\n"))
+		line = sort.Search(len(lines), func(n int) bool {
+			_, early := parseYAML(bytes.Join(lines[:n], nil), skipped)
+			return early != nil && early.Error() == err.Error()
+		})
 	}
-	lines := bytes.SplitAfter(text, []byte("\n"))
-	line := sort.Search(len(lines), func(n int) bool {
-		_, early := parseYAML(bytes.Join(lines[:n], nil))
-		return early != nil && early.Error() == err.Error()
-	})
 	return fmt.Errorf("line %d: invalid YAML: %s; align fields with plain spaces, start comments with #, and quote values with special characters",
-		line, strings.TrimPrefix(err.Error(), prefix))
+		skipped+max(line, 1), strings.TrimPrefix(err.Error(), prefix[0]))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxExpansion = 64 << 20 // bytes that all aliases together may add to a document
+	maxExpansion = 64 << 20 // bytes that all aliases together may add to a file
 	nodeSize     = 8        // bytes counted toward maxExpansion for each node, besides its text
 )
 
@@ -20,11 +20,15 @@ type resolver struct {
 	sizes    map[*yaml.Node]int // bytes of each resolved node with an &anchor, aliases expanded
 	expanded int                // bytes that aliases have added so far
 	replaced bool               // bytes that were not UTF-8 have become U+FFFD
+	skipped  int                // lines of the file before the current document
 }
+
+func newResolver() *resolver { return &resolver{sizes: map[*yaml.Node]int{}} }
 
 // resolve replaces the aliases and merge keys below node. It returns node itself, or the target if
 // node is an alias, and the size of that subtree in bytes with all aliases expanded.
 func (r *resolver) resolve(node *yaml.Node) (*yaml.Node, int, error) {
+	node.Line += r.skipped
 	if node.Kind == yaml.AliasNode {
 		size, finished := r.sizes[node.Alias]
 		if !finished {
