@@ -1,0 +1,156 @@
+package envoy
+
+import (
+	"context"
+	"log/slog"
+
+	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+)
+
+// accessPrefix and the domain's name form the key that a user's patterns must match.
+const accessPrefix = "envoy:"
+
+// call is the state of one request. Its buffers are reused.
+type call struct {
+	domain   *envoyconfig.Domain // nil if the domain is unknown
+	matches  []match             // one for each descriptor
+	hits     []decide.Hit        // one for each descriptor that is counted
+	replaced map[string]bool     // the names in "replaces" of all matched rules
+
+	entries []envoyconfig.Entry // holds the entries of all matches
+	keys    []byte              // holds the keys of all hits
+}
+
+// match is a descriptor with its rule.
+type match struct {
+	rule    *envoyconfig.Rule   // nil if the descriptor has none
+	entries []envoyconfig.Entry // the entries that identify the bucket
+	hit     *decide.Hit         // nil if there is no rule, or if it is unlimited or replaced
+}
+
+// answer decides a request of either transport.
+func (s *Server) answer(ctx context.Context, user access.User, request *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+	if err := validate(request); err != nil {
+		return nil, err
+	}
+	c, ok := s.calls.Get().(*call)
+	if !ok {
+		c = &call{replaced: map[string]bool{}}
+	}
+	defer s.calls.Put(c)
+	defer c.reset()
+
+	c.keys = append(append(c.keys, accessPrefix...), request.GetDomain()...)
+	if err := access.CheckKey(user, "domain", c.keys); err != nil {
+		return nil, err
+	}
+	// A node that is starting may lack the domain, and would allow everything.
+	if err := s.cfg.Engine.Ready(); err != nil {
+		return nil, err
+	}
+	c.domain = s.cfg.Domains().Get(request.GetDomain())
+	for i, d := range request.GetDescriptors() {
+		if depth := c.match(d); c.matches[i].rule == nil && s.cfg.Log.Enabled(ctx, slog.LevelDebug) {
+			s.logUnmatched(ctx, request, i, depth, c.domain != nil)
+		}
+	}
+	c.collectHits(request)
+	if err := s.charge(ctx, c); err != nil {
+		return nil, err
+	}
+	response := c.response()
+	s.answers.count(c)
+	s.cfg.Engine.CountCall(c.hits, response.GetOverallCode() == codeOK)
+	return response, nil
+}
+
+// reset empties c, so that it no longer keeps a request or a domain alive.
+func (c *call) reset() {
+	clear(c.matches)
+	clear(c.hits)
+	clear(c.entries)
+	clear(c.replaced)
+	*c = call{matches: c.matches[:0], hits: c.hits[:0], replaced: c.replaced, entries: c.entries[:0], keys: c.keys[:0]}
+}
+
+// match finds the rule of a descriptor and appends it to c.matches. It returns how many of the
+// descriptor's entries matched a node of the domain.
+func (c *call) match(d *common.RateLimitDescriptor) (depth int) {
+	start := len(c.entries)
+	for _, e := range d.GetEntries() {
+		c.entries = append(c.entries, envoyconfig.Entry{Key: e.GetKey(), Value: e.GetValue()})
+	}
+	m := match{entries: c.entries[start:]}
+	switch {
+	case c.domain == nil:
+	case d.GetLimit() != nil:
+		m.rule = overrideRule(d.GetLimit())
+	default:
+		m.rule, depth = c.domain.Match(m.entries)
+	}
+	if m.rule != nil {
+		for _, name := range m.rule.Replaces {
+			c.replaced[name] = true
+		}
+	}
+	c.matches = append(c.matches, m)
+	return depth
+}
+
+// collectHits fills c.hits, and links each match to its hit.
+func (c *call) collectHits(request *rls.RateLimitRequest) {
+	if cap(c.hits) < len(c.matches) { // append must not move the hits that matches point to
+		c.hits = make([]decide.Hit, 0, len(c.matches))
+	}
+	for i, d := range request.GetDescriptors() {
+		m := &c.matches[i]
+		if m.rule == nil || m.rule.Unlimited || c.replaced[m.rule.Name] {
+			continue
+		}
+		start := len(c.keys)
+		c.keys = envoyconfig.AppendBucket(c.keys, c.domain.Name, m.rule.Spec.Window, m.entries)
+		c.hits = append(c.hits, decide.Hit{
+			Key: c.keys[start:], Spec: m.rule.Spec, Units: unitsOf(request, d),
+			Subtract: d.GetIsNegativeHits(), Shadow: m.rule.Shadow,
+		})
+		m.hit = &c.hits[len(c.hits)-1]
+	}
+}
+
+func (s *Server) charge(ctx context.Context, c *call) error {
+	switch {
+	case len(c.hits) == 0:
+		return nil
+	case c.domain.ChargeAllowed:
+		return s.cfg.Engine.ChargeAll(ctx, c.hits, c.domain.OnError)
+	default:
+		return s.cfg.Engine.ChargeEach(ctx, c.hits, c.domain.OnError)
+	}
+}
+
+// logUnmatched logs why the descriptor with the given index has no rule. depth is the number of its
+// entries that matched a node.
+func (s *Server) logUnmatched(ctx context.Context, request *rls.RateLimitRequest, index, depth int, knownDomain bool) {
+	entries := request.GetDescriptors()[index].GetEntries()
+	attrs := []any{"domain", request.GetDomain(), "descriptor", index}
+	var why string
+	switch {
+	case !knownDomain:
+		why = "the domain is unknown"
+	case len(entries) == 0:
+		why = "the descriptor has no entries"
+	case depth < len(entries):
+		why = "no node matches this entry"
+	default:
+		why, depth = "the node of the last entry has no rate_limit", depth-1
+	}
+	if knownDomain && len(entries) > 0 {
+		attrs = append(attrs, "entry", depth, "key", entries[depth].GetKey(), "value", entries[depth].GetValue())
+	}
+	s.cfg.Log.DebugContext(ctx, "an Envoy descriptor has no rule", append(attrs, "why", why)...)
+}

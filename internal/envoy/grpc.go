@@ -1,0 +1,145 @@
+package envoy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+)
+
+// grpcRoute is the route for Config.OnReply.
+const grpcRoute = "envoy-grpc"
+
+// rateLimitService describes the service to gRPC. The generated description cannot be used, because
+// its handler receives the request without a timeout, before any of our code runs.
+func (s *Server) rateLimitService() *grpc.ServiceDesc {
+	return &grpc.ServiceDesc{
+		ServiceName: rls.RateLimitService_ServiceDesc.ServiceName,
+		Methods:     []grpc.MethodDesc{{MethodName: "ShouldRateLimit", Handler: s.handleShouldRateLimit}},
+	}
+}
+
+//nolint:revive // gRPC defines the order of the parameters
+func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+	response, err := s.answerGRPC(ctx, decode)
+	s.cfg.OnReply(grpcRoute, httpStatus(response, err))
+	if err != nil {
+		return nil, grpcError(err)
+	}
+	return response, nil
+}
+
+func (s *Server) answerGRPC(ctx context.Context, decode func(any) error) (*rls.RateLimitResponse, error) {
+	user, err := s.cfg.Access(header(ctx, "authorization"), func() string { return connOf(ctx).RemoteAddr().String() })
+	if err != nil {
+		return nil, err
+	}
+	request := new(rls.RateLimitRequest)
+	if err := s.receive(ctx, decode, request); err != nil {
+		return nil, err
+	}
+	return s.answer(ctx, user, request)
+}
+
+// receive reads a call's request into message. It refuses a call with an Origin header, which comes
+// from a web page. If the request does not arrive within the command timeout, receive closes the
+// connection.
+func (s *Server) receive(ctx context.Context, decode func(any) error, message proto.Message) error {
+	if metadata.ValueFromIncomingContext(ctx, "origin") != nil {
+		return fmt.Errorf("%w: Origin: requests from web pages are not accepted", access.ErrForbidden)
+	}
+	timer := time.AfterFunc(s.cfg.CommandTimeout(), func() { _ = connOf(ctx).Close() })
+	defer timer.Stop()
+	in := incoming{message: message}
+	if err := decode(&in); err != nil {
+		return err
+	}
+	if in.err != nil {
+		return invalid("message", "%s", protoErrorText(in.err))
+	}
+	return nil
+}
+
+// header returns the first value of a call's header, or "" if there is none.
+func header(ctx context.Context, name string) string {
+	if values := metadata.ValueFromIncomingContext(ctx, name); len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
+// connOf returns the connection of a call.
+func connOf(ctx context.Context) *conn {
+	p, _ := peer.FromContext(ctx)
+	return p.Addr.(connAddr).conn
+}
+
+// incoming is a request that codec decodes, and the error of that decoding.
+type incoming struct {
+	message proto.Message
+	err     error
+}
+
+// codec is gRPC's protobuf codec, except that it leaves a decoding error to the handler. gRPC would
+// report it as INTERNAL, although the client sent bad input.
+type codec struct{ encoding.CodecV2 }
+
+// Unmarshal implements encoding.CodecV2. v must be an *incoming.
+func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	in := v.(*incoming)
+	in.err = c.CodecV2.Unmarshal(data, in.message)
+	return nil
+}
+
+// httpStatus returns the HTTP status for the outcome of a call.
+func httpStatus(response *rls.RateLimitResponse, err error) int {
+	switch {
+	case err != nil:
+		httpCode, _ := errorCodes(err)
+		return httpCode
+	case response.GetOverallCode() == rls.RateLimitResponse_OVER_LIMIT:
+		return http.StatusTooManyRequests
+	default:
+		return http.StatusOK
+	}
+}
+
+func grpcError(err error) error {
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	_, code := errorCodes(err)
+	return status.Error(code, err.Error())
+}
+
+// errorCodes returns the HTTP status and the gRPC code of an error.
+func errorCodes(err error) (int, codes.Code) {
+	switch {
+	case errors.Is(err, decide.ErrInvalid):
+		return http.StatusBadRequest, codes.InvalidArgument
+	case errors.Is(err, access.ErrUnauthenticated):
+		return http.StatusUnauthorized, codes.Unauthenticated
+	case errors.Is(err, access.ErrForbidden):
+		return http.StatusForbidden, codes.PermissionDenied
+	case status.Code(err) == codes.ResourceExhausted:
+		return http.StatusRequestEntityTooLarge, codes.ResourceExhausted
+	case status.Code(err) != codes.Unknown: // gRPC could not receive the request
+		return http.StatusBadRequest, status.Code(err)
+	default:
+		return http.StatusServiceUnavailable, codes.Unavailable
+	}
+}

@@ -1,0 +1,109 @@
+package envoy
+
+import (
+	"math"
+	"strconv"
+
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+const (
+	codeOK   = rls.RateLimitResponse_OK
+	codeOver = rls.RateLimitResponse_OVER_LIMIT
+)
+
+type descriptorStatus = rls.RateLimitResponse_DescriptorStatus
+
+// statusParts holds the messages of one descriptor's status, so that they need one allocation.
+type statusParts struct {
+	status descriptorStatus
+	limit  rls.RateLimitResponse_RateLimit
+	reset  durationpb.Duration
+}
+
+// response returns the response after the hits have been charged.
+func (c *call) response() *rls.RateLimitResponse {
+	response := &rls.RateLimitResponse{OverallCode: codeOK, Statuses: make([]*descriptorStatus, len(c.matches))}
+	parts := make([]statusParts, len(c.matches))
+	for i := range c.matches {
+		response.Statuses[i] = c.matches[i].status(&parts[i])
+	}
+	if len(c.hits) == 0 {
+		return response
+	}
+	if c.over() && !c.domain.Shadow {
+		response.OverallCode = codeOver
+	}
+	if c.domain.Headers {
+		response.ResponseHeadersToAdd = headers(response.GetStatuses())
+	}
+	return response
+}
+
+// over reports whether the request as a whole is over its limits. Rules with quota_mode are
+// alternatives, so they deny it only if all of them are over.
+func (c *call) over() bool {
+	var quotas, quotasOver int
+	for i := range c.matches {
+		switch m := &c.matches[i]; {
+		case m.hit == nil:
+		case m.rule.Quota:
+			quotas++
+			if m.over() {
+				quotasOver++
+			}
+		case m.over():
+			return true
+		}
+	}
+	return quotas > 0 && quotasOver == quotas
+}
+
+// over reports whether the status of a counted descriptor is OVER_LIMIT.
+func (m *match) over() bool { return m.hit.Over && !m.rule.Shadow }
+
+// status builds the descriptor's status in p.
+func (m *match) status(p *statusParts) *descriptorStatus {
+	status := &p.status
+	status.Code = codeOK
+	if m.hit == nil {
+		if m.rule != nil && m.rule.Unlimited {
+			status.LimitRemaining = math.MaxUint32
+		}
+		return status
+	}
+	if m.over() {
+		status.Code = codeOver
+	}
+	p.limit.Name, p.limit.RequestsPerUnit, p.limit.Unit = m.rule.Name, m.rule.Requests, wireUnits[m.rule.Unit]
+	if m.rule.Multiplier != 0 {
+		p.limit.UnitMultiplier = wrapperspb.UInt32(m.rule.Multiplier)
+	}
+	// Envoy uses only the whole seconds, so a client would retry too early without rounding up.
+	p.reset.Seconds = (max(m.hit.ResetMS, 0) + 999) / 1000
+	status.CurrentLimit, status.DurationUntilReset = &p.limit, &p.reset
+	status.LimitRemaining = uint32(min(max(m.hit.Remaining, 0), math.MaxUint32))
+	return status
+}
+
+// headers returns the RateLimit headers of the last status that is over its limit. If there is none,
+// it uses the first status with the fewest remaining units. At least one status must have a limit.
+func headers(statuses []*descriptorStatus) []*core.HeaderValue {
+	var worst *descriptorStatus
+	for _, s := range statuses {
+		if s.GetCurrentLimit() == nil {
+			continue
+		}
+		if worst == nil || s.GetCode() == codeOver || worst.GetCode() != codeOver && s.GetLimitRemaining() < worst.GetLimitRemaining() {
+			worst = s
+		}
+	}
+	return []*core.HeaderValue{
+		{Key: "RateLimit-Limit", Value: strconv.FormatUint(uint64(worst.GetCurrentLimit().GetRequestsPerUnit()), 10)},
+		{Key: "RateLimit-Remaining", Value: strconv.FormatUint(uint64(worst.GetLimitRemaining()), 10)},
+		{Key: "RateLimit-Reset", Value: strconv.FormatInt(worst.GetDurationUntilReset().GetSeconds(), 10)},
+	}
+}
