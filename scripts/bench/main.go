@@ -8,6 +8,7 @@
 //	go run ./scripts/bench replica [flags]    replication
 //	go run ./scripts/bench loads [flags]      other key distributions, connections and denials
 //	go run ./scripts/bench settle [flags]     requests with ID and END
+//	go run ./scripts/bench proxies [flags]    Envoy's gRPC calls, the JSON API and forward-auth
 //
 // The page gets a summary; --out writes the full report elsewhere. --quick is a smoke test whose
 // numbers are meaningless. -h lists all flags.
@@ -48,6 +49,7 @@ func suites() map[string]suite {
 		"disk":     (*bench).disk,
 		"replica":  (*bench).replica,
 		"loads":    (*bench).loads,
+		"proxies":  (*bench).proxies,
 		"settle":   (*bench).settle,
 	}
 }

@@ -1,0 +1,240 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	descriptor "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+)
+
+const proxiesText = "`make bench ARGS=proxies` sends the same calls to rlserver and to a grpc-go or net/http server with an empty handler,\n" +
+	"in turns. 50 callers choose from {{.Keys}} clients; they share one gRPC connection, and have an HTTP connection each.\n\n{{.Table}}\n"
+
+// In one round, each of the two servers gets load proxyTurns times for the time proxyTurn. Short turns
+// expose both to the same noise.
+const (
+	proxyTurns = 8
+	proxyTurn  = 250 * time.Millisecond
+)
+
+const benchDomain = "{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}"
+
+// proxyServer is rlserver or the empty server, with the addresses that proxies use.
+type proxyServer struct {
+	*process
+	grpcAddr, httpAddr string
+}
+
+// A caller makes one call for a client, and fails unless the server allows it.
+type caller func(client int) error
+
+// dialer connects 50 callers to a server. The connections close when ctx ends.
+type dialer func(ctx context.Context, s *proxyServer) ([]caller, error)
+
+// proxies compares the CPU time of gRPC and HTTP calls with that of servers that do nothing.
+func (b *bench) proxies(ctx context.Context) (string, error) {
+	servers, err := b.startProxyServers(ctx)
+	if err != nil {
+		return "", err
+	}
+	var lines [][]string
+	for _, row := range []struct {
+		name string
+		dial dialer
+	}{
+		{"gRPC ShouldRateLimit, one descriptor", dialGRPC},
+		{"POST /v1/allow", dialHTTP(post("/v1/allow", `{"key":"user:%d","limit":100000,"window":"300d"}`))},
+		{"POST /v1/check, one policy", dialHTTP(post("/v1/check", `{"client":"user:%d"}`))},
+		{"GET /v1/forward-auth, one policy", dialHTTP(forwardAuth)},
+		{"POST /json, one descriptor", dialHTTP(post("/json", `{"domain":"bench","descriptors":[{"entries":[{"key":"user","value":"%d"}]}]}`))},
+	} {
+		if !b.cells.MatchString(row.name) {
+			continue
+		}
+		cpu, err := b.measureCalls(ctx, servers, row.dial)
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", row.name, err)
+		}
+		ratio := ratios(cpu[1], cpu[0])
+		b.logf("%s: %s times the empty server", row.name, spread(ratio))
+		lines = append(lines, []string{row.name, digits3(median(cpu[0])), digits3(median(cpu[1])), digits3(median(ratio))})
+	}
+	r := b.report()
+	return r.execute(proxiesText, map[string]any{
+		"Table": table([]string{"call", "empty server, CPU s per million", "rlserver", "ratio"}, lines),
+	})
+}
+
+// startProxyServers starts the empty server, and then rlserver with one policy and one Envoy domain.
+func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer, err error) {
+	var addrs [5]string
+	for i := range addrs {
+		if addrs[i], err = freeAddr(); err != nil {
+			return servers, err
+		}
+	}
+	empty, ours, adminAddr := &proxyServer{nil, addrs[0], addrs[1]}, &proxyServer{nil, addrs[2], addrs[3]}, addrs[4]
+	binary, domain := filepath.Join(b.dir, "empty"), filepath.Join(b.dir, "domain.yaml")
+	if _, err := output(ctx, b.root, "go", "build", "-o", binary, "./scripts/bench/empty"); err != nil {
+		return servers, err
+	}
+	empty.process, err = start(ctx, b.dir, binary, func(_, host, port string) []string {
+		return []string{host + ":" + port, empty.grpcAddr, empty.httpAddr}
+	})
+	if err != nil {
+		return servers, err
+	}
+	b.running = append(b.running, empty.process)
+	if ours.process, err = b.start(ctx, rlserver, "--grpc-addr", ours.grpcAddr, "--http-addr", ours.httpAddr, "--admin-addr", adminAddr); err != nil {
+		return servers, err
+	}
+	if _, err := query(ctx, ours.addr, "RL.POLICY.SET", "all", "LIMIT", "100000", "WINDOW", "300d"); err != nil {
+		return servers, err
+	}
+	if err := os.WriteFile(domain, []byte(benchDomain), 0o600); err != nil {
+		return servers, err
+	}
+	_, err = output(ctx, "", b.binary, "envoy", "apply", "--url", "http://"+adminAddr, domain)
+	return [2]*proxyServer{empty, ours}, err
+}
+
+// measureCalls returns the CPU seconds per million calls, for each server and round.
+func (b *bench) measureCalls(ctx context.Context, servers [2]*proxyServer, dial dialer) (cpu [2][]float64, err error) {
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	var callers [2][]caller
+	for i, s := range servers {
+		if callers[i], err = dial(ctx, s); err != nil {
+			return cpu, err
+		}
+	}
+	for round := range b.rounds + 1 { // round 0 is the warm-up
+		var before [2]float64
+		var calls [2]int64
+		for i, s := range servers {
+			if before[i], err = cpuSeconds(s.process); err != nil {
+				return cpu, err
+			}
+		}
+		for turn := range 2 * proxyTurns {
+			n, err := b.callForOneTurn(ctx, callers[turn%2])
+			if err != nil {
+				return cpu, err
+			}
+			calls[turn%2] += n
+		}
+		for i := 0; round > 0 && i < len(servers); i++ {
+			after, err := cpuSeconds(servers[i].process)
+			if err != nil {
+				return cpu, err
+			}
+			cpu[i] = append(cpu[i], (after-before[i])*1e6/float64(calls[i]))
+		}
+	}
+	return cpu, nil
+}
+
+// callForOneTurn runs all callers at once with random clients, and returns the number of calls.
+func (b *bench) callForOneTurn(ctx context.Context, callers []caller) (int64, error) {
+	turn, cancel := context.WithTimeout(ctx, time.Duration(b.scale*float64(proxyTurn)))
+	defer cancel()
+	var calls atomic.Int64
+	var wg sync.WaitGroup
+	errs := make([]error, len(callers))
+	for i, call := range callers {
+		wg.Go(func() {
+			for errs[i] == nil && turn.Err() == nil {
+				errs[i] = call(rand.IntN(b.keys))
+				calls.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	return calls.Load(), errors.Join(errs...)
+}
+
+func dialGRPC(ctx context.Context, s *proxyServer) (callers []caller, err error) {
+	conn, err := grpc.NewClient(s.grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	service := rls.NewRateLimitServiceClient(conn)
+	for range connections {
+		entry := &descriptor.RateLimitDescriptor_Entry{Key: "user"}
+		request := &rls.RateLimitRequest{
+			Domain: "bench", Descriptors: []*descriptor.RateLimitDescriptor{{Entries: []*descriptor.RateLimitDescriptor_Entry{entry}}},
+		}
+		callers = append(callers, func(client int) error {
+			ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // Envoy sends a deadline too
+			defer cancel()
+			entry.Value = strconv.Itoa(client)
+			reply, err := service.ShouldRateLimit(ctx, request)
+			if err == nil && reply.GetOverallCode() != rls.RateLimitResponse_OK {
+				err = fmt.Errorf("the reply is %v", reply)
+			}
+			return err
+		})
+	}
+	return callers, nil
+}
+
+// dialHTTP returns a dialer for the requests that format appends to a buffer.
+func dialHTTP(format func(b []byte, client int) []byte) dialer {
+	return func(ctx context.Context, s *proxyServer) (callers []caller, err error) {
+		for range connections {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.httpAddr)
+			if err != nil {
+				return nil, err
+			}
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+			replies, request := bufio.NewReader(conn), []byte(nil)
+			callers = append(callers, func(client int) error {
+				request = format(request[:0], client)
+				if _, err := conn.Write(request); err != nil {
+					return err
+				}
+				reply, err := http.ReadResponse(replies, nil)
+				if err != nil {
+					return err
+				}
+				defer reply.Body.Close()
+				if reply.StatusCode != http.StatusOK {
+					return fmt.Errorf("the reply has status %s", reply.Status)
+				}
+				_, err = io.Copy(io.Discard, reply.Body)
+				return err
+			})
+		}
+		return callers, nil
+	}
+}
+
+// post returns a function that formats a POST request. body has a %d for the client's number.
+func post(path, body string) func([]byte, int) []byte {
+	return func(b []byte, client int) []byte {
+		text := fmt.Sprintf(body, client)
+		return fmt.Appendf(b, "POST %s HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", path, len(text), text)
+	}
+}
+
+// forwardAuth formats a proxy's request. The client's address is only text in a header.
+func forwardAuth(b []byte, client int) []byte {
+	return fmt.Appendf(b, "GET /v1/forward-auth?client=address HTTP/1.1\r\nHost: bench\r\nX-Forwarded-For: 10.%d.%d.%d\r\n"+
+		"X-Forwarded-Method: GET\r\nX-Forwarded-Uri: /orders?page=2\r\nX-Forwarded-Host: example.com\r\n\r\n", byte(client>>16), byte(client>>8), byte(client))
+}
