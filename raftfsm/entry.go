@@ -30,6 +30,7 @@ const (
 
 	TypeUseReservations Type = 15 // records the first use of a feature of ReservationLevel
 	TypeUseLevel        Type = 16 // records the first use of a higher feature level
+	TypeDomainReplace   Type = 17 // replaces the Envoy domains atomically
 )
 
 // kind describes one type of Raft log entry.
@@ -60,6 +61,7 @@ func kinds() map[Type]kind {
 
 		TypeUseReservations: {"use-reservations", ReservationLevel, readAs(readUseReservations)},
 		TypeUseLevel:        {"use-level", DomainLevel, readAs(readUseLevel)},
+		TypeDomainReplace:   {"domain-replace", DomainLevel, readAs(readDomainReplace)},
 	}
 }
 

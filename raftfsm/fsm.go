@@ -10,11 +10,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// state is the cluster state that results from the Raft log. The member maps, policies and slot
-// table are copied on write, so that a View can share them.
+// state is the cluster state that results from the Raft log. The member maps, policies, domains and
+// slot table are copied on write, so that a View can share them.
 type state struct {
 	index   uint64 // Raft log index of the last applied entry
 	cluster string // cluster id; empty before bootstrap
@@ -25,6 +26,7 @@ type state struct {
 	voters      []string          // sorted node ids
 	votersIndex uint64            // Raft log index of the last change of voters
 	policies    *policy.View
+	domains     *envoyconfig.Set
 	slots       *slotTable
 	balance     Balance
 	requests    requests
@@ -49,8 +51,9 @@ type View struct {
 	Index       uint64 // Raft log index of the last applied entry
 	Cluster     string // cluster id; empty before bootstrap
 	Policies    *policy.View
-	Voters      []string // sorted node ids
-	VotersIndex uint64   // Raft log index of the last change of voters
+	Domains     *envoyconfig.Set // Envoy domains; may be nil if there are none
+	Voters      []string         // sorted node ids
+	VotersIndex uint64           // Raft log index of the last change of voters
 	Balance     Balance
 
 	level   uint64 // highest feature level among the applied entries
@@ -138,7 +141,7 @@ func (f *FSM) publish() {
 	s := f.state
 	view := &View{
 		Index: s.index, Cluster: s.cluster, Policies: s.policies, Voters: s.voters, VotersIndex: s.votersIndex, Balance: s.balance,
-		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(),
+		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(), Domains: s.domains,
 	}
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
 		view.policiesRequire = last.policiesRequire

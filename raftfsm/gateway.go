@@ -113,6 +113,9 @@ func (f *FSM) sendUpdates(w *bufio.Writer, index, level uint64) (upTo uint64, er
 		// Report at most the gateway's own feature level, because it rejects a state with a higher
 		// one.
 		s.level = min(s.level, level)
+		if level < DomainLevel {
+			s.domains = nil // such a gateway does not serve Envoy, and would reject the section
+		}
 		return view.Index, s.write(w)
 	}
 	for _, e := range entries {
@@ -137,6 +140,7 @@ func (v *View) state() *state {
 	return &state{
 		index: v.Index, cluster: v.Cluster, level: v.level, members: v.members, removed: v.removed,
 		voters: v.Voters, votersIndex: v.VotersIndex, policies: v.Policies, slots: v.slots, balance: v.Balance, requests: newRequests(),
+		domains: v.Domains,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -41,6 +42,7 @@ func golden(t *testing.T) map[string]Command {
 
 		"use-reservations-1": UseLevel{ReservationLevel},
 		"use-level-1":        UseLevel{DomainLevel},
+		"domain-replace-1":   DomainReplace{domains(t, goldenDomains), true},
 	}
 }
 
@@ -83,15 +85,7 @@ func TestGoldenSnapshot(t *testing.T) {
 	m.StoreConfiguration(m.index, raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID(1))}}})
 	m.must(commands["policy-replace-1"])
 	m.do(commands["policy-set-1"])
-	path := filepath.Join("testdata", "snapshots", "1")
-	if *rewrite {
-		writeGolden(t, path, m.bytes())
-	}
-	previous := readGolden(t, path)
-	if !bytes.Equal(previous, m.bytes()) {
-		t.Error("the snapshot is written differently")
-	}
-	v := restored(t, previous, m.index).View()
+	v := checkGoldenSnapshot(t, m, "1")
 	if n1, _ := v.Named("n1"); n1.Epoch != 2 || v.Cluster != nodeID(255) || v.Policies.Len() != 2 || v.Policies.Get("full").Version != 6 || !v.Votes(nodeID(1)) {
 		t.Errorf("%+v", v)
 	}
@@ -107,7 +101,55 @@ func TestGoldenReplicas(t *testing.T) {
 	m.must(SetReplica{nodeID(1), m.epoch(1), nodeID(2), m.epoch(2), []SlotVersion{{5, version}, {6, version}}})
 	m.must(TakeOver{nodeID(1), m.epoch(1), []string{nodeID(2), nodeID(3)}, m.witnesses(2, 3), false})
 	m.must(SetReplica{nodeID(2), m.epoch(2), nodeID(3), m.epoch(3), []SlotVersion{{5, m.View().Slot(5).Version}}})
-	path := filepath.Join("testdata", "snapshots", "replicas")
+	v := checkGoldenSnapshot(t, m, "replicas")
+	want := Slot{Owner: nodeID(2), Replica: nodeID(3), Version: m.index - 1, Counts: 1, Crashed: m.index - 1}
+	if got := v.Slot(5); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+// goldenDomains uses every word of a domain, so that the golden files fail to load if the parser
+// stops accepting one.
+const goldenDomains = `# a comment
+domain: api
+charge: allowed
+shadow: true
+headers: yes
+on_error: closed
+descriptors:
+  - key: user
+    rate_limit: {unit: second, unit_multiplier: 10, requests_per_unit: 5, algo: token-bucket, burst: 9}
+---
+domain: shop
+descriptors:
+  - &plan {key: plan, value: "a*", share_threshold: true, rate_limit: {name: a, unit: DAY, requests_per_unit: 7}}
+  - {<<: *plan, value: "b*", shadow_mode: true, quota_mode: true, detailed_metric: true, value_to_metric: true, metadata: {k: v}}
+---
+domain: shop
+descriptors:
+  - key: admin
+    descriptors: [{key: user, rate_limit: {unlimited: true, replaces: [{name: a}]}}]
+`
+
+// TestGoldenDomains checks the encoding of a Raft snapshot that has the optional domain section.
+func TestGoldenDomains(t *testing.T) {
+	m := newMachine(t)
+	m.must(DomainReplace{Domains: domains(t, "domain: first\n")})
+	m.must(golden(t)["domain-replace-1"])
+	v := checkGoldenSnapshot(t, m, "domains")
+	if got, want := versions(v), "api=2 first=1 shop=2"; got != want || v.UsedLevel() != DomainLevel {
+		t.Errorf("the domains are %s at level %d, want %s", got, v.UsedLevel(), want)
+	}
+	if r, _ := v.Domains.Get("shop").Match([]envoyconfig.Entry{{Key: "plan", Value: "basic"}}); r == nil || r.Requests != 7 || !r.Quota {
+		t.Errorf("the rule is %+v", r)
+	}
+}
+
+// checkGoldenSnapshot compares the state of m with a golden file, and returns the state that it
+// reads from that file.
+func checkGoldenSnapshot(t *testing.T, m *machine, name string) *View {
+	t.Helper()
+	path := filepath.Join("testdata", "snapshots", name)
 	if *rewrite {
 		writeGolden(t, path, m.bytes())
 	}
@@ -115,11 +157,7 @@ func TestGoldenReplicas(t *testing.T) {
 	if !bytes.Equal(previous, m.bytes()) {
 		t.Error("the snapshot is written differently")
 	}
-	v := restored(t, previous, m.index).View()
-	want := Slot{Owner: nodeID(2), Replica: nodeID(3), Version: m.index - 1, Counts: 1, Crashed: m.index - 1}
-	if got := v.Slot(5); got != want {
-		t.Errorf("%+v, want %+v", got, want)
-	}
+	return restored(t, previous, m.index).View()
 }
 
 // writeGolden writes b to a golden file as lines of hex digits.
@@ -158,6 +196,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(Encode(requestID(1), NodeAdd{"x"}))
 	f.Add(Encode(requestID(2), PolicyDelete{"x", new(uint64)}))
 	f.Add(Encode(requestID(3), Register{Member{ID: nodeID(1), Name: "a"}}))
+	f.Add(Encode(requestID(4), DomainReplace{Domains: domains(f, goldenDomains)}))
 	f.Fuzz(func(t *testing.T, entry []byte) {
 		id, command, err := Decode(entry)
 		if err != nil {
@@ -179,6 +218,8 @@ func FuzzDecode(f *testing.F) {
 func FuzzSnapshot(f *testing.F) {
 	m := newMachine(f)
 	m.must(NodeAdd{"x"})
+	f.Add(m.bytes())
+	m.must(DomainReplace{Domains: domains(f, goldenDomains)})
 	f.Add(m.bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := readSnapshot(bytes.NewReader(b))

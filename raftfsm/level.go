@@ -70,6 +70,8 @@ func Requires(c Command) (level uint64, feature string) {
 	switch c := c.(type) {
 	case UseLevel:
 		level, feature = c.Level, "new features"
+	case DomainReplace:
+		level, feature = DomainLevel, "Envoy domains"
 	case PolicySet:
 		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}))
 	case PolicyReplace:

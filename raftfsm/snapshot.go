@@ -35,6 +35,7 @@ const (
 	sectionSlots    = 6
 	sectionReplicas = 7 // omitted if no slot has replica information
 	sectionBalance  = 8 // omitted if rebalancing is on
+	sectionDomains  = 9 // Envoy domains; omitted if there are none
 )
 
 const (
@@ -92,6 +93,9 @@ func (s *state) write(w io.Writer) error {
 	}
 	if s.balance != BalanceOn {
 		sections = append(sections, section{sectionBalance, appendNumber(nil, uint64(s.balance))})
+	}
+	if domains := s.domains.All(); len(domains) > 0 {
+		sections = append(sections, section{sectionDomains, appendDomains(nil, domains)})
 	}
 	for _, section := range sections {
 		if err := writeSection(w, section.kind, section.payload); err != nil {
@@ -229,6 +233,8 @@ func (s *state) readSection(kind byte, d *decoder) {
 		readReplicas(d, s.slots)
 	case sectionBalance:
 		s.balance = readBalance(d)
+	case sectionDomains:
+		s.domains = readDomains(d)
 	case sectionPolicies:
 		words := policy.Words()
 		var rules []*policy.Rule

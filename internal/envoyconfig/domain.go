@@ -61,7 +61,8 @@ type Domain struct {
 	Headers       bool // replies carry RateLimit-* headers
 	OnError       policy.OnError
 
-	root level
+	root  level
+	nodes int // number of nodes in root and below it
 }
 
 // WithVersion returns a copy of d with another version.

@@ -34,6 +34,7 @@ func (p *parser) readLevel(d *Domain, l level, list field, path string, depth in
 		}
 		key, n := p.readNode(d, item, path, depth)
 		p.insert(l, key, n)
+		d.nodes++
 	}
 	return l
 }

@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/raftfsm"
+)
+
+// Domains returns the cluster's Envoy domains.
+func (n *Node) Domains() envoyconfig.Store { return memberDomains{n} }
+
+// memberDomains reads and changes the domains in the Raft log. Its methods do not block.
+type memberDomains struct{ n *Node }
+
+// View implements envoyconfig.Store.
+func (m memberDomains) View() *envoyconfig.Set { return m.n.raft.View().Domains }
+
+// Latest implements envoyconfig.Store.
+func (m memberDomains) Latest(done func(*envoyconfig.Set, error)) {
+	m.n.write(func(ctx context.Context) { done(m.latest(ctx)) }, func(err error) { done(nil, err) })
+}
+
+func (m memberDomains) latest(ctx context.Context) (*envoyconfig.Set, error) {
+	view, err := m.n.raft.Latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return view.Domains, nil
+}
+
+// Replace implements envoyconfig.Store. It fails if a member is too old for domains. Old gateways
+// do not prevent it, because they never receive domains.
+func (m memberDomains) Replace(domains []*envoyconfig.Domain, keep bool, done func(error)) {
+	m.n.change(done, func(ctx context.Context) error {
+		// Any entry for domains raises the feature level, and so prevents a rollback. Append none
+		// for a first set that is too large or empty.
+		set := envoyconfig.NewSet(domains)
+		if err := set.CheckSize(); err != nil {
+			return &raftfsm.RefusedError{Reason: err.Error()}
+		}
+		if len(domains) == 0 {
+			if stored, err := m.latest(ctx); err != nil || len(stored.All()) == 0 {
+				return err
+			}
+		}
+		_, err := m.n.raft.Propose(ctx, raftfsm.DomainReplace{Domains: set.All(), Keep: keep})
+		return err
+	})
+}
+
+// Domains returns the gateway's read-only copy of the cluster's Envoy domains.
+func (g *Gateway) Domains() envoyconfig.Store { return gatewayDomains{g} }
+
+type gatewayDomains struct{ gateway *Gateway }
+
+// View implements envoyconfig.Store.
+func (g gatewayDomains) View() *envoyconfig.Set { return g.gateway.View().Domains }
+
+// Latest implements envoyconfig.Store. It always fails, because a gateway cannot ask the leader.
+func (g gatewayDomains) Latest(done func(*envoyconfig.Set, error)) {
+	done(nil, g.gateway.ReadOnlyError())
+}
+
+// Replace implements envoyconfig.Store. It always fails, because a gateway cannot make changes.
+func (g gatewayDomains) Replace(_ []*envoyconfig.Domain, _ bool, done func(error)) {
+	done(g.gateway.ReadOnlyError())
+}
