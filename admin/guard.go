@@ -40,7 +40,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
-			writeText(w, http.StatusMethodNotAllowed, "method not allowed: use GET or HEAD; only policies can be changed over HTTP")
+			writeText(w, http.StatusMethodNotAllowed, "method not allowed: use GET or HEAD; only policies and Envoy's domains can be changed over HTTP")
 		case r.ContentLength != 0:
 			w.Header().Set("Connection", "close")
 			writeText(w, http.StatusRequestEntityTooLarge, "this request must not have a body")

@@ -46,7 +46,8 @@ const (
 // short to read and validate a large set.
 const setTimeout = time.Minute
 
-// policyRoutes registers the policy API. Reading requires RoleReader, and writing RoleAdmin.
+// policyRoutes registers the policy API, which includes Envoy's domains. Reading requires
+// RoleReader, and writing RoleAdmin.
 func (s *Server) policyRoutes(mux *http.ServeMux) {
 	h := policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}
 	route := func(pattern string, minRole Role, handler func(w http.ResponseWriter, r *http.Request) error) {
@@ -65,6 +66,12 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 	rejectOtherMethods("/v1/policies", "GET, HEAD, PUT")
 	route("GET /v1/policies", RoleReader, h.list)
 	route("PUT /v1/policies", RoleAdmin, h.replace)
+	if s.cfg.Domains != nil {
+		envoy := envoyHandlers{h, s.cfg.Domains}
+		rejectOtherMethods(envoyPath, "GET, HEAD, PUT")
+		route("GET "+envoyPath, RoleReader, envoy.export)
+		route("PUT "+envoyPath, RoleAdmin, envoy.apply)
+	}
 	for path, parseRef := range map[string]func(*http.Request) policyRef{"/v1/policies/{name}": refByName, "/admin/policies/{client}": refByClient} {
 		rejectOtherMethods(path, "GET, HEAD, PUT, DELETE")
 		route("GET "+path, RoleReader, func(w http.ResponseWriter, r *http.Request) error { return h.get(w, parseRef(r)) })
@@ -77,7 +84,8 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 // checks neither permissions nor whether the method is supported.
 func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.cfg.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
-		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/"))
+		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
+			s.cfg.Domains != nil && r.URL.Path == envoyPath)
 }
 
 // policyRef identifies the policy that a URL path refers to.

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"net/http"
 	"net/url"
 	"time"
@@ -15,19 +16,11 @@ import (
 // ["+ ...", ...]}. With ?dry_run=true it only reports what would change. With ?keep=true it keeps
 // the existing policies that the request does not list.
 func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
-	dryRun, err1 := boolParameter(r, "dry_run")
-	keep, err2 := boolParameter(r, "keep")
-	if err := cmp.Or(err1, err2); err != nil {
-		return err
-	}
-	// Extend the response deadline, because a large policy set takes long to read and validate. If
-	// extending fails, the shorter writeTimeout applies.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout))
-	body, err := readBody(w, r, maxSetBody)
+	put, err := h.readReplacement(w, r, maxSetBody)
 	if err != nil {
 		return err
 	}
-	set, found, err := policy.CheckSet(bytes.NewReader(body), h.Bounds())
+	set, found, err := policy.CheckSet(bytes.NewReader(put.body), h.Bounds())
 	if err != nil {
 		return problemf(http.StatusBadRequest, "%w", err)
 	}
@@ -35,18 +28,15 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	changes := latest.Diff(set, keep)
-	if !dryRun && len(changes) > 0 {
-		if _, err := wait(r.Context(), func(done func(struct{}, error)) {
-			h.Replace(set, keep, func(err error) { done(struct{}{}, err) })
-		}); err != nil {
-			return err
-		}
+	changes := latest.Diff(set, put.keep)
+	written, err := put.write(r.Context(), len(changes), func(done func(error)) { h.Replace(set, put.keep, done) })
+	if err != nil {
+		return err
 	}
 	var warnings []string
 	for _, warning := range found {
 		warnings = append(warnings, warning.String())
-		if !dryRun && len(changes) > 0 {
+		if written {
 			h.warn(warning.Policy, warning.Text)
 		}
 	}
@@ -59,6 +49,35 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	}
 	writeJSON(w, http.StatusOK, withWarnings(append(text, "\n]}"...), warnings))
 	return nil
+}
+
+// replacement is a request that replaces all policies, or all of Envoy's domains.
+type replacement struct {
+	body         []byte
+	dryRun, keep bool
+}
+
+// readReplacement reads the query parameters of r, and a body of at most maxBytes.
+func (h policyHandlers) readReplacement(w http.ResponseWriter, r *http.Request, maxBytes int64) (replacement, error) {
+	dryRun, err1 := boolParameter(r, "dry_run")
+	keep, err2 := boolParameter(r, "keep")
+	if err := cmp.Or(err1, err2); err != nil {
+		return replacement{}, err
+	}
+	// Extend the response deadline, because a large set takes long to read and validate. If
+	// extending fails, the shorter writeTimeout applies.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout))
+	body, err := readBody(w, r, maxBytes)
+	return replacement{body, dryRun, keep}, err
+}
+
+// write calls begin and waits for its result, unless the request is a dry run or has no changes. It
+// reports whether it wrote.
+func (put replacement) write(ctx context.Context, changes int, begin func(done func(error))) (bool, error) {
+	if put.dryRun || changes == 0 {
+		return false, nil
+	}
+	return wait(ctx, func(done func(bool, error)) { begin(func(err error) { done(err == nil, err) }) })
 }
 
 // boolParameter reads a query parameter that defaults to false. It refuses a parameter with an empty

@@ -42,7 +42,7 @@ func (s *Server) routes() (http.Handler, error) {
 		s.policyRoutes(mux)
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies or /debug/pprof/")
+		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/envoy or /debug/pprof/")
 	})
 	return s.guard(mux), nil
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 )
 
 // Config configures a Server. Node, Now and Log are required.
@@ -18,6 +20,9 @@ type Config struct {
 	Log  *slog.Logger
 
 	Policies Policies // nil disables the policy API
+	// Domains holds the configuration for Envoy's calls. If it or Policies is nil, /v1/envoy is
+	// not served.
+	Domains envoyconfig.Store
 
 	// Access checks a user's password and returns the user's permissions. Anonymous requests have
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback

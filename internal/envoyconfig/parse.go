@@ -12,6 +12,9 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// MaxBytes is the size limit of the documents in one request to the server.
+const MaxBytes = 4 << 20
+
 // noDomains is the document that configures no domain. An empty text is refused instead, because it
 // is more often an accident than the wish to delete all domains.
 const noDomains = "[]"

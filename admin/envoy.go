@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+)
+
+const envoyPath = "/v1/envoy"
+
+// envoyHandlers serves the domains that configure the answers to Envoy's rate limit calls.
+type envoyHandlers struct {
+	policies policyHandlers
+	domains  envoyconfig.Store
+}
+
+// export responds with the YAML documents of all domains, which apply accepts. If the node cannot
+// reach a majority, it responds with its own copy, which is the one that it decides by.
+func (h envoyHandlers) export(w http.ResponseWriter, r *http.Request) error {
+	set, err := wait(r.Context(), h.domains.Latest)
+	if err != nil {
+		set = h.domains.View()
+	}
+	w.Header().Set("Content-Type", "application/yaml")
+	_, _ = io.WriteString(w, set.Text()) // fails only if the client has disconnected
+	return nil
+}
+
+// apply replaces all domains, and responds with the names of those that were added, changed and
+// deleted, and with warnings. It has the query parameters of policyHandlers.replace.
+func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
+	put, err := h.policies.readReplacement(w, r, envoyconfig.MaxBytes)
+	if err != nil {
+		return err
+	}
+	domains, warnings, err := envoyconfig.Parse(put.body, h.policies.Bounds())
+	if err != nil {
+		return problemf(http.StatusBadRequest, "%w", err)
+	}
+	latest, err := wait(r.Context(), h.domains.Latest)
+	if err != nil {
+		return err
+	}
+	c := latest.Diff(domains, put.keep)
+	changes := len(c.Added) + len(c.Changed) + len(c.Deleted)
+	written, err := put.write(r.Context(), changes, func(done func(error)) { h.domains.Replace(domains, put.keep, done) })
+	if err != nil {
+		return err
+	}
+	if written {
+		for _, warning := range warnings {
+			h.policies.log.Warn("a domain for Envoy may not work as intended", "warning", warning)
+		}
+	}
+	text, _ := json.Marshal(struct { // encoding strings cannot fail
+		Added    []string `json:"added"`
+		Changed  []string `json:"changed"`
+		Deleted  []string `json:"deleted"`
+		Warnings []string `json:"warnings"`
+	}{notNull(c.Added), notNull(c.Changed), notNull(c.Deleted), notNull(warnings)})
+	writeJSON(w, http.StatusOK, text)
+	return nil
+}
+
+// notNull returns a copy of list that JSON encodes as [] instead of null if it is empty.
+func notNull(list []string) []string { return append([]string{}, list...) }
