@@ -3,7 +3,10 @@ package raftfsm
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -15,35 +18,59 @@ func registerAt(level uint64) Register {
 	return Register{Member{ID: nodeID(1), Name: "other", Level: level, Lease: 1}}
 }
 
-// reservationCommands returns one command of each type that can need ReservationLevel.
-func reservationCommands(t *testing.T) []Command {
+// levelCommands returns one command of each type that can need the given level. The first is
+// UseLevel.
+func levelCommands(t *testing.T, level uint64) []Command {
 	t.Helper()
 	plain := rule(t, "a", `"limit": 1, "window": "1s", "tier": "a"`)
 	streams := rule(t, "streams", `"limit": 1, "window": "1s", "algo": "concurrency"`)
-	return []Command{UseLevel{ReservationLevel}, PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}}
+	return append([]Command{UseLevel{level}}, map[uint64][]Command{
+		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
+		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
+	}[level]...)
 }
 
-func TestOldMembersAndReservationsExcludeEachOther(t *testing.T) {
-	for _, c := range reservationCommands(t) {
-		m := newMachine(t)
-		m.must(registerAt(Level))
-		if r := m.do(c); !strings.Contains(r.Reason, "node other is too old") || m.View().Policies.Len() != 0 {
-			t.Errorf("%T with an old member: %+v", c, r)
-		}
-		for _, level := range []uint64{MaxLevel, Level, MaxLevel} {
-			m.must(registerAt(level))
-		}
-		m.must(c)
-		if r := restored(t, m.bytes(), m.index).do(registerAt(Level)); r.Refusal == Done {
-			t.Errorf("an old node registered after %T", c)
-		}
+// forEachLevel runs test for each feature level above that of the first release.
+func forEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
+	t.Helper()
+	for level := uint64(Level + 1); level <= MaxLevel; level++ {
+		t.Run(strconv.FormatUint(level, 10), func(t *testing.T) {
+			t.Parallel()
+			test(t, level)
+		})
 	}
+}
+
+func TestOldMembersAndNewFeaturesExcludeEachOther(t *testing.T) {
+	forEachLevel(t, func(t *testing.T, level uint64) {
+		t.Helper()
+		for _, c := range levelCommands(t, level) {
+			m := newMachine(t)
+			m.must(registerAt(level - 1))
+			r := m.do(c)
+			if v := m.View(); !strings.Contains(r.Reason, "node other is too old") || v.Policies.Len() != 0 || versions(v) != "" || v.UsedLevel() >= level {
+				t.Errorf("%T with an old member: %+v", c, r)
+			}
+			for _, registered := range []uint64{level, level - 1, level} {
+				m.must(registerAt(registered))
+			}
+			m.must(c)
+			m = restored(t, m.bytes(), m.index)
+			m.must(registerAt(level))
+			if r := m.do(registerAt(level - 1)); r.Refusal == Done {
+				t.Errorf("an old node registered after %T", c)
+			}
+		}
+	})
 }
 
 // The leader appends no Raft log entry that a member of an old release cannot decode, because that
 // member would halt. This holds even if the proposing node does not know the member, or the member
 // registers at the same time.
-func TestLeaderProtectsOldMembers(t *testing.T) {
+func TestLeaderProtectsOldMembers(t *testing.T) { forEachLevel(t, testLeaderProtectsOldMembers) }
+
+func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
+	t.Helper()
 	n := newNetwork(t).bootstrap(1)[0]
 	serve := func(id uint64, c Command) bool {
 		r, err := n.apply(t.Context(), Encode(requestID(id), c))
@@ -53,13 +80,13 @@ func TestLeaderProtectsOldMembers(t *testing.T) {
 		t.Helper()
 		entries, _ := n.fsm.entriesAfter(n.Epoch())
 		for _, e := range entries {
-			if e.level > Level {
+			if e.level >= level {
 				t.Fatalf("entry %d has level %d", e.index, e.level)
 			}
 		}
 	}
-	serve(1, registerAt(Level))
-	for _, c := range reservationCommands(t) {
+	serve(1, registerAt(level-1))
+	for _, c := range levelCommands(t, level) {
 		serve(2, c)
 		checkLog()
 	}
@@ -67,8 +94,8 @@ func TestLeaderProtectsOldMembers(t *testing.T) {
 		serve(id, registerAt(MaxLevel))
 		var used bool
 		var wg sync.WaitGroup
-		wg.Go(func() { used = serve(id+1, UseLevel{ReservationLevel}) })
-		registered := serve(id+2, registerAt(Level))
+		wg.Go(func() { used = serve(id+1, UseLevel{level}) })
+		registered := serve(id+2, registerAt(level-1))
 		if wg.Wait(); used == registered {
 			t.Fatalf("used: %t, registered: %t; want exactly one", used, registered)
 		}
@@ -92,7 +119,7 @@ func TestOldGateway(t *testing.T) {
 	follow(Found{nodeID(255)})
 	follow(UseLevel{ReservationLevel})
 	follow(registerAt(Level)) // refused, because the node's feature level is too low
-	m.must(reservationCommands(t)[1])
+	m.must(levelCommands(t, ReservationLevel)[1])
 	for _, index := range []uint64{0, f.View().Index} {
 		var refused *RefusedError
 		if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, Level); !errors.As(err, &refused) {
@@ -100,4 +127,74 @@ func TestOldGateway(t *testing.T) {
 		}
 	}
 	follow(PolicyDelete{Name: "streams"})
+}
+
+// A gateway that is too old for domains follows all other changes, and never receives a domain.
+func TestOldGatewayWithDomains(t *testing.T) {
+	for _, level := range []uint64{Level, ReservationLevel} {
+		m, running := newMachine(t), NewFollower(nodeID(9))
+		changes := []Command{Found{nodeID(255)}, PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s"`)}}
+		changes = append(changes, levelCommands(t, DomainLevel)...)
+		changes = append(changes, registerAt(ReservationLevel), PolicyDelete{Name: "p"})
+		if level == ReservationLevel {
+			changes = append(changes, levelCommands(t, level)...)
+		}
+		for _, c := range changes {
+			m.do(c)
+			for _, f := range []*Follower{running, NewFollower(nodeID(8))} {
+				syncAtLevel(t, m, f, level)
+				if v := f.View(); v.UsedLevel() > level || v.Size() != 0 || versions(v) != "" || v.Policies.Len() != m.View().Policies.Len() {
+					t.Fatalf("after %T, a gateway of level %d has %+v", c, level, v)
+				}
+			}
+		}
+	}
+}
+
+// The node-id file names a level as soon as the node shows it. The domains and the line survive
+// Recover, and a line with a level that this build lacks stops it.
+func TestLevelNote(t *testing.T) {
+	w := newNetwork(t)
+	n := w.bootstrap(1)[0]
+	note := func(level uint64) string {
+		return fmt.Sprintf("%s\nthis directory needs feature level %d: upgrade this node\n", n.ID(), level)
+	}
+	check := func(want string) {
+		t.Helper()
+		if text, err := os.ReadFile(nodeIDPath(n.dir)); err != nil || string(text) != want {
+			t.Fatalf("node-id holds %q (%v), want %q", text, err, want)
+		}
+	}
+	check(n.ID() + "\n")
+	for _, level := range []uint64{ReservationLevel, DomainLevel} {
+		_, err := n.Propose(t.Context(), levelCommands(t, level)[1])
+		must(t, err)
+		check(note(level))
+	}
+	want := versions(n.View())
+	n.NoteLevel(ReservationLevel) // must not lower the level
+	n.kill()
+	_, err := recoverDir(n.dir)
+	must(t, err)
+	n = w.start(n.dir, n.name)
+	if got := versions(n.View()); got != want || got == "" || n.NotedLevel() != DomainLevel {
+		t.Errorf("after Recover, the domains are %q at level %d, want %q", got, n.NotedLevel(), want)
+	}
+	n.kill()
+	check(note(DomainLevel))
+
+	must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(MaxLevel+1)), 0o600))
+	_, openErr := Open(testConfig(n.dir, n.name, n.fatal))
+	_, recoverErr := recoverDir(n.dir)
+	for _, err := range []error{openErr, recoverErr} {
+		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
+			t.Errorf("a directory of a later release: %v", err)
+		}
+	}
+}
+
+func TestUseLevelOfLaterRelease(t *testing.T) {
+	if _, _, err := Decode(Encode(requestID(1), UseLevel{MaxLevel + 1})); err == nil || !strings.Contains(err.Error(), "upgrade this node") {
+		t.Errorf("got %v, want a request to upgrade", err)
+	}
 }
