@@ -36,7 +36,7 @@ func TestDomains(t *testing.T) {
 	if err := replaceDomains(t, second.Domains(), "[]", false); err != nil {
 		t.Fatal(err)
 	}
-	err := replaceDomains(t, second.Domains(), "domain: a\n#"+strings.Repeat("x", envoyconfig.MaxText), false)
+	err := replaceDomains(t, second.Domains(), "domain: a\n#"+strings.Repeat("x", envoyconfig.MaxBytes), false)
 	if _, refused := errors.AsType[*raftfsm.RefusedError](err); !refused || first.raft.View().UsedLevel() > raftfsm.Level {
 		t.Fatalf("too large a set: %v; the cluster uses level %d", err, first.raft.View().UsedLevel())
 	}

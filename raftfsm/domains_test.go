@@ -69,7 +69,7 @@ func TestDomainsStayBounded(t *testing.T) {
 		return "domain: " + name + "\ndescriptors: " + list + "\n"
 	}
 	for _, c := range []struct{ first, tooLarge, fits, want string }{
-		{sized("a", envoyconfig.MaxText-100-len(separator)), sized("b", 101), sized("b", 100), "4194305 bytes"},
+		{sized("a", envoyconfig.MaxBytes-100-len(separator)), sized("b", 101), sized("b", 100), "4194305 bytes"},
 		{aliased("a"), aliased("b"), "domain: b\n", "262140 descriptors"},
 	} {
 		m := newMachine(t)
@@ -78,7 +78,7 @@ func TestDomainsStayBounded(t *testing.T) {
 			t.Errorf("got %q and the domains %s, want a refusal for %s", r.Reason, versions(m.View()), c.want)
 		}
 		m.must(DomainReplace{domains(t, c.fits), true})
-		if size := len(m.View().Domains.Text()); size > envoyconfig.MaxText {
+		if size := len(m.View().Domains.Text()); size > envoyconfig.MaxBytes {
 			t.Errorf("the domains have %d bytes", size)
 		}
 	}

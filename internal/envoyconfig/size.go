@@ -6,9 +6,6 @@ import (
 	"github.com/rlserver/rlserver/internal/yamldoc"
 )
 
-// MaxText is the largest size of Set.Text that a cluster stores, in bytes.
-const MaxText = 4 << 20
-
 // CheckSize returns an error if s is too large to be exported and applied again in one step. Every
 // node calls it when it applies the Raft log, so a change of its limits needs a new feature level.
 func (s *Set) CheckSize() error {
@@ -18,8 +15,8 @@ func (s *Set) CheckSize() error {
 		nodes += d.nodes
 	}
 	switch {
-	case size > MaxText:
-		return fmt.Errorf("all domains together would have %d bytes; at most %d (4 MiB) are allowed", size, MaxText)
+	case size > MaxBytes:
+		return fmt.Errorf("all domains together would have %d bytes; at most %d (4 MiB) are allowed", size, MaxBytes)
 	case nodes > maxNodes:
 		return fmt.Errorf("all domains together would have %d descriptors, counting every use of an alias; at most %d are allowed", nodes, maxNodes)
 	}
