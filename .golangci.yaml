@@ -141,7 +141,7 @@ linters:
         client:
           files: ["**/client/**/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/rlserver/rlserver/client]
+          allow: [github.com/rlserver/rlserver/client, github.com/rlserver/rlserver/internal/address, github.com/rlserver/rlserver/internal/httprate]
           deny: [{ pkg: github.com/rlserver/rlserver, desc: "a program that links the client must not link the server" }]
 
   exclusions:

@@ -37,6 +37,12 @@ func components() map[string]component {
 		"internal/access": {
 			why: "it is the interface between the listeners and the users, and must not depend on either",
 		},
+		"internal/address": {
+			why: "the client and the server both link it, so it must not depend on either",
+		},
+		"internal/httprate": {
+			why: "the client and the server both link it, so it must not depend on either",
+		},
 		"policy": {
 			imports: []string{"limit", "internal/calendar", "internal/input", "internal/yamldoc"},
 			why:     "matching is a function of a request and the policies, independent of buckets and protocols",
@@ -89,7 +95,7 @@ func components() map[string]component {
 			why:     "commands declares the interfaces it needs (ports.go), so that a command runs on any store and any socket",
 		},
 		"internal/httpapi": {
-			imports: []string{"limit", "policy", "internal/decide", "internal/access", "internal/input"},
+			imports: []string{"limit", "policy", "internal/decide", "internal/access", "internal/input", "internal/address", "internal/httprate"},
 			tests:   []string{"state", "internal/servertest"},
 			why:     "it only translates between HTTP and the decision engine",
 		},
@@ -114,8 +120,9 @@ func components() map[string]component {
 			why:     "it wraps the clocks and files of a node for tests, and only builds with -tags faultinject link it",
 		},
 		"client": {
-			tests: []string{"internal/servertest", "limit", "policy", "state", "resp", "resp/server", "commands"},
-			why:   "a program that links the client must not link the server",
+			imports: []string{"internal/address", "internal/httprate"},
+			tests:   []string{"internal/servertest", "limit", "policy", "state", "resp", "resp/server", "commands"},
+			why:     "a program that links the client must not link the server",
 		},
 		"internal/slotstore": {
 			imports: []string{"limit", "state", "snapshot", "raftfsm", "cluster"},

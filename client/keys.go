@@ -2,18 +2,15 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/redis/rueidis"
-)
 
-// maxKey is the length in bytes above which BoundedKey hashes a key.
-const maxKey = 256
+	"github.com/rlserver/rlserver/internal/httprate"
+)
 
 // BoundedKey turns untrusted text into a key that the server accepts, so that bad input is rate
 // limited instead of causing an error. Empty text becomes "-", and text longer than 256 bytes
@@ -22,11 +19,7 @@ func BoundedKey(text string) string {
 	if text == "" {
 		return "-"
 	}
-	if len(text) > maxKey {
-		sum := sha256.Sum256([]byte(text))
-		return hex.EncodeToString(sum[:])
-	}
-	return text
+	return httprate.Bounded(text)
 }
 
 // Bucket identifies a bucket on the server, either by Key or by Policy and Request.

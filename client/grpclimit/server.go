@@ -20,9 +20,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/client/internal/address"
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
+	"github.com/rlserver/rlserver/internal/address"
 )
 
 // Rule configures a server interceptor. The zero Rule applies rlserver's policies to each peer

@@ -5,7 +5,6 @@ package httplimit
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
+	"github.com/rlserver/rlserver/internal/httprate"
 )
 
 // Rule configures Middleware. The zero Rule applies rlserver's policies to each peer address.
@@ -97,7 +97,7 @@ func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handl
 			case !decision.Allowed:
 				admission.Rejected(r.Context())
 				rule.Denied.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), decisionKey{}, decision)))
-			case waitFor(r.Context(), decision.Wait):
+			case httprate.Wait(r.Context(), decision.Wait):
 				defer copyResults(r, inner)
 				status := serveMerged(next, w, inner, rule.ResponseCost != nil)
 				if rule.ResponseCost != nil {
@@ -164,41 +164,26 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 		return shared.Admit(r.Context(), client.Request{Client: key}, cost)
 	}
 	request := client.Request{Client: key, Endpoint: rule.Endpoint(r)}
-	if len(request.Endpoint) > maxEndpoint {
+	if len(request.Endpoint) > httprate.MaxEndpoint {
 		return client.Decision{}, nil, errLongPath
 	}
 	if rule.Tier != nil {
-		request.Tier = bounded(rule.Tier(r))
+		request.Tier = httprate.Bounded(rule.Tier(r))
 	}
 	if rule.Attrs != nil {
 		request.Attrs = slices.Clone(rule.Attrs(r))
 		for i := range request.Attrs {
-			request.Attrs[i].Value = bounded(request.Attrs[i].Value)
+			request.Attrs[i].Value = httprate.Bounded(request.Attrs[i].Value)
 		}
 	}
 	return shared.Admit(r.Context(), request, cost)
-}
-
-// waitFor sleeps for delay. It returns false if ctx is done first.
-func waitFor(ctx context.Context, delay time.Duration) bool {
-	if delay <= 0 {
-		return true
-	}
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
 	admission.Rejected(r.Context())
 	// A path that is too long is the HTTP client's mistake, so it is not reported to Rule.Failed.
 	if errors.Is(err, errLongPath) {
-		writeProblem(w, problem{Title: http.StatusText(http.StatusRequestURITooLong), Status: http.StatusRequestURITooLong})
+		httprate.NewProblem(http.StatusRequestURITooLong, "").Write(w)
 		return
 	}
 	// Skip Failed if the request's context has ended, but still write an error. The client may
@@ -212,7 +197,7 @@ func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
 	} else {
 		w.Header().Set("Retry-After", "1")
 	}
-	writeProblem(w, problem{Title: http.StatusText(status), Status: status})
+	httprate.NewProblem(status, "").Write(w)
 }
 
 type decisionKey struct{}
@@ -223,40 +208,16 @@ func Denial(r *http.Request) client.Decision {
 	return decision
 }
 
-// problem is a problem details response body (RFC 9457).
-type problem struct {
-	Type     string   `json:"type,omitempty"`
-	Title    string   `json:"title"`
-	Status   int      `json:"status"`
-	Detail   string   `json:"detail,omitempty"`
-	Violated []string `json:"violated-policies,omitempty"`
-}
-
-// tooManyRequests is the default Denied handler. It sends status 429 with the quota-exceeded
-// problem type of the IETF rate limit headers draft.
+// tooManyRequests is the default Denied handler.
 func tooManyRequests(w http.ResponseWriter, r *http.Request) {
 	decision := Denial(r)
-	detail := "Come back in " + seconds(decision.Wait) + " s."
-	if decision.Wait == client.Never {
-		detail = "The cost of this request exceeds the capacity of the limit."
-	}
-	writeProblem(w, problem{
-		Type:     "https://iana.org/assignments/http-problem-types#quota-exceeded",
-		Title:    "Too many requests",
-		Status:   http.StatusTooManyRequests,
-		Detail:   detail,
-		Violated: []string{decision.Policy},
-	})
+	httprate.Denied(decision.Policy, decision.Wait).Write(w)
 }
 
-func writeProblem(w http.ResponseWriter, p problem) {
-	body, err := json.Marshal(p)
-	if err != nil {
-		http.Error(w, p.Title, p.Status)
-		return
-	}
-	w.Header().Set("Content-Type", "application/problem+json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(p.Status)
-	_, _ = w.Write(append(body, '\n')) // a write error means that the client has disconnected
+// writeFields sets the rate limit response headers for d.
+func writeFields(h http.Header, d *client.Decision, algorithm client.Algorithm, now time.Time) {
+	httprate.WriteFields(h, &httprate.Decision{
+		Allowed: d.Allowed, Policy: d.Policy, Units: d.Units, Window: d.Window, Lease: algorithm == client.Concurrency,
+		Remaining: d.Remaining, Wait: d.Wait, Reset: d.Reset,
+	}, now)
 }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/httprate"
 )
 
 // minRetryDelay is the shortest wait before a retry. It keeps "Retry-After: 0" from causing a busy
@@ -51,7 +53,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		// Drain up to 4 KiB of the body, so that the connection can be reused.
 		_, _ = io.CopyN(io.Discard, response.Body, 1<<12)
 		_ = response.Body.Close()
-		if !waitFor(r.Context(), wait) {
+		if !httprate.Wait(r.Context(), wait) {
 			return nil, r.Context().Err()
 		}
 		r = r.Clone(r.Context())

@@ -1,0 +1,63 @@
+package httprate
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// Problem is a problem details response body (RFC 9457).
+type Problem struct {
+	Type     string   `json:"type,omitempty"`
+	Title    string   `json:"title"`
+	Status   int      `json:"status"`
+	Detail   string   `json:"detail,omitempty"`
+	Violated []string `json:"violated-policies,omitempty"`
+}
+
+// NewProblem returns a Problem whose title is the text of status.
+func NewProblem(status int, detail string) Problem {
+	return Problem{Title: http.StatusText(status), Status: status, Detail: detail}
+}
+
+// Denied returns the Problem of a request that policy denied: status 429 with the quota-exceeded
+// type of the IETF rate limit headers draft. wait is negative if the request can never be allowed.
+func Denied(policy string, wait time.Duration) Problem {
+	detail := "Come back in " + strconv.FormatInt(seconds(wait), 10) + " s."
+	if wait < 0 {
+		detail = "The cost of this request exceeds the capacity of the limit."
+	}
+	return Problem{
+		Type:     "https://iana.org/assignments/http-problem-types#quota-exceeded",
+		Title:    "Too many requests",
+		Status:   http.StatusTooManyRequests,
+		Detail:   detail,
+		Violated: []string{policy},
+	}
+}
+
+// Write sends p as the response.
+func (p Problem) Write(w http.ResponseWriter) {
+	body, _ := json.Marshal(p) // encoding strings and an int cannot fail
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(p.Status)
+	_, _ = w.Write(append(body, '\n')) // a write error means that the client has disconnected
+}
+
+// Wait sleeps for delay. It returns false if ctx is done first.
+func Wait(ctx context.Context, delay time.Duration) bool {
+	if delay <= 0 {
+		return true
+	}
+	timer := time.NewTimer(delay)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
