@@ -2,6 +2,7 @@ package decide
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -33,7 +34,7 @@ func (e *Engine) Refund(ctx context.Context, key []byte, units int64) (Refunded,
 func (e *Engine) RefundPolicy(ctx context.Context, name string, about *policy.Request, units int64) (Refunded, error) {
 	c := e.beginCall()
 	defer c.end()
-	if err := e.validateCheck(&c.about, about, limit.Request{}); err != nil {
+	if err := cmp.Or(ValidateKey("key", about.Client, e.cfg.MaxKey), e.validateCheck(&c.about, about, limit.Request{})); err != nil {
 		e.CountError(err)
 		return Refunded{}, err
 	}

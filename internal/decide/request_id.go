@@ -59,7 +59,7 @@ func ApplyRule(bucket *BucketRef, rule *policy.Rule, about *policy.Request, req 
 		bucket.HasCost, bucket.Cost = true, int64(cost)
 	}
 	if err := rule.Spec.Algorithm.Check(bucket.Request(req)); err != nil {
-		return errorf(ErrInvalid, "%v (policy %s)", err, Quote([]byte(rule.Name)))
+		return errorf(ErrInvalid, "%w (policy %s)", err, Quote([]byte(rule.Name)))
 	}
 	return nil
 }

@@ -1,0 +1,79 @@
+package httpapi
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// call is the state of one request. Calls are reused, so that a decision allocates next to nothing.
+type call struct {
+	peer       string
+	remoteAddr func() string // returns peer
+
+	limited  io.LimitedReader
+	body     bytes.Buffer
+	bodyRead bool // the whole body has arrived
+	decoder  jsontext.Decoder
+	texts    []byte // backing array of the byte slices in args and about
+	reply    []byte
+
+	query query
+	args
+	about policy.Request // Client is also the key of allow and refund
+}
+
+// args holds the fields of a JSON request, except those in call.about.
+type args struct {
+	given  fieldSet // the fields that are present and not null
+	spec   limit.Spec
+	req    limit.Request
+	units  int64
+	policy []byte
+}
+
+// maxPooled is the size in bytes of the largest buffer that is reused.
+const maxPooled = 16 << 10
+
+// reset empties c, and reports whether its buffers are small enough to keep.
+func (c *call) reset() bool {
+	c.body.Reset()
+	c.limited.R, c.bodyRead, c.texts, c.args = nil, false, c.texts[:0], args{}
+	decide.ResetRequest(&c.about)
+	return max(c.body.Cap(), cap(c.texts)) <= maxPooled
+}
+
+// keep copies text into c's memory.
+func (c *call) keep(text string) []byte {
+	from := len(c.texts)
+	c.texts = append(c.texts, text...)
+	return slices.Clip(c.texts[from:])
+}
+
+// readBody reads r's body into c.body.
+func (c *call) readBody(r *http.Request) error {
+	var err error
+	if r.ContentLength <= maxBody {
+		c.limited = io.LimitedReader{R: r.Body, N: maxBody + 1}
+		_, err = c.body.ReadFrom(&c.limited)
+	}
+	switch {
+	case r.ContentLength > maxBody || c.body.Len() > maxBody:
+		return errorf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBody)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return errorf(http.StatusRequestTimeout, "the body did not arrive within --command-timeout")
+	case err != nil:
+		return invalidf("cannot read the body: %v", err)
+	}
+	c.bodyRead = true
+	return nil
+}

@@ -1,0 +1,65 @@
+package httpapi
+
+import (
+	"net"
+	"time"
+)
+
+// now returns the real time, for socket deadlines and for headers that hold an absolute time.
+func now() time.Time {
+	return time.Now() //nolint:forbidigo // neither use affects a decision
+}
+
+// deadline returns the time at which timeout expires, or the zero time for a timeout of 0.
+func deadline(timeout time.Duration) time.Time {
+	if timeout == 0 {
+		return time.Time{}
+	}
+	return now().Add(timeout)
+}
+
+// timedListener returns each connection as a timedConn.
+type timedListener struct {
+	net.Listener
+	cfg *Config
+}
+
+// Accept implements net.Listener.
+func (l timedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &timedConn{conn, l.cfg}, nil
+}
+
+// timedConn applies the current timeouts to a connection. The timeouts of http.Server cannot change
+// while it runs, and its write timeout would include the wait for a leaky bucket's turn.
+type timedConn struct {
+	net.Conn
+	cfg *Config
+}
+
+// SetReadDeadline replaces a deadline in the future, which net/http sets when a request begins.
+func (c *timedConn) SetReadDeadline(t time.Time) error {
+	if !t.IsZero() && t.After(now()) {
+		t = deadline(c.cfg.CommandTimeout())
+	}
+	return c.Conn.SetReadDeadline(t)
+}
+
+// Write implements net.Conn.
+func (c *timedConn) Write(p []byte) (int, error) {
+	if err := c.SetWriteDeadline(deadline(c.cfg.WriteTimeout())); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(p)
+}
+
+// CloseWrite lets net/http end its side first, so that a client that is still sending gets the reply.
+func (c *timedConn) CloseWrite() error {
+	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return conn.CloseWrite()
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// forwardAuth decides a visitor's request for a proxy, which may pass the reply on to the visitor.
+// Proxies can be set to let requests through after a 503, so no input may cause that status.
+func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
+	if r.ContentLength != 0 {
+		skipBody(w) // nginx can announce the visitor's body without sending it
+	}
+	user, err := s.authenticate(c, r)
+	if err != nil {
+		return 0, s.refuseProxy(r, err)
+	}
+	if err := c.query.parse(r.URL.RawQuery); err != nil {
+		return 0, err
+	}
+	if err := c.describeVisitor(r); err != nil {
+		return 0, err
+	}
+	if err := access.CheckKey(user, "client", c.about.Client); err != nil {
+		return 0, s.refuseProxy(r, err)
+	}
+	result, err := s.cfg.Engine.Check(s.ctx, &c.about, limit.Request{Cost: c.query.cost})
+	if err != nil {
+		return 0, s.checkError(err)
+	}
+
+	d := responseDecision(&result)
+	httprate.WriteFields(w.Header(), &d, now())
+	if !d.Allowed {
+		problem := httprate.Denied(d.Policy, d.Wait)
+		problem.Status = c.query.deny
+		problem.Write(w)
+		return problem.Status, nil
+	}
+	if !httprate.Wait(r.Context(), d.Wait) {
+		// The proxy has given up. Close the connection, because a 200 would come before the request's turn.
+		panic(http.ErrAbortHandler)
+	}
+	w.WriteHeader(http.StatusOK)
+	return http.StatusOK, nil
+}
+
+func responseDecision(result *decide.Result) httprate.Decision {
+	d := httprate.Decision{
+		Allowed: result.Allowed > 0, Policy: "default", Remaining: result.Remaining,
+		Wait: time.Duration(result.WaitMS) * time.Millisecond, Reset: time.Duration(result.ResetMS) * time.Millisecond,
+	}
+	if rule := result.Rule; rule != nil {
+		d.Policy, d.Units, d.Window = rule.Name, rule.Limit, time.Duration(rule.Window)
+		d.Lease = rule.Algorithm == limit.Concurrency
+	}
+	return d
+}
+
+// refuseProxy logs that the proxy lacks a password or a right, and returns an error with status 500.
+// A 401 would ask the visitor to log in, and a 403 would look like a denial.
+func (s *Server) refuseProxy(r *http.Request, err error) error {
+	s.cfg.Log.Error("forward-auth refused a proxy", "addr", r.RemoteAddr, "err", err)
+	return errorf(http.StatusInternalServerError, "Authorization: the proxy may not ask for this decision; rlserver's log has the reason")
+}
+
+// checkError returns the error for the proxy after the engine failed. It logs a matching concurrency
+// policy, because only the operator can correct that, and nginx does not show the reply.
+func (s *Server) checkError(err error) error {
+	if bad, ok := errors.AsType[*limit.ArgError](err); ok && bad.Arg == "ID" {
+		_, policy, _ := strings.Cut(err.Error(), bad.Msg)
+		err = invalidf("forward-auth cannot use a concurrency limit, because it does not see a request end%s", policy)
+		s.cfg.Log.Error("forward-auth cannot use a policy", "err", err)
+		return err
+	}
+	return withFieldNames(err)
+}

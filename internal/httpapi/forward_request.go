@@ -1,0 +1,151 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// describeVisitor fills c.about with the visitor's request, as the proxy reports it in r's headers.
+func (c *call) describeVisitor(r *http.Request) error {
+	q := &c.query
+	addr, addrErr := visitorAddress(r.Header["X-Forwarded-For"], q.hops)
+	endpoint, endpointErr := visitorEndpoint(r)
+	host, _, hostErr := header(r, "X-Forwarded-Host")
+	client, _, clientErr := q.client.value(r)
+	tier, _, tierErr := q.tier.value(r)
+	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr); err != nil {
+		return err
+	}
+	c.about.Client = c.keep(httprate.Bounded(cmp.Or(client, addr)))
+	c.about.Tier = c.keep(httprate.Bounded(tier))
+	c.about.Endpoint = c.keep(endpoint)
+	c.addAttr(attrAddress, addr)
+	if host != "" {
+		c.addAttr(attrHost, hostName(host))
+	}
+	for _, attr := range q.attrs {
+		value, found, err := attr.value(r)
+		if err != nil {
+			return err
+		}
+		if found {
+			c.addAttr(attr.name, value)
+		}
+	}
+	return nil
+}
+
+func (c *call) addAttr(name, value string) {
+	c.about.Attrs = append(c.about.Attrs, policy.RequestAttr{Name: c.keep(name), Value: c.keep(httprate.Bounded(value))})
+}
+
+func (s source) value(r *http.Request) (value string, found bool, err error) {
+	if s.header == "" {
+		return s.text, true, nil
+	}
+	return header(r, s.header)
+}
+
+// header returns the value of a header, given its canonical name. A repeated header is an error,
+// because the application might use another of its values than the limit did.
+func header(r *http.Request, name string) (value string, found bool, err error) {
+	if name == "Host" { // net/http removes it from r.Header
+		return r.Host, r.Host != "", nil
+	}
+	switch values := r.Header[name]; len(values) {
+	case 0:
+		return "", false, nil
+	case 1:
+		return values[0], true, nil
+	}
+	return "", false, invalidf("the header %s is sent more than once", name)
+}
+
+// visitorAddress returns the key of an entry of X-Forwarded-For: number hops from the right, or the
+// first if there are fewer. It does not read the entries further left, which a visitor can forge.
+func visitorAddress(lines []string, hops int64) (string, error) {
+	var entry string
+	for list := strings.Join(lines, ","); list != "" && hops > 0; {
+		comma := strings.LastIndexByte(list, ',')
+		if last := strings.TrimSpace(list[comma+1:]); last != "" {
+			entry, hops = last, hops-1
+		}
+		list = list[:max(comma, 0)]
+	}
+	addr, ok := address.Parse(entry)
+	if !ok {
+		return "", invalidf("X-Forwarded-For must hold the visitor's IP address, got %s", quote(entry))
+	}
+	return address.Key(addr), nil
+}
+
+func visitorEndpoint(r *http.Request) (string, error) {
+	method, _, methodErr := header(r, "X-Forwarded-Method")
+	uri, _, uriErr := header(r, "X-Forwarded-Uri")
+	if err := cmp.Or(methodErr, uriErr); err != nil {
+		return "", err
+	}
+	if !isToken(method) {
+		return "", invalidf("X-Forwarded-Method must hold the visitor's method, got %s", quote(method))
+	}
+	path, err := pathOf(uri)
+	if err != nil {
+		return "", err
+	}
+	endpoint := httprate.Endpoint(method, path)
+	if len(endpoint) > httprate.MaxEndpoint {
+		return "", errorf(http.StatusRequestURITooLong,
+			"X-Forwarded-Uri: the method and the path must be at most %d bytes, got %d", httprate.MaxEndpoint, len(endpoint))
+	}
+	return endpoint, nil
+}
+
+// pathOf returns the escaped path of a request target, which may be a whole URL.
+func pathOf(uri string) (string, error) {
+	path := uri
+	if end := strings.IndexAny(path, "?#"); end >= 0 {
+		path = path[:end]
+	}
+	if !strings.HasPrefix(path, "/") && path != "*" {
+		scheme, rest, isURL := strings.Cut(path, "://")
+		if !isURL || !isToken(scheme) {
+			return "", invalidf("X-Forwarded-Uri must hold the visitor's path or URL, got %s", quote(uri))
+		}
+		_, rest, _ = strings.Cut(rest, "/")
+		path = "/" + rest
+	}
+	for segment := range strings.SplitSeq(path, "/") {
+		if !strings.Contains(segment, "%") {
+			continue
+		}
+		decoded, err := url.PathUnescape(segment)
+		if err != nil {
+			return "", invalidf("X-Forwarded-Uri has a bad escape in %s", quote(segment))
+		}
+		// Some routers resolve /a/%2e%2e/login or /a%2F..%2Flogin to /login and others do not, so it is
+		// unknown which policy applies.
+		for part := range strings.SplitSeq(decoded, "/") {
+			if part == "." || part == ".." {
+				return "", invalidf("X-Forwarded-Uri has an escaped dot segment in %s", quote(segment))
+			}
+		}
+	}
+	return path, nil
+}
+
+// hostName returns host in lower case, without a port, a final dot or the brackets of an IPv6
+// address. The port may be any text, because some proxies ignore it when they route.
+func hostName(host string) string {
+	if rest, ok := strings.CutPrefix(host, "["); ok {
+		host, _, _ = strings.Cut(rest, "]")
+	} else {
+		host, _, _ = strings.Cut(host, ":")
+	}
+	return strings.ToLower(strings.TrimRight(host, "."))
+}

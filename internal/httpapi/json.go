@@ -1,0 +1,98 @@
+package httpapi
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// jsonRoute returns the handler of a route whose body has the given fields. run executes the parsed
+// request, and appends the fields of the reply to b.
+func (s *Server) jsonRoute(fields fieldSet, run func(c *call, b []byte) ([]byte, error)) func(*call, http.ResponseWriter, *http.Request) (int, error) {
+	subject := (fields & (fieldKey | fieldClient)).String()
+	return func(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
+		user, err := s.receive(c, r)
+		if err != nil {
+			return 0, err
+		}
+		if err := c.parseBody(fields); err != nil {
+			return 0, err
+		}
+		if err := access.CheckKey(user, subject, c.about.Client); err != nil {
+			return 0, err
+		}
+		b, err := run(c, append(c.reply[:0], '{'))
+		if err != nil {
+			return 0, withFieldNames(err)
+		}
+		c.reply = append(b, "}\n"...)
+		return write(w, http.StatusOK, "application/json", c.reply), nil
+	}
+}
+
+func (s *Server) allow(c *call, b []byte) ([]byte, error) {
+	result, err := s.cfg.Engine.Allow(s.ctx, c.about.Client, c.spec, c.req)
+	return appendDecision(b, &result.Decision, c.req), err
+}
+
+// sourceNames holds the values of the reply's field "source", by decide.Source.
+var sourceNames = [...]string{decide.SourceOwner: "counted", decide.SourceDenialCache: "remembered", decide.SourceFallback: "fallback"}
+
+func (s *Server) check(c *call, b []byte) ([]byte, error) {
+	result, err := s.cfg.Engine.Check(s.ctx, &c.about, c.req)
+	if err != nil {
+		return nil, err
+	}
+	b = appendDecision(b, &result.Decision, c.req)
+	if rule := result.Rule; rule == nil {
+		b = append(b, `,"policy":null,"version":0,"per_window":0,"window_ms":0`...)
+	} else {
+		b, _ = jsontext.AppendQuote(append(b, `,"policy":`...), rule.Name) // an error only reports that invalid UTF-8 was replaced
+		b = appendInt(b, `,"version":`, int64(rule.Version))
+		b = appendInt(b, `,"per_window":`, rule.Limit)
+		b = appendInt(b, `,"window_ms":`, time.Duration(rule.Window).Milliseconds())
+	}
+	b = append(append(b, `,"source":"`...), sourceNames[result.Source]...)
+	return append(b, '"'), nil
+}
+
+func (s *Server) refund(c *call, b []byte) (_ []byte, err error) {
+	var refunded decide.Refunded
+	switch {
+	case c.given&fieldPolicy != 0:
+		refunded, err = s.cfg.Engine.RefundPolicy(s.ctx, string(c.policy), &c.about, c.units)
+	case c.given&matchFields != 0:
+		err = invalidf("%s: allowed only together with policy", c.given&matchFields)
+	default:
+		refunded, err = s.cfg.Engine.Refund(s.ctx, c.about.Client, c.units)
+	}
+	b = appendInt(b, `"refunded":`, refunded.Units)
+	if !refunded.Found {
+		return append(b, `,"remaining":null`...), err
+	}
+	return appendInt(b, `,"remaining":`, refunded.Remaining), err
+}
+
+// appendDecision appends the fields that the replies of allow and check share.
+func appendDecision(b []byte, d *limit.Decision, req limit.Request) []byte {
+	granted := d.Allowed
+	if granted > 0 && !req.AtMost {
+		granted = req.Cost
+	}
+	b = strconv.AppendBool(append(b, `"allowed":`...), d.Allowed > 0)
+	b = appendInt(b, `,"granted":`, granted)
+	b = appendInt(b, `,"limit":`, d.Limit)
+	b = appendInt(b, `,"remaining":`, d.Remaining)
+	b = appendInt(b, `,"wait_ms":`, d.WaitMS)
+	return appendInt(b, `,"reset_ms":`, d.ResetMS)
+}
+
+func appendInt(b []byte, prefix string, n int64) []byte {
+	return strconv.AppendInt(append(b, prefix...), n, 10)
+}

@@ -1,0 +1,365 @@
+openapi: 3.0.3
+info:
+  title: rlserver decisions
+  version: "1"
+  description: |
+    The routes of `--http-addr`. They use the same buckets as the RESP commands.
+
+    A denial is a reply with status 200 and `"allowed": false`. Errors are problem details
+    (RFC 9457). Field names are case-sensitive, and an optional field that is null counts as absent.
+    Content-Type is ignored. Lengths are in bytes of UTF-8.
+
+    An unknown path gets 404, and a wrong method 405. Headers over 64 KiB get 431 in plain text.
+security:
+  - {}
+  - basic: []
+paths:
+  /v1/allow:
+    post:
+      operationId: allow
+      summary: Decide with the limit in the request, as RL.ALLOW does.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/AllowRequest"}
+            example: {key: "user:42", limit: 100, window: 1s}
+      responses:
+        "200":
+          description: The decision.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/AllowReply"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/Timeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/check:
+    post:
+      operationId: check
+      summary: Decide with the policies that match the request, as RL.CHECK does.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CheckRequest"}
+            example: {client: alice, endpoint: POST /login}
+      responses:
+        "200":
+          description: The decision of the most restrictive policy.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/CheckReply"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/Timeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/refund:
+    post:
+      operationId: refund
+      summary: Return unused units to a bucket, as RL.REFUND does.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RefundRequest"}
+            example: {key: "user:42", units: 2}
+      responses:
+        "200":
+          description: The refund.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/RefundReply"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/Timeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/forward-auth:
+    get:
+      operationId: forwardAuth
+      summary: Decide a visitor's request for nginx, Caddy or Traefik.
+      description: |
+        Any method works, and the body is never read. The policies see the attributes `address` and
+        `host`. Up to 14 parameters `attr.NAME`, written like `tier`, add more. An unknown or repeated
+        parameter is an error, and so is a repeated header other than X-Forwarded-For.
+      parameters:
+        - name: client
+          in: query
+          required: true
+          description: The client. If the header is absent or empty, the address is used.
+          schema: {type: string, pattern: "^(address|header:.+|text:.+)$"}
+          example: address
+        - name: tier
+          in: query
+          schema: {type: string, pattern: "^(header:.+|text:.*)$"}
+          example: "header:X-Tier"
+        - name: cost
+          in: query
+          schema: {type: integer, format: int64, minimum: 0, maximum: 1000000000000, default: 1}
+          example: 1
+        - name: deny
+          in: query
+          description: The status of a denial.
+          schema: {type: integer, enum: [429, 403], default: 429}
+          example: 403
+        - name: hops
+          in: query
+          description: Which entry of X-Forwarded-For is the address, from the right. If there are fewer, the first is.
+          schema: {type: integer, minimum: 1, maximum: 100, default: 1}
+          example: 2
+        - {name: X-Forwarded-For, in: header, required: true, schema: {type: string}, example: 192.0.2.7}
+        - {name: X-Forwarded-Method, in: header, required: true, schema: {type: string}, example: POST}
+        - {name: X-Forwarded-Uri, in: header, required: true, schema: {type: string}, example: /login}
+        - {name: X-Forwarded-Host, in: header, schema: {type: string}, example: example.com}
+      responses:
+        "200":
+          description: Allowed. With a leaky bucket, the reply comes at the request's turn. Without a matching policy, it has no rate limit headers.
+          headers:
+            X-RateLimit-Limit: {$ref: "#/components/headers/Limit"}
+            X-RateLimit-Remaining: {$ref: "#/components/headers/Remaining"}
+            X-RateLimit-Reset: {$ref: "#/components/headers/Reset"}
+            RateLimit: {$ref: "#/components/headers/RateLimit"}
+            RateLimit-Policy: {$ref: "#/components/headers/RateLimit"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Denied"}
+        "414":
+          description: The method and the path are longer than 2,048 bytes.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+        "429": {$ref: "#/components/responses/Denied"}
+        "500":
+          description: The proxy's password is missing or wrong, or its user lacks a right. The server log has the reason.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /json:
+    post:
+      operationId: shouldRateLimit
+      summary: Envoy's ShouldRateLimit call in JSON.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              description: An envoy.service.ratelimit.v3.RateLimitRequest in the JSON form of Protocol Buffers.
+            example: {domain: edge, descriptors: [{entries: [{key: user, value: alice}]}]}
+      responses:
+        "200": {$ref: "#/components/responses/Envoy"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/Timeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/Envoy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /healthcheck:
+    get:
+      operationId: healthcheck
+      summary: Report whether the node is ready, as /readyz does.
+      security: []
+      responses:
+        "200":
+          description: The node is ready.
+          content:
+            text/plain:
+              schema: {type: string, enum: [OK]}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500":
+          description: The node is not ready.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+  /v1/openapi.yaml:
+    get:
+      operationId: openapi
+      summary: Return this description.
+      security: []
+      responses:
+        "200":
+          description: The description.
+          content:
+            application/yaml:
+              schema: {type: object}
+        "403": {$ref: "#/components/responses/Forbidden"}
+components:
+  securitySchemes:
+    basic:
+      type: http
+      scheme: basic
+      description: Needed if the server requires a password. The user needs @decide and a pattern for the key or client.
+  headers:
+    Limit: {description: The policy's units per window., schema: {type: integer, format: int64}}
+    Remaining: {description: The units that are available now., schema: {type: integer, format: int64}}
+    Reset: {description: "When the bucket is full, in Unix seconds.", schema: {type: integer, format: int64}}
+    RateLimit: {description: As in draft-ietf-httpapi-ratelimit-headers-12., schema: {type: string}}
+    RetryAfter: {description: The seconds to wait before a retry., schema: {type: integer, format: int64}}
+  responses:
+    BadRequest:
+      description: The request is invalid, and nothing was charged. The detail names the field.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Unauthorized:
+      description: The password is missing or wrong.
+      headers:
+        WWW-Authenticate: {required: true, schema: {type: string}}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Forbidden:
+      description: The user lacks a right, or the request has an Origin header.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Timeout:
+      description: The body did not arrive within --command-timeout.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    TooLarge:
+      description: The body is longer than 64 KiB.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Unavailable:
+      description: The node is starting, has no memory left, or cannot reach the bucket's owner. Without Retry-After, the request may have been charged.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Denied:
+      description: Denied. Retry-After is absent if the cost exceeds the bucket's capacity.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
+        X-RateLimit-Limit: {$ref: "#/components/headers/Limit"}
+        X-RateLimit-Remaining: {$ref: "#/components/headers/Remaining"}
+        X-RateLimit-Reset: {$ref: "#/components/headers/Reset"}
+        RateLimit: {$ref: "#/components/headers/RateLimit"}
+        RateLimit-Policy: {$ref: "#/components/headers/RateLimit"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+    Envoy:
+      description: The status is 200 for OK and 429 for OVER_LIMIT.
+      content:
+        application/json:
+          schema:
+            type: object
+            description: An envoy.service.ratelimit.v3.RateLimitResponse in the JSON form of Protocol Buffers.
+  schemas:
+    AllowRequest:
+      type: object
+      additionalProperties: false
+      required: [key, limit, window]
+      properties:
+        key: {$ref: "#/components/schemas/Key"}
+        limit: {type: integer, format: int64, minimum: 1, maximum: 1000000000000, description: The units that the bucket earns per window.}
+        window: {type: string, description: "A duration from 1ms to 366d in whole milliseconds, such as 500ms, 1s or 1h30m. With concurrency, the lease."}
+        burst: {type: integer, format: int64, nullable: true, minimum: 0, maximum: 1000000000000, description: The bucket's capacity. 0 or absent means the limit.}
+        algo:
+          type: string
+          nullable: true
+          default: token-bucket
+          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency, null]
+        cost: {$ref: "#/components/schemas/Cost"}
+        at_most: {$ref: "#/components/schemas/AtMost"}
+        peek: {$ref: "#/components/schemas/Peek"}
+        id: {$ref: "#/components/schemas/ID"}
+        end: {$ref: "#/components/schemas/End"}
+    CheckRequest:
+      type: object
+      additionalProperties: false
+      required: [client]
+      properties:
+        client: {$ref: "#/components/schemas/Key"}
+        tier: {$ref: "#/components/schemas/Tier"}
+        endpoint: {$ref: "#/components/schemas/Endpoint"}
+        attrs: {$ref: "#/components/schemas/Attrs"}
+        cost: {$ref: "#/components/schemas/Cost"}
+        at_most: {$ref: "#/components/schemas/AtMost"}
+        peek: {$ref: "#/components/schemas/Peek"}
+        id: {$ref: "#/components/schemas/ID"}
+        end: {$ref: "#/components/schemas/End"}
+    RefundRequest:
+      type: object
+      additionalProperties: false
+      required: [key, units]
+      properties:
+        key: {$ref: "#/components/schemas/Key"}
+        units: {type: integer, format: int64, minimum: 1, maximum: 1000000000000}
+        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint and attrs allowed."}
+        tier: {$ref: "#/components/schemas/Tier"}
+        endpoint: {$ref: "#/components/schemas/Endpoint"}
+        attrs: {$ref: "#/components/schemas/Attrs"}
+    Key: {type: string, minLength: 1, description: "At most --max-key bytes, 512 by default."}
+    Tier: {type: string, nullable: true, description: At most --max-key bytes. Empty means none.}
+    Endpoint: {type: string, nullable: true, maxLength: 2048, description: "METHOD /path, or /path. Empty means none."}
+    Attrs:
+      type: object
+      nullable: true
+      maxProperties: 16
+      additionalProperties: {type: string}
+      description: Names have 1 to 64 bytes, and values at most --max-key.
+    Cost: {type: integer, format: int64, nullable: true, minimum: 0, maximum: 1000000000000, default: 1, description: The units that the request takes. 0 only reads the bucket.}
+    AtMost: {type: boolean, nullable: true, default: false, description: "Grant the available units, up to the cost."}
+    Peek: {type: boolean, nullable: true, default: false, description: Return the decision without charging it.}
+    ID: {type: string, nullable: true, minLength: 1, maxLength: 64, description: Identifies the request. Later calls with this id set its total cost.}
+    End: {type: boolean, nullable: true, default: false, description: End the request that id names.}
+    AllowReply:
+      type: object
+      required: [allowed, granted, limit, remaining, wait_ms, reset_ms]
+      properties:
+        allowed: {type: boolean}
+        granted: {$ref: "#/components/schemas/Granted"}
+        limit: {$ref: "#/components/schemas/Capacity"}
+        remaining: {$ref: "#/components/schemas/Remaining"}
+        wait_ms: {$ref: "#/components/schemas/Wait"}
+        reset_ms: {$ref: "#/components/schemas/Reset"}
+    CheckReply:
+      type: object
+      required: [allowed, granted, limit, remaining, wait_ms, reset_ms, policy, version, per_window, window_ms, source]
+      properties:
+        allowed: {type: boolean}
+        granted: {$ref: "#/components/schemas/Granted"}
+        limit: {$ref: "#/components/schemas/Capacity"}
+        remaining: {$ref: "#/components/schemas/Remaining"}
+        wait_ms: {$ref: "#/components/schemas/Wait"}
+        reset_ms: {$ref: "#/components/schemas/Reset"}
+        policy: {type: string, nullable: true, description: "The policy's name. If none matches, it is null, the request is allowed, and all numbers but granted are 0."}
+        version: {type: integer, format: int64, description: The policy's version.}
+        per_window: {type: integer, format: int64, description: The policy's limit.}
+        window_ms: {type: integer, format: int64, description: The policy's window.}
+        source:
+          type: string
+          enum: [counted, remembered, fallback]
+          description: The bucket's owner decided, a recent denial was repeated, or the owner did not answer.
+    RefundReply:
+      type: object
+      required: [refunded, remaining]
+      properties:
+        refunded: {type: integer, format: int64, description: At most the units in use.}
+        remaining: {type: integer, format: int64, nullable: true, description: Null for an unknown or full bucket.}
+    Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
+    Capacity: {type: integer, format: int64, description: The bucket's capacity.}
+    Remaining: {type: integer, format: int64, description: The whole units that are available now.}
+    Wait: {type: integer, format: int64, minimum: -1, description: "If denied, the time until the same request is allowed, or -1 if it never is. If allowed, 0 or the time until its turn in a leaky bucket."}
+    Reset: {type: integer, format: int64, description: The time until the bucket is full.}
+    Problem:
+      type: object
+      required: [title, status, detail]
+      properties:
+        type: {type: string}
+        title: {type: string}
+        status: {type: integer}
+        detail: {type: string}
+        violated-policies: {type: array, items: {type: string}}

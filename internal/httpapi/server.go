@@ -1,0 +1,208 @@
+// Package httpapi serves decisions over HTTP: the JSON API, forward-auth for proxies, Envoy's /json
+// and a health check. It only translates; package decide makes the decisions. openapi.yaml
+// describes all routes.
+package httpapi
+
+import (
+	"context"
+	_ "embed" // for openapi.yaml
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+)
+
+// Size limits of a request, in bytes.
+const (
+	maxBody    = 64 << 10
+	maxHeaders = 64 << 10
+)
+
+// Config holds the dependencies of a Server. Only Envoy and OnReply may be nil.
+type Config struct {
+	Engine *decide.Engine
+	Access access.Func
+	Ready  func() error // why the node is not ready, as /readyz reports it
+	Log    *slog.Logger
+
+	// Envoy serves POST /json, after the Server has checked the method, the origin, the size and the
+	// password. It must not retain body. If Envoy is nil, the route does not exist.
+	Envoy func(ctx context.Context, user access.User, body []byte) (status int, reply []byte, err error)
+	// OnReply counts a reply. route is allow, check, refund, forward-auth, envoy-json or other.
+	OnReply func(route string, status int)
+
+	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
+	// reply. Both are called for each request, so their results may change. 0 means no limit.
+	CommandTimeout, WriteTimeout func() time.Duration
+}
+
+// Server is the HTTP listener for decisions.
+type Server struct {
+	cfg    Config
+	http   *http.Server
+	routes map[string]route // by path
+	calls  sync.Pool        // of *call
+
+	// Decisions use ctx, which ends with the server. A request's own context would also end when a
+	// client closes only its sending side and still waits for the reply.
+	ctx  context.Context
+	stop context.CancelFunc
+}
+
+// route is one path of the API.
+type route struct {
+	name    string   // for Config.OnReply
+	methods []string // nil for forward-auth, which takes any method and any Origin
+	// serve sends a reply and returns its status, or returns an error without sending anything.
+	serve func(c *call, w http.ResponseWriter, r *http.Request) (status int, err error)
+}
+
+// otherRoute is the name of all routes that make no decision, and of unknown paths.
+const otherRoute = "other"
+
+// New returns a Server that does not listen yet.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.calls.New = func() any { return new(call) }
+	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
+	s.routes = map[string]route{
+		"/v1/allow":        {"allow", post, s.jsonRoute(allowFields, s.allow)},
+		"/v1/check":        {"check", post, s.jsonRoute(checkFields, s.check)},
+		"/v1/refund":       {"refund", post, s.jsonRoute(refundFields, s.refund)},
+		"/v1/forward-auth": {"forward-auth", nil, s.forwardAuth},
+		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
+		"/healthcheck":     {otherRoute, get, s.healthcheck},
+	}
+	if cfg.Envoy != nil {
+		s.routes["/json"] = route{"envoy-json", post, s.envoy}
+	}
+	s.http = &http.Server{
+		Handler:                      s,
+		DisableGeneralOptionsHandler: true,
+		MaxHeaderBytes:               maxHeaders - 4096, // net/http adds 4096
+		ReadTimeout:                  time.Hour,         // timedConn replaces the value
+		IdleTimeout:                  -1,                // closing would race with a proxy's next request
+		ErrorLog:                     slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
+	}
+	return s
+}
+
+// Serve accepts connections from l until Shutdown, and then returns nil.
+func (s *Server) Serve(l net.Listener) error {
+	if err := s.http.Serve(timedListener{l, &s.cfg}); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// Shutdown stops listening and waits for the requests in flight. If ctx ends first, it closes their
+// connections and returns ctx's error.
+func (s *Server) Shutdown(ctx context.Context) error {
+	defer s.stop()
+	err := s.http.Shutdown(ctx)
+	if err != nil {
+		_ = s.http.Close() // can only repeat an error from closing the listeners
+	}
+	return err
+}
+
+// ServeHTTP implements http.Handler. It matches paths exactly, because http.ServeMux would redirect
+// some.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	route, known := s.routes[r.URL.Path]
+	if !known {
+		route.name = otherRoute
+	}
+	c := s.calls.Get().(*call)
+	var status int
+	var err error
+	switch {
+	case known && route.methods == nil:
+		status, err = route.serve(c, w, r)
+	case r.Header["Origin"] != nil:
+		// Otherwise any web page could use up limits through its visitors' browsers.
+		err = errorf(http.StatusForbidden, "Origin: requests from web pages are refused")
+	case !known:
+		err = errorf(http.StatusNotFound, "no route has the path %s; GET /v1/openapi.yaml lists the routes", quote(r.URL.Path))
+	case !slices.Contains(route.methods, r.Method):
+		w.Header().Set("Allow", strings.Join(route.methods, ", "))
+		err = errorf(http.StatusMethodNotAllowed, "the method must be %s, got %s", route.methods[0], quote(r.Method))
+	default:
+		status, err = route.serve(c, w, r)
+	}
+	if err != nil {
+		if r.ContentLength != 0 && !c.bodyRead {
+			skipBody(w)
+		}
+		status = writeError(w, err)
+	}
+	if c.reset() {
+		s.calls.Put(c)
+	}
+	if s.cfg.OnReply != nil {
+		s.cfg.OnReply(route.name, status)
+	}
+}
+
+// skipBody makes net/http send the reply without waiting for the request's body first.
+func skipBody(w http.ResponseWriter) { w.Header().Set("Connection", "close") }
+
+func (s *Server) authenticate(c *call, r *http.Request) (access.User, error) {
+	if c.remoteAddr == nil {
+		c.remoteAddr = func() string { return c.peer }
+	}
+	c.peer = r.RemoteAddr
+	return s.cfg.Access(r.Header.Get("Authorization"), c.remoteAddr)
+}
+
+// receive authenticates the caller, and reads the request's body into c.body.
+func (s *Server) receive(c *call, r *http.Request) (access.User, error) {
+	user, err := s.authenticate(c, r)
+	if err != nil {
+		return nil, err
+	}
+	return user, c.readBody(r)
+}
+
+func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
+	user, err := s.receive(c, r)
+	if err != nil {
+		return 0, err
+	}
+	status, reply, err := s.cfg.Envoy(s.ctx, user, c.body.Bytes())
+	if err != nil {
+		return 0, err
+	}
+	return write(w, status, "application/json", reply), nil
+}
+
+// healthcheck answers as envoyproxy/ratelimit does, so that existing probes keep working.
+func (s *Server) healthcheck(_ *call, w http.ResponseWriter, _ *http.Request) (int, error) {
+	if err := s.cfg.Ready(); err != nil {
+		return 0, errorf(http.StatusInternalServerError, "%v", err)
+	}
+	return write(w, http.StatusOK, "text/plain; charset=utf-8", []byte("OK")), nil
+}
+
+//go:embed openapi.yaml
+var openAPI []byte
+
+func serveOpenAPI(_ *call, w http.ResponseWriter, _ *http.Request) (int, error) {
+	return write(w, http.StatusOK, "application/yaml", openAPI), nil
+}
+
+// write sends a reply and returns its status.
+func write(w http.ResponseWriter, status int, contentType string, body []byte) int {
+	w.Header()["Content-Type"] = []string{contentType}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the client has disconnected
+	return status
+}
