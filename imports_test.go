@@ -145,6 +145,7 @@ func components() map[string]component {
 			imports: []string{
 				"limit", "policy", "snapshot", "raftfsm", "commands", "admin",
 				"internal/config", "internal/node", "internal/input", "internal/faultinject",
+				"internal/envoyconfig", "internal/yamldoc",
 			},
 			tests: []string{"internal/servertest"},
 			why:   "it is the process and its subcommands; internal/node assembles the server",

@@ -23,7 +23,7 @@ func (h envoyHandlers) export(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		set = h.domains.View()
 	}
-	w.Header().Set("Content-Type", "application/yaml")
+	w.Header().Set("Content-Type", envoyconfig.MediaType)
 	_, _ = io.WriteString(w, set.Text()) // fails only if the client has disconnected
 	return nil
 }

@@ -13,6 +13,7 @@ func TestHelpLayout(t *testing.T) {
 	for _, command := range []string{
 		"", "check", "inspect", "cluster", "cluster watch", "cluster recover",
 		"policies", "policies check", "policies apply", "policies export",
+		"envoy", "envoy apply", "envoy export",
 	} {
 		var out strings.Builder
 		code := run(t.Context(), node.SystemPlatform(), strings.Fields(command+" --help"), noEnv, nil, &out, &out)

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/node"
@@ -52,6 +53,9 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	}
 	if len(args) > 0 && args[0] == "policies" {
 		return policiesCommand(ctx, args[1:], shell{getenv, os.Stdin, stdout}, stderr)
+	}
+	if len(args) > 0 && args[0] == "envoy" {
+		return envoyCommand(ctx, args[1:], shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
 	}
 	checkOnly := len(args) > 0 && args[0] == "check"
 	if checkOnly {

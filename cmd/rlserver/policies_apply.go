@@ -40,13 +40,11 @@ Examples:
 
 // applyPolicies runs `rlserver policies apply`.
 func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer) error {
-	var server adminClient
+	server := adminClient{resource: policiesResource}
 	fs := flag.NewFlagSet("rlserver policies apply", flag.ContinueOnError)
 	server.flags(fs)
-	var dryRun bool
-	fs.Var((*config.Bool)(&dryRun), "dry-run", "list the changes, and change nothing")
-	var keep bool
-	fs.Var((*config.Bool)(&keep), "keep", "keep the policies that the file does not name")
+	var opts applyOptions
+	opts.flags(fs, "keep the policies that the file does not name")
 	files, err := parsePoliciesFlags(fs, args, applyUsage, sh.stdout)
 	if err != nil {
 		return err
@@ -62,34 +60,52 @@ func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Write
 		file, err = readPolicyFile(files[0], sh.stdin, limit.Bounds{MaxLog: limit.MaxUnits})
 	}
 	if err == nil {
-		changes, err = server.apply(ctx, file, dryRun, keep)
+		changes, err = server.apply(ctx, file, opts)
 	}
-	switch {
-	case errors.Is(err, policy.ErrOutcomeUnknown):
-		return fmt.Errorf("apply: %w", err)
-	case err != nil:
-		return fmt.Errorf("apply: %w\nNothing was changed", err)
+	if err != nil {
+		return applyError(err)
 	}
 	file.printWarnings(stderr)
-	printChanges(sh.stdout, changes, dryRun)
+	printChanges(sh.stdout, changes, opts.dryRun)
 	return nil
+}
+
+// applyOptions holds the flags that the apply commands share.
+type applyOptions struct{ dryRun, keep bool }
+
+func (o *applyOptions) flags(fs *flag.FlagSet, keepUsage string) {
+	fs.Var((*config.Bool)(&o.dryRun), "dry-run", "list the changes, and change nothing")
+	fs.Var((*config.Bool)(&o.keep), "keep", keepUsage)
+}
+
+// request returns the request that replaces a resource with body.
+func (o *applyOptions) request(body []byte) request {
+	return request{
+		method:  http.MethodPut,
+		query:   url.Values{"dry_run": {strconv.FormatBool(o.dryRun)}, "keep": {strconv.FormatBool(o.keep)}},
+		body:    body,
+		changes: !o.dryRun,
+	}
+}
+
+// applyError adds to the error of an apply command that nothing was changed, if that is certain.
+func applyError(err error) error {
+	if errors.Is(err, policy.ErrOutcomeUnknown) {
+		return fmt.Errorf("apply: %w", err)
+	}
+	return fmt.Errorf("apply: %w\nNothing was changed", err)
 }
 
 // apply sends a policy file to the server. It returns the changes that the server made, or would
 // make in a dry run.
-func (r *adminClient) apply(ctx context.Context, file policyFile, dryRun, keep bool) ([]string, error) {
-	response, err := r.do(ctx, request{
-		method:  http.MethodPut,
-		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}, "keep": {strconv.FormatBool(keep)}},
-		body:    file.text,
-		changes: !dryRun,
-	})
+func (r *adminClient) apply(ctx context.Context, file policyFile, opts applyOptions) ([]string, error) {
+	response, err := r.do(ctx, opts.request(file.text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file.name, err)
 	}
 	var result struct{ Changes []string }
 	if json.Unmarshal(response, &result) != nil || result.Changes == nil {
-		return nil, r.unexpectedResponse(!dryRun)
+		return nil, r.unexpectedResponse(!opts.dryRun)
 	}
 	return result.Changes, nil
 }

@@ -55,14 +55,8 @@ type policyFile struct {
 }
 
 // readPolicyFile reads and validates a file. The name - means stdin.
-func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (_ policyFile, err error) {
-	var file input.File
-	if name == "-" {
-		name = "standard input"
-		file, err = input.Read(stdin, name)
-	} else {
-		file, err = input.ReadFile(name)
-	}
+func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (policyFile, error) {
+	name, file, err := readArgument(name, stdin)
 	if errors.Is(err, input.ErrTooLong) {
 		err = fmt.Errorf("%w, the server's limit for one request: split the file and apply the parts with --keep", err)
 	}
@@ -74,6 +68,17 @@ func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (_ policy
 		return policyFile{}, fmt.Errorf("%s: %w", name, err)
 	}
 	return policyFile{name, file.Text, set, warnings}, nil
+}
+
+// readArgument reads the file at path, or stdin if path is -. It also returns a name for messages.
+func readArgument(path string, stdin io.Reader) (name string, file input.File, err error) {
+	if path == "-" {
+		name = "standard input"
+		file, err = input.Read(stdin, name)
+		return name, file, err
+	}
+	file, err = input.ReadFile(path)
+	return path, file, err
 }
 
 func (f policyFile) printWarnings(w io.Writer) {

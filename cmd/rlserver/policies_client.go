@@ -18,15 +18,28 @@ import (
 // same one.
 const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
 
+// resource is a set that the admin HTTP server can replace and export.
+type resource struct {
+	path  string
+	items string // what the set holds, for messages
+}
+
+var (
+	policiesResource = resource{"/v1/policies", "policies"}
+	envoyResource    = resource{"/v1/envoy", "domains"}
+)
+
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {
+	resource resource
+
 	url          string
 	user         string
 	passwordFile string
 	tls          config.TLSFlags
 	timeout      time.Duration
 
-	policies string // the URL of /v1/policies
+	endpoint string // the URL of the resource
 	password string // if empty, requests carry no credentials
 	http     *http.Client
 }
@@ -61,11 +74,11 @@ func (r *adminClient) open(fs *flag.FlagSet, getenv func(string) string) error {
 		return fmt.Errorf("the password is not sent to %s without encryption: use https (--admin-tls on the "+
 			"server) or a tunnel to 127.0.0.1, or run this command on that machine", target.Host)
 	}
-	r.policies = target.JoinPath("v1", "policies").String()
+	r.endpoint = target.JoinPath(r.resource.path).String()
 	r.http = &http.Client{
 		Transport: &http.Transport{
 			TLSClientConfig: security,
-			// Let the server reject a request before the policies are uploaded.
+			// Let the server reject a request before the body is uploaded.
 			ExpectContinueTimeout: 3 * time.Second,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

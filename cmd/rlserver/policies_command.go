@@ -21,11 +21,15 @@ type shell struct {
 // policiesCommand runs `rlserver policies`. It returns one of the exit codes listed in
 // policiesExits.
 func policiesCommand(ctx context.Context, args []string, sh shell, stderr io.Writer) int {
-	err := runPolicies(ctx, args, sh, stderr)
+	return exitCode("policies", runPolicies(ctx, args, sh, stderr), stderr)
+}
+
+// exitCode prints the error of a command, if any, and returns its code from policiesExits.
+func exitCode(command string, err error, stderr io.Writer) int {
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
-	fmt.Fprintf(stderr, "rlserver policies: %v\n", err)
+	fmt.Fprintf(stderr, "rlserver %s: %v\n", command, err)
 	if errors.Is(err, policy.ErrOutcomeUnknown) {
 		return 2
 	}

@@ -29,7 +29,7 @@ const policyPage = 1000
 // exportPolicies runs `rlserver policies export`. It prints nothing unless it has fetched all
 // policies.
 func exportPolicies(ctx context.Context, args []string, sh shell) error {
-	var server adminClient
+	server := adminClient{resource: policiesResource}
 	fs := flag.NewFlagSet("rlserver policies export", flag.ContinueOnError)
 	server.flags(fs)
 	format := fs.String("format", "yaml", "`format` of the output: yaml or json")
@@ -101,7 +101,7 @@ func (r *adminClient) exportPage(ctx context.Context, from string) (page []*poli
 		// files.
 		rule, err := policy.Reread(text)
 		if err != nil {
-			return nil, "", fmt.Errorf("%s has a policy that this program cannot read; the server may be newer: %w", r.policies, err)
+			return nil, "", fmt.Errorf("%s has a policy that this program cannot read; the server may be newer: %w", r.endpoint, err)
 		}
 		page = append(page, rule)
 	}

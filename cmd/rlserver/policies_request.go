@@ -22,21 +22,23 @@ import (
 // maxResponse is the size limit of a response body, in bytes.
 const maxResponse = 256 << 20
 
-// request is an HTTP request to /v1/policies.
+// request is an HTTP request for the resource of an adminClient.
 type request struct {
 	method  string
 	query   url.Values
 	body    []byte
-	changes bool // the request may change policies
+	changes bool // the request may change the resource
+
+	wantType string // if not empty, the Content-Type that a 200 response must have
 }
 
 // do sends a request and returns the body of a 200 response. Errors include advice for the user.
-// They wrap policy.ErrOutcomeUnknown if the server may have changed policies.
+// They wrap policy.ErrOutcomeUnknown if the server may have changed the resource.
 func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	sent := &upload{rest: bytes.NewReader(q.body)}
-	req, err := http.NewRequestWithContext(ctx, q.method, r.policies+"?"+q.query.Encode(), http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint+"?"+q.query.Encode(), http.NoBody)
 	if err != nil {
 		return nil, err
 	}
@@ -49,23 +51,26 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	}
 	response, err := r.http.Do(req)
 	if err != nil {
-		return nil, unknownIf(q.changes && sent.complete.Load(), r.transportError(err))
+		return nil, r.unknownIf(q.changes && sent.complete.Load(), r.transportError(err))
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if response.StatusCode != http.StatusOK {
-		return nil, unknownIf(q.changes && sent.complete.Load() && !nothingChanged(response), r.statusError(response, text))
+		return nil, r.unknownIf(q.changes && sent.complete.Load() && !nothingChanged(response), r.statusError(response, text))
 	}
 	if err != nil {
-		return nil, unknownIf(q.changes, r.transportError(err))
+		return nil, r.unknownIf(q.changes, r.transportError(err))
+	}
+	if q.wantType != "" && response.Header.Get("Content-Type") != q.wantType {
+		return nil, r.unexpectedResponse(q.changes)
 	}
 	return text, nil
 }
 
 // unexpectedResponse returns the error for a 200 response whose body is not in rlserver's format.
 func (r *adminClient) unexpectedResponse(changes bool) error {
-	return unknownIf(changes, fmt.Errorf("unexpected response from %s: check that --url is the server's "+
-		"--admin-addr and that the server is up to date", r.policies))
+	return r.unknownIf(changes, fmt.Errorf("unexpected response from %s: check that --url is the server's "+
+		"--admin-addr and that the server is up to date", r.endpoint))
 }
 
 // upload is a request body that records whether it was read to the end. The server changes nothing
@@ -87,13 +92,13 @@ func (u *upload) Read(b []byte) (int, error) {
 // Close implements io.Closer.
 func (u *upload) Close() error { return nil }
 
-// unknownIf wraps err in policy.ErrOutcomeUnknown if the policies were sent.
-func unknownIf(sent bool, err error) error {
+// unknownIf wraps err in policy.ErrOutcomeUnknown if the request was sent.
+func (r *adminClient) unknownIf(sent bool, err error) error {
 	if !sent {
 		return err
 	}
-	return fmt.Errorf("%w: %w\nThe policies were sent and may have taken effect, or may still do so. Check with "+
-		"--dry-run, or apply them again, which is safe", policy.ErrOutcomeUnknown, err)
+	return fmt.Errorf("%w: %w\nThe %s were sent and may have taken effect, or may still do so. Check with "+
+		"--dry-run, or apply them again, which is safe", policy.ErrOutcomeUnknown, err, r.resource.items)
 }
 
 // transportError explains why a request got no response, with advice for the user.
@@ -107,9 +112,9 @@ func (r *adminClient) transportError(err error) error {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s: no answer within %s (--timeout)", r.policies, r.timeout)
+		return fmt.Errorf("%s: no answer within %s (--timeout)", r.endpoint, r.timeout)
 	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("%s: interrupted before the response arrived", r.policies)
+		return fmt.Errorf("%s: interrupted before the response arrived", r.endpoint)
 	case unverified:
 		hint = ": set --ca to the CA file for the server's certificate"
 	case isNet && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "certificate"):
@@ -119,10 +124,10 @@ func (r *adminClient) transportError(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		hint = ": is the server running, and is --url its --admin-addr?"
 	}
-	return fmt.Errorf("%s: %w%s", r.policies, err, hint)
+	return fmt.Errorf("%s: %w%s", r.endpoint, err, hint)
 }
 
-// nothingChanged reports whether an error response proves that no policy was changed. Most 5xx
+// nothingChanged reports whether an error response proves that nothing was changed. Most 5xx
 // responses do not, because a proxy may send them while the server continues.
 func nothingChanged(response *http.Response) bool {
 	switch {
@@ -130,7 +135,7 @@ func nothingChanged(response *http.Response) bool {
 		return true
 	case response.StatusCode == http.StatusServiceUnavailable:
 		// This content type shows that rlserver itself refused the write. A proxy's 503 does not
-		// prove that the policies are unchanged.
+		// prove that nothing was changed.
 		return response.Header.Get("Content-Type") == "application/problem+json"
 	}
 	return false
@@ -163,5 +168,5 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
 		hint = fmt.Sprintf(": redirects are not followed; you may need to point --url at the server of %q", response.Header.Get("Location"))
 	}
-	return fmt.Errorf("%s answers %d: %s%s", r.policies, response.StatusCode, detail, hint)
+	return fmt.Errorf("%s answers %d: %s%s", r.endpoint, response.StatusCode, detail, hint)
 }

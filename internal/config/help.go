@@ -53,10 +53,11 @@ Usage:
   rlserver [flags]          run the server
   rlserver check [flags]    validate the configuration and its files, then exit
   rlserver policies ...     check, apply or export a policy file
+  rlserver envoy ...        apply or export the files of envoyproxy/ratelimit
   rlserver cluster ...      watch slots move, or recover from a lost majority
   rlserver inspect FILE     print a snapshot or journal as text
 
-The commands policies, cluster and inspect have their own --help.
+The commands policies, envoy, cluster and inspect have their own --help.
 
 Examples:
   # Run a local server. In a second terminal, allow a key 100 requests a minute.

@@ -54,6 +54,9 @@ func (s *Set) All() []*Domain {
 	return s.sorted
 }
 
+// MediaType is the Content-Type of Set.Text.
+const MediaType = "application/yaml"
+
 // Text returns the documents of all domains. Parse returns the same domains for it.
 func (s *Set) Text() string {
 	if len(s.All()) == 0 {

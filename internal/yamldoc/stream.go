@@ -9,8 +9,13 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-// Separator is the line between two documents.
-const Separator = "---\n"
+const (
+	// Separator is the line between two documents.
+	Separator = "---\n"
+	// End is the line that ends a document. Unlike Separator, it keeps all comments above it out of
+	// the next document, so it suits the end of a file that others are appended to.
+	End = "...\n"
+)
 
 var (
 	leadingMarks = regexp.MustCompile(`(?m)^\x{feff}+`)
@@ -64,6 +69,9 @@ func ParseAll(raw []byte) ([]Document, error) {
 	}
 	return all, nil
 }
+
+// IsEmpty reports whether normalized text has only blank lines, comments and document markers.
+func IsEmpty(text []byte) bool { return len(split(text)) == 0 }
 
 // part is the text of one document, and the number of lines before it.
 type part struct {
