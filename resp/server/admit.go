@@ -10,11 +10,17 @@ import (
 // the text of Redis, because clients match on it.
 const errMaxClients = "-ERR max number of clients reached\r\n"
 
+// admission is how a connection counts against MaxClientsPerAddr.
+type admission struct {
+	host            string // see hostOf
+	unauthenticated bool   // the connection still counts
+}
+
 // open starts serving a newly accepted connection, or refuses it.
 func (s *Server) open(nc net.Conn) {
 	c := newConn(s, nc)
-	if reason := s.admit(c); reason != "" {
-		s.refuse(nc, reason)
+	if reason := s.admit(&c.admission); reason != "" {
+		s.refuse(nc, reason, errMaxClients)
 		return
 	}
 	s.keepAlive(nc)
@@ -41,7 +47,7 @@ func (s *Server) assignLoop(c *conn) {
 
 // admit counts c against the connection limits. It returns the reason for refusing c, or "" if c is
 // accepted.
-func (s *Server) admit(c *conn) Reason {
+func (s *Server) admit(c *admission) Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tuning := s.tuning.Load()
@@ -61,17 +67,17 @@ func (s *Server) admit(c *conn) Reason {
 	return ""
 }
 
-// refuse closes a connection that was not admitted. A plain TCP client over a limit first gets an
-// error reply, which cannot block because a new socket's send buffer is empty. A TLS client could
+// refuse closes a connection that was not admitted. A plain TCP client over a limit first gets
+// reply, which cannot block because a new socket's send buffer is empty. A TLS client could
 // not read a reply before the handshake.
-func (s *Server) refuse(nc net.Conn, reason Reason) {
+func (s *Server) refuse(nc net.Conn, reason Reason, reply string) {
 	s.refused.Add(1)
 	if s.cfg.Events.Refused != nil {
 		s.cfg.Events.Refused(nc.RemoteAddr().String(), reason)
 	}
 	if tcp, plain := nc.(*net.TCPConn); plain && reason != ReasonShutdown {
 		if tcp.SetWriteDeadline(s.cfg.Deadline(time.Second)) == nil {
-			_, _ = tcp.Write([]byte(errMaxClients)) // best effort: the connection is closed anyway
+			_, _ = tcp.Write([]byte(reply)) // best effort: the connection is closed anyway
 		}
 	}
 	closeNow(nc)
@@ -86,18 +92,18 @@ func (s *Server) register(c *conn) {
 		c.kill()
 	}
 	if c.session.Authenticated {
-		s.releaseAddrCount(c)
+		s.releaseAddrCount(&c.admission)
 	}
 }
 
 // markAuthenticated stops counting c against MaxClientsPerAddr.
-func (s *Server) markAuthenticated(c *conn) {
+func (s *Server) markAuthenticated(c *admission) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releaseAddrCount(c)
 }
 
-func (s *Server) releaseAddrCount(c *conn) {
+func (s *Server) releaseAddrCount(c *admission) {
 	if !c.unauthenticated {
 		return
 	}
@@ -110,7 +116,7 @@ func (s *Server) releaseAddrCount(c *conn) {
 func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.releaseAddrCount(c)
+	s.releaseAddrCount(&c.admission)
 	delete(s.conns, c.session.ID())
 	s.admitted--
 	s.read.Add(c.read.Load())

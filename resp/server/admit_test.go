@@ -32,6 +32,49 @@ func TestMaxClients(t *testing.T) {
 	}
 }
 
+// Connections of another protocol share both limits with Redis clients.
+func TestGuests(t *testing.T) {
+	f := start(t, func(c *server.Config) { c.MaxClients, c.MaxClientsPerAddr = 2, 1 })
+	other := listen(t)
+	defer other.Close()
+	admit := func() (*peer, *server.Guest) {
+		client, err := net.Dial("tcp", other.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		nc, err := other.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return newPeer(t, client), f.Admit(nc, "other", "full")
+	}
+	expectRefusal := func(why server.Reason) {
+		t.Helper()
+		client, guest := admit()
+		if guest != nil {
+			t.Fatalf("admitted, want %s", why)
+		}
+		client.expect("full")
+		client.expectEnd()
+		expectNext(t, f.refused, why)
+	}
+	_, first := admit()
+	defer first.Close()
+	expectRefusal(server.ReasonPerAddr)
+	first.Authenticated()
+	f.dial(t).roundTrip(ping, "+PONG\r\n")
+	expectRefusal(server.ReasonClients)
+	f.dial(t).expect(tooMany)
+	if st := f.Stats(); st.Clients != 2 || st.Accepted != 2 || st.Refused != 3 {
+		t.Errorf("stats %+v", st)
+	}
+
+	_, _ = first.Close(), first.Close() // the second call must not free another place
+	expectNext(t, f.closed, "other")
+	f.dial(t).roundTrip(ping, "+PONG\r\n")
+	f.dial(t).expect(tooMany)
+}
+
 // A connection counts against MaxClientsPerAddr only until it authenticates.
 func TestMaxClientsPerAddr(t *testing.T) {
 	f := start(t, func(c *server.Config) {

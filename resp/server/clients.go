@@ -14,7 +14,7 @@ func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := Stats{
-		Clients:      int64(len(s.conns)),
+		Clients:      int64(len(s.conns)) + s.guests.Load(),
 		Accepted:     s.accepted,
 		Refused:      s.refused.Load(),
 		BytesRead:    s.read.Load(),

@@ -17,15 +17,15 @@ import (
 // conn is a client connection with its session. Either its own goroutine or an event loop serves
 // it.
 type conn struct {
+	admission // owned by the serving goroutine
+
 	server  *Server
 	net     net.Conn
-	host    string // client address as counted by MaxClientsPerAddr
 	session *resp.Session
 	wake    chan struct{} // signaled when a waiting command is ready or the connection is killed
 
-	unauthenticated bool // counts against MaxClientsPerAddr; owned by the serving goroutine
-	killed          atomic.Bool
-	handshakeDone   atomic.Bool // the TLS handshake, if any, is complete
+	killed        atomic.Bool
+	handshakeDone atomic.Bool // the TLS handshake, if any, is complete
 	// watchingPeer is set while awaitConnected blocks on the socket to detect a disconnect. wakeUp
 	// must then expire the read deadline to unblock it.
 	watchingPeer atomic.Bool
@@ -42,7 +42,7 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
-	return &conn{server: s, net: nc, host: hostOf(nc.RemoteAddr()), wake: make(chan struct{}, 1)}
+	return &conn{server: s, net: nc, admission: admission{host: hostOf(nc.RemoteAddr())}, wake: make(chan struct{}, 1)}
 }
 
 // start creates the connection's session.
@@ -184,7 +184,7 @@ func (c *conn) process() Reason {
 			return reason
 		}
 		if c.unauthenticated && c.session.Authenticated {
-			c.server.markAuthenticated(c)
+			c.server.markAuthenticated(&c.admission)
 		}
 		switch status {
 		case resp.StatusRead:

@@ -29,7 +29,8 @@ type Server struct {
 
 	ids     atomic.Int64 // last connection ID assigned
 	refused atomic.Int64
-	read    atomic.Int64 // bytes read from connections that have since closed
+	guests  atomic.Int64 // open Guest connections
+	read    atomic.Int64 // bytes read from connections that have since closed, and from guests
 	written atomic.Int64
 
 	mu              sync.Mutex // never held during a handler or callback, except Kill's match function
