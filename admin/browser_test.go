@@ -76,7 +76,7 @@ func TestPageInBrowser(t *testing.T) {
 				if !slices.Equal(got, want) {
 					t.Errorf("keys\n%q, want\n%q", got, want)
 				}
-				p.eval(&got, `[...document.querySelectorAll(".policies .name")].map(e => e.textContent)`)
+				p.eval(&got, `[...document.querySelectorAll("[aria-labelledby=h-policies] .name")].map(e => e.textContent)`)
 				if want := strangeOrder(); !slices.Equal(got, want) {
 					t.Errorf("policies\n%q, want\n%q", got, want)
 				}

@@ -157,6 +157,7 @@ func TestMetricsHaveAlerts(t *testing.T) {
 		"rlserver_policy_shadow_decisions_total": "shadow policies deny nothing",
 		"rlserver_policy_answers_total":          "covered by the alert on all denials",
 		"rlserver_policy_fallbacks_total":        "covered by the alert on all fallbacks",
+		"rlserver_envoy_answers_total":           "covered by the alert on all denials",
 		"rlserver_cluster_members":               "operators add and remove them",
 		"rlserver_cluster_is_leader":             "any voter may lead",
 		"rlserver_raft_applied_index":            "constant while the cluster is unchanged",

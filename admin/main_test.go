@@ -52,6 +52,11 @@ func newFakeNode() *fakeNode {
 
 		Followers: []Follower{{"node-2", 0.05}}, Unfollowed: 3, TakenOver: 20, LostUnits: 70, Forgotten: 1, Copies: 8,
 	}
+	n.snapshot.Proxies = Proxies{
+		Replies:      []ReplyCount{{"envoy-grpc", 200, 1200}, {"envoy-grpc", 429, 30}, {"forward-auth", 500, 2}},
+		AuthFailures: []Count{{"grpc-addr", 4}},
+		Envoy:        []EnvoyCount{{"edge", "", "unmatched", 5}, {"edge", "login", "allowed", 1195}, {"edge", "login", "denied", 30}},
+	}
 	n.snapshot.Disk = Disk{Stopped: true, WrittenBuckets: 30, WrittenBytes: 900, Syncs: 20, Saves: 2, Failures: 1, Damaged: 3}
 	n.snapshot.Decisions[limit.TokenBucket] = Outcomes{Allowed: 50, Denied: 20}
 	return n

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rlserver/rlserver/limit"
@@ -92,7 +93,8 @@ func byOutcome(answers func(*PolicyCount) (all, denied uint64)) func(*reading, f
 	}
 }
 
-// maxLabelled is the maximum number of policies that get their own Prometheus series.
+// maxLabelled is the maximum number of policies, and of Envoy rules, that get their own Prometheus
+// series.
 const maxLabelled = 100
 
 // labelled selects the policies that get their own Prometheus series: the first maxLabelled by
@@ -106,11 +108,25 @@ func labelled(view *policy.View, counts []PolicyCount) []PolicyCount {
 	return counts[:min(len(counts), maxLabelled)]
 }
 
+// labelledRules returns the counts of the first maxLabelled Envoy rules. counts must be sorted.
+func labelledRules(counts []EnvoyCount) []EnvoyCount {
+	rules := 0
+	for i, c := range counts {
+		if i == 0 || c.Domain != counts[i-1].Domain || c.Rule != counts[i-1].Rule {
+			if rules++; rules > maxLabelled {
+				return counts[:i]
+			}
+		}
+	}
+	return counts
+}
+
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed`, `denied`"}}
 	reason := []label{{"reason", "fixed set"}}
 	policies := label{"policy", fmt.Sprintf("first %d used policies by name, excluding single-client policies", maxLabelled)}
+	door := []label{{"door", "`redis`, `http` (the admin port), `http-addr`, `grpc-addr`"}}
 	command := []label{{"command", "such as `client|list`"}}
 	return []metric{
 		{
@@ -128,7 +144,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Decisions, excluding peeks.",
+			help: "Decisions over all protocols, excluding peeks.",
 			labels: []label{
 				{"algorithm", "such as `token-bucket`"},
 				{"outcome", "`allowed`, `denied`"},
@@ -142,7 +158,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help:  "Time from reading a command until its reply is ready. Pipelined decisions count their whole batch's time.",
+			help:  "Time from reading a request until its reply is ready. Pipelined decisions count their whole batch's time.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
@@ -188,13 +204,40 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_errors_total", kind: counter,
-			help:   "Error replies.",
+			help:   "Error replies to Redis clients.",
 			labels: []label{{"code", "such as `ERR`, at most 32"}},
 			read:   byName(func(r *reading) []Count { return r.Errors }),
 		},
 		{
+			name: "rlserver_replies_total", kind: counter,
+			help: "Replies on --http-addr and --grpc-addr. The JSON API denies with 200, and forward-auth with 429 or 403.",
+			labels: []label{
+				{"route", "`allow`, `check`, `refund`, `forward-auth`, `envoy-json`, `envoy-grpc`, `other`"},
+				{"status", "HTTP status, for gRPC the one that matches the outcome"},
+			},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, c := range r.Proxies.Replies {
+					yield(float64(c.N), c.Route, strconv.Itoa(c.Status))
+				}
+			},
+		},
+		{
+			name: "rlserver_envoy_answers_total", kind: counter,
+			help: "Answers to Envoy, one per descriptor.",
+			labels: []label{
+				{"domain", "a configured domain, or empty"},
+				{"rule", fmt.Sprintf("its name, otherwise its path in the file; first %d used rules by domain and name", maxLabelled)},
+				{"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `replaced`, `unmatched` (no rule)"},
+			},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, c := range labelledRules(r.Proxies.Envoy) {
+					yield(float64(c.N), c.Domain, c.Rule, c.Answer)
+				}
+			},
+		},
+		{
 			name: "rlserver_connections", kind: gauge,
-			help: "Open Redis client connections.",
+			help: "Open connections of Redis, HTTP and gRPC clients, without those to the admin port.",
 			read: scalar(func(r *reading) int64 { return r.Clients }),
 		},
 		{
@@ -214,7 +257,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections_closed_total", kind: counter, labels: reason,
-			help: "Connections closed. `peer`, `quit`: by the client. `stranger`: oversized command before authentication.",
+			help: "Connections closed. `peer`, `quit`: by the client. `stranger`: oversized command before authentication. " +
+				"`http`, `grpc`: any connection of that protocol.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
 		{
@@ -230,16 +274,19 @@ func metrics() []metric {
 		{
 			name: "rlserver_auth_failures_total", kind: counter,
 			help:   "Logins with a wrong password, or an unknown or disabled user. The server log has names and addresses.",
-			labels: []label{{"door", "`redis`, `http`"}},
+			labels: door,
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.AuthFailures), "redis")
 				yield(float64(r.authFailures), "http")
+				for _, c := range r.Proxies.AuthFailures {
+					yield(float64(c.N), c.Name)
+				}
 			},
 		},
 		{
 			name: "rlserver_tls_handshake_failures_total", kind: counter,
 			help:   "TLS handshakes that failed or timed out. The server log has reasons and addresses.",
-			labels: []label{{"door", "`redis`, `http`"}},
+			labels: door,
 			read:   byName(func(r *reading) []Count { return r.HandshakeFailures }),
 		},
 		{
@@ -250,12 +297,12 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_received_bytes_total", kind: counter,
-			help: "Bytes received from Redis clients.",
+			help: "Bytes received from clients.",
 			read: scalar(func(r *reading) uint64 { return r.BytesRead }),
 		},
 		{
 			name: "rlserver_sent_bytes_total", kind: counter,
-			help: "Bytes sent to Redis clients.",
+			help: "Bytes sent to clients.",
 			read: scalar(func(r *reading) uint64 { return r.BytesWritten }),
 		},
 		{
@@ -523,7 +570,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_http_refused_total", kind: counter, labels: reason,
-			help: "HTTP requests refused by the `host`, `origin` or `auth` check.",
+			help: "Requests to the admin port refused by the `host`, `origin` or `auth` check.",
 			read: byName(func(r *reading) []Count { return r.refused }),
 		},
 	}

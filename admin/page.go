@@ -79,6 +79,8 @@ type view struct {
 	Clients, MaxClients, Accepted  string
 
 	Algorithms []algorithmRow
+	Routes     []routeRow
+	EnvoyRules envoyList
 	Denied     []keyRow
 	Asked      []keyRow
 	Policies   *policyList   // nil if Config.Policies is nil
@@ -117,6 +119,8 @@ func (s *Server) view(canSee func(key string) bool) *view {
 		RSS:           formatBytes(snapshot.MemoryRSS), Heap: formatBytes(snapshot.MemoryHeap),
 		Clients: formatCount(snapshot.Clients), MaxClients: formatCount(snapshot.MaxClients), Accepted: formatCount(snapshot.Accepted),
 		Algorithms: algorithmRows(&snapshot),
+		Routes:     routeRows(snapshot.Proxies.Replies),
+		EnvoyRules: newEnvoyList(snapshot.Proxies.Envoy),
 		Denied:     keyRows(s.cfg.Node.TopDenied(topFetched), canSee),
 		Asked:      keyRows(s.cfg.Node.TopAsked(topFetched), canSee),
 		Notices:    notices(&snapshot),

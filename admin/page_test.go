@@ -50,7 +50,7 @@ func render(t *testing.T, s *Server, path string) string {
 // Both key tables of the status page show each key once, with HTML and unprintable bytes escaped.
 func TestKeysOnThePage(t *testing.T) {
 	node := newFakeNode()
-	node.set(func(n *fakeNode) { n.denied, n.asked = strangeKeys(), strangeKeys() })
+	node.set(func(n *fakeNode) { n.denied, n.asked, n.snapshot.Proxies = strangeKeys(), strangeKeys(), Proxies{} })
 	s := newServer(t, config(node))
 	shown := regexp.MustCompile(`<bdi class="name"[^>]*>([^<]*)</bdi>`)
 	for _, path := range []string{"/", "/live"} {

@@ -51,7 +51,7 @@ type Snapshot struct {
 	Refused, Closed         []Count // refused and closed connections by reason
 	AcceptErrors, Panics    uint64
 	AuthFailures            uint64  // failed logins of Redis clients
-	HandshakeFailures       []Count // failed TLS handshakes by listener: "redis" or "http"
+	HandshakeFailures       []Count // failed TLS handshakes by listener, such as "redis"
 	CertificatesEnd         []Count // certificate expiry in Unix seconds, for "clients" and "nodes"
 	BytesRead, BytesWritten uint64
 
@@ -71,6 +71,28 @@ type Snapshot struct {
 	Disk     Disk
 
 	Handovers Handovers
+	Proxies   Proxies
+}
+
+// Proxies holds statistics about the listeners for HTTP and gRPC callers.
+type Proxies struct {
+	Replies      []ReplyCount
+	AuthFailures []Count      // failed logins by listener
+	Envoy        []EnvoyCount // sorted by domain and rule
+}
+
+// ReplyCount counts the replies of one route with one HTTP status. A gRPC reply has the status that
+// matches its outcome.
+type ReplyCount struct {
+	Route  string
+	Status int
+	N      uint64
+}
+
+// EnvoyCount counts the descriptors that got one answer from one rule of an Envoy domain.
+type EnvoyCount struct {
+	Domain, Rule, Answer string
+	N                    uint64
 }
 
 // Handovers holds statistics about the slots that this node transferred to other nodes together

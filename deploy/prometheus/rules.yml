@@ -267,6 +267,17 @@ groups:
           summary: "logins fail on the {{ $labels.door }} listener of {{ $labels.instance }}"
           description: A client uses an old password, or an attacker is guessing. The server log has user names and addresses.
 
+      - alert: RlserverRequestsFail
+        # 403 is left out, because forward-auth uses it for a denial with deny=403.
+        expr: >-
+          sum by (job, instance, route) (rate(rlserver_replies_total{route!="other",status!~"200|403|429"}[5m]))
+          / sum by (job, instance, route) (rate(rlserver_replies_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "over 5% of the {{ $labels.route }} requests to {{ $labels.instance }} get no decision"
+          description: A proxy that fails open lets these requests pass unlimited. The status in rlserver_replies_total shows the cause.
+
       - alert: RlserverRulesDisagree
         expr: rate(rlserver_conversions_total[10m]) > 1
         for: 30m

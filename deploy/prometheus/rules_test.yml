@@ -38,6 +38,10 @@ tests:
       - { series: 'rlserver_tls_handshake_failures_total{job="rlserver",instance="a",door="redis"}', values: "0+5x60" }
       - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="a",shown_to="clients"}', values: "2000000x60" }
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="a",door="http"}', values: "0+5x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="200"}', values: "0+500x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="403"}', values: "0+200x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="400"}', values: "0+5x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="other",status="404"}', values: "0+50x60" }
     promql_expr_test:
       - { expr: 'count(ALERTS)', eval_time: 45m, exp_samples: [] }
 
@@ -85,6 +89,8 @@ tests:
       - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="b",shown_to="clients"}', values: "500000x60" }
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="b",door="http"}', values: "0+7x60" }
       - { series: 'rlserver_conversions_total{job="rlserver",instance="b"}', values: "0+600x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="200"}', values: "0+500x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="401"}', values: "0+100x60" }
       - { series: 'process_open_fds{job="rlserver",instance="b"}', values: "90x60" }
       - { series: 'process_max_fds{job="rlserver",instance="b"}', values: "100x60" }
     promql_expr_test:
@@ -125,4 +131,5 @@ tests:
           - { labels: '{alertname="RlserverHandshakesFail"}', value: 1 }
           - { labels: '{alertname="RlserverCertificateEnds"}', value: 1 }
           - { labels: '{alertname="RlserverAuthFails"}', value: 1 }
+          - { labels: '{alertname="RlserverRequestsFail"}', value: 1 }
           - { labels: '{alertname="RlserverRulesDisagree"}', value: 1 }
