@@ -4,6 +4,8 @@ package rlserver_test
 
 import (
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -137,14 +139,15 @@ func components() map[string]component {
 			imports: []string{
 				"limit", "policy", "state", "snapshot", "cluster", "cluster/bus",
 				"resp", "resp/server", "commands", "admin", "internal/config", "internal/slotstore",
+				"internal/access", "internal/decide", "internal/envoyconfig", "internal/httpapi",
 			},
 			tests: []string{"internal/servertest"},
-			why:   "a program that embeds a node must link neither the client nor fault injection",
+			why:   "a program that embeds a node must link neither the client, gRPC nor fault injection",
 		},
 		"cmd/rlserver": {
 			imports: []string{
 				"limit", "policy", "snapshot", "raftfsm", "commands", "admin",
-				"internal/config", "internal/node", "internal/input", "internal/faultinject",
+				"internal/config", "internal/node", "internal/envoy", "internal/input", "internal/faultinject",
 				"internal/envoyconfig", "internal/yamldoc",
 			},
 			tests: []string{"internal/servertest"},
@@ -266,6 +269,19 @@ func TestImports(t *testing.T) {
 			if !imports(files, name, r.imports) {
 				t.Errorf("%s is an exception that is not needed: take it out of the table", name)
 			}
+		}
+	}
+}
+
+// TestLibrariesDoNotLinkGRPC also covers imports through other modules, which TestImports does not see.
+func TestLibrariesDoNotLinkGRPC(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "./client", "./client/httplimit").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for name := range strings.FieldsSeq(string(out)) {
+		if strings.HasPrefix(name, "google.golang.org/grpc") || strings.HasPrefix(name, "github.com/envoyproxy/") {
+			t.Errorf("a program that embeds the server or uses the client links %s", name)
 		}
 	}
 }

@@ -27,6 +27,10 @@ type Options struct {
 	// An empty address opens no listener, and port 0 picks a free port.
 	Addr, AdminAddr string
 
+	// HTTPAddr is the address for the JSON API and forward-auth, or empty for none. Envoy's
+	// calls (--grpc-addr and POST /json) need the rlserver command.
+	HTTPAddr string
+
 	// Flags holds any other flags of the rlserver command, such as "--max-memory=64mb"
 	// or "--join=10.0.0.1:17379". They override the fields above. --log-level,
 	// --log-format and --huge-pages have no effect, and --loops defaults to 0.
@@ -73,7 +77,7 @@ func (s *Server) start(ctx context.Context, options *Options) error {
 		return fmt.Errorf("%w: MaxHold must not be negative, got %s", ErrInvalid, options.MaxHold)
 	}
 	var flags []string
-	for name, value := range map[string]string{"dir": options.Dir, "addr": options.Addr, "admin-addr": options.AdminAddr} {
+	for name, value := range map[string]string{"dir": options.Dir, "addr": options.Addr, "admin-addr": options.AdminAddr, "http-addr": options.HTTPAddr} {
 		if value != "" {
 			flags = append(flags, "--"+name+"="+value)
 		}
@@ -125,6 +129,9 @@ func (s *Server) Addr() string { return s.node.Addr() }
 
 // AdminAddr returns the address of the admin HTTP server, or "" if there is none.
 func (s *Server) AdminAddr() string { return s.node.AdminAddr() }
+
+// HTTPAddr returns the address of the JSON API and forward-auth, or "" if there is none.
+func (s *Server) HTTPAddr() string { return s.node.HTTPAddr() }
 
 // BusAddr returns the address that other nodes pass to --join. It is empty unless the
 // server is a cluster member.

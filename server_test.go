@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -95,7 +96,7 @@ func TestTwoServersAreIndependent(t *testing.T) {
 	expectNoFiles(t)
 	t.Setenv("RLSERVER_ADDR", anyPort)
 	a, b := startServer(t, Options{}), startServer(t, Options{Addr: anyPort, AdminAddr: anyPort})
-	if addrs := a.Addr() + a.AdminAddr() + a.BusAddr(); addrs != "" {
+	if addrs := a.Addr() + a.HTTPAddr() + a.AdminAddr() + a.BusAddr(); addrs != "" {
 		t.Errorf("the zero Options listen on %s", addrs)
 	}
 	expectRemaining(t, a, "k", 9)
@@ -136,6 +137,28 @@ func TestNothingChangesProcessWide(t *testing.T) {
 	}
 }
 
+// The JSON API charges the buckets that calls from Go use, and Close ends its open connections.
+func TestHTTPAddr(t *testing.T) {
+	leaks.Check(t)
+	expectNoFiles(t)
+	s := startServer(t, Options{HTTPAddr: anyPort})
+	conn, err := net.Dial("tcp", s.HTTPAddr())
+	noError(t, err)
+	defer conn.Close()
+	const body = `{"key":"k","limit":10,"window":"24h","cost":4}`
+	_, err = fmt.Fprintf(conn, "POST /v1/allow HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	noError(t, err)
+	_, err = conn.Read(make([]byte, 1))
+	noError(t, err)
+	if d, err := s.Allow(t.Context(), "k", Limit{Units: 10, Window: 24 * time.Hour}); err != nil || d.Remaining != 5 {
+		t.Errorf("got %+v, %v; want 5 units left", d, err)
+	}
+	noError(t, s.Close())
+	if rest, err := io.ReadAll(conn); err != nil || !strings.Contains(string(rest), `"remaining":6`) {
+		t.Errorf("got %q, %v", rest, err)
+	}
+}
+
 func TestFailedStartLeavesNothing(t *testing.T) {
 	leaks.Check(t)
 	expectNoFiles(t)
@@ -143,10 +166,13 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 	noError(t, err)
 	defer taken.Close()
 	for want, options := range map[string]Options{
-		"max-memory":        {Flags: []string{"--max-memory=much"}},
-		"in use":            {Addr: taken.Addr().String()},
-		"needs Options.Dir": {Flags: memberFlags(t, "a", "--bootstrap-expect=1")},
-		"deadline exceeded": {Flags: clusterFlags(t, "--role=gateway", "--join="+taken.Addr().String())},
+		"max-memory":         {Flags: []string{"--max-memory=much"}},
+		"in use":             {Addr: taken.Addr().String()},
+		"(--http-addr)":      {Addr: anyPort, HTTPAddr: taken.Addr().String()},
+		"(--admin-addr)":     {HTTPAddr: anyPort, AdminAddr: taken.Addr().String()},
+		"does not link gRPC": {Flags: []string{"--grpc-addr=" + anyPort}},
+		"needs Options.Dir":  {Flags: memberFlags(t, "a", "--bootstrap-expect=1")},
+		"deadline exceeded":  {Flags: clusterFlags(t, "--role=gateway", "--join="+taken.Addr().String())},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		if _, err := Start(ctx, options); err == nil || !strings.Contains(err.Error(), want) {

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/envoy"
 	"github.com/rlserver/rlserver/internal/node"
 )
 
@@ -16,7 +17,8 @@ func serve(ctx context.Context, cfg *config.Config, platform node.Platform, hang
 	// orderly stop afterwards, not to an error.
 	n, err := node.Start(context.WithoutCancel(ctx), cfg, node.Options{
 		Logger: log, Version: version, Platform: platform, ExitsOnFailure: true,
-		Hooks: node.Hooks{MaxMemory: setMemoryLimit, EventLoops: reserveProcs},
+		Hooks:    node.Hooks{MaxMemory: setMemoryLimit, EventLoops: reserveProcs},
+		NewEnvoy: func(c node.EnvoyConfig) node.Envoy { return envoy.New(envoy.Config(c)) },
 	})
 	if err != nil {
 		return err

@@ -22,8 +22,9 @@ type User interface {
 }
 
 // Func returns the user that an Authorization header names. If the server requires no password, it
-// ignores the header. remoteAddr is called only to log a failed login. The error wraps
-// ErrUnauthenticated or ErrForbidden, and never contains the password.
+// ignores the header. remoteAddr returns the connection's remote address, for the log and for
+// --max-clients-per-addr; most calls do not need it. The error wraps ErrUnauthenticated or
+// ErrForbidden, and never contains the password.
 type Func func(authorization string, remoteAddr func() string) (User, error)
 
 // CheckKey returns an ErrForbidden unless user may use key. field names the request's field that

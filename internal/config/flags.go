@@ -76,7 +76,7 @@ func (c *Config) flags() *flag.FlagSet {
 		"together; the open file limit may lower it")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr, "maximum `number` of unauthenticated "+
 		"connections per address; 0 means unlimited")
-	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle connection is closed; 0 means never")
+	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection is closed; 0 means never")
 	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command or request")
 	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a client to read its replies")
 	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout", "`time` limit for finishing commands and handing over slots after SIGTERM")

@@ -31,6 +31,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Now:      n.now,
 		Log:      log,
 		Policies: n.policies,
+		Domains:  n.domains,
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
 	})
@@ -46,7 +47,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		return nil, err
 	}
 	if cfg.AdminTLS {
-		listener = httpsListener{tls.NewListener(listener, cfg.ServerTLS()), cfg.HandshakeTimeout, n.stats.httpHandshakeFailed(log)}
+		listener = httpsListener{tls.NewListener(listener, cfg.ServerTLS()), "--admin-tls", cfg.HandshakeTimeout, n.stats.httpHandshakeFailed(log)}
 	}
 	a := &adminServer{server: server, addr: listener.Addr().String(), done: make(chan struct{})}
 	go func() {

@@ -7,6 +7,7 @@ import (
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/slotstore"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
@@ -18,6 +19,7 @@ type components struct {
 	listeners  clientListeners
 	sockets    *server.Server
 	limits     resp.Limits
+	proxies    proxyServers
 	admin      *adminServer // nil without an admin listener
 	dispatcher *commands.Dispatcher
 	server     *serverAdapter
@@ -25,6 +27,7 @@ type components struct {
 	users      *config.Users
 	reloader   *reloader
 	policies   admin.Policies
+	domains    envoyconfig.Store
 
 	buckets  *state.Store
 	fallback *state.Store // decides when a key's owner is unavailable; only on cluster members
@@ -40,6 +43,9 @@ type components struct {
 // stops the start before any file is touched.
 func (n *Node) open(ctx context.Context) (err error) {
 	if n.listeners, err = openListeners(ctx, n.cfg); err != nil {
+		return err
+	}
+	if err := n.proxies.listen(ctx, n.cfg.HTTPAddr, n.cfg.GRPCAddr); err != nil {
 		return err
 	}
 	n.opts.Hooks.MaxMemory(int64(n.cfg.MaxMemory))
@@ -60,6 +66,9 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	if err := n.newRESPServer(); err != nil {
+		return err
+	}
+	if err := n.newProxyServers(); err != nil {
 		return err
 	}
 	if n.cfg.Cluster.IsMember() {

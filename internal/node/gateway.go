@@ -29,6 +29,7 @@ func (n *Node) openGateway() (c commands.Config, err error) {
 		return c, err
 	}
 	n.gateway, n.policies = gateway, gatewayPolicies{gateway, cfg.Bounds()}
+	n.domains = gateway.Domains()
 	n.closeCluster = sync.OnceValue(func() error {
 		gateway.Close()
 		return nil

@@ -69,7 +69,9 @@ func (g gatewayAdapter) Slots() []commands.SlotRange { return slotRanges(g.gatew
 
 // Move implements commands.Cluster. It always fails, because a gateway cannot change the owners of
 // slots.
-func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) { done(g.gateway.ReadOnlyError()) }
+func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) {
+	done(g.gateway.ReadOnlyError())
+}
 
 // Rebalance implements commands.Cluster. It always fails, because a gateway cannot turn the
 // automatic distribution of slots on or off.

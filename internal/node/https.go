@@ -11,10 +11,11 @@ import (
 )
 
 // httpsListener wraps a TLS listener to report failed handshakes. Each connection
-// does its handshake on the first read.
+// does its handshake on the first read or write.
 type httpsListener struct {
 	net.Listener
 
+	flag    string        // the flag that enables TLS
 	timeout time.Duration // time limit for a TLS handshake
 	failed  func(addr string, err error)
 }
@@ -41,6 +42,20 @@ func (c *httpsConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b) // returns the error of a failed handshake again
 }
 
+// Write implements net.Conn. An HTTP/2 server writes before it reads.
+func (c *httpsConn) Write(b []byte) (int, error) {
+	c.once.Do(c.handshake)
+	return c.Conn.Write(b)
+}
+
+// CloseWrite lets package net/http deliver the reply to a request that it has not read to its end.
+func (c *httpsConn) CloseWrite() error {
+	if secure, ok := c.Conn.(*tls.Conn); ok {
+		return secure.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
 func (c *httpsConn) handshake() {
 	secure, ok := c.Conn.(*tls.Conn)
 	if !ok {
@@ -56,12 +71,12 @@ func (c *httpsConn) handshake() {
 	var noTLS tls.RecordHeaderError
 	if errors.As(err, &noTLS) && noTLS.Conn != nil && speaksHTTP(noTLS.RecordHeader) {
 		_, _ = io.WriteString(noTLS.Conn, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n\r\n"+
-			"this address speaks HTTPS (--admin-tls)\n") // ignore errors: the client may be gone
+			"this address speaks HTTPS ("+c.listener.flag+")\n") // ignore errors: the client may be gone
 	}
 }
 
 // speaksHTTP reports whether the first five bytes begin a plain HTTP request with a
-// method that the admin server supports.
+// common method.
 func speaksHTTP(began [5]byte) bool {
 	switch string(began[:]) {
 	case "GET /", "HEAD ", "POST ", "PUT /", "DELET", "OPTIO":

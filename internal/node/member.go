@@ -39,6 +39,7 @@ func (n *Node) openMember(ctx context.Context) (c commands.Config, err error) {
 		return c, err
 	}
 	n.member, n.persister, n.policies, n.closeCluster = member, persister, member.Policies(), sync.OnceValue(member.Close)
+	n.domains = member.Domains()
 	persister.Start(member.Returns())
 	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
 

@@ -140,6 +140,12 @@ func (n *Node) Addr() string { return cmp.Or(addrOf(n.listeners.plain), n.TLSAdd
 // TLSAddr returns the address of the RESP listener with TLS, or "" if there is none.
 func (n *Node) TLSAddr() string { return addrOf(n.listeners.tls) }
 
+// HTTPAddr returns the address of --http-addr, or "" if there is none.
+func (n *Node) HTTPAddr() string { return addrOf(n.proxies.http.listener) }
+
+// GRPCAddr returns the address of --grpc-addr, or "" if there is none.
+func (n *Node) GRPCAddr() string { return addrOf(n.proxies.grpc.listener) }
+
 // AdminAddr returns the address of the admin HTTP server, or "" if there is none.
 func (n *Node) AdminAddr() string {
 	if n.admin == nil {

@@ -12,6 +12,10 @@ type Options struct {
 	Platform Platform
 	Hooks    Hooks
 
+	// NewEnvoy creates the server for Envoy's calls. Without it, the node has neither --grpc-addr
+	// nor POST /json.
+	NewEnvoy func(EnvoyConfig) Envoy
+
 	// ExitsOnFailure declares that the program exits when Node.Wait returns. If it is true, a node
 	// with a fatal error touches neither Raft nor its files until Close. If it is false, the failed
 	// node closes them at once, so that it keeps neither its lease (the right to serve its slots)

@@ -25,9 +25,9 @@ func (n *Node) run() error {
 
 	// Each channel is nil while the node does not wait for its event.
 	var (
-		opened, listenerFailed <-chan error
-		registered, loaded     <-chan struct{}
-		delayed                <-chan time.Time
+		opened, listenerFailed, proxyFailed <-chan error
+		registered, loaded                  <-chan struct{}
+		delayed                             <-chan time.Time
 	)
 	stopRequested := n.stopRequested
 	if n.gateway != nil {
@@ -37,6 +37,7 @@ func (n *Node) run() error {
 	}
 	accept := sync.OnceFunc(func() {
 		listenerFailed = n.listeners.serve(n.sockets, &n.tasks)
+		proxyFailed = n.proxies.serve(&n.tasks)
 		n.stats.serving.Store(true)
 	})
 	for {
@@ -59,10 +60,13 @@ func (n *Node) run() error {
 			n.announceReady()
 		case <-grace.C:
 			if why := n.loading(); why != nil {
-				n.log.Info("not ready yet", "why", why, "addr", orOff(addrOf(n.listeners.plain)), "bus-addr", orOff(n.BusAddr()), "node", n.cfg.NodeName)
+				n.log.Info("not ready yet", "why", why, "addr", orOff(addrOf(n.listeners.plain)), "http-addr", orOff(n.HTTPAddr()),
+					"grpc-addr", orOff(n.GRPCAddr()), "bus-addr", orOff(n.BusAddr()), "node", n.cfg.NodeName)
 				accept()
 			}
 		case err := <-listenerFailed:
+			return errors.Join(err, n.shutdown())
+		case err := <-proxyFailed:
 			return errors.Join(err, n.shutdown())
 		case err := <-n.fatal:
 			return n.abort(err)
@@ -101,7 +105,8 @@ func (n *Node) startMaintenance(ctx context.Context) {
 func (n *Node) announceReady() {
 	warnOfPolicies(n.policies.View(), n.log)
 	attrs := []any{
-		"addr", orOff(addrOf(n.listeners.plain)), "tls-addr", orOff(n.TLSAddr()), "admin-addr", orOff(n.AdminAddr()), "bus-addr", orOff(n.BusAddr()),
+		"addr", orOff(addrOf(n.listeners.plain)), "tls-addr", orOff(n.TLSAddr()), "http-addr", orOff(n.HTTPAddr()), "grpc-addr", orOff(n.GRPCAddr()),
+		"admin-addr", orOff(n.AdminAddr()), "bus-addr", orOff(n.BusAddr()),
 		"mode", n.cfg.Cluster.Mode(), "access", n.cfg.AccessMode(), "node", n.cfg.NodeName,
 	}
 	if n.persister != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
@@ -20,21 +21,23 @@ type serverAdapter struct {
 	started int64 // when the node started, in Unix nanoseconds
 
 	mu sync.Mutex // guards the settings that CONFIG SET changes
+
+	tuning atomic.Pointer[server.Tuning] // HTTP and gRPC requests read their timeouts here, without mu
 }
 
 func newServerAdapter(n *Node) *serverAdapter {
 	id := make([]byte, 20)
 	_, _ = rand.Read(id) // rand.Read never fails
-	return &serverAdapter{node: n, runID: hex.EncodeToString(id), started: n.now()}
+	s := &serverAdapter{node: n, runID: hex.EncodeToString(id), started: n.now()}
+	tuning := n.cfg.Tuning()
+	s.tuning.Store(&tuning)
+	return s
 }
 
 // Describe implements commands.Server. It returns the server's identity and statistics for INFO.
 // The PID and the heap, RSS, CPU and goroutine figures are those of the whole process.
 func (s *serverAdapter) Describe() commands.ServerInfo {
 	sockets, buckets := s.node.sockets.Stats(), s.node.buckets.Stats()
-	s.mu.Lock()
-	maxClients := s.node.cfg.Tuning().MaxClients
-	s.mu.Unlock()
 	user, system := cpuSeconds()
 	return commands.ServerInfo{
 		Version:   s.node.opts.Version,
@@ -45,7 +48,7 @@ func (s *serverAdapter) Describe() commands.ServerInfo {
 		PID:       os.Getpid(),
 		StartedAt: s.started,
 
-		Clients: sockets.Clients, MaxClients: int64(maxClients),
+		Clients: sockets.Clients, MaxClients: int64(s.tuning.Load().MaxClients),
 		Accepted: sockets.Accepted, Refused: sockets.Refused,
 		BytesRead: sockets.BytesRead, BytesWritten: sockets.BytesWritten,
 		MemoryHeap: heapBytes(), MemoryRSS: rssBytes(),
@@ -99,7 +102,13 @@ func (s *serverAdapter) SetSweepIdle(idle time.Duration) error {
 
 // SetTuning implements config.Tuner. It applies new connection settings, such as the maximum number
 // of clients.
-func (s *serverAdapter) SetTuning(tuning server.Tuning) error { return s.node.sockets.Tune(tuning) }
+func (s *serverAdapter) SetTuning(tuning server.Tuning) error {
+	if err := s.node.sockets.Tune(tuning); err != nil {
+		return err
+	}
+	s.tuning.Store(&tuning)
+	return nil
+}
 
 func (s *serverAdapter) drainTimeout() time.Duration {
 	s.mu.Lock()

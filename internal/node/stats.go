@@ -25,6 +25,7 @@ type nodeStats struct {
 
 	latency         admin.Latency // how long decisions take
 	refused, closed reasonCounts
+	replies         replyCounts
 	acceptErrors    atomic.Uint64
 	panics          atomic.Uint64
 	authFailures    atomic.Uint64 // failed logins of Redis clients
@@ -97,6 +98,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	for _, e := range ns.node.dispatcher.ErrorCounts() {
 		s.Errors = append(s.Errors, admin.Count{Name: e.Code, N: e.N})
 	}
+	ns.addProxyStats(&s)
 	all := ns.node.dispatcher.AllDecisions()
 	for a := range s.Decisions {
 		s.Decisions[a] = admin.Outcomes(all[a])

@@ -65,14 +65,20 @@ func (n *Node) drain() {
 			n.log.Warn("not all slots were handed over: other nodes will take them over from the replicas", "err", err)
 		}
 	}
-	var hook sync.WaitGroup
-	// Run the program's Drain hook while the client connections close. If it ran afterwards, a slow
-	// client could use up its whole timeout.
-	hook.Go(func() { n.callDrainHook(ctx) })
+	// All kinds of callers finish at the same time. Otherwise one slow client could use up the
+	// timeout of the others. HTTP and gRPC listen until now, because some proxies open a connection
+	// for each request.
+	var others sync.WaitGroup
+	others.Go(func() { n.callDrainHook(ctx) })
+	others.Go(func() {
+		if err := n.proxies.shutdown(ctx); err != nil {
+			n.log.Warn("closed HTTP or gRPC connections that did not finish in time", "err", err)
+		}
+	})
 	if err := n.sockets.Shutdown(ctx); err != nil {
 		n.log.Warn("closed client connections that did not finish in time", "err", err)
 	}
-	hook.Wait()
+	others.Wait()
 	if err := n.admin.shutdown(ctx); err != nil {
 		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
 	}
@@ -120,7 +126,9 @@ func (n *Node) abort(why error) error {
 	n.listeners.close()
 	ctx := endedContext()
 	n.callDrainHook(ctx)
-	_ = n.sockets.Shutdown(ctx) // the error would only say that ctx has ended
+	// The gRPC server waits for its running calls, which may in turn wait for the disk.
+	n.tasks.Go(func() { _ = n.proxies.shutdown(ctx) })
+	_ = n.sockets.Shutdown(ctx) // either error would only say that ctx has ended
 	return why
 }
 
@@ -141,6 +149,7 @@ func (n *Node) release() {
 		err = n.closeCluster()
 	}
 	n.timers.close()
+	_ = n.proxies.shutdown(endedContext()) // needed after a failed start
 	if n.sockets != nil {
 		// Wait for client commands that were still running when the shutdown timeout expired.
 		_ = n.sockets.Shutdown(context.Background())

@@ -1,0 +1,174 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/httpapi"
+	"github.com/rlserver/rlserver/resp/server"
+)
+
+// EnvoyConfig is envoy.Config, which documents the fields. This package does not import package
+// envoy, so that a program that embeds a node does not link gRPC.
+type EnvoyConfig struct {
+	Engine  *decide.Engine
+	Domains func() *envoyconfig.Set
+	Access  access.Func
+	Ready   func() error
+	Log     *slog.Logger
+	OnReply func(route string, status int)
+
+	CommandTimeout, WriteTimeout func() time.Duration
+}
+
+// Envoy is the part of *envoy.Server that a node uses.
+type Envoy interface {
+	protocolServer
+	// JSON answers the body of POST /json.
+	JSON(ctx context.Context, user access.User, body []byte) (status int, reply []byte, err error)
+	// Answers returns the counts of answers, sorted by domain and rule.
+	Answers() []envoyconfig.AnswerCount
+}
+
+// protocolServer is an HTTP or gRPC server.
+type protocolServer interface {
+	// Serve accepts connections until Shutdown.
+	Serve(l net.Listener) error
+	// Shutdown waits for the requests in flight. If ctx ends first, it closes their connections.
+	Shutdown(ctx context.Context) error
+}
+
+// proxyPort is --http-addr or --grpc-addr, with its server and its counters.
+type proxyPort struct {
+	protocol string         // "http" or "grpc", as in the names of the flags
+	listener net.Listener   // nil if the address is not set
+	server   protocolServer // may be nil
+
+	authFailures, handshakeFailures atomic.Uint64
+}
+
+// proxyServers holds the servers that decide for proxies and other HTTP or gRPC callers.
+type proxyServers struct {
+	http, grpc proxyPort
+	envoy      Envoy // serves gRPC and POST /json; nil if neither is served
+}
+
+func (p *proxyServers) ports() []*proxyPort { return []*proxyPort{&p.http, &p.grpc} }
+
+// listen opens --http-addr and --grpc-addr. The caller must call shutdown, even after an error.
+func (p *proxyServers) listen(ctx context.Context, httpAddr, grpcAddr string) (err error) {
+	p.http.protocol, p.grpc.protocol = "http", "grpc"
+	if p.http.listener, err = listen(ctx, "http-addr", httpAddr); err != nil {
+		return err
+	}
+	p.grpc.listener, err = listen(ctx, "grpc-addr", grpcAddr)
+	return err
+}
+
+// newProxyServers creates the servers for the open listeners. They accept no connection until
+// Node.run calls serve.
+func (n *Node) newProxyServers() error {
+	p := &n.proxies
+	if p.grpc.listener != nil && n.opts.NewEnvoy == nil {
+		return errors.New("--grpc-addr needs Options.NewEnvoy")
+	}
+	if p.http.listener == nil && p.grpc.listener == nil {
+		return nil
+	}
+	c := httpapi.Config{
+		Engine: n.dispatcher.Engine(), Ready: n.stats.Ready, Log: n.log, OnReply: n.stats.replies.add,
+		CommandTimeout: func() time.Duration { return n.server.tuning.Load().CommandTimeout },
+		WriteTimeout:   func() time.Duration { return n.server.tuning.Load().WriteTimeout },
+	}
+	if n.opts.NewEnvoy != nil {
+		p.envoy = n.opts.NewEnvoy(EnvoyConfig{
+			Engine: c.Engine, Domains: n.domains.View, Access: n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", ""),
+			Ready: c.Ready, Log: c.Log, OnReply: c.OnReply, CommandTimeout: c.CommandTimeout, WriteTimeout: c.WriteTimeout,
+		})
+		p.grpc.server, c.Envoy = p.envoy, p.envoy.JSON
+	}
+	c.Access = n.guard(&p.http, n.cfg.HTTPTLS, "http/1.1", httpRefusal)
+	p.http.server = httpapi.New(c)
+	return nil
+}
+
+// guard wraps the port's listener for the connection limits and, if secure is set, for TLS with the
+// protocol name alpn. It returns the check of the port's callers. A connection without TLS that
+// exceeds a limit receives refusal.
+func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.Func {
+	if secure {
+		refusal = ""
+	}
+	flag := port.flag()
+	limited := &limitedListener{
+		Listener:  port.listener,
+		admit:     func(conn net.Conn) *server.Guest { return n.sockets.Admit(conn, server.Reason(port.protocol), refusal) },
+		protected: func() bool { return n.users.Current().Protected() },
+		failed: func(err error) {
+			n.stats.acceptErrors.Add(1)
+			n.log.Error("cannot accept connections", "listener", flag, "err", err)
+		},
+	}
+	if port.listener != nil {
+		port.listener = limited
+	}
+	if secure {
+		failed := func(addr string, err error) {
+			port.handshakeFailures.Add(1)
+			n.log.Warn("TLS handshake failed", "listener", flag, "addr", addr, "err", handshakeError(err))
+		}
+		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
+	}
+	return basicAuth{users: n.users.Current, succeeded: limited.authenticated, failed: func(user, addr string) {
+		port.authFailures.Add(1)
+		n.log.Warn("authentication failed", "listener", flag, "user", oneLine(user), "addr", addr)
+	}}.check
+}
+
+// flag returns the name of the flag that sets the port's address.
+func (p *proxyPort) flag() string { return p.protocol + "-addr" }
+
+// serve accepts connections in the background. For each listener that stops, the returned channel
+// receives an error.
+func (p *proxyServers) serve(tasks *sync.WaitGroup) <-chan error {
+	ended := make(chan error, len(p.ports()))
+	for _, port := range p.ports() {
+		if port.listener != nil {
+			tasks.Go(func() {
+				if err := port.server.Serve(port.listener); err != nil {
+					ended <- fmt.Errorf("--%s: %w", port.flag(), err)
+				}
+			})
+		}
+	}
+	return ended
+}
+
+// shutdown closes the listeners, and lets the requests in flight finish until ctx ends. It can be
+// called again.
+func (p *proxyServers) shutdown(ctx context.Context) error {
+	var stopping sync.WaitGroup
+	errs := make([]error, len(p.ports()))
+	for i, port := range p.ports() {
+		stopping.Go(func() {
+			if port.server != nil {
+				errs[i] = port.server.Shutdown(ctx)
+			}
+			if port.listener != nil {
+				_ = port.listener.Close() // the server has closed it, unless it never served
+			}
+		})
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
