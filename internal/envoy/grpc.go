@@ -10,8 +10,6 @@ import (
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/encoding"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -86,23 +84,6 @@ func header(ctx context.Context, name string) string {
 func connOf(ctx context.Context) *conn {
 	p, _ := peer.FromContext(ctx)
 	return p.Addr.(connAddr).conn
-}
-
-// incoming is a request that codec decodes, and the error of that decoding.
-type incoming struct {
-	message proto.Message
-	err     error
-}
-
-// codec is gRPC's protobuf codec, except that it leaves a decoding error to the handler. gRPC would
-// report it as INTERNAL, although the client sent bad input.
-type codec struct{ encoding.CodecV2 }
-
-// Unmarshal implements encoding.CodecV2. v must be an *incoming.
-func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	in := v.(*incoming)
-	in.err = c.CodecV2.Unmarshal(data, in.message)
-	return nil
 }
 
 // httpStatus returns the HTTP status for the outcome of a call.
