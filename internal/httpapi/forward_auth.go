@@ -80,5 +80,8 @@ func (s *Server) checkError(err error) error {
 		s.cfg.Log.Error("forward-auth cannot use a policy", "err", err)
 		return err
 	}
+	if rest, ok := strings.CutPrefix(err.Error(), "ATTR "); ok {
+		return &renamedError{err, "attr." + rest}
+	}
 	return withFieldNames(err)
 }

@@ -1,0 +1,139 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestReplies(t *testing.T) {
+	const tenPerSecond = `{"key":"k","limit":10,"window":"1s"`
+	s := newTestServer(t)
+	for _, c := range []struct{ route, body, want string }{
+		{"allow", tenPerSecond + `}`, `{"allowed":true,"granted":1,"limit":10,"remaining":9,"wait_ms":0,"reset_ms":100}`},
+		{"allow", tenPerSecond + `,"cost":0}`, `{"allowed":true,"granted":0,"limit":10,"remaining":9,`},
+		{"allow", tenPerSecond + `,"cost":4,"peek":true}`, `{"allowed":true,"granted":4,"limit":10,"remaining":5,`},
+		{"allow", tenPerSecond + `,"cost":null,"id":null,"peek":false}`, `{"allowed":true,"granted":1,"limit":10,"remaining":8,`},
+		{"allow", " {\n\"\\u006bey\" : \"\\u006b\", \"limit\":1e1, \"window\":\"1\", \"cost\":2.0}\r\n", `{"allowed":true,"granted":2,"limit":10,"remaining":6,`},
+		{"allow", tenPerSecond + `,"cost":11}`, `{"allowed":false,"granted":0,"limit":10,"remaining":6,"wait_ms":-1,`},
+		{"allow", tenPerSecond + `,"cost":9,"at_most":true}`, `{"allowed":true,"granted":6,"limit":10,"remaining":0,`},
+		{"allow", tenPerSecond + `}`, `{"allowed":false,"granted":0,"limit":10,"remaining":0,"wait_ms":100,"reset_ms":1000}`},
+		{"refund", `{"key":"k","units":2}`, `{"refunded":2,"remaining":2}`},
+		{"refund", `{"key":"unknown","units":2}`, `{"refunded":0,"remaining":null}`},
+		{"allow", `{"key":"\ud83d\ude00","limit":1,"window":"1s","burst":5}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,`},
+		{"refund", `{"key":"😀","units":9}`, `{"refunded":1,"remaining":5}`},
+		{"check", `{"client":"c","cost":3}`, `{"allowed":true,"granted":3,"limit":0,"remaining":0,"wait_ms":0,"reset_ms":0,"policy":null,"version":0,"per_window":0,"window_ms":0,"source":"counted"}`},
+		{"check", `{"client":"c","endpoint":"GET /team","attrs":{"team":"x"}}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,"wait_ms":0,"reset_ms":720000,"policy":"teams","version":7,"per_window":5,"window_ms":3600000,"source":"counted"}`},
+		{"refund", `{"key":"d","units":1,"policy":"teams","attrs":{"team":"x"}}`, `{"refunded":1,"remaining":5}`},
+	} {
+		if got := summary(s.do(newRequest("POST", "/v1/"+c.route, c.body))); !strings.HasPrefix(got, "200 "+c.want) {
+			t.Errorf("%s %s:\n got %s\nwant 200 %s", c.route, c.body, got, c.want)
+		}
+	}
+}
+
+type badBody struct{ route, body, want string }
+
+func badBodies() []badBody {
+	const valid = `{"key":"k","limit":1,"window":"1h"`
+	long := strings.Repeat("x", 513)
+	var attrs []string
+	for i := range 17 {
+		attrs = append(attrs, fmt.Sprintf(`"%d":""`, i))
+	}
+	return []badBody{
+		{"allow", ``, "the body must be a JSON object with the fields key, limit, window, burst"},
+		{"allow", `[]`, "the body must be a JSON object"},
+		{"allow", `{}`, "missing field: key, limit, window"},
+		{"allow", `{"key":null,"limit":1,"window":"1h"}`, "missing field: key"},
+		{"allow", valid, "the body is incomplete"},
+		{"allow", valid + `,}`, "the body is not valid JSON at byte"},
+		{"allow", valid + `]`, "the body is not valid JSON at byte"},
+		{"allow", valid + `}{}`, `the body must end after the object, got "{}"`},
+		{"allow", valid + `,"Cost":1}`, `unknown field "Cost"; want one of key, limit`},
+		{"allow", valid + `,"tier":null}`, `unknown field "tier"`},
+		{"allow", valid + `,"limit":9}`, `field "limit" is given twice`},
+		{"allow", valid + `,"\u006cimit":9}`, `field "limit" is given twice`},
+		{"allow", "{\"key\":\"\xff\"}", `field "key" is not valid JSON at byte 8: invalid UTF-8`},
+		{"allow", `{"key":"\ud800 alone"}`, `field "key" is not valid JSON at byte 8: invalid surrogate pair`},
+		{"allow", `{"key":42}`, "key must be a string, got 42"},
+		{"allow", `{"key":"","limit":1,"window":"1h"}`, "key must be 1 to 512 bytes, got 0"},
+		{"allow", `{"limit":0}`, "limit must be an integer between 1 and 1000000000000, got 0"},
+		{"allow", `{"window":60}`, "window must be a string, got 60"},
+		{"allow", `{"window":"1500us"}`, "window must be 1ms to 366d"},
+		{"allow", valid + `,"cost":1.5}`, "cost must be an integer between 0 and 1000000000000, got 1.5"},
+		{"allow", valid + `,"cost":1.00000000000000000001}`, "cost must be an integer"},
+		{"allow", valid + `,"cost":1e999999}`, "cost must be an integer"},
+		{"allow", valid + `,"cost":18446744073709551617}`, "cost must be an integer"},
+		{"allow", valid + `,"cost":"1"}`, `cost must be an integer between 0 and 1000000000000, got "1"`},
+		{"allow", valid + `,"burst":-1}`, "burst must be an integer"},
+		{"allow", valid + `,"peek":1}`, "peek must be true or false, got 1"},
+		{"allow", valid + `,"algo":"END"}`, "algo must be one of token-bucket"},
+		{"allow", valid + `,"cost":0,"at_most":true}`, "at_most needs a cost of at least 1"},
+		{"allow", valid + `,"end":true}`, "end needs an id"},
+		{"allow", valid + `,"id":""}`, "id must be 1 to 64 bytes, got 0"},
+		{"allow", valid + `,"id":"a","end":true,"peek":true}`, "end cannot be combined with at_most or peek"},
+		{"allow", valid + `,"algo":"concurrency"}`, "id is required with concurrency, so that end can"},
+		{"check", `{"key":"k"}`, `unknown field "key"; want one of client, tier`},
+		{"check", `{"client":"c","tier":"` + long + `"}`, "tier must be 0 to 512 bytes, got 513"},
+		{"check", `{"client":"c","endpoint":"` + strings.Repeat(long, 4) + `"}`, "endpoint must be 0 to 2048 bytes"},
+		{"check", `{"client":"c","attrs":["a"]}`, `attrs must be an object of strings, got ["a"]`},
+		{"check", `{"client":"c","attrs":{"a":null}}`, `attrs "a" must be a string, got null`},
+		{"check", `{"client":"c","attrs":{"a":"1","a":"2"}}`, `field "attrs/a" is given twice`},
+		{"check", `{"client":"c","attrs":{"a":"` + long + `"}}`, "the value of an entry of attrs must be 0 to 512 bytes"},
+		{"check", `{"client":"c","attrs":{` + strings.Join(attrs, ",") + `}}`, "attrs may have at most 16 entries"},
+		{"check", `{"client":"c","endpoint":"POST /chat","attrs":{"tokens":"END"}}`, `attrs tokens is the cost for policy "tokens" and must be an integer between 0 and 1000000000000, got "END"`},
+		{"refund", `{"key":"k","units":0}`, "units must be an integer between 1 and"},
+		{"refund", `{"key":"k","units":1,"tier":"t"}`, "tier: allowed only together with policy"},
+		{"refund", `{"key":"","units":1,"policy":"login"}`, "key must be 1 to 512 bytes"},
+		{"refund", `{"key":"k","units":1,"policy":"none"}`, `no policy is named "none"`},
+		{"refund", `{"key":"k","units":1,"policy":"teams"}`, `policy "teams" counts by team`},
+	}
+}
+
+func TestBadBodies(t *testing.T) {
+	s := newTestServer(t)
+	for _, c := range badBodies() {
+		if got := summary(s.do(newRequest("POST", "/v1/"+c.route, c.body))); !strings.HasPrefix(got, "400 "+c.want) {
+			t.Errorf("%s %.80s:\n got %s\nwant 400 %s", c.route, c.body, got, c.want)
+		}
+	}
+	if stats := s.cfg.Engine.Stats(); stats.Allowed != stats.Denied || stats.Allowed[0] != 0 {
+		t.Errorf("a bad request was decided: %+v", stats)
+	}
+	s.do(newRequest("POST", "/v1/allow", `{"key":"k","limit":1,"window":"1h","algo":"leaky-bucket"}`))
+	if got := summary(s.do(newRequest("POST", "/v1/refund", `{"key":"k","units":1}`))); !strings.HasPrefix(got, "400 leaky-bucket cannot refund") {
+		t.Errorf("a refund to a leaky bucket: %s", got)
+	}
+}
+
+// FuzzBody checks that every body gets 200 or 400, and that encoding/json finds the same key in a
+// body that is accepted.
+func FuzzBody(f *testing.F) {
+	for _, c := range badBodies() {
+		f.Add(c.body)
+	}
+	f.Add(`{"key":"\u00e9\n","limit":10,"window":"1s","cost":2.0,"id":"a","end":true}`)
+	f.Add(`{"client":"c","endpoint":"POST /chat","attrs":{"tokens":"5"}}`)
+	f.Add(`{"key":"k","units":1,"policy":"teams","attrs":{"team":"x"}}`)
+	s := newTestServer(f)
+	f.Fuzz(func(t *testing.T, body string) {
+		for route, fields := range map[string]fieldSet{"/v1/allow": allowFields, "/v1/check": checkFields, "/v1/refund": refundFields} {
+			w := s.do(newRequest("POST", route, body))
+			if w.Code == http.StatusBadRequest || len(body) > maxBody {
+				continue
+			}
+			if w.Code != http.StatusOK || !json.Valid(w.Body.Bytes()) {
+				t.Fatalf("%s: %s", route, summary(w))
+			}
+			var c call
+			var want struct{ Key, Client string }
+			c.body.WriteString(body)
+			if c.parseBody(fields) != nil || json.Unmarshal([]byte(body), &want) != nil || string(c.about.Client) != want.Key+want.Client {
+				t.Fatalf("%s: read the key %q, but encoding/json reads %q", route, c.about.Client, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,174 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// loadOpenAPI returns the description that s serves.
+func loadOpenAPI(t *testing.T, s *testServer) *openapi3.T {
+	t.Helper()
+	doc, err := openapi3.NewLoader().LoadFromData(s.do(newRequest("GET", "/v1/openapi.yaml", "")).Body.Bytes())
+	if err == nil {
+		err = doc.Validate(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return doc
+}
+
+func expectSameNames(t *testing.T, what string, described, served []string) {
+	t.Helper()
+	slices.Sort(described)
+	slices.Sort(served)
+	if served = slices.Compact(served); !slices.Equal(described, served) {
+		t.Errorf("%s: the description has %q, the server has %q", what, described, served)
+	}
+}
+
+func keys[V any](m map[string]V) []string { return slices.Collect(maps.Keys(m)) }
+
+// TestOpenAPIRequests checks that the description and the parsers have the same fields and
+// parameters, and agree on their types and bounds.
+func TestOpenAPIRequests(t *testing.T) {
+	s := newTestServer(t)
+	doc := loadOpenAPI(t, s)
+	for path, fields := range map[string]fieldSet{"/v1/allow": allowFields, "/v1/check": checkFields, "/v1/refund": refundFields} {
+		media := doc.Paths.Value(path).Post.RequestBody.Value.Content.Get("application/json")
+		schema := media.Schema.Value
+		expectSameNames(t, path, keys(schema.Properties), strings.Split(fields.String(), ", "))
+		expectSameNames(t, path+", required", schema.Required, strings.Split((fields&requiredFields).String(), ", "))
+		for name := range schema.Properties {
+			text := map[string]string{"window": "1s", "algo": "sliding-log"}[name]
+			for _, value := range []any{nil, true, -1.0, 0.0, 1.0, 1.5, 1e12, 1e12 + 1, cmp.Or(text, "x"), []any{}, map[string]any{"a": "b"}, map[string]any{"a": 1.0}} {
+				request := maps.Clone(media.Example.(map[string]any))
+				request[name] = value
+				var c call
+				_ = json.NewEncoder(&c.body).Encode(request)
+				if described, served := schema.VisitJSON(request), c.parseBody(fields); (described == nil) != (served == nil) {
+					t.Errorf("%s with %s = %v: the description says %v, the server says %v", path, name, value, described, served)
+				}
+			}
+		}
+	}
+
+	var algorithms []string
+	for a := range limit.MaxAlgorithm + 1 {
+		algorithms = append(algorithms, a.String())
+	}
+	described := strings.Fields(strings.Trim(fmt.Sprint(doc.Components.Schemas["AllowRequest"].Value.Properties["algo"].Value.Enum), "[]"))
+	expectSameNames(t, "algo", described, append(algorithms, "<nil>"))
+	expectSameNames(t, "source", strings.Fields(strings.Trim(fmt.Sprint(doc.Components.Schemas["CheckReply"].Value.Properties["source"].Value.Enum), "[]")), slices.Clone(sourceNames[:]))
+
+	// The error for an unknown parameter lists the known ones.
+	_, known, _ := strings.Cut(summary(s.do(forwardRequest("unknown"))), "want one of ")
+	parameters, names := doc.Paths.Value("/v1/forward-auth").Get.Parameters, []string{"attr.NAME"}
+	for _, omitted := range parameters {
+		if omitted.Value.In == openapi3.ParameterInQuery {
+			names = append(names, omitted.Value.Name)
+		}
+		r := forwardRequest("")
+		for _, p := range parameters {
+			if p != omitted && p.Value.In == openapi3.ParameterInQuery {
+				r.URL.RawQuery += fmt.Sprintf("&%s=%v", p.Value.Name, p.Value.Example)
+			} else if p != omitted {
+				r.Header.Set(p.Value.Name, fmt.Sprint(p.Value.Example))
+			}
+		}
+		if w := s.do(r); (w.Code == http.StatusBadRequest) != omitted.Value.Required {
+			t.Errorf("forward-auth without %s: %s", omitted.Value.Name, summary(w))
+		}
+	}
+	expectSameNames(t, "forward-auth", names, strings.Split(known, ", "))
+}
+
+// probes returns requests that together get every status of a route, once from a starting server
+// and once from a ready one.
+func probes(method, path string, op *openapi3.Operation) []*http.Request {
+	if path == "/v1/forward-auth" {
+		login := visitor("POST", "/login")
+		return []*http.Request{
+			forwardRequest("client=address&cost=2", login...), forwardRequest("client=address", login...),
+			forwardRequest("client=address&deny=403", login...), forwardRequest("client=address", visitor("GET", "/")...),
+			forwardRequest("client=address", visitor("GET", strings.Repeat("/x", 2000))...),
+			forwardRequest(""), forwardRequest("", "Authorization: wrong"),
+		}
+	}
+	var example []byte
+	if op.RequestBody != nil {
+		example, _ = json.Marshal(op.RequestBody.Value.Content.Get("application/json").Example)
+	}
+	slow := newRequest(method, path, "")
+	slow.Body = io.NopCloser(iotest.ErrReader(os.ErrDeadlineExceeded))
+	return []*http.Request{
+		newRequest(method, path, string(example)), newRequest(method, path, `{"client":"no policy matches"}`),
+		newRequest(method, path, "over"), newRequest(method, path, strings.Repeat(" ", maxBody+1)), slow,
+		newRequest(method, path, "", "Authorization: wrong"), newRequest(method, path, "", "Origin: null"),
+	}
+}
+
+// TestOpenAPIReplies checks that the description and the server have the same routes, statuses,
+// headers and reply fields, and that every reply is valid.
+func TestOpenAPIReplies(t *testing.T) {
+	ready, starting := newTestServer(t), newTestServer(t)
+	starting.starting = errors.New("loading")
+	doc := loadOpenAPI(t, ready)
+	expectSameNames(t, "paths", keys(doc.Paths.Map()), keys(ready.routes))
+	for path, item := range doc.Paths.Map() {
+		method := http.MethodGet
+		if methods := ready.routes[path].methods; methods != nil {
+			method = methods[0]
+		}
+		expectSameNames(t, path, keys(item.Operations()), []string{method})
+		op, headers := item.GetOperation(method), map[string][]string{} // the headers that were sent, by status
+		for _, s := range []*testServer{starting, ready} {
+			for _, r := range probes(method, path, op) {
+				w := s.do(r)
+				status := strconv.Itoa(w.Code)
+				headers[status] = append(headers[status], keys(w.Header())...)
+				err := openapi3filter.ValidateResponse(t.Context(), &openapi3filter.ResponseValidationInput{
+					RequestValidationInput: &openapi3filter.RequestValidationInput{Request: r, Route: &routers.Route{Spec: doc, Operation: op}},
+					Status:                 w.Code, Header: w.Header(), Body: w.Result().Body,
+					Options: &openapi3filter.Options{IncludeResponseStatus: true},
+				})
+				if err != nil {
+					t.Fatalf("%s: %.200s: %v", path, summary(w), err)
+				}
+				if media := op.Responses.Value(status).Value.Content["application/json"]; media != nil && path != "/json" {
+					var reply map[string]any
+					_ = json.Unmarshal(w.Body.Bytes(), &reply)
+					expectSameNames(t, path+", reply", keys(media.Schema.Value.Properties), keys(reply))
+				}
+			}
+		}
+		expectSameNames(t, path+", statuses", keys(op.Responses.Map()), keys(headers))
+		for status, response := range op.Responses.Map() {
+			var described []string
+			for name := range response.Value.Headers {
+				described = append(described, http.CanonicalHeaderKey(name))
+			}
+			sent := slices.DeleteFunc(headers[status], func(name string) bool {
+				return name == "Content-Type" || name == "Cache-Control" || name == "Connection"
+			})
+			expectSameNames(t, path+", headers of "+status, described, sent)
+		}
+	}
+}

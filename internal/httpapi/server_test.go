@@ -1,0 +1,325 @@
+package httpapi
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
+)
+
+const testPolicies = `
+policies:
+  - {name: login, endpoint: POST /login, limit: 2, window: 1h}
+  - {name: many, endpoint: GET /many, limit: 1000000000, window: 1s}
+  - {name: queue, endpoint: GET /queue, limit: 1, window: 1m, burst: 3, algo: leaky-bucket}
+  - {name: streams, endpoint: GET /stream, limit: 1, window: 1h, algo: concurrency}
+  - {name: tokens, endpoint: POST /chat, limit: 100, window: 1h, cost: tokens}
+  - {name: teams, endpoint: GET /team, limit: 5, window: 1h, per: team}
+  - {name: wide, endpoint: GET /wide/*, limit: 5, window: 1h, per: [endpoint, a, b, c, d, e, f, g, h]}
+`
+
+// testServer is a Server on a standalone engine whose clock stands still.
+type testServer struct {
+	*Server
+
+	view           *policy.View
+	log            bytes.Buffer
+	starting       error
+	commandTimeout atomic.Int64
+}
+
+func (*testServer) Slot(key []byte) uint16      { return state.Slot(key) }
+func (*testServer) Serve(uint16) (uint64, bool) { return 1, true }
+func (*testServer) MayAnswer() bool             { return true }
+func (*testServer) Holds(uint16, uint64) bool   { return true }
+func (*testServer) Owner(uint16) string         { return "a" }
+func (s *testServer) View() *policy.View        { return s.view }
+
+// testStore leaves out the charges across nodes, which a standalone engine never makes.
+type testStore struct{ *state.Store }
+
+func (testStore) Take(decide.ChargeID, []decide.BucketRef, limit.Request, int64, []limit.Decision) (bool, error) {
+	panic("a standalone node charges all buckets at once")
+}
+func (testStore) GiveBack(decide.ChargeID, uint16, []byte, int64) bool { return false }
+
+// prefixUser may use the keys that begin with its text.
+type prefixUser string
+
+func (u prefixUser) Reaches(key []byte) bool { return bytes.HasPrefix(key, []byte(u)) }
+
+// testAccess lets a request without Authorization use all keys.
+func testAccess(authorization string, _ func() string) (access.User, error) {
+	switch authorization {
+	case "":
+		return prefixUser(""), nil
+	case "team":
+		return prefixUser("team:"), nil
+	case "reader":
+		return nil, access.ErrForbidden
+	}
+	return nil, access.ErrUnauthenticated
+}
+
+func newTestServer(tb testing.TB) *testServer {
+	tb.Helper()
+	rules, err := policy.ReadSet(strings.NewReader(testPolicies), limit.DefaultBounds())
+	if err != nil {
+		tb.Fatal(err)
+	}
+	s := &testServer{view: &policy.View{}}
+	for _, rule := range rules {
+		s.view = s.view.Set(rule.WithVersion(7))
+	}
+	seed := maphash.MakeSeed()
+	store, err := state.New(state.Config{MaxMemory: 64 << 20, Hash: func(key []byte) uint64 { return maphash.Bytes(seed, key) }, Rand: rand.Uint64})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	engine := decide.New(decide.Config{
+		Keys: store, PolicyBuckets: testStore{Store: store}, Ownership: s, Policies: s, Bounds: limit.DefaultBounds(), MaxKey: 512,
+		Clock: func() int64 { return 1e18 }, Starting: func() error { return s.starting },
+	})
+	s.Server = New(Config{
+		Engine: engine, Access: testAccess, Ready: engine.Ready, Log: slog.New(slog.NewTextHandler(&s.log, nil)),
+		CommandTimeout: func() time.Duration { return time.Duration(s.commandTimeout.Load()) },
+		WriteTimeout:   func() time.Duration { return 5 * time.Second },
+		Envoy: func(_ context.Context, _ access.User, body []byte) (int, []byte, error) {
+			switch {
+			case bytes.Contains(body, []byte("over")):
+				return http.StatusTooManyRequests, []byte(`{"overallCode":"OVER_LIMIT"}`), nil
+			case bytes.Contains(body, []byte("domain")):
+				return http.StatusOK, []byte(`{"overallCode":"OK"}`), engine.Ready()
+			}
+			return 0, nil, decide.ErrInvalid
+		},
+	})
+	return s
+}
+
+// newRequest returns a request with headers of the form "Name: value".
+func newRequest(method, target, body string, headers ...string) *http.Request {
+	r := httptest.NewRequest(method, target, strings.NewReader(body))
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Add(name, value)
+	}
+	return r
+}
+
+func (s *testServer) do(r *http.Request) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, r)
+	return w
+}
+
+// summary returns the status, followed by the detail of a problem or else by the body.
+func summary(w *httptest.ResponseRecorder) string {
+	var problem struct{ Detail string }
+	if w.Header().Get("Content-Type") == "application/problem+json" && json.Unmarshal(w.Body.Bytes(), &problem) == nil {
+		return fmt.Sprint(w.Code, " ", problem.Detail)
+	}
+	return strings.TrimSpace(fmt.Sprint(w.Code, " ", w.Body))
+}
+
+func TestRoutes(t *testing.T) {
+	s := newTestServer(t)
+	var counted string
+	s.cfg.OnReply = func(route string, status int) { counted = fmt.Sprint(route, " ", status) }
+	const body = `{"key":"k","limit":1,"window":"1s"}`
+	for _, c := range []struct {
+		r           *http.Request
+		route, want string
+	}{
+		{newRequest("GET", "/healthcheck", "", "Authorization: wrong"), "other", "200 OK"},
+		{newRequest("GET", "/v1/allow", ""), "allow", `405 the method must be POST, got "GET"`},
+		{newRequest("POST", "/v1/allow/", body), "other", `404 no route has the path "/v1/allow/"`},
+		{newRequest("POST", "//v1/allow", body), "other", "404"},
+		{newRequest("GET", "/metrics", ""), "other", "404"},
+		{newRequest("OPTIONS", "/v1/check", "", "Origin: null"), "check", "403 Origin"},
+		{newRequest("POST", "/v1/allow", body, "Authorization: reader"), "allow", "403"},
+		{newRequest("POST", "/v1/allow", body, "Authorization: team"), "allow", "403 permission denied: key:"},
+		{newRequest("POST", "/v1/check", `{"client":"c"}`, "Authorization: team"), "check", "403 permission denied: client:"},
+		{newRequest("POST", "/v1/check", `{"client":"team:c"}`, "Authorization: team"), "check", "200"},
+		{newRequest("POST", "/v1/refund", `{"key":"c","units":1,"policy":"login"}`, "Authorization: team"), "refund", "403 permission denied: key:"},
+		{newRequest("POST", "/json", "over"), "envoy-json", "429"},
+		{newRequest("POST", "/v1/allow", body+strings.Repeat(" ", maxBody+1-len(body))), "allow", "413"},
+		// No earlier request has charged the key.
+		{newRequest("POST", "/v1/allow", body+strings.Repeat(" ", maxBody-len(body)), "Content-Type: text/html"), "allow", `200 {"allowed":true`},
+	} {
+		if got := summary(s.do(c.r)); !strings.HasPrefix(got, c.want) || counted != c.route+" "+c.want[:3] {
+			t.Errorf("%s %s: got %q, counted as %q; want %q on route %s", c.r.Method, c.r.URL, got, counted, c.want, c.route)
+		}
+	}
+	s.cfg.Envoy = nil
+	if s.Server = New(s.cfg); s.do(newRequest("POST", "/json", "over")).Code != http.StatusNotFound {
+		t.Error("/json exists without Config.Envoy")
+	}
+}
+
+// pipeListener accepts connections in memory, so that tests can use synctest's clock.
+type pipeListener struct {
+	conns chan net.Conn
+	once  sync.Once
+}
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l.conns; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+func (l *pipeListener) Close() error { l.once.Do(func() { close(l.conns) }); return nil }
+func (*pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+// listen serves s until the test ends, and returns a function that opens a connection.
+func (s *testServer) listen(t *testing.T) (dial func() net.Conn) {
+	t.Helper()
+	l := &pipeListener{conns: make(chan net.Conn)}
+	go func() {
+		if err := s.Server.Serve(l); err != nil {
+			t.Error(err)
+		}
+	}()
+	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
+	return func() net.Conn {
+		client, server := net.Pipe()
+		l.conns <- server
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+}
+
+// exchange sends text, and returns the reply's status, or "closed", with the time that it took.
+func exchange(conn net.Conn, text string) string {
+	start := time.Now()
+	go func() { _, _ = io.WriteString(conn, text) }()
+	reply, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return fmt.Sprint("closed after ", time.Since(start))
+	}
+	_, _ = io.Copy(io.Discard, reply.Body)
+	return fmt.Sprint(reply.StatusCode, " after ", time.Since(start))
+}
+
+// rawForwardAuth returns the start of a forward-auth request for GET path, without the empty line.
+func rawForwardAuth(version, path string) string {
+	return "GET /v1/forward-auth?client=address HTTP/" + version + "\r\nHost: a\r\nX-Forwarded-For: 192.0.2.7\r\nX-Forwarded-Method: GET\r\nX-Forwarded-Uri: " + path + "\r\n"
+}
+
+func TestConnections(t *testing.T) {
+	const post, health = "POST /v1/check HTTP/1.1\r\nHost: a\r\n", "GET /healthcheck HTTP/1.1\r\nHost: a\r\n"
+	padding := func(total int) string { return "X: " + strings.Repeat("x", total-len(health)-7) + "\r\n\r\n" }
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestServer(t)
+		s.commandTimeout.Store(int64(10 * time.Second))
+		dial := s.listen(t)
+		for _, c := range []struct{ name, text, want string }{
+			{"no request", "", "closed after 10s"},
+			{"half of the headers", post, "closed after 10s"},
+			{"half of the body", post + "Content-Length: 9\r\n\r\n{", "408 after 10s"},
+			{"a large body is announced", post + "Content-Length: 65537\r\n\r\n", "413 after 0s"},
+			{"a large chunk", post + "Transfer-Encoding: chunked\r\n\r\n20000\r\n" + strings.Repeat(" ", maxBody+1), "413 after 0s"},
+			{"a bad chunk", post + "Transfer-Encoding: chunked\r\n\r\nx\r\n", "400 after 0s"},
+			{"a wrong password", post + "Authorization: x\r\nContent-Length: 9\r\n\r\n", "401 after 0s"},
+			{"the largest headers", health + padding(maxHeaders), "200 after 0s"},
+			{"larger headers", health + padding(maxHeaders+1), "431 after 500ms"}, // the reply ends when net/http closes
+			{"OPTIONS *", "OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n", "404 after 0s"},
+			{"forward-auth, missing body", rawForwardAuth("1.1", "/") + "Content-Length: 9\r\n\r\n", "200 after 0s"},
+			{"forward-auth, missing body in HTTP/1.0", rawForwardAuth("1.0", "/") + "Connection: keep-alive\r\nContent-Length: 9\r\n\r\n", "200 after 0s"},
+			{"forward-auth, missing chunks", rawForwardAuth("1.1", "/") + "Transfer-Encoding: chunked\r\n\r\n", "200 after 0s"},
+			{"the first turn", rawForwardAuth("1.1", "/queue") + "\r\n", "200 after 0s"},
+			{"a turn beyond both timeouts", rawForwardAuth("1.1", "/queue") + "\r\n", "200 after 1m0s"},
+		} {
+			if got := exchange(dial(), c.text); got != c.want {
+				t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+			}
+		}
+
+		conn := dial()
+		exchange(conn, health+"\r\n")
+		<-time.After(2 * time.Hour)
+		s.commandTimeout.Store(int64(3 * time.Second))
+		if got := exchange(conn, post); got != "closed after 3s" {
+			t.Errorf("an idle connection with a new timeout: %s", got)
+		}
+
+		conn = dial()
+		_, _ = io.WriteString(conn, health+"\r\n")
+		<-time.After(6 * time.Second)
+		if _, err := conn.Read(make([]byte, 1)); err == nil {
+			t.Error("a reply outlasted the write timeout")
+		}
+	})
+}
+
+func TestShutdown(t *testing.T) {
+	for drain, want := range map[time.Duration]string{time.Hour: "200 after 1m0s", time.Second: "closed after 1s"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTestServer(t)
+			conn, request := s.listen(t)(), rawForwardAuth("1.1", "/queue")+"\r\n"
+			exchange(conn, request)
+			reply := make(chan string, 1)
+			go func() { reply <- exchange(conn, request) }()
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), drain)
+			defer cancel()
+			err := s.Shutdown(ctx)
+			if got := <-reply; got != want || errors.Is(err, context.DeadlineExceeded) != (drain == time.Second) {
+				t.Errorf("with %s to drain: got %s and %v, want %s", drain, got, err, want)
+			}
+		})
+	}
+}
+
+// discard is a ResponseWriter that keeps nothing.
+type discard http.Header
+
+func (d discard) Header() http.Header       { return http.Header(d) }
+func (discard) Write(p []byte) (int, error) { return len(p), nil }
+func (discard) WriteHeader(int)             {}
+
+// BenchmarkHandler measures what each route adds to the work of net/http.
+func BenchmarkHandler(b *testing.B) {
+	for _, c := range []struct{ name, target, body string }{
+		{"allow", "/v1/allow", `{"key":"user:42","limit":1000000000,"window":"1s"}`},
+		{"check", "/v1/check", `{"client":"alice","endpoint":"GET /many"}`},
+		{"forward-auth", "/v1/forward-auth?client=address", ""},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			s, w, body := newTestServer(b), discard{}, strings.NewReader(c.body)
+			r := newRequest("POST", c.target, c.body, visitor("GET", "/many")...)
+			if got := s.do(r); got.Code != http.StatusOK {
+				b.Fatal(summary(got))
+			}
+			r.Body = io.NopCloser(body)
+			b.ReportAllocs()
+			for b.Loop() {
+				body.Reset(c.body)
+				clear(w)
+				s.ServeHTTP(w, r)
+			}
+		})
+	}
+}
