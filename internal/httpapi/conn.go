@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"net"
+	"net/http"
+	"sync"
 	"time"
 )
 
@@ -16,6 +18,24 @@ func deadline(timeout time.Duration) time.Time {
 		return time.Time{}
 	}
 	return now().Add(timeout)
+}
+
+// closeUnusedOnShutdown makes server.Shutdown close the connections that have not sent a request yet,
+// such as the spare ones of a proxy. Otherwise it would wait five seconds for them.
+func closeUnusedOnShutdown(server *http.Server) {
+	var unused sync.Map
+	server.ConnState = func(conn net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			unused.Store(conn, nil)
+		} else {
+			unused.Delete(conn)
+		}
+	}
+	server.RegisterOnShutdown(func() {
+		for conn := range unused.Range {
+			_ = conn.(net.Conn).Close() // the connection may be closed already
+		}
+	})
 }
 
 // timedListener returns each connection as a timedConn.

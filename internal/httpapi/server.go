@@ -92,6 +92,7 @@ func New(cfg Config) *Server {
 		IdleTimeout:                  -1,                // closing would race with a proxy's next request
 		ErrorLog:                     slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
 	}
+	closeUnusedOnShutdown(s.http)
 	return s
 }
 
