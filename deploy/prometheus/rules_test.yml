@@ -90,7 +90,7 @@ tests:
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="b",door="http"}', values: "0+7x60" }
       - { series: 'rlserver_conversions_total{job="rlserver",instance="b"}', values: "0+600x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="200"}', values: "0+500x60" }
-      - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="401"}', values: "0+100x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="403"}', values: "0+100x60" }
       - { series: 'process_open_fds{job="rlserver",instance="b"}', values: "90x60" }
       - { series: 'process_max_fds{job="rlserver",instance="b"}', values: "100x60" }
     promql_expr_test:

@@ -81,6 +81,21 @@ func TestProtectedMode(t *testing.T) {
 	}
 }
 
+func TestReloadKeepsProxyAddressesProtected(t *testing.T) {
+	for _, flag := range []string{"--http-addr", "--grpc-addr"} {
+		acl := servertest.WriteFile(t, "acl", "user app on >pw ~* +@decide\n")
+		cfg, err := Parse([]string{flag, ":0", "--acl-file", acl}, environ(nil), io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		users := NewUsers(cfg)
+		servertest.ReplaceFile(t, acl, []byte("user default on nopass ~* +@decide\n"))
+		if _, err := users.Reload(); err == nil || !strings.Contains(err.Error(), flag+" :0 would be open") || !users.Current().Protected() {
+			t.Errorf("%s: got %v", flag, err)
+		}
+	}
+}
+
 func TestRedirectNeedsCluster(t *testing.T) {
 	_, err := Parse([]string{"--redirect"}, environ(nil), io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "--redirect needs --cluster-secret-file") {
