@@ -17,7 +17,7 @@ type envoyHandlers struct {
 }
 
 // export responds with the YAML documents of all domains, which apply accepts. If the node cannot
-// reach a majority, it responds with its own copy, which is the one that it decides by.
+// reach a majority, it responds with its own copy, which it also uses for decisions.
 func (h envoyHandlers) export(w http.ResponseWriter, r *http.Request) error {
 	set, err := wait(r.Context(), h.domains.Latest)
 	if err != nil {
@@ -42,6 +42,10 @@ func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
 	latest, err := wait(r.Context(), h.domains.Latest)
 	if err != nil {
 		return err
+	}
+	// The store checks the size too, but a dry run does not reach it.
+	if err := latest.Replace(domains, put.keep, 0).CheckSize(); err != nil {
+		return problemf(http.StatusBadRequest, "%w", err)
 	}
 	c := latest.Diff(domains, put.keep)
 	changes := len(c.Added) + len(c.Changed) + len(c.Deleted)

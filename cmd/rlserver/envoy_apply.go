@@ -52,7 +52,7 @@ type domainApplier struct {
 
 // applyDomains runs `rlserver envoy apply`.
 func applyDomains(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) (err error) {
-	a := domainApplier{server: adminClient{resource: envoyResource}, sh: sh, stderr: stderr}
+	a := domainApplier{server: adminClient{resource: envoyResource()}, sh: sh, stderr: stderr}
 	fs := flag.NewFlagSet("rlserver envoy apply", flag.ContinueOnError)
 	a.server.flags(fs)
 	a.opts.flags(fs, "keep the domains that the files do not name")

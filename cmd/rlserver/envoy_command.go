@@ -67,7 +67,7 @@ Example:
 
 // exportDomains runs `rlserver envoy export`.
 func exportDomains(ctx context.Context, args []string, sh shell) error {
-	server := adminClient{resource: envoyResource}
+	server := adminClient{resource: envoyResource()}
 	fs := flag.NewFlagSet("rlserver envoy export", flag.ContinueOnError)
 	server.flags(fs)
 	words, err := parsePoliciesFlags(fs, args, envoyExportUsage, sh.stdout)

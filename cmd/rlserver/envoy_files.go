@@ -39,8 +39,7 @@ func readDomainFiles(paths []string, stdin io.Reader) (files []domainFile, err e
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
 			if size += len(text); size+len(files)*len(yamldoc.End) > envoyconfig.MaxBytes {
-				return nil, fmt.Errorf("with %s, the files are longer than %d bytes, the server's limit for one request: "+
-					"apply some domains at a time with --keep", name, envoyconfig.MaxBytes)
+				return nil, fmt.Errorf("with %s, the files are longer than %d bytes, the server's limit for all domains together", name, envoyconfig.MaxBytes)
 			}
 			files = append(files, domainFile{name, string(text)})
 		}

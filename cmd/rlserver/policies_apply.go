@@ -40,7 +40,7 @@ Examples:
 
 // applyPolicies runs `rlserver policies apply`.
 func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer) error {
-	server := adminClient{resource: policiesResource}
+	server := adminClient{resource: policiesResource()}
 	fs := flag.NewFlagSet("rlserver policies apply", flag.ContinueOnError)
 	server.flags(fs)
 	var opts applyOptions

@@ -24,10 +24,8 @@ type resource struct {
 	items string // what the set holds, for messages
 }
 
-var (
-	policiesResource = resource{"/v1/policies", "policies"}
-	envoyResource    = resource{"/v1/envoy", "domains"}
-)
+func policiesResource() resource { return resource{"/v1/policies", "policies"} }
+func envoyResource() resource    { return resource{"/v1/envoy", "domains"} }
 
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {

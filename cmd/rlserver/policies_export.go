@@ -29,7 +29,7 @@ const policyPage = 1000
 // exportPolicies runs `rlserver policies export`. It prints nothing unless it has fetched all
 // policies.
 func exportPolicies(ctx context.Context, args []string, sh shell) error {
-	server := adminClient{resource: policiesResource}
+	server := adminClient{resource: policiesResource()}
 	fs := flag.NewFlagSet("rlserver policies export", flag.ContinueOnError)
 	server.flags(fs)
 	format := fs.String("format", "yaml", "`format` of the output: yaml or json")

@@ -84,9 +84,10 @@ func (quietNode) Ready() error { return nil }
 
 func (quietNode) Live() error { return nil }
 
-// policyHost holds the policies and the URL of a test admin server.
+// policyHost holds the policies, the domains and the URL of a test admin server.
 type policyHost struct {
 	policies *memoryPolicies
+	domains  *memoryDomains
 	url      string
 }
 
@@ -94,10 +95,10 @@ type policyHost struct {
 // and access authenticates users.
 func hostPolicies(t *testing.T, security *tls.Config, access func(user, password string) admin.Visitor) *policyHost {
 	t.Helper()
-	h := &policyHost{policies: &memoryPolicies{view: &policy.View{}}}
+	h := &policyHost{policies: &memoryPolicies{view: &policy.View{}}, domains: &memoryDomains{}}
 	server, err := admin.New(admin.Config{
 		Node: quietNode{}, Now: func() int64 { return time.Now().UnixNano() }, Log: slog.New(slog.DiscardHandler),
-		Policies: h.policies, Access: access,
+		Policies: h.policies, Domains: h.domains, Access: access,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -12,30 +12,41 @@ import (
 	"github.com/rlserver/rlserver/internal/yamldoc"
 )
 
-// place is a kind of mapping in a document.
-type place struct {
-	name  string   // for messages
-	words []string // the names of its fields
-}
+// place is a kind of mapping in a document. Its value is its name in messages.
+type place string
 
-var (
-	inDocument   = place{"a document", []string{"domain", "descriptors", "charge", "shadow", "headers", "on_error"}}
-	inDescriptor = place{"a descriptor", []string{
-		"key", "value", "descriptors", "rate_limit", "shadow_mode", "quota_mode", "share_threshold",
-		"detailed_metric", "value_to_metric", "metadata",
-	}}
-	inRateLimit = place{"rate_limit", []string{"unit", "requests_per_unit", "unlimited", "name", "replaces", "unit_multiplier", "algo", "burst"}}
-	inReplaces  = place{"an item of replaces", []string{"name"}}
+const (
+	inDocument   place = "a document"
+	inDescriptor place = "a descriptor"
+	inRateLimit  place = "rate_limit"
+	inReplaces   place = "an item of replaces"
 )
+
+// words returns the names of the place's fields.
+func (in place) words() []string {
+	switch in {
+	case inDocument:
+		return []string{"domain", "descriptors", "charge", "shadow", "headers", "on_error"}
+	case inDescriptor:
+		return []string{
+			"key", "value", "descriptors", "rate_limit", "shadow_mode", "quota_mode", "share_threshold",
+			"detailed_metric", "value_to_metric", "metadata",
+		}
+	case inRateLimit:
+		return []string{"unit", "requests_per_unit", "unlimited", "name", "replaces", "unit_multiplier", "algo", "burst"}
+	default:
+		return []string{"name"}
+	}
+}
 
 // placeOf returns the place in which a word is a field, or false for an unknown word.
 func placeOf(word string) (place, bool) {
 	for _, in := range []place{inDescriptor, inRateLimit, inDocument} {
-		if slices.Contains(in.words, word) {
+		if slices.Contains(in.words(), word) {
 			return in, true
 		}
 	}
-	return place{}, false
+	return "", false
 }
 
 // field is one key of a mapping with its value. The zero value is an absent field.
@@ -51,16 +62,16 @@ func (f field) given() bool { return f.value != nil && !yamldoc.IsNull(f.value) 
 // readFields returns the fields of a mapping by name. Like envoyproxy/ratelimit, it refuses an
 // unknown word, ignores a word of another place, and takes the last value of a repeated word.
 func (r *report) readFields(mapping *yaml.Node, in place) map[string]field {
-	if !r.isMapping(mapping, in.name) {
+	if !r.isMapping(mapping, string(in)) {
 		return nil
 	}
-	fields := make(map[string]field, len(mapping.Content)/2)
+	fields, words := make(map[string]field, len(mapping.Content)/2), in.words()
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		f := field{word: pair[0].Value, line: pair[0].Line, value: pair[1]}
-		if !slices.Contains(in.words, f.word) {
+		if !slices.Contains(words, f.word) {
 			r.checkIgnored(f, in)
 			if home, known := placeOf(f.word); known {
-				r.warnf(f.line, "%s is ignored in %s: it is a field of %s", f.word, in.name, home.name)
+				r.warnf(f.line, "%s is ignored in %s: it is a field of %s", f.word, in, home)
 			}
 			continue
 		}
@@ -79,10 +90,10 @@ func (r *report) checkIgnored(f field, in place) {
 	}
 	if _, known := placeOf(f.word); !known {
 		hint := ""
-		if near := input.Nearest(f.word, in.words...); near != "" {
+		if near := input.Nearest(f.word, in.words()...); near != "" {
 			hint = "; did you mean " + near + "?"
 		}
-		r.failf(f.line, "%s is not a field of %s; the fields are %s%s", quote(f.word), in.name, strings.Join(in.words, ", "), hint)
+		r.failf(f.line, "%s is not a field of %s; the fields are %s%s", quote(f.word), in, strings.Join(in.words(), ", "), hint)
 	}
 	switch f.word {
 	case "descriptors":

@@ -12,7 +12,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// MaxBytes is the size limit of the documents in one request to the server.
+// MaxBytes is the size limit of all domains together, and so of one request to the server.
 const MaxBytes = 4 << 20
 
 // noDomains is the document that configures no domain. An empty text is refused instead, because it

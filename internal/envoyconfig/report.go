@@ -59,7 +59,7 @@ func describe(value *yaml.Node) string {
 }
 
 // quote cuts text to 64 characters and quotes it. It escapes everything but ASCII, so that
-// characters that look alike can be told apart.
+// characters that look alike differ in the message.
 func quote(text string) string {
 	short := fmt.Sprintf("%.64s", text)
 	if len(short) < len(text) {
