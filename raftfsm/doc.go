@@ -1,5 +1,5 @@
-// Package raftfsm replicates the cluster's policies, members and slot owners with Raft. Buckets are
-// not part of this state.
+// Package raftfsm replicates the cluster's policies, Envoy domains, members and slot owners with
+// Raft. Buckets are not part of this state.
 //
 // FSM is the state machine: it applies each Command in the Raft log and publishes an immutable
 // View. Node runs Raft on a cluster member. Follower keeps a read-only copy of the state on a

@@ -32,7 +32,8 @@ watch shows the progress of slot moves, and exits when none are left.
   --cert, --key    client certificate and key, for a member with --tls-ca
 
 recover repairs a cluster that has permanently lost a majority of its voters.
-It makes one node the only voter of a new cluster, with that node's policies.
+It makes one node the only voter of a new cluster, with that node's policies
+and Envoy domains.
 
   1. Choose the surviving node with the highest "applied" in RL.CLUSTER.STATUS.
   2. Stop all nodes. A node that keeps running stays in the old cluster.

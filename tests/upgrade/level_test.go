@@ -37,10 +37,13 @@ func newPolicies() (all []string) {
 	return all
 }
 
+// someDomain is a configuration for Envoy. Storing it needs feature level 5.
+const someDomain = "domain: shop\ndescriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 5}}]\n"
+
 // testLevel upgrades a cluster with an old and a new gateway from feature level 3 (the features of
-// the last release) to 4 (those of the current code). New features must be refused while a member is
-// old, and new kinds of policy also while an old gateway is connected. After the first use of a new
-// feature, an old binary must not start as a member.
+// the last release) to 4, and then to 5. New features must be refused while a member is old, and new
+// kinds of policy also while an old gateway is connected. After the first use of a new feature, an
+// old binary must not start as a member.
 func testLevel(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -63,6 +66,7 @@ func testLevel(t *testing.T, bin binaries) {
 			checkRefused(t, n, "node "+name, newRequests()...)
 		}
 		checkPoliciesRefused(t, bin, through[0], "node "+name)
+		must(t, matches(through[0].http(t, http.MethodPut, "/v1/envoy", someDomain), "^400 .*node "+name+" is too old for Envoy domains"))
 	}
 
 	t.Log("an old leader")
@@ -73,7 +77,7 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("an old node joins a cluster of new nodes")
 	restart(t, bin.current, n1)
-	awaitStatus(t, n2, "feature_level", "4")
+	awaitStatus(t, n2, "feature_level", "5")
 	start(t, bin.released, n3)
 	settle(t, nodes)
 	checkOldMember("n3", n1, n2, newGateway)
@@ -130,10 +134,18 @@ func testLevel(t *testing.T, bin binaries) {
 	checkPolicies(t, []*node{oldGateway}, policies(t, n2))
 	chargeAll(t, oldGateway, buckets)
 
+	t.Log("the old gateway works without the Envoy domains, also after a restart")
+	eventually(t, func() error { return matches(n2.http(t, http.MethodPut, "/v1/envoy", someDomain), "^200 ") })
+	awaitStatus(t, n3, "feature_level_used", "5")
+	checkPolicies(t, []*node{oldGateway}, changePolicy(t, n1))
+	restart(t, bin.released, oldGateway)
+	chargeAll(t, oldGateway, buckets)
+
 	t.Log("a rollback after the first use")
 	stop(t, syscall.SIGTERM, n3)
-	checkCannotStart(t, bin.released, n3, newDirectory)
+	checkCannotStart(t, bin.released, n3, "this directory needs feature level 5: upgrade this node")
 	start(t, bin.current, n3)
+	must(t, matches(n3.http(t, http.MethodGet, "/v1/envoy", ""), "^200 OK"+regexp.QuoteMeta(someDomain)+"$"))
 	checkBuckets(t, nodes, buckets)
 }
 
@@ -149,6 +161,7 @@ func testRollback(t *testing.T, bin binaries) {
 	setPolicies(t, n, "current")
 	buckets := newBuckets(t, n, "plain", 10)
 	chargeAll(t, n, buckets)
+	must(t, matches(n.http(t, http.MethodPut, "/v1/envoy", "[]"), "^200 ")) // no domains, so no new feature
 	restart(t, bin.released, n)
 	checkBuckets(t, nodes, buckets)
 
@@ -157,7 +170,7 @@ func testRollback(t *testing.T, bin binaries) {
 	must(t, n.do(strings.Fields("RL.ALLOW reserved 10 366d ID a")...).Error())
 	reserved.allowed.Add(1)
 	stop(t, syscall.SIGTERM, n)
-	checkCannotStart(t, bin.released, n, newDirectory)
+	checkCannotStart(t, bin.released, n, "this directory needs feature level 4: upgrade this node")
 	start(t, bin.current, n)
 	checkBuckets(t, nodes, append(buckets, reserved))
 }
@@ -204,10 +217,7 @@ func matches(text, pattern string) error {
 	return nil
 }
 
-const (
-	tooOld       = " is too old for .*: upgrade it"
-	newDirectory = "this directory needs feature level 4: upgrade this node"
-)
+const tooOld = " is too old for .*: upgrade it"
 
 // checkRefused checks that n refuses each command with an error that says which process is too old
 // for it. old is that process, such as "node n1" or "gateway old".
@@ -227,19 +237,25 @@ func checkPoliciesRefused(t *testing.T, bin binaries, n *node, old string) {
 	checkRefused(t, n, old, newPolicies()...)
 
 	const policy = `{"name": "new", "tier": "new", "limit": 5, "window": "1m", "cost": "tokens"}`
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n.adminURL(t)+"/v1/policies/new", strings.NewReader(policy))
-	must(t, err)
-	response, err := http.DefaultClient.Do(request)
-	must(t, err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	must(t, err)
-	must(t, matches(response.Status+string(body), "^400 .*"+old+tooOld))
+	must(t, matches(n.http(t, http.MethodPut, "/v1/policies/new", policy), "^400 .*"+old+tooOld))
 
 	file := filepath.Join(t.TempDir(), "policies.yaml")
 	must(t, os.WriteFile(file, []byte("policies: ["+policy+"]\n"), 0o600))
 	out, err := exec.CommandContext(t.Context(), filepath.Join(bin.current, "rlserver"), "policies", "apply", "--keep", "--url", n.adminURL(t), file).CombinedOutput()
 	must(t, matches(fmt.Sprintf("%v: %s", err, out), "(?s)^exit status .*"+old+tooOld))
+}
+
+// http sends a request to the node's admin HTTP server, and returns the status followed by the body.
+func (n *node) http(t *testing.T, method, path, body string) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, n.adminURL(t)+path, strings.NewReader(body))
+	must(t, err)
+	response, err := http.DefaultClient.Do(request)
+	must(t, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	must(t, err)
+	return response.Status + string(text)
 }
 
 // checkCannotStart checks that the binary in bin exits with a message that matches pattern.
