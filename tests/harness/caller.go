@@ -51,7 +51,7 @@ func (s *Server) NewCaller(t *testing.T, protocol string, secure *tls.Config) *C
 func (c *Caller) Close() { c.client.CloseIdleConnections() }
 
 // Decide charges one unit to the key envoy:edge over HTTP, or in the domain edge over gRPC. It
-// returns the HTTP status, for gRPC the one that matches the call's code.
+// returns the HTTP status, or for gRPC the status that matches the code.
 func (c *Caller) Decide() (status int, err error) {
 	body := `{"key":"envoy:edge","limit":1000000000,"window":"1h"}`
 	if c.grpc { // one frame with the domain "edge" and a descriptor k=v
