@@ -111,7 +111,8 @@ func TestMetricsAreExported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := harness.StartServer(t, servertest.NewAuthority(t, "metrics").Files(t).Flags(false)...)
+	s := startForProxies(t, servertest.NewAuthority(t, "metrics").Files(t).Flags(false)...)
+	s.NewCaller(t, "grpc", nil).Expect(t, http.StatusOK) // replies and answers appear only after a call
 	c := harness.Dial(t, s.Addr, nil)
 	c.Expect(t, "RL.ALLOW", "-ERR") // the error metric appears only after an error
 	c.Expect(t, "RL.POLICY.SET p LIMIT 5 WINDOW 1h", ":")
