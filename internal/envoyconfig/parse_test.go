@@ -128,8 +128,9 @@ func TestRefusals(t *testing.T) {
 		withNode("key: k, value: 1") + "---\n" + withNode("key: k, value: '1'"): `line 7: key "k" with value "1" is at this level twice`,
 		nested(MaxDepth + 1):                                                    "line 2: descriptors are nested more than 32 levels deep",
 
-		withLimit(""):                                         "line 3: rate_limit needs a unit (second, minute, hour, day, week, month or year), or unlimited: true",
-		withLimit("unit: seconds"):                            `line 3: unit must be second, minute, hour, day, week, month or year, got "seconds"`,
+		withLimit(""):              "line 3: rate_limit needs a unit (second, minute, hour, day, week, month or year), or unlimited: true",
+		withLimit("unit: seconds"): `line 3: unit must be second, minute, hour, day, week, month or year, got "seconds"`,
+
 		withLimit("unit: day, requests_per_unit: -1"):         number + `"-1"`,
 		withLimit("unit: day, requests_per_unit: 1.5"):        number + `"1.5"`,
 		withLimit("unit: day, requests_per_unit: 4294967296"): number + `"4294967296"`,
