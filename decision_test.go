@@ -22,7 +22,7 @@ policies:
   - {name: streams, scope: streams, tier: llm, limit: 1, window: 1h, algo: concurrency}
 `
 
-// TestTransportsAgree runs one table through the Go API, the server's listener and a
+// TestTransportsAgree runs one table through the Go API, the RESP listener, the JSON API and a
 // redcon server. It does so on a standalone node, and on a gateway that forwards everything.
 func TestTransportsAgree(t *testing.T) {
 	type call func(s *Server, key string) (Decision, error)
@@ -61,7 +61,7 @@ func TestTransportsAgree(t *testing.T) {
 	long, inEU := strings.Repeat("x", 513), Request{Endpoint: "GET /page", Attrs: map[string]string{"region": "eu"}}
 	cases := []struct {
 		command string
-		call    call
+		call    call   // nil if the Go API has no such call
 		want    string // the start of the reply
 	}{
 		{"RL.ALLOW %s 10 365d PEEK", allow(tenPerYear, Peek()), "1 10 9 0 3153600000"},
@@ -69,6 +69,7 @@ func TestTransportsAgree(t *testing.T) {
 		{"RL.ALLOW %s 10 365d COST 11", allow(tenPerYear, Cost(11)), "0 10 1 -1 "},
 		{"RL.ALLOW %s 10 365d COST 5 ATMOST", allow(tenPerYear, Cost(5), AtMost()), "1 10 0 0 "},
 		{"RL.ALLOW %s 10 365d", allow(tenPerYear), "0 10 0 3153"},
+		{"RL.REFUND %s 3", nil, "3 3"},
 		{"RL.ALLOW %s 10 365d COST 0 ATMOST", allow(tenPerYear, Cost(0), AtMost()), "ERR ATMOST needs a COST"},
 		{"RL.ALLOW %s 100001 1h ALGO sliding-log", allow(Limit{Units: 100001, Window: time.Hour, Algorithm: limit.SlidingLog}), "ERR limit must be at most 100000"},
 		{"RL.ALLOW %s 1 1500us", allow(Limit{Units: 1, Window: 1500 * time.Microsecond}), "ERR window must be"},
@@ -77,6 +78,8 @@ func TestTransportsAgree(t *testing.T) {
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu`, check(inEU), "1 1 0 0 86400000 region"},
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu`, check(inEU), "0 1 0 86"},
 		{`RL.CHECK %s ENDPOINT "GET /page"`, check(Request{Endpoint: "GET /page"}), "1 3 0 0 "},
+		{"RL.REFUND %s 2 POLICY pages", nil, "2 2"},
+		{"RL.REFUND %s 2 POLICY none", nil, `ERR no policy is named "none"`},
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu ATMOST`, check(inEU, AtMost()), "ERR ATMOST needs a single scope"},
 		{"RL.CHECK %s TIER " + long, check(Request{Tier: long}), "ERR TIER must be 0 to 512 bytes, got 513"},
 		{`RL.CHECK %s ATTR "" x`, check(Request{Attrs: map[string]string{"": "x"}}), "ERR the name of an ATTR must be 1 to 64 bytes"},
@@ -98,7 +101,7 @@ func TestTransportsAgree(t *testing.T) {
 		{"RL.CHECK %s TIER llm", check(Request{Tier: "llm"}), "ERR ID is required"},
 	}
 
-	standalone, member := startServer(t, Options{Addr: anyPort}), startMember(t, "a", "--bootstrap-expect=1")
+	standalone, member := startServer(t, Options{Addr: anyPort, HTTPAddr: anyPort}), startMember(t, "a", "--bootstrap-expect=1")
 	for _, s := range []*Server{standalone, member} {
 		noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(testPolicies)))
 	}
@@ -106,13 +109,21 @@ func TestTransportsAgree(t *testing.T) {
 		servertest.Eventually(t, "the policies arrive", func() bool { return len(s.Policies()) == 4 })
 		module := serveRedcon(t, s.Handler(AccessDecide, nil))
 		for _, c := range cases {
-			for transport, got := range map[string]string{
-				"Go":       asReply(c.call(s, "go")),
+			replies := map[string]string{
+				"JSON":     postAsJSON(t, s.HTTPAddr(), fmt.Sprintf(c.command, "json")),
 				"listener": redisCLI(t, s.Addr(), fmt.Sprintf(c.command, "listener")),
 				"redcon":   redisCLI(t, module, fmt.Sprintf(c.command, "redcon")),
-			} {
-				if !strings.HasPrefix(got, c.want) {
-					t.Errorf("%s, %s, %.60s: got %q, want %q", mode, transport, c.command, got, c.want)
+			}
+			if c.call != nil {
+				replies["Go"] = asReply(c.call(s, "go"))
+			}
+			for transport, got := range replies {
+				want := c.want
+				if transport == "JSON" {
+					want = inJSONWords(want)
+				}
+				if !strings.HasPrefix(got, want) {
+					t.Errorf("%s, %s, %.60s: got %q, want %q", mode, transport, c.command, got, want)
 				}
 			}
 		}

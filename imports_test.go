@@ -178,7 +178,7 @@ func components() map[string]component {
 		},
 		".": {
 			imports: []string{"limit", "policy", "resp", "commands", "internal/decide", "internal/config", "internal/node"},
-			tests:   []string{"client", "internal/servertest"},
+			tests:   []string{"internal/access", "internal/httpapi", "client", "internal/servertest"},
 			why:     "it is the public API of internal/node, and does not reach past it",
 		},
 	}

@@ -93,6 +93,7 @@ func TestHandlerBesideOwnCommands(t *testing.T) {
 type expiringLease struct {
 	commands.Ownership
 	commands.Buckets
+	commands.PolicyBuckets
 	commands.Server
 
 	expired atomic.Bool
@@ -108,11 +109,23 @@ func (l *expiringLease) Decide([]byte, limit.Spec, limit.Request, int64) (limit.
 	return limit.Decision{Allowed: 1}, nil
 }
 
+func (l *expiringLease) DecideAll(_ []commands.PolicyAsk, _ limit.Request, _ int64, out []limit.Decision) (bool, error) {
+	l.expired.Store(true)
+	out[0] = limit.Decision{Allowed: 1}
+	return true, nil
+}
+
+func (l *expiringLease) Refund([]byte, int64, int64) (refunded, remaining int64, found bool, err error) {
+	l.expired.Store(true)
+	return 1, 1, true, nil
+}
+
 func TestNoReplyWithoutLease(t *testing.T) {
 	s, lease := startServer(t, Options{}), &expiringLease{}
+	noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(testPolicies)))
 	var err error
 	s.dispatcher, err = commands.New(commands.Config{
-		Ownership: lease, Buckets: lease, Server: lease, Users: commands.OpenUsers,
+		Ownership: lease, Buckets: lease, Server: lease, Users: commands.OpenUsers, Policies: s.node.Policies(), PolicyBuckets: lease,
 		Clock: s.node.Now, After: func(int64, func()) {}, Bounds: limit.DefaultBounds(), MaxKey: commands.DefaultMaxKey,
 	})
 	noError(t, err)
@@ -124,5 +137,17 @@ func TestNoReplyWithoutLease(t *testing.T) {
 	lease.expired.Store(false)
 	if got := asReply(s.Allow(t.Context(), "k", tenPerYear)); !strings.HasPrefix(got, want) {
 		t.Errorf("Allow: %s", got)
+	}
+
+	addr := serveHTTP(t, s.dispatcher.Engine())
+	for _, command := range []string{"RL.ALLOW k 1 1s", `RL.CHECK c ENDPOINT "GET /page"`, "RL.REFUND k 1"} {
+		lease.expired.Store(false)
+		if got := postAsJSON(t, addr, command); !strings.HasPrefix(got, "503 "+want) {
+			t.Errorf("%s in JSON: %s", command, got)
+		}
+	}
+	lease.expired.Store(false)
+	if got := forwardAuth(t, addr, "/page"); !strings.HasPrefix(got, "503 "+want) {
+		t.Errorf("forward-auth: %s", got)
 	}
 }

@@ -68,7 +68,7 @@ func startMember(t *testing.T, name, findCluster string) *Server {
 
 func startGateway(t *testing.T, member *Server) *Server {
 	t.Helper()
-	return startServer(t, Options{Addr: anyPort, Flags: clusterFlags(t, "--role=gateway", "--join="+member.BusAddr())})
+	return startServer(t, Options{Addr: anyPort, HTTPAddr: anyPort, Flags: clusterFlags(t, "--role=gateway", "--join="+member.BusAddr())})
 }
 
 func expectRemaining(t *testing.T, s *Server, key string, want int64) {
