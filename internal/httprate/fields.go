@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Decision holds what a response says about a decision.
+// Decision holds the parts of a decision that response headers report.
 type Decision struct {
 	Allowed   bool
 	Policy    string
