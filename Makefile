@@ -23,8 +23,8 @@ help: ## show this list
 	@awk 'BEGIN { FS = ":.*## " } /^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: run
-run: build ## build and start one node (pass flags with ARGS='--addr 127.0.0.1:7400')
-	@exec bin/rlserver $(ARGS)
+run: build ## build and start one node, with HTTP on port 9379 and gRPC on 10379 (pass flags with ARGS='--addr 127.0.0.1:7400')
+	@exec scripts/run 9379 10379 $(ARGS)
 
 .PHONY: cluster
 cluster: build ## build and start a three-node cluster in the background

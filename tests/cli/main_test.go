@@ -1,4 +1,4 @@
-// Package cli_test tests the command line: help, version and rlserver check.
+// Package cli_test tests the command line: help, version, rlserver check and the flags of make run.
 package cli_test
 
 import (

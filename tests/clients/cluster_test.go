@@ -100,17 +100,25 @@ func startCluster(t *testing.T, flags ...string) []string {
 	var ports []string
 	for n := range clusterNodes {
 		ports = append(ports, strconv.Itoa(port+n))
+		if _, body := servertest.HTTPGet(t, fmt.Sprintf("http://127.0.0.1:%d/healthcheck", port+2000+n), "", ""); body != "OK" {
+			t.Errorf("the HTTP listener of node %d answered %q, want OK", n+1, body)
+		}
+		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+3000+n))
+		if err != nil {
+			t.Fatalf("the gRPC listener of node %d: %v", n+1, err)
+		}
+		conn.Close()
 	}
 	return ports
 }
 
-// clusterPort returns a base port for which the client, HTTP (+1,000) and bus (+10,000) ports of
-// all nodes are free. All of them are below the ephemeral port range.
+// clusterPort returns a base port for which the client, admin (+1,000), HTTP (+2,000), gRPC (+3,000)
+// and bus (+10,000) ports of all nodes are free. All of them are below the ephemeral port range.
 func clusterPort(t *testing.T) int {
 	t.Helper()
 	for range 100 {
 		port := 12_000 + 10*rand.IntN(800)
-		if allFree(port) && allFree(port+1000) && allFree(port+10_000) {
+		if allFree(port) && allFree(port+1000) && allFree(port+2000) && allFree(port+3000) && allFree(port+10_000) {
 			return port
 		}
 	}
