@@ -1,0 +1,162 @@
+package proxies_test
+
+import (
+	"encoding/base64"
+	"net/http"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+// examplePassword is the password of the user proxy in the configurations of nginx and Caddy.
+const examplePassword = "change-me"
+
+func TestNginxAndCaddy(t *testing.T) {
+	t.Parallel()
+	for _, p := range []proxy{nginx(), caddy()} {
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			servertest.Need(t, p.probe...)
+			node := startNode(t, servertest.FreeAddr(t), examplePassword)
+			s := p.start(t, node.HTTPAddr)
+			checkDecisions(t, s)
+
+			t.Run("rlserver hangs", func(t *testing.T) {
+				node.Signal(t, syscall.SIGSTOP)
+				defer node.Signal(t, syscall.SIGCONT)
+				servertest.Eventually(t, "a request passes", func() bool { return s.send(t, request{line: "GET /login"}).passed() })
+				checkOpen(t, s)
+			})
+			s.expect(t, request{line: "GET /login"}, http.StatusTooManyRequests)
+
+			node.Stop(t)
+			t.Run("rlserver is down", func(t *testing.T) { checkOpen(t, s) })
+
+			startNode(t, node.HTTPAddr, "another-password")
+			t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, s) })
+		})
+	}
+}
+
+func TestTraefik(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, traefik().probe...)
+	gateway, node := startGateway(t)
+	s := traefik().start(t, gateway.HTTPAddr)
+	checkDecisions(t, s)
+
+	t.Run("the gateway hangs", func(t *testing.T) {
+		gateway.Signal(t, syscall.SIGSTOP)
+		answered := make(chan response, 1)
+		go func() {
+			got, _ := s.try(request{line: "GET /login"}) // an error leaves the status 0
+			answered <- got
+		}()
+		servertest.Always(t, 500*time.Millisecond, "Traefik waits", func() bool { return len(answered) == 0 })
+		gateway.Signal(t, syscall.SIGCONT)
+		if got := <-answered; got.status != http.StatusTooManyRequests {
+			t.Errorf("got %d %s, want 429", got.status, got.body)
+		}
+	})
+
+	node.Stop(t)
+	t.Run("the cluster is down", func(t *testing.T) {
+		if got := s.send(t, request{line: "GET /pages/1"}); !got.passed() {
+			t.Errorf("got %d %s, want the application's response", got.status, got.body)
+		}
+	})
+
+	gateway.Stop(t)
+	t.Run("the gateway is down", func(t *testing.T) { s.expect(t, request{line: "GET /pages/1"}, http.StatusInternalServerError) })
+
+	startNode(t, gateway.HTTPAddr, "another-password")
+	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, s) })
+}
+
+// TestFailClosed makes the changes that the comments in the configurations describe.
+func TestFailClosed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		proxy  proxy
+		delete string
+		status int
+	}{
+		{nginx(), "error_page 502 503 504 = @open;", http.StatusInternalServerError},
+		{caddy(), " 127.0.0.1:8081", http.StatusServiceUnavailable},
+	} {
+		t.Run(c.proxy.name, func(t *testing.T) {
+			servertest.Need(t, c.proxy.probe...)
+			s := c.proxy.start(t, servertest.FreeAddr(t), c.delete, "")
+			if got := s.send(t, request{line: "GET /pages/1"}); got.status != c.status && got.status != http.StatusBadGateway {
+				t.Errorf("got %d %s, want %d or 502", got.status, got.body, c.status)
+			}
+		})
+	}
+}
+
+// TestNginxDenyRule checks that a 403 of nginx itself does not become a 429.
+func TestNginxDenyRule(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, nginx().probe...)
+	s := nginx().start(t, servertest.FreeAddr(t), "location / {", "location / { deny all;")
+	s.expect(t, request{line: "GET /pages/1"}, http.StatusForbidden)
+}
+
+// checkOpen checks that a visitor without units reaches the application.
+func checkOpen(t *testing.T, s *site) {
+	t.Helper()
+	for range 2 {
+		got := s.send(t, request{line: "POST /login", body: "user=ada"})
+		if got.status != http.StatusOK || got.app.Body != "user=ada" {
+			t.Errorf("got %d %s, want the application's response", got.status, got.body)
+		}
+		expectNoLimits(t, s, got)
+	}
+}
+
+// checkWrongPassword checks that the proxy neither fails open nor asks visitors to log in, and that
+// a visitor's own password does not reach rlserver.
+func checkWrongPassword(t *testing.T, s *site) {
+	t.Helper()
+	for _, headers := range [][]string{nil, {basic("ops:ops-secret")}} {
+		got := s.expect(t, request{line: "GET /pages/1", headers: headers}, http.StatusInternalServerError)
+		if challenge := got.header.Get("WWW-Authenticate"); challenge != "" {
+			t.Errorf("the visitor got the challenge %q", challenge)
+		}
+	}
+}
+
+func basic(credentials string) string {
+	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
+}
+
+func limitHeaders() []string {
+	return []string{"RateLimit", "RateLimit-Policy", "X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"}
+}
+
+func expectNoLimits(t *testing.T, s *site, got response) {
+	t.Helper()
+	for _, name := range append(limitHeaders(), "Retry-After") {
+		if values := s.limits(got).Values(name); len(values) > 0 {
+			t.Errorf("%s is %q, want no such header", name, values)
+		}
+	}
+}
+
+// expectLimits checks that each header of rlserver arrived once, and describes the policy.
+func expectLimits(t *testing.T, s *site, got response, policy, limit string) {
+	t.Helper()
+	h := s.limits(got)
+	for _, name := range limitHeaders() {
+		if len(h.Values(name)) != 1 || h.Get(name) == "" || strings.Contains(h.Get(name), "{") {
+			t.Errorf("%s is %q, want one value from rlserver", name, h.Values(name))
+		}
+	}
+	if !strings.HasPrefix(h.Get("RateLimit-Policy"), strconv.Quote(policy)) || h.Get("X-RateLimit-Limit") != limit {
+		t.Errorf("got the headers %v, want policy %s with limit %s", h, policy, limit)
+	}
+}

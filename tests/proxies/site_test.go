@@ -1,0 +1,206 @@
+package proxies_test
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+// proxy describes how to run the configuration in one folder of examples/proxies.
+type proxy struct {
+	name      string   // of the folder
+	probe     []string // the program, and the argument that prints its version
+	args      []string
+	failsOpen bool
+}
+
+func nginx() proxy {
+	return proxy{
+		name: "nginx", probe: []string{"nginx", "-v"}, failsOpen: true,
+		// Without a master process, no worker can outlive the test.
+		args: []string{"-p", ".", "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off; master_process off; pid nginx.pid;"},
+	}
+}
+
+func caddy() proxy {
+	return proxy{name: "caddy", probe: []string{"caddy", "version"}, args: []string{"run", "--config", "Caddyfile"}, failsOpen: true}
+}
+
+func traefik() proxy {
+	return proxy{name: "traefik", probe: []string{"../../.cache/traefik/bin/traefik", "version"}, args: []string{"--configFile=traefik.yml"}}
+}
+
+// site is a running proxy with an application behind it.
+type site struct {
+	proxy
+
+	addr string
+}
+
+// start runs the proxy until the test ends. limiter is the address of rlserver's HTTP listener.
+// edits are pairs of old and new text, for a test of a change to the configuration.
+func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
+	t.Helper()
+	app := httptest.NewServer(http.HandlerFunc(application))
+	t.Cleanup(app.Close)
+	s, dir := &site{p, servertest.FreeAddr(t)}, t.TempDir()
+	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }
+	p.copyFiles(t, dir, strings.NewReplacer(append(edits,
+		":8080", port(s.addr), ":8081", port(servertest.FreeAddr(t)), ":9000", port(app.Listener.Addr().String()), ":9379", port(limiter),
+		"/var/log/nginx", dir, "/etc/traefik", dir,
+	)...))
+
+	program, err := exec.LookPath(p.probe[0])
+	if err == nil {
+		program, err = filepath.Abs(program)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log bytes.Buffer
+	t.Cleanup(func() { // runs after the process has exited
+		if t.Failed() {
+			t.Logf("the log of %s:\n%s", p.name, &log)
+		}
+	})
+	cmd := exec.Command(program, p.args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir}, &log, &log
+	servertest.Start(t, cmd)
+	servertest.Eventually(t, p.name+" has loaded its routes", func() bool {
+		r, err := s.try(request{line: "GET /"})
+		return err == nil && r.status != http.StatusNotFound
+	})
+	return s
+}
+
+func (p proxy) copyFiles(t *testing.T, dir string, replacer *strings.Replacer) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join("../../examples/proxies", p.name, "*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		servertest.ReplaceFile(t, filepath.Join(dir, filepath.Base(file)), []byte(replacer.Replace(string(text))))
+	}
+}
+
+// received is a request as the application saw it.
+type received struct {
+	Line, Body string
+	Header     http.Header
+}
+
+// application answers with the request that it received. The status is 403 for the path /private.
+func application(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	if r.URL.Path == "/private" {
+		w.WriteHeader(http.StatusForbidden)
+	}
+	if err := json.NewEncoder(w).Encode(received{r.Method + " " + r.RequestURI, string(body), r.Header}); err != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// request is a visitor's request. It is sent as written, because net/http would correct it.
+type request struct {
+	line    string // the method and the target
+	headers []string
+	body    string
+	host    string // shop.example if empty
+	from    string // the visitor's address; 127.0.0.1 if empty
+}
+
+type response struct {
+	status int
+	header http.Header
+	body   string
+	app    received // empty if the application did not answer
+}
+
+func (r response) passed() bool { return r.app.Line != "" }
+
+func (s *site) try(r request) (response, error) {
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(r.from)}}
+	conn, err := dialer.Dial("tcp", s.addr)
+	if err != nil {
+		return response{}, err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(servertest.Timeout)); err != nil {
+		return response{}, err
+	}
+	if r.host == "" {
+		r.host = "shop.example"
+	}
+	head := append([]string{r.line + " HTTP/1.1", "Host: " + r.host, fmt.Sprint("Content-Length: ", len(r.body))}, r.headers...)
+	// A proxy may answer and close the connection before it has read an oversized request.
+	_, _ = io.WriteString(conn, strings.Join(head, "\r\n")+"\r\n\r\n"+r.body)
+	reply, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return response{}, err
+	}
+	defer reply.Body.Close()
+	body, _ := io.ReadAll(reply.Body) // for the same reason, a refusal may be cut short
+	got := response{status: reply.StatusCode, header: reply.Header, body: string(body)}
+	_ = json.Unmarshal(body, &got.app) // only the application sends this form
+	return got, nil
+}
+
+// send sends a request once.
+func (s *site) send(t *testing.T, r request) response {
+	t.Helper()
+	got, err := s.try(r)
+	if err != nil {
+		t.Fatalf("%.80s: %v", r.line, err)
+	}
+	return got
+}
+
+// decided sends a request that a policy matches. On a busy machine, the proxy may time out and
+// fail open, so decided repeats the request until it is counted or refused.
+func (s *site) decided(t *testing.T, r request) (got response) {
+	t.Helper()
+	servertest.Eventually(t, fmt.Sprintf("%.80s is counted or refused", r.line), func() bool {
+		got = s.send(t, r)
+		return !s.failsOpen || !got.passed() || s.limits(got).Get("RateLimit") != ""
+	})
+	return got
+}
+
+// expect is like decided, and checks that the proxy refuses the request with the given status.
+func (s *site) expect(t *testing.T, r request, status int) response {
+	t.Helper()
+	got := s.decided(t, r)
+	if got.status != status || got.passed() {
+		t.Errorf("%.80s with %.80q: got %d %.200s, want %d from the proxy", r.line, r.headers, got.status, got.body, status)
+	}
+	return got
+}
+
+// limits returns the headers among which the proxy puts those of rlserver.
+func (s *site) limits(r response) http.Header {
+	if s.name == "traefik" && r.passed() {
+		return r.app.Header
+	}
+	return r.header
+}
