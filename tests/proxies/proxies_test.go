@@ -3,6 +3,7 @@ package proxies_test
 import (
 	"encoding/base64"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -83,16 +84,17 @@ func TestFailClosed(t *testing.T) {
 	for _, c := range []struct {
 		proxy  proxy
 		delete string
-		status int
+		want   []int
 	}{
-		{nginx(), "error_page 502 503 504 = @open;", http.StatusInternalServerError},
-		{caddy(), " 127.0.0.1:8081", http.StatusServiceUnavailable},
+		{nginx(), "error_page 502 503 504 = @open;", []int{http.StatusInternalServerError}},
+		// Caddy answers 503 for one second after each 502.
+		{caddy(), " 127.0.0.1:8081", []int{http.StatusBadGateway, http.StatusServiceUnavailable}},
 	} {
 		t.Run(c.proxy.name, func(t *testing.T) {
 			servertest.Need(t, c.proxy.probe...)
 			s := c.proxy.start(t, servertest.FreeAddr(t), c.delete, "")
-			if got := s.send(t, request{line: "GET /pages/1"}); got.status != c.status && got.status != http.StatusBadGateway {
-				t.Errorf("got %d %s, want %d or 502", got.status, got.body, c.status)
+			if got := s.send(t, request{line: "GET /pages/1"}); !slices.Contains(c.want, got.status) {
+				t.Errorf("got %d %s, want one of %v", got.status, got.body, c.want)
 			}
 		})
 	}
