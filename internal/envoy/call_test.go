@@ -130,7 +130,9 @@ func TestStartingNodeDoesNotCallADomainUnknown(t *testing.T) {
 }
 
 func TestResetAndEndOfWindow(t *testing.T) {
-	withUnits := func(units int) string { return strings.Replace(ada, "}]}", fmt.Sprintf(`}], "hitsAddend": %d}`, units), 1) }
+	withUnits := func(units int) string {
+		return strings.Replace(ada, "}]}", fmt.Sprintf(`}], "hitsAddend": %d}`, units), 1)
+	}
 	forTransports(t, shop, func(t *testing.T, n *testNode, ask askFunc) {
 		for _, step := range []struct {
 			wait                            time.Duration

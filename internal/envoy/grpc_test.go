@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -137,7 +136,7 @@ func startCall(t *testing.T, n *testNode) grpc.ClientStream {
 }
 
 // dial opens a connection and sends some bytes.
-func dial(t *testing.T, n *testNode, send string) net.Conn {
+func dial(t *testing.T, n *testNode, send string) {
 	t.Helper()
 	c, err := n.listener.Dial()
 	if err == nil {
@@ -147,7 +146,6 @@ func dial(t *testing.T, n *testNode, send string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return c
 }
 
 const (

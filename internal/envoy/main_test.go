@@ -82,7 +82,7 @@ func (n *testNode) ready() error {
 	return nil
 }
 
-// onlyKey is a user who may use one key, or all keys if it is empty.
+// onlyKey is a user that may use one key, or all keys if it is empty.
 type onlyKey string
 
 func (u onlyKey) Reaches(key []byte) bool { return u == "" || string(u) == string(key) }

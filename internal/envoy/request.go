@@ -14,7 +14,7 @@ import (
 const (
 	maxDescriptors = 256 // in one request
 
-	// overrideLabel stands for the rule in the metrics of a descriptor that brings its own limit.
+	// overrideLabel is the rule label in the metrics of a descriptor that has its own limit.
 	overrideLabel = "(override)"
 )
 

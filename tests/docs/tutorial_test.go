@@ -28,7 +28,7 @@ import (
 //	~    starts a comment too, and lets the line's numbers vary
 //	...  matches any text within a line, or any number of lines
 func TestTutorials(t *testing.T) {
-	for _, page := range []string{"getting-started.md", "policies.md", "reservations.md", "http-api.md", "cluster.md", "gateways.md", "persistence.md", "forward-auth.md", "recipes/redis-cell.md", "recipes/lua.md"} {
+	for _, page := range []string{"getting-started.md", "policies.md", "reservations.md", "http-api.md", "cluster.md", "gateways.md", "persistence.md", "forward-auth.md", "envoy.md", "recipes/redis-cell.md", "recipes/lua.md"} {
 		t.Run(page, func(t *testing.T) { runPage(t, filepath.Join("..", "..", "docs", page)) })
 	}
 }
@@ -142,9 +142,9 @@ func newRunner(t *testing.T) *runner {
 	}
 	for name, script := range map[string]string{
 		"redis-cli": fmt.Sprintf(`exec '%s' -h %s --no-raw "$@"`, cli, r.address),
-		"rlserver": fmt.Sprintf(`if [ "$1" = policies ] && [ "$2" != check ]; then
-	verb=$2; shift 2
-	set -- policies "$verb" --url http://%s:8379 "$@"
+		"rlserver": fmt.Sprintf(`if [ "$1" = envoy ] || { [ "$1" = policies ] && [ "$2" != check ]; }; then
+	noun=$1 verb=$2; shift 2
+	set -- "$noun" "$verb" --url http://%s:8379 "$@"
 fi
 exec '%s' "$@"`, r.address, harness.Binary(t)),
 	} {
