@@ -41,7 +41,7 @@ func closeUnusedOnShutdown(server *http.Server) {
 // timedListener returns each connection as a timedConn.
 type timedListener struct {
 	net.Listener
-	cfg *Config
+	server *Server
 }
 
 // Accept implements net.Listener.
@@ -50,27 +50,28 @@ func (l timedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &timedConn{conn, l.cfg}, nil
+	return &timedConn{Conn: conn, server: l.server}, nil
 }
 
 // timedConn applies the current timeouts to a connection. The timeouts of http.Server cannot change
 // while it runs, and its write timeout would include the wait for a leaky bucket's turn.
 type timedConn struct {
 	net.Conn
-	cfg *Config
+	server  *Server
+	wasRead bool // Read has been called
 }
 
 // SetReadDeadline replaces a deadline in the future, which net/http sets when a request begins.
 func (c *timedConn) SetReadDeadline(t time.Time) error {
 	if !t.IsZero() && t.After(now()) {
-		t = deadline(c.cfg.CommandTimeout())
+		t = deadline(c.server.cfg.CommandTimeout())
 	}
 	return c.Conn.SetReadDeadline(t)
 }
 
 // Write implements net.Conn.
 func (c *timedConn) Write(p []byte) (int, error) {
-	if err := c.SetWriteDeadline(deadline(c.cfg.WriteTimeout())); err != nil {
+	if err := c.SetWriteDeadline(deadline(c.server.cfg.WriteTimeout())); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(p)

@@ -45,7 +45,8 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 		return problem.Status, nil
 	}
 	if !httprate.Wait(r.Context(), d.Wait) {
-		// The proxy has given up. Close the connection, because a 200 would come before the request's turn.
+		// The proxy has given up, or the server stops. Close the connection, because a
+		// 200 would come before the request's turn.
 		panic(http.ErrAbortHandler)
 	}
 	w.WriteHeader(http.StatusOK)

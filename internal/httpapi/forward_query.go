@@ -126,13 +126,6 @@ func parseSource(value string) (_ source, ok bool) {
 	return source{}, false
 }
 
-// isToken reports whether text has the syntax of a method or of a header's name (RFC 9110).
-func isToken(text string) bool {
-	return text != "" && !strings.ContainsFunc(text, func(c rune) bool {
-		return c <= ' ' || c > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, c)
-	})
-}
-
 func integer(name, value string, least, most int64) (int64, error) {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < least || n > most {

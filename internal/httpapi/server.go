@@ -4,6 +4,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // for openapi.yaml
 	"errors"
@@ -54,6 +55,11 @@ type Server struct {
 	// client closes only its sending side and still waits for the reply.
 	ctx  context.Context
 	stop context.CancelFunc
+
+	draining    context.Context // ends when Shutdown begins
+	drain       context.CancelFunc
+	directConns sync.WaitGroup // the connections that net/http has not taken over; see direct.go
+	mu          sync.Mutex     // orders drain and additions to directConns
 }
 
 // route is one path of the API.
@@ -71,6 +77,7 @@ const otherRoute = "other"
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg}
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.draining, s.drain = context.WithCancel(s.ctx)
 	s.calls.New = func() any { return new(call) }
 	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
 	s.routes = map[string]route{
@@ -98,17 +105,18 @@ func New(cfg Config) *Server {
 
 // Serve accepts connections from l until Shutdown, and then returns nil.
 func (s *Server) Serve(l net.Listener) error {
-	if err := s.http.Serve(timedListener{l, &s.cfg}); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(timedListener{l, s}); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// Shutdown stops listening and waits for the requests in flight. If ctx ends first, it closes their
+// Shutdown waits for the requests in flight, and stops listening. If ctx ends first, it closes their
 // connections and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.stop()
-	err := s.http.Shutdown(ctx)
+	s.drainDirect(ctx)
+	err := cmp.Or(s.http.Shutdown(ctx), ctx.Err())
 	if err != nil {
 		_ = s.http.Close() // can only repeat an error from closing the listeners
 	}
