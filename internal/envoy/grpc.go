@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime/debug"
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -41,7 +42,14 @@ func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, decode func(a
 	return response, nil
 }
 
-func (s *Server) answerGRPC(ctx context.Context, decode func(any) error) (*rls.RateLimitResponse, error) {
+func (s *Server) answerGRPC(ctx context.Context, decode func(any) error) (_ *rls.RateLimitResponse, err error) {
+	// gRPC does not recover, so a bug in one call would end the process.
+	defer func() {
+		if value := recover(); value != nil {
+			s.cfg.Log.Error("panic while answering an Envoy call", "panic", value, "stack", string(debug.Stack()))
+			err = status.Error(codes.Internal, "internal error; the server log has the details")
+		}
+	}()
 	user, err := s.cfg.Access(header(ctx, "authorization"), func() string { return connOf(ctx).RemoteAddr().String() })
 	if err != nil {
 		return nil, err
@@ -118,6 +126,8 @@ func errorCodes(err error) (int, codes.Code) {
 		return http.StatusForbidden, codes.PermissionDenied
 	case status.Code(err) == codes.ResourceExhausted:
 		return http.StatusRequestEntityTooLarge, codes.ResourceExhausted
+	case status.Code(err) == codes.Internal:
+		return http.StatusInternalServerError, codes.Internal
 	case status.Code(err) != codes.Unknown: // gRPC could not receive the request
 		return http.StatusBadRequest, status.Code(err)
 	default:

@@ -15,13 +15,21 @@ import (
 // OVER_LIMIT. With any other status, reply is nil and err is the reason. The caller has bounded the
 // size of body and authenticated user.
 func (s *Server) JSON(ctx context.Context, user access.User, body []byte) (status int, reply []byte, err error) {
-	request := new(rls.RateLimitRequest)
-	if err := protojson.Unmarshal(body, request); err != nil {
-		return http.StatusBadRequest, nil, invalid("body", "%s", protoErrorText(err))
+	reader, ok := s.readers.Get().(*simpleReader)
+	if !ok {
+		reader = new(simpleReader)
+	}
+	request := reader.read(body)
+	s.readers.Put(reader)
+	if request == nil {
+		request = new(rls.RateLimitRequest)
+		if err := protojson.Unmarshal(body, request); err != nil {
+			return http.StatusBadRequest, nil, invalid("body", "%s", protoErrorText(err))
+		}
 	}
 	response, err := s.answer(ctx, user, request)
 	if err == nil {
-		reply, err = protojson.Marshal(response)
+		reply = appendResponse(make([]byte, 0, 192), response)
 	}
 	return httpStatus(response, err), reply, err
 }

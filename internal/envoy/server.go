@@ -63,6 +63,7 @@ type Server struct {
 	conns   connSet
 	answers answerCounts
 	calls   sync.Pool // of *call
+	readers sync.Pool // of *simpleReader
 
 	closing     chan struct{} // closed when Shutdown begins
 	closingOnce sync.Once
