@@ -39,6 +39,9 @@ func components() map[string]component {
 		"internal/access": {
 			why: "it is the interface between the listeners and the users, and must not depend on either",
 		},
+		"internal/activity": {
+			why: "commands, the status page and the cluster all use its reports, so it must not depend on any of them",
+		},
 		"internal/address": {
 			why: "the client and the server both link it, so it must not depend on either",
 		},

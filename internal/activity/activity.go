@@ -1,0 +1,46 @@
+// Package activity describes the recent traffic of a cluster: the rates of its policies, and the
+// buckets with the most requests and denials. It gathers and merges the reports of all nodes.
+package activity
+
+import "context"
+
+// Top is a bucket and its number of requests in the last one to two minutes.
+type Top struct {
+	Policy string // empty for a key of RL.ALLOW
+	Bucket string // the client, the name=value pairs of the policy's PER, or the key of RL.ALLOW
+	Client string // empty unless the policy counts by client
+	Count  int64  // an estimate
+}
+
+// PolicyRate holds the requests per second of one policy, over about the last ten seconds.
+type PolicyRate struct {
+	Name                      string
+	Asked, Denied             float64
+	ShadowAsked, ShadowDenied float64 // as a shadow policy
+}
+
+// RuleRate holds the requests per second of one rule of an Envoy domain.
+type RuleRate struct {
+	Domain, Rule  string
+	Asked, Denied float64
+	Shadow        bool // the rule is in shadow mode, so Denied counts what it would have denied
+}
+
+// Report is the recent traffic of one or more nodes. Its lists start with the highest counts.
+type Report struct {
+	Nodes   []string // the members and gateways whose traffic is included
+	Missing []string // the members that did not answer in time, or whose version cannot
+
+	Allowed, Denied float64 // all decisions per second
+	Policies        []PolicyRate
+	Rules           []RuleRate
+
+	MostDenied, MostAsked []Top // buckets of policies
+	DeniedKeys, AskedKeys []Top // keys of RL.ALLOW
+}
+
+// Source gathers the report of the whole cluster within a bounded time. If policy is not empty,
+// MostDenied and MostAsked have only its buckets. Callers must not modify the report's slices.
+type Source interface {
+	Gather(ctx context.Context, policy string) Report
+}
