@@ -31,8 +31,7 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // Compile validates and normalizes a new policy. Errors have type *Error and name the invalid
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
-	// Report a LIMIT or WINDOW of zero as missing, because it usually means an omitted option.
-	if p.Limit == 0 || p.Window == 0 && p.Months == 0 {
+	if !p.Block && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
 		return nil, invalidf("LIMIT", "and WINDOW must be given and greater than 0")
 	}
 	r, err := Recompile(p, bounds)
@@ -61,12 +60,17 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if p.Window%limit.MinWindow != 0 {
 		return nil, invalidf("WINDOW", "must be whole milliseconds, got %d ns", p.Window)
 	}
-	spec, err := bounds.Spec(p.Algorithm, p.Limit, p.Window, p.Burst)
+	r := &Rule{Policy: p}
+	var err error
+	if p.Block {
+		err = checkBlock(&p)
+	} else {
+		r.Spec, err = bounds.Spec(p.Algorithm, p.Limit, p.Window, p.Burst)
+	}
 	if err != nil {
 		return nil, fromArgError(err)
 	}
-	r := &Rule{Policy: p, Spec: spec}
-	for _, step := range []func(*Rule) error{compileCalendar, compileCost, compileMatch, compilePer, compileScope, compileFailure} {
+	for _, step := range []func(*Rule) error{compileCalendar, compileCost, compileMatch, compilePer, compileScope, compileFailure, compilePenalty, compileExpires} {
 		if err := step(r); err != nil {
 			return nil, err
 		}
@@ -180,6 +184,20 @@ func compileFailure(r *Rule) error {
 			return invalidf("ONLOSS", "empty would deny for up to %s after a loss, more than an hour: add FORCE to accept that, or use ONLOSS keep",
 				limit.FormatWindow(refill/1_000_000_000*1_000_000_000))
 		}
+	}
+	return nil
+}
+
+// parseDuration parses a duration in the syntax of WINDOW, without months. It returns nanoseconds.
+func parseDuration(text []byte) (int64, bool) {
+	period, ok := calendar.ParsePeriod(string(text))
+	return period.Length, ok && period.Months == 0
+}
+
+// checkDuration returns an error unless d is 0 or a result of parseDuration.
+func checkDuration(word string, d int64) error {
+	if d < 0 || d > limit.MaxWindow || d%limit.MinWindow != 0 {
+		return invalidf(word, "must be 1ms to 366d in whole milliseconds, got %d ns", d)
 	}
 	return nil
 }

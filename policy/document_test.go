@@ -59,7 +59,7 @@ func TestDocumentErrors(t *testing.T) {
 		"policies:\n- {name: a}":              "policies[0] (line 2): LIMIT and WINDOW must be given",
 		"policies:\n- {limit: 1, window: 1s}": "name must be 1 to 128 bytes, got 0",
 		"policies:\n- {name: a, limit: 1, window: 1s, limmit: 2}":                         `"limmit" is not a policy field; the fields are name, limit, window, burst, algo,`,
-		"policies:\n- {name: a, limit: 1.5, window: 1s}":                                  `limit must be an integer between 1 and 1000000000000, got "1.5"`,
+		"policies:\n- {name: a, limit: 1.5, window: 1s}":                                  `limit must be an integer between 0 and 1000000000000, got "1.5"`,
 		"policies:\n- {name: a, limit: [1], window: 1s}":                                  "limit must be one value",
 		"policies:\n- {name: a, limit: 1, limit: 2, window: 1s}":                          "limit is given twice",
 		"policies:\n- {name: a, limit: 1, window: 1s, force: maybe}":                      `force must be true or false, got "maybe"`,

@@ -58,6 +58,13 @@ type Policy struct {
 	Burst  int64  // units that can be used at once; 0 selects the default
 	Cost   string // the request attribute that holds the cost; empty means the request's COST
 
+	// Block must be set for a Limit of 0, so that an omitted Limit is an error and not a block.
+	Block   bool
+	Penalty int64 // nanoseconds for which a bucket stays denied after a request exceeds its limit
+
+	Expires   int64 // Unix nanoseconds from which the policy matches nothing; 0 if it is permanent
+	ExpiresIn int64 // EXPIRES as a duration in nanoseconds; Rule.StartingAt converts it to Expires
+
 	// Each of these fields makes the windows follow a calendar, and needs limit.FixedWindow.
 	Months int    // months per window, 1 to 12; 0 means that Window is the length
 	Anchor string // local time at which a window begins, such as 2026-01-31T09:00; empty means 2024-01-01
@@ -89,6 +96,7 @@ type Policy struct {
 func (p *Policy) Equal(o *Policy) bool {
 	return p.Name == o.Name &&
 		p.Limit == o.Limit && p.Window == o.Window && p.Burst == o.Burst && p.Algorithm == o.Algorithm &&
+		p.Block == o.Block && p.Penalty == o.Penalty && p.Expires == o.Expires && p.ExpiresIn == o.ExpiresIn &&
 		p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
 		p.Client == o.Client && p.Tier == o.Tier && p.Endpoint == o.Endpoint && slices.Equal(p.Attrs, o.Attrs) &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
@@ -102,7 +110,7 @@ func (p *Policy) sameRequests(o *Policy) bool {
 	other := *o
 	other.Limit, other.Window, other.Burst, other.Algorithm = p.Limit, p.Window, p.Burst, p.Algorithm
 	other.Months, other.Anchor, other.Zone = p.Months, p.Anchor, p.Zone
-	other.OnError, other.OnLoss, other.Force = p.OnError, p.OnLoss, p.Force
+	other.OnError, other.OnLoss, other.Force, other.Penalty = p.OnError, p.OnLoss, p.Force, p.Penalty
 	return p.Equal(&other)
 }
 
@@ -131,6 +139,7 @@ type Request struct {
 	Tier     []byte // empty if the request has no tier
 	Endpoint []byte // empty, or `METHOD /path` or `/path` from RequestEndpoint; a query is ignored
 	Attrs    []RequestAttr
+	Now      int64 // Unix nanoseconds; a policy that has expired by then does not match
 }
 
 // Rule is a compiled Policy, ready for matching. It is immutable.

@@ -29,7 +29,7 @@ type Word struct {
 // Words returns all policy options, in the order in which the documentation lists them.
 func Words() []Word {
 	return []Word{
-		numberWord("LIMIT", "units earned per WINDOW, 1 to 1000000000000", 1, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit }),
+		limitWord(),
 		windowWord(),
 		numberWord("BURST", "units that can be used at once, 1 to 1000000000000; 0, the default, is LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
 		choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm }),
@@ -47,6 +47,8 @@ func Words() []Word {
 		textWord("COST", "the request attribute that holds the cost for this policy; without the attribute, the request's COST counts", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "for fixed-window: a local time at which a window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "for fixed-window: the IANA time zone that the windows follow, such as Europe/Berlin; the default is UTC", func(p *Policy) *string { return &p.Zone }),
+		expiresWord(),
+		penaltyWord(),
 	}
 }
 
@@ -106,7 +108,12 @@ func windowWord() Word {
 			p.Window, p.Months = period.Length, period.Months
 			return nil
 		},
-		Get: func(p *Policy) [][]string { return [][]string{{p.WindowText()}} },
+		Get: func(p *Policy) [][]string {
+			if p.Block && p.Window == 0 && p.Months == 0 {
+				return nil
+			}
+			return [][]string{{p.WindowText()}}
+		},
 	}
 }
 

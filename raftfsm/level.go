@@ -21,7 +21,8 @@ const (
 	// ReservationLevel is the first feature level that supports request IDs, concurrency limits,
 	// calendar windows and costs from attributes.
 	ReservationLevel = 4
-	// DomainLevel is the first feature level that supports Envoy domains.
+	// DomainLevel is the first feature level that supports Envoy domains, and policies with LIMIT 0,
+	// EXPIRES or PENALTY.
 	DomainLevel = 5
 	// MaxLevel is the feature level of this build.
 	MaxLevel = DomainLevel
@@ -89,6 +90,12 @@ func Requires(c Command) (level uint64, feature string) {
 // here; higher levels come first.
 func policyRequires(r *policy.Rule) (level uint64, word string) {
 	switch word := r.NewWord(); {
+	case r.Blocks():
+		return DomainLevel, "LIMIT 0"
+	case r.Temporary():
+		return DomainLevel, "EXPIRES"
+	case r.Penalty != 0:
+		return DomainLevel, "PENALTY"
 	case word != "":
 		return ReservationLevel, word
 	default:

@@ -1,0 +1,59 @@
+package policy
+
+import (
+	"strconv"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Blocks reports whether the policy has LIMIT 0. Such a policy, a block, denies every request to
+// which it applies. It has no buckets, and its Rule has the zero Spec.
+func (p *Policy) Blocks() bool { return p.Block }
+
+// BlockDecision returns the denial of a block at now, in Unix nanoseconds. Its waits are the time
+// until the block expires, or -1 if the block is permanent.
+func (r *Rule) BlockDecision(now int64) limit.Decision {
+	wait := int64(-1)
+	if r.Expires != 0 {
+		wait = max(1, (r.Expires-now+limit.MinWindow-1)/limit.MinWindow)
+	}
+	return limit.Decision{WaitMS: wait, ResetMS: wait}
+}
+
+// limitWord is LIMIT. It sets Block for 0, so that Compile can tell 0 from an omitted LIMIT.
+func limitWord() Word {
+	w := numberWord("LIMIT", "units earned per WINDOW, 1 to 1000000000000; 0 denies every request, and needs no WINDOW", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
+	setNumber := w.Set
+	w.Set = func(p *Policy, values [][]byte) error {
+		err := setNumber(p, values)
+		p.Block = err == nil && p.Limit == 0
+		return err
+	}
+	w.Get = func(p *Policy) [][]string {
+		if p.Limit == 0 && !p.Block {
+			return nil
+		}
+		return [][]string{{strconv.FormatInt(p.Limit, 10)}}
+	}
+	return w
+}
+
+// checkBlock refuses the options that describe a bucket, because a block has none.
+func checkBlock(p *Policy) error {
+	if p.Limit != 0 {
+		return invalidf("LIMIT", "must be 0 for a block, got %d", p.Limit)
+	}
+	for _, option := range []struct {
+		word  string
+		given bool
+	}{
+		{"BURST", p.Burst != 0}, {"ALGO", p.Algorithm != 0}, {"PENALTY", p.Penalty != 0},
+		{"ONERROR", p.OnError != 0}, {"ONLOSS", p.OnLoss != 0}, {"FORCE", p.Force},
+		{"COST", p.Cost != ""}, {"ANCHOR", p.Anchor != ""}, {"ZONE", p.Zone != ""},
+	} {
+		if option.given {
+			return invalidf(option.word, "cannot be used with LIMIT 0, which denies every request and has no bucket")
+		}
+	}
+	return checkDuration("WINDOW", p.Window)
+}

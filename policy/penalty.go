@@ -1,0 +1,32 @@
+package policy
+
+import "github.com/rlserver/rlserver/limit"
+
+func penaltyWord() Word {
+	return Word{
+		Name: "PENALTY", Field: "penalty", Values: 1,
+		Help: "how long a bucket stays denied after a request exceeds its limit, 1ms to 366d, such as 15m",
+		Set: func(p *Policy, values [][]byte) error {
+			d, ok := parseDuration(values[0])
+			if !ok {
+				return invalidf("PENALTY", "must be 1ms to 366d in whole milliseconds, such as 30s, 15m or a number of seconds, got %s", quote(values[0]))
+			}
+			p.Penalty = d
+			return nil
+		},
+		Get: func(p *Policy) [][]string {
+			if p.Penalty != 0 {
+				return [][]string{{limit.FormatWindow(p.Penalty)}}
+			}
+			return nil
+		},
+	}
+}
+
+// compilePenalty validates PENALTY.
+func compilePenalty(r *Rule) error {
+	if r.Penalty != 0 && r.Algorithm == limit.Concurrency {
+		return invalidf("PENALTY", "cannot be used with ALGO concurrency, where a denial only means that earlier requests are still running")
+	}
+	return checkDuration("PENALTY", r.Penalty)
+}
