@@ -29,7 +29,7 @@ type Policies interface {
 	Set(p *policy.Policy, ifVersion *uint64, done func(version uint64, err error))
 	Delete(name string, ifVersion *uint64, done func(existed bool, err error))
 	// Replace atomically stores all policies in set. It deletes all other policies unless keep is
-	// true.
+	// true. It leaves temporary policies alone.
 	Replace(set []*policy.Rule, keep bool, done func(err error))
 	Bounds() limit.Bounds
 }
@@ -126,8 +126,11 @@ func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	text, next := []byte(`{"policies": [`), ""
-	n := int64(0)
+	n, now := int64(0), h.now()
 	for rule := range h.View().From(r.FormValue("from")) {
+		if rule.Expired(now) {
+			continue
+		}
 		if n == count {
 			next = rule.Name
 			break
@@ -147,7 +150,7 @@ func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h policyHandlers) get(w http.ResponseWriter, ref policyRef) error {
-	rule := h.View().Get(ref.name)
+	rule := h.View().Active(ref.name, h.now())
 	if rule == nil {
 		return noSuchPolicy(ref)
 	}
@@ -187,12 +190,15 @@ func (h policyHandlers) put(w http.ResponseWriter, r *http.Request, ref policyRe
 			return problemf(http.StatusBadRequest, "%w", err)
 		}
 	}
+	if rule, err = rule.StartingAt(h.now()); err != nil {
+		return problemf(http.StatusBadRequest, "%w", err)
+	}
 	view := h.View()
 	if err := view.Check(rule); err != nil {
 		return problemf(http.StatusBadRequest, "%w", err)
 	}
 	status := http.StatusOK
-	if view.Get(ref.name) == nil {
+	if view.Active(ref.name, h.now()) == nil {
 		status = http.StatusCreated
 	}
 	version, err := wait(r.Context(), func(done func(uint64, error)) { h.Set(&rule.Policy, ifVersion, done) })
@@ -280,15 +286,20 @@ func writePolicy(w http.ResponseWriter, status int, rule *policy.Rule, warnings 
 
 // withWarnings adds the field "warnings" to a JSON object, unless the list is empty.
 func withWarnings(object []byte, warnings []string) []byte {
-	if len(warnings) == 0 {
+	return withList(object, "warnings", warnings)
+}
+
+// withList adds a field with a list of strings to a JSON object, unless the list is empty.
+func withList(object []byte, field string, list []string) []byte {
+	if len(list) == 0 {
 		return object
 	}
-	text := append(object[:len(object)-1], `, "warnings": [`...)
-	for i, warning := range warnings {
+	text := fmt.Appendf(object[:len(object)-1], `, %q: [`, field)
+	for i, item := range list {
 		if i > 0 {
 			text = append(text, ", "...)
 		}
-		text = append(text, jsonText(warning)...)
+		text = append(text, jsonText(item)...)
 	}
 	return append(text, "]}"...)
 }

@@ -14,7 +14,8 @@ import (
 
 // replace replaces the whole policy set and responds with the changes and any warnings: {"changes":
 // ["+ ...", ...]}. With ?dry_run=true it only reports what would change. With ?keep=true it keeps
-// the existing policies that the request does not list.
+// the existing policies that the request does not list. Temporary policies stay as they are, and the
+// field "temporary" says so.
 func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	put, err := h.readReplacement(w, r, maxSetBody)
 	if err != nil {
@@ -28,6 +29,7 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	set, notes := latest.Applicable(set, h.now())
 	changes := latest.Diff(set, put.keep)
 	written, err := put.write(r.Context(), len(changes), func(done func(error)) { h.Replace(set, put.keep, done) })
 	if err != nil {
@@ -47,7 +49,7 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 		}
 		text = append(append(text, '\n'), jsonText(change.String())...)
 	}
-	writeJSON(w, http.StatusOK, withWarnings(append(text, "\n]}"...), warnings))
+	writeJSON(w, http.StatusOK, withWarnings(withList(append(text, "\n]}"...), "temporary", notes), warnings))
 	return nil
 }
 

@@ -190,6 +190,9 @@ func (p Policies) Bounds() limit.Bounds { return p.n.cfg.Bounds }
 // goroutine.
 func (p Policies) Set(set *policy.Policy, ifVersion *uint64, done func(version uint64, err error)) {
 	rule, err := policy.Compile(*set, p.n.cfg.Bounds)
+	if err == nil {
+		rule, err = rule.StartingAt(p.n.cfg.Now().UnixNano())
+	}
 	if err != nil {
 		done(0, err)
 		return
@@ -203,6 +206,7 @@ func (p Policies) Delete(name string, ifVersion *uint64, done func(existed bool,
 }
 
 // Replace atomically stores a set of policies. It deletes all other policies unless keep is true.
+// It leaves temporary policies alone.
 func (p Policies) Replace(set []*policy.Rule, keep bool, done func(error)) {
 	p.propose(raftfsm.PolicyReplace{Rules: set, Keep: keep}, func(_ raftfsm.Result, err error) { done(err) })
 }

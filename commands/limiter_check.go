@@ -20,6 +20,7 @@ func checkCommand() Command {
 			"If no policy matches, allowed is 1 (with ATMOST, the cost), policy is null and the other numbers are 0.",
 			"source: 0 for the owner's decision, 1 for a cached denial, 2 for a fallback; the highest value of all scopes.",
 			"ENDPOINT is METHOD /path, or /path. HEAD counts as GET, and a URL as its path. An empty TIER or ENDPOINT is ignored. ATTR takes at most 16 distinct names.",
+			"A policy with LIMIT 0 denies every request except END. Its wait_ms and reset_ms are the time until it expires, or -1.",
 			"ATMOST is an error if more than one scope applies.",
 			"ID and END apply to all scopes, so all calls of one request must match the same policies. A policy with COST takes its cost from that ATTR.",
 			"Shadow policies are evaluated too, but never change the reply.",

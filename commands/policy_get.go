@@ -16,14 +16,14 @@ func policyGetCommand() Command {
 		Reply: "map, or null if the policy does not exist",
 		Help: []string{
 			"The map has name, each non-default option of RL.POLICY.SET in lower case, and the integer version.",
-			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force is 1.",
+			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force is 1. expires is a time in UTC.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()
 			if err != nil {
 				return err
 			}
-			rule := view.Get(string(c.Args[1]))
+			rule := view.Active(string(c.Args[1]), c.Now)
 			if rule == nil {
 				c.W.Null()
 				return nil

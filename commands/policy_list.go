@@ -71,7 +71,7 @@ func runPolicyList(c *Call) error {
 			break
 		}
 		count--
-		if pattern.matches([]byte(rule.Name)) {
+		if !rule.Expired(c.Now) && pattern.matches([]byte(rule.Name)) {
 			c.writePolicy(&rule.Policy)
 			n++
 		}

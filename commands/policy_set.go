@@ -20,13 +20,10 @@ func policySetCommand() Command {
 	}
 }
 
-// isRequired reports whether every policy must have this option.
-func isRequired(word string) bool { return word == "LIMIT" || word == "WINDOW" }
-
 func policySetArgs() []Arg {
 	args := []Arg{{Name: "name", Type: TypeKey}}
 	for _, word := range policy.Words() {
-		arg := Arg{Name: strings.ToLower(word.Name), Type: TypeString, Token: word.Name, Optional: !isRequired(word.Name), Multiple: word.Repeat}
+		arg := Arg{Name: strings.ToLower(word.Name), Type: TypeString, Token: word.Name, Optional: word.Name != "LIMIT", Multiple: word.Repeat}
 		switch word.Values {
 		case 0:
 			arg.Type = TypeToken
@@ -39,7 +36,7 @@ func policySetArgs() []Arg {
 }
 
 func policySetHelp() []string {
-	help := []string{"Options may come in any order, and only ATTR may repeat. Omitted options get their defaults."}
+	help := []string{"Options may come in any order, and only ATTR may repeat. Omitted options get their defaults. WINDOW is required unless LIMIT is 0."}
 	for _, word := range policy.Words() {
 		help = append(help, word.Name+": "+word.Help)
 	}
@@ -60,6 +57,9 @@ func runPolicySet(c *Call) error {
 		return err
 	}
 	rule, err := policy.Compile(*p, c.d.cfg.Bounds)
+	if err == nil {
+		rule, err = rule.StartingAt(c.Now)
+	}
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func runPolicySet(c *Call) error {
 		}
 	}
 	await(c, "RL.POLICY.GET", func(done func(uint64, error)) {
-		c.d.cfg.Policies.Set(p, ifVersion, done)
+		c.d.cfg.Policies.Set(&rule.Policy, ifVersion, done)
 	}, func(version uint64) {
 		c.W.Int(int64(version))
 	})

@@ -13,11 +13,23 @@ func (p *Policy) Blocks() bool { return p.Block }
 // BlockDecision returns the denial of a block at now, in Unix nanoseconds. Its waits are the time
 // until the block expires, or -1 if the block is permanent.
 func (r *Rule) BlockDecision(now int64) limit.Decision {
-	wait := int64(-1)
-	if r.Expires != 0 {
-		wait = max(1, (r.Expires-now+limit.MinWindow-1)/limit.MinWindow)
+	d := r.CapWait(limit.Decision{WaitMS: -1}, now)
+	d.ResetMS = d.WaitMS
+	return d
+}
+
+// blockWarnings returns the warnings about a block that do not depend on other policies.
+func (r *Rule) blockWarnings() (all []Warning) {
+	if !r.Blocks() {
+		return nil
 	}
-	return limit.Decision{WaitMS: wait, ResetMS: wait}
+	if r.Window != 0 && !r.Temporary() {
+		all = append(all, r.warning("WINDOW", "WINDOW has no effect with LIMIT 0, so this block is permanent; EXPIRES ends a block"))
+	}
+	if r.Client == "" && r.unconditional() && r.Mode == Enforce {
+		all = append(all, r.warning("LIMIT", "LIMIT 0 without CLIENT, TIER, ENDPOINT or ATTR blocks all clients"))
+	}
+	return all
 }
 
 // limitWord is LIMIT. It sets Block for 0, so that Compile can tell 0 from an omitted LIMIT.
@@ -54,6 +66,9 @@ func checkBlock(p *Policy) error {
 		if option.given {
 			return invalidf(option.word, "cannot be used with LIMIT 0, which denies every request and has no bucket")
 		}
+	}
+	if p.Months != 0 {
+		return invalidf("WINDOW", "cannot be in months with LIMIT 0, which needs no window")
 	}
 	return checkDuration("WINDOW", p.Window)
 }

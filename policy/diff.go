@@ -13,19 +13,20 @@ type Change struct {
 }
 
 // Diff returns the changes that turn v into set, sorted by policy name. If keep is true, policies
-// that are missing from set are not deleted.
+// that are missing from set are not deleted. The temporary policies of v are neither deleted nor
+// modified, so that a deployment lifts no block.
 func (v *View) Diff(set []*Rule, keep bool) []Change {
 	var all []Change
 	wanted := map[string]bool{}
 	for _, r := range set {
 		wanted[r.Name] = true
-		if old := v.Get(r.Name); old == nil || !old.Equal(&r.Policy) {
+		if old := v.Get(r.Name); old == nil || !old.Temporary() && !old.Equal(&r.Policy) {
 			all = append(all, Change{r.Name, old, r})
 		}
 	}
 	if !keep {
 		for old := range v.From("") {
-			if !wanted[old.Name] {
+			if !wanted[old.Name] && !old.Temporary() {
 				all = append(all, Change{old.Name, old, nil})
 			}
 		}

@@ -52,6 +52,9 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			if seen[p.Name] {
 				return nil, invalidf("policy", "%s is in the document twice", quote(p.Name))
 			}
+			if p.ExpiresIn != 0 {
+				return nil, invalidf("EXPIRES", "in a file must be a time such as 2030-01-31T09:00:00Z, because a duration would start again whenever the file is applied; got %s", p.ExpiresText())
+			}
 			rule, err := Compile(p, bounds)
 			if err != nil {
 				return nil, err

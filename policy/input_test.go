@@ -90,7 +90,7 @@ func TestErrorsNameTheFieldsLine(t *testing.T) {
 		head + "  per: [null]":                    "(line 5): per must be a list of names",
 		head + "- limit: 1\n  name: ~":            "(line 6): name has no value",
 		head + "policies: []":                     "line 5: policies is given twice",
-		"{\"policies\": [{\n\n\"limit\": -1}]}":    "(line 3): limit must",
+		"{\"policies\": [{\n\n\"limit\": -1}]}":   "(line 3): limit must",
 		`{"policies": null}`:                      "line 1: policies has no value",
 		"x-policies: []":                          "line 1: the document must",
 		scopes:                                    "(line 18): SCOPE must",

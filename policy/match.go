@@ -58,7 +58,7 @@ func (r *Rule) matches(req *Request, method, path []byte) bool {
 	if r.Client != "" && r.Client != string(req.Client) || r.Tier != "" && r.Tier != string(req.Tier) {
 		return false
 	}
-	if r.Expired(req.Now) || !r.endpoint.matches(req, method, path) {
+	if r.Expired(req.Now) || r.Block && req.IgnoreBlocks || !r.endpoint.matches(req, method, path) {
 		return false
 	}
 	for i := range r.Attrs {

@@ -27,7 +27,7 @@ func (v *View) nearMisses(req *Request) map[string][]NearMiss {
 			continue
 		}
 		attr, n := r.misses(req, method, path)
-		if n != 1 || r.Mode == Off {
+		if n != 1 || r.Mode == Off || r.Expired(req.Now) {
 			continue
 		}
 		target := near

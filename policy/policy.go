@@ -140,6 +140,10 @@ type Request struct {
 	Endpoint []byte // empty, or `METHOD /path` or `/path` from RequestEndpoint; a query is ignored
 	Attrs    []RequestAttr
 	Now      int64 // Unix nanoseconds; a policy that has expired by then does not match
+
+	// IgnoreBlocks makes policies with LIMIT 0 match nothing. The END of a reservation needs it, to
+	// find the policies that applied before a block.
+	IgnoreBlocks bool
 }
 
 // Rule is a compiled Policy, ready for matching. It is immutable.

@@ -1,6 +1,9 @@
 package policy
 
 import (
+	"cmp"
+	"fmt"
+	"iter"
 	"math"
 	"strings"
 	"time"
@@ -40,6 +43,78 @@ func (r *Rule) StartingAt(now int64) (*Rule, error) {
 	fixed := *r
 	fixed.Expires, fixed.ExpiresIn = now-now%limit.MinWindow+r.ExpiresIn, 0
 	return &fixed, nil
+}
+
+// CapWait returns the rule's decision d at now. If d is a denial, its wait ends when the rule
+// expires at the latest.
+func (r *Rule) CapWait(d limit.Decision, now int64) limit.Decision {
+	if r.Expires == 0 || d.Allowed > 0 {
+		return d
+	}
+	const millisecond = int64(time.Millisecond)
+	if left := max(1, (r.Expires-now+millisecond-1)/millisecond); d.WaitMS < 0 || d.WaitMS > left {
+		d.WaitMS = left
+	}
+	return d
+}
+
+// Active is like Get, but returns nil for a policy that has expired at now.
+func (v *View) Active(name string, now int64) *Rule {
+	if r := v.Get(name); r != nil && !r.Expired(now) {
+		return r
+	}
+	return nil
+}
+
+// Temporary iterates over the policies with EXPIRES, in the order in which they expire.
+func (v *View) Temporary() iter.Seq[*Rule] {
+	return func(yield func(*Rule) bool) {
+		if v.byExpiry != nil {
+			v.byExpiry.Scan(yield)
+		}
+	}
+}
+
+func lessByExpiry(a, b *Rule) bool {
+	return cmp.Or(cmp.Compare(a.Expires, b.Expires), strings.Compare(a.Name, b.Name)) < 0
+}
+
+// maxNotes limits the notes that Applicable returns.
+const maxNotes = 100
+
+// Applicable prepares the policies of a file for Diff. It returns those that have not expired at
+// now, so that the same file can be applied again later. It also returns notes for the operator: on
+// the policies of the file that have no effect, and on the temporary policies of v, which stay.
+func (v *View) Applicable(set []*Rule, now int64) (current []*Rule, notes []string) {
+	omitted := 0
+	note := func(format string, r *Rule) {
+		if len(notes) == maxNotes {
+			omitted++
+			return
+		}
+		notes = append(notes, fmt.Sprintf(format, r.Name, r.ExpiresText()))
+	}
+	noted := map[string]bool{}
+	for _, r := range set {
+		if r.Expired(now) {
+			note("policy %s of the file is not applied, because it expired at %s", r)
+			continue
+		}
+		current = append(current, r)
+		if old := v.Get(r.Name); old != nil && old.Temporary() && !old.Equal(&r.Policy) {
+			noted[r.Name] = true
+			note("policy %s of the file is not applied, because a temporary policy has that name until %s; apply the file again after that, or delete the policy first", old)
+		}
+	}
+	for r := range v.Temporary() {
+		if !noted[r.Name] && !r.Expired(now) {
+			note("temporary policy %s stays until %s", r)
+		}
+	}
+	if omitted > 0 {
+		notes = append(notes, fmt.Sprintf("%d more temporary policies are left alone", omitted))
+	}
+	return current, notes
 }
 
 func expiresWord() Word {

@@ -15,11 +15,13 @@ import (
 // Its methods are safe for concurrent use, with one exception: Set, Delete and Apply derive a new
 // view, and only one of them may run on a view at a time.
 type View struct {
-	names  *btree.Map[string, *Rule]  // rules by name; nil in the zero View
-	index  *btree.Map[uint64, *group] // rules by the hash of the values that they match
-	shapes []shapeCount               // combinations of indexed fields in use, sorted by scope
-	seed   maphash.Seed
-	newest uint64
+	names    *btree.Map[string, *Rule]  // rules by name; nil in the zero View
+	index    *btree.Map[uint64, *group] // rules by the hash of the values that they match
+	shapes   []shapeCount               // combinations of indexed fields in use, sorted by scope
+	byClient *btree.BTreeG[*Rule]       // all rules in the order of lessByClient, for warnings
+	byExpiry *btree.BTreeG[*Rule]       // the temporary rules in the order of lessByExpiry
+	seed     maphash.Seed
+	newest   uint64
 }
 
 // Pick holds the policies that apply to a request in one scope.
@@ -53,13 +55,13 @@ func (v *View) Newest() uint64 { return v.newest }
 // Newer lets a bucket's owner apply a policy change that the forwarding node lacks. It returns the
 // policy of the bucket key if the policy changed after version known, the newest version on the
 // forwarding node. Otherwise it returns nil. It also returns nil if the policy's conditions changed,
-// because the policy may no longer match the forwarded request.
+// because the policy may no longer match the forwarded request, and for a block, which has no spec.
 func (v *View) Newer(bucket []byte, known uint64) *Rule {
 	if v.newest <= known {
 		return nil
 	}
 	r := v.Get(string(policyOf(bucket)))
-	if r == nil || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
+	if r == nil || r.Blocks() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
 		return nil
 	}
 	return r
@@ -124,13 +126,24 @@ func (v *View) delete(name string) {
 // copy returns a copy-on-write clone of the view.
 func (v *View) copy() *View {
 	if v.names == nil {
-		return &View{names: &btree.Map[string, *Rule]{}, index: &btree.Map[uint64, *group]{}, seed: maphash.MakeSeed()}
+		options := btree.Options{NoLocks: true}
+		return &View{
+			names: &btree.Map[string, *Rule]{}, index: &btree.Map[uint64, *group]{}, seed: maphash.MakeSeed(),
+			byClient: btree.NewBTreeGOptions(lessByClient, options), byExpiry: btree.NewBTreeGOptions(lessByExpiry, options),
+		}
 	}
-	return &View{names: v.names.Copy(), index: v.index.Copy(), shapes: v.shapes, seed: v.seed, newest: v.newest}
+	return &View{
+		names: v.names.Copy(), index: v.index.Copy(), shapes: v.shapes, seed: v.seed, newest: v.newest,
+		byClient: v.byClient.Copy(), byExpiry: v.byExpiry.Copy(),
+	}
 }
 
-// add inserts r into the index that Resolve searches.
+// add inserts r into all indexes except names.
 func (v *View) add(r *Rule) {
+	v.byClient.Set(r)
+	if r.Temporary() {
+		v.byExpiry.Set(r)
+	}
 	s := r.shape()
 	i, found := v.findShape(&s)
 	v.shapes = slices.Clone(v.shapes)
@@ -143,8 +156,12 @@ func (v *View) add(r *Rule) {
 	v.index.Set(key, g.with(r))
 }
 
-// remove deletes r from the index that Resolve searches.
+// remove deletes r from all indexes except names.
 func (v *View) remove(r *Rule) {
+	v.byClient.Delete(r)
+	if r.Temporary() {
+		v.byExpiry.Delete(r)
+	}
 	s := r.shape()
 	i, _ := v.findShape(&s)
 	key := v.shapes[i].indexKey(v.seed, r)

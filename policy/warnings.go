@@ -45,7 +45,7 @@ func (r *Rule) warning(word, text string) Warning {
 
 // Warnings returns the warnings that do not depend on other policies.
 func (r *Rule) Warnings() []Warning {
-	all := append(r.typos(), r.calendarWarnings()...)
+	all := slices.Concat(r.typos(), r.calendarWarnings(), r.blockWarnings())
 	if r.OnLoss == OnLossEmpty && r.OnError != OnErrorClosed {
 		all = append(all, r.warning("ONLOSS", "ONLOSS empty without ONERROR closed: requests that cannot be counted may pass, so it may still admit more than its limit"))
 	}
@@ -57,12 +57,16 @@ func (r *Rule) Warnings() []Warning {
 	return all
 }
 
-// Warnings returns the warnings about adding r to v: those of Rule.Warnings, and conflicts in
-// which one policy hides another. It compares r with at most 1,000 policies (maxCompared).
+// Warnings returns the warnings about adding r to v: those of Rule.Warnings, conflicts in which
+// one policy hides another, and other scopes that limit r's client. Each search stops after 1,000
+// policies (maxCompared).
 func (v *View) Warnings(r *Rule) []string {
 	var all []string
-	for _, w := range append(r.Warnings(), v.conflicts(r)...) {
+	for _, w := range slices.Concat(r.Warnings(), v.conflicts(r), v.otherScopeWarnings(r)) {
 		all = append(all, w.Text)
+	}
+	if old := v.Get(r.Name); old != nil && r.Temporary() && !old.Temporary() {
+		all = append(all, "it replaces a permanent policy with the same name, which does not return when this one expires")
 	}
 	if r.Mode == Off {
 		all = append(all, "MODE off: it applies to no request")
@@ -97,7 +101,8 @@ func (v *View) conflicts(r *Rule) (all []Warning) {
 			continue
 		}
 		switch first, second := byPrecedence(r, other); {
-		case first.hidesEndpointRule(second):
+		case second.Blocks(): // blockConflicts reports this
+		case !first.Blocks() && first.hidesEndpointRule(second):
 			overrides = append(overrides, fmt.Sprintf(
 				"in scope %s policy %s overrides %s, so the limit on ENDPOINT %s does not apply to client %s: give %s its own SCOPE if it must always apply",
 				r.ScopeName(), first.Name, second.Name, second.Endpoint, quote(first.Client), second.Name))
@@ -110,7 +115,7 @@ func (v *View) conflicts(r *Rule) (all []Warning) {
 	for _, text := range append(overrides, duplicates...) {
 		all = append(all, r.warning("", text))
 	}
-	return all
+	return append(v.blockConflicts(r), all...)
 }
 
 // scopeAdvice returns advice for two conflicting policies that limit different things, such as

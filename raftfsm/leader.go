@@ -41,8 +41,8 @@ func (n *Node) maintenanceLoop() {
 	}
 }
 
-// maintain runs one round of the leader's duties: it gives a new cluster its id, and promotes a
-// member if there are too few voters.
+// maintain runs one round of the leader's duties: it gives a new cluster its id, promotes a member
+// if there are too few voters, and deletes expired policies.
 func (n *Node) maintain() error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(writeTimeout))
 	defer cancel()
@@ -63,7 +63,7 @@ func (n *Node) maintain() error {
 			return err
 		}
 	}
-	return n.promoteNext(ctx)
+	return errors.Join(n.promoteNext(ctx), n.deleteExpired(ctx))
 }
 
 // adjustSnapshotThreshold scales the number of entries between Raft snapshots with the number of

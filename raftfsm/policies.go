@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -62,6 +63,10 @@ func readPolicy(d *decoder, words []policy.Word) *policy.Rule {
 		return nil
 	}
 	rule, err := policy.Recompile(p, bounds())
+	if p.ExpiresIn != 0 {
+		// A duration would start again whenever the Raft log is replayed.
+		err = errors.New("EXPIRES must be a time in the Raft log")
+	}
 	if err != nil {
 		d.fail(fmt.Errorf("policy %q: %w", p.Name, err))
 	}
@@ -154,7 +159,8 @@ func (c PolicyDelete) apply(s *state, _ uint64) Result {
 	return Result{Existed: have != 0}
 }
 
-// PolicyReplace is the command that atomically replaces all policies with a new set.
+// PolicyReplace is the command that atomically replaces all policies with a new set. It leaves
+// temporary policies alone.
 type PolicyReplace struct {
 	Rules []*policy.Rule // sorted by name, without duplicates
 	Keep  bool           // keep existing policies that are not in Rules

@@ -30,6 +30,7 @@ FILE is YAML or JSON; use - for standard input. It has this form:
       endpoint: POST /login
 
 Policies that the file does not name are DELETED, unless --keep is given.
+Temporary policies (those with EXPIRES) are neither deleted nor changed.
 The server applies all changes or none. The output marks each policy as
 added (+), changed (~) or deleted (-).
 
@@ -53,20 +54,23 @@ func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Write
 		return fmt.Errorf("apply: want one FILE, or - for standard input, got %d", len(files))
 	}
 	var file policyFile
-	var changes []string
+	var result applyResult
 	if err = server.open(fs, sh.getenv); err == nil {
 		defer server.close()
 		// Accept any sliding log size here, because only the server knows its --max-log.
 		file, err = readPolicyFile(files[0], sh.stdin, limit.Bounds{MaxLog: limit.MaxUnits})
 	}
 	if err == nil {
-		changes, err = server.apply(ctx, file, opts)
+		result, err = server.apply(ctx, file, opts)
 	}
 	if err != nil {
 		return applyError(err)
 	}
 	file.printWarnings(stderr)
-	printChanges(sh.stdout, changes, opts.dryRun)
+	for _, note := range result.Temporary {
+		fmt.Fprintln(sh.stdout, input.Visible(note))
+	}
+	printChanges(sh.stdout, result.Changes, opts.dryRun)
 	return nil
 }
 
@@ -96,18 +100,22 @@ func applyError(err error) error {
 	return fmt.Errorf("apply: %w\nNothing was changed", err)
 }
 
-// apply sends a policy file to the server. It returns the changes that the server made, or would
-// make in a dry run.
-func (r *adminClient) apply(ctx context.Context, file policyFile, opts applyOptions) ([]string, error) {
+// applyResult is the server's response to a policy file.
+type applyResult struct {
+	Changes   []string // the changes that the server made, or would make in a dry run
+	Temporary []string // notes on the temporary policies that it left alone
+}
+
+// apply sends a policy file to the server.
+func (r *adminClient) apply(ctx context.Context, file policyFile, opts applyOptions) (result applyResult, err error) {
 	response, err := r.do(ctx, opts.request(file.text))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.name, err)
+		return result, fmt.Errorf("%s: %w", file.name, err)
 	}
-	var result struct{ Changes []string }
 	if json.Unmarshal(response, &result) != nil || result.Changes == nil {
-		return nil, r.unexpectedResponse(!opts.dryRun)
+		return result, r.unexpectedResponse(!opts.dryRun)
 	}
-	return result.Changes, nil
+	return result, nil
 }
 
 // printChanges prints one line per change, followed by the totals.

@@ -69,7 +69,7 @@ func runPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer)
 	case "apply":
 		return applyPolicies(ctx, args[1:], sh, stderr)
 	case "export":
-		return exportPolicies(ctx, args[1:], sh)
+		return exportPolicies(ctx, args[1:], sh, stderr)
 	case "help", "-h", "-help", "--help":
 		fmt.Fprint(sh.stdout, policiesUsage)
 		return nil

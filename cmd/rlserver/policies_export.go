@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/rlserver/rlserver/policy"
@@ -17,7 +19,8 @@ const exportUsage = `rlserver policies export: print the policies of a running s
 Usage: rlserver policies export [flags]
 
 The output is a policy file for rlserver policies apply. Applying it unedited
-to the same server changes nothing.
+to the same server changes nothing. Temporary policies (those with EXPIRES)
+are left out, so that applying the file later cannot restore a lifted block.
 
 Example:
   rlserver policies export > policies.yaml
@@ -28,7 +31,7 @@ const policyPage = 1000
 
 // exportPolicies runs `rlserver policies export`. It prints nothing unless it has fetched all
 // policies.
-func exportPolicies(ctx context.Context, args []string, sh shell) error {
+func exportPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer) error {
 	server := adminClient{resource: policiesResource()}
 	fs := flag.NewFlagSet("rlserver policies export", flag.ContinueOnError)
 	server.flags(fs)
@@ -52,7 +55,11 @@ func exportPolicies(ctx context.Context, args []string, sh shell) error {
 	defer server.close()
 	set, err := server.export(ctx)
 	if err == nil {
-		err = write(sh.stdout, set)
+		permanent := slices.DeleteFunc(set, (*policy.Rule).Temporary)
+		if n := len(set) - len(permanent); n > 0 {
+			fmt.Fprintf(stderr, "temporary policies are not exported (%d); RL.POLICY.LIST shows them\n", n)
+		}
+		err = write(sh.stdout, permanent)
 	}
 	if err != nil {
 		return fmt.Errorf("export: %w", err)

@@ -37,9 +37,13 @@ type check struct {
 // Check decides req with the policies that match the request attributes in about. It charges the
 // buckets of all scopes or none. It does not retain the attributes.
 func (p *Pipeline) Check(about *policy.Request, req limit.Request, now int64) (*Result, Pending, error) {
+	about.Now = now
 	k, err := p.match(about, req)
 	if err != nil {
 		return nil, nil, err
+	}
+	if k.blocked() {
+		return p.denyBlocked(k, now), nil, nil
 	}
 	return p.decideCheck(k, now)
 }
@@ -72,10 +76,12 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 		return nil, err
 	}
 	k := p.beginCheck(req)
+	about.IgnoreBlocks = req.End
 	k.newestPolicy, k.picks = view.Newest(), view.Resolve(about, k.picks[:0])
+	blocked := k.matchBlocks(p.e, about)
 	for i := range k.picks {
 		pick := &k.picks[i]
-		if pick.Rule != nil {
+		if pick.Rule != nil && !blocked {
 			if req.AtMost && len(k.rules) > 0 {
 				return nil, errorf(ErrInvalid, "ATMOST needs a single scope, but both %s and %s apply", Quote([]byte(k.rules[0].ScopeName())), Quote([]byte(pick.Scope)))
 			}
@@ -120,15 +126,19 @@ func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) e
 }
 
 // PolicyBucket returns the policy with the given name, and the bucket that it charges for a request.
-// It fails with ErrInvalid if there is no such policy, or if about lacks one of its PER attributes.
+// It fails with ErrInvalid if there is no such policy, if it is a block, or if about lacks one of
+// its PER attributes.
 func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (*policy.Rule, BucketRef, error) {
 	view, err := e.Policies()
 	if err != nil {
 		return nil, BucketRef{}, err
 	}
-	rule := view.Get(string(name))
+	rule := view.Active(string(name), e.cfg.Clock())
 	if rule == nil {
 		return nil, BucketRef{}, errorf(ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", Quote(name))
+	}
+	if rule.Blocks() {
+		return nil, BucketRef{}, errorf(ErrInvalid, "policy %s has LIMIT 0 and therefore no buckets; RL.POLICY.DEL lifts the block", Quote(name))
 	}
 	if attr := rule.Lacks(about); attr != "" {
 		return nil, BucketRef{}, errorf(ErrInvalid, "policy %s counts by %s, which is not given", Quote(name), attr)
@@ -196,6 +206,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		p.result = Result{Source: source}
 		return &p.result
 	}
+	k.capWaits(now)
 	result := p.combine(k, source)
 	if len(k.shadowRules) > 0 && !k.req.Peek {
 		p.evaluateShadows(k, result, now)

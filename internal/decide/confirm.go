@@ -93,9 +93,14 @@ func (p *Pipeline) CheckLost(about *policy.Request, req limit.Request, now int64
 	if !p.forwards() {
 		return nil, p.e.SlotLost()
 	}
+	about.Now = now
 	k, err := p.match(about, req)
 	if err != nil {
 		return nil, err
+	}
+	if k.blocked() {
+		k.decideBlocks(now)
+		return p.combine(k, SourceOwner), nil
 	}
 	for i, rule := range k.rules {
 		if !req.End {
@@ -105,5 +110,6 @@ func (p *Pipeline) CheckLost(about *policy.Request, req limit.Request, now int64
 			return nil, err
 		}
 	}
+	k.capWaits(now)
 	return p.combine(k, SourceFallback), nil
 }

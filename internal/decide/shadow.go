@@ -26,6 +26,8 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		}
 		version, local := e.cfg.Ownership.Serve(k.shadowBuckets[i].Slot)
 		switch {
+		case rule.Blocks():
+			e.policyCounts.countShadow(rule.Name, true)
 		case local:
 			if _, err := p.policies.DecideAll(k.shadowBuckets[i:i+1], req, now, k.one[:]); err == nil && !req.End {
 				e.policyCounts.countShadow(rule.Name, isDenial(k.one[0]))
@@ -33,10 +35,10 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		case e.cfg.Forwarding != nil:
 			bucket := remoteBucket{ref: &k.shadowBuckets[i], policyVersion: rule.Version, slotVersion: version}
 			denied := e.denials.find(bucket, &req, now).denial != nil
-			// If the denial cache answered the request, nothing is forwarded, not even for a shadow
+			// If a block or the denial cache answered, nothing is forwarded, not even for a shadow
 			// policy (one that is counted but never enforced). That policy counts as allowing unless
 			// it has a cached denial too.
-			if denied || result.Source == SourceDenialCache {
+			if denied || result.Source == SourceDenialCache || k.blocked() {
 				e.policyCounts.countShadow(rule.Name, denied)
 			} else {
 				e.forwardShadow(rule, k.shadowBuckets[i], version, req, now)

@@ -1,0 +1,39 @@
+package raftfsm
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// maxExpiredPerRound limits how many policies one round of maintenance deletes.
+const maxExpiredPerRound = 256
+
+// deleteExpired deletes temporary policies whose time is over. They already match no request, so
+// this only frees their names and memory. Each deletion requires the version that has expired, so a
+// policy that is renewed in the meantime stays.
+func (n *Node) deleteExpired(ctx context.Context) error {
+	var expired []*policy.Rule
+	now := n.cfg.Now().UnixNano()
+	for r := range n.View().Policies.Temporary() {
+		if !r.Expired(now) || len(expired) == maxExpiredPerRound {
+			break
+		}
+		expired = append(expired, r)
+	}
+	// Propose concurrently, so that Raft writes the entries to disk together.
+	errs := make([]error, len(expired))
+	var proposals sync.WaitGroup
+	for i, r := range expired {
+		proposals.Go(func() { _, errs[i] = n.Propose(ctx, PolicyDelete{r.Name, &r.Version}) })
+	}
+	proposals.Wait()
+	for _, err := range errs {
+		if _, renewed := errors.AsType[*policy.VersionError](err); err != nil && !renewed {
+			return err
+		}
+	}
+	return nil
+}
