@@ -42,6 +42,9 @@ func components() map[string]component {
 		"internal/activity": {
 			why: "commands, the status page and the cluster all use its reports, so it must not depend on any of them",
 		},
+		"internal/topk": {
+			why: "it counts keys for the store and for the decision engine, so it must not depend on either",
+		},
 		"internal/address": {
 			why: "the client and the server both link it, so it must not depend on either",
 		},
@@ -57,7 +60,7 @@ func components() map[string]component {
 			why:     "the Raft log stores domains, so reading and matching them must not depend on gRPC",
 		},
 		"state": {
-			imports: []string{"limit", "policy"},
+			imports: []string{"internal/topk", "limit", "policy"},
 			why:     "the store must not depend on clients, disks or other nodes",
 		},
 		"snapshot": {
@@ -70,7 +73,7 @@ func components() map[string]component {
 			why:     "the replicated state depends only on the Raft log, not on the bus or a client",
 		},
 		"cluster": {
-			imports: []string{"limit", "policy", "state", "snapshot", "raftfsm", "cluster/bus", "cluster/lease", "internal/envoyconfig"},
+			imports: []string{"internal/activity", "limit", "policy", "state", "snapshot", "raftfsm", "cluster/bus", "cluster/lease", "internal/envoyconfig"},
 			tests:   []string{"internal/servertest"},
 			why:     "nodes exchange their own frames, independent of the client protocols",
 		},
@@ -90,12 +93,12 @@ func components() map[string]component {
 			why:     "the socket layer must not depend on the commands",
 		},
 		"internal/decide": {
-			imports: []string{"limit", "policy", "internal/calendar"},
+			imports: []string{"internal/topk", "internal/activity", "limit", "policy", "internal/calendar"},
 			tests:   []string{"state"},
 			why:     "every transport uses it, so it must not depend on a protocol, a store or the bus",
 		},
 		"commands": {
-			imports: []string{"limit", "policy", "resp", "internal/decide", "internal/input"},
+			imports: []string{"internal/activity", "limit", "policy", "resp", "internal/decide", "internal/input"},
 			tests:   []string{"state", "resp/server"},
 			why:     "commands declares the interfaces it needs (ports.go), so that a command runs on any store and any socket",
 		},
@@ -140,7 +143,7 @@ func components() map[string]component {
 		},
 		"internal/node": {
 			imports: []string{
-				"limit", "policy", "state", "snapshot", "cluster", "cluster/bus",
+				"internal/activity", "limit", "policy", "state", "snapshot", "cluster", "cluster/bus",
 				"resp", "resp/server", "commands", "admin", "internal/config", "internal/slotstore",
 				"internal/access", "internal/decide", "internal/envoyconfig", "internal/httpapi",
 			},

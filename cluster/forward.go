@@ -19,6 +19,10 @@ const (
 	callDecide byte = 1
 	// callProbe is a ping that checks whether a node responds.
 	callProbe byte = 2
+	// callActivity asks a member for its activity.Report.
+	callActivity byte = 3
+	// callGatewayReport carries a gateway's activity.Report to a member.
+	callGatewayReport byte = 4
 )
 
 const (

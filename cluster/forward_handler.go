@@ -47,6 +47,11 @@ func (n *Node) ServeDecisions(begin func(member bool, requests int) Answerer, wa
 			reply.Send(nil)
 		case callDecide:
 			n.handleDecide(from, payload, reply, wait)
+		case callActivity:
+			n.handleActivity(from, reply)
+		case callGatewayReport:
+			n.gatewayReports.store(from.Peer().Node, payload, n.now())
+			reply.Send(nil)
 		default:
 			reply.Refuse("unknown kind of request: upgrade this node")
 		}

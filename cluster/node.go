@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -26,7 +27,9 @@ type Node struct {
 
 	leaseLane, decideLane, streamLane, subscribeLane *bus.Listener
 
-	subscribers subscribers
+	subscribers    subscribers
+	gatewayReports gatewayReports
+	ownActivity    activity.Source // set by ServeActivity
 
 	levelNoted chan struct{} // wakes recordLevels after enableLevel has noted a feature level
 

@@ -127,6 +127,7 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 	w := bufio.NewWriterSize(conn, 32<<10)
 	n.subscribers.record(c.Peer().Node, n.now())
 	n.countSharers()
+	defer n.gatewayReports.subscribe(c.Peer())()
 	for {
 		n.subscribers.record(c.Peer().Node, n.now())
 		var err error

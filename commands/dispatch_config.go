@@ -3,6 +3,7 @@ package commands
 import (
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -31,7 +32,10 @@ type Config struct {
 	// EnableIDs is called before each request with an ID, and must not block. It returns an error if
 	// a node of the cluster is too old for such requests. It may be nil.
 	EnableIDs func() error
-	Events    Events
+	// Activity gathers the report of the whole cluster without blocking, and calls done once. If it
+	// is nil, RL.TOP lists only this node's buckets. The report's type is internal and may change.
+	Activity func(done func(activity.Report))
+	Events   Events
 }
 
 // Events holds callbacks for logs and metrics. Fields may be nil.

@@ -1,23 +1,40 @@
 package commands
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
+)
 
 func topCommand() Command {
 	return Command{
 		Name: "rl.top", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Lists this node's keys with the most denials (DENIED) or requests (ASKED).",
+		Summary:    "Lists this node's keys, or the cluster's buckets of policies, with the most denials (DENIED) or requests (ASKED).",
 		Complexity: "O(1): the sketch has a fixed size",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
 		Args: []Arg{
 			{Name: "n", Type: TypeInteger, Optional: true},
 			{Name: "what", Type: TypeOneOf, Choices: []string{"DENIED", "ASKED"}, Optional: true},
+			{Name: "name", Type: TypeString, Token: "POLICY", Optional: true},
+			{Name: "withnodes", Type: TypeToken, Token: "WITHNODES", Optional: true},
 		},
-		Reply: "array of [key, estimated count], highest first",
+		Reply: "array of [key, estimated count], or with POLICY of [policy, bucket, estimated count], highest first",
 		Help: []string{
 			"n: 1 to 100, default 10. DENIED is the default.",
-			"A user with key patterns is only shown keys that match one.",
-			"Buckets of policies are not listed. Use RL.EXPLAIN to examine a client.",
 			"The counts are estimates for the last one to two minutes.",
+			"Without POLICY, it lists the keys of RL.ALLOW that this node owns.",
+			"POLICY name lists the buckets of one policy, and POLICY * those of all, summed over all members and gateways. " +
+				"A shadow policy shows whom it would deny.",
+			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. " +
+				"A value in a pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends in three dots.",
+			"Nodes that do not answer within 500 ms (times --raft-multiplier) are left out. " +
+				"With WITHNODES, the reply is [buckets, included nodes, missing nodes].",
+			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64.",
+			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
+				"Further policies, and those with CLIENT, are tracked and sampled together.",
+			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",
 		},
 		Run: runTop,
 	}
@@ -26,26 +43,111 @@ func topCommand() Command {
 // maxTop is the maximum number of keys in a reply to RL.TOP.
 const maxTop = 100
 
+// topRequest holds the arguments of RL.TOP.
+type topRequest struct {
+	n         int
+	asked     bool
+	policy    string // empty for the keys of RL.ALLOW
+	withNodes bool
+}
+
 func runTop(c *Call) error {
-	r := c.reader()
-	n, top := int64(10), c.d.cfg.Buckets.TopDenied
+	r, q := c.reader(), topRequest{n: 10}
 	if r.isNumber() {
-		n = r.integer("n", 1, maxTop)
+		q.n = int(r.integer("n", 1, maxTop))
 	}
-	if r.more() && r.option("DENIED", "ASKED") == "ASKED" {
+	ranked := false
+	for r.more() {
+		switch option := r.option("DENIED", "ASKED", "POLICY", "WITHNODES"); option {
+		case "POLICY":
+			q.policy = string(r.text("POLICY", 1, policy.MaxName))
+		case "WITHNODES":
+			q.withNodes = true
+		case "DENIED", "ASKED":
+			if ranked {
+				r.fail("unexpected argument %s", decide.Quote(r.args[r.next-1]))
+			}
+			q.asked, ranked = option == "ASKED", true
+		}
+	}
+	switch err := r.end(); {
+	case err != nil:
+		return err
+	case q.policy != "":
+		return c.topBuckets(q)
+	case q.withNodes:
+		return errorf("WITHNODES needs POLICY")
+	}
+	c.topKeys(q)
+	return nil
+}
+
+func (c *Call) topKeys(q topRequest) {
+	top := c.d.cfg.Buckets.TopDenied
+	if q.asked {
 		top = c.d.cfg.Buckets.TopAsked
 	}
-	if err := r.end(); err != nil {
-		return err
-	}
-	keys := top(maxTop, c.Now)
-	keys = slices.DeleteFunc(keys, func(k TopKey) bool { return !c.user.Reaches([]byte(k.Key)) })
-	keys = keys[:min(int(n), len(keys))]
+	keys := slices.DeleteFunc(top(maxTop, c.Now), func(k TopKey) bool { return !c.user.Reaches([]byte(k.Key)) })
+	keys = keys[:min(q.n, len(keys))]
 	c.W.Array(len(keys))
 	for _, k := range keys {
 		c.W.Array(2)
 		c.W.BulkString(k.Key)
 		c.W.Int(k.Count)
 	}
+}
+
+// topBuckets replies to RL.TOP with POLICY. The session waits for the other nodes.
+func (c *Call) topBuckets(q topRequest) error {
+	view, err := c.d.engine.Policies()
+	if err != nil {
+		return err
+	}
+	if q.policy != "*" && view.Get(q.policy) == nil {
+		return errorf("no policy is named %s; RL.POLICY.LIST lists them, and POLICY * means all", decide.Quote([]byte(q.policy)))
+	}
+	reply := func(report activity.Report) { c.writeTopBuckets(q, &report) }
+	if c.d.cfg.Activity == nil {
+		reply(activity.Merge(c.d.engine.TopBuckets(c.Now)))
+		return nil
+	}
+	await(c, "", func(done func(activity.Report, error)) {
+		c.d.cfg.Activity(func(report activity.Report) { done(report, nil) })
+	}, reply)
 	return nil
+}
+
+func (c *Call) writeTopBuckets(q topRequest, report *activity.Report) {
+	all := report.MostDenied
+	if q.asked {
+		all = report.MostAsked
+	}
+	var shown []activity.Top
+	for _, t := range all {
+		reached := c.user.anyKey || t.Client != "" && c.user.Reaches([]byte(t.Client))
+		if reached && (q.policy == "*" || t.Policy == q.policy) {
+			if shown = append(shown, t); len(shown) == q.n {
+				break
+			}
+		}
+	}
+	if q.withNodes {
+		c.W.Array(3)
+	}
+	c.W.Array(len(shown))
+	for _, t := range shown {
+		c.W.Array(3)
+		c.W.BulkString(t.Policy)
+		c.W.BulkString(t.Bucket)
+		c.W.Int(t.Count)
+	}
+	if !q.withNodes {
+		return
+	}
+	for _, names := range [][]string{report.Nodes, report.Missing} {
+		c.W.Array(len(names))
+		for _, name := range names {
+			c.W.BulkString(name)
+		}
+	}
 }

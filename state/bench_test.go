@@ -277,25 +277,6 @@ func BenchmarkSlot(b *testing.B) {
 	}
 }
 
-// BenchmarkTopOneOff counts keys that never repeat, the worst case for the sketch.
-func BenchmarkTopOneOff(b *testing.B) {
-	t := newTop(1)
-	key := testKey(0)
-	b.ReportAllocs()
-	for i := uint64(0); b.Loop(); i++ {
-		t.count(mix(i), key[:], false, start)
-	}
-}
-
-func BenchmarkTopOneKey(b *testing.B) {
-	t := newTop(1)
-	key := testKey(0)
-	b.ReportAllocs()
-	for b.Loop() {
-		t.count(12345, key[:], false, start)
-	}
-}
-
 // BenchmarkDecideExpected1M prefetches each group of keys before deciding, as for a pipeline.
 func BenchmarkDecideExpected1M(b *testing.B) {
 	s := filled()

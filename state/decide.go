@@ -43,7 +43,7 @@ func (s *Store) decideKey(holder *Held, key []byte, spec limit.Spec, req limit.R
 		return limit.Decision{}, err
 	}
 	if req.Charges() && !req.End {
-		s.top.count(h, key, d.Allowed == 0, now)
+		s.top.Count(h, key, d.Allowed == 0, now)
 	}
 	return d, nil
 }

@@ -16,8 +16,6 @@ func TestSizes(t *testing.T) {
 		"extra":      {unsafe.Sizeof(extra{}), extraBytes},
 		"slot":       {unsafe.Sizeof(slot{}), 128},
 		"lookupLine": {unsafe.Sizeof(lookupLine{}), 64},
-		"cells":      {unsafe.Sizeof([sketchCells]cell{}), 64},
-		"topShard":   {unsafe.Sizeof(topShard{}), 64},
 	} {
 		if size.got != size.want {
 			t.Errorf("%s has %d bytes, want %d", name, size.got, size.want)

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -85,7 +86,7 @@ type Store struct {
 	recent    [collectorCount]*[Slots]recentEntries // dirty entries per slot; nil for a disabled collector
 	cache     lookupCache
 	specs     *specTable
-	top       *top
+	top       *topk.Table
 	maxIDs    int64
 	collect   Collector   // the collectors for which changes are tracked
 	recentIDs atomic.Bool // a request had an ID since the last Sweep, so prefetching IDs pays off
@@ -120,7 +121,7 @@ func New(c Config) (*Store, error) {
 		rand:  c.Rand,
 		slots: new([Slots]slot),
 		specs: newSpecTable(),
-		top:   newTop(c.Rand()),
+		top:   topk.New(topk.MaxShards, c.Rand()),
 
 		maxIDs:  cmp.Or(c.MaxIDs, limit.DefaultBounds().MaxLog),
 		collect: c.Collect & anyCollector,

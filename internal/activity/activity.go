@@ -2,7 +2,10 @@
 // buckets with the most requests and denials. It gathers and merges the reports of all nodes.
 package activity
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // Top is a bucket and its number of requests in the last one to two minutes.
 type Top struct {
@@ -29,7 +32,7 @@ type RuleRate struct {
 // Report is the recent traffic of one or more nodes. Its lists start with the highest counts.
 type Report struct {
 	Nodes   []string // the members and gateways whose traffic is included
-	Missing []string // the members that did not answer in time, or whose version cannot
+	Missing []string // the members and gateways that did not report in time, or are too old to report
 
 	Allowed, Denied float64 // all decisions per second
 	Policies        []PolicyRate
@@ -43,4 +46,14 @@ type Report struct {
 // MostDenied and MostAsked have only its buckets. Callers must not modify the report's slices.
 type Source interface {
 	Gather(ctx context.Context, policy string) Report
+}
+
+// Filter returns the report with only the buckets of one policy, or unchanged if policy is empty.
+func (r Report) Filter(policy string) Report {
+	if policy != "" {
+		other := func(t Top) bool { return t.Policy != policy }
+		r.MostDenied = slices.DeleteFunc(slices.Clone(r.MostDenied), other)
+		r.MostAsked = slices.DeleteFunc(slices.Clone(r.MostAsked), other)
+	}
+	return r
 }

@@ -219,7 +219,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		if i == len(p.lastCounters) {
 			p.lastCounters = append(p.lastCounters, cachedCounter{})
 		}
-		counts.countDecision(p.lastCounters[i].get(rule, counts), k.decisions[i].Allowed == 0)
+		p.e.countPolicy(p.lastCounters[i].get(rule, counts), rule, k.buckets[i].Key, k.decisions[i].Allowed == 0, now)
 	}
 	if result.Rule != nil {
 		p.e.counters.countDecision(p.lane, result.Rule.Spec.Algorithm, result.Allowed > 0)

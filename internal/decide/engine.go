@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -43,6 +44,7 @@ type Engine struct {
 
 	counters        counters
 	policyCounts    policyCounts
+	tops            policyTops
 	lastCharge      atomic.Uint64 // the last ChargeID.N that was assigned
 	shadowsInFlight atomic.Int64
 
@@ -55,6 +57,7 @@ func New(cfg Config) *Engine {
 	seed := maphash.MakeSeed()
 	e := &Engine{cfg: cfg, id: maphash.String(seed, "engine") | 1}
 	e.policyCounts.seed = seed
+	e.tops.seed, e.tops.shared = seed, &topTable{Table: topk.New(topk.MaxShards, e.id)}
 	e.starting.pending, e.loading.pending = cfg.Starting, cfg.Loading
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}

@@ -38,6 +38,8 @@ type countShard struct {
 type policyCounter struct {
 	decisions, denied, shadowed, shadowDenied, fallbacks atomic.Uint64
 	deleted                                              atomic.Bool // the counter was removed from its shard
+
+	top atomic.Pointer[topTable] // nil if the policy uses the shared table
 }
 
 // cachedCounter saves the lookup of a policy's counters, because consecutive requests
@@ -55,18 +57,25 @@ func (c *cachedCounter) get(rule *policy.Rule, all *policyCounts) *policyCounter
 	return c.counter
 }
 
-// countDecision counts a policy's decision. counter may be nil.
-func (p *policyCounts) countDecision(counter *policyCounter, denied bool) {
-	p.sum.countDecision(denied)
+// countPolicy counts a policy's decision for the bucket key. counter may be nil.
+func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, now int64) {
+	n, table := e.policyCounts.sum.countDecision(denied), e.tops.tableOf(counter)
 	if counter != nil {
-		counter.countDecision(denied)
+		n = counter.countDecision(denied)
+	}
+	if !table.skips(n, denied, now) {
+		e.tops.record(counter, rule, key, denied, n, now)
 	}
 }
 
-func (p *policyCounts) countShadow(name string, denied bool) {
-	p.sum.countShadow(denied)
-	if counter := p.counter(name); counter != nil {
-		counter.countShadow(denied)
+// countShadow counts what a shadow policy would have decided for the bucket key.
+func (e *Engine) countShadow(rule *policy.Rule, key []byte, denied bool, now int64) {
+	n, counter := e.policyCounts.sum.countShadow(denied), e.policyCounts.counter(rule.Name)
+	if counter != nil {
+		n = counter.countShadow(denied)
+	}
+	if !e.tops.tableOf(counter).skips(n, denied, now) {
+		e.tops.record(counter, rule, key, denied, n, now)
 	}
 }
 
@@ -77,18 +86,22 @@ func (p *policyCounts) countFallback(name string) {
 	}
 }
 
-func (p *policyCounter) countDecision(denied bool) {
-	p.decisions.Add(1)
+// countDecision counts a decision, and returns its serial number.
+func (p *policyCounter) countDecision(denied bool) uint64 {
+	n := p.decisions.Add(1)
 	if denied {
 		p.denied.Add(1)
 	}
+	return n
 }
 
-func (p *policyCounter) countShadow(denied bool) {
-	p.shadowed.Add(1)
+// countShadow counts a decision, and returns its serial number.
+func (p *policyCounter) countShadow(denied bool) uint64 {
+	n := p.shadowed.Add(1)
 	if denied {
 		p.shadowDenied.Add(1)
 	}
+	return n
 }
 
 func (p *policyCounter) load(name string) PolicyCount {

@@ -27,10 +27,10 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		version, local := e.cfg.Ownership.Serve(k.shadowBuckets[i].Slot)
 		switch {
 		case rule.Blocks():
-			e.policyCounts.countShadow(rule.Name, true)
+			e.countShadow(rule, k.shadowBuckets[i].Key, true, now)
 		case local:
 			if _, err := p.policies.DecideAll(k.shadowBuckets[i:i+1], req, now, k.one[:]); err == nil && !req.End {
-				e.policyCounts.countShadow(rule.Name, isDenial(k.one[0]))
+				e.countShadow(rule, k.shadowBuckets[i].Key, isDenial(k.one[0]), now)
 			}
 		case e.cfg.Forwarding != nil:
 			bucket := remoteBucket{ref: &k.shadowBuckets[i], policyVersion: rule.Version, slotVersion: version}
@@ -39,7 +39,7 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 			// policy (one that is counted but never enforced). That policy counts as allowing unless
 			// it has a cached denial too.
 			if denied || result.Source == SourceDenialCache || k.blocked() {
-				e.policyCounts.countShadow(rule.Name, denied)
+				e.countShadow(rule, k.shadowBuckets[i].Key, denied, now)
 			} else {
 				e.forwardShadow(rule, k.shadowBuckets[i], version, req, now)
 			}
@@ -61,7 +61,7 @@ func (e *Engine) forwardShadow(rule *policy.Rule, ref BucketRef, slotVersion uin
 		if err != nil || req.End || readOnlyDecisions(reply, out[:]) != nil {
 			return
 		}
-		e.policyCounts.countShadow(rule.Name, isDenial(out[0]))
+		e.countShadow(rule, ref.Key, isDenial(out[0]), sent)
 		if isDenial(out[0]) {
 			e.denials.store(remoteBucket{ref: &ref, policyVersion: rule.Version, slotVersion: slotVersion}, req, out[0], sent, e.cfg.Clock())
 		}

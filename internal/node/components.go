@@ -6,6 +6,7 @@ import (
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/slotstore"
@@ -28,6 +29,8 @@ type components struct {
 	reloader   *reloader
 	policies   admin.Policies
 	domains    envoyconfig.Store
+	activity   *activity.Batcher // gathers the reports of the whole cluster
+	meter      *activity.Meter
 
 	buckets  *state.Store
 	fallback *state.Store // decides when a key's owner is unavailable; only on cluster members
@@ -62,6 +65,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.server = newServerAdapter(n)
 	n.stats = newNodeStats(n)
 	n.reloader = newReloader(n.cfg, n.users, n.server.Kill, n.log)
+	n.openActivity()
 	if err := n.openDispatcher(role); err != nil {
 		return err
 	}
@@ -84,6 +88,7 @@ func (n *Node) openDispatcher(c commands.Config) (err error) {
 	c.PolicyBuckets = policyBuckets{n.buckets}
 	c.Policies = n.policies
 	c.Server = n.server
+	c.Activity = n.activity.Request
 	c.Users = n.users.Current
 	c.Clock = n.now
 	c.After = n.timers.after

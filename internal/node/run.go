@@ -91,6 +91,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 			evictions.report(begun, n.buckets.Stats())
 		})
 	})
+	n.tasks.Go(func() { n.trackActivity(ctx) })
 	if n.fallback != nil {
 		n.tasks.Go(func() { sweep(ctx, n.fallback, n.now, func(int64, int64) {}) })
 	}

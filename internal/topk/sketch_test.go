@@ -1,4 +1,4 @@
-package state
+package topk
 
 import (
 	"math/rand/v2"
@@ -24,11 +24,6 @@ func checkSketch(tb testing.TB, s *sketch) {
 			tb.Errorf("%q is listed, its cell is not", k.key)
 		}
 	}
-	for _, k := range s.listed[len(s.listed):cap(s.listed)] {
-		if k.key != "" {
-			tb.Errorf("%q was removed from the list but is still referenced", k.key)
-		}
-	}
 }
 
 func TestSketchIsExactWithFreeCells(t *testing.T) {
@@ -36,7 +31,7 @@ func TestSketchIsExactWithFreeCells(t *testing.T) {
 	for round := range 5 {
 		for i := range sketchListed / 2 {
 			key := testKey(i)
-			s.add(testHash(key[:]), key[:], 0)
+			s.add(testHash(key[:]), key[:], 1, 0)
 			if got := s.frequency(testHash(key[:])); got != uint32(round+1) {
 				t.Errorf("key %d: %d, want %d", i, got, round+1)
 			}
@@ -55,18 +50,18 @@ func TestSketchIsExactWithFreeCells(t *testing.T) {
 	checkSketch(t, s)
 }
 
-// A flood of unique keys does not reduce a frequent key's count, and causes few allocations.
+// A flood of unique keys does not reduce a frequent key's count, and allocates nothing.
 func TestSketchKeepsFrequentKeys(t *testing.T) {
 	s := new(sketch)
 	random := rand.New(rand.NewPCG(1, 2))
 	hot := []byte("hot")
 	for range 200 {
-		s.add(testHash(hot), hot, random.Uint32())
+		s.add(testHash(hot), hot, 1, random.Uint32())
 	}
 	flood := func(from, n int) {
 		for i := range n {
 			key := testKey(from + i)
-			s.add(testHash(key[:]), key[:], random.Uint32())
+			s.add(testHash(key[:]), key[:], 1, random.Uint32())
 		}
 	}
 	flood(0, 100_000)
@@ -75,8 +70,8 @@ func TestSketchKeepsFrequentKeys(t *testing.T) {
 		t.Errorf("the hot key's count went from 200 to %d", got)
 	}
 	copies := testing.AllocsPerRun(1, func() { flood(200_000, 100_000) })
-	if copies > 5000 {
-		t.Errorf("%v keys of 100,000 were copied", copies)
+	if copies > 0 {
+		t.Errorf("%v allocations for 100,000 keys", copies)
 	}
 	checkSketch(t, s)
 }
@@ -86,17 +81,17 @@ func TestSketchListedCellsDecay(t *testing.T) {
 	s := new(sketch)
 	same := func(i int) uint64 { return uint64(i+1) << 32 } // hashes that select the same row
 	for i := range sketchCells {
-		s.add(same(i), []byte{byte(i)}, 0)
+		s.add(same(i), []byte{byte(i)}, 1, 0)
 	}
 	if len(s.listed) != sketchCells {
 		t.Fatalf("%d listed", len(s.listed))
 	}
-	s.add(same(100), []byte("new"), 0) // a random value of 0 always decrements a count
+	s.add(same(100), []byte("new"), 1, 0) // a random value of 0 always decrements a count
 	checkSketch(t, s)
 	if s.frequency(same(100)) != 1 || len(s.listed) != sketchCells {
 		t.Errorf("the new key has %d, %d are listed", s.frequency(same(100)), len(s.listed))
 	}
-	s.add(same(101), []byte("newer"), 1<<32-1) // the largest random value never decrements a count
+	s.add(same(101), []byte("newer"), 1, 1<<32-1) // the largest random value never decrements a count
 	if s.frequency(same(101)) != 0 {
 		t.Error("a count decayed with the largest random value")
 	}
@@ -105,10 +100,10 @@ func TestSketchListedCellsDecay(t *testing.T) {
 func TestSketchSaturates(t *testing.T) {
 	s := new(sketch)
 	key := []byte("k")
-	s.add(testHash(key), key, 0)
+	s.add(testHash(key), key, 1, 0)
 	s.cell(testHash(key)).count = listedBit | (listedBit - 2)
 	for range 5 {
-		s.add(testHash(key), key, 0)
+		s.add(testHash(key), key, 1, 0)
 	}
 	if got := s.frequency(testHash(key)); got != listedBit-1 {
 		t.Errorf("count = %d", got)

@@ -1,4 +1,4 @@
-package state
+package topk
 
 import (
 	"math"
@@ -36,7 +36,7 @@ func (c cell) frequency() uint32 { return c.count &^ listedBit }
 
 type listedKey struct {
 	hash uint64
-	key  string
+	key  []byte // the buffer is reused for later keys
 }
 
 // fingerprint returns the high 32 bits of h, which distinguish the keys within a row. The low bits
@@ -44,20 +44,18 @@ type listedKey struct {
 func fingerprint(h uint64) uint32 { return uint32(h >> 32) }
 
 func (s *sketch) row(h uint64) *[sketchCells]cell {
-	return &s.cells[h/topShards%sketchRows]
+	return &s.cells[h/MaxShards%sketchRows]
 }
 
-// add counts one occurrence of key, which has hash h. random must be a new random number.
-func (s *sketch) add(h uint64, key []byte, random uint32) {
+// add counts n occurrences of key, which has hash h. random must be a new random number.
+func (s *sketch) add(h uint64, key []byte, n, random uint32) {
 	c := s.cell(h)
 	if c == nil {
-		if c = s.claimCell(h, random); c == nil {
+		if c = s.claimCell(h, n, random); c == nil {
 			return
 		}
 	}
-	if c.frequency() < listedBit-1 {
-		c.count++
-	}
+	c.count += min(n, listedBit-1-c.frequency())
 	if c.count > s.floor && c.count&listedBit == 0 {
 		s.list(c, h, key)
 	}
@@ -82,9 +80,9 @@ func (s *sketch) frequency(h uint64) uint32 {
 	return 0
 }
 
-// claimCell randomly decrements the smallest count in h's row. If that cell is free or reaches
+// claimCell randomly decrements the smallest count in h's row by n. If that cell is free or reaches
 // zero, claimCell assigns it to h and returns it; otherwise it returns nil.
-func (s *sketch) claimCell(h uint64, random uint32) *cell {
+func (s *sketch) claimCell(h uint64, n, random uint32) *cell {
 	b := s.row(h)
 	least := uint64(math.MaxUint64) // packs count and index, so finding the minimum needs no branches
 	for i := range b {
@@ -92,10 +90,14 @@ func (s *sketch) claimCell(h uint64, random uint32) *cell {
 	}
 	weak := &b[least%sketchCells]
 	if weak.count != 0 {
-		if !shouldDecay(weak.frequency(), random) {
+		times := weak.frequency()
+		if n > 1 {
+			times /= n // a sample of n requests competes with other samples as one request does
+		}
+		if !shouldDecay(times, random) {
 			return nil
 		}
-		if weak.count--; weak.frequency() > 0 {
+		if weak.count -= min(n, weak.frequency()); weak.frequency() > 0 {
 			return nil
 		}
 		if weak.count == listedBit {
@@ -119,7 +121,9 @@ func (s *sketch) list(c *cell, h uint64, key []byte) {
 		s.unlist(i)
 	}
 	c.count |= listedBit
-	s.listed = append(s.listed, listedKey{h, string(key)})
+	s.listed = slices.Grow(s.listed, 1)[:len(s.listed)+1]
+	k := &s.listed[len(s.listed)-1]
+	k.hash, k.key = h, append(k.key[:0], key...)
 	if len(s.listed) == sketchListed {
 		_, s.floor = s.leastFrequent()
 	}
@@ -127,8 +131,7 @@ func (s *sketch) list(c *cell, h uint64, key []byte) {
 
 func (s *sketch) unlist(i int) {
 	last := len(s.listed) - 1
-	s.listed[i] = s.listed[last]
-	s.listed[last] = listedKey{}
+	s.listed[i], s.listed[last] = s.listed[last], s.listed[i]
 	s.listed = s.listed[:last]
 	s.floor = 0
 }
@@ -146,7 +149,6 @@ func (s *sketch) leastFrequent() (index int, times uint32) {
 
 // clear removes all counts and keys.
 func (s *sketch) clear() {
-	clear(s.listed)
 	*s = sketch{listed: s.listed[:0]}
 }
 

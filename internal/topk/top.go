@@ -1,0 +1,182 @@
+// Package topk estimates which keys had the most requests and denials recently, in fixed memory.
+package topk
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Kind selects the count by which keys are ranked.
+type Kind uint8
+
+// The counts by which a Table ranks keys.
+const (
+	Asked  Kind = iota // all requests, allowed or denied
+	Denied             // requests that were denied
+	topKinds
+)
+
+// Key is a key and its estimated number of requests.
+type Key struct {
+	Key   string
+	Count int64
+}
+
+const (
+	// MaxShards is the largest number of independently locked shards in a Table.
+	MaxShards = 16
+
+	// topGeneration is the length of a counting period. List adds the current and the previous
+	// period.
+	topGeneration = int64(time.Minute)
+
+	// Memory is the longest time for which a Table remembers a request, in nanoseconds.
+	Memory = 2 * topGeneration
+)
+
+// Table tracks the keys with the most requests and the most denials. Each shard uses 4 KB for
+// counters and stores at most 128 keys: 32 (sketchListed) for each Kind and counting period. A Table
+// is safe for concurrent use.
+type Table struct {
+	shards []topShard
+}
+
+type topShard struct {
+	mu         sync.Mutex
+	generation int64 // the current counting period, in minutes since the Unix epoch
+	random     uint64
+	current    [topKinds]*sketch
+	last       [topKinds]*sketch
+	_          [8]byte // pads the shard to a 64-byte CPU cache line
+}
+
+// New returns an empty Table. shards must be a power of two, and at most MaxShards.
+func New(shards int, seed uint64) *Table {
+	t := &Table{shards: make([]topShard, shards)}
+	for i := range t.shards {
+		sh := &t.shards[i]
+		sh.random = seed + uint64(i) | 1<<63 // xorshift's state must not be 0
+		for k := range topKinds {
+			sh.current[k], sh.last[k] = new(sketch), new(sketch)
+		}
+	}
+	return t
+}
+
+// Count records one request for key, which has hash h.
+func (t *Table) Count(h uint64, key []byte, denied bool, now int64) {
+	sh := t.shard(h)
+	sh.mu.Lock()
+	sh.rotate(now)
+	random := sh.next()
+	sh.current[Asked].add(h, key, 1, random)
+	if denied {
+		sh.current[Denied].add(h, key, 1, random)
+	}
+	sh.mu.Unlock()
+}
+
+// next returns a pseudo-random number from xorshift64 (Marsaglia, 2003).
+func (sh *topShard) next() uint32 {
+	x := sh.random
+	x ^= x << 13
+	x ^= x >> 7
+	x ^= x << 17
+	sh.random = x
+	return uint32(x >> 32)
+}
+
+// rotate starts a new counting period of one minute (topGeneration), unless now is in the current or
+// the previous one. If now is in the next period, it keeps the current counts in sh.last. After a
+// larger jump, it clears all counts.
+func (sh *topShard) rotate(now int64) {
+	if age := now - sh.generation*topGeneration; age >= 0 && age < topGeneration {
+		return
+	}
+	generation := now / topGeneration
+	switch generation - sh.generation {
+	case -1:
+		// Keep the current counting period: a goroutine with a slightly later time already started
+		// it.
+		return
+	case 1:
+		sh.current, sh.last = sh.last, sh.current
+	default:
+		for _, s := range sh.last {
+			s.clear()
+		}
+	}
+	for _, s := range sh.current {
+		s.clear()
+	}
+	sh.generation = generation
+}
+
+// List returns the n keys with the highest counts in descending order. Ties are sorted by key.
+func (t *Table) List(kind Kind, n int, now int64) []Key {
+	if kind >= topKinds || n <= 0 {
+		return nil
+	}
+	var all []Key
+	for i := range t.shards {
+		all = t.shards[i].list(kind, now, all)
+	}
+	slices.SortFunc(all, func(a, b Key) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Key, b.Key))
+	})
+	return slices.Clone(all[:min(n, len(all))])
+}
+
+func (sh *topShard) list(kind Kind, now int64, all []Key) []Key {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.rotate(now)
+	current, last := sh.current[kind], sh.last[kind]
+	for _, k := range current.listed {
+		all = append(all, Key{string(k.key), int64(current.frequency(k.hash)) + int64(last.frequency(k.hash))})
+	}
+	for _, k := range last.listed {
+		if c := current.cell(k.hash); c != nil && c.count&listedBit != 0 {
+			continue // already added from the current period's list
+		}
+		all = append(all, Key{string(k.key), int64(current.frequency(k.hash)) + int64(last.frequency(k.hash))})
+	}
+	return all
+}
+
+// Add records n requests of one kind for key, which has hash h. It is for callers that count only a
+// sample of their requests.
+func (t *Table) Add(kind Kind, h uint64, key []byte, n uint32, now int64) {
+	sh := t.shard(h)
+	sh.mu.Lock()
+	sh.rotate(now)
+	sh.current[kind].add(h, key, n, sh.next())
+	sh.mu.Unlock()
+}
+
+func (t *Table) shard(h uint64) *topShard { return &t.shards[h&uint64(len(t.shards)-1)] }
+
+// maxClaimAttempts limits CountDenied's attempts to get a sketch cell for a key, because each takes
+// a few nanoseconds under the shard's lock.
+const maxClaimAttempts = 1000
+
+// CountDenied records n denied requests for key at once.
+func (t *Table) CountDenied(h uint64, key []byte, n, now int64) {
+	sh := t.shard(h)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.rotate(now)
+	for _, kind := range []Kind{Asked, Denied} {
+		s, left := sh.current[kind], n
+		for tries := 0; left > 0 && tries < maxClaimAttempts && s.cell(h) == nil; tries++ {
+			s.add(h, key, 1, sh.next())
+			left--
+		}
+		if c := s.cell(h); c != nil && left > 0 {
+			c.count += uint32(min(left, int64(listedBit-1-c.frequency()))) - 1
+			s.add(h, key, 1, sh.next()) // adds the last request and updates the list of frequent keys
+		}
+	}
+}
