@@ -48,6 +48,19 @@ type deferredReply struct {
 // other nodes are complete. It then calls reply, which writes the reply or returns an error.
 func (c *Call) afterForwarding(reply func() error) { c.S.Defer(&deferredReply{c, c.entry, reply}) }
 
+// startAndReply calls start and then reply. If start has queued requests for other nodes, reply runs
+// when they are complete.
+func (c *Call) startAndReply(start func(now int64) (queued bool, err error), reply func() error) error {
+	switch queued, err := start(c.Now); {
+	case err != nil:
+		return err
+	case !queued:
+		return reply()
+	}
+	c.afterForwarding(reply)
+	return nil
+}
+
 // Start implements resp.Pending. It sends the pipeline's queued requests to the owners of their
 // slots, and calls wake as Pipeline.Send describes.
 func (d *deferredReply) Start(wake func()) { d.c.pipeline.Send(wake) }

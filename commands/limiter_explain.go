@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -25,20 +24,10 @@ func explainCommand() Command {
 			"shadow: the shadow policy that is evaluated too, or null.",
 			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
 			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
+			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",
 		},
 		Run: runExplain,
 	}
-}
-
-// explainedScope is one element of the reply to RL.EXPLAIN.
-type explainedScope struct {
-	policy.Explanation
-
-	bucket    [1]PolicyAsk // the bucket of Rule, if Rule is not nil
-	forwarded bool
-	ticket    decide.Ticket // identifies the request to the owner, if forwarded is true
-	known     bool          // whether decision is set
-	decision  [1]limit.Decision
 }
 
 func runExplain(c *Call) error {
@@ -59,70 +48,33 @@ func runExplain(c *Call) error {
 			return err
 		}
 	}
-	req.Peek = true
-	all := view.Explain(&request)
-	scopes := make([]explainedScope, len(all))
+	request.Now = c.Now
+	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
 	for i := range scopes {
-		s := &scopes[i]
-		if s.Explanation = all[i]; s.Rule != nil {
-			if s.bucket[0], err = c.d.engine.Bucket(s.Rule, &request); err != nil {
-				return err
-			}
-			if err := decide.ApplyRule(&s.bucket[0], s.Rule, &request, req); err != nil {
+		if rule := scopes[i].Rule; rule != nil {
+			if err := x.Add(rule, &request); err != nil {
 				return err
 			}
 		}
 	}
-	for i := range scopes {
-		if err := scopes[i].peekLocally(c, req); err != nil {
-			return err
-		}
-	}
-	// Queue the requests for other nodes only after all steps that can fail. An early return would
-	// leave them in the queue.
-	forwarded := false
-	for i := range scopes {
-		if s := &scopes[i]; s.forwarded {
-			s.ticket, forwarded = c.pipeline.ForwardPeek(s.bucket[0], req), true
-		}
-	}
-	reply := func() error {
+	return c.startAndReply(x.Start, func() error {
+		results := x.Results()
 		c.W.Array(len(scopes))
 		for i := range scopes {
-			s := &scopes[i]
-			if s.forwarded {
-				s.decision[0], s.known = c.pipeline.PeekReply(s.ticket)
+			result := &decide.Explained{Unknown: true}
+			if scopes[i].Rule != nil {
+				result, results = &results[0], results[1:]
 			}
-			s.write(c, view)
+			c.writeScope(view, &scopes[i], result)
 		}
 		return nil
-	}
-	if !forwarded {
-		return reply()
-	}
-	c.afterForwarding(reply)
-	return nil
+	})
 }
 
-// peekLocally calculates s.decision without charging it, if this node owns the scope's bucket.
-// Otherwise it sets s.forwarded, so that the caller asks the bucket's owner.
-func (s *explainedScope) peekLocally(c *Call, req limit.Request) error {
-	if s.Rule == nil {
-		return nil
-	}
-	_, local, err := c.pipeline.Locate(s.bucket[0].Slot)
-	if s.known, s.forwarded = local, !local; !local {
-		return err
-	}
-	c.pipeline.AvoidDeadlock(s.bucket[0].Slot)
-	_, err = c.policyOps().DecideAll(s.bucket[:], req, c.Now, s.decision[:])
-	return err
-}
-
-// write writes the RL.EXPLAIN map of one scope.
-func (s *explainedScope) write(c *Call, view *policy.View) {
+// writeScope writes the RL.EXPLAIN map of one scope. result is for the scope's deciding policy.
+func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained) {
 	w := c.W
-	w.Map(8)
+	w.Map(8 + int(bit(result.Penalized)))
 	w.BulkString("scope")
 	w.BulkString(s.Scope)
 	w.BulkString("policy")
@@ -135,10 +87,10 @@ func (s *explainedScope) write(c *Call, view *policy.View) {
 		c.writeCandidate(candidate.Rule, "lost", candidate.Lost)
 	}
 	w.BulkString("decision")
-	if s.known {
-		writeDecision(w, 5, &s.decision[0])
-	} else {
+	if result.Unknown {
 		w.Null()
+	} else {
+		writeDecision(w, 5, &result.Decision)
 	}
 	w.BulkString("shadow")
 	c.textOrNull(nameOf(s.Shadow))
@@ -155,6 +107,10 @@ func (s *explainedScope) write(c *Call, view *policy.View) {
 	w.Array(len(s.Near))
 	for _, near := range s.Near {
 		c.writeCandidate(near.Rule, "missed", near.Missed)
+	}
+	if result.Penalized {
+		w.BulkString("penalty_ms")
+		w.Int(result.PenaltyMS)
 	}
 }
 

@@ -1,6 +1,9 @@
 package commands
 
-import "github.com/rlserver/rlserver/policy"
+import (
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
 
 func inspectCommand() Command {
 	return Command{
@@ -14,6 +17,7 @@ func inspectCommand() Command {
 			"idle_ms: the time since the last allowed request; it may be up to 500 ms too low.",
 			"bytes: the memory that the bucket counts towards --max-memory.",
 			policyFormHelp + " The map then begins with policy and version.",
+			"penalty_ms: one more field while the policy's PENALTY runs, with the time until it ends. The other fields describe the bucket without the penalty, even if it is full.",
 		},
 		Run: runInspect,
 	}
@@ -28,7 +32,11 @@ func runInspect(c *Call) error {
 			return err
 		}
 		info, found := c.policyOps().InspectPolicy(bucket.Slot, bucket.Key, c.Now)
-		c.writeInspect(rule, key, bucket.Slot, &info, found)
+		penaltyMS := c.penaltyMS(bucket)
+		if !found && penaltyMS > 0 {
+			info, found = BucketInfo{Spec: bucket.Spec, Remaining: bucket.Spec.Capacity()}, true
+		}
+		c.writeInspect(rule, key, bucket.Slot, &info, found, penaltyMS)
 		return nil
 	}
 	if err := r.end(); err != nil {
@@ -38,12 +46,25 @@ func runInspect(c *Call) error {
 		return err
 	}
 	info, found := c.keyOps().Inspect(key, c.Now)
-	c.writeInspect(nil, key, c.d.cfg.Ownership.Slot(key), &info, found)
+	c.writeInspect(nil, key, c.d.cfg.Ownership.Slot(key), &info, found, 0)
 	return nil
 }
 
+// penaltyMS returns the milliseconds until the penalty of a local bucket ends, or 0 if none is running.
+func (c *Call) penaltyMS(bucket PolicyAsk) int64 {
+	if bucket.Penalty == 0 {
+		return 0
+	}
+	// Only a penalty denies a cost of 0.
+	var d [1]limit.Decision
+	if allowed, err := c.policyOps().DecideAll([]PolicyAsk{bucket}, limit.Request{Peek: true}, c.Now, d[:]); allowed || err != nil {
+		return 0
+	}
+	return d[0].WaitMS
+}
+
 // writeInspect writes the reply to RL.INSPECT. rule is nil unless the bucket belongs to a policy.
-func (c *Call) writeInspect(rule *policy.Rule, key []byte, slot uint16, info *BucketInfo, found bool) {
+func (c *Call) writeInspect(rule *policy.Rule, key []byte, slot uint16, info *BucketInfo, found bool, penaltyMS int64) {
 	w := c.W
 	switch {
 	case !found:
@@ -52,7 +73,7 @@ func (c *Call) writeInspect(rule *policy.Rule, key []byte, slot uint16, info *Bu
 	case rule == nil:
 		w.Map(11)
 	default:
-		w.Map(13)
+		w.Map(13 + int(bit(penaltyMS > 0)))
 		w.BulkString("policy")
 		w.BulkString(rule.Name)
 		w.BulkString("version")
@@ -80,6 +101,10 @@ func (c *Call) writeInspect(rule *policy.Rule, key []byte, slot uint16, info *Bu
 	w.Int(info.IdleMS)
 	w.BulkString("bytes")
 	w.Int(info.Bytes)
+	if penaltyMS > 0 {
+		w.BulkString("penalty_ms")
+		w.Int(penaltyMS)
+	}
 }
 
 // millisecond is one millisecond in nanoseconds.

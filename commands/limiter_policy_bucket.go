@@ -24,6 +24,12 @@ func (c *Call) policyBucket(r *reader, client []byte) (*policy.Rule, PolicyAsk, 
 	if err := r.end(); err != nil {
 		return nil, PolicyAsk{}, err
 	}
+	return c.namedBucket(name, &request)
+}
+
+// namedBucket returns the policy with the given name, and its bucket for request. It fails unless
+// this node owns the bucket.
+func (c *Call) namedBucket(name []byte, request *policy.Request) (*policy.Rule, PolicyAsk, error) {
 	if c.forwarded != nil && len(c.forwarded.target.Bucket) > 0 {
 		// Use the bucket that the forwarding node determined, because this node may not know the
 		// policy yet.
@@ -34,12 +40,12 @@ func (c *Call) policyBucket(r *reader, client []byte) (*policy.Rule, PolicyAsk, 
 			// Add the policy's limit if this node knows it. After a data loss, a missing bucket of a
 			// policy with ONLOSS empty counts as empty, so RL.RESET needs the limit to create a full one.
 			if known := view.Get(rule.Name); known != nil {
-				bucket.Spec, bucket.Strict = known.Spec, known.Strict()
+				bucket.Spec, bucket.Strict, bucket.Penalty = known.Spec, known.Strict(), known.Penalty
 			}
 		}
 		return rule, bucket, c.requireLocal(target)
 	}
-	rule, bucket, err := c.d.engine.PolicyBucket(name, &request)
+	rule, bucket, err := c.d.engine.PolicyBucket(name, request)
 	if err != nil {
 		return nil, PolicyAsk{}, err
 	}

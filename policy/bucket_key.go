@@ -19,6 +19,12 @@ type Ask struct {
 	// If HasCost is set, Cost replaces the request's cost for this bucket.
 	HasCost bool
 	Cost    int64
+
+	// Penalty is the policy's PENALTY in nanoseconds, or 0. While a penalty runs, the bucket denies
+	// every new request, even one with a cost of 0. A denied request starts the penalty, unless it is
+	// a peek. If Trial is set, a peek stands for a real request, and starts it too.
+	Penalty int64
+	Trial   bool
 }
 
 // Request returns req with the cost that applies to this bucket.

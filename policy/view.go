@@ -18,7 +18,7 @@ type View struct {
 	names    *btree.Map[string, *Rule]  // rules by name; nil in the zero View
 	index    *btree.Map[uint64, *group] // rules by the hash of the values that they match
 	shapes   []shapeCount               // combinations of indexed fields in use, sorted by scope
-	byClient *btree.BTreeG[*Rule]       // all rules in the order of lessByClient, for warnings
+	byClient *btree.BTreeG[*Rule]       // all rules in the order of lessByClient
 	byExpiry *btree.BTreeG[*Rule]       // the temporary rules in the order of lessByExpiry
 	seed     maphash.Seed
 	newest   uint64

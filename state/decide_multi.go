@@ -31,6 +31,11 @@ type part struct {
 	acquired   bool          // a spec reference was acquired, because the bucket or its spec is new
 	added      bool          // acquiring the spec added it to the spec table
 	cached     *entry        // result of the lookup cache; may be nil or a deleted entry
+
+	penalty      int64  // Ask.Penalty
+	trial        bool   // Ask.Trial
+	endedPenalty *entry // the bucket's penalty if it has ended; a charge deletes it
+	penaltyHash  uint64 // the hash of endedPenalty
 }
 
 // multiDecide is one all-or-nothing decision over several buckets.
@@ -39,10 +44,12 @@ type multiDecide struct {
 	order  []int  // indexes into parts, sorted by slot: the locking order
 	holder *Held
 	id     TakeID // if non-zero, charges are recorded under this ID for GiveBack
+
+	penaltyBytes int64 // size of the penalties that a denial has started
 }
 
 func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
-	if req.AtMost {
+	if req.AtMost && len(asks) > 1 {
 		return false, errAtMost
 	}
 	t := multiDecide{holder: holder, id: id}
@@ -63,6 +70,7 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 		p := &t.parts[i]
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
 		p.slotNumber, p.cached = asks[i].Slot, s.cache.find(p.hash, p.key)
+		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
 		for _, j := range t.order {
 			if p := &t.parts[j]; p.slotNumber == asks[i].Slot && string(p.key) == string(asks[i].Key) {
 				return false, errSameBucket
@@ -86,7 +94,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 		need, allowed, err := s.peekAll(t, out)
 		if err != nil || !allowed || first.req.Peek {
 			t.unlock()
-			s.memory.adjust(-reserved)
+			s.grow(t.penaltyBytes-reserved, now, protected)
 			return allowed, err
 		}
 		if need > reserved && s.memory.reserve(need-reserved) {
@@ -174,6 +182,9 @@ func (s *Store) peekAll(t *multiDecide, out []limit.Decision) (need int64, allow
 			peek.Peek = true
 			out[i], _ = limit.DecideSince(stored, p.spec, &b, charged, p.now, peek)
 		}
+		if p.penalty != 0 {
+			s.applyPenalty(t, p, &out[i])
+		}
 		if allowed = allowed && out[i].Allowed > 0; !allowed || !p.charges {
 			continue
 		}
@@ -215,6 +226,9 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, er
 		p := &t.parts[i]
 		if !p.charges {
 			continue
+		}
+		if p.endedPenalty != nil {
+			s.deleteAndRecord(p.slot, p.penaltyHash, p.endedPenalty, s.collect, mustRecord)
 		}
 		if p.entry == nil {
 			b := p.initialBucket()

@@ -63,7 +63,7 @@ type candidate struct {
 
 // evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
-// because its owner still has the bucket.
+// because its owner still has the bucket. A penalty costs more than any other bucket.
 func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	b, spec := e.bucket(), *s.specs.at(e.bits)
 	fullIn := limit.FullIn(spec, &b, now)
@@ -72,6 +72,8 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 		return 0
 	case fullIn == 0 || sl.replica:
 		return 1
+	case e.isPenalty():
+		return 1<<62 | fullIn
 	}
 	used := spec.Capacity() - limit.Remaining(spec, &b, now) // at most the capacity, so Div64 cannot overflow
 	high, low := bits.Mul64(uint64(used), uint64(fullIn))

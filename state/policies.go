@@ -10,7 +10,8 @@ type Ask = policy.Ask
 
 // DecideAll decides req on several policy buckets atomically: if one denies, none is charged. It
 // writes each bucket's decision to out, which must be as long as asks. After a denial, the other
-// decisions are those of a peek. A new strict bucket that does not fit in memory denies.
+// decisions are those of a peek. A new strict bucket that does not fit in memory denies. A bucket
+// that denies may start its penalty; see Ask.Penalty.
 //
 // DecideAll returns an error and charges nothing if memory is short (ErrNoRoom), if a bucket
 // appears twice or has too many IDs, or if AtMost is used with several buckets.
@@ -25,10 +26,10 @@ func (h *Held) DecideAll(asks []Ask, req limit.Request, now int64, out []limit.D
 }
 
 func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
-	switch len(asks) {
-	case 0:
+	switch {
+	case len(asks) == 0:
 		return true, nil
-	case 1:
+	case len(asks) == 1 && asks[0].Penalty == 0:
 		var q decideArgs
 		s.setPolicyArgs(&q, &asks[0], holder, &req, now)
 		if err = s.decide(&q, s.cache.find(q.hash, q.key), &out[0]); err != nil {
@@ -56,14 +57,22 @@ func (s *Store) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, r
 	return s.refund(nil, s.locatePolicy(slot, key), n, now)
 }
 
-// ResetPolicy is like Reset, for a policy bucket.
+// ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
 func (s *Store) ResetPolicy(ask Ask, now int64) bool { return s.resetPolicy(nil, &ask, now) }
 
-// resetPolicy makes a policy bucket full, normally by deleting it. After a recent data loss, a
-// missing strict bucket counts as emptied, so resetPolicy stores a full bucket instead.
+// resetPolicy fills the bucket before it ends the penalty, because a request in between would
+// otherwise start the next penalty.
 func (s *Store) resetPolicy(holder *Held, ask *Ask, now int64) bool {
 	var q decideArgs
 	s.setPolicyArgs(&q, ask, holder, &limit.Request{}, now)
+	used := s.fillPolicy(&q)
+	return s.endPenalty(holder, &q.address, ask.Penalty, now) || used
+}
+
+// fillPolicy makes a policy bucket full, normally by deleting it. After a recent data loss, a
+// missing strict bucket counts as emptied, so fillPolicy stores a full bucket instead.
+func (s *Store) fillPolicy(q *decideArgs) bool {
+	holder, now := q.holder, q.now
 	lock := func() { q.slot.lockFor(holder) }
 	lock()
 	missing := q.initialBucket()

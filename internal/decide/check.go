@@ -90,7 +90,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 			}
 		}
 		if pick.Shadow != nil {
-			var bucket BucketRef
+			bucket := BucketRef{Trial: !req.Peek}
 			if p.e.setBucket(&bucket, &k.keys, pick.Shadow, about) == nil && ApplyRule(&bucket, pick.Shadow, about, req) == nil {
 				k.shadowRules, k.shadowBuckets = append(k.shadowRules, pick.Shadow), append(k.shadowBuckets, bucket)
 			}
@@ -117,6 +117,7 @@ func (p *Pipeline) beginCheck(req limit.Request) *check {
 func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) error {
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, BucketRef{})
 	bucket := &k.buckets[len(k.buckets)-1]
+	bucket.Trial = !k.req.Peek
 	err := e.setBucket(bucket, &k.keys, rule, about)
 	if err == nil && (rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency) {
 		err = ApplyRule(bucket, rule, about, k.req)
@@ -166,6 +167,7 @@ func (e *Engine) setBucket(bucket *BucketRef, keys *[]byte, rule *policy.Rule, a
 		return errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
 	}
 	bucket.Slot, bucket.Key, bucket.Spec, bucket.Strict = slot, key, rule.Spec, rule.Strict()
+	bucket.Penalty = rule.Penalty
 	return nil
 }
 

@@ -134,6 +134,7 @@ func (part *ownerPart) readNewerPolicies(b []byte) error {
 		rule := *m.rules[i]
 		rule.Version, rule.Spec, rule.Limit, rule.Window = version, newer.Spec, newer.Spec.Limit, newer.Spec.Window
 		m.rules[i], m.buckets[i].Spec, m.buckets[i].Strict = &rule, newer.Spec, newer.Strict
+		rule.Penalty, m.buckets[i].Penalty = newer.Penalty, newer.Penalty
 	}
 	return nil
 }

@@ -70,12 +70,28 @@ func (p *Pipeline) denyFromCache(k *check, arrived, now int64) (denied bool, g *
 			g, gated = cached.gate, i
 		}
 	}
+	denied = denied && !k.mayStartPenalty()
 	if !denied && otherCosts && k.charges {
 		for i := range k.buckets {
 			p.e.denials.deleteCostlier(k.remoteBucket(i), unitsNeeded(k.buckets[i].Request(k.req)))
 		}
 	}
 	return denied, g, gated
+}
+
+// mayStartPenalty reports whether a request that the cache denies must still be forwarded, because
+// it may exceed another remote bucket that has a penalty. That is not needed if a penalty already
+// denies the request.
+func (k *check) mayStartPenalty() (may bool) {
+	for i := range k.buckets {
+		if k.buckets[i].Penalty != 0 && k.remoteVersions[i] != 0 {
+			if isDenial(k.decisions[i]) {
+				return false
+			}
+			may = k.charges
+		}
+	}
+	return may
 }
 
 func (k *check) remoteBucket(i int) remoteBucket {
@@ -281,7 +297,7 @@ func (m *multiNodeCheck) Finish(now int64) (*Result, Pending, error) {
 		}
 	}
 	for i := range m.decisions {
-		if d := &m.decisions[i]; m.deniedLate && d.Allowed == 0 {
+		if d := &m.decisions[i]; m.deniedLate && d.Allowed == 0 && m.buckets[i].Penalty == 0 {
 			d.WaitMS = min(d.WaitMS, maxLateWaitMS)
 		}
 	}

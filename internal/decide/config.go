@@ -96,6 +96,8 @@ type BucketRef = policy.Ask
 // receives one decision per bucket. After an error, nothing has changed.
 type PolicyOps interface {
 	DecideAll(buckets []BucketRef, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error)
+	// ResetPolicy fills a bucket and ends its penalty. It reports whether that changed anything.
+	ResetPolicy(bucket BucketRef, now int64) bool
 }
 
 // PolicyStore holds the buckets of Check and of Envoy's descriptors.

@@ -48,7 +48,7 @@ func (d *denial) matches(b *remoteBucket) bool {
 // the denied request needed, the wait is known only if the bucket refills steadily or can never
 // hold that many units.
 func (d *denial) covers(units int64) bool {
-	return units == d.units || units > d.units && (units > d.decision.Limit || refillsSteadily(d.ref.Spec))
+	return units == d.units || units > d.units && (units > d.decision.Limit || refillsSteadily(&d.ref))
 }
 
 // decide returns the decision that the bucket's owner would send for req now: the cached denial,
@@ -76,14 +76,15 @@ func (d *denial) remaining(now int64) int64 {
 	switch {
 	case now >= d.fullAt:
 		return d.decision.Limit
-	case refillsSteadily(d.ref.Spec):
+	case refillsSteadily(&d.ref):
 		return limit.Remaining(d.ref.Spec, &limit.Bucket{A: d.fullAt}, now)
 	}
 	return d.decision.Remaining
 }
 
-func refillsSteadily(spec limit.Spec) bool {
-	return spec.Algorithm == limit.TokenBucket || spec.Algorithm == limit.LeakyBucket
+// refillsSteadily reports whether the units of a denied bucket become available at a constant rate.
+func refillsSteadily(b *BucketRef) bool {
+	return (b.Spec.Algorithm == limit.TokenBucket || b.Spec.Algorithm == limit.LeakyBucket) && b.Penalty == 0
 }
 
 // timeToEarn returns the time in which a bucket earns units, rounded up. It cannot

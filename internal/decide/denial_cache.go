@@ -76,6 +76,9 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 	if len(b.ref.Key) > maxDenialKey || req.ID != 0 || b.ref.Spec.Algorithm == limit.Concurrency {
 		return
 	}
+	if b.ref.Penalty != 0 && !b.ref.Trial {
+		return // a client's peek starts no penalty, so the next real request must reach the owner
+	}
 	req = b.ref.Request(req)
 	d := &denial{
 		ref: *b.ref, policyVersion: b.policyVersion, slotVersion: b.slotVersion, units: unitsNeeded(req),

@@ -38,6 +38,8 @@ const (
 	bucketStrict byte = 1 << iota
 	bucketCost
 	bucketCalendar
+	bucketPenalty
+	bucketTrial // only with bucketPenalty, because older nodes know neither
 	bucketFlagsEnd
 )
 
@@ -254,6 +256,9 @@ func appendBytes(b, value []byte) []byte {
 // appendSpec appends all fields of bucket except its slot and key.
 func appendSpec(b []byte, bucket *BucketRef) []byte {
 	flags := flagIf(bucket.Strict, bucketStrict) | flagIf(bucket.HasCost, bucketCost) | flagIf(bucket.Spec.Calendar != nil, bucketCalendar)
+	if bucket.Penalty != 0 {
+		flags |= bucketPenalty | flagIf(bucket.Trial, bucketTrial)
+	}
 	b = append(b, byte(bucket.Spec.Algorithm), flags)
 	for _, n := range []int64{bucket.Spec.Limit, bucket.Spec.Window, bucket.Spec.Burst} {
 		b = binary.AppendUvarint(b, uint64(n))
@@ -263,6 +268,9 @@ func appendSpec(b []byte, bucket *BucketRef) []byte {
 	}
 	if c := bucket.Spec.Calendar; c != nil {
 		b = appendBytes(b, []byte(c.Text))
+	}
+	if bucket.Penalty != 0 {
+		b = binary.AppendUvarint(b, uint64(bucket.Penalty))
 	}
 	return b
 }
@@ -282,5 +290,10 @@ func (r *wireReader) spec(bucket *BucketRef) {
 		var err error
 		bucket.Spec.Calendar, err = calendar.Parse(string(r.bytes()))
 		r.require(err == nil && spec.Algorithm == limit.FixedWindow)
+	}
+	bucket.Penalty, bucket.Trial = 0, flags&bucketTrial != 0
+	if flags&(bucketPenalty|bucketTrial) != 0 {
+		bucket.Penalty = r.number(limit.MaxWindow)
+		r.require(flags&bucketPenalty != 0 && limit.ValidWindow(bucket.Penalty))
 	}
 }

@@ -130,7 +130,7 @@ func (f *ForwardedCall) useNewerPolicies() (list []byte) {
 	for i := range r.buckets {
 		bucket := &r.buckets[i]
 		if rule := view.Newer(bucket.Key, r.newestPolicy); rule != nil && rule.Spec.Algorithm.Check(bucket.Request(r.req)) == nil {
-			bucket.Spec, bucket.Strict = rule.Spec, rule.Strict()
+			bucket.Spec, bucket.Strict, bucket.Penalty = rule.Spec, rule.Strict(), rule.Penalty
 			list = appendSpec(binary.AppendUvarint(append(list, byte(i)), rule.Version), bucket)
 		}
 	}

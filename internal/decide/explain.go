@@ -1,0 +1,187 @@
+package decide
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// maxUnmatched is the most policies that Explain lists although the request does not match them.
+const maxUnmatched = 100
+
+// Explained is what one policy would do with a request now.
+type Explained struct {
+	Rule      *policy.Rule
+	Decision  limit.Decision
+	Penalized bool  // the bucket's penalty is running
+	PenaltyMS int64 // the time until the penalty ends
+	Unknown   bool  // the bucket's owner did not answer, so only Rule and Unmatched are valid
+	// Unmatched is set if the policy applies only to the client's other requests, such as those with
+	// a tier or an endpoint that was not given.
+	Unmatched bool
+}
+
+// Explain returns what the policies that apply to about would do with a request of one unit, for
+// each scope the deciding policy and then the shadow policy. It charges nothing, and the Remaining
+// and ResetMS of each decision describe the bucket as it is.
+//
+// At most 100 Unmatched policies follow: the client's other blocks, and the other policies in which
+// it has used units or a penalty.
+func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explained, error) {
+	c := e.beginCall()
+	defer c.end()
+	view, err := c.beginClientCall(about)
+	if err != nil {
+		return nil, err
+	}
+	x := c.p.NewExplanation(limit.Request{Cost: 1})
+	x.readState = true
+	for _, pick := range view.Resolve(&c.about, nil) {
+		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
+			if rule == nil {
+				continue
+			}
+			if err := x.Add(rule, &c.about); err != nil {
+				return nil, err
+			}
+		}
+	}
+	matched := len(x.peeks)
+	for _, other := range view.ClientRules(&c.about) {
+		if !other.Matches && other.Rule.Mode != policy.Off {
+			_ = x.Add(other.Rule, other.Request) // a request with this error cannot have used the bucket
+		}
+	}
+	if err := c.runBatch(ctx, limit.Request{Peek: true}, x.Start); err != nil {
+		return nil, err
+	}
+	all := x.Results()
+	for i := matched; i < len(all); i++ {
+		all[i].Unmatched = true
+	}
+	all = slices.DeleteFunc(all, func(r Explained) bool { return r.Unmatched && !r.Unknown && r.Decision.ResetMS == 0 })
+	return all[:min(len(all), matched+maxUnmatched)], nil
+}
+
+// Explanation calculates what policies would do with a request, each on its own and without charging
+// it. It asks the buckets' owners, and uses neither the denial cache nor the fallback. Call Add for
+// each policy, then Start, then Results.
+type Explanation struct {
+	p         *Pipeline
+	req       limit.Request
+	readState bool // report Remaining and ResetMS as they are, not as they would be after the request
+	peeks     []policyPeek
+	now       int64
+}
+
+// policyPeek is one policy of an Explanation.
+type policyPeek struct {
+	rule   *policy.Rule
+	bucket BucketRef
+	local  bool
+	// The first decision is for the request. The second, if needed, is for a cost of 0, which only a
+	// penalty denies.
+	decisions [2]limit.Decision
+	tickets   []Ticket // one for each forwarded decision
+}
+
+// NewExplanation returns an Explanation for req, without any policies.
+func (p *Pipeline) NewExplanation(req limit.Request) *Explanation {
+	req.Peek = true
+	return &Explanation{p: p, req: req}
+}
+
+// Add adds a policy. It returns ErrInvalid if the policy cannot decide the request about.
+func (x *Explanation) Add(rule *policy.Rule, about *policy.Request) (err error) {
+	peek := policyPeek{rule: rule}
+	if !rule.Blocks() {
+		if peek.bucket, err = x.p.e.Bucket(rule, about); err != nil {
+			return err
+		}
+		if err := ApplyRule(&peek.bucket, rule, about, x.req); err != nil {
+			return err
+		}
+	}
+	x.peeks = append(x.peeks, peek)
+	return nil
+}
+
+// Start decides with this node's buckets, and queues requests for the others. If it has queued any,
+// the caller must complete Pipeline.Send before it calls Results. After an error, nothing is queued.
+func (x *Explanation) Start(now int64) (queued bool, err error) {
+	x.now = now
+	for i := range x.peeks {
+		if err := x.peekLocally(&x.peeks[i], now); err != nil {
+			return false, err
+		}
+	}
+	for i := range x.peeks {
+		if peek := &x.peeks[i]; !peek.local {
+			for _, bucket := range x.requests(peek) {
+				peek.tickets, queued = append(peek.tickets, x.p.ForwardPeek(bucket.ref, bucket.req)), true
+			}
+		}
+	}
+	return queued, nil
+}
+
+type bucketRequest struct {
+	ref BucketRef
+	req limit.Request
+}
+
+// requests returns the requests that give peek.decisions.
+func (x *Explanation) requests(peek *policyPeek) []bucketRequest {
+	all := []bucketRequest{{peek.bucket, x.req}}
+	if x.readState || peek.rule.Penalty != 0 {
+		state := peek.bucket
+		state.HasCost = false
+		all = append(all, bucketRequest{state, limit.Request{Peek: true}})
+	}
+	return all
+}
+
+// peekLocally sets peek.decisions, unless another node owns the bucket.
+func (x *Explanation) peekLocally(peek *policyPeek, now int64) (err error) {
+	if peek.rule.Blocks() {
+		d := peek.rule.BlockDecision(now)
+		peek.local, peek.decisions = true, [2]limit.Decision{d, d}
+		return nil
+	}
+	if _, peek.local, err = x.p.Locate(peek.bucket.Slot); !peek.local {
+		return err
+	}
+	x.p.AvoidDeadlock(peek.bucket.Slot)
+	for i, bucket := range x.requests(peek) {
+		if _, err := x.p.policies.DecideAll([]BucketRef{bucket.ref}, bucket.req, now, peek.decisions[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Results returns one element for each policy, in the order of Add.
+func (x *Explanation) Results() []Explained {
+	all := make([]Explained, len(x.peeks))
+	for i := range x.peeks {
+		peek, r := &x.peeks[i], &all[i]
+		r.Rule = peek.rule
+		for n, ticket := range peek.tickets {
+			d, answered := x.p.PeekReply(ticket)
+			peek.decisions[n], r.Unknown = d, r.Unknown || !answered
+		}
+		if r.Unknown {
+			continue
+		}
+		state := peek.rule.CapWait(peek.decisions[1], x.now)
+		if r.Decision = peek.rule.CapWait(peek.decisions[0], x.now); x.readState {
+			r.Decision.Remaining, r.Decision.ResetMS = state.Remaining, state.ResetMS
+		}
+		if peek.rule.Penalty != 0 && isDenial(state) {
+			r.Penalized, r.PenaltyMS = true, state.WaitMS
+		}
+	}
+	return all
+}
