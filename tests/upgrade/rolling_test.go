@@ -61,6 +61,7 @@ func testRolling(t *testing.T, bin binaries) {
 		if n != last {
 			restart(n, bin.current)
 			applyFile(t, bin.released, n)
+			expectMissingFromTop(t, n, last)
 		}
 	}
 	for leader(t, nodes) == last {
@@ -87,6 +88,17 @@ func testRolling(t *testing.T, bin binaries) {
 		allowed, failed = allowed+b.allowed.Load(), failed+b.unknown.Load()
 	}
 	t.Logf("%d requests allowed, %d failed", allowed, failed)
+}
+
+// expectMissingFromTop checks that RL.TOP works on n, and reports the released node as missing.
+func expectMissingFromTop(t *testing.T, n, released *node) {
+	t.Helper()
+	reply, err := n.retry(t, "RL.TOP", "ASKED", "POLICY", "*", "WITHNODES").ToArray()
+	must(t, err)
+	missing, err := reply[2].AsStrSlice()
+	if err != nil || !slices.Contains(missing, released.name) || slices.Contains(missing, n.name) {
+		t.Errorf("%s reports %q as missing (%v), want %s among them", n.name, missing, err, released.name)
+	}
 }
 
 // load sends requests through n until ctx ends, and raises the limit of a policy
