@@ -54,7 +54,7 @@ type Decision struct {
 	// Wait is the time until a denied request would be allowed, or Never. With
 	// limit.LeakyBucket, an allowed request should be delayed by Wait.
 	Wait time.Duration
-	// Reset is the time until the bucket is full.
+	// Reset is the time until the bucket is full. For a block, it equals Wait.
 	Reset time.Duration
 
 	// Policy is the matching policy with the most restrictive decision, which the other fields
@@ -63,7 +63,8 @@ type Decision struct {
 	Source Source
 }
 
-// Never is the Wait of a request that costs more than the bucket's capacity.
+// Never is the Wait of a request that costs more than the bucket's capacity, or that a
+// permanent policy blocks.
 const Never time.Duration = -1
 
 // Source is the origin of a Decision.
@@ -152,7 +153,7 @@ func (s *Server) check(ctx context.Context, r *Request, o callOptions) (Decision
 func newDecision(r *decide.Result, req limit.Request) Decision {
 	d := Decision{
 		Allowed: r.Allowed > 0, Granted: r.Allowed, Limit: r.Limit, Remaining: r.Remaining, Source: Source(r.Source),
-		Wait: max(time.Duration(r.WaitMS)*time.Millisecond, Never), Reset: time.Duration(r.ResetMS) * time.Millisecond,
+		Wait: max(time.Duration(r.WaitMS)*time.Millisecond, Never), Reset: max(time.Duration(r.ResetMS)*time.Millisecond, Never),
 	}
 	if d.Allowed && !req.AtMost {
 		d.Granted = req.Cost

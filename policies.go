@@ -11,6 +11,7 @@ import (
 
 // SetPolicy creates or replaces the policy with p's name, and returns its version. It
 // waits until a majority of the voters has stored the change. It logs warnings about p.
+// For a block (LIMIT 0), set p.Block. For a temporary policy, set p.ExpiresIn or p.Expires.
 //
 // After an error, the policies are unchanged, unless the error wraps
 // policy.ErrOutcomeUnknown. A mistake in p is ErrInvalid. A gateway cannot change policies.
@@ -18,14 +19,18 @@ func (s *Server) SetPolicy(ctx context.Context, p policy.Policy) (version uint64
 	policies := s.node.Policies()
 	p = clonePolicy(&p) // the Raft write may still read p after ctx ends and this call returns
 	rule, err := policy.Compile(p, policies.Bounds())
+	if err == nil {
+		rule, err = rule.StartingAt(s.node.Now())
+	}
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	version, err = awaitChange(ctx, s, func(done func(uint64, error)) { policies.Set(&p, nil, done) })
+	before := policies.View()
+	version, err = awaitChange(ctx, s, func(done func(uint64, error)) { policies.Set(&rule.Policy, nil, done) })
 	if err != nil {
 		return 0, err
 	}
-	for _, warning := range policies.View().Warnings(rule) {
+	for _, warning := range before.Warnings(rule) {
 		s.node.LogPolicyWarning(p.Name, warning)
 	}
 	return version, nil
@@ -40,19 +45,23 @@ func (s *Server) DeletePolicy(ctx context.Context, name string) (existed bool, e
 }
 
 // ApplyPolicies replaces all policies with those of a YAML or JSON file, as `rlserver
-// policies apply` does. It makes all changes or none. Its errors are those of SetPolicy,
-// and name the line of a mistake.
+// policies apply` does. It makes all changes or none, and leaves temporary policies alone.
+// Its errors are those of SetPolicy, and name the line of a mistake.
 func (s *Server) ApplyPolicies(ctx context.Context, file io.Reader) error {
 	policies := s.node.Policies()
 	set, warnings, err := policy.CheckSet(file, policies.Bounds())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	set, notes := policies.View().Applicable(set, s.node.Now())
 	_, err = awaitChange(ctx, s, func(done func(struct{}, error)) {
 		policies.Replace(set, false, func(err error) { done(struct{}{}, err) })
 	})
 	if err != nil {
 		return err
+	}
+	for _, note := range notes {
+		s.node.LogPolicyNote(note)
 	}
 	for _, warning := range warnings {
 		s.node.LogPolicyWarning(warning.Policy, warning.Text)
@@ -62,8 +71,11 @@ func (s *Server) ApplyPolicies(ctx context.Context, file io.Reader) error {
 
 // Policies returns a copy of the policies that this server knows, sorted by name.
 func (s *Server) Policies() (all []policy.Policy) {
+	now := s.node.Now()
 	for rule := range s.node.Policies().View().From("") {
-		all = append(all, clonePolicy(&rule.Policy))
+		if !rule.Expired(now) {
+			all = append(all, clonePolicy(&rule.Policy))
+		}
 	}
 	return all
 }

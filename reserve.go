@@ -135,12 +135,14 @@ func (t policyTarget) withCost(o callOptions, units int64) callOptions {
 	return Cost(units)(o)
 }
 
-// rules returns the policies that currently apply, including shadow policies.
+// rules returns the policies that currently apply, including shadow policies. It skips blocks, as the
+// end of a reservation does.
 func (t policyTarget) rules(o callOptions) (rules []*policy.Rule) {
 	b := t.server.buffers.Get().(*requestBuffer)
 	defer t.server.release(b)
 	about := b.request(&t.request, o.attrCosts)
 	about.Endpoint = policy.RequestEndpoint(about.Endpoint)
+	about.Now, about.IgnoreBlocks = t.server.node.Now(), true
 	for _, pick := range t.server.node.Policies().View().Resolve(about, nil) {
 		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
 			if rule != nil {

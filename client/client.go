@@ -218,7 +218,10 @@ func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions
 		return Decision{}, err
 	}
 	c.updateDenials(q, opts, now, decision)
-	if decision.Policy != "" {
+	if !opts.end { // a block does not deny the end of a reservation
+		c.policyCache.blocks.record(q, &decision, now)
+	}
+	if decision.Policy != "" && !decision.blocked() {
 		c.cachePolicy(q, decision.Policy, decision.Version)
 	}
 	return decision, nil

@@ -3,7 +3,7 @@ package client
 import "time"
 
 // Never is the Decision.Wait of a request that is always denied because its cost exceeds the
-// bucket's capacity.
+// bucket's capacity, or because a permanent policy blocks it.
 const Never time.Duration = -1
 
 // Source identifies where a decision came from.
@@ -41,10 +41,10 @@ type Decision struct {
 	Limit     int64         // bucket capacity: the maximum units allowed at once
 	Remaining int64         // whole units still available
 	Wait      time.Duration // if denied, the time until a retry can succeed, or Never; if allowed, the LeakyBucket delay
-	Reset     time.Duration // time until all units are available again
+	Reset     time.Duration // time until all units are available again; for a block, the same as Wait
 
 	// Units per Window is the limit that applied. Both are zero if no policy matched, or if a
-	// fallback decided without knowing the limit.
+	// fallback decided without knowing the limit. Units is also zero if a policy blocks the request.
 	Units  int64
 	Window time.Duration
 	Policy string // name of the policy that decided; set only by Check

@@ -29,7 +29,7 @@ func (c *Client) cachedDenial(q *decisionKey, opts callOptions, now time.Duratio
 	if elapsed >= cached.ttl() {
 		return Decision{}, false, cached
 	}
-	if cached.decision.Wait != Never && opts.minCost() > cached.decision.Limit {
+	if cached.decision.Wait != Never && !cached.decision.blocked() && opts.minCost() > cached.decision.Limit {
 		return Decision{}, false, nil
 	}
 	decision = cached.decision
@@ -38,7 +38,9 @@ func (c *Client) cachedDenial(q *decisionKey, opts callOptions, now time.Duratio
 	if decision.Wait != Never {
 		decision.Wait -= elapsed
 	}
-	decision.Reset = max(decision.Reset-elapsed, decision.Wait, 0)
+	if decision.Reset != Never {
+		decision.Reset = max(decision.Reset-elapsed, decision.Wait, 0)
+	}
 	return decision, true, nil
 }
 
@@ -47,7 +49,7 @@ func (c *Client) cachedDenial(q *decisionKey, opts callOptions, now time.Duratio
 // reset time, when all units are available.
 func (d *denial) waitFor(units int64) time.Duration {
 	cached := &d.decision
-	if units == d.cost || cached.Wait == Never {
+	if units == d.cost || cached.Wait == Never || cached.blocked() {
 		return cached.Wait
 	}
 	earned := nanoseconds(float64(units-d.cost) * float64(cached.Window) / float64(cached.Units))

@@ -8,7 +8,7 @@ import (
 // HasCachedPolicy reports whether a fallback would apply the named policy to request.
 func (c *Client) HasCachedPolicy(request Request, policy string) bool {
 	q := requestKey(request)
-	return c.policyCache.lookup(&q).name == policy
+	return c.policyCache.lookup(&q, c.now()).name == policy
 }
 
 // HasNode reports whether the client is connected, or trying to connect, to addr.

@@ -41,6 +41,10 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 	if fallback == Fail {
 		return Decision{}, nil, err
 	}
+	if d, blocked := c.policyCache.blocks.lookup(q, now); blocked {
+		d.Source, d.Cause = FellBack, err
+		return d, nil, nil
+	}
 	limit := policy.limit
 	d := Decision{
 		Limit: limit.capacity(), Units: limit.Units, Window: limit.Window,
@@ -62,7 +66,7 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 func (c *Client) fallbackFor(q *decisionKey, opts callOptions) (cachedPolicy, Fallback) {
 	policy := cachedPolicy{limit: q.limit}
 	if q.policies {
-		policy = *c.policyCache.lookup(q)
+		policy = *c.policyCache.lookup(q, c.now())
 	}
 	return policy, cmp.Or(opts.fallback, policy.fallback, c.options.Fallback)
 }
@@ -165,7 +169,10 @@ type cachedPolicy struct {
 	per      string
 	cost     string // name of the attribute that holds the cost; may be empty
 	fallback Fallback
+	expires  time.Duration // Client.now at which a temporary policy ends; 0 for a permanent one
 }
+
+func (r *cachedPolicy) expired(now time.Duration) bool { return r.expires != 0 && now >= r.expires }
 
 // bucketKey returns the key of the local bucket to charge for q. For a policy, the key consists of
 // the policy name and the values of its PER attributes.

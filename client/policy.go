@@ -13,7 +13,8 @@ import (
 )
 
 // Policy is a named limit stored on the server. Only Name, Limit.Units and Limit.Window (or
-// Months) are required. See docs/policies.md for how requests are matched.
+// Months) are required; a block needs only Name and Block.
+// See docs/policies.md for how requests are matched.
 type Policy struct {
 	Name  string
 	Limit Limit
@@ -38,6 +39,16 @@ type Policy struct {
 	Months int    // window of 1 to 12 months; if set, Limit.Window must be 0
 	Anchor string // start of one window, such as "2026-01-31" or "2026-01-31T09:00"
 	Zone   string // IANA time zone, such as "Europe/Berlin"; default UTC
+
+	// Block makes the policy deny every request to which it applies (LIMIT 0). Limit.Units must then
+	// be 0. Without Block, a Limit.Units of 0 is an error.
+	Block bool
+	// Penalty is how long a bucket stays denied after a request exceeds its limit.
+	Penalty time.Duration
+	// Expires or ExpiresIn makes the policy temporary; set at most one. The server converts
+	// ExpiresIn with its own clock, so a stored policy has only Expires.
+	Expires   time.Time
+	ExpiresIn time.Duration
 
 	// Version is assigned by the server when it stores the policy. SetPolicy ignores this field.
 	Version int64
@@ -147,14 +158,26 @@ func (p *Policy) arguments() ([]string, error) {
 		return nil, fmt.Errorf("%w: Months must be 0 to 12, got %d", ErrInvalid, p.Months)
 	case p.Months > 0 && limit.Window != 0:
 		return nil, fmt.Errorf("%w: Window must be 0 if Months is set, got %s", ErrInvalid, limit.Window)
+	case p.Block && limit.Units != 0:
+		return nil, fmt.Errorf("%w: Units must be 0 if Block is set, got %d", ErrInvalid, limit.Units)
+	case !p.Expires.IsZero() && p.ExpiresIn != 0:
+		return nil, fmt.Errorf("%w: ExpiresIn must be 0 if Expires is set, got %s", ErrInvalid, p.ExpiresIn)
 	case p.Months > 0:
 		limit.Window, window = nominalMonth, strconv.Itoa(p.Months)+"mo"
 	}
-	if err := limit.validate(); err != nil {
+	if err := limit.validate(); err != nil && !p.Block {
 		return nil, err
 	}
-	words := []string{"LIMIT", strconv.FormatInt(p.Limit.Units, 10), "WINDOW", window}
+	if limit.Window == 0 {
+		window = ""
+	}
+	expires := formatDuration(p.ExpiresIn)
+	if !p.Expires.IsZero() {
+		expires = p.Expires.UTC().Format(time.RFC3339Nano)
+	}
+	words := []string{"LIMIT", strconv.FormatInt(p.Limit.Units, 10)}
 	for _, w := range []struct{ name, value string }{
+		{"WINDOW", window},
 		{"BURST", formatNonZero(p.Limit.Burst)},
 		{"ALGO", string(p.Limit.Algorithm)},
 		{"CLIENT", p.Client},
@@ -169,6 +192,8 @@ func (p *Policy) arguments() ([]string, error) {
 		{"COST", p.Cost},
 		{"ANCHOR", p.Anchor},
 		{"ZONE", p.Zone},
+		{"EXPIRES", expires},
+		{"PENALTY", formatDuration(p.Penalty)},
 	} {
 		if w.value != "" {
 			words = append(words, w.name, w.value)
@@ -189,6 +214,15 @@ func formatNonZero(n int64) string {
 		return ""
 	}
 	return strconv.FormatInt(n, 10)
+}
+
+// formatDuration formats d in milliseconds, rounded up so that a short time does not become 0. It
+// returns "" for 0. The server refuses a negative time.
+func formatDuration(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return formatWindow(roundUp(d))
 }
 
 // keyword returns the ONERROR value of RL.POLICY.SET for f.
@@ -237,6 +271,13 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 	}
 	p.Limit.Window, p.Months, err = parseWindow(text("window"))
 	errs = append(errs, err)
+	p.Block = text("limit") == "0"
+	p.Penalty, _, err = parseWindow(text("penalty"))
+	errs = append(errs, err)
+	if expires := text("expires"); expires != "" {
+		p.Expires, err = time.Parse(time.RFC3339, expires)
+		errs = append(errs, err)
+	}
 	for f := Local; f <= Fail; f++ {
 		if text("onerror") == f.keyword() {
 			p.OnError = f
@@ -257,9 +298,12 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 }
 
 // parseWindow parses a window in the server's format: an integer and a unit, such as "5m" or "3mo".
-// It returns either a duration or a number of months.
+// It returns either a duration or a number of months, and neither for an empty text.
 func parseWindow(text string) (window time.Duration, months int, err error) {
-	if text == "1y" {
+	switch text {
+	case "":
+		return 0, 0, nil
+	case "1y":
 		return 0, 12, nil
 	}
 	if number, ok := strings.CutSuffix(text, "mo"); ok {

@@ -13,6 +13,7 @@ import (
 type policyCache struct {
 	policies *lossyCache[*cachedPolicy] // keyed by policy name
 	matches  *lossyCache[policyMatch]   // keyed by request; the key includes the client only if the policy names one
+	blocks   blockCache
 	fetching atomic.Bool
 }
 
@@ -33,16 +34,19 @@ const closedPrecedence = time.Hour
 
 func newPolicyCache() policyCache {
 	const size = 1 << 12
-	return policyCache{policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size)}
+	return policyCache{
+		policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size),
+		blocks: blockCache{denials: newLossyCache[denial](size)},
+	}
 }
 
 // lookup returns the policy that last decided q, or the same request from another client. It
-// returns an empty policy if there is none.
-func (r *policyCache) lookup(q *decisionKey) *cachedPolicy {
+// returns an empty policy if there is none, or if it has expired.
+func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
 	anyClient := *q
 	anyClient.subject = ""
 	for _, q := range []*decisionKey{q, &anyClient} {
-		if cached := r.matches.get(q); cached != nil {
+		if cached := r.matches.get(q); cached != nil && !cached.policy.expired(now) {
 			return cached.policy
 		}
 	}
@@ -82,7 +86,7 @@ func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Dura
 	if policy.client == "" {
 		key.subject = ""
 	}
-	if last := r.matches.get(&key); last != nil {
+	if last := r.matches.get(&key); last != nil && !last.policy.expired(now) {
 		age := now - last.at
 		cached := last.policy == policy && age < closedPrecedence/2
 		closed := last.policy.name != policy.name && last.policy.fallback == Closed && policy.fallback != Closed && age < closedPrecedence
@@ -105,6 +109,9 @@ func (c *Client) fetchPolicy(ctx context.Context, name string) (*cachedPolicy, e
 	cached := &cachedPolicy{
 		name: name, version: policy.Version, limit: policy.Limit,
 		client: policy.Client, per: policy.Per, fallback: policy.OnError, cost: policy.Cost,
+	}
+	if !policy.Expires.IsZero() {
+		cached.expires = max(1, c.now()+time.Until(policy.Expires))
 	}
 	if policy.Months > 0 {
 		cached.limit.Window = time.Duration(policy.Months) * nominalMonth

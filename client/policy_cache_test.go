@@ -29,7 +29,7 @@ func TestClosedPrecedence(t *testing.T) {
 		{&cachedPolicy{name: "logins"}, 2*closedPrecedence + 1, nil},
 	} {
 		r.record(&q, step.by, step.at)
-		got := r.lookup(&decisionKey{subject: "bob", policies: true, endpoint: "POST /login"})
+		got := r.lookup(&decisionKey{subject: "bob", policies: true, endpoint: "POST /login"}, step.at)
 		if step.want == nil {
 			step.want = step.by
 		}

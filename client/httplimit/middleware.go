@@ -211,7 +211,7 @@ func Denial(r *http.Request) client.Decision {
 // tooManyRequests is the default Denied handler.
 func tooManyRequests(w http.ResponseWriter, r *http.Request) {
 	decision := Denial(r)
-	httprate.Denied(decision.Policy, decision.Wait).Write(w)
+	httprate.Denied(decision.Policy, decision.Units, decision.Wait).Write(w)
 }
 
 // writeFields sets the rate limit response headers for d.

@@ -98,3 +98,16 @@ func TestExportInvalidResponses(t *testing.T) {
 		runPolicyWords(t, nil, "", "export", "--url", s.URL).expect(t, 1, "", want)
 	}
 }
+
+func TestTemporaryPoliciesStayOutOfFiles(t *testing.T) {
+	h := hostPolicies(t, nil, nil)
+	const file = "policies: [{name: plain, limit: 1, window: 1s}, {name: block, limit: 0, client: m, expires: 2200-01-01T00:00:00Z}]"
+	h.run(t, file, "apply", "-").expect(t, 0, "2 added", "")
+	h.run(t, file, "apply", "-").expect(t, 0, "nothing to change", "")
+	out := h.run(t, "", "export")
+	out.expect(t, 0, "plain", "temporary policies are not exported (1)")
+	if strings.Contains(out.stdout, "block") {
+		t.Errorf("the block is exported:\n%s", out.stdout)
+	}
+	h.run(t, out.stdout, "apply", "-").expect(t, 0, "temporary policy block stays until 2200-01-01T00:00:00Z\nnothing to change\n", "")
+}

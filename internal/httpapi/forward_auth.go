@@ -39,7 +39,7 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 	d := responseDecision(&result)
 	httprate.WriteFields(w.Header(), &d, now())
 	if !d.Allowed {
-		problem := httprate.Denied(d.Policy, d.Wait)
+		problem := httprate.Denied(d.Policy, d.Units, d.Wait)
 		problem.Status = c.query.deny
 		problem.Write(w)
 		return problem.Status, nil

@@ -24,9 +24,14 @@ func NewProblem(status int, detail string) Problem {
 
 // Denied returns the Problem of a request that policy denied: status 429 with the quota-exceeded
 // type of the IETF rate limit headers draft. wait is negative if the request can never be allowed.
-func Denied(policy string, wait time.Duration) Problem {
+// units is the policy's limit, which is 0 for a block.
+func Denied(policy string, units int64, wait time.Duration) Problem {
 	detail := "Come back in " + strconv.FormatInt(seconds(wait), 10) + " s."
-	if wait < 0 {
+	switch {
+	case wait >= 0:
+	case units == 0:
+		detail = "This request is blocked."
+	default:
 		detail = "The cost of this request exceeds the capacity of the limit."
 	}
 	return Problem{

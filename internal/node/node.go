@@ -181,3 +181,8 @@ func (n *Node) BucketBytes() int64 { return n.buckets.Stats().MemoryBytes }
 
 // LogPolicyWarning logs a probable mistake in a policy.
 func (n *Node) LogPolicyWarning(name, warning string) { warnOfPolicy(n.log, name, warning) }
+
+// LogPolicyNote logs a note of policy.View.Applicable.
+func (n *Node) LogPolicyNote(note string) {
+	n.log.Info("applying a policy file left temporary policies alone", "note", note)
+}

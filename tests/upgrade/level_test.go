@@ -37,6 +37,15 @@ func newPolicies() (all []string) {
 	return all
 }
 
+// incidentPolicies returns RL.POLICY.SET commands whose options need feature level 5.
+func incidentPolicies() []string {
+	return []string{
+		"RL.POLICY.SET new TIER new LIMIT 0",
+		"RL.POLICY.SET new TIER new LIMIT 5 WINDOW 1m EXPIRES 1h",
+		"RL.POLICY.SET new TIER new LIMIT 5 WINDOW 1m PENALTY 1h",
+	}
+}
+
 // someDomain is a configuration for Envoy. Storing it needs feature level 5.
 const someDomain = "domain: shop\ndescriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 5}}]\n"
 
@@ -235,6 +244,7 @@ func checkRefused(t *testing.T, n *node, old string, commands ...string) {
 func checkPoliciesRefused(t *testing.T, bin binaries, n *node, old string) {
 	t.Helper()
 	checkRefused(t, n, old, newPolicies()...)
+	checkRefused(t, n, old, incidentPolicies()...)
 
 	const policy = `{"name": "new", "tier": "new", "limit": 5, "window": "1m", "cost": "tokens"}`
 	must(t, matches(n.http(t, http.MethodPut, "/v1/policies/new", policy), "^400 .*"+old+tooOld))

@@ -1,0 +1,42 @@
+package client
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// blocked reports whether a block (a policy with LIMIT 0) made the decision.
+func (d *Decision) blocked() bool { return !d.Allowed && d.Policy != "" && d.Units == 0 }
+
+// blockCache remembers the requests that a block has denied, so that an outage does not lift the
+// block.
+type blockCache struct {
+	denials *lossyCache[denial]
+	used    atomic.Bool // saves a lookup per decision until the first block is seen
+}
+
+// record notes the server's decision for q, which was sent at the given Client.now.
+func (b *blockCache) record(q *decisionKey, decision *Decision, sent time.Duration) {
+	switch {
+	case decision.blocked():
+		b.used.Store(true)
+		b.denials.put(q, denial{sent: sent, decision: *decision})
+	case b.used.Load():
+		b.denials.remove(q)
+	}
+}
+
+// lookup returns the denial of q if a block made the last decision for q and has not expired.
+func (b *blockCache) lookup(q *decisionKey, now time.Duration) (Decision, bool) {
+	cached := b.denials.get(q)
+	if cached == nil {
+		return Decision{}, false
+	}
+	d := cached.decision
+	if d.Wait == Never {
+		return d, true
+	}
+	d.Wait -= now - cached.sent
+	d.Reset = d.Wait
+	return d, d.Wait > 0
+}
