@@ -19,7 +19,7 @@ const policyFormHelp = "With POLICY, key is a client of that policy. Add TIER, E
 // policyBucket parses the POLICY options in the rest of r, and returns the policy and the client's
 // bucket. It fails unless this node owns the bucket.
 func (c *Call) policyBucket(r *reader, client []byte) (*policy.Rule, PolicyAsk, error) {
-	request := policy.Request{Client: client}
+	request := policy.Request{Client: client, Now: c.Now}
 	name := r.policyRequest(&request)
 	if err := r.end(); err != nil {
 		return nil, PolicyAsk{}, err

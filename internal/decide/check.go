@@ -134,7 +134,7 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (*policy.Rule,
 	if err != nil {
 		return nil, BucketRef{}, err
 	}
-	rule := view.Active(string(name), e.cfg.Clock())
+	rule := view.Active(string(name), about.Now)
 	if rule == nil {
 		return nil, BucketRef{}, errorf(ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", Quote(name))
 	}

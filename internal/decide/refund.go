@@ -42,6 +42,7 @@ func (e *Engine) RefundPolicy(ctx context.Context, name string, about *policy.Re
 	if err := e.Ready(); err != nil {
 		return Refunded{}, err
 	}
+	c.about.Now = e.cfg.Clock()
 	rule, bucket, err := e.PolicyBucket([]byte(name), &c.about)
 	if err != nil {
 		return Refunded{}, err
