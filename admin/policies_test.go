@@ -136,7 +136,7 @@ func TestPolicyAPI(t *testing.T) {
 		{`PUT /v1/policies/free | If-None-Match: *`, `{"limit": 1, "window": "1m"}`, 412, "", "IFVERSION is 0, but the policy exists with version 2"},
 		{`PUT /v1/policies/free | If-Match: "2"`, `{"limit": 30, "window": "1m"}`, 200, `"3"`, `"limit": 30`},
 		{`PUT /v1/policies/free | If-Match: 3`, `{"limit": 1, "window": "1m"}`, 400, "", "If-Match must be the ETag of a policy"},
-		{"PUT /v1/policies/free", `{"limit": 0, "window": "1m"}`, 400, "", `limit must be an integer between 1 and 1000000000000, got \"0\"`},
+		{"PUT /v1/policies/free", `{"limit": -1, "window": "1m"}`, 400, "", `limit must be an integer between 0 and 1000000000000, got \"-1\"`},
 		{"PUT /v1/policies/free", `{"name": "other", "limit": 1, "window": "1m"}`, 400, "", `name must be \"free\", got \"other\"`},
 		{"PUT /v1/policies/free", `{"limit": 1`, 400, "", "line 1: invalid JSON"},
 		{"PUT /v1/policies/free", strings.Repeat("x", maxPolicyBody+1), 413, "", "the body must be at most 65536 bytes"},

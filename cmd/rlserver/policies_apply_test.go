@@ -38,7 +38,7 @@ func TestApplyPolicies(t *testing.T) {
 func TestApplyBadFile(t *testing.T) {
 	h := hostPolicies(t, nil, nil)
 	for text, want := range map[string]string{
-		"policies:\n- {name: a, limit: 1, window: 1s}\n- {name: b, limit: 0, window: 1s}\n": "limits.yaml: policies[1] (line 3): limit must be",
+		"policies:\n- {name: a, limit: 1, window: 1s}\n- {name: b, limit: -1, window: 1s}\n": "limits.yaml: policies[1] (line 3): limit must be",
 		document("a 1", "a 2"):                "limits.yaml: policies[1] (line 3): policy \"a\" is in the document twice",
 		"policies:\n  - {name: a\n":           "limits.yaml: line 2: invalid YAML",
 		"policies:\n- {name: a, limt: 1}\n":   `policies[0] (line 2): "limt" is not a policy field`,
