@@ -21,7 +21,8 @@ const (
 )
 
 // repeatLimiter is a slog.Handler that passes at most maxRepeats similar records per window, and
-// then logs how many it suppressed. Debug records always pass.
+// then logs how many it suppressed. Debug records always pass, and so do records with the attribute
+// "audit", which tell who changed something.
 //
 // Records are similar if they have the same level, message and "why" attribute, so a frequent
 // reason does not hide a rare one. Values of "why" must be constants; text that a peer controls
@@ -56,6 +57,14 @@ func keyOf(record slog.Record) repeatKey {
 	return key
 }
 
+func isAudit(record slog.Record) (audit bool) {
+	record.Attrs(func(a slog.Attr) bool {
+		audit = a.Key == "audit"
+		return !audit
+	})
+	return audit
+}
+
 func newRepeatLimiter(next slog.Handler) *repeatLimiter {
 	return &repeatLimiter{next: next, shared: &repeatCounts{root: next, seen: make(map[repeatKey]int)}}
 }
@@ -67,7 +76,7 @@ func (r *repeatLimiter) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler. It uses the record's time as the current time.
 func (r *repeatLimiter) Handle(ctx context.Context, record slog.Record) error {
-	if record.Level > slog.LevelDebug {
+	if record.Level > slog.LevelDebug && !isAudit(record) {
 		r.expire(record.Time)
 		if !r.shared.pass(keyOf(record)) {
 			return nil

@@ -137,3 +137,14 @@ func TestRepeatsEnabled(t *testing.T) {
 		t.Error("Enabled does not use the level of the wrapped handler")
 	}
 }
+
+func TestAuditRecordsAreNeverLeftOut(t *testing.T) {
+	var b bytes.Buffer
+	log := slog.New(newRepeatLimiter(handlerWithoutTime(&b)))
+	for range 3 * maxRepeats {
+		log.Warn("changed", "user", "ann", "audit", true)
+	}
+	if diff := cmp.Diff(map[string]int{"level=WARN msg=changed user=ann audit=true": 3 * maxRepeats}, lines(&b)); diff != "" {
+		t.Error(diff)
+	}
+}
