@@ -113,7 +113,7 @@ func components() map[string]component {
 			why:     "it only translates between Envoy's messages and the decision engine",
 		},
 		"admin": {
-			imports: []string{"limit", "policy", "internal/input", "internal/envoyconfig"},
+			imports: []string{"limit", "policy", "internal/activity", "internal/input", "internal/envoyconfig"},
 			tests:   []string{"state", "internal/servertest"},
 			why:     "admin declares the interfaces it needs; a status page must not reach into the state",
 		},

@@ -136,7 +136,7 @@ func TestPageShowsOnlyPermittedKeys(t *testing.T) {
 				t.Errorf("%s is not shown %s", user, key)
 			}
 		}
-		if n := strings.Count(page, `<bdi class="name"`); n != topShown {
+		if n := strings.Count(page, `<td><bdi class="name"`); n != topShown {
 			t.Errorf("%s is shown %d keys", user, n)
 		}
 		if user == "some" && strings.Contains(page, "other:") {

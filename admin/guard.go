@@ -25,7 +25,8 @@ func (c *refusals) counts() []Count {
 }
 
 // guard passes a request to next only if its Host header names this server and it is not a
-// cross-origin request. Except for policy changes, it must also be a GET or HEAD without a body.
+// cross-origin request. Except for policy changes and the status page's forms, it must also be a GET
+// or HEAD without a body.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
@@ -33,10 +34,10 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !s.hostAllowed(r):
 			s.refused.host.Add(1)
 			writeText(w, http.StatusForbidden, fmt.Sprintf("host %q is not one of this server's names; --admin-host adds one", r.Host))
-		case !sameOrigin(r):
+		case !sameOrigin(r), s.postsForm(r) && !fromOwnPage(r):
 			s.refused.origin.Add(1)
 			writeText(w, http.StatusForbidden, "cross-origin requests are not allowed")
-		case s.changesPolicies(r):
+		case s.changesPolicies(r), s.postsForm(r):
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
@@ -54,10 +55,10 @@ func (s *Server) guard(next http.Handler) http.Handler {
 // and styles that are loaded as files from this server.
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "+
-		"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		"connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
-	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Referrer-Policy", "same-origin") // with no-referrer, a form sends "Origin: null"
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
@@ -113,8 +114,21 @@ func sameOrigin(r *http.Request) bool {
 		(origin.Scheme == "http" || origin.Scheme == "https") && strings.EqualFold(origin.Host, r.Host)
 }
 
+// fromOwnPage reports whether a browser confirms that a page of this server sent the POST request r.
+// A request without such a header is refused, because old browsers send forms to other sites that way.
+func fromOwnPage(r *http.Request) bool {
+	confirmed := r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != ""
+	return confirmed && new(http.CrossOriginProtection).Check(r) == nil
+}
+
 // visitorKey is the request context key for the user's permissions, a Visitor.
 type visitorKey struct{}
+
+// visitorOf returns the permissions that requireRole has stored in r.
+func visitorOf(r *http.Request) Visitor {
+	visitor, _ := r.Context().Value(visitorKey{}).(Visitor)
+	return visitor
+}
 
 // requireRole passes a request to next if its user has at least minRole. Otherwise it responds with
 // 403 to an authenticated user and with 401 to any other client.
@@ -128,14 +142,19 @@ func (s *Server) requireRole(minRole Role, next http.Handler) http.Handler {
 			s.refused.auth.Add(1)
 			writeText(w, http.StatusForbidden, "this user does not have permission for this request")
 		default:
-			s.refused.auth.Add(1)
-			if hasCredentials {
-				s.recordAuthFailure(r)
-			}
-			w.Header().Set("WWW-Authenticate", `Basic realm="rlserver", charset="UTF-8"`)
-			writeText(w, http.StatusUnauthorized, "a valid user name and password are required")
+			s.challenge(w, r, hasCredentials, "a valid user name and password are required")
 		}
 	})
+}
+
+// challenge responds with 401, which makes a browser ask for a user name and password.
+func (s *Server) challenge(w http.ResponseWriter, r *http.Request, wrongPassword bool, text string) {
+	s.refused.auth.Add(1)
+	if wrongPassword {
+		s.recordAuthFailure(r)
+	}
+	w.Header().Set("WWW-Authenticate", `Basic realm="rlserver", charset="UTF-8"`)
+	writeText(w, http.StatusUnauthorized, text)
 }
 
 // recordAuthFailure counts and logs a login with a wrong password or an unknown user.

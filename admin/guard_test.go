@@ -153,7 +153,7 @@ func TestSecurityHeaders(t *testing.T) {
 				"X-Content-Type-Options": "nosniff",
 				"X-Frame-Options":        "DENY",
 				"Cache-Control":          "no-store",
-				"Referrer-Policy":        "no-referrer",
+				"Referrer-Policy":        "same-origin",
 			} {
 				if got := w.Header().Get(header); got != want {
 					t.Errorf("%s, %s: %s is %q, want %q", name, path, header, got, want)

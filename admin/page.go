@@ -9,7 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 //go:embed web
@@ -33,19 +35,25 @@ func newPage(s *Server) (*page, error) {
 	return &page{s, t}, err
 }
 
-// full serves the complete status page. live serves only the changing part, which page.js polls.
-func (p *page) full(w http.ResponseWriter, r *http.Request) { p.render(w, r, "page.html") }
-func (p *page) live(w http.ResponseWriter, r *http.Request) { p.render(w, r, "live.html") }
+// full serves the complete status page. live serves only the changing parts, which page.js polls.
+func (p *page) full(w http.ResponseWriter, r *http.Request) { p.render(w, r, "page.html", nil) }
+func (p *page) live(w http.ResponseWriter, r *http.Request) { p.render(w, r, "live.html", nil) }
 
-func (p *page) render(w http.ResponseWriter, r *http.Request, name string) {
-	visitor, _ := r.Context().Value(visitorKey{}).(Visitor)
+// render responds with the named template. failed is the error of a form's action, or nil.
+func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
+	v, status := p.server.view(visitorOf(r)), http.StatusOK
+	p.server.addIncident(v, r)
+	if failed != nil {
+		v.Failed, status = failed.Error(), statusOf(failed)
+	}
 	var out bytes.Buffer
-	if err := p.template.ExecuteTemplate(&out, name, p.server.view(visitor.Sees)); err != nil {
+	if err := p.template.ExecuteTemplate(&out, name, v); err != nil {
 		p.server.cfg.Log.Error("cannot render the status page", "err", err)
 		writeText(w, http.StatusInternalServerError, "cannot render the status page; see the server log")
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
 	_, _ = out.WriteTo(w) // fails only if the client has disconnected
 }
 
@@ -86,13 +94,49 @@ type view struct {
 	Policies   *policyList   // nil if Config.Policies is nil
 	Cluster    *clusterTable // nil for a single node
 	Notices    []notice
+
+	Traffic *traffic // nil if Config.Activity is nil
+	Blocks  blockList
+
+	Search         *search      // values of the search box; nil if the page has none
+	Client         *clientPanel // nil unless the user has searched for a client
+	Searching      bool         // the URL has a search, which may be empty
+	LiveURL        string
+	LoginURL       string // empty for an admin
+	Result, Failed string // outcome of the form that the user has sent
+}
+
+// addIncident adds to v the cluster's traffic, the blocks, and the client that r searches for.
+func (s *Server) addIncident(v *view, r *http.Request) {
+	q, visitor, policies := searchOf(r), visitorOf(r), &policy.View{}
+	if s.cfg.Policies != nil {
+		policies = s.cfg.Policies.View()
+	}
+	v.LiveURL, v.Blocks = q.url("/live"), newBlockList(policies, s.cfg.Now(), visitor)
+	var report activity.Report
+	if s.cfg.Activity != nil {
+		report = s.cfg.Activity.Gather(r.Context(), "")
+		v.Traffic = newTraffic(&report, policies, visitor)
+	}
+	if !s.managesClients() {
+		return
+	}
+	v.Search, v.Searching, v.Result = q.editable(), r.URL.Query().Has("client"), resultOf(r)
+	if q.Client != "" {
+		v.Client = s.newClientPanel(r.Context(), q, visitor, &report)
+	}
+	if visitor.Role < RoleAdmin {
+		v.LoginURL = q.url("/login")
+	}
 }
 
 type algorithmRow struct{ Name, Allowed, Denied, DeniedPercent string }
 
-// keyRow is a row in the table of the most denied or most requested keys.
+// keyRow is a row in a table of the most denied or most requested keys or buckets.
 type keyRow struct {
 	Key, Count string
+	Policy     string // empty for a key of RL.ALLOW
+	Link       string // URL that explains the client; may be empty
 	Bytes      string // key length; set only for long or escaped keys
 	Long       bool   // the key may need scrolling, so it can take keyboard focus
 	Share      int    // bar width in percent of the highest count, 1 to 100
@@ -101,9 +145,8 @@ type keyRow struct {
 // notice is a warning on the status page, usually about a nonzero error counter.
 type notice struct{ Count, Text string }
 
-// view reads the node's statistics and formats them for the status page. canSee filters the listed
-// keys; nil shows all keys.
-func (s *Server) view(canSee func(key string) bool) *view {
+// view reads the node's statistics and formats them for the status page.
+func (s *Server) view(visitor Visitor) *view {
 	snapshot, now := s.cfg.Node.Snapshot(), s.cfg.Now()
 	l := s.history.lastMinute(sampleOf(&snapshot, now))
 	v := &view{
@@ -121,13 +164,13 @@ func (s *Server) view(canSee func(key string) bool) *view {
 		Algorithms: algorithmRows(&snapshot),
 		Routes:     routeRows(snapshot.Proxies.Replies),
 		EnvoyRules: newEnvoyList(snapshot.Proxies.Envoy),
-		Denied:     keyRows(s.cfg.Node.TopDenied(topFetched), canSee),
-		Asked:      keyRows(s.cfg.Node.TopAsked(topFetched), canSee),
+		Denied:     keyRows(s.cfg.Node.TopDenied(topFetched), visitor),
+		Asked:      keyRows(s.cfg.Node.TopAsked(topFetched), visitor),
 		Notices:    notices(&snapshot),
 		Cluster:    newClusterTable(&snapshot.Cluster),
 	}
 	if s.cfg.Policies != nil {
-		v.Policies = newPolicyList(s.cfg.Policies.View(), s.cfg.Node.PolicyCounts())
+		v.Policies = newPolicyList(s.cfg.Policies.View(), s.cfg.Node.PolicyCounts(), visitor)
 	}
 	if err := s.cfg.Node.Ready(); err != nil {
 		v.NotReady = err.Error()
@@ -163,24 +206,24 @@ func algorithmRows(s *Snapshot) (rows []algorithmRow) {
 // maxShortKey is the key length in bytes that always fits on the status page without scrolling.
 const maxShortKey = 64
 
-func keyRows(keys []TopKey, canSee func(key string) bool) []keyRow {
-	if canSee != nil {
-		keys = slices.DeleteFunc(keys, func(k TopKey) bool { return !canSee(k.Key) })
-	}
-	keys = keys[:min(len(keys), topShown)]
-	rows := make([]keyRow, len(keys))
-	for i, k := range keys {
-		row := keyRow{Key: readable(k.Key), Count: formatCount(k.Count)}
-		row.Long = len(row.Key) > maxShortKey
-		if row.Long || row.Key != k.Key {
-			row.Bytes = strconv.Itoa(len(k.Key)) + " bytes"
-		}
-		if highest := keys[0].Count; highest > 0 {
-			row.Share = int(max(k.Count*100/highest, 1))
-		}
-		rows[i] = row
+func keyRows(keys []TopKey, visitor Visitor) (rows []keyRow) {
+	keys = slices.DeleteFunc(keys, func(k TopKey) bool { return !visitor.sees(k.Key) })
+	for _, k := range keys[:min(len(keys), topShown)] {
+		rows = append(rows, newKeyRow(k.Key, k.Count, keys[0].Count))
 	}
 	return rows
+}
+
+func newKeyRow(key string, count, highest int64) keyRow {
+	row := keyRow{Key: readable(key), Count: formatCount(count)}
+	row.Long = len(row.Key) > maxShortKey
+	if row.Long || row.Key != key {
+		row.Bytes = strconv.Itoa(len(key)) + " bytes"
+	}
+	if highest > 0 {
+		row.Share = int(max(count*100/highest, 1))
+	}
+	return row
 }
 
 // notices returns the warnings for the status page, the most serious first.

@@ -30,8 +30,11 @@ type policyRow struct {
 
 // newPolicyList selects the policies for the status page. It orders them by most denials, then by
 // most requests, then by name.
-func newPolicyList(view *policy.View, counts []PolicyCount) *policyList {
-	counts = slices.DeleteFunc(counts, func(c PolicyCount) bool { return view.Get(c.Name) == nil })
+func newPolicyList(view *policy.View, counts []PolicyCount, visitor Visitor) *policyList {
+	counts = slices.DeleteFunc(counts, func(c PolicyCount) bool {
+		rule := view.Get(c.Name)
+		return rule == nil || !visitor.seesPolicy(rule)
+	})
 	slices.SortFunc(counts, func(a, b PolicyCount) int {
 		return cmp.Or(
 			cmp.Compare(b.Denied, a.Denied),
@@ -49,7 +52,7 @@ func newPolicyList(view *policy.View, counts []PolicyCount) *policyList {
 		if len(l.Rows) >= policiesShown {
 			break
 		}
-		if !asked[rule.Name] {
+		if !asked[rule.Name] && visitor.seesPolicy(rule) {
 			l.Rows = append(l.Rows, newPolicyRow(rule, PolicyCount{}))
 		}
 	}
@@ -82,6 +85,30 @@ func newPolicyRow(rule *policy.Rule, c PolicyCount) policyRow {
 // requests it matches.
 func describeRule(r *policy.Rule) string {
 	var b strings.Builder
+	b.WriteString(describeLimit(r))
+	if r.Expires != 0 {
+		fmt.Fprintf(&b, ", until %s", formatTime(r.Expires))
+	}
+	if where := describeMatch(r); where != "" {
+		fmt.Fprintf(&b, "; for %s", where)
+	}
+	if r.Scope != "" {
+		fmt.Fprintf(&b, "; scope %s", r.Scope)
+	}
+	if r.Priority == policy.MaxPriority {
+		b.WriteString("; highest priority")
+	} else if r.Priority != 0 {
+		fmt.Fprintf(&b, "; priority %d", r.Priority)
+	}
+	return b.String()
+}
+
+// describeLimit describes a policy's limit and how it assigns buckets.
+func describeLimit(r *policy.Rule) string {
+	if r.Blocks() {
+		return "block"
+	}
+	var b strings.Builder
 	if r.Algorithm == limit.Concurrency {
 		fmt.Fprintf(&b, "%s at once, lease %s", formatCount(r.Limit), r.WindowText())
 	} else {
@@ -100,7 +127,14 @@ func describeRule(r *policy.Rule) string {
 		fmt.Fprintf(&b, ", burst %s", formatCount(r.Spec.Burst))
 	}
 	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
+	if r.Penalty != 0 {
+		fmt.Fprintf(&b, ", penalty %s", limit.FormatWindow(r.Penalty))
+	}
+	return b.String()
+}
 
+// describeMatch lists the conditions of a policy. It returns "" if the policy matches all requests.
+func describeMatch(r *policy.Rule) string {
 	var where []string
 	add := func(what, value string) {
 		if value != "" {
@@ -113,16 +147,7 @@ func describeRule(r *policy.Rule) string {
 	for _, a := range r.Attrs {
 		add(a.Name, a.Pattern)
 	}
-	if len(where) > 0 {
-		fmt.Fprintf(&b, "; for %s", strings.Join(where, ", "))
-	}
-	if r.Scope != "" {
-		fmt.Fprintf(&b, "; scope %s", r.Scope)
-	}
-	if r.Priority != 0 {
-		fmt.Fprintf(&b, "; priority %d", r.Priority)
-	}
-	return b.String()
+	return strings.Join(where, ", ")
 }
 
 // describePer describes a policy's PER fields, which determine the requests that share a bucket.

@@ -15,7 +15,7 @@ import (
 // addPolicy stores p. If p has no limit, it gets 10 per second.
 func (f *fakePolicies) addPolicy(t *testing.T, p policy.Policy) {
 	t.Helper()
-	if p.Limit == 0 {
+	if p.Limit == 0 && !p.Block {
 		p.Limit, p.Window = 10, 1e9
 	}
 	f.Set(&p, nil, func(_ uint64, err error) {
@@ -80,7 +80,7 @@ func TestPoliciesOnThePage(t *testing.T) {
 	cfg := config(node)
 	cfg.Policies = strangePolicies(t)
 	page := render(t, newServer(t, cfg), "/live")
-	_, section, _ := strings.Cut(page, `<h2 id="h-policies">`)
+	_, section, _ := strings.Cut(page, `<h3 id="h-policies">`)
 	section, _, _ = strings.Cut(section, "</section>")
 	var names []string
 	for _, m := range regexp.MustCompile(`<bdi class="name"[^>]*>([^<]*)</bdi>`).FindAllStringSubmatch(section, -1) {
@@ -129,6 +129,8 @@ func TestDescribeRule(t *testing.T) {
 			"5,000 per 90s, burst 1, token-bucket, per client and region; for tier gold, endpoint GET /a/*, region eu-*; scope paid; priority -3",
 		},
 		{policy.Policy{Limit: 1, Window: 3600e9, Algorithm: limit.SlidingLog, Per: []string{}, Client: "acme"}, "1 per 1h, sliding-log, one shared bucket; for client acme"},
+		{policy.Policy{Limit: 10, Window: 1e9, Penalty: 900e9}, "10 per 1s, token-bucket, per client, penalty 15m"},
+		{policy.Policy{Block: true, Client: "a", Expires: start, Priority: policy.MaxPriority}, "block, until 2023-11-14 22:13:20 UTC; for client a; highest priority"},
 		{policy.Policy{Limit: 2, Window: 30e9, Algorithm: limit.Concurrency}, "2 at once, lease 30s, concurrency, per client"},
 		{
 			policy.Policy{Limit: 9, Months: 1, Anchor: "2026-01-31", Zone: "Europe/Berlin", Cost: "tokens", Algorithm: limit.FixedWindow},

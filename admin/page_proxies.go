@@ -66,9 +66,14 @@ func newEnvoyList(counts []EnvoyCount) (list envoyList) {
 		return cmp.Or(cmp.Compare(all[b], all[a]), cmp.Compare(a.domain, b.domain), cmp.Compare(a.name, b.name))
 	})
 	for _, r := range rules[:min(len(rules), topShown)] {
-		domain, name := readable(cmp.Or(r.domain, "(unknown)")), readable(cmp.Or(r.name, "(no rule)"))
+		name, domain := envoyNames(r.name, r.domain)
 		list.Rows = append(list.Rows, envoyRow{domain, name, formatCount(all[r]), formatCount(denied[r]), max(len(domain), len(name)) > maxShortKey})
 	}
 	list.More = len(rules) - len(list.Rows)
 	return list
+}
+
+// envoyNames returns the names of a rule and its domain for display.
+func envoyNames(rule, domain string) (ruleText, domainText string) {
+	return readable(cmp.Or(rule, "(no rule)")), readable(cmp.Or(domain, "(unknown)"))
 }

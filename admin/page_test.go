@@ -119,7 +119,7 @@ func TestPageText(t *testing.T) {
 	})
 	page = render(t, s, "/")
 	for _, want := range []string{
-		"not ready: draining &lt;b&gt;clients&lt;/b&gt;", "<h2 id=\"h-notices\">Warnings</h2>",
+		"not ready: draining &lt;b&gt;clients&lt;/b&gt;", "<h3 id=\"h-notices\">Warnings ",
 		"<strong>1</strong> commands failed", "<strong>2,000</strong> decisions failed", "<strong>3</strong> keys were evicted",
 		"<strong>4</strong> connections could not", "<strong>5</strong> connections were refused: --max-clients",
 		"<strong>6</strong> connections were refused: too many unauthenticated connections from one address", "No decisions yet.",
@@ -157,7 +157,7 @@ func TestRatesOnThePage(t *testing.T) {
 			<-tick.C
 			synctest.Wait()
 		}
-		v := s.view(nil)
+		v := s.view(Visitor{})
 		if v.PerSecond != "100" || v.DeniedPerSecond != "25.0" || v.DeniedPercent != "25" || v.LastMinute != "6,000" {
 			t.Errorf("%s per second, %s denied, %s %% of %s", v.PerSecond, v.DeniedPerSecond, v.DeniedPercent, v.LastMinute)
 		}

@@ -23,20 +23,28 @@ func problemf(status int, format string, args ...any) error {
 	return &problem{status, fmt.Errorf(format, args...)}
 }
 
-// writeProblem responds with err in the JSON format of RFC 9457. A write that certainly had no
-// effect gets 503 with Retry-After. A write with an unknown outcome gets 504, and the client should
-// check the result before it retries.
-func writeProblem(w http.ResponseWriter, err error) {
-	status := http.StatusBadRequest
+// statusOf returns the HTTP status for err. A write that certainly had no effect gets 503. A write
+// with an unknown outcome gets 504, and the client should check the result before it retries.
+func statusOf(err error) int {
 	if p, ok := errors.AsType[*problem](err); ok {
-		status = p.status
-	} else if _, ok := errors.AsType[*policy.VersionError](err); ok {
-		status = http.StatusPreconditionFailed
-	} else if errors.Is(err, policy.ErrNotWritten) {
-		status = http.StatusServiceUnavailable
+		return p.status
+	}
+	switch _, wrongVersion := errors.AsType[*policy.VersionError](err); {
+	case wrongVersion:
+		return http.StatusPreconditionFailed
+	case errors.Is(err, policy.ErrNotWritten):
+		return http.StatusServiceUnavailable
+	case errors.Is(err, policy.ErrOutcomeUnknown):
+		return http.StatusGatewayTimeout
+	}
+	return http.StatusBadRequest
+}
+
+// writeProblem responds with err in the JSON format of RFC 9457.
+func writeProblem(w http.ResponseWriter, err error) {
+	status := statusOf(err)
+	if status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
-	} else if errors.Is(err, policy.ErrOutcomeUnknown) {
-		status = http.StatusGatewayTimeout
 	}
 	text, _ := json.Marshal(struct { // encoding strings and an int cannot fail
 		Title  string `json:"title"`

@@ -41,6 +41,9 @@ func (s *Server) routes() (http.Handler, error) {
 	if s.cfg.Policies != nil {
 		s.policyRoutes(mux)
 	}
+	if s.managesClients() {
+		page.actionRoutes(mux)
+	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/envoy or /debug/pprof/")
 	})

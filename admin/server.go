@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // Config configures a Server. Node, Now and Log are required.
@@ -23,6 +25,11 @@ type Config struct {
 	// Domains holds the configuration for Envoy's calls. If it or Policies is nil, /v1/envoy is
 	// not served.
 	Domains envoyconfig.Store
+	// Activity gathers the traffic of all nodes. If it is nil, the status page shows only this node.
+	Activity activity.Source
+	// Clients answers the status page's search. If it or Policies is nil, the page has no search box
+	// and changes nothing.
+	Clients Clients
 
 	// Access checks a user's password and returns the user's permissions. Anonymous requests have
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback
@@ -39,6 +46,11 @@ type Visitor struct {
 	Sees func(key string) bool // reports whether the user may see a key; nil allows all keys
 }
 
+func (v Visitor) sees(key string) bool { return v.Sees == nil || v.Sees(key) }
+
+// seesPolicy reports whether the status page may list rule, which can reveal the name of a client.
+func (v Visitor) seesPolicy(rule *policy.Rule) bool { return rule.Client == "" || v.sees(rule.Client) }
+
 // Role is an access level. Each role includes the permissions of the lower roles.
 type Role int
 
@@ -47,7 +59,7 @@ const (
 	RoleNobody Role = iota // not authenticated; may use only health checks
 	RoleUser               // authenticated, but may use only health checks
 	RoleReader             // may read metrics, policies and the status page
-	RoleAdmin              // may also take profiles and change policies
+	RoleAdmin              // may also take profiles, change policies and reset clients
 )
 
 // ErrExposed is returned by Serve if the listener is not on loopback and Config.Access is nil.

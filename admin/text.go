@@ -99,3 +99,6 @@ func formatDuration(d time.Duration) string {
 	}
 	return "0s"
 }
+
+// formatTime formats Unix nanoseconds as a date and time in UTC.
+func formatTime(at int64) string { return time.Unix(0, at).UTC().Format(time.DateTime) + " UTC" }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // adminServer is the running HTTP server for operators.
@@ -32,6 +34,8 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Log:      log,
 		Policies: n.policies,
 		Domains:  n.domains,
+		Activity: n.activity,
+		Clients:  clientsAdapter{n.dispatcher.Engine()},
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
 	})
@@ -68,6 +72,19 @@ func (a *adminServer) shutdown(ctx context.Context) error {
 	err := a.server.Shutdown(ctx)
 	<-a.done
 	return err
+}
+
+// clientsAdapter adapts the decision engine to admin.Clients.
+type clientsAdapter struct{ *decide.Engine }
+
+// Explain implements admin.Clients.
+func (c clientsAdapter) Explain(ctx context.Context, about *policy.Request) ([]admin.Explained, error) {
+	explained, err := c.Engine.Explain(ctx, about)
+	all := make([]admin.Explained, len(explained))
+	for i, e := range explained {
+		all[i] = admin.Explained{Rule: e.Rule, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown, Unmatched: e.Unmatched}
+	}
+	return all, err
 }
 
 // httpAccess maps the current Redis users to HTTP roles. A request without a user name

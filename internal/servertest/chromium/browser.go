@@ -1,4 +1,5 @@
-package admin
+// Package chromium drives a headless Chromium for the tests of the status page.
+package chromium
 
 import (
 	"bufio"
@@ -15,9 +16,9 @@ import (
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
-// browser controls a headless Chromium through the DevTools protocol, which sends NUL-terminated
+// Browser controls a headless Chromium through the DevTools protocol, which sends NUL-terminated
 // JSON messages over two pipes.
-type browser struct {
+type Browser struct {
 	to   *os.File
 	done chan struct{} // closed when the browser has exited
 
@@ -43,8 +44,8 @@ const browserTimeout = 60 * time.Second
 
 var errBrowser = errors.New("the browser exited or timed out")
 
-// startBrowser starts Chromium and stops it when the test ends.
-func startBrowser(t *testing.T) *browser {
+// Start starts Chromium and stops it when the test ends.
+func Start(t *testing.T) *Browser {
 	t.Helper()
 	const program = "chromium"
 	servertest.Need(t, program, "--version")
@@ -59,7 +60,7 @@ func startBrowser(t *testing.T) *browser {
 		t.Fatal(err)
 	}
 	_, _ = theirIn.Close(), theirOut.Close()
-	b := &browser{to: ourOut, done: make(chan struct{}), answers: make(map[int]chan<- message), arrived: make(chan struct{}, 1)}
+	b := &Browser{to: ourOut, done: make(chan struct{}), answers: make(map[int]chan<- message), arrived: make(chan struct{}, 1)}
 	go b.read(ourIn)
 	t.Cleanup(func() {
 		_ = b.send("", "Browser.close", nil, nil) // the browser may exit before it responds
@@ -86,7 +87,7 @@ func pipe(t *testing.T) (r, w *os.File) {
 }
 
 // read dispatches DevTools responses and events until the browser exits.
-func (b *browser) read(from *os.File) {
+func (b *Browser) read(from *os.File) {
 	defer close(b.done)
 	in := bufio.NewReader(from)
 	for {
@@ -115,7 +116,7 @@ func (b *browser) read(from *os.File) {
 
 // send sends a command to a tab, or to the browser if session is empty, and
 // stores its result.
-func (b *browser) send(session, method string, params, result any) error {
+func (b *Browser) send(session, method string, params, result any) error {
 	answer := make(chan message, 1)
 	b.mu.Lock()
 	b.lastID++
@@ -150,7 +151,7 @@ func (b *browser) send(session, method string, params, result any) error {
 }
 
 // event waits for a DevTools event from a tab, consumes it and decodes its parameters into params.
-func (b *browser) event(session, method string, params any) error {
+func (b *Browser) event(session, method string, params any) error {
 	timeout := time.After(browserTimeout)
 	for {
 		if m, found := b.take(session, method); found {
@@ -169,7 +170,7 @@ func (b *browser) event(session, method string, params any) error {
 	}
 }
 
-func (b *browser) take(session, method string) (message, bool) {
+func (b *Browser) take(session, method string) (message, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, m := range b.events {
@@ -182,7 +183,7 @@ func (b *browser) take(session, method string) (message, bool) {
 }
 
 // consoleMessages consumes and returns the exceptions and console messages of a tab.
-func (b *browser) consoleMessages(session string) (texts []string) {
+func (b *Browser) consoleMessages(session string) (texts []string) {
 	for _, method := range []string{"Runtime.exceptionThrown", "Log.entryAdded", "Runtime.consoleAPICalled"} {
 		for m, found := b.take(session, method); found; m, found = b.take(session, method) {
 			texts = append(texts, fmt.Sprintf("%s %s", method, m.Params))

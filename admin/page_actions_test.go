@@ -1,0 +1,303 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// fakeCluster implements Clients and activity.Source with values that the test sets.
+type fakeCluster struct {
+	*fakePolicies
+	report    activity.Report
+	explained []Explained
+	reset     []string // the clients that were reset
+	log       syncBuffer
+}
+
+func (c *fakeCluster) Gather(context.Context, string) activity.Report { return c.report }
+
+func (c *fakeCluster) Explain(context.Context, *policy.Request) ([]Explained, error) {
+	return c.explained, nil
+}
+
+func (c *fakeCluster) ResetClient(_ context.Context, about *policy.Request) (int64, error) {
+	c.reset = append(c.reset, string(about.Client))
+	return 2, nil
+}
+
+// newFakeCluster returns a cluster and a configuration that serves it. Requests without a password
+// come from an admin. The users "reader" and "team" see only clients that start with "team:".
+func newFakeCluster(node *fakeNode) (*fakeCluster, Config) {
+	c, cfg := &fakeCluster{fakePolicies: newFakePolicies()}, config(node)
+	cfg.Policies, cfg.Clients, cfg.Activity, cfg.Log = c, c, c, slog.New(slog.NewTextHandler(&c.log, nil))
+	cfg.Access = func(user, _ string) Visitor {
+		team := func(key string) bool { return strings.HasPrefix(key, "team:") }
+		return map[string]Visitor{"": {Role: RoleAdmin}, "reader": {RoleReader, team}, "team": {RoleAdmin, team}}[user]
+	}
+	return c, cfg
+}
+
+// browse sends a request as the status page does. A body makes it a POST.
+func browse(s *Server, user, url, body string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodGet, "http://localhost"+url, http.NoBody)
+	if body != "" {
+		r = newPost(url, body)
+	}
+	r.Header.Set("Sec-Fetch-Site", "same-origin")
+	if user != "" {
+		r.SetBasicAuth(user, "x")
+	}
+	return serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379")
+}
+
+func newPost(url, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "http://localhost"+url, strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	return r
+}
+
+func expectPage(t *testing.T, w *httptest.ResponseRecorder, status int, texts ...string) {
+	t.Helper()
+	page := html.UnescapeString(w.Body.String())
+	if w.Code != status {
+		t.Errorf("status %d, want %d: %.300s", w.Code, status, page)
+	}
+	for _, text := range texts {
+		if !strings.Contains(page, text) {
+			t.Errorf("the page does not say %q", text)
+		}
+	}
+}
+
+func TestFormsRefuseOtherSites(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	cfg.Access = nil
+	s := newServer(t, cfg)
+	for _, header := range []http.Header{
+		{},
+		{"Origin": {"null"}},
+		{"Origin": {"http://localhost:3000"}},
+		{"Sec-Fetch-Site": {"cross-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
+		{"Sec-Fetch-Site": {"same-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
+	} {
+		for _, action := range []string{"block", "unblock", "reset"} {
+			r := newPost(clientPath+action+"?client=a", "for=1h")
+			maps.Copy(r.Header, header)
+			expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusForbidden, "cross-origin")
+		}
+	}
+	expectPage(t, browse(s, "", "/client/block?client=a&for=1h", ""), http.StatusNotFound)
+	if c.View().Len() > 0 || len(c.reset) > 0 {
+		t.Error("a refused request changed something")
+	}
+	r := newPost("/client/reset?client=a", "")
+	r.Header.Set("Origin", "http://localhost") // without TLS, browsers send Sec-Fetch-Site only to loopback
+	expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusSeeOther)
+}
+
+func TestFormsNeedAnAdmin(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	s := newServer(t, cfg)
+	for _, action := range []string{"block", "unblock", "reset"} {
+		expectPage(t, browse(s, "reader", clientPath+action+"?client=team:a", "for=1h"), http.StatusForbidden)
+		expectPage(t, browse(s, "team", clientPath+action+"?client=other", "for=1h"), http.StatusForbidden, "key patterns")
+	}
+	if c.View().Len() > 0 || len(c.reset) > 0 {
+		t.Error("a refused request changed something")
+	}
+	w := browse(s, "reader", "/?client=team:a", "")
+	if expectPage(t, w, http.StatusOK, `href="/login?client=team%3Aa"`); strings.Contains(w.Body.String(), `method="post"`) {
+		t.Error("a reader is offered a form")
+	}
+	expectPage(t, browse(s, "reader", "/login?client=team:a", ""), http.StatusUnauthorized)
+	expectPage(t, browse(s, "team", "/login?client=team:a", ""), http.StatusSeeOther, `"/?client=team%3Aa"`)
+
+	w = browse(s, "team", "/client/reset?client=team:a", "-")
+	expectPage(t, browse(s, "team", w.Header().Get("Location"), ""), http.StatusOK, "Buckets reset: 2")
+	if want := "action=reset client=team:a user=team addr=127.0.0.1:5000 buckets=2 audit=true"; !strings.Contains(c.log.String(), want) {
+		t.Errorf("the log lacks %q:\n%s", want, c.log.String())
+	}
+}
+
+func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
+	var allScopes []policy.Policy
+	for i := range policy.MaxScopes {
+		allScopes = append(allScopes, policy.Policy{Name: fmt.Sprint("p", i), Scope: fmt.Sprint("s", i), Priority: policy.MaxPriority})
+	}
+	for name, test := range map[string]struct {
+		client   string
+		existing []policy.Policy
+	}{
+		"long name":     {strings.Repeat("é", policy.MaxValue/2), nil},
+		"name is taken": {"a", []policy.Policy{{Name: "block:a"}, {Name: "block:a:2", Block: true, Client: "b", Expires: start + 1e12}}},
+		"all scopes":    {"a", allScopes},
+		"rival":         {"a", []policy.Policy{{Name: "a", Client: "a", Scope: blockScope, Priority: policy.MaxPriority}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, cfg := newFakeCluster(newFakeNode())
+			for _, p := range test.existing {
+				c.addPolicy(t, p)
+			}
+			s := newServer(t, cfg)
+			for _, form := range []string{"for=1h", "for=2m"} { // the second block replaces the first
+				expectPage(t, browse(s, "", search{Client: test.client}.url("/client/block"), form), http.StatusSeeOther)
+			}
+			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Now: cfg.Now()}, nil)
+			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Now()+120e9 }) {
+				t.Errorf("no block of two minutes decides: %+v", picks)
+			}
+			if got := c.View().Len(); got != len(test.existing)+1 {
+				t.Errorf("%d policies, want %d", got, len(test.existing)+1)
+			}
+			expectPage(t, browse(s, "", "/", ""), http.StatusOK, "in 2m 0s", "2023-11-14 22:16:20 UTC")
+		})
+	}
+}
+
+func TestBlockErrors(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	s := newServer(t, cfg)
+	for _, length := range []string{"", "0", "-1h", "soon", "366d"} {
+		expectPage(t, browse(s, "", "/client/block?client=a", "for="+length), http.StatusBadRequest, "must be 1s to 365d")
+	}
+	expectPage(t, browse(s, "", "/client/block", "for=1h"), http.StatusBadRequest, "enter a client")
+	for _, client := range []string{"\xff", "a\nb", "\u202ea", strings.Repeat("a", policy.MaxValue+1)} {
+		expectPage(t, browse(s, "", search{Client: client}.url("/client/block"), "for=1h"), http.StatusBadRequest, "a policy cannot name this client")
+	}
+	c.err = policy.ErrNotWritten
+	expectPage(t, browse(s, "", "/client/block?client=a", "for=1h"), http.StatusServiceUnavailable, "block failed")
+	if log := c.log.String(); c.View().Len() > 0 || strings.ContainsAny(log, "\xff\u202e") || strings.Count(log, "\n") != 11 {
+		t.Errorf("%d policies; want none, and 11 escaped lines in the log:\n%s", c.View().Len(), log)
+	}
+}
+
+func TestUnblockDeletesOnlyTheClientsBlocks(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	for _, p := range []policy.Policy{
+		{Name: "ban", Block: true, Client: "a"},
+		{Name: "ban-login", Block: true, Client: "a", Endpoint: "/login", Expires: start + 1e12},
+		{Name: "keep-limit", Client: "a"},
+		{Name: "keep-other", Block: true, Client: "b"},
+		{Name: "keep-tier", Block: true, Tier: "free"},
+	} {
+		c.addPolicy(t, p)
+	}
+	s := newServer(t, cfg)
+	for _, want := range []string{"Blocks removed: 2", "nothing was removed"} {
+		w := browse(s, "", "/client/unblock?client=a", "-")
+		expectPage(t, browse(s, "", w.Header().Get("Location"), ""), http.StatusOK, want)
+	}
+	if view := c.View(); view.Len() != 3 || view.Get("ban") != nil || view.Get("ban-login") != nil {
+		t.Errorf("%d policies are left, want the three named keep", view.Len())
+	}
+}
+
+// A client's name arrives unchanged after a click on it and on a button, and is never markup.
+func TestClientNamesStayText(t *testing.T) {
+	follow := func(w *httptest.ResponseRecorder, expression string) string {
+		return html.UnescapeString(regexp.MustCompile(expression).FindStringSubmatch(w.Body.String())[1])
+	}
+	for _, k := range append(strangeKeys(), TopKey{Key: ".."}, TopKey{Key: "/"}, TopKey{Key: "%2F%"}, TopKey{Key: " a+b&tier=c#;"}) {
+		c, cfg := newFakeCluster(newFakeNode())
+		c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: k.Key, Client: k.Key, Count: 1}}
+		s := newServer(t, cfg)
+		w := browse(s, "", follow(browse(s, "", "/", ""), `<td><a href="([^"]*)"`), "")
+		browse(s, "", follow(w, `action="(/client/reset[^"]*)"`), "-")
+		if !slices.Equal(c.reset, []string{k.Key}) {
+			t.Errorf("reset %q, want %q", c.reset, k.Key)
+		}
+		for _, bad := range []string{"<script>d", "<img", "\x00", "\xff", "\u202e", "\u200b"} {
+			if strings.Contains(w.Body.String(), bad) {
+				t.Errorf("the page of %q has %q", k.Key, bad)
+			}
+		}
+	}
+}
+
+func TestReadersSeeOnlyTheirClients(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	c.addPolicy(t, policy.Policy{Name: "block:secret", Block: true, Client: "secret"})
+	c.explained = []Explained{{Rule: c.View().Get("block:secret")}}
+	tops := []activity.Top{{Policy: "api", Bucket: "secret", Client: "secret"}, {Policy: "api", Bucket: "ip=secret"}, {Policy: "api", Bucket: "team:a", Client: "team:a"}}
+	keys := []activity.Top{{Bucket: "secret"}, {Bucket: "team:key"}}
+	c.report = activity.Report{MostDenied: tops, MostAsked: tops, DeniedKeys: keys, AskedKeys: keys, Policies: []activity.PolicyRate{{Name: "block:secret", Asked: 1}}}
+	s := newServer(t, cfg)
+	for _, url := range []string{"/?client=other", "/live?client=other"} {
+		w := browse(s, "reader", url, "")
+		if expectPage(t, w, http.StatusOK, "team:a", "team:key", "key patterns"); strings.Contains(w.Body.String(), "secret") {
+			t.Errorf("%s shows a client that the user may not see", url)
+		}
+	}
+}
+
+func TestTrafficOnThePage(t *testing.T) {
+	node := newFakeNode()
+	node.snapshot.Cluster = threeNodes()
+	node.snapshot.Cluster.Mode = "gateway"
+	c, cfg := newFakeCluster(node)
+	c.addPolicy(t, policy.Policy{Name: "trial", Mode: policy.Shadow})
+	c.report = activity.Report{
+		Nodes: []string{"n1", "n2"}, Missing: []string{"n3"}, Allowed: 560, Denied: 440,
+		Policies:   []activity.PolicyRate{{Name: "trial", ShadowAsked: 300, ShadowDenied: 200}},
+		Rules:      []activity.RuleRate{{Domain: "edge", Rule: "login", Asked: 777, Denied: 111}},
+		MostDenied: []activity.Top{{Policy: "trial", Bucket: "a", Client: "a", Count: 5}},
+		DeniedKeys: []activity.Top{{Bucket: "k", Count: 9}},
+	}
+	s := newServer(t, cfg)
+	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "n1, n2", "No figures from <bdi>n3", "<dd>1,000</dd>", "<dd>44 %</dd>",
+		"would be 200", ">777<", ">111<", "Shadow policies would deny", "this name 9 times", "RL.RESET key", "A gateway cannot block")
+	expectPage(t, browse(s, "", "/?client=k&attrs=eu", ""), http.StatusOK, "attributes must be pairs")
+}
+
+func TestVerdict(t *testing.T) {
+	rule := func(p policy.Policy, allowed, waitMS int64) Explained {
+		return Explained{Rule: &policy.Rule{Policy: p}, Decision: limit.Decision{Allowed: allowed, WaitMS: waitMS}}
+	}
+	plain, block := policy.Policy{Limit: 1}, policy.Policy{Block: true}
+	for want, all := range map[string][]Explained{
+		"No policy matches.":                  nil,
+		"The next request passes.":            {rule(plain, 1, 0), rule(policy.Policy{Mode: policy.Shadow}, 0, 5)},
+		"Denied. Passes again in 2s.":         {rule(plain, 0, 1001), rule(plain, 0, 5)},
+		"Denied. Waiting does not help.":      {rule(plain, 0, -1)},
+		"Blocked. Passes again in 1m 30s.":    {rule(plain, 0, 90_000), rule(block, 0, 1000)},
+		"Blocked until the block is removed.": {rule(block, 0, -1), rule(plain, 0, 5)},
+		"Denied for some requests":            {rule(plain, 1, 0), {Rule: &policy.Rule{}, Unmatched: true}},
+		"Not denied.":                         {{Rule: &policy.Rule{}, Unmatched: true, Decision: limit.Decision{Allowed: 1}}},
+		"Unknown":                             {rule(plain, 1, 0), {Rule: &policy.Rule{}, Unknown: true}},
+	} {
+		if got, _ := verdict(all); !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestLinkSelectsTheDeniedBucket(t *testing.T) {
+	rule, err := policy.Compile(policy.Policy{
+		Name: "p", Limit: 1, Window: 1e9, Tier: "free", Endpoint: "POST /api/*",
+		Attrs: []policy.Attr{{Name: "plan", Pattern: "a*"}}, Per: []string{"client", "endpoint", "city"},
+	}, limit.DefaultBounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := searchFor("ann", rule, `client=ann endpoint="POST /api/x" city="New York, NY"`)
+	if want := (search{"ann", "free", "POST /api/x", `city="New York, NY" plan=a*`}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	req, err := got.request(Visitor{})
+	if err != nil || len((&policy.View{}).Set(rule).Resolve(req, nil)) != 1 {
+		t.Errorf("the search does not match the policy: %v", err)
+	}
+}

@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// search is the content of the status page's search box: a client, and what else its requests
+// carry. It is always sent in the URL's query, where percent-encoding preserves any bytes.
+type search struct {
+	Client, Tier, Endpoint string
+	Attrs                  string // name=value pairs separated by spaces
+}
+
+func searchOf(r *http.Request) search {
+	q := r.URL.Query()
+	return search{q.Get("client"), q.Get("tier"), strings.TrimSpace(q.Get("endpoint")), q.Get("attrs")}
+}
+
+// url returns path with the search as its query. more holds further names and values, alternating.
+func (s search) url(path string, more ...string) string {
+	q := url.Values{}
+	for pair := range slices.Chunk(append(more, "client", s.Client, "tier", s.Tier, "endpoint", s.Endpoint, "attrs", s.Attrs), 2) {
+		if pair[1] != "" {
+			q.Set(pair[0], pair[1])
+		}
+	}
+	return (&url.URL{Path: path, RawQuery: q.Encode()}).String()
+}
+
+// editable returns the search without the values that a text field cannot hold. A browser would
+// change them, and the next search would explain another client.
+func (s search) editable() *search {
+	for _, value := range []*string{&s.Client, &s.Tier, &s.Endpoint, &s.Attrs} {
+		if readable(*value) != strings.ReplaceAll(*value, `\`, `\\`) {
+			*value = ""
+		}
+	}
+	return &s
+}
+
+// request returns the request that the search describes, if the visitor may see its client.
+func (s search) request(visitor Visitor) (*policy.Request, error) {
+	switch {
+	case s.Client == "":
+		return nil, problemf(http.StatusBadRequest, "enter a client")
+	case !visitor.sees(s.Client):
+		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
+	}
+	attrs, ok := parsePairs(s.Attrs)
+	if !ok {
+		return nil, problemf(http.StatusBadRequest, `attributes must be pairs such as region=eu city="New York"; got %q`, s.Attrs)
+	}
+	return &policy.Request{Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)), Attrs: attrs}, nil
+}
+
+// parsePairs reads name=value pairs that are separated by spaces, as in activity.Top.Bucket. A value
+// may be quoted as in Go. After a mistake it returns the pairs before it, and false.
+func parsePairs(text string) (pairs []policy.RequestAttr, ok bool) {
+	for text = strings.TrimLeft(text, " "); text != ""; text = strings.TrimLeft(text, " ") {
+		name, rest, found := strings.Cut(text, "=")
+		if !found || name == "" || strings.Contains(name, " ") {
+			return pairs, false
+		}
+		var value string
+		value, text, _ = strings.Cut(rest, " ")
+		if strings.HasPrefix(rest, `"`) {
+			quoted, err := strconv.QuotedPrefix(rest)
+			if err != nil {
+				return pairs, false
+			}
+			value, _ = strconv.Unquote(quoted) // QuotedPrefix has checked the syntax
+			text = rest[len(quoted):]
+		}
+		pairs = append(pairs, policy.RequestAttr{Name: []byte(name), Value: []byte(value)})
+	}
+	return pairs, true
+}
+
+// searchFor returns a search that matches rule and selects the given bucket, so that a click on a
+// denied client explains the policy that denied it. rule may be nil.
+func searchFor(client string, rule *policy.Rule, bucket string) search {
+	if rule == nil {
+		return search{Client: client}
+	}
+	// A pattern matches its own text, so it can stand in for a value that the bucket does not have.
+	s, attrs := search{Client: client, Tier: rule.Tier, Endpoint: rule.Endpoint}, map[string]string{}
+	for _, a := range rule.Attrs {
+		attrs[a.Name] = a.Pattern
+	}
+	if rule.Per != nil {
+		pairs, _ := parsePairs(bucket) // the end of a long bucket is cut off
+		for _, pair := range pairs {
+			switch name, value := string(pair.Name), string(pair.Value); name {
+			case "client":
+			case "tier":
+				s.Tier = value
+			case "endpoint":
+				s.Endpoint = value
+			default:
+				attrs[name] = value
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(attrs)) {
+		value := attrs[name]
+		if strings.ContainsAny(value, ` "`) {
+			value = strconv.Quote(value)
+		}
+		s.Attrs += " " + name + "=" + value
+	}
+	s.Attrs = strings.TrimPrefix(s.Attrs, " ")
+	return s
+}
