@@ -98,6 +98,18 @@ lint-python: ## check the Python recipes with ruff and mypy (needs micromamba)
 		.cache/python/bin/mypy --config-file examples/recipes/pyproject.toml --cache-dir .cache/mypy "$$recipe"; \
 	done
 
+.PHONY: lint-js
+lint-js: .cache/jslint/node_modules ## check the status page's JavaScript with eslint and tsc (needs npm)
+	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web
+	$</.bin/tsc --allowJs --checkJs --strict --noEmit --target es2022 --typeRoots $</none admin/web/*.js
+
+# These tools are installed below .cache, because one of their packages contains Go files.
+.cache/jslint/node_modules: $(wildcard scripts/jslint/*)
+	@mkdir -p $(@D)
+	@cp -R scripts/jslint/. $(@D)
+	npm ci --prefix $(@D) --ignore-scripts --no-audit --no-fund
+	@touch $@
+
 .PHONY: vet
 vet: ## run go vet on all modules
 	@status=0; for module in $(MODULES); do \
