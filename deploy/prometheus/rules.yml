@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} evicts keys that are in use"
-          description: Memory is full, and each evicted key restarts with a full bucket. Raise --max-memory, or find the client that creates so many keys.
+          description: Memory is full, and each evicted key restarts with a full bucket. Raise --max-memory, or find the client that creates so many keys (docs/incident.md).
 
       - alert: RlserverNoRoom
         expr: increase(rlserver_no_room_total[5m]) > 0
@@ -150,7 +150,18 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.instance }} denies {{ $value | humanizePercentage }} of all requests"
-          description: Possible causes are an attack, a client that retries without waiting, or a limit that is too low. The status page and RL.TOP show the keys.
+          description: Possible causes are an attack, a client that retries without waiting, or a limit that is too low. The status page and RL.TOP show the clients; see docs/incident.md.
+
+      - alert: RlserverDenialsRise
+        expr: |
+          sum by (job) (rate(rlserver_decisions_total{outcome="denied"}[5m])) / sum by (job) (rate(rlserver_decisions_total[5m]))
+            - sum by (job) (rate(rlserver_decisions_total{outcome="denied"}[30m] offset 30m)) / sum by (job) (rate(rlserver_decisions_total[30m] offset 30m)) > 0.2
+          and sum by (job) (rate(rlserver_decisions_total{outcome="denied"}[5m])) > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the cluster's share of denied requests has risen by {{ $value | humanizePercentage }} within an hour"
+          description: A client may be abusive, or a new limit too low. docs/incident.md explains how to find, block and release a client.
 
       - alert: RlserverConnectionsRefused
         expr: sum by (job, instance) (increase(rlserver_connections_refused_total{reason=~"clients|per_addr"}[5m])) > 0

@@ -133,3 +133,15 @@ tests:
           - { labels: '{alertname="RlserverAuthFails"}', value: 1 }
           - { labels: '{alertname="RlserverRequestsFail"}', value: 1 }
           - { labels: '{alertname="RlserverRulesDisagree"}', value: 1 }
+
+  - name: the share of denials rises from 2% to 44%
+    interval: 1m
+    input_series:
+      - { series: 'rlserver_decisions_total{job="rlserver",instance="a",algorithm="token-bucket",outcome="allowed"}', values: "0+560x90" }
+      - { series: 'rlserver_decisions_total{job="rlserver",instance="a",algorithm="token-bucket",outcome="denied"}', values: "0+12x60 1160+440x29" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS)', eval_time: 60m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="RlserverDenialsRise"}', value: 1 }
