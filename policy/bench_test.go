@@ -73,3 +73,11 @@ func BenchmarkSet(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkWarnings measures the warnings about one client's policy among a million others.
+func BenchmarkWarnings(b *testing.B) {
+	v, r := benchView(b, 1_000_000), mustRead(b, "p LIMIT 5 WINDOW 1s CLIENT c SCOPE other")
+	for b.Loop() {
+		v.Warnings(r)
+	}
+}

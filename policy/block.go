@@ -32,7 +32,7 @@ func (r *Rule) blockWarnings() (all []Warning) {
 	return all
 }
 
-// limitWord is LIMIT. It sets Block for 0, so that Compile can tell 0 from an omitted LIMIT.
+// limitWord is LIMIT. It sets Block for 0, so that Compile can distinguish 0 from an omitted LIMIT.
 func limitWord() Word {
 	w := numberWord("LIMIT", "units earned per WINDOW, 1 to 1000000000000; 0 denies every request, and needs no WINDOW", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
 	setNumber := w.Set
@@ -59,9 +59,15 @@ func checkBlock(p *Policy) error {
 		word  string
 		given bool
 	}{
-		{"BURST", p.Burst != 0}, {"ALGO", p.Algorithm != 0}, {"PENALTY", p.Penalty != 0},
-		{"ONERROR", p.OnError != 0}, {"ONLOSS", p.OnLoss != 0}, {"FORCE", p.Force},
-		{"COST", p.Cost != ""}, {"ANCHOR", p.Anchor != ""}, {"ZONE", p.Zone != ""},
+		{"BURST", p.Burst != 0},
+		{"ALGO", p.Algorithm != 0},
+		{"PENALTY", p.Penalty != 0},
+		{"ONERROR", p.OnError != 0},
+		{"ONLOSS", p.OnLoss != 0},
+		{"FORCE", p.Force},
+		{"COST", p.Cost != ""},
+		{"ANCHOR", p.Anchor != ""},
+		{"ZONE", p.Zone != ""},
 	} {
 		if option.given {
 			return invalidf(option.word, "cannot be used with LIMIT 0, which denies every request and has no bucket")
