@@ -67,6 +67,8 @@ func (c *Client) updateDenials(q *decisionKey, opts callOptions, sent time.Durat
 	case opts.attrCosts != nil:
 		// Do not cache denials of calls with AttrCost, because the reply does not say which of the
 		// costs was too high.
+	case !decision.Allowed && opts.peek && q.policies:
+		// A peek starts no penalty, so the next real request must reach the server.
 	case !decision.Allowed:
 		c.denials.put(q, denial{cost: opts.minCost(), sent: sent, decision: decision, gate: make(chan struct{}, 1)})
 	case decision.Remaining > 0:

@@ -52,8 +52,8 @@ func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64,
 	return fields[0].ToInt64()
 }
 
-// Reset makes all units of a bucket available again. It returns false if there was nothing to
-// reset. It requires administrator rights.
+// Reset makes all units of a bucket available again, and ends its penalty. It returns false if
+// there was nothing to reset. It requires administrator rights.
 func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
 	key, args := bucket.arguments()
 	reply, err := c.command(ctx, "RL.RESET", key, args...)
@@ -63,12 +63,25 @@ func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
 	return reply.AsBool()
 }
 
+// ResetClient releases a client: it resets the client's own buckets in all policies, and ends their
+// penalties. It returns the number of buckets that it changed. The request needs only Client, unless
+// a policy's Per has more attributes. ResetClient lifts no block, and requires administrator rights.
+func (c *Client) ResetClient(ctx context.Context, request Request) (int64, error) {
+	key, args := (&Bucket{Policy: "*", Request: request}).arguments()
+	reply, err := c.command(ctx, "RL.RESET", key, args...)
+	if err != nil {
+		return 0, err
+	}
+	return reply.AsInt64()
+}
+
 // Usage describes the current state of a bucket.
 type Usage struct {
 	Limit     Limit
 	Remaining int64         // whole units still available
 	Reset     time.Duration // time until all units are available again
 	Idle      time.Duration // approximate time since the last allowed request
+	Penalty   time.Duration // time until the policy's penalty ends; 0 if none is running
 	Owner     string        // name of the node that owns the bucket
 	Slot      int64         // hash slot of the bucket
 	Bytes     int64         // memory that the bucket uses on the server
@@ -106,6 +119,9 @@ func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error
 		},
 		Remaining: integer("remaining"), Reset: milliseconds(integer("reset_ms")), Idle: milliseconds(integer("idle_ms")),
 		Owner: text("owner"), Slot: integer("slot"), Bytes: integer("bytes"),
+	}
+	if _, penalized := fields["penalty_ms"]; penalized {
+		usage.Penalty = milliseconds(integer("penalty_ms"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return Usage{}, false, fmt.Errorf("%w: malformed RL.INSPECT reply: %w", ErrUnavailable, err)

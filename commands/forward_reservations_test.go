@@ -31,6 +31,18 @@ func (p policyBuckets) ResetPolicy(ask commands.PolicyAsk, now int64) bool {
 	return p.store.ResetPolicy(ask, now)
 }
 
+func (p policyBuckets) InspectPolicy(slot uint16, key []byte, now int64) (commands.BucketInfo, bool) {
+	return bucketInfo(p.store.InspectPolicy(slot, key, now))
+}
+
+func (policyBuckets) Within(h commands.Held) commands.PolicyKeyed { return heldPolicies{h.(held).Held} }
+
+type heldPolicies struct{ *state.Held }
+
+func (h heldPolicies) InspectPolicy(slot uint16, key []byte, now int64) (commands.BucketInfo, bool) {
+	return bucketInfo(h.Held.InspectPolicy(slot, key, now))
+}
+
 // A cached denial never answers a request with an ID, and a request with END deletes the denial.
 func TestIDsBypassTheDenialCache(t *testing.T) {
 	pair := newStorePair(t, policy.OnErrorLocal)

@@ -334,6 +334,10 @@ func (w *testNode) runDirective(t *testing.T, words []string) {
 	switch words[0] {
 	case "advance":
 		w.advance(duration(t, words[1]))
+	case "store": // keep the buckets of policies in the real store
+		cfg := w.config()
+		cfg.PolicyBuckets = policyBuckets{store: w.store}
+		w.serve(t, cfg)
 	case "took":
 		w.took = duration(t, words[1])
 	case "acl":

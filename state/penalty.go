@@ -3,7 +3,6 @@ package state
 import (
 	"math/bits"
 	"strings"
-	"sync"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -20,8 +19,6 @@ import (
 // bytes, because they are an overlong encoding of a name's length. Files contain them.
 const penaltyPrefix = "\x80\x00"
 
-var penaltyKeys = sync.Pool{New: func() any { return new([]byte) }}
-
 // locatePenalty returns the address of the penalty of the policy bucket at. Its key is stored in buf.
 func (s *Store) locatePenalty(at *address, buf *[]byte) address {
 	*buf = append(append((*buf)[:0], penaltyPrefix...), at.key...)
@@ -32,7 +29,7 @@ func (s *Store) locatePenalty(at *address, buf *[]byte) address {
 func (e *entry) isPenalty() bool { return e.policy() && strings.HasPrefix(e.key, penaltyPrefix) }
 
 // penaltyLeft returns the nanoseconds until the penalty e ends, or 0 if it has ended. length is the
-// policy's current PENALTY, which applies if it is shorter than the one that started e.
+// policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of e.
 func (s *Store) penaltyLeft(e *entry, length, now int64) int64 {
 	spec := s.specs.at(e.bits)
 	elapsed := spec.Burst*spec.Window - s.fullIn(e, now)
@@ -46,8 +43,11 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	if p.req.End || p.idState != limit.IDUnknown {
 		return // the request was allowed earlier, and may finish
 	}
-	buf := penaltyKeys.Get().(*[]byte)
-	defer penaltyKeys.Put(buf)
+	buf, ok := s.penaltyKeys.Get().(*[]byte)
+	if !ok {
+		buf = new([]byte)
+	}
+	defer s.penaltyKeys.Put(buf)
 	q := decideArgs{address: s.locatePenalty(&p.address, buf), now: p.now}
 	e := q.slot.find(&q.address)
 	if d.Allowed == 0 && p.startsPenalty() && (e == nil || s.fullIn(e, p.now) == 0) {

@@ -104,6 +104,7 @@ type Store struct {
 	searchAt      atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
 	counters      counters
 	strictFilter  atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
+	penaltyKeys   sync.Pool                                // *[]byte buffers for the keys of penalties
 	changes       changes
 	batches       sync.Pool // reusable *batch values
 }

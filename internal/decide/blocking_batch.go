@@ -23,7 +23,7 @@ func (c *blockingCall) beginClientCall(about *policy.Request) (*policy.View, err
 }
 
 // runBatch is like run for work that has no fallback. It calls start, and waits for the requests that
-// start has queued for other nodes. req only tells run whether the work can change a bucket.
+// start has queued for other nodes. req must be a peek unless the work can change a bucket.
 func (c *blockingCall) runBatch(ctx context.Context, req limit.Request, start func(now int64) (queued bool, err error)) error {
 	_, err := c.run(ctx, req,
 		func(now int64) (*Result, Pending, error) {

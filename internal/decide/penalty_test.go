@@ -1,0 +1,178 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const minuteMS = 60_000
+
+// penalized allows one request per second, and has a penalty of one minute.
+func penalized(p policy.Policy) policy.Policy {
+	p.Limit, p.Window, p.Penalty = 1, second, int64(time.Minute)
+	return p
+}
+
+// clusterWith returns node 0 of two that have only the given policies. Forwarding takes no time.
+func clusterWith(t *testing.T, policies ...policy.Policy) *testNode {
+	t.Helper()
+	n := newTestCluster(t, policy.OnErrorLocal)
+	view := &policy.View{}
+	for i, p := range policies {
+		rule, err := policy.Compile(p, limit.DefaultBounds())
+		if err != nil {
+			t.Fatal(err)
+		}
+		view = view.Set(rule.WithVersion(uint64(i + 1)))
+	}
+	n.view, n.peer.view, n.delay, n.peer.delay = view, view, 0, 0
+	return n
+}
+
+// expectWait checks that a request has the given wait, where 0 means that it is allowed.
+func (n *testNode) expectWait(t *testing.T, about *policy.Request, req limit.Request, waitMS int64) Result {
+	t.Helper()
+	r, err := n.Check(t.Context(), about, req)
+	if err != nil || r.WaitMS != waitMS || (r.Allowed > 0) != (waitMS == 0) {
+		t.Errorf("%s, %+v: got %+v, %v; want a wait of %d ms", about.Client, req, r.Decision, err, waitMS)
+	}
+	return r
+}
+
+func TestPenaltyOnEveryOwner(t *testing.T) {
+	for owners := range uint16(4) {
+		synctest.Test(t, func(t *testing.T) {
+			n := clusterWith(t, penalized(policy.Policy{Name: "client"}),
+				policy.Policy{Name: "tier", Limit: 100, Window: int64(24 * time.Hour), Scope: "tier", Per: []string{"tier"}, Penalty: int64(time.Hour)})
+			about := &policy.Request{Client: keyOn(owners%2, "c"), Tier: keyOn(owners/2, "t")}
+			n.expectWait(t, about, oneUnit, 0)
+			n.expectWait(t, about, limit.Request{Cost: 1, Peek: true}, 1000)
+			n.expectWait(t, about, limit.Request{}, 0)
+			n.expectWait(t, about, oneUnit, minuteMS)
+			if r := n.expectWait(t, about, oneUnit, minuteMS); (r.Source == SourceDenialCache) != (owners%2 == 1) {
+				t.Errorf("owners %02b: the source of the second denial is %d", owners, r.Source)
+			}
+			<-time.After(59 * time.Second)
+			n.peer.expectWait(t, about, oneUnit, 1000)
+			<-time.After(time.Second)
+			n.expectWait(t, about, oneUnit, 0)
+			if all, err := n.Explain(t.Context(), about); err != nil || all[1].Decision.Remaining != 98 || all[1].Penalized {
+				t.Errorf("owners %02b: the tier has %+v, %v", owners, all[1], err)
+			}
+		})
+	}
+}
+
+// The cached denial is for the tier, and the request exceeds the client's limit too.
+func TestCachedDenialHidesNoPenalty(t *testing.T) {
+	for owner := range uint16(2) {
+		synctest.Test(t, func(t *testing.T) {
+			n := clusterWith(t, penalized(policy.Policy{Name: "client"}),
+				policy.Policy{Name: "tier", Limit: 1, Window: 10 * second, Scope: "tier", Per: []string{"tier"}})
+			mallory := &policy.Request{Client: keyOn(owner, "m"), Tier: keyOn(1, "t")}
+			n.expectWait(t, mallory, oneUnit, 0)
+			n.expectWait(t, &policy.Request{Client: []byte("alice"), Tier: mallory.Tier}, oneUnit, 10_000)
+			n.expectWait(t, mallory, oneUnit, minuteMS)
+		})
+	}
+}
+
+func TestRemoteShadowPenalty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := clusterWith(t, penalized(policy.Policy{Name: "shadow", Mode: policy.Shadow}))
+		about := &policy.Request{Client: keyOn(1, "c")}
+		for range 2 {
+			n.expectWait(t, about, oneUnit, 0)
+			synctest.Wait()
+		}
+		if all, err := n.Explain(t.Context(), about); err != nil || len(all) != 1 || all[0].PenaltyMS != minuteMS {
+			t.Errorf("got %+v, %v", all, err)
+		}
+	})
+}
+
+// The fallback has only a share of the limit, so a client that exceeds it has done nothing wrong.
+func TestFallbackStartsNoPenalty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := clusterWith(t, penalized(policy.Policy{Name: "client"}))
+		n.peerErr = ErrNotExecuted
+		about := &policy.Request{Client: keyOn(1, "c")}
+		n.expectWait(t, about, oneUnit, 0)
+		n.expectWait(t, about, oneUnit, 2000)
+	})
+}
+
+func TestOwnerAppliesNewerPenalty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := clusterWith(t, penalized(policy.Policy{Name: "client"}))
+		about := &policy.Request{Client: keyOn(1, "c")}
+		n.expectWait(t, about, oneUnit, 0)
+		shorter := n.view.Get("client").WithVersion(9)
+		shorter.Penalty = 5 * second
+		n.peer.view = n.view.Set(shorter)
+		n.expectWait(t, about, oneUnit, 5000)
+	})
+}
+
+func TestExplainClient(t *testing.T) {
+	for owner := range uint16(2) {
+		synctest.Test(t, func(t *testing.T) {
+			client := keyOn(owner, "c")
+			n := clusterWith(t, policy.Policy{Name: "all", Limit: 5, Window: int64(time.Hour)},
+				penalized(policy.Policy{Name: "login", Endpoint: "/login", Scope: "login"}),
+				penalized(policy.Policy{Name: "unused", Tier: "gold"}),
+				policy.Policy{Name: "ban", Block: true, Client: string(client), Endpoint: "/admin"})
+			login := &policy.Request{Client: client, Endpoint: []byte("/login")}
+			n.expectWait(t, login, oneUnit, 0)
+			n.expectWait(t, login, oneUnit, minuteMS)
+			explain := func() (lines []string) {
+				all, err := n.Explain(t.Context(), &policy.Request{Client: client})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, x := range all {
+					lines = append(lines, fmt.Sprint(x.Rule.Name, " ", x.Decision, x.PenaltyMS, x.Unmatched, x.Unknown))
+				}
+				return lines
+			}
+			want := []string{"all {1 5 4 0 720000} 0 false false", "ban {0 0 0 -1 -1} 0 true false", "login {0 1 0 60000 60000} 60000 true false"}
+			if got := explain(); !reflect.DeepEqual(got, want) {
+				t.Errorf("owner %d: got %q, want %q", owner, got, want)
+			}
+			n.peerErr = ErrNotExecuted
+			if got := explain(); strings.HasSuffix(got[0], "true") != (owner == 1) {
+				t.Errorf("owner %d, node 1 is unavailable: %q", owner, got)
+			}
+		})
+	}
+}
+
+// Package commands executes forwarded resets, and tests them.
+func TestResetClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := clusterWith(t, penalized(policy.Policy{Name: "gold", Tier: "gold"}))
+		about := &policy.Request{Client: keyOn(0, "c"), Tier: []byte("gold")}
+		n.expectWait(t, about, oneUnit, 0)
+		n.expectWait(t, about, oneUnit, minuteMS)
+		name := &policy.Request{Client: about.Client}
+		n.peer.peerErr = ErrNotExecuted
+		if _, err := n.peer.ResetClient(t.Context(), name); !errors.Is(err, ErrNotExecuted) {
+			t.Errorf("without the owner: %v", err)
+		}
+		if count, err := n.ResetClient(t.Context(), name); count != 1 || err != nil {
+			t.Errorf("got %d, %v", count, err)
+		}
+		n.expectWait(t, about, oneUnit, 0)
+		if _, err := n.ResetClient(t.Context(), &policy.Request{}); !errors.Is(err, ErrInvalid) {
+			t.Errorf("without a client: %v", err)
+		}
+	})
+}
