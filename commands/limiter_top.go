@@ -31,7 +31,8 @@ func topCommand() Command {
 				"A value in a pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends in three dots.",
 			"Nodes that do not answer within 500 ms (times --raft-multiplier) are left out. " +
 				"With WITHNODES, the reply is [buckets, included nodes, missing nodes].",
-			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64.",
+			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64. " +
+				"A sampled count can be too high or too low.",
 			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
 				"Further policies, and those with CLIENT, are tracked and sampled together.",
 			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",

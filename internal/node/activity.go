@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -73,10 +74,16 @@ func (n *Node) activityTotals() activity.Report {
 			ShadowAsked: float64(c.Shadowed), ShadowDenied: float64(c.ShadowDenied),
 		})
 	}
-	if n.proxies.envoy == nil {
-		return r
+	if n.proxies.envoy != nil {
+		r.Rules = ruleTotals(n.proxies.envoy.Answers())
 	}
-	for _, c := range n.proxies.envoy.Answers() {
+	return r
+}
+
+// ruleTotals adds up the answers of each Envoy rule. It ignores descriptors that no rule decided.
+func ruleTotals(answers []envoyconfig.AnswerCount) []activity.RuleRate {
+	var r activity.Report
+	for _, c := range answers {
 		answer, shadow := strings.CutPrefix(c.Answer, "shadow_")
 		rule := activity.RuleRate{Domain: c.Domain, Rule: c.Rule, Shadow: shadow, Asked: float64(c.N)}
 		if answer == "denied" {
@@ -86,7 +93,7 @@ func (n *Node) activityTotals() activity.Report {
 			r.Rules = append(r.Rules, rule)
 		}
 	}
-	return activity.Merge(r) // adds the answers of each rule up
+	return activity.Merge(r).Rules
 }
 
 // trackActivity keeps the rates current, and sends a gateway's reports, until ctx ends.

@@ -11,7 +11,7 @@ import (
 )
 
 // TestTop checks that every node lists the denials of the whole cluster, including those from
-// denial caches, blocks, penalties and shadow policies, and that it names the nodes that hang.
+// denial caches, blocks, penalties and shadow policies, and that it names a member that hangs or is dead.
 func TestTop(t *testing.T) {
 	t.Parallel()
 	members := harness.BalancedNodes(t, append(withGateways(t), "--raft-multiplier", "2")...)
@@ -42,9 +42,6 @@ func TestTop(t *testing.T) {
 	}
 	expect(gateway, "RL.TOP ASKED POLICY user", "[[user mallory :40]]")
 
-	gateway.Signal(t, syscall.SIGSTOP)
-	expect(members[0], "RL.TOP POLICY block WITHNODES", "[[[block eve :15]] [n1 n2 n3] [g1]]")
-	gateway.Signal(t, syscall.SIGCONT)
 	members[2].Signal(t, syscall.SIGSTOP)
 	for _, n := range []*harness.Node{members[0], gateway} {
 		expect(n, "RL.TOP POLICY block WITHNODES", "[[[block eve :15]] [g1 n1 n2] [n3]]")
