@@ -122,8 +122,8 @@ linters:
         state:
           files: ["**/state/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/state]
-          deny: [{ pkg: github.com/rlserver/rlserver, desc: "state imports limit and policy alone" }]
+          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/state, github.com/rlserver/rlserver/internal/topk]
+          deny: [{ pkg: github.com/rlserver/rlserver, desc: "state imports only limit, policy and topk" }]
         resp:
           files: ["**/resp/*.go", "!$test"]
           list-mode: lax
@@ -136,7 +136,7 @@ linters:
         commands:
           files: ["**/commands/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/resp$, github.com/rlserver/rlserver/internal/decide, github.com/rlserver/rlserver/internal/input]
+          allow: [github.com/rlserver/rlserver/limit, github.com/rlserver/rlserver/policy, github.com/rlserver/rlserver/resp$, github.com/rlserver/rlserver/internal/decide, github.com/rlserver/rlserver/internal/input, github.com/rlserver/rlserver/internal/activity]
           deny: [{ pkg: github.com/rlserver/rlserver, desc: "commands declares the interfaces it needs of the rest" }]
         client:
           files: ["**/client/**/*.go", "!$test"]

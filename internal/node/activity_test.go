@@ -10,11 +10,11 @@ import (
 )
 
 func TestActivityOfAStandaloneNode(t *testing.T) {
-	n := startNode(t, Options{}, "--node-name", "n1")
+	n := startNode(t, Options{}, "--node-name", "n1", "--addr", "127.0.0.1:0")
 	expectReply(t, n, "RL.POLICY.SET p LIMIT 1 WINDOW 1h", ":")
 	for range 3 {
-		expectReply(t, n, "RL.CHECK mallory", "[")
-		expectReply(t, n, "RL.ALLOW key 2 1h", "[")
+		expectReply(t, n, "RL.CHECK mallory", "*")
+		expectReply(t, n, "RL.ALLOW key 2 1h", "*")
 	}
 	r := n.activity.Gather(t.Context(), "p")
 	if len(r.Policies) != 1 || r.Policies[0].Denied <= 0 || r.Policies[0].Asked <= r.Policies[0].Denied || r.Denied <= 0 || r.Allowed != r.Denied {
