@@ -111,7 +111,7 @@ func (c *Client) fetchPolicy(ctx context.Context, name string) (*cachedPolicy, e
 		client: policy.Client, per: policy.Per, fallback: policy.OnError, cost: policy.Cost,
 	}
 	if !policy.Expires.IsZero() {
-		cached.expires = max(1, c.now()+time.Until(policy.Expires)) //nolint:forbidigo // the server states a wall clock time, and c.now is monotonic
+		cached.expires = max(1, c.now()+policy.Expires.Sub(clock()))
 	}
 	if policy.Months > 0 {
 		cached.limit.Window = time.Duration(policy.Months) * nominalMonth
