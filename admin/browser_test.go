@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/servertest/chromium"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // busyNode returns a fake node with data for every section of the status page.
@@ -150,13 +151,22 @@ func TestUnknownHostInBrowser(t *testing.T) {
 	}
 }
 
-// A refresh keeps what the user has typed, and does not remove a link during a click.
+// A refresh keeps what the user has typed, and does not remove a link during a click. Long names
+// fit a phone.
 func TestRefreshDisturbsNoInput(t *testing.T) {
 	node := newFakeNode()
 	c, cfg := newFakeCluster(node)
 	c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: "<b>", Client: "<b>", Count: 1}}
-	p := chromium.Start(t).NewTab(t, 1280, "light")
-	p.Open(serve(t, cfg) + "/")
+	for _, k := range strangeKeys() {
+		c.report.MostDenied = append(c.report.MostDenied, activity.Top{Policy: strings.Repeat("p", 128), Bucket: k.Key, Client: k.Key, Count: 1})
+	}
+	long := strings.Repeat("w", 500)
+	c.addPolicy(t, policy.Policy{Name: long[:128], Block: true, Client: long, Expires: start + 1e12})
+	c.explained = []Explained{{Rule: c.View().Get(long[:128])}}
+	const phone = 390
+	p := chromium.Start(t).NewTab(t, phone, "light")
+	p.Open(serve(t, cfg) + "/?client=" + long)
+	p.ExpectLegible(phone)
 	p.Type("[name=client]", "mal")
 	node.set(func(n *fakeNode) { n.snapshot.Keys = 987_654 })
 	var ok bool

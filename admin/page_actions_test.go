@@ -179,7 +179,7 @@ func TestBlockErrors(t *testing.T) {
 	}
 	c.err = policy.ErrNotWritten
 	expectPage(t, browse(s, "", "/client/block?client=a", "for=1h"), http.StatusServiceUnavailable, "block failed")
-	if log := c.log.String(); c.View().Len() > 0 || strings.ContainsAny(log, "\xff\u202e") || strings.Count(log, "\n") != 11 {
+	if log := c.log.String(); c.View().Len() > 0 || !strings.Contains(log, `\xff`) || strings.Contains(log, "\u202e") || strings.Count(log, "\n") != 11 {
 		t.Errorf("%d policies; want none, and 11 escaped lines in the log:\n%s", c.View().Len(), log)
 	}
 }
@@ -259,6 +259,9 @@ func TestTrafficOnThePage(t *testing.T) {
 	s := newServer(t, cfg)
 	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "n1, n2", "No figures from <bdi>n3", "<dd>1,000</dd>", "<dd>44 %</dd>",
 		"would be 200", ">777<", ">111<", "Shadow policies would deny", "this name 9 times", "RL.RESET key", "A gateway cannot block")
+	if strings.Contains(browse(s, "", "/?client=k", "").Body.String(), `method="post"`) {
+		t.Error("a gateway offers a form")
+	}
 	expectPage(t, browse(s, "", "/?client=k&attrs=eu", ""), http.StatusOK, "attributes must be pairs")
 }
 

@@ -89,7 +89,7 @@ func searchFor(client string, rule *policy.Rule, bucket string) search {
 	if rule == nil {
 		return search{Client: client}
 	}
-	// A pattern matches its own text, so it can stand in for a value that the bucket does not have.
+	// A pattern matches its own text, so it serves as the value if the bucket has none.
 	s, attrs := search{Client: client, Tier: rule.Tier, Endpoint: rule.Endpoint}, map[string]string{}
 	for _, a := range rule.Attrs {
 		attrs[a.Name] = a.Pattern
