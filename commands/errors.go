@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/limit"
 )
 
 // replyError is an error whose text is the whole error line, code included.
@@ -39,10 +38,6 @@ func replyText(err error) string {
 		return "TRYAGAIN " + err.Error()
 	case errors.Is(err, decide.ErrStarting):
 		return "LOADING " + err.Error()
-	}
-	var arg *limit.ArgError
-	if errors.As(err, &arg) {
-		return "ERR " + arg.Error()
 	}
 	return "ERR " + err.Error()
 }

@@ -59,8 +59,7 @@ func ApplyRule(bucket *BucketRef, rule *policy.Rule, about *policy.Request, req 
 		bucket.HasCost, bucket.Cost = true, int64(cost)
 	}
 	if err := rule.Spec.Algorithm.Check(bucket.Request(req)); err != nil {
-		// Do not wrap err, because a RESP reply would then show only its text.
-		return errorf(ErrInvalid, "%s (policy %s)", err.Error(), Quote([]byte(rule.Name)))
+		return errorf(ErrInvalid, "%w (policy %s)", err, Quote([]byte(rule.Name)))
 	}
 	return nil
 }
