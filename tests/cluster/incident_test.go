@@ -20,7 +20,7 @@ import (
 func TestIncidentInBrowser(t *testing.T) {
 	servertest.Long(t)
 	browser := chromium.Start(t)
-	all := harness.BalancedNodes(t, longTimeouts()...)
+	all := harness.BalancedNodes(t)
 	all[0].Do(t, "RL.POLICY.SET api LIMIT 100 WINDOW 1m PENALTY 15m ENDPOINT /api/**")
 	all[0].Do(t, "RL.POLICY.SET stricter LIMIT 20 WINDOW 1m SCOPE trial MODE shadow")
 	harness.WaitPolicy(t, all, "stricter")
@@ -87,6 +87,9 @@ func TestIncidentInBrowser(t *testing.T) {
 	all[2].Kill(t)
 	says("#missing", "n3")
 	p.ExpectCleanConsole()
+	for _, n := range all[:2] {
+		n.Kill(t) // an orderly stop would wait for the dead node
+	}
 }
 
 // sendChecks sends up to 200 requests per second to each node, until stop is called, the test ends or
