@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/policy"
@@ -22,6 +23,8 @@ type Cluster struct {
 	peers           string
 	bootstrapExpect int
 	Voters          int
+	AutoReplace     bool
+	AutoRemove      time.Duration // 0 means never
 	secretFile      string
 	RaftMultiplier  int
 	onError         string

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -28,6 +29,9 @@ func (c *Cluster) validate(addr string) (errs []error) {
 	errs = append(errs, c.readCertificates()...)
 	if c.Voters < 1 || c.Voters > 7 || c.Voters%2 == 0 {
 		bad("--voters must be 1, 3, 5 or 7, got %d", c.Voters)
+	}
+	if c.AutoRemove != 0 && c.AutoRemove < time.Second {
+		bad("--auto-remove must be 0 (never) or at least 1s, got %s", c.AutoRemove)
 	}
 	peers := len(splitList(c.peers))
 	switch {
@@ -95,6 +99,8 @@ func (c *Cluster) validateGateway() []error {
 		{"peers", c.peers != ""},
 		{"bootstrap-expect", c.bootstrapExpect != 0},
 		{"redirect", c.Redirect},
+		{"auto-replace", c.AutoReplace},
+		{"auto-remove", c.AutoRemove != 0},
 	} {
 		if f.set {
 			errs = append(errs, fmt.Errorf("--%s cannot be combined with --role gateway: it applies only to members", f.name))
