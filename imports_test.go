@@ -132,6 +132,10 @@ func components() map[string]component {
 			tests:   []string{"internal/servertest", "limit", "policy", "state", "resp", "resp/server", "commands"},
 			why:     "a program that links the client must not link the server",
 		},
+		"client/prommetrics": {
+			imports: []string{"client"},
+			why:     "it only turns the client's events into metrics",
+		},
 		"internal/slotstore": {
 			imports: []string{"limit", "state", "snapshot", "raftfsm", "cluster"},
 			why:     "it stores and transfers buckets, independently of settings, commands and metrics",
@@ -231,7 +235,7 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{"github.com/prometheus"},
-			only:    []string{"cmd/rlserver", "admin", "scripts"},
+			only:    []string{"cmd/rlserver", "admin", "scripts", "client/prommetrics"},
 			why:     "packages report through structs of funcs and counters; the command turns them into metrics",
 		},
 		{
@@ -279,15 +283,25 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestLibrariesDoNotLinkGRPC also covers imports through other modules, which TestImports does not see.
-func TestLibrariesDoNotLinkGRPC(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "./client", "./client/httplimit").CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	for name := range strings.FieldsSeq(string(out)) {
-		if strings.HasPrefix(name, "google.golang.org/grpc") || strings.HasPrefix(name, "github.com/envoyproxy/") {
-			t.Errorf("a program that embeds the server or uses the client links %s", name)
+// TestLibrariesLinkOnlyWhatTheyNeed also covers imports through other modules, which TestImports does not see.
+func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
+	const grpc, envoy, prometheus, otel = "google.golang.org/grpc", "github.com/envoyproxy", "github.com/prometheus", "go.opentelemetry.io"
+	for library, unwanted := range map[string][]string{
+		".":                    {grpc, envoy, otel},
+		"./client":             {grpc, envoy, prometheus, otel},
+		"./client/httplimit":   {grpc, envoy, prometheus, otel},
+		"./client/grpclimit":   {envoy, prometheus, otel},
+		"./client/prommetrics": {grpc, envoy, otel},
+		"./client/otelmetrics": {grpc, envoy, prometheus},
+	} {
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", library).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		for name := range strings.FieldsSeq(string(out)) {
+			if belowAny(name, unwanted) {
+				t.Errorf("a program that imports %s links %s", library, name)
+			}
 		}
 	}
 }
