@@ -24,6 +24,9 @@ func components() map[string]component {
 		"limit": {
 			why: "the algorithms are pure functions without dependencies",
 		},
+		"internal/system": {
+			why: "it hides the differences between operating systems from every package that does I/O",
+		},
 		"internal/input": {
 			imports: []string{"limit"},
 			why:     "every reader of files and values uses it, so it must not depend on any of them",
@@ -64,12 +67,12 @@ func components() map[string]component {
 			why:     "the store must not depend on clients, disks or other nodes",
 		},
 		"snapshot": {
-			imports: []string{"limit", "policy", "state", "internal/calendar"},
+			imports: []string{"limit", "policy", "state", "internal/calendar", "internal/system"},
 			tests:   []string{"internal/pagecache"},
 			why:     "the file formats must not depend on the cluster",
 		},
 		"raftfsm": {
-			imports: []string{"limit", "policy", "state", "snapshot", "internal/envoyconfig"},
+			imports: []string{"limit", "policy", "state", "snapshot", "internal/envoyconfig", "internal/system"},
 			why:     "the replicated state depends only on the Raft log, not on the bus or a client",
 		},
 		"cluster": {
@@ -78,7 +81,8 @@ func components() map[string]component {
 			why:     "nodes exchange their own frames, independent of the client protocols",
 		},
 		"cluster/bus": {
-			why: "it transports bytes between nodes without interpreting them",
+			imports: []string{"internal/system"},
+			why:     "it transports bytes between nodes without interpreting them",
 		},
 		"cluster/lease": {
 			tests: []string{"limit", "raftfsm"},
@@ -141,7 +145,7 @@ func components() map[string]component {
 			why:     "it stores and transfers buckets, independently of settings, commands and metrics",
 		},
 		"internal/config": {
-			imports: []string{"limit", "policy", "snapshot", "cluster/bus", "resp", "resp/server", "commands", "internal/input"},
+			imports: []string{"limit", "policy", "snapshot", "cluster/bus", "resp", "resp/server", "commands", "internal/input", "internal/system"},
 			tests:   []string{"internal/servertest"},
 			why:     "it validates settings without starting anything",
 		},
@@ -149,7 +153,7 @@ func components() map[string]component {
 			imports: []string{
 				"internal/activity", "limit", "policy", "state", "snapshot", "cluster", "cluster/bus",
 				"resp", "resp/server", "commands", "admin", "internal/config", "internal/slotstore",
-				"internal/access", "internal/decide", "internal/envoyconfig", "internal/httpapi",
+				"internal/access", "internal/decide", "internal/envoyconfig", "internal/httpapi", "internal/system",
 			},
 			tests: []string{"internal/servertest"},
 			why:   "a program that embeds a node must link neither the client, gRPC nor fault injection",
@@ -158,7 +162,7 @@ func components() map[string]component {
 			imports: []string{
 				"limit", "policy", "snapshot", "raftfsm", "commands", "admin",
 				"internal/config", "internal/node", "internal/envoy", "internal/input", "internal/faultinject",
-				"internal/envoyconfig", "internal/yamldoc",
+				"internal/envoyconfig", "internal/yamldoc", "internal/system",
 			},
 			tests: []string{"internal/servertest"},
 			why:   "it is the process and its subcommands; internal/node assembles the server",

@@ -9,7 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"github.com/rlserver/rlserver/internal/system"
 )
 
 // lockDir creates the data directory if needed, and locks it for this node. Two nodes with
@@ -22,7 +23,7 @@ func lockDir(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the directory %s cannot be used: %w", dir, err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := system.Lock(f); err != nil {
 		err = fmt.Errorf("the directory %s is in use by another process: each node needs a --dir of its own (%w)", dir, err)
 		return nil, errors.Join(err, f.Close())
 	}
@@ -84,7 +85,7 @@ func writeFile(path string, text []byte) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return syncDir(filepath.Dir(path))
+	return system.SyncDir(filepath.Dir(path))
 }
 
 // makeDir creates a directory and its missing parents, and syncs their names to disk.
@@ -99,14 +100,5 @@ func makeDir(dir string) error {
 	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(parent)
-}
-
-// syncDir makes the entries of a directory durable. Syncing a file does not sync its name.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return system.SyncDir(parent)
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/system"
 )
 
 // snapshotStore wraps Raft's file snapshot store. It also syncs directories, so that file names
@@ -28,7 +30,7 @@ func openSnapshots(dir string, log *slog.Logger) (*snapshotStore, error) {
 	if err := s.deleteUnfinished(); err != nil {
 		log.Warn("cannot delete unfinished Raft snapshots", "err", err)
 	}
-	return s, errors.Join(syncDir(path), syncDir(dir))
+	return s, errors.Join(system.SyncDir(path), system.SyncDir(dir))
 }
 
 // deleteUnfinished deletes the Raft snapshots that a crash interrupted. Raft
@@ -52,7 +54,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, err
 	}
-	if err := syncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
+	if err := system.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil

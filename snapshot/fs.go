@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -108,10 +109,4 @@ func (d Dir) Remove(name string) error {
 }
 
 // Sync implements FS. It makes the creation, renaming and removal of the directory's files durable.
-func (d Dir) Sync() error {
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d Dir) Sync() error { return system.SyncDir(string(d)) }

@@ -7,8 +7,9 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/system"
 )
 
 // Serve accepts connections on ln until the Bus is closed, and then returns ErrClosed. It closes ln
@@ -140,7 +141,7 @@ func (b *Bus) reportRefused(raw net.Conn, err error) {
 }
 
 func isDisconnect(err error) bool {
-	for _, end := range [...]error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, syscall.ECONNRESET, syscall.EPIPE} {
+	for _, end := range [...]error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, system.ErrConnReset, system.ErrBrokenPipe} {
 		if errors.Is(err, end) {
 			return true
 		}

@@ -19,9 +19,6 @@ import (
 	"github.com/rlserver/rlserver/internal/node"
 )
 
-// version is the product's version; a release build sets it.
-var version = "0.2.0-dev"
-
 func main() { os.Exit(runOn(withFaults(node.SystemPlatform()))) }
 
 // runOn installs the signal handlers, runs the program and returns its exit code.
@@ -68,7 +65,7 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	case err != nil:
 		return report(stderr, err)
 	case cfg.PrintVersion:
-		fmt.Fprintf(stdout, "rlserver %s\n", version)
+		fmt.Fprintf(stdout, "rlserver %s\n", fullVersion())
 		return 0
 	case checkOnly:
 		cfg.PrintCheck(stdout, stderr)

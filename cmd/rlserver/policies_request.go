@@ -13,9 +13,9 @@ import (
 	"net/url"
 	"strings"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -121,7 +121,7 @@ func (r *adminClient) transportError(err error) error {
 		hint = ": the server requires a client certificate from a CA that it trusts: set --cert and --key"
 	case errors.Is(err, http.ErrSchemeMismatch):
 		hint = ": --url must begin with http:// unless the server has --admin-tls"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, system.ErrConnRefused):
 		hint = ": is the server running, and is --url its --admin-addr?"
 	}
 	return fmt.Errorf("%s: %w%s", r.endpoint, err, hint)

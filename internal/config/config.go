@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp/server"
 	"github.com/rlserver/rlserver/snapshot"
@@ -173,7 +174,7 @@ func (c *Config) Server(now func() int64) server.Config {
 // Tuning returns the connection limits that can change at run time.
 func (c *Config) Tuning() server.Tuning {
 	return server.Tuning{
-		MaxClients:        min(c.maxClients, clientLimit(fileLimit())),
+		MaxClients:        min(c.maxClients, clientLimit(system.FileLimit())),
 		MaxClientsPerAddr: c.maxClientsPerAddr,
 		IdleTimeout:       c.idleTimeout,
 		CommandTimeout:    c.commandTimeout,

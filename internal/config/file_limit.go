@@ -3,18 +3,9 @@ package config
 import (
 	"fmt"
 	"log/slog"
-	"math"
-	"syscall"
-)
 
-// fileLimit returns how many files and sockets the process may open.
-func fileLimit() int {
-	var most syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &most) != nil {
-		return math.MaxInt32
-	}
-	return int(min(most.Cur, math.MaxInt32))
-}
+	"github.com/rlserver/rlserver/internal/system"
+)
 
 // clientLimit returns how many clients may connect if the process can open the given number of
 // files. It reserves 256 descriptors (at most half of all) for data files, HTTP and connections to
@@ -25,7 +16,7 @@ func clientLimit(files int) int {
 }
 
 func (c *Config) warnOfFileLimit(log *slog.Logger) {
-	if files := fileLimit(); clientLimit(files) < c.maxClients {
+	if files := system.FileLimit(); clientLimit(files) < c.maxClients {
 		log.Warn("the open file limit allows fewer clients than --max-clients",
 			"max-clients", c.maxClients, "let-in", clientLimit(files), "files", files, "remedy", "raise ulimit -n, or LimitNOFILE= in systemd")
 	}
@@ -33,7 +24,7 @@ func (c *Config) warnOfFileLimit(log *slog.Logger) {
 
 // checkFileLimit returns an error if the open file limit allows fewer clients than --max-clients.
 func (c *Config) checkFileLimit() error {
-	if files := fileLimit(); clientLimit(files) < c.maxClients {
+	if files := system.FileLimit(); clientLimit(files) < c.maxClients {
 		return fmt.Errorf("at most %d clients can be served with an open file limit of %d, got %d",
 			clientLimit(files), files, c.maxClients)
 	}

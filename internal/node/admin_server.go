@@ -5,11 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/http"
-	"syscall"
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -43,7 +43,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		return nil, err
 	}
 	listener, err := listen(ctx, "admin-addr", cfg.AdminAddr)
-	if errors.Is(err, syscall.EADDRINUSE) && !cfg.IsSet("admin-addr") {
+	if errors.Is(err, system.ErrAddrInUse) && !cfg.IsSet("admin-addr") {
 		log.Warn("no status page and no metrics: the address is in use", "admin-addr", cfg.AdminAddr, "remedy", "--admin-addr")
 		return nil, nil
 	}

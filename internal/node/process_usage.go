@@ -5,17 +5,7 @@ import (
 	"runtime/metrics"
 	"strconv"
 	"strings"
-	"syscall"
 )
-
-func cpuSeconds() (user, system float64) {
-	var usage syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {
-		return 0, 0
-	}
-	seconds := func(t syscall.Timeval) float64 { return float64(t.Sec) + float64(t.Usec)/1e6 }
-	return seconds(usage.Utime), seconds(usage.Stime)
-}
 
 func heapBytes() int64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}

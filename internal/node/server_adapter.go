@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
 )
@@ -38,7 +39,7 @@ func newServerAdapter(n *Node) *serverAdapter {
 // The PID and the heap, RSS, CPU and goroutine figures are those of the whole process.
 func (s *serverAdapter) Describe() commands.ServerInfo {
 	sockets, buckets := s.node.sockets.Stats(), s.node.buckets.Stats()
-	user, system := cpuSeconds()
+	user, system := system.CPUSeconds()
 	return commands.ServerInfo{
 		Version:   s.node.opts.Version,
 		Node:      s.node.cfg.NodeName,

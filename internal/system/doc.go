@@ -1,0 +1,5 @@
+// Package system holds the calls that differ between Unix and Windows: file locks, directory syncs,
+// the limits and CPU time of the process, and socket errors.
+//
+// Windows cannot rename or delete an open file, so callers must close a file first.
+package system
