@@ -21,6 +21,13 @@ type Config struct {
 	Voters int    // target number of Raft voters
 	Bus    *BusConfig
 
+	// AutoReplace lets a node with an empty directory replace the member with its name, once that
+	// member is down.
+	AutoReplace bool
+	// AutoRemove is the time after which the leader removes a member that is down and has neither
+	// slots nor a vote. 0 means never.
+	AutoRemove time.Duration
+
 	// Shared distributes the slots among the members. If it is false, slots have no owners and each
 	// node limits independently.
 	Shared bool

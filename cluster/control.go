@@ -30,6 +30,8 @@ type statusRequest struct {
 	Nonce    uint64 `json:"nonce"` // identifies the sender's current run; changes at each start
 	Join     bool   `json:"join"`  // the sender wants to join the cluster
 	IsMember bool   `json:"has"`   // the sender's own Raft log already lists it as a member
+
+	Replace bool `json:"replace,omitempty"` // the sender wants to replace the member with its name
 }
 
 // statusReply is a node's reply to a statusRequest.
@@ -44,6 +46,9 @@ type statusReply struct {
 	Final     bool              `json:"final"`           // the refusal is permanent
 	Gateways  []string          `json:"gateways"`        // IDs of gateways that recently subscribed to the replying node
 	Lease     LeaseInfo         `json:"lease"`
+
+	// NameTaken means that the caller was a member, and that another node has its name now.
+	NameTaken bool `json:"name_taken,omitempty"`
 
 	// OldGateways is the result of oldGateways on the replying node. Members of
 	// raftfsm.ReservationLevel send and read only OldGateway, its element for raftfsm.Level.
@@ -180,26 +185,28 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 		g.Removed = name
 		return json.Marshal(g)
 	}
-	if g.Refused, g.Final = n.rejectReason(from, q); g.Refused == "" && from.Node != n.raft.ID() {
+	if n.cfg.AutoReplace && !g.InCluster && from.Cluster != "" {
+		n.calledBy.Store(&memberCall{q.Addr, n.now()})
+	}
+	if g.Refused, g.Final = n.rejectReason(from, q); g.Refused == "" {
+		n.checkName(ctx, from, q, &g)
+	}
+	if g.Refused == "" && from.Node != n.raft.ID() {
 		n.raft.Heard(from.Node, q.Addr)
-		if q.Join && g.InCluster {
+		// A starting node may not know yet that the caller's name is taken. If it admitted a replacing
+		// node, that node's directory would no longer be empty at its next start.
+		if q.Join && g.InCluster && (!q.Replace || n.ready.Load()) || n.dropped(from) {
 			g.Refused, g.Final = n.admit(ctx, from.Node, q.Addr)
 		}
 	}
 	return json.Marshal(g)
 }
 
-// rejectReason checks a peer's feature level, name, cluster, address and ID. It returns "" if all
+// rejectReason checks a peer's feature level, cluster, address and ID. It returns "" if all
 // are acceptable. If final is true, the peer must exit instead of retrying.
 func (n *Node) rejectReason(from bus.Hello, q statusRequest) (refused string, final bool) {
 	if reason := n.oldNodeReason(from); reason != "" {
 		return reason, true
-	}
-	if m, ok := n.raft.View().Named(from.Name); ok && m.ID != from.Node {
-		// The refusal is final only if this node is ready. A starting node may not know yet that
-		// the previous holder of the name was removed.
-		return fmt.Sprintf("the name %s belongs to node %s: use another --node-name, or RL.NODE.REMOVE %s if that "+
-			"node will not return", m.Name, m.ID, m.Name), n.ready.Load()
 	}
 	// A node that has just bootstrapped may not know its cluster ID yet. It must not join another
 	// cluster, whose Raft log would replace its own.
@@ -214,7 +221,7 @@ func (n *Node) rejectReason(from bus.Hello, q statusRequest) (refused string, fi
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, p := range n.peers {
-		if id != from.Node && n.alive(p) && n.raft.BusAddr(id) == q.Addr {
+		if id != from.Node && n.nameOf(id) != from.Name && n.alive(p) && n.raft.BusAddr(id) == q.Addr {
 			return fmt.Sprintf("the address %s belongs to node %s: set --announce-bus-addr to this node's own address", q.Addr, n.nameOf(id)), false
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/raftfsm"
@@ -22,10 +23,8 @@ type peerStatus struct {
 	err  error  // set if there was no valid reply
 }
 
-// pollPeers sends a status call to all known members in parallel. While this node is unregistered
-// or knows no leader, it also calls the addresses in --join and --peers.
+// pollPeers sends a status call to all known members in parallel, and to the addresses of seeds.
 func (n *Node) pollPeers() []peerStatus {
-	settled := n.raft.Epoch() != 0 && n.raft.Leader() != ""
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(statusTimeout))
 	defer cancel()
 	var (
@@ -46,16 +45,11 @@ func (n *Node) pollPeers() []peerStatus {
 		ask(n.nameOf(id), func() (*bus.Client, *peer, error) { return p.control, p, nil })
 	}
 	n.mu.Unlock()
-	if !settled {
-		for _, addr := range slices.Concat(n.cfg.Bus.Join, n.cfg.Bus.Peers) {
-			if addr == n.cfg.Bus.Addr {
-				continue
-			}
-			ask(addr, func() (*bus.Client, *peer, error) {
-				c, err := n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: addr} })
-				return c, nil, err
-			})
-		}
+	for _, addr := range n.seeds() {
+		ask(addr, func() (*bus.Client, *peer, error) {
+			c, err := n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: addr} })
+			return c, nil, err
+		})
 	}
 	wait.Wait()
 	for _, m := range statuses {
@@ -63,6 +57,22 @@ func (n *Node) pollPeers() []peerStatus {
 	}
 	slices.SortFunc(statuses, func(a, b peerStatus) int { return strings.Compare(a.from, b.from) })
 	return statuses
+}
+
+// seeds returns the addresses to call besides those of the known members. While this node is
+// unregistered or knows no leader, these are --join and --peers. See bootstrapWait for the others.
+func (n *Node) seeds() (addrs []string) {
+	b := n.cfg.Bus
+	switch {
+	case n.raft.Epoch() == 0 || n.raft.Leader() == "":
+		addrs = slices.Concat(b.Join, b.Peers)
+	case n.cfg.AutoReplace && n.missesMember():
+		addrs = slices.Clone(b.Peers)
+	}
+	if call := n.calledBy.Load(); call != nil && !n.raft.InCluster() && !slices.Contains(addrs, call.addr) {
+		addrs = append(addrs, call.addr)
+	}
+	return slices.DeleteFunc(addrs, func(addr string) bool { return addr == b.Addr })
 }
 
 // pollPeer sends a status call to one node. If connect returns no peer, the client is temporary and
@@ -77,7 +87,7 @@ func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.C
 	if p == nil {
 		defer c.Close()
 	}
-	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: n.wantsToJoin(), IsMember: n.isMember()})
+	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: n.wantsToJoin(), IsMember: n.isMember(), Replace: n.mayReplace()})
 	if err != nil {
 		m.err = err
 		return m
@@ -157,6 +167,7 @@ func (n *Node) bootstrap(statuses []peerStatus) error {
 	for _, m := range statuses {
 		if m.InCluster {
 			n.peerHasCluster.Store(true)
+			n.peersEmptySince = time.Time{}
 			return nil
 		}
 		if m.err != nil || !slices.Contains(b.Peers, m.from) {
@@ -170,10 +181,18 @@ func (n *Node) bootstrap(statuses []peerStatus) error {
 		initial[m.id] = raftfsm.Server{ID: m.id, BusAddr: m.Addr}
 	}
 	if asked < len(b.Peers) {
+		n.peersEmptySince = time.Time{}
 		return nil
 	}
 	if _, included := initial[n.raft.ID()]; !included {
-		return fmt.Errorf("--peers does not name this node: add %s", b.Addr)
+		if n.cfg.AutoReplace {
+			n.warnNotReady(errors.New("waiting for the nodes in --peers to create the cluster; this node is not one of them"))
+			return nil
+		}
+		return fmt.Errorf("--peers does not name this node: add %s, or set --auto-replace to wait for their cluster", b.Addr)
+	}
+	if !n.mayBootstrap() {
+		return nil
 	}
 	servers := make([]raftfsm.Server, 0, len(initial))
 	for _, s := range initial {

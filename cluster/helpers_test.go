@@ -35,6 +35,7 @@ type member struct {
 	fatal  chan error
 	shared bool
 	moves  bool // enables handovers
+	auto   bool // sets Config.AutoReplace
 	full   atomic.Bool
 	large  atomic.Int64 // 1 + the number of a slot that is too large to send; 0 if there is none
 	close  func()
@@ -83,7 +84,7 @@ func (m *member) open(b *BusConfig) {
 	m.t.Helper()
 	m.fatal = make(chan error, 1)
 	cfg := Config{
-		Dir: m.dir, Name: m.name, Addr: m.name + ".example:7379", Voters: 3, Bus: b, Shared: m.shared,
+		Dir: m.dir, Name: m.name, Addr: m.name + ".example:7379", Voters: 3, Bus: b, Shared: m.shared, AutoReplace: m.auto,
 		Bounds: limit.Bounds{MaxLog: 1000}, Multiplier: 1, Now: time.Now, Boottime: testBoottime(), Rand: rand.Reader,
 		Log:   slog.New(slog.NewTextHandler(testOutput{m.t, m.name}, nil)),
 		Fatal: func(err error) { m.fatal <- err },

@@ -47,6 +47,11 @@ type Node struct {
 	stable         stableMembers // used only by the run goroutine
 	warnings       repeatFilter  // suppresses repeated warnings about a delayed start
 
+	refusal         atomic.Pointer[string]     // why a member refused this node in the last step; nil if none did
+	calledBy        atomic.Pointer[memberCall] // the last call from a member while this node had no cluster
+	peersEmptySince time.Time                  // since when all of --peers report no cluster; used only by run
+	downSince       map[downRun]time.Time      // since when each member is down; used only by run
+
 	manualMoves atomic.Int64 // slots that running calls of Move still have to move
 	leave       sync.Once
 	leaving     chan struct{} // closed when Drain has recorded the stop in the Raft log
@@ -142,6 +147,7 @@ func (n *Node) step() bool {
 		n.start(statuses)
 	}
 	n.assign()
+	n.removeDown()
 	if !n.ready.Load() {
 		if n.notReadyReason() != nil {
 			return false
@@ -164,6 +170,9 @@ func (n *Node) fatalReason(statuses []peerStatus) error {
 	name, removed = "", false
 	disputed := false
 	for _, m := range statuses {
+		if m.NameTaken {
+			return errors.New(m.Refused)
+		}
 		if m.Removed != "" {
 			name, removed = m.Removed, true
 		} else if m.err == nil && m.InCluster && m.id != n.raft.ID() {
@@ -203,9 +212,11 @@ func (n *Node) start(statuses []peerStatus) {
 		}
 		if m.Refused != "" {
 			n.warnNotReady(fmt.Errorf("%s: %s", m.from, m.Refused))
+			n.refusal.Store(&m.Refused)
 			return
 		}
 	}
+	n.refusal.Store(nil)
 	if n.bus != nil && n.raft.Leader() == "" {
 		n.warnUnreachable(statuses)
 		return
@@ -289,6 +300,9 @@ func (n *Node) Registered() <-chan struct{} { return n.registered }
 func (n *Node) Ready() error {
 	if n.ready.Load() {
 		return nil
+	}
+	if refusal := n.refusal.Load(); refusal != nil {
+		return errors.New(*refusal)
 	}
 	if err := n.notReadyReason(); err != nil {
 		return err

@@ -31,6 +31,7 @@ const (
 	TypeUseReservations Type = 15 // records the first use of a feature of ReservationLevel
 	TypeUseLevel        Type = 16 // records the first use of a higher feature level
 	TypeDomainReplace   Type = 17 // replaces the Envoy domains atomically
+	TypeNodeExpire      Type = 18 // deletes a member that is down, and lets it return
 )
 
 // kind describes one type of Raft log entry.
@@ -62,6 +63,7 @@ func kinds() map[Type]kind {
 		TypeUseReservations: {"use-reservations", ReservationLevel, readAs(readUseReservations)},
 		TypeUseLevel:        {"use-level", DomainLevel, readAs(readUseLevel)},
 		TypeDomainReplace:   {"domain-replace", DomainLevel, readAs(readDomainReplace)},
+		TypeNodeExpire:      {"node-expire", DomainLevel, readAs(readNodeExpire)},
 	}
 }
 

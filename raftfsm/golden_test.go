@@ -43,6 +43,7 @@ func golden(t *testing.T) map[string]Command {
 		"use-reservations-1": UseLevel{ReservationLevel},
 		"use-level-1":        UseLevel{DomainLevel},
 		"domain-replace-1":   DomainReplace{domains(t, goldenDomains), true},
+		"node-expire-1":      NodeExpire{nodeID(2)},
 		"policy-replace-1-temporary": PolicyReplace{Rules: []*policy.Rule{
 			rule(t, "block", `"limit": 0, "client": "mallory", "expires": "2030-01-31T09:00:00.25Z"`),
 			rule(t, "penalty", `"limit": 5, "window": "1m", "penalty": "15m"`),

@@ -21,8 +21,8 @@ const (
 	// ReservationLevel is the first feature level that supports request IDs, concurrency limits,
 	// calendar windows and costs from attributes.
 	ReservationLevel = 4
-	// DomainLevel is the first feature level that supports Envoy domains, and policies with LIMIT 0,
-	// EXPIRES or PENALTY.
+	// DomainLevel is the first feature level that supports Envoy domains, NodeExpire, and policies
+	// with LIMIT 0, EXPIRES or PENALTY.
 	DomainLevel = 5
 	// MaxLevel is the feature level of this build.
 	MaxLevel = DomainLevel
@@ -73,6 +73,8 @@ func Requires(c Command) (level uint64, feature string) {
 		level, feature = c.Level, "new features"
 	case DomainReplace:
 		level, feature = DomainLevel, "Envoy domains"
+	case NodeExpire:
+		level, feature = DomainLevel, "--auto-remove"
 	case PolicySet:
 		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}))
 	case PolicyReplace:
@@ -167,8 +169,8 @@ func (n *Node) useLevel(ctx context.Context, level uint64, feature string) error
 	if n.View().level >= level {
 		return nil
 	}
-	n.levelMu.Lock()
-	defer n.levelMu.Unlock()
+	n.registerMu.Lock()
+	defer n.registerMu.Unlock()
 	// Wait until all entries already in the Raft log are applied, so that the check below sees the
 	// feature level of every member that has registered.
 	if err := await(ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {

@@ -33,7 +33,7 @@ type Node struct {
 	leading    atomic.Bool            // this node is the leader and has applied all earlier entries
 	cluster    atomic.Pointer[string] // cluster id as saved in the cluster-id file
 	membersMu  sync.Mutex             // serializes changes of the Raft configuration
-	levelMu    sync.Mutex             // blocks registrations of old releases during useLevel
+	registerMu sync.RWMutex           // blocks registrations during useLevel and retire
 
 	note levelNote
 

@@ -19,6 +19,7 @@ const (
 	requestPromote = 3 // make a node a voter; the payload is its name or id
 	requestRemove  = 4 // remove a node; the payload is its name or id
 	requestLatest  = 5 // return the index of the last committed entry; no payload
+	requestReplace = 6 // free a name for a new node; the payload is that node's id and the name
 )
 
 // Status bytes that start the leader's reply. A Result follows replyDone, and an error message
@@ -299,6 +300,12 @@ func (n *Node) serve(ctx context.Context, request []byte) (Result, error) {
 			return Result{}, &RefusedError{err.Error()}
 		}
 		return Result{}, n.admit(ctx, id, addr)
+	case requestReplace:
+		id, name := readID(d), d.text()
+		if err := d.end(); err != nil {
+			return Result{}, &RefusedError{err.Error()}
+		}
+		return n.replace(ctx, name, id)
 	case requestPromote, requestRemove:
 		name := d.text()
 		if err := d.end(); err != nil {
@@ -328,14 +335,12 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 			return Result{}, err
 		}
 	}
-	switch c := c.(type) {
+	switch c.(type) {
 	case UseLevel: // useLevel has already appended this entry
 		return Result{Index: n.View().Index}, nil
 	case Register:
-		if c.Level < MaxLevel {
-			n.levelMu.Lock()
-			defer n.levelMu.Unlock()
-		}
+		n.registerMu.RLock()
+		defer n.registerMu.RUnlock()
 	}
 	return n.commit(ctx, entry)
 }

@@ -110,9 +110,9 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that create the cluster: 1, or the "+
 		"number of --peers; needed only for the first start")
 	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; nodes that join later do not vote")
-	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "replace a member of the same name that is down, and join "+
-		"again after an automatic removal")
-	fs.DurationVar(&c.AutoRemove, "auto-remove", 0, "`duration` after which the leader removes a member that is down "+
+	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "if --dir is empty, replace the member with this node's name "+
+		"once it is down; also lets a node outside --peers wait for the cluster")
+	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+
 		"and has neither slots nor a vote; 0 means never")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "", "`file` whose first line is the members' secret (at "+
 		"least 16 bytes); without this or --bus-cert, the node is standalone")

@@ -74,6 +74,7 @@ func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, handover
 	c := cluster.Config{
 		Dir: cfg.Cluster.Dir, Name: cfg.NodeName, Addr: cmp.Or(cfg.Cluster.AnnounceAddr, n.Addr()),
 		Voters: cfg.Cluster.Voters, Multiplier: cfg.Cluster.RaftMultiplier, Bounds: cfg.Bounds(),
+		AutoReplace: cfg.Cluster.AutoReplace, AutoRemove: cfg.Cluster.AutoRemove,
 		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots},
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,

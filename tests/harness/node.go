@@ -39,6 +39,7 @@ type Node struct {
 	Namespace, ClientNamespace *Namespace // where the node and its clients run; nil for the host
 
 	Served string   // if set, the folder in which the node records its served slots
+	Suffix string   // added to Name in those records, to tell two nodes with one name apart
 	runs   int      // number of starts
 	Env    []string // additional environment for every start
 }
@@ -73,7 +74,7 @@ func (n *Node) Start(t *testing.T, more ...string) *Node {
 	cmd.Env = append(cmd.Env, n.Env...)
 	var atEnd []func()
 	if n.runs++; n.Served != "" {
-		record := fmt.Sprintf("%s/%s_%d", n.Served, n.Name, n.runs)
+		record := fmt.Sprintf("%s/%s_%d", n.Served, n.Name+n.Suffix, n.runs)
 		cmd.Env = append(cmd.Env, faultinject.ServedFile+"="+record)
 		atEnd = append(atEnd, func() {
 			if err := recordExit(record); err != nil {

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/raftfsm"
+)
+
+// mayReplace reports whether this node asks to replace a member that has its name. Only a node that
+// started with an empty directory does, and only until it has registered. So a replaced node never
+// replaces its successor.
+func (n *Node) mayReplace() bool {
+	return n.cfg.AutoReplace && !n.hadCluster && n.raft.Epoch() == 0
+}
+
+// checkName refuses the caller, in reply, if another member has its name. If the caller asks for
+// that and the member is down, checkName removes the member instead.
+func (n *Node) checkName(ctx context.Context, from bus.Hello, q statusRequest, reply *statusReply) {
+	old, ok := n.raft.View().Named(from.Name)
+	if !ok || old.ID == from.Node || from.Node == n.raft.ID() {
+		return
+	}
+	if q.Replace {
+		if why := n.replace(ctx, old, from.Node); why != "" {
+			reply.Refused = fmt.Sprintf("waiting to replace node %s (%s): %s", old.Name, old.ID, why)
+		}
+		return
+	}
+	reply.Refused = fmt.Sprintf("the name %s belongs to node %s: use another --node-name or, if that node will not "+
+		"return, run RL.NODE.REMOVE %s or start with --auto-replace and an empty directory", old.Name, old.ID, old.Name)
+	// The refusal is final only if this node is ready. A starting node may not know yet that the
+	// previous holder of the name was removed.
+	reply.Final = n.ready.Load()
+	if from.Cluster == "" || !reply.Final {
+		return
+	}
+	// The caller has been a member. Only the latest state tells which of the two nodes came last.
+	if n.raft.Leader() != "" {
+		if view, err := n.raft.Latest(ctx); err == nil {
+			holder, taken := view.Named(from.Name)
+			reply.NameTaken = taken && holder.ID != from.Node
+		}
+	}
+	reply.Final = reply.NameTaken
+}
+
+// replace removes the member old to free its name for the node newID. It returns why that is not
+// possible yet, or "".
+func (n *Node) replace(ctx context.Context, old raftfsm.Member, newID string) (why string) {
+	switch {
+	case n.Alive(old.ID):
+		return "it is still running at " + n.raft.BusAddr(old.ID)
+	case n.raft.Leader() == "":
+		return "the cluster has no leader"
+	case old.Epoch != 0:
+		return "it has not been declared down"
+	}
+	if err := n.raft.Replace(ctx, old.Name, newID); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// dropped reports whether the caller belongs to this cluster but receives no Raft log. That happens
+// to a node that was removed automatically while it was paused or cut off.
+func (n *Node) dropped(from bus.Hello) bool {
+	return from.Cluster != "" && n.ready.Load() && n.raft.Leader() != "" &&
+		!slices.ContainsFunc(n.raft.Servers(), func(s raftfsm.Server) bool { return s.ID == from.Node })
+}
+
+// If all nodes in --peers lose their directories, they look like a new cluster to each other. With
+// Config.AutoReplace, the remaining members therefore call those addresses while any member is
+// missing, and the nodes in --peers wait for such a call before they bootstrap.
+
+// bootstrapWait is how long the nodes in --peers wait for a call from an existing cluster. Members
+// call at least every two seconds (settledEvery plus statusTimeout).
+const bootstrapWait = 3 * time.Second
+
+// memberCall records a status call from a member of a cluster to a node that has none.
+type memberCall struct {
+	addr string // the member's bus address
+	at   time.Time
+}
+
+// missesMember reports whether any member has not responded recently.
+func (n *Node) missesMember() bool {
+	return slices.ContainsFunc(n.raft.View().Members(), func(m raftfsm.Member) bool { return !n.Alive(m.ID) })
+}
+
+// mayBootstrap reports whether all nodes in --peers have been without a cluster for bootstrapWait,
+// and no member of a cluster has called in that time. Call it while they all report no cluster.
+func (n *Node) mayBootstrap() bool {
+	if !n.cfg.AutoReplace {
+		return true
+	}
+	if n.peersEmptySince.IsZero() {
+		n.peersEmptySince = n.now()
+	}
+	quiet := n.now().Sub(n.peersEmptySince)
+	if call := n.calledBy.Load(); call != nil {
+		quiet = min(quiet, n.now().Sub(call.at))
+	}
+	return quiet >= n.scaled(bootstrapWait)
+}

@@ -1,0 +1,124 @@
+package raftfsm
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// A member that is down can leave the cluster without an operator in two ways. A replaced member
+// gets a tombstone, so that it cannot take its name back. An expired member gets none, so that it
+// can return with its data directory.
+
+// NodeExpire is the command that deletes a member that is down and has neither slots nor a vote.
+// Unlike after NodeRemove, the node may register again.
+type NodeExpire struct {
+	ID string
+}
+
+func (NodeExpire) kind() Type               { return TypeNodeExpire }
+func (NodeExpire) version() byte            { return 1 }
+func (c NodeExpire) append(b []byte) []byte { return appendText(b, c.ID) }
+func readNodeExpire(d *decoder) NodeExpire  { return NodeExpire{readID(d)} }
+
+func (c NodeExpire) apply(s *state, index uint64) Result {
+	if m := s.members[c.ID]; m.Epoch != 0 {
+		return refuse("node %s (%s) is up", m.Name, c.ID)
+	}
+	tombstones := s.removed
+	r := NodeRemove(c).apply(s, index)
+	s.removed = tombstones
+	return r
+}
+
+// Replace asks the leader to remove the member with the given name, so that the node newID can
+// register under that name. It fails while the member is up, and does nothing if the name is free
+// or belongs to newID.
+func (n *Node) Replace(ctx context.Context, name, newID string) error {
+	_, err := n.askLeader(ctx, appendText(appendText([]byte{requestReplace}, newID), name))
+	return err
+}
+
+// replace executes Replace on the leader.
+func (n *Node) replace(ctx context.Context, name, newID string) (Result, error) {
+	view := n.View()
+	old, ok := view.Named(name)
+	if !ok || old.ID == newID {
+		return Result{Index: view.Index}, nil
+	}
+	r, err := n.retire(ctx, old.ID, NodeRemove{old.ID})
+	if err == nil {
+		n.cfg.Log.Warn("removed a member that is down, because a new node has its name", "node", name, "old-id", old.ID, "new-id", newID)
+	}
+	return r, err
+}
+
+// Expire deletes a member that is down and has neither slots nor a vote. The node can join again
+// with its data directory. Only the leader may call Expire.
+func (n *Node) Expire(ctx context.Context, id string) error {
+	if n.View().Votes(id) {
+		return &RefusedError{fmt.Sprintf("node %s is a voter", id)}
+	}
+	level, feature := Requires(NodeExpire{})
+	if err := n.View().CheckMembers(level, feature); err != nil {
+		return err
+	}
+	if err := n.useLevel(ctx, level, feature); err != nil {
+		return err
+	}
+	_, err := n.retire(ctx, id, NodeExpire{id})
+	return err
+}
+
+// retire takes a member that is down out of the Raft configuration, and then commits c, which must
+// delete the member. If it is interrupted, the node stays a member, so that a later call finishes
+// the work or the node is admitted again.
+func (n *Node) retire(ctx context.Context, id string, c Command) (Result, error) {
+	n.membersMu.Lock()
+	defer n.membersMu.Unlock()
+	// Block registrations and apply those in the Raft log, so that the member stays down after the
+	// check.
+	n.registerMu.Lock()
+	defer n.registerMu.Unlock()
+	if err := await(ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {
+		return Result{}, err
+	}
+	view := n.View()
+	m, ok := view.Member(id)
+	switch {
+	case !ok:
+		return Result{}, fmt.Errorf("node %s is no longer a member: %w", id, policy.ErrNotWritten)
+	case m.Epoch != 0 || id == n.id:
+		return Result{}, &RefusedError{fmt.Sprintf("node %s (%s) is up", m.Name, id)}
+	case view.Owned(id) > 0:
+		return Result{}, &RefusedError{fmt.Sprintf("node %s (%s) still owns slots", m.Name, id)}
+	}
+	s, inConfig, err := n.server(ctx, id)
+	if err != nil {
+		return Result{}, err
+	}
+	if inConfig {
+		var index uint64
+		if s.Suffrage == raft.Voter {
+			if index, err = n.checkVoterChange(); err != nil {
+				return Result{}, err
+			}
+		}
+		if err := await(ctx, n.raft.RemoveServer(s.ID, index, n.scaled(writeTimeout))); err != nil {
+			return Result{}, err
+		}
+	}
+	var request RequestID
+	if _, err := io.ReadFull(n.cfg.Rand, request[:]); err != nil {
+		return Result{}, err
+	}
+	r, err := n.commit(ctx, Encode(request, c))
+	if err == nil && r.Refusal != Done {
+		err = &RefusedError{r.Reason}
+	}
+	return r, err
+}
