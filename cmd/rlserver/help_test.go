@@ -11,7 +11,7 @@ import (
 func TestHelpLayout(t *testing.T) {
 	noEnv := func(string) (string, bool) { return "", false }
 	for _, command := range []string{
-		"", "check", "inspect", "cluster", "cluster watch", "cluster recover",
+		"", "check", "health", "inspect", "cluster", "cluster watch", "cluster recover",
 		"policies", "policies check", "policies apply", "policies export",
 		"envoy", "envoy apply", "envoy export",
 	} {

@@ -45,6 +45,9 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	if len(args) > 0 && args[0] == "inspect" {
 		return report(stderr, inspect(args[1:], stdout))
 	}
+	if len(args) > 0 && args[0] == "health" {
+		return report(stderr, checkHealth(ctx, args[1:], lookupEnv, stdout))
+	}
 	if len(args) > 0 && args[0] == "cluster" {
 		return report(stderr, clusterCommand(ctx, args[1:], getenv, stdout, stderr))
 	}

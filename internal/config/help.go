@@ -52,12 +52,13 @@ const usageHeader = `rlserver: a rate limiter that speaks the Redis protocol
 Usage:
   rlserver [flags]          run the server
   rlserver check [flags]    validate the configuration and its files, then exit
+  rlserver health [flags]   exit with 0 if the running server is healthy
   rlserver policies ...     check, apply or export a policy file
   rlserver envoy ...        apply or export the files of envoyproxy/ratelimit
   rlserver cluster ...      watch slots move, or recover from a lost majority
   rlserver inspect FILE     print a snapshot or journal as text
 
-The commands policies, envoy, cluster and inspect have their own --help.
+The commands health, policies, envoy, cluster and inspect have their own --help.
 
 Examples:
   # Run a local server. In a second terminal, allow a key 100 requests a minute.
