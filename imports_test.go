@@ -72,7 +72,7 @@ func components() map[string]component {
 			why:     "the file formats must not depend on the cluster",
 		},
 		"raftfsm": {
-			imports: []string{"limit", "policy", "state", "snapshot", "internal/envoyconfig", "internal/system"},
+			imports: []string{"limit", "policy", "state", "snapshot", "internal/envoyconfig", "internal/system", "internal/votes"},
 			why:     "the replicated state depends only on the Raft log, not on the bus or a client",
 		},
 		"cluster": {
@@ -80,12 +80,15 @@ func components() map[string]component {
 			tests:   []string{"internal/servertest"},
 			why:     "nodes exchange their own frames, independent of the client protocols",
 		},
+		"internal/votes": {
+			why: "the choice of voters is a function of the leader's knowledge, so that a simulator can run it",
+		},
 		"cluster/bus": {
 			imports: []string{"internal/system"},
 			why:     "it transports bytes between nodes without interpreting them",
 		},
 		"cluster/lease": {
-			tests: []string{"limit", "raftfsm"},
+			tests: []string{"limit", "raftfsm", "internal/votes"},
 			why:   "a lease is a function of messages and clock readings, so that a simulator can run it",
 		},
 		"resp": {

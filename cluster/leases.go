@@ -138,6 +138,9 @@ func (l *leaseLoop) observe() {
 	next := *old
 	next.view = newLeaseView(l.n.raft.View())
 	next.self = next.view.view.NodeNumber(string(l.cfg.Self))
+	// Keep the lease across a change of voters until publish replaces it, or requests in between
+	// would get the fallback. That is safe, because this node reports the new voters only afterwards.
+	next.lease.Voters = next.view.VotersIndex()
 	same := next.view.view.SameSlots(old.view.view)
 	if !same {
 		l.carryOver(old, &next)

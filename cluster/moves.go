@@ -213,8 +213,8 @@ const (
 )
 
 // Drain prepares the node to stop. It hands over the node's slots and waits until other members
-// have replaced it as a replica, or until ctx ends. After an error some slots remain, and other
-// members may take them over as after a crash.
+// have replaced it as a replica and as a voter, or until ctx ends. After an error some slots remain,
+// and other members may take them over as after a crash.
 func (n *Node) Drain(ctx context.Context) error {
 	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 {
 		return nil
@@ -235,6 +235,7 @@ func (n *Node) Drain(ctx context.Context) error {
 		return err
 	}
 	n.leave.Do(func() { close(n.leaving) })
+	defer n.awaitVoteMove(ctx, n.now())
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	// seen is when a member that is not stopping was last alive; led is when a Raft leader was last

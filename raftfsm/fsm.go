@@ -116,7 +116,10 @@ type FSM struct {
 	raised func(level uint64)
 
 	configurationIndex atomic.Uint64 // index of the last Raft configuration entry; 0 if none since Restore
-	bytesSinceSnapshot atomic.Int64  // size of the entries applied since the last Snapshot or Restore
+	// replacedAt is the Raft log index of the last promotion that replaced a voter. Raft snapshots
+	// do not store it.
+	replacedAt         atomic.Uint64
+	bytesSinceSnapshot atomic.Int64 // size of the entries applied since the last Snapshot or Restore
 
 	mu      sync.Mutex
 	applied uint64 // copy of View().Index that Reached reads under mu
@@ -232,8 +235,9 @@ func (f *FSM) StoreConfiguration(index uint64, configuration raft.Configuration)
 		return
 	}
 	f.state.index = max(f.state.index, index)
-	before := f.state.votersIndex
+	before, previous := f.state.votersIndex, f.state.voters
 	f.state.setVoters(index, configuration)
+	f.noteReplacement(previous)
 	f.keepRecent(indexedEntry{index: index}, f.state.votersIndex != before)
 	f.publish()
 	f.configurationIndex.Store(index)

@@ -41,8 +41,8 @@ func (n *Node) maintenanceLoop() {
 	}
 }
 
-// maintain runs one round of the leader's duties: it gives a new cluster its id, promotes a member
-// if there are too few voters, and deletes expired policies.
+// maintain runs one round of the leader's duties: it gives a new cluster its id, adjusts the
+// voters, and deletes expired policies.
 func (n *Node) maintain() error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(writeTimeout))
 	defer cancel()
@@ -51,6 +51,7 @@ func (n *Node) maintain() error {
 		if err := await(n.ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {
 			return err
 		}
+		n.downSince = nil
 		n.leading.Store(true)
 	}
 	if n.View().Cluster == "" {
@@ -63,7 +64,7 @@ func (n *Node) maintain() error {
 			return err
 		}
 	}
-	return errors.Join(n.promoteNext(ctx), n.deleteExpired(ctx))
+	return errors.Join(n.adjustVoters(ctx), n.deleteExpired(ctx))
 }
 
 // adjustSnapshotThreshold scales the number of entries between Raft snapshots with the number of
@@ -96,35 +97,6 @@ func (n *Node) requireDrained(ctx context.Context, m Member) error {
 		}
 	}
 	return fmt.Errorf("%d slots of %s are still moving to other nodes: try again; %w", owned, m.Name, policy.ErrNotWritten)
-}
-
-// promoteNext promotes one non-voter if there are fewer voters than Config.Voters. It picks the
-// earliest admitted node that has registered, because registering shows that the node receives the
-// Raft log.
-func (n *Node) promoteNext(ctx context.Context) error {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
-	servers, err := n.servers(ctx)
-	if err != nil {
-		return err
-	}
-	voters, next := 0, raft.Server{}
-	for _, s := range servers {
-		if s.Suffrage == raft.Voter {
-			voters++
-		} else if m, ok := n.View().Member(string(s.ID)); ok && m.Epoch != 0 && next.ID == "" {
-			next = s
-		}
-	}
-	if voters >= n.cfg.Voters || next.ID == "" {
-		return nil
-	}
-	index, err := n.checkVoterChange()
-	if err != nil {
-		return nil // the voters must not change yet; maintenanceLoop retries the promotion
-	}
-	n.cfg.Log.Info("promoting a member to voter", "id", next.ID)
-	return await(ctx, n.raft.AddVoter(next.ID, next.Address, index, n.scaled(writeTimeout)))
 }
 
 // servers returns the servers of the latest Raft configuration.

@@ -37,6 +37,8 @@ type Node struct {
 
 	note levelNote
 
+	downSince map[raft.ServerID]time.Time // when this leader first saw each server down; used only by maintain
+
 	busAddrsMu sync.Mutex
 	busAddrs   map[string]string // bus addresses by node id; they override those in the Raft log
 
@@ -140,7 +142,7 @@ func (n *Node) open() (err error) {
 func (n *Node) openTransport() error {
 	if n.cfg.Stream == nil {
 		_, alone := raft.NewInmemTransport(raft.ServerAddress(n.id))
-		n.trans = newPausingTransport(n.ctx, alone)
+		n.trans = newPausingTransport(n.ctx, alone, n.cfg.Now)
 		return nil
 	}
 	stream, err := n.cfg.Stream(n.id)
@@ -155,7 +157,7 @@ func (n *Node) openTransport() error {
 		MaxRPCsInFlight:       1, // pipelining can stall a follower that looks healthy (hashicorp/raft #612)
 		Timeout:               n.scaled(rpcTimeout),
 	})
-	n.trans = newPausingTransport(n.ctx, trans)
+	n.trans = newPausingTransport(n.ctx, trans, n.cfg.Now)
 	n.closers = append([]io.Closer{trans}, n.closers...)
 	return nil
 }
@@ -276,6 +278,9 @@ func (n *Node) Found(servers []Server) error {
 	for i, s := range servers {
 		suffrage := raft.Voter
 		if i >= n.cfg.Voters {
+			if s.ID == n.id {
+				return nil // Raft lets only voters bootstrap; the first leader sends this node the log
+			}
 			suffrage = raft.Nonvoter
 		}
 		c.Servers = append(c.Servers, raft.Server{Suffrage: suffrage, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.ID + "@" + s.BusAddr)})

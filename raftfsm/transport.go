@@ -27,13 +27,21 @@ type pausingTransport struct {
 	transport
 	raft atomic.Pointer[raft.Raft] // nil until Raft has started
 	ctx  context.Context           // canceled when the node closes
+	now  func() time.Time
 
 	mu     sync.Mutex
 	silent map[raft.ServerID]chan struct{} // per unresponsive follower; closed when it answers
+	beats  map[raft.ServerID]heartbeat     // per responsive follower
 }
 
-func newPausingTransport(ctx context.Context, t transport) *pausingTransport {
-	return &pausingTransport{transport: t, ctx: ctx, silent: map[raft.ServerID]chan struct{}{}}
+// heartbeat is a follower's latest answer to a heartbeat.
+type heartbeat struct {
+	at   time.Time
+	last uint64 // index of the last entry in the follower's Raft log
+}
+
+func newPausingTransport(ctx context.Context, t transport, now func() time.Time) *pausingTransport {
+	return &pausingTransport{transport: t, ctx: ctx, now: now, silent: map[raft.ServerID]chan struct{}{}, beats: map[raft.ServerID]heartbeat{}}
 }
 
 // leaderCheckInterval is how often a send that waits for an unresponsive follower checks that this
@@ -47,7 +55,7 @@ var errNotFollower = errors.New("the target is no longer a follower of this node
 func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
 		err := t.transport.AppendEntries(id, target, args, resp)
-		t.recordHeartbeat(id, err == nil)
+		t.recordHeartbeat(id, err == nil, resp.LastLog)
 		return err
 	}
 	if err := t.await(id, args.Term); err != nil {
@@ -67,9 +75,13 @@ func (t *pausingTransport) InstallSnapshot(id raft.ServerID, target raft.ServerA
 
 // recordHeartbeat pauses sends to a follower after a failed heartbeat, and resumes them after a
 // successful one.
-func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool) {
+func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.beats, id)
+	if answered {
+		t.beats[id] = heartbeat{t.now(), last}
+	}
 	resumed := t.silent[id]
 	switch {
 	case answered && resumed != nil:
@@ -78,6 +90,15 @@ func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool) {
 	case !answered && resumed == nil:
 		t.silent[id] = make(chan struct{})
 	}
+}
+
+// lastIndex returns the index of the last entry in a follower's Raft log. ok is false unless the
+// follower answered the latest heartbeat, and did so after since.
+func (t *pausingTransport) lastIndex(id raft.ServerID, since time.Time) (last uint64, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	b := t.beats[id]
+	return b.last, b.at.After(since)
 }
 
 // await blocks until the follower answers heartbeats. It fails if this node closes or is no longer

@@ -30,7 +30,7 @@ func (w *fakeTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, arg
 // succeeds.
 func TestEntriesWaitForHeartbeats(t *testing.T) {
 	w := &fakeTransport{entries: make(chan uint64, 10)}
-	p := newPausingTransport(t.Context(), w)
+	p := newPausingTransport(t.Context(), w, time.Now)
 	send := func(before uint64) error {
 		return p.AppendEntries("other", "", &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: before}, &raft.AppendEntriesResponse{})
 	}

@@ -23,6 +23,7 @@ func mutants() []struct {
 		{"rule 5: the epoch that is taken over is not compared", mutant{noNodeEpoch: true}},
 		{"rule 6: buckets start full", mutant{startFull: true}},
 		{"rule 7: voters change without reports", mutant{testFaults: testFaults{noReport: true}, scenario: votersScenario}},
+		{"rule 7: votes move without reports", mutant{testFaults: testFaults{noReport: true}, scenario: movingVotesScenario}},
 		{"handover: slots are not frozen", mutant{moveMutant: moveMutant{noFreeze: true}, scenario: handoverScenario}},
 		{"handover: a timeout unfreezes slots", mutant{testFaults: testFaults{openByTimeout: true}, scenario: handoverScenario}},
 		{"handover: the checksum is not compared", mutant{testFaults: testFaults{anyDigest: true}, scenario: handoverScenario}},

@@ -12,6 +12,7 @@ const (
 	votersScenario
 	handoverScenario
 	crashScenario
+	movingVotesScenario
 )
 
 func pickScenario(tenth int) scenario {
@@ -26,6 +27,8 @@ func (s scenario) start(w *world) {
 		w.partitionAndRestart()
 	case votersScenario:
 		w.changeVotersInPartition()
+	case movingVotesScenario:
+		w.moveVotesInPartitions()
 	case handoverScenario:
 		w.rates.moveEvery, w.rates.moveCrash, w.rates.late = 200*ms, 0.05, 0.3
 		w.chaos()

@@ -106,7 +106,11 @@ func (w *world) commit(e entry) bool {
 		w.stats.registrations++
 	case votersEntry:
 		w.stats.voterChanges++
-		w.detachRemovedVoters(e.set)
+		if w.votes != nil {
+			w.checkVoters()
+		} else {
+			w.detachRemovedVoters(e.set)
+		}
 	case removeEntry:
 		w.stats.removed++
 	case moveEntry:
@@ -161,6 +165,10 @@ func (n *simNode) lead() {
 		return
 	}
 	n.assign()
+	if n.w.votes != nil {
+		n.moveVotes()
+		return
+	}
 	view := n.view()
 	wanted := slices.DeleteFunc(slices.Clone(n.w.wanted), func(id NodeID) bool { return view.members[id].removed })
 	next := nextVoters(view.voters, wanted)

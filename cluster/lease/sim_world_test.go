@@ -53,11 +53,12 @@ type world struct {
 	scenario       scenario
 	log            *simLog
 	nodes          []*simNode
-	cuts           [][]int64 // messages are blocked until the time cuts[from][to]
-	leader         *simNode  // the actual Raft leader; deposed leaders may still act
-	leaderFailedAt int64     // when the leader crashed or lost its majority; 0 if it is healthy
-	leadProcess    int       // the leader's process number; a restart ends the leadership
-	wanted         []NodeID  // the voter set that the leader works towards
+	cuts           [][]int64  // messages are blocked until the time cuts[from][to]
+	leader         *simNode   // the actual Raft leader; deposed leaders may still act
+	leaderFailedAt int64      // when the leader crashed or lost its majority; 0 if it is healthy
+	leadProcess    int        // the leader's process number; a restart ends the leadership
+	wanted         []NodeID   // the voter set that the leader works towards
+	votes          *voteWorld // nil unless votes move by themselves
 	slots          *slotWorld
 	parts          int // number of replication messages sent by all nodes
 	stats          simStats
@@ -98,11 +99,17 @@ func newWorld(seed uint64, m mutant) *world {
 	w.log = newSimLog(simSlots)
 	w.slots = newSlotWorld(w)
 	count := 3 + w.rng.IntN(3)
+	if w.scenario == movingVotesScenario {
+		count = 5
+	}
 	for i := range count {
 		w.nodes = append(w.nodes, &simNode{w: w, index: i, id: NodeID(fmt.Sprintf("node-%d", i))})
 		w.cuts = append(w.cuts, make([]int64, count))
 	}
 	voters := min([]int{1, 2, 3, 3, 3, 3, 4, 5}[w.rng.IntN(8)], count)
+	if w.scenario == movingVotesScenario {
+		voters = simVoters
+	}
 	for _, n := range w.nodes[:voters] {
 		w.wanted = append(w.wanted, n.id)
 	}

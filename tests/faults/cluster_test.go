@@ -3,6 +3,7 @@ package faults_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,7 +13,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// testCluster is a cluster of three nodes with fixed addresses. It records their served slots,
+// testCluster is a cluster of nodes with fixed addresses. It records their served slots,
 // and fails the test if a slot has two owners.
 type testCluster struct {
 	harness.Cluster
@@ -35,9 +36,15 @@ const (
 // node before the node starts.
 func newTestCluster(t *testing.T, prepare func(i int, n *harness.Node), flags ...string) *testCluster {
 	t.Helper()
+	return newTestClusterOf(t, 3, prepare, flags...)
+}
+
+// newTestClusterOf is like newTestCluster, with the given number of nodes.
+func newTestClusterOf(t *testing.T, size int, prepare func(i int, n *harness.Node), flags ...string) *testCluster {
+	t.Helper()
 	s := &testCluster{served: harness.ServedFolder(t), now: harness.Boottime}
 	network := fmt.Sprintf("127.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254)) // random, so that parallel tests do not collide
-	for i := range 3 {
+	for i := range size {
 		n := harness.NewNode(t, fmt.Sprintf("n%d", i+1)).RecordServed(s.served)
 		n.Host = fmt.Sprintf("%s.%d", network, i+1)
 		if prepare != nil {
@@ -50,7 +57,7 @@ func newTestCluster(t *testing.T, prepare func(i int, n *harness.Node), flags ..
 		buses = append(buses, n.Host+":17379")
 	}
 	for _, n := range s.Nodes {
-		n.Flags = append([]string{"--peers", strings.Join(buses, ","), "--bootstrap-expect", "3", "--on-error", "closed"}, flags...)
+		n.Flags = append([]string{"--peers", strings.Join(buses, ","), "--bootstrap-expect", strconv.Itoa(size), "--on-error", "closed"}, flags...)
 		n.Start(t)
 	}
 	for _, n := range s.Nodes {
