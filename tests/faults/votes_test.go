@@ -67,19 +67,6 @@ func (s *voteTest) expectVoters(t *testing.T, want int, nodes []*harness.Node) {
 	servertest.Eventually(t, "the key is served", func() bool { return s.load.ownerDecisions() > before+20 })
 }
 
-// stopTogether stops the nodes in good order, all at once.
-func stopTogether(t *testing.T, nodes ...*harness.Node) {
-	t.Helper()
-	for _, n := range nodes {
-		n.Signal(t, syscall.SIGTERM)
-	}
-	for _, n := range nodes {
-		if err := n.Wait(t); err != nil {
-			t.Fatalf("%s: %v", n.Name, err)
-		}
-	}
-}
-
 func startTogether(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -97,8 +84,8 @@ func TestFaultVotesMove(t *testing.T) {
 	s := newVoteTest(t, nil)
 	leader := s.leader(t)
 	voters, _ := split(t, s.except(leader))
-	stopTogether(t, leader)
-	stopTogether(t, voters[0])
+	leader.Stop(t)
+	voters[0].Stop(t)
 	s.expectVoters(t, 3, s.except(leader, voters[0]))
 	startTogether(t, leader, voters[0])
 
@@ -116,16 +103,16 @@ func TestFaultVotersStopTogether(t *testing.T) {
 	s := newVoteTest(t, nil)
 	leader := s.leader(t)
 	voters, _ := split(t, s.except(leader))
-	stopTogether(t, leader, voters[0])
+	stopTogether(t, []*harness.Node{leader, voters[0]})
 	s.expectVoters(t, 3, s.except(leader, voters[0]))
 	startTogether(t, leader, voters[0])
 
-	stopTogether(t, s.Nodes...)
+	stopTogether(t, s.Nodes)
 	startTogether(t, s.Nodes...)
 	s.expectVoters(t, 3, s.Nodes)
 
 	for _, n := range s.Nodes {
-		stopTogether(t, n)
+		n.Stop(t)
 	}
 	// The last three nodes have the votes, so the first two must wait for them.
 	for _, n := range s.Nodes[:2] {
@@ -151,7 +138,7 @@ func TestFaultRollingRestartKeepsVoters(t *testing.T) {
 					s.Nodes[0].Do(t, "RL.NODE.PROMOTE "+others[0].Name)
 				}
 				for _, n := range s.Nodes {
-					stopTogether(t, n)
+					n.Stop(t)
 					s.expectVoters(t, count, s.except(n))
 					startTogether(t, n)
 				}
