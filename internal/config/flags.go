@@ -109,7 +109,7 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"together, including this one; identical on each")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that create the cluster: 1, or the "+
 		"number of --peers; needed only for the first start")
-	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; nodes that join later do not vote")
+	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; other nodes take over the votes of those that stop or die")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "if --dir is empty, replace the member with this node's name "+
 		"once it is down; also lets a node outside --peers wait for the cluster")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+
