@@ -7,9 +7,17 @@ MAKEFLAGS += --no-builtin-rules --warn-undefined-variables
 
 # Optional variables, as in: make run ARGS='--addr 127.0.0.1:7400', make fuzz FUZZTIME=1h.
 ARGS ?=
-VERSION ?=
+VERSION ?= $(shell sed -n 's/^[[:space:]]*version = "\(.*\)"$$/\1/p' cmd/rlserver/version.go)
 FUZZTIME ?=
 SOAK ?=
+# What make dist builds, and the directory that it writes to.
+TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+FORMATS ?= archive deb rpm
+DIST ?= dist
+
+# The commit for rlserver --version. It is empty without git.
+COMMIT ?= $(shell git describe --always --exclude '*' --abbrev=12 --dirty=.dirty 2>/dev/null)
+STAMP = $(if $(VERSION),-X main.version=$(VERSION)) -X main.commit=$(COMMIT)
 
 # Tools are built once per Go version, at the versions of scripts/tools/go.mod.
 TOOLS := .cache/tools/$(shell go env GOVERSION)
@@ -36,7 +44,11 @@ cluster-down: ## stop that cluster and keep its data
 
 .PHONY: build
 build: ## build bin/rlserver (VERSION=1.2.3 sets its version)
-	CGO_ENABLED=0 go build -trimpath $(if $(VERSION),-ldflags '-X main.version=$(VERSION)') -o bin/rlserver ./cmd/rlserver
+	CGO_ENABLED=0 go build -trimpath -ldflags '$(STAMP)' -o bin/rlserver ./cmd/rlserver
+
+.PHONY: dist
+dist: $(TOOLS)/nfpm ## write archives, .deb and .rpm packages and checksums to dist/ (select with TARGETS=linux/amd64)
+	@VERSION='$(VERSION)' STAMP='$(STAMP)' NFPM='$(CURDIR)/$(TOOLS)/nfpm' scripts/dist '$(DIST)' '$(TARGETS)' '$(FORMATS)'
 
 .PHONY: test
 test: $(TOOLS)/gotestsum ## test every package and a three-node cluster; needs only Go and redis-cli
@@ -44,7 +56,7 @@ test: $(TOOLS)/gotestsum ## test every package and a three-node cluster; needs o
 	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test "$(filter-out $(CLIENT_MODULES),$(MODULES))" -short -shuffle=on -timeout=30m
 
 .PHONY: test-all
-test-all: $(TOOLS)/gotestsum ## also run the long tests, and install and test other languages, browsers and proxies
+test-all: $(TOOLS)/gotestsum $(TOOLS)/nfpm ## also run the long tests, and install and test other languages, browsers and proxies
 	@scripts/install-test-deps
 	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test-all "$(MODULES)" -shuffle=on -timeout=30m
 
@@ -147,16 +159,22 @@ vuln: $(TOOLS)/govulncheck ## check for known vulnerabilities (contacts vuln.go.
 	$(TOOLS)/govulncheck ./...
 
 .PHONY: tools
-tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck apidiff) ## build all pinned tools and print their paths
+tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck apidiff nfpm) ## build all pinned tools and print their paths
 	@ls $^
 
 .PHONY: clean
 clean: ## delete binaries and caches
-	rm -rf bin .cache coverage.out
+	rm -rf bin dist .cache coverage.out
 
 # A tool is one line of the tool block in scripts/tools/go.mod.
 $(TOOLS)/%: scripts/tools/go.mod scripts/tools/go.sum
 	@echo "building $* (once)"
 	@package=$$(awk 'NF == 1 && $$1 ~ "/$*$$" { print $$1 }' scripts/tools/go.mod); \
 	GOBIN=$(CURDIR)/$(TOOLS) go -C scripts/tools install "$$package"
+	@touch $@
+
+# nfpm has a module of its own, otherwise it would change the linter's dependencies.
+$(TOOLS)/nfpm: scripts/tools/nfpm/go.mod scripts/tools/nfpm/go.sum
+	@echo "building nfpm (once)"
+	@GOBIN=$(CURDIR)/$(TOOLS) go -C scripts/tools/nfpm install tool
 	@touch $@

@@ -9,7 +9,7 @@ import (
 // The Makefile sets these with the linker's -X flag.
 var (
 	version = "0.2.0-dev"
-	commit  string // empty if go build or go install ran directly
+	commit  string //nolint:gochecknoglobals // the linker can set only a global; empty after a plain go build
 )
 
 // fullVersion returns the version with the commit as build metadata, such as 1.2.3+3a6658fc4246.

@@ -1,0 +1,43 @@
+# The .deb and .rpm packages. scripts/dist sets the variables.
+name: rlserver
+version: ${VERSION}
+arch: ${ARCH}
+section: net
+maintainer: The rlserver authors
+license: MIT
+description: |-
+  Rate limiter that speaks the Redis protocol
+  rlserver decides whether a request is within its limit, over the Redis
+  protocol, HTTP or Envoy's gRPC API. It runs alone or as a cluster.
+
+contents:
+  - src: ${BINARY}
+    dst: /usr/bin/rlserver
+    expand: true
+    file_info: { mode: 0755 }
+  - src: ${UNIT}
+    dst: /usr/lib/systemd/system/rlserver.service
+    expand: true
+    file_info: { mode: 0644 }
+  - dst: /etc/rlserver
+    type: dir
+    file_info: { mode: 0755 }
+  - src: deploy/systemd/rlserver.conf
+    dst: /etc/rlserver/rlserver.conf
+    type: config|noreplace
+    file_info: { mode: 0644 }
+  - src: LICENSE
+    dst: /usr/share/doc/rlserver/copyright
+    file_info: { mode: 0644 }
+
+scripts:
+  postinstall: deploy/packages/postinstall
+  preremove: deploy/packages/preremove
+  postremove: deploy/packages/postremove
+
+# postinstall runs useradd, and the unit runs /bin/kill.
+overrides:
+  deb:
+    depends: [passwd, procps]
+  rpm:
+    depends: [/usr/sbin/useradd, /usr/bin/kill]
