@@ -38,7 +38,7 @@ func (n *Node) checkName(ctx context.Context, from bus.Hello, q statusRequest, r
 	if from.Cluster == "" || !reply.Final {
 		return
 	}
-	// The caller has been a member. Only the latest state tells which of the two nodes came last.
+	// The caller has been a member. Only the latest state shows which of the two nodes came last.
 	if n.raft.Leader() != "" {
 		if view, err := n.raft.Latest(ctx); err == nil {
 			holder, taken := view.Named(from.Name)

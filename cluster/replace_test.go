@@ -11,8 +11,8 @@ import (
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
-// TestPeersByName starts nodes as a StatefulSet does: all have the same --peers, whose names resolve
-// only while the node runs, and each start has a new address. The fourth node is not in the list.
+// TestPeersByName starts nodes as a StatefulSet does: all have the same --peers. A name resolves
+// only once its node runs, and each start has a new address. The fourth node is not in the list.
 func TestPeersByName(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
@@ -50,6 +50,7 @@ func TestPeersByName(t *testing.T) {
 		leader, _ := waitLeader(t, all[1:])
 		return leader.raft.Expire(t.Context(), old.ID()) == nil
 	})
+	eventually(t, "three nodes share the fallback", func() bool { return all[1].subscribers.sharers.Load() == 3 })
 	next := start(newMember(t, "n4")).ready()
 	if err := start(old).waitFatal(); !strings.Contains(err.Error(), "the name n4 belongs to node "+next.ID()) {
 		t.Error(err)

@@ -65,6 +65,8 @@ func expectWhole(t *testing.T, cluster string, nodes []*harness.Node) {
 			servertest.Within(t, 4*servertest.Timeout, n.Name+" has "+field+" "+want, func() bool { return n.Status(t)[field] == want })
 		}
 	}
+	harness.WaitBalanced(t, nodes)
+	harness.WaitReplicated(t, servertest.Timeout, nodes...)
 }
 
 // expectWaiting waits until a node that is not ready gives why as the reason.
@@ -182,6 +184,31 @@ func stopTogether(t *testing.T, nodes []*harness.Node) {
 	}
 }
 
+// useUp empties the bucket of key, which allows two requests a day. It returns a function that
+// moves the bucket to a node, and checks that it is still empty there.
+func useUp(t *testing.T, through *harness.Node, key string) (expectEmpty func(on *harness.Node)) {
+	t.Helper()
+	take, slot := "RL.ALLOW "+key+" 2 24h", state.Slot([]byte(key))
+	servertest.Eventually(t, "the owner denies "+key, func() bool {
+		reply := through.Do(t, take)
+		return strings.HasPrefix(reply, "[:0 ") && strings.HasSuffix(reply, " :0]")
+	})
+	return func(on *harness.Node) {
+		t.Helper()
+		servertest.Eventually(t, "the slot moves", func() bool {
+			reply, err := through.Try(fmt.Sprintf("RL.SLOT.MOVE %d %d %s", slot, slot, on.Name))
+			return err == nil && !strings.HasPrefix(reply, "-")
+		})
+		servertest.Eventually(t, "the owner decides "+key, func() bool {
+			reply := on.Do(t, take)
+			if strings.HasPrefix(reply, "[:1 ") {
+				t.Fatalf("%s served its outdated bucket: %s", on.Name, reply)
+			}
+			return strings.HasSuffix(reply, " :0]")
+		})
+	}
+}
+
 // TestFaultScale scales from five nodes to three, and back to five on the kept directories after
 // --auto-remove has removed the two. A bucket that was used up meanwhile must stay empty.
 func TestFaultScale(t *testing.T) {
@@ -193,26 +220,14 @@ func TestFaultScale(t *testing.T) {
 	added := s.grow(t, nil)
 	load := call(t, copies(s.Nodes[:3]), 4, "RL.CHECK "+s.ClientOf(t, added[0]))
 	key := s.ClientOf(t, added[1])
-	take := "RL.ALLOW " + key + " 2 24h"
-	allowed := func() bool { return strings.HasPrefix(first.Do(t, take), "[:1 ") }
-	servertest.Eventually(t, "the first unit", allowed)
+	first.Do(t, "RL.ALLOW "+key+" 2 24h")
 
 	stopTogether(t, added)
 	expectWhole(t, cluster, s.Nodes[:3])
-	allowed() // takes the last unit, which the directory of n5 still has
-	for _, n := range added {
-		n.Start(t)
-	}
-	for _, n := range added {
-		n.ExpectReady(t)
-	}
-	harness.WaitBalanced(t, s.Nodes)
-	if !slices.Contains(s.SlotsOf(t, added[1]), state.Slot([]byte(key))) {
-		first.Do(t, fmt.Sprintf("RL.SLOT.MOVE %[1]d %[1]d n5", state.Slot([]byte(key))))
-	}
-	if allowed() {
-		t.Error("a returning node served its old bucket")
-	}
+	expectEmpty := useUp(t, first, key)
+	startTogether(t, added...)
+	expectWhole(t, cluster, s.Nodes)
+	expectEmpty(added[1])
 	load.stopAndCheck(t, true)
 }
 
@@ -227,18 +242,16 @@ func TestFaultScaleCutOff(t *testing.T) {
 	added := s.grow(t, w)
 	load := call(t, copies(s.Nodes[:3]), 6, "RL.CHECK "+s.ClientOf(t, added[1]))
 	stopTogether(t, added)
-	for _, n := range added {
-		n.Start(t).ExpectReady(t)
-	}
+	startTogether(t, added...)
 	expectWhole(t, cluster, s.Nodes)
-	harness.WaitBalanced(t, s.Nodes)
 
 	leader := s.leader(t)
 	away := added[1]
 	if away == leader {
 		away = added[0]
 	}
-	rest := s.Others(away)
+	rest, key := s.Others(away), s.ClientOf(t, away)
+	away.Do(t, "RL.ALLOW "+key+" 2 24h")
 	begun := time.Now()
 	filter(t, away, `iifname "eth0" drop`)
 	leader.Kill(t)
@@ -247,9 +260,10 @@ func TestFaultScaleCutOff(t *testing.T) {
 	if took := time.Since(begun); took < 5*time.Second {
 		t.Errorf("%s was removed after %s", away.Name, took)
 	}
+	expectEmpty := useUp(t, rest[0], key)
 	s.heal(t)
 	expectWhole(t, cluster, s.Nodes)
-	harness.WaitBalanced(t, s.Nodes)
+	expectEmpty(away)
 	load.end()
 	for reply := range load.wrong {
 		if strings.HasPrefix(reply, "-LOADING ") { // the restarted leader
@@ -261,6 +275,24 @@ func TestFaultScaleCutOff(t *testing.T) {
 	stopTogether(t, []*harness.Node{away})
 	rest[0].Do(t, "RL.NODE.REMOVE "+away.Name)
 	away.Start(t).ExpectExit(t, "was removed from its cluster")
+}
+
+// TestFaultScaleVoters scales down and up after the votes have moved to the two nodes that stop.
+func TestFaultScaleVoters(t *testing.T) {
+	needsMinutes(t)
+	s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "1s")
+	cluster := s.Nodes[0].Status(t)["cluster"]
+	added := s.grow(t, nil)
+	stopTogether(t, s.Nodes[:2])
+	startTogether(t, s.Nodes[:2]...)
+	expectWhole(t, cluster, s.Nodes)
+	if voters, _ := split(t, added); len(voters) != 2 {
+		t.Fatalf("%d of the added nodes vote, want 2", len(voters))
+	}
+	stopTogether(t, added)
+	expectWhole(t, cluster, s.Nodes[:3])
+	startTogether(t, added...)
+	expectWhole(t, cluster, s.Nodes)
 }
 
 // TestFaultReplaceAllPeers empties the directories of all nodes in --peers, while two other members
