@@ -11,7 +11,7 @@ const misspelled = "policies:\n- name: p\n  limit: 1\n  window: 1m\n  endpoint: 
 func TestPoliciesCheck(t *testing.T) {
 	const long = "policies: [{name: a, limit: 200000, window: 1s, algo: sliding-log}]"
 	runPolicyWords(t, nil, "", "check", servertest.WriteFile(t, "p.yaml", misspelled)).expect(t, 0, "is ok (policies: 1)", "p.yaml: policy p (line 5): ENDPOINT")
-	runPolicyWords(t, nil, document("a 1", "b 0"), "check", "-").expect(t, 1, "", "standard input: policies[1] (line 3): limit must be")
+	runPolicyWords(t, nil, document("a 1", "b -1"), "check", "-").expect(t, 1, "", "standard input: policies[1] (line 3): limit must be")
 	runPolicyWords(t, nil, document("a 1", "b 1"), "check", "-").expect(t, 0, "is ok", "policy b: policy a matches the same requests")
 	runPolicyWords(t, nil, long, "check", "-").expect(t, 1, "", "must be at most 100000")
 	runPolicyWords(t, nil, long, "check", "--max-log", "200000", "-").expect(t, 0, "is ok", "")
