@@ -114,7 +114,9 @@ func TestFaultVotersStopTogether(t *testing.T) {
 	for _, n := range s.Nodes {
 		n.Stop(t)
 	}
-	// The last three nodes have the votes, so the first two must wait for them.
+	// The last three nodes have the votes, so the first two must wait for them. Meanwhile they would
+	// answer the load with LOADING errors.
+	s.load.stopAndCheck(t, true)
 	for _, n := range s.Nodes[:2] {
 		n.Start(t).ExpectUnready(t)
 	}
@@ -122,8 +124,8 @@ func TestFaultVotersStopTogether(t *testing.T) {
 	for _, n := range s.Nodes[:2] {
 		n.ExpectReady(t)
 	}
+	s.load = call(t, s.Nodes, 5, "RL.CHECK everybody")
 	s.expectVoters(t, 3, s.Nodes[2:])
-	s.load.stopAndCheck(t, true)
 }
 
 // TestFaultRollingRestartKeepsVoters checks that a rolling restart keeps the number of voters, also
