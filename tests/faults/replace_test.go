@@ -3,6 +3,7 @@ package faults_test
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -189,10 +190,8 @@ func stopTogether(t *testing.T, nodes []*harness.Node) {
 func useUp(t *testing.T, through *harness.Node, key string) (expectEmpty func(on *harness.Node)) {
 	t.Helper()
 	take, slot := "RL.ALLOW "+key+" 2 24h", state.Slot([]byte(key))
-	servertest.Eventually(t, "the owner denies "+key, func() bool {
-		reply := through.Do(t, take)
-		return strings.HasPrefix(reply, "[:0 ") && strings.HasSuffix(reply, " :0]")
-	})
+	denied := regexp.MustCompile(`^\[:0 :2 :0 :\d{8} `).MatchString // a wait of hours, unlike a fallback's
+	servertest.Eventually(t, "the owner denies "+key, func() bool { return denied(through.Do(t, take)) })
 	return func(on *harness.Node) {
 		t.Helper()
 		servertest.Eventually(t, "the slot moves", func() bool {
@@ -204,7 +203,7 @@ func useUp(t *testing.T, through *harness.Node, key string) (expectEmpty func(on
 			if strings.HasPrefix(reply, "[:1 ") {
 				t.Fatalf("%s served its outdated bucket: %s", on.Name, reply)
 			}
-			return strings.HasSuffix(reply, " :0]")
+			return denied(reply)
 		})
 	}
 }
