@@ -1,0 +1,28 @@
+{{/* Refuses values that the schema accepts but that would harm the cluster. */}}
+{{- define "rlserver.checks" -}}
+{{- $replicas := int .Values.replicas -}}
+{{- if eq $replicas 2 -}}
+{{- fail "replicas must be 1 or at least 3, got 2: two nodes have no majority when either one stops" -}}
+{{- end -}}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "rlserver.name" .) -}}
+{{- if and (eq $replicas 1) (gt (int .spec.replicas) 1) -}}
+{{- fail (printf "replicas cannot go from %d to 1, because one node is no majority of the voters: keep at least 3" (int .spec.replicas)) -}}
+{{- end -}}
+{{- end -}}
+
+{{- if dig "limits" "memory" "" (.Values.resources | default dict) -}}
+{{- fail "resources.limits.memory cannot be set: it follows from maxMemoryMiB and memoryReserveMiB" -}}
+{{- end -}}
+
+{{- $own := concat
+  (list "addr" "admin-addr" "http-addr" "grpc-addr" "bus-addr" "announce-bus-addr" "node-name" "dir" "role")
+  (list "join" "peers" "bootstrap-expect" "max-memory" "shutdown-delay" "drain-timeout" "auto-remove")
+  (list "password" "password-file" "admin-password" "admin-password-file" "acl-file")
+  (list "cluster-secret-file" "gateway-secret-file" "admin-tls" "tls-cert" "tls-key" "tls-ca") -}}
+{{- range $name, $_ := .Values.settings -}}
+{{- if has $name $own -}}
+{{- fail (printf "settings.%s cannot be set, because the chart depends on this flag: see values.yaml for what can be changed" $name) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}

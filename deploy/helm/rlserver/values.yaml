@@ -1,0 +1,98 @@
+image:
+  # Both are required. Build the Dockerfile and push the image to your own registry.
+  repository: ""
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # such as [{name: registry}]
+
+# 1, or at least 3. Change it with helm upgrade, not with kubectl scale.
+replicas: 3
+
+# --max-memory of each node. The container's memory limit follows from it:
+# 1.5 times this, plus 256 MiB, plus memoryReserveMiB.
+maxMemoryMiB: 256
+memoryReserveMiB: 128
+# The memory request defaults to that limit.
+resources:
+  requests:
+    cpu: 250m
+
+# A stopping pod serves for shutdownDelaySeconds, until no service sends it new connections.
+# Then it has drainTimeoutSeconds to hand over its slots and its vote.
+shutdownDelaySeconds: 5
+drainTimeoutSeconds: 20
+
+# The cluster forgets a node that has been down for this long, as after scaling down.
+autoRemove: 1m
+
+# More flags of the server, such as {log-level: debug, on-error: closed}.
+settings: {}
+
+# Policies, as in the list of a policy file. A job applies them after each install, upgrade and rollback.
+policies: []
+#  - name: login
+#    limit: 5
+#    window: 1m
+#    endpoint: POST /login
+
+# Envoy domains, each as in a file of envoyproxy/ratelimit. The same job applies them.
+envoyDomains: []
+#  - domain: shop
+#    descriptors:
+#      - key: user
+#        rate_limit: {unit: minute, requests_per_unit: 60}
+
+# If true, the job deletes the policies or domains that these lists do not name.
+# An empty list never changes anything.
+prune: false
+
+# The chart generates both secrets below, and keeps them in upgrades. Tools that use
+# helm template, such as Argo CD, cannot keep them and need your own.
+#
+# A secret with the keys password, admin-password, cluster-secret and gateway-secret.
+existingSecret: ""
+# A secret with the keys tls.crt, tls.key and ca.crt, for the admin port. The certificate
+# must name the admin service, such as rlserver-admin.NAMESPACE.svc.
+existingTLSSecret: ""
+
+persistence:
+  size: 4Gi
+  storageClass: "" # empty for the default class
+
+# The service for Redis clients (7379), HTTP (9379) and gRPC (10379).
+service:
+  type: ClusterIP
+  annotations: {}
+
+podDisruptionBudget:
+  enabled: true
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+# If empty, the pods prefer different machines.
+affinity: {}
+topologySpreadConstraints: []
+priorityClassName: ""
+clusterDomain: cluster.local
