@@ -65,6 +65,11 @@ test-faults: ## test crashes, partitions and disk faults for 15 minutes (select 
 	@scripts/install-test-deps
 	RLSERVER_TEST_FAULTS=1 RLSERVER_TEST_SOAK=5m go test ./tests/faults -count=1 -timeout 60m -v -run TestFault $(ARGS)
 
+.PHONY: test-deploy
+test-deploy: ## run the image, the Compose file and the Helm chart without a container engine (needs root and micromamba)
+	@CI=true scripts/install-test-deps --deploy
+	CI=true RLSERVER_TEST_DEPLOY=1 go test ./tests/deploy -count=1 -timeout 30m -v $(ARGS)
+
 .PHONY: soak
 soak: ## inject random faults for SOAK=30m (RLSERVER_TEST_SEED repeats a run)
 	@scripts/install-test-deps

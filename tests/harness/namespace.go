@@ -53,8 +53,8 @@ func (ns *Namespace) wrap(cmd *exec.Cmd) {
 	cmd.Path = "/usr/bin/nsenter"
 }
 
-// dial calls TryDial inside the namespace.
-func (ns *Namespace) dial(addr string) (*Client, error) {
+// Dial calls TryDial inside the namespace.
+func (ns *Namespace) Dial(addr string) (*Client, error) {
 	type made struct {
 		client *Client
 		err    error

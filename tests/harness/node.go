@@ -149,7 +149,7 @@ func (n *Node) Connect() (*Client, error) {
 	if n.ClientNamespace == nil {
 		return TryDial(n.Addr, nil)
 	}
-	c, err := n.ClientNamespace.dial(n.Addr)
+	c, err := n.ClientNamespace.Dial(n.Addr)
 	if err != nil {
 		return nil, err
 	}
