@@ -37,7 +37,7 @@ const (
 
 // Next returns the leader's next step and the node to which it applies. want is the least number of
 // voters. replacing is true if the last change added a voter while another was stopping or down.
-// That tells a move that is half done from an extra voter that an operator has asked for.
+// It distinguishes a move that is half done from an extra voter that an operator has promoted.
 func Next(nodes []Node, want int, replacing bool) (Action, Node) {
 	var voters, spares []Node
 	for _, n := range nodes {
