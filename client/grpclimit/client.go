@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/rlserver/rlserver/internal/httprate"
 )
 
 // UnaryClient returns an interceptor that retries rate-limited calls after the delay in the
@@ -25,7 +27,7 @@ func UnaryClient(maxWait time.Duration) grpc.UnaryClientInterceptor {
 				return err
 			}
 			left -= delay
-			if !wait(ctx, delay) {
+			if !httprate.Wait(ctx, delay) {
 				return status.FromContextError(ctx.Err()).Err()
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -23,6 +22,7 @@ import (
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/httprate"
 )
 
 // Rule configures a server interceptor. The zero Rule applies rlserver's policies to each peer
@@ -179,7 +179,7 @@ func admit(ctx context.Context, decision *client.Decision, err error) error {
 		return status.Error(codes.Unavailable, "rate limiter unavailable")
 	case !decision.Allowed:
 		return denied(decision)
-	case !wait(ctx, decision.Wait):
+	case !httprate.Wait(ctx, decision.Wait):
 		return status.FromContextError(ctx.Err()).Err()
 	}
 	return nil
@@ -226,19 +226,4 @@ func denied(decision *client.Decision) error {
 		s = detailed
 	}
 	return s.Err()
-}
-
-// wait sleeps for delay. It returns false if ctx is done first.
-func wait(ctx context.Context, delay time.Duration) bool {
-	if delay <= 0 {
-		return true
-	}
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
