@@ -213,12 +213,10 @@ func dialHTTP(format func(b []byte, client int) []byte) dialer {
 				if err != nil {
 					return err
 				}
-				defer reply.Body.Close()
-				if reply.StatusCode != http.StatusOK {
-					return fmt.Errorf("the reply has status %s", reply.Status)
+				if _, err = io.Copy(io.Discard, reply.Body); reply.StatusCode != http.StatusOK {
+					err = fmt.Errorf("the reply has status %s", reply.Status)
 				}
-				_, err = io.Copy(io.Discard, reply.Body)
-				return err
+				return errors.Join(err, reply.Body.Close())
 			})
 		}
 		return callers, nil
