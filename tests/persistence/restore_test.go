@@ -84,6 +84,11 @@ func TestBackupOfACluster(t *testing.T) {
 	founder.Start(t, "--bootstrap-expect", "1").ExpectReady(t)
 	expect(founder)
 	second.Start(t, "--join", founder.BusAddr).ExpectReady(t)
+	// When the second node becomes a voter, the founder has no lease until that node grants one. A
+	// request in between would get the fallback, which does not charge the bucket.
+	servertest.Within(t, servertest.Timeout, "a lease from both voters", func() bool {
+		return strings.Contains(founder.Do(t, "RL.CLUSTER.STATUS"), "held for ")
+	})
 	founder.Do(t, "RL.ALLOW restored 10 30d COST 2")
 	founder.Do(t, "RL.NODE.DRAIN founds")
 	servertest.Within(t, 2*servertest.Timeout, "all slots with the second", func() bool { return second.SlotsOwned(t) == state.Slots })
