@@ -51,16 +51,17 @@ func (e *Engine) RefundPolicy(ctx context.Context, name string, about *policy.Re
 	return c.refund(ctx, &refund{key: about.Client, policy: name, units: units, target: target})
 }
 
-// refund is a running refund. It is also the Pending while another node executes it.
+// refund is a running refund.
 type refund struct {
 	key    []byte // the key, or the client if policy is set
 	policy string
 	units  int64
 	target Target
 
-	p      *Pipeline
-	ticket Ticket
-	result Refunded
+	p         *Pipeline
+	forwarded bool
+	ticket    Ticket // valid if forwarded is set
+	result    Refunded
 }
 
 func (c *blockingCall) refund(ctx context.Context, r *refund) (Refunded, error) {
@@ -68,20 +69,23 @@ func (c *blockingCall) refund(ctx context.Context, r *refund) (Refunded, error) 
 		return Refunded{}, errorf(ErrInvalid, "units must be between 1 and %d, got %d", int64(limit.MaxUnits), r.units)
 	}
 	r.p = c.p
-	lost := func(int64) (*Result, error) { return nil, c.p.e.SlotLost() }
-	if _, err := c.run(ctx, limit.Request{Cost: r.units}, r.execute, lost); err != nil {
+	err := c.runBatch(ctx, limit.Request{Cost: r.units}, r.start)
+	if err == nil && r.forwarded {
+		err = r.readReply()
+	}
+	if err != nil {
 		return Refunded{}, err
 	}
 	return r.result, nil
 }
 
-// execute refunds to a local bucket, or queues the refund for the bucket's owner.
-func (r *refund) execute(now int64) (*Result, Pending, error) {
+// start refunds to a local bucket, or queues the refund for the bucket's owner.
+func (r *refund) start(now int64) (queued bool, err error) {
 	p, out := r.p, &r.result
 	_, local, err := p.Locate(r.target.Slot)
 	switch {
 	case err != nil:
-		return nil, nil, err
+		return false, err
 	case !local:
 		// Every release executes RL.REFUND for other nodes, so this works during a rolling upgrade.
 		args := [][]byte{[]byte("RL.REFUND"), r.key, strconv.AppendInt(nil, r.units, 10)}
@@ -89,17 +93,17 @@ func (r *refund) execute(now int64) (*Result, Pending, error) {
 			args = append(args, []byte("POLICY"), []byte(r.policy))
 		}
 		r.deleteDenials()
-		r.ticket = p.ForwardCommand(&Command{Proto: 2, Category: "decide", Args: args, Target: r.target})
-		return nil, r, nil
+		r.forwarded, r.ticket = true, p.ForwardCommand(&Command{Proto: 2, Category: "decide", Args: args, Target: r.target})
+		return true, nil
 	case r.policy == "":
 		out.Units, out.Remaining, out.Found, err = p.e.cfg.Keys.Refund(r.key, r.units, now)
 	default:
 		out.Units, out.Remaining, out.Found, err = p.e.cfg.PolicyBuckets.RefundPolicy(r.target.Slot, r.target.Bucket, r.units, now)
 	}
 	if err != nil {
-		return nil, nil, &kindError{ErrInvalid, err} // the bucket's algorithm has no refunds
+		return false, &kindError{ErrInvalid, err} // the bucket's algorithm has no refunds
 	}
-	return &p.result, nil, nil
+	return false, nil
 }
 
 // deleteDenials deletes this node's cached denials of the bucket, which the refund makes wrong.
@@ -111,27 +115,21 @@ func (r *refund) deleteDenials() {
 	}
 }
 
-// Blocks implements Pending. It returns false, because the refund waits at no gate.
-func (*refund) Blocks() bool { return false }
-
-// Start implements Pending. It sends the refund to the bucket's owner.
-func (r *refund) Start(wake func()) { r.p.Send(wake) }
-
-// Finish implements Pending. It decodes the owner's RESP reply into r.result.
-func (r *refund) Finish(int64) (*Result, Pending, error) {
+// readReply decodes the owner's RESP reply into r.result.
+func (r *refund) readReply() error {
 	r.deleteDenials() // another request may have cached a denial while the refund was in flight
 	reply, err := r.p.CommandReply(r.ticket)
 	if err != nil {
-		return nil, nil, ForwardError(err, true)
+		return ForwardError(err, true)
 	}
 	if text, refused := bytes.CutPrefix(reply, []byte("-ERR ")); refused {
-		return nil, nil, errorf(ErrInvalid, "%s", bytes.TrimSpace(text))
+		return errorf(ErrInvalid, "%s", bytes.TrimSpace(text))
 	}
 	// The second number is null for an unknown or full bucket.
 	n, _ := fmt.Sscanf(string(reply), "*2\r\n:%d\r\n:%d\r\n", &r.result.Units, &r.result.Remaining)
 	if n == 0 {
-		return nil, nil, errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner replied %s", Quote(bytes.TrimSpace(reply)))
+		return errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner replied %s", Quote(bytes.TrimSpace(reply)))
 	}
 	r.result.Found = n == 2
-	return &r.p.result, nil, nil
+	return nil
 }
