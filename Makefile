@@ -88,15 +88,8 @@ fuzz: ## fuzz each target for longer (FUZZTIME=10m)
 	@scripts/fuzz $(or $(FUZZTIME),10m)
 
 .PHONY: bench
-bench: ## compare with redis-server and update docs/benchmarks.md (ARGS=--help lists the options)
-	go run ./scripts/bench $(or $(ARGS),--raw scripts/bench/baseline.txt)
-
-.PHONY: bench-compare
-bench-compare: $(TOOLS)/benchstat ## run the benchmark and compare it with the last make bench
-	@test -f scripts/bench/baseline.txt || { echo "there is no baseline: run make bench first"; exit 1; }
-	@mkdir -p .cache
-	go run ./scripts/bench --out - --raw .cache/bench.txt $(ARGS) > .cache/bench.md
-	$(TOOLS)/benchstat scripts/bench/baseline.txt .cache/bench.txt
+bench: ## compare with Redis 8.8 and Valkey and update docs/benchmarks.md (ARGS=--help lists the options)
+	go run ./scripts/bench $(ARGS)
 
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint ## check style, formatting and import rules

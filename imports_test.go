@@ -249,7 +249,6 @@ func restrictions() []restriction {
 			imports: []string{"unsafe"},
 			except: map[string]string{
 				"resp/server/epoll_linux.go":          "raw system calls on non-blocking sockets avoid the scheduler's overhead",
-				"scripts/bench/still_linux.go":        "a raw sleep measures stalls of the machine without delays of Go's scheduler",
 				"internal/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
 				"state/key.go":                        "storing a short key inside its entry saves a string header, an allocation and a cache miss",
 				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the pointers are never dereferenced",

@@ -2,110 +2,148 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
+	cryptorand "crypto/rand"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
+
+	"github.com/rlserver/rlserver/state"
 )
 
-const clusterNodes = 3
+const (
+	clusterNodes = 3
+	// maxFallbacks is the largest share of requests that may be decided without the key's owner.
+	maxFallbacks = 0.001
+)
 
-// startCluster starts size nodes with the extra flags and waits until they form a cluster. The
-// first node is the leader.
-func (b *bench) startCluster(ctx context.Context, size int, extra ...string) (nodes []*process, err error) {
-	secret := filepath.Join(b.dir, "secret-"+rand.Text())
-	if err := os.WriteFile(secret, []byte(rand.Text()+rand.Text()), 0o600); err != nil {
+// cluster compares requests that go directly to the key's owner with requests to any node.
+func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
+	var targets []*target
+	for _, r := range rows {
+		nodes, err := b.startCluster(ctx, r.software)
+		if err != nil {
+			return "", err
+		}
+		owned, err := ownedKeys(ctx, nodes, r.command, b.keys)
+		if err != nil {
+			return "", err
+		}
+		r.counter = "fallbacks"
+		direct := &target{row: r, servers: nodes, load: b.turn(owned, usualPipeline)}
+		anyNode := &target{row: r, servers: nodes, load: b.turn(randomKeys(r.command, b.keys), usualPipeline)}
+		direct.label, anyNode.label = "direct", "any key on any node"
+		if err := b.fill(ctx, anyNode); err != nil {
+			return "", err
+		}
+		targets = append(targets, direct, anyNode)
+	}
+	if err := wait(ctx, 2*tailTime); err != nil {
+		return "", err
+	}
+	if err := b.alternate(ctx, targets, takeTurn); err != nil {
+		return "", err
+	}
+	for _, t := range targets {
+		if share := t.total().countedPerRequest(); share > maxFallbacks {
+			return "", fmt.Errorf("%s: %.1f %% of the decisions were fallbacks", t.name(), 100*share)
+		}
+	}
+	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets, over(targets, rlserver, "direct")), nil
+}
+
+// startCluster starts three nodes and waits until each owns a third of the slots. Their timeouts
+// are four times the default, because they compete for the cores.
+func (b *bench) startCluster(ctx context.Context, s software) (nodes []*process, err error) {
+	b.logf("starting a cluster of %s", s)
+	secret := filepath.Join(b.dir, "secret-"+string(s))
+	if err := os.WriteFile(secret, []byte(cryptorand.Text()+cryptorand.Text()), 0o600); err != nil {
 		return nil, err
 	}
-	var joinAddr string // bus address of the first node
-	for n := range size {
+	role := []string{"--bootstrap-expect", "1"}
+	for n := range clusterNodes {
 		bus, err := freeAddr()
 		if err != nil {
 			return nil, err
 		}
-		flags := append([]string{"--node-name", nodeName(n), "--cluster-secret-file", secret, "--bus-addr", bus}, extra...)
-		if n == 0 {
-			joinAddr = bus
-			flags = append(flags, "--bootstrap-expect", "1")
-		} else {
-			flags = append(flags, "--join", joinAddr)
-		}
-		p, err := b.start(ctx, rlserver, flags...)
+		flags := []string{"--node-name", fmt.Sprint("node", n+1), "--cluster-secret-file", secret, "--bus-addr", bus, "--raft-multiplier", "4"}
+		p, err := b.start(ctx, s, append(flags, role...)...)
 		if err != nil {
 			return nil, err
 		}
-		nodes = append(nodes, p)
-		if err := waitFor(ctx, p.addr, "ready", "yes"); err != nil {
+		if err := p.waitForStatus(ctx, "ready", "yes"); err != nil {
 			return nil, err
 		}
+		if nodes = append(nodes, p); n == 0 {
+			role = []string{"--join", bus}
+		}
 	}
+	const share = state.Slots / clusterNodes
 	for _, p := range nodes {
-		for field, want := range map[string]string{"members_alive": strconv.Itoa(size), "leader": nodeName(0)} {
-			if err := waitFor(ctx, p.addr, field, want); err != nil {
-				return nil, err
-			}
+		if err := p.waitForStatus(ctx, "slots_owned", strconv.Itoa(share), strconv.Itoa(share+1)); err != nil {
+			return nil, err
 		}
 	}
 	return nodes, nil
 }
 
-func nodeName(n int) string { return fmt.Sprintf("node%d", n+1) }
-
-// pick returns the address of the current leader, or of a follower if leader is false. It queries
-// the nodes, because the leader can change under load.
-func pick(ctx context.Context, nodes []*process, leader bool) (string, error) {
-	if len(nodes) == 1 {
-		return nodes[0].addr, nil
+// waitForStatus waits until a field of the node's RL.CLUSTER.STATUS has one of the wanted values.
+func (p *process) waitForStatus(ctx context.Context, field string, want ...string) error {
+	err := p.waitFor(ctx, func(r reply) bool { return slices.Contains(want, r.field(field)) }, "RL.CLUSTER.STATUS")
+	if err != nil {
+		return fmt.Errorf("waiting for %s to be %s: %w", field, want[0], err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		for _, p := range nodes {
-			status, err := query(ctx, p.addr, "RL.CLUSTER.STATUS")
-			if name := status.field("leader"); err == nil && name != "" && (name == status.field("node")) == leader {
-				return p.addr, nil
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return "", fmt.Errorf("no leader is known: %w", ctx.Err())
-		case <-tick.C:
-		}
-	}
+	return nil
 }
 
-// waitFor waits until a field of the node's RL.CLUSTER.STATUS has one of the wanted values.
-func waitFor(ctx context.Context, addr, field string, want ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		status, err := query(ctx, addr, "RL.CLUSTER.STATUS")
-		got := status.field(field)
-		if err == nil && slices.Contains(want, got) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s of RL.CLUSTER.STATUS is %q, want %s: %w", field, got, strings.Join(want, " or "), ctx.Err())
-		case <-tick.C:
-		}
+// ownedKeys returns a source that chooses uniformly from those of the first n keys that the
+// connection's node owns.
+func ownedKeys(ctx context.Context, nodes []*process, command []string, n int) (source, error) {
+	owners, err := slotOwners(ctx, nodes)
+	if err != nil {
+		return nil, err
 	}
+	owned := make([][]int, len(nodes))
+	name := template{[]byte(anyKey), len(anyKey)}
+	for key := range n {
+		node := owners[state.Slot(name.append(nil, key))]
+		owned[node] = append(owned[node], key)
+	}
+	t := newTemplate(command)
+	return func(b []byte, conn int) []byte {
+		keys := owned[conn%len(nodes)]
+		return t.append(b, keys[rand.IntN(len(keys))])
+	}, nil
 }
 
-// field returns the value for name in a RESP2 array of name-value pairs, or "" if it is absent.
-func (r reply) field(name string) string {
-	for i := 0; i+1 < len(r.elems); i += 2 {
-		if r.elems[i].text == name {
-			return r.elems[i+1].text
+// slotOwners returns, for each slot, the index of its owner in nodes.
+func slotOwners(ctx context.Context, nodes []*process) (owners [state.Slots]int, err error) {
+	ranges, err := query(ctx, nodes[0].addr, "CLUSTER", "SLOTS")
+	if err != nil {
+		return owners, err
+	}
+	covered := 0
+	for _, r := range ranges.elems {
+		if len(r.elems) < 3 || len(r.elems[2].elems) < 2 {
+			return owners, errors.New("CLUSTER SLOTS: a range without a node")
+		}
+		first, _ := strconv.Atoi(r.elems[0].text)
+		last, _ := strconv.Atoi(r.elems[1].text)
+		addr := r.elems[2].elems[0].text + ":" + r.elems[2].elems[1].text
+		node := slices.IndexFunc(nodes, func(p *process) bool { return p.addr == addr })
+		if node < 0 || last >= state.Slots || first < 0 {
+			return owners, fmt.Errorf("CLUSTER SLOTS: slots %d to %d are at %s", first, last, addr)
+		}
+		for slot := first; slot <= last; slot++ {
+			owners[slot] = node
+			covered++
 		}
 	}
-	return ""
+	if covered != state.Slots {
+		return owners, fmt.Errorf("only %d slots have an owner", covered)
+	}
+	return owners, nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // readyTimeout is how long a server may take to become ready.
-const readyTimeout = time.Minute
+const readyTimeout = 3 * time.Minute
 
 // command returns a command whose whole process group is killed when ctx ends.
 func command(ctx context.Context, name string, args ...string) *exec.Cmd {
@@ -100,7 +100,7 @@ func start(ctx context.Context, dir, name string, args func(home, host, port str
 		defer close(p.exited)
 		_ = cmd.Wait() // servers are stopped by signal, so the exit status is irrelevant
 	}()
-	if err := p.ready(ctx); err != nil {
+	if err := p.waitFor(ctx, is("PONG"), "PING"); err != nil {
 		p.stop()
 		return nil, err
 	}
@@ -120,26 +120,29 @@ func (p *process) stop() {
 	<-p.exited
 }
 
-// ready waits until the server answers PING.
-func (p *process) ready(ctx context.Context) error {
+// waitFor repeats a command until ok accepts its reply, for at most three minutes (readyTimeout).
+func (p *process) waitFor(ctx context.Context, ok func(reply) bool, command ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		answer, err := query(ctx, p.addr, "PING")
-		if err == nil && answer.text == "PONG" {
+		answer, err := query(ctx, p.addr, command...)
+		if err == nil && ok(answer) {
 			return nil
 		}
 		select {
 		case <-p.exited:
 			return fmt.Errorf("%s exited: %s", p.name, p.logTail())
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not answer: %w: %s", p.name, errors.Join(err, ctx.Err()), p.logTail())
+			return fmt.Errorf("%s does not give the expected reply to %s: %w: %s", p.name, command[0], errors.Join(err, ctx.Err()), p.logTail())
 		case <-tick.C:
 		}
 	}
 }
+
+// is returns a function that reports whether a reply has this text.
+func is(text string) func(reply) bool { return func(r reply) bool { return r.text == text } }
 
 // logTail returns the last five lines of the server's output.
 func (p *process) logTail() string {

@@ -14,8 +14,8 @@ import (
 func startRedis(ctx context.Context, t *testing.T) *process {
 	t.Helper()
 	servertest.Need(t, "redis-server", "--version")
-	b := bench{dir: t.TempDir()}
-	p, err := b.start(ctx, redisServer)
+	b := bench{dir: t.TempDir(), options: options{programs: map[software]string{redis: "redis-server"}}}
+	p, err := b.start(ctx, redis)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,8 +70,7 @@ func TestGCRA(t *testing.T) {
 		return out
 	}
 	sum := call("SCRIPT", "LOAD", gcra)[0]
-	i := slices.IndexFunc(rows(nil), func(r row) bool { return len(r.setup) > 0 })
-	if command := rows(nil)[i].command; command[1] != sum {
+	if command := lua().command; command[1] != sum {
 		t.Fatalf("the row calls %s, Redis calls the script %s", command[1], sum)
 	}
 

@@ -61,7 +61,7 @@ func spread(xs []float64) string {
 }
 
 // table formats a Markdown table, with all columns but the first aligned right. It returns "" if
-// there are no rows, so that a template can omit the section.
+// there are no rows.
 func table(header []string, lines [][]string) string {
 	if len(lines) == 0 {
 		return ""

@@ -1,89 +1,169 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"context"
-	"encoding/csv"
-	"errors"
 	"fmt"
-	"math"
+	"math/rand/v2"
 	"net"
-	"slices"
-	"strconv"
-	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 )
 
 const connections = 50
 
-// load holds the parameters for one run of redis-benchmark.
+// anyKey stands for a key of 16 bytes in a command. Each request replaces its last keyDigits
+// digits.
+const (
+	anyKey    = "key:000000000000"
+	keyDigits = 12
+)
+
+// template is an encoded command that contains anyKey.
+type template struct {
+	text   []byte
+	keyEnd int
+}
+
+func newTemplate(command []string) template {
+	text := appendCommand(nil, command)
+	return template{text, bytes.Index(text, []byte(anyKey)) + len(anyKey)}
+}
+
+// append appends the command for the key with the given number.
+func (t template) append(b []byte, key int) []byte {
+	end := len(b) + t.keyEnd
+	b = append(b, t.text...)
+	for i := 1; i <= keyDigits && key > 0; i, key = i+1, key/10 {
+		b[end-i] = '0' + byte(key%10)
+	}
+	return b
+}
+
+// A source appends one request to b. conn is the number of the connection, below connections.
+// Different connections call it concurrently.
+type source func(b []byte, conn int) []byte
+
+// randomKeys returns a source that chooses uniformly from the first n keys.
+func randomKeys(command []string, n int) source {
+	t := newTemplate(command)
+	return func(b []byte, _ int) []byte { return t.append(b, rand.IntN(n)) }
+}
+
+// distinctKeys returns a source that counts up from key 0, so it never repeats a key.
+func distinctKeys(command []string) source {
+	t := newTemplate(command)
+	var used atomic.Int64
+	return func(b []byte, _ int) []byte { return t.append(b, int(used.Add(1)-1)) }
+}
+
+// load describes the traffic of 50 connections. Each sends a pipeline and waits for its replies.
 type load struct {
-	addr     string
-	command  []string
-	keys     int
-	depth    int
-	requests int
+	source   source
+	pipeline int
+	requests int           // the load ends after this many requests; 0 to use duration
+	duration time.Duration // the load ends after this time, if requests is 0
+	rate     int           // requests per second; 0 for as many as possible
 }
 
-// speed is the result of a redis-benchmark run. Latencies are in milliseconds.
-type speed struct {
-	perSecond          float64
-	p50, p95, p99, max float64
-}
-
-func (l load) run(ctx context.Context) (speed, error) {
-	host, port, err := net.SplitHostPort(l.addr)
-	if err != nil {
-		return speed{}, err
-	}
-	args := []string{
-		"-h", host, "-p", port, "-c", strconv.Itoa(connections), "-P", strconv.Itoa(l.depth),
-		"-n", strconv.Itoa(l.requests), "-r", strconv.Itoa(l.keys), "--csv",
-	}
-	// redis-benchmark fails on an error reply, so errors never count as decisions. PING is passed
-	// as a custom command, because the built-in PING test also sends the inline form.
-	out, err := output(ctx, "", "redis-benchmark", append(args, l.command...)...)
-	if err != nil {
-		return speed{}, err
-	}
-	return parseSpeed(out)
-}
-
-// parseSpeed parses the CSV output of redis-benchmark: a header and one result line. It skips any
-// text before the header.
-func parseSpeed(out string) (speed, error) {
-	begin := strings.Index(out, `"test"`)
-	if begin < 0 {
-		return speed{}, fmt.Errorf("redis-benchmark printed no CSV: %q", out)
-	}
-	r := csv.NewReader(strings.NewReader(out[begin:]))
-	r.LazyQuotes = true // redis-benchmark does not escape quotes inside the command
-	r.FieldsPerRecord = -1
-	lines, err := r.ReadAll()
-	if err != nil {
-		return speed{}, fmt.Errorf("redis-benchmark: %w", err)
-	}
-	if len(lines) != 2 || len(lines[0]) != len(lines[1]) {
-		return speed{}, fmt.Errorf("redis-benchmark: want a line under the column names: %q", out)
-	}
-	var s speed
-	var errs []error
-	for name, to := range map[string]*float64{
-		"rps":            &s.perSecond,
-		"p50_latency_ms": &s.p50,
-		"p95_latency_ms": &s.p95,
-		"p99_latency_ms": &s.p99,
-		"max_latency_ms": &s.max,
-	} {
-		i := slices.Index(lines[0], name)
-		if i < 0 {
-			errs = append(errs, fmt.Errorf("redis-benchmark: no column %s", name))
-			continue
-		}
-		if *to, err = strconv.ParseFloat(lines[1][i], 64); err != nil {
-			errs = append(errs, fmt.Errorf("redis-benchmark: %s: %w", name, err))
+// run sends the load, with the connections spread over the servers, and returns the number of
+// requests. It fails unless every reply matches want.
+func (l load) run(ctx context.Context, servers []*process, want []string) (requests int, err error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil) // also closes the connections
+	conns := make([]net.Conn, connections)
+	for i := range conns {
+		if conns[i], _, err = dial(ctx, servers[i%len(servers)].addr); err != nil {
+			return 0, err
 		}
 	}
-	if len(errs) == 0 && (s.perSecond <= 0 || math.IsInf(s.perSecond, 0)) {
-		errs = append(errs, errors.New("redis-benchmark: no request was answered"))
+	s := sender{load: l, want: want, began: time.Now()}
+	var wg sync.WaitGroup
+	for i, conn := range conns {
+		wg.Go(func() {
+			if err := s.send(ctx, conn, i); err != nil {
+				fail(err)
+			}
+		})
 	}
-	return s, errors.Join(errs...)
+	wg.Wait()
+	return int(s.answered.Load()), context.Cause(ctx)
+}
+
+// sender holds what the connections of a running load share.
+type sender struct {
+	load
+	want              []string
+	began             time.Time
+	claimed, answered atomic.Int64 // numbers of requests
+}
+
+// send sends pipelines on one connection until the load ends.
+func (s *sender) send(ctx context.Context, conn net.Conn, number int) error {
+	replies := bufio.NewReaderSize(conn, 16<<10)
+	var batch []byte
+	for {
+		n, err := s.claim(ctx)
+		if n <= 0 || err != nil {
+			return err
+		}
+		batch = batch[:0]
+		for range n {
+			batch = s.source(batch, number)
+		}
+		if _, err := conn.Write(batch); err != nil {
+			return err
+		}
+		for range n {
+			if err := expectReply(replies, s.want); err != nil {
+				return err
+			}
+		}
+		s.answered.Add(int64(n))
+	}
+}
+
+// claim waits until the next pipeline is due and returns its length, which is at most 0 if the load
+// has ended.
+func (s *sender) claim(ctx context.Context) (int, error) {
+	if s.requests == 0 {
+		if time.Since(s.began) >= s.duration {
+			return 0, nil
+		}
+		return s.pipeline, nil
+	}
+	first := int(s.claimed.Add(int64(s.pipeline))) - s.pipeline
+	n := min(s.pipeline, s.requests-first)
+	if n <= 0 || s.rate == 0 {
+		return n, nil
+	}
+	due := s.began.Add(time.Duration(first) * time.Second / time.Duration(s.rate))
+	return n, wait(ctx, time.Until(due))
+}
+
+// expectReply reads one reply, whose lines must begin with the strings in want. Otherwise an error
+// or a denial, which costs the server less, could pass as a decision.
+func expectReply(r *bufio.Reader, want []string) error {
+	for i, prefix := range want {
+		line, err := r.ReadSlice('\n')
+		if err != nil {
+			return err
+		}
+		if len(line) < len(prefix) || string(line[:len(prefix)]) != prefix {
+			return fmt.Errorf("a request failed or was denied (too few keys cause denials): line %d of its reply is %q, want %q", i+1, line, prefix)
+		}
+	}
+	return nil
+}
+
+// wait sleeps for d, or returns an error if ctx ends first.
+func wait(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
 }

@@ -1,64 +1,96 @@
 package main
 
 import (
+	"bufio"
+	"context"
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
-func TestParseSpeed(t *testing.T) {
-	const names = `"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms"` + "\n"
-	const run = `"INCR key:__rand_int__","853244.06","0.053","0.001","0.047","0.103","0.391","1.135"` + "\n"
-	want := speed{perSecond: 853244.06, p50: 0.047, p95: 0.103, p99: 0.391, max: 1.135}
-	for _, tt := range []struct {
-		name, out string
-		want      speed
-		bad       string
-	}{
-		{name: "plain", out: names + run, want: want},
-		{name: "after a warning", out: "WARNING: Could not fetch server CONFIG\n" + names + run, want: want},
-		{name: "quotes in the command", out: names + strings.Replace(run, "key:", `"key":`, 1), want: want},
-		{
-			name: "columns in another order", out: "\"test\",\"max_latency_ms\",\"rps\",\"p99_latency_ms\",\"p95_latency_ms\",\"p50_latency_ms\"\n" +
-				`"PING","1.135","853244.06","0.391","0.103","0.047"` + "\n", want: want,
-		},
-		{name: "nothing", bad: "no CSV"},
-		{name: "no run", out: names, bad: "want a line"},
-		{name: "two runs", out: names + run + run, bad: "want a line"},
-		{name: "cut off", out: names + "\"PING\",\"1.0\"\n", bad: "want a line"},
-		{name: "no number", out: names + strings.Replace(run, "0.391", "x", 1), bad: "p99_latency_ms"},
-		{name: "a column less", out: strings.Replace(names, "rps", "other", 1) + run, bad: "no column rps"},
-		{name: "no requests", out: names + strings.Replace(run, "853244.06", "0.00", 1), bad: "no request"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			got, err := parseSpeed(tt.out)
-			if tt.bad == "" {
-				if got != tt.want || err != nil {
-					t.Errorf("got %+v, %v", got, err)
-				}
-				return
-			}
-			if err == nil || !strings.Contains(err.Error(), tt.bad) {
-				t.Errorf("got %+v, %v, want an error with %q", got, err, tt.bad)
-			}
-		})
+func TestDistinctKeysAreSentOnce(t *testing.T) {
+	const n = 3001 // the last pipeline is incomplete
+	got, want := map[string]int{}, map[string]int{}
+	p := serve(t, func(words []string) string {
+		got[strings.Join(words, " ")]++
+		return ":1\r\n"
+	})
+	l := load{source: distinctKeys([]string{"INCRBY", anyKey, "1"}), pipeline: 16, requests: n}
+	if sent, err := l.run(t.Context(), []*process{p}, []string{":"}); sent != n || err != nil {
+		t.Fatalf("got %d, %v", sent, err)
+	}
+	for i := range n {
+		want[fmt.Sprintf("INCRBY key:%012d 1", i)] = 1
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
 	}
 }
 
-func TestWholeBatches(t *testing.T) {
+func TestRandomKeysCoverAllKeys(t *testing.T) {
+	next, seen := randomKeys([]string{anyKey}, 100), map[string]bool{}
+	for range 10_000 {
+		seen[string(next(nil, 0))] = true
+	}
+	if len(seen) != 100 {
+		t.Errorf("got %d of 100 keys", len(seen))
+	}
+}
+
+func TestOnlyAllowedRequestsCount(t *testing.T) {
 	for _, tt := range []struct {
-		requests float64
-		depth    int
-		want     int
+		row   row
+		reply string
+		ok    bool
 	}{
-		{0, 1, 50},
-		{50, 1, 50},
-		{51, 1, 100},
-		{1, 64, 3200},
-		{2_000_000, 16, 2_000_000},
-		{2_000_001, 16, 2_000_800},
+		{allow("60"), "*5 :1 :100 :99 :0 :600", true},
+		{allow("60"), "*5 :0 :100 :0 :600 :60000", false},
+		{allow("60"), "-LOADING", false},
+		{increx("60"), "*2 :100 :1", true},
+		{increx("60"), "*2 :100 :0", false},
+		{incr(redis), "-ERR", false},
 	} {
-		if got := wholeBatches(tt.requests, tt.depth); got != tt.want {
-			t.Errorf("%v at %d: got %d, want %d", tt.requests, tt.depth, got, tt.want)
+		p := serve(t, func([]string) string { return strings.ReplaceAll(tt.reply+" ", " ", "\r\n") })
+		l := load{source: distinctKeys(tt.row.command), pipeline: 4, requests: 20}
+		if _, err := l.run(t.Context(), []*process{p}, tt.row.want); (err == nil) != tt.ok {
+			t.Errorf("%s, reply %s: got %v", tt.row.name(), tt.reply, err)
+		}
+	}
+}
+
+func TestLoadStopsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	p := serve(t, func([]string) string {
+		cancel()
+		return ""
+	})
+	l := load{source: distinctKeys([]string{"INCR", anyKey}), pipeline: 1, requests: 10}
+	if _, err := l.run(ctx, []*process{p}, []string{":"}); err == nil {
+		t.Error("the load succeeded although it was canceled")
+	}
+}
+
+func TestPairsEndTheirReservations(t *testing.T) {
+	const pipeline = 3
+	next := pairs([]string{"RL.ALLOW", anyKey}, pipeline, 1000)
+	var sent []string
+	for range 4 * pipeline {
+		next(nil, 0) // another connection must not disturb this one
+		request, err := readReply(bufio.NewReader(strings.NewReader(string(next(nil, 1)))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text string
+		for _, word := range request.elems {
+			text += word.text + " "
+		}
+		sent = append(sent, text)
+	}
+	for _, i := range []int{0, 1, 2, 6, 7, 8} {
+		if want := strings.Replace(sent[i], "COST 3", "COST 1", 1) + "END "; sent[i+pipeline] != want {
+			t.Errorf("%q is followed by %q", sent[i], sent[i+pipeline])
 		}
 	}
 }

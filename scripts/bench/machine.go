@@ -1,46 +1,25 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"runtime"
 	"strings"
 )
 
-// machine describes the hardware and software on which a benchmark runs.
-type machine struct {
-	CPU    string
-	Cores  int
-	Kernel string
-	Go     string
-	Redis  string
-	Load   string // one-minute load average before the run
-}
-
-func thisMachine(ctx context.Context) (machine, error) {
-	m := machine{Cores: runtime.NumCPU(), Go: strings.TrimPrefix(runtime.Version(), "go")}
-	info, err := os.ReadFile("/proc/cpuinfo")
-	if err != nil {
-		return m, err
+// describeMachine returns the hardware, the current load average and the versions of Linux and Go.
+func describeMachine() (string, error) {
+	var texts [3]string
+	for i, name := range []string{"cpuinfo", "loadavg", "sys/kernel/osrelease"} {
+		text, err := os.ReadFile("/proc/" + name)
+		if err != nil {
+			return "", fmt.Errorf("the benchmark needs Linux: %w", err)
+		}
+		texts[i] = strings.TrimSpace(string(text))
 	}
-	m.CPU = parseCPU(string(info))
-	kernel, err := os.ReadFile("/proc/sys/kernel/osrelease")
-	if err != nil {
-		return m, err
-	}
-	m.Kernel = strings.TrimSpace(string(kernel))
-	load, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return m, err
-	}
-	m.Load, _, _ = strings.Cut(string(load), " ")
-	version, err := output(ctx, "", "redis-server", "--version")
-	if err != nil {
-		return m, err
-	}
-	m.Redis, err = parseRedisVersion(version)
-	return m, err
+	load, _, _ := strings.Cut(texts[1], " ")
+	return fmt.Sprintf("%s, %d cores, load average %s.\nLinux %s, Go %s",
+		parseCPU(texts[0]), runtime.NumCPU(), load, texts[2], strings.TrimPrefix(runtime.Version(), "go")), nil
 }
 
 // parseCPU returns the first model name in /proc/cpuinfo, or the architecture if there is none.
@@ -52,14 +31,4 @@ func parseCPU(info string) string {
 		}
 	}
 	return runtime.GOARCH + " processor"
-}
-
-// parseRedisVersion extracts the version from text such as "Redis server v=7.0.15 sha=...".
-func parseRedisVersion(text string) (string, error) {
-	for _, word := range strings.Fields(text) {
-		if version, found := strings.CutPrefix(word, "v="); found {
-			return version, nil
-		}
-	}
-	return "", fmt.Errorf("unexpected output of redis-server --version: %q", text)
 }

@@ -1,17 +1,8 @@
-// Command bench measures rlserver on one machine and updates a marked region of docs/benchmarks.md.
-// It needs Linux, redis-server and redis-benchmark.
+// Command bench measures rlserver on one Linux machine and updates docs/benchmarks.md.
 //
-//	go run ./scripts/bench [flags]            comparison with Redis (make bench)
-//	go run ./scripts/bench policies [flags]   policy changes and RL.CHECK
-//	go run ./scripts/bench cluster [flags]    forwarding between nodes
-//	go run ./scripts/bench disk [flags]       persistence
-//	go run ./scripts/bench replica [flags]    replication
-//	go run ./scripts/bench loads [flags]      other key distributions, connections and denials
-//	go run ./scripts/bench settle [flags]     requests with ID and END
-//	go run ./scripts/bench proxies [flags]    Envoy's gRPC calls, the JSON API and forward-auth
+//	go run ./scripts/bench [suite...] [flags]
 //
-// The page gets a summary; --out writes the full report elsewhere. --quick is a smoke test whose
-// numbers are meaningless. -h lists all flags.
+// Each suite has a marked region in that page. -h lists the suites and the flags.
 package main
 
 import (
@@ -20,11 +11,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/signal"
-	"slices"
-	"strings"
+	"runtime"
 	"syscall"
 )
 
@@ -38,32 +27,36 @@ func main() {
 	}
 }
 
-// suite runs a group of benchmarks and returns the Markdown for its part of docs/benchmarks.md.
-type suite func(*bench, context.Context) (text string, err error)
+// suite is a group of measurements with its own region in docs/benchmarks.md.
+type suite struct {
+	name, about string
+	standard    bool  // runs if the command line names no suite
+	keys        int   // default of --keys
+	threads     int   // threads that send the load; 0 for one per core
+	rows        []row // before --rows and --baseline are applied
+	measure     func(*bench, context.Context, []row) (markdown string, err error)
+}
 
-// suites returns the suites that the first command-line argument can select.
-func suites() map[string]suite {
-	return map[string]suite{
-		"policies": (*bench).policies,
-		"cluster":  (*bench).nodes,
-		"disk":     (*bench).disk,
-		"replica":  (*bench).replica,
-		"loads":    (*bench).loads,
-		"proxies":  (*bench).proxies,
-		"settle":   (*bench).settle,
+// suites returns all suites. RESP load comes from one thread, as with redis-benchmark, so that the
+// server keeps a core on a machine with two.
+func suites() []suite {
+	const million = 1_000_000
+	newRows := []row{increx("86400"), allow("86400")}
+	return []suite{
+		{"existing", "decisions for existing keys, beside Redis and Valkey", true, million, 1, existingRows(), (*bench).existing},
+		{"new", "CPU time and memory for new keys", true, 2 * million, 1, newRows, (*bench).newKeys},
+		{"steady", "new keys arrive while old ones are deleted", true, 0, 1, steadyRows(), (*bench).steady},
+		{"cluster", "three nodes, with and without forwarding", true, million, 1, []row{allow("86400")}, (*bench).cluster},
+		{"large", "like new, with ten million keys", false, 10 * million, 1, newRows, (*bench).newKeys},
+		{"disk", "the --sync modes, and a restart after a crash", false, million, 1, diskRows(), (*bench).disk},
+		{"settle", "reservations and their settlements", false, million, 1, settleRows(), (*bench).settle},
+		{"proxies", "Envoy's gRPC calls, the JSON API and forward-auth", false, million, 0, nil, (*bench).proxies},
 	}
 }
 
-// run runs the suite that args selects, until it finishes or ctx ends. It stops all servers before
+// run runs the suites that args selects, until they finish or ctx ends. It stops all servers before
 // it returns.
 func run(ctx context.Context, args []string, stdout, progress io.Writer) (err error) {
-	region, measure := "bench", suite((*bench).requests)
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		region, measure, args = args[0], suites()[args[0]], args[1:]
-		if measure == nil {
-			return fmt.Errorf("unknown suite %q; choose one of %s", region, strings.Join(slices.Sorted(maps.Keys(suites())), ", "))
-		}
-	}
 	o, err := parseOptions(args, progress)
 	if errors.Is(err, flag.ErrHelp) {
 		return nil
@@ -71,16 +64,11 @@ func run(ctx context.Context, args []string, stdout, progress io.Writer) (err er
 	if err != nil {
 		return err
 	}
-	root, err := moduleRoot(ctx)
-	if err != nil {
+	b := bench{options: o, progress: progress}
+	if b.root, err = moduleRoot(ctx); err != nil {
 		return err
 	}
-	out, err := o.page(root, region)
-	if err != nil {
-		return err
-	}
-	b := bench{options: o, root: root, progress: progress}
-	if b.machine, err = thisMachine(ctx); err != nil {
+	if b.machine, err = describeMachine(); err != nil {
 		return err
 	}
 	if b.dir, err = os.MkdirTemp("", "rlserver-bench-"); err != nil {
@@ -90,9 +78,51 @@ func run(ctx context.Context, args []string, stdout, progress io.Writer) (err er
 		b.stopAll()
 		err = errors.Join(err, os.RemoveAll(b.dir))
 	}()
-	text, err := measure(&b, ctx)
-	if text == "" {
+	if err := b.prepare(ctx); err != nil {
 		return err
 	}
-	return errors.Join(err, out.write(text, stdout)) // keep the results even if writing --raw failed
+	for _, s := range o.suites {
+		text, failure := b.runSuite(ctx, s)
+		if failure == nil {
+			failure = o.page(b.root, s.name).write(text, stdout)
+		}
+		if failure != nil { // the other suites are still worth their time
+			err = errors.Join(err, fmt.Errorf("%s: %w", s.name, failure))
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// prepare checks the page and finds all programs, so that a mistake shows before minutes of
+// measuring.
+func (b *bench) prepare(ctx context.Context) error {
+	for _, s := range b.suites {
+		if _, err := b.page(b.root, s.name).read(); err != nil {
+			return err
+		}
+		rows := b.selectRows(s.rows)
+		if len(rows) == 0 && len(s.rows) > 0 {
+			return fmt.Errorf("--rows %q matches no row of the suite %s", b.only, s.name)
+		}
+		for _, r := range rows {
+			if err := b.find(ctx, r.software); err != nil {
+				return err
+			}
+		}
+	}
+	return b.build(ctx)
+}
+
+// runSuite returns the Markdown for the region of s.
+func (b *bench) runSuite(ctx context.Context, s suite) (string, error) {
+	defer b.stopAll()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.threads))
+	b.logf("suite %s", s.name)
+	b.keys = b.keysFor(s)
+	rows := b.selectRows(s.rows)
+	text, err := s.measure(b, ctx, rows)
+	return b.header(s.name, rows) + text + "\n", err
 }

@@ -2,17 +2,42 @@ package main
 
 import (
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestUnknownSuite(t *testing.T) {
-	err := run(t.Context(), []string{"polices", "--quick"}, io.Discard, io.Discard)
-	if err == nil || !strings.Contains(err.Error(), `"polices"`) || !strings.Contains(err.Error(), "cluster, disk, loads, policies, proxies, replica") {
-		t.Errorf("got %v", err)
+func TestEverySuiteHasARegion(t *testing.T) {
+	for _, s := range suites() {
+		if _, err := new(options).page("../..", s.name).read(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestUnsuitableRedisIsRefused(t *testing.T) {
+	servertest.Need(t, "redis-server", "--version")
+	for script, want := range map[string]string{
+		"echo Valkey server v=9.1.0": "is not Redis",
+		// The ACL makes any version of Redis refuse INCREX.
+		`[ "$1" = --version ] && exec echo Redis server v=7.0.0
+		exec redis-server "$@" --user default on nopass '~*' -@all +ping`: "Redis 7.0.0, which has no INCREX",
+	} {
+		path := filepath.Join(t.TempDir(), "redis-server")
+		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		b := bench{dir: t.TempDir(), progress: io.Discard, options: options{programs: map[software]string{redis: path}}}
+		err := b.find(t.Context(), redis)
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "conda-forge redis-server") {
+			t.Errorf("got %v, want %q and how to install Redis", err, want)
+		}
 	}
 }

@@ -3,120 +3,162 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 )
 
-// cellSeconds is the approximate duration of one measurement. It is long enough for a CPU clock
-// with 10 ms ticks, and short enough that consecutive measurements see similar machine load.
-const cellSeconds = 1.5
+const (
+	// turnTime is how long a server gets load in one turn. It is long enough for a CPU clock with
+	// 10 ms ticks, and short enough that the turns of a round see similar noise.
+	turnTime = 1250 * time.Millisecond
+	// tailTime is how long CPU time is still counted after the load. It covers the next write of
+	// rlserver's journal.
+	tailTime = time.Second
+	// usualPipeline is the pipeline length of the suites that measure only one.
+	usualPipeline = 16
+)
 
-// sample is one measurement of one command at one pipeline depth.
+// target is a row with its running servers and its results.
+type target struct {
+	row
+	servers []*process // several for a cluster
+	load    load
+	samples []sample // one per round
+}
+
+// sample is the result of one turn.
 type sample struct {
-	speed
-	cpu float64 // server CPU seconds per million requests; NaN if unknown
+	requests float64
+	seconds  float64 // duration of the load
+	watched  float64 // seconds in which CPU time was counted
+	cpu      float64 // CPU seconds of all servers
+	counted  float64 // growth of the row's counter
+	resident float64 // bytes of memory, in the suites that measure it
+	keys     float64 // keys in the server, in the suites that count them
 }
 
-// measure measures every target at every pipeline depth, once per round. It rotates the order of
-// the targets between rounds to avoid bias.
-func (b *bench) measure(ctx context.Context, targets []*target) (map[cell][]sample, error) {
-	cells := map[cell][]sample{}
-	for round := range b.rounds {
-		for _, depth := range depths {
-			for i := range targets {
-				t := targets[(i+round)%len(targets)]
-				if !b.wants(t.row, depth) {
-					continue
-				}
-				if err := waitIdle(ctx, targets); err != nil {
-					return nil, err
-				}
-				c := cell{t.name, depth}
-				s, err := b.sample(ctx, t, depth)
-				if err != nil {
-					return nil, fmt.Errorf("%v: %w", c, err)
-				}
-				b.logf("round %d of %d  %-45v %9.0f/s  %6.2f CPU s per million", round+1, b.rounds, c, s.perSecond, s.cpu)
-				cells[c] = append(cells[c], s)
-			}
-		}
+func (s sample) perSecond() float64         { return s.requests / s.seconds }
+func (s sample) cpuPerMillion() float64     { return s.cpu * 1e6 / s.requests }
+func (s sample) countedPerRequest() float64 { return s.counted / s.requests }
+
+// each returns a value of each sample.
+func (t *target) each(value func(sample) float64) (xs []float64) {
+	for _, s := range t.samples {
+		xs = append(xs, value(s))
 	}
-	return cells, nil
+	return xs
 }
 
-func (b *bench) sample(ctx context.Context, t *target, depth int) (sample, error) {
-	l := load{addr: t.addr, command: t.command, keys: b.keys, depth: depth}
-	if t.requests[depth] == 0 {
-		l.requests = wholeBatches(b.scale*float64(20_000+4_000*depth), depth)
-		trial, err := l.run(ctx)
+// total returns the sum of all samples, without the sizes.
+func (t *target) total() (sum sample) {
+	for _, s := range t.samples {
+		sum.requests += s.requests
+		sum.watched += s.watched
+		sum.cpu += s.cpu
+		sum.counted += s.counted
+	}
+	return sum
+}
+
+// startRow starts an empty server for r.
+func (b *bench) startRow(ctx context.Context, r row) (*target, error) {
+	p, err := b.start(ctx, r.software, r.flags...)
+	if err == nil && r.setup != nil {
+		_, err = query(ctx, p.addr, r.setup...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", r.name(), err)
+	}
+	return &target{row: r, servers: []*process{p}}, nil
+}
+
+// startFilled starts a server with all keys for each row. Their load requests random keys.
+func (b *bench) startFilled(ctx context.Context, rows []row) (targets []*target, err error) {
+	for _, r := range rows {
+		t, err := b.startRow(ctx, r)
 		if err != nil {
-			return sample{}, err
+			return nil, err
 		}
-		t.requests[depth] = wholeBatches(b.scale*cellSeconds*trial.perSecond, depth)
+		if err := b.fill(ctx, t); err != nil {
+			return nil, err
+		}
+		t.load = b.turn(randomKeys(r.command, b.keys), usualPipeline)
+		targets = append(targets, t)
 	}
-	l.requests = t.requests[depth]
-
-	before, err := t.cpuSeconds()
-	if err != nil {
-		return sample{}, err
-	}
-	s, err := l.run(ctx)
-	if err != nil {
-		return sample{}, err
-	}
-	after, err := t.cpuSeconds()
-	if err != nil {
-		return sample{}, err
-	}
-	return sample{s, (after - before) * 1e6 / float64(l.requests)}, nil
+	return targets, wait(ctx, 2*tailTime) // the first turn must not pay for writing the keys to disk
 }
 
-// wholeBatches rounds requests up to a multiple of connections*depth. Otherwise redis-benchmark
-// would send more requests than it counts.
-func wholeBatches(requests float64, depth int) int {
-	batch := connections * depth
-	return batch * max(1, int(math.Ceil(requests/float64(batch))))
-}
-
-// cpuSeconds returns the server's CPU time so far, or NaN if its process id is unknown.
-func (t *target) cpuSeconds() (float64, error) {
-	if t.pid == 0 {
-		return math.NaN(), nil
+// fill creates each key once.
+func (b *bench) fill(ctx context.Context, t *target) error {
+	b.logf("creating the keys of %s", t.name())
+	l := load{source: distinctKeys(t.command), pipeline: usualPipeline, requests: b.keys}
+	if _, err := l.run(ctx, t.servers, t.want); err != nil {
+		return fmt.Errorf("%s: %w", t.name(), err)
 	}
-	return cpuSeconds(&process{pid: t.pid})
+	return nil
 }
 
-// waitIdle waits for at most 5 s until the servers have finished background work from the previous
-// measurement, such as expiring keys or collecting garbage.
-func waitIdle(ctx context.Context, targets []*target) error {
-	const (
-		interval = 200 * time.Millisecond
-		quiet    = 0.025 // idle threshold: CPU seconds of all servers per interval
-		atMost   = 25
-	)
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	before := math.Inf(-1)
-	for range atMost {
-		var now float64
-		for _, t := range targets {
-			used, err := t.cpuSeconds()
+// turn returns the load for one turn.
+func (b *bench) turn(s source, pipeline int) load {
+	return load{source: s, pipeline: pipeline, duration: time.Duration(b.scaled(int(turnTime)))}
+}
+
+// alternate replaces the samples of the targets with one per round, which take returns. Each round
+// begins with another target, so that none profits from its position.
+func (b *bench) alternate(ctx context.Context, targets []*target, take func(context.Context, *target) (sample, error)) error {
+	for _, t := range targets {
+		t.samples = nil
+	}
+	for round := range b.rounds {
+		for i := range targets {
+			t := targets[(i+round)%len(targets)]
+			s, err := take(ctx, t)
 			if err != nil {
-				return err
+				return fmt.Errorf("%s: %w", t.name(), err)
 			}
-			if !math.IsNaN(used) {
-				now += used
-			}
-		}
-		if now-before <= quiet {
-			return nil
-		}
-		before = now
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+			b.record(t, s)
 		}
 	}
 	return nil
+}
+
+func (b *bench) record(t *target, s sample) {
+	t.samples = append(t.samples, s)
+	b.logf("round %d of %d  %-42s pipeline %2d  %9.0f/s  %6.2f CPU s per million",
+		len(t.samples), b.rounds, t.name(), t.load.pipeline, s.perSecond(), s.cpuPerMillion())
+}
+
+// takeTurn sends the target's load, and counts CPU time until one second (tailTime) after it.
+func takeTurn(ctx context.Context, t *target) (sample, error) { return t.measure(ctx, tailTime) }
+
+// measure sends the target's load, and counts CPU time until tail after it.
+func (t *target) measure(ctx context.Context, tail time.Duration) (s sample, err error) {
+	cpuBefore, countBefore, err := t.readCounters(ctx)
+	if err != nil {
+		return s, err
+	}
+	began := time.Now()
+	requests, err := t.load.run(ctx, t.servers, t.want)
+	if err != nil {
+		return s, err
+	}
+	s.requests, s.seconds = float64(requests), time.Since(began).Seconds()
+	if err := wait(ctx, tail); err != nil {
+		return s, err
+	}
+	cpu, count, err := t.readCounters(ctx)
+	s.cpu, s.counted, s.watched = cpu-cpuBefore, count-countBefore, time.Since(began).Seconds()
+	return s, err
+}
+
+// readCounters returns the CPU seconds and the row's counter, each summed over the servers.
+func (t *target) readCounters(ctx context.Context) (cpu, count float64, err error) {
+	for i := 0; t.counter != "" && i < len(t.servers); i++ {
+		n, err := infoNumber(ctx, t.servers[i].addr, t.counter)
+		if err != nil {
+			return 0, 0, err
+		}
+		count += n
+	}
+	cpu, err = cpuSeconds(t.servers...)
+	return cpu, count, err
 }

@@ -4,64 +4,73 @@ import (
 	"io"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 func TestOptions(t *testing.T) {
-	o, err := parseOptions([]string{
-		"--peer", "a=127.0.0.1:1", "--peer-command", "PING",
-		"--peer", "b=[::1]:2", "--peer-command", "CL.THROTTLE key:__rand_int__ 99 100 60", "--peer-pid", "42",
-		"--date", "2026-01-02", "--cells", "INCR -P 1$",
-	}, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := []peer{
-		{name: "a", addr: "127.0.0.1:1", command: []string{"PING"}},
-		{name: "b", addr: "[::1]:2", command: []string{"CL.THROTTLE", "key:__rand_int__", "99", "100", "60"}, pid: 42},
-	}
-	if diff := cmp.Diff(want, o.peers, cmp.AllowUnexported(peer{})); diff != "" {
-		t.Error(diff)
-	}
-	if o.rounds != 5 || o.scale != 1 || o.out != "" || o.keys != 1_000_000 || o.date != "2026-01-02" {
-		t.Errorf("got %+v", o)
-	}
-	b := bench{options: o}
-	if !b.wants(row{name: incrName}, 1) || b.wants(row{name: incrName}, 16) {
-		t.Error("--cells does not choose by row and pipeline")
-	}
-}
-
-func TestQuick(t *testing.T) {
-	o, err := parseOptions([]string{"--quick"}, io.Discard)
-	if err != nil || o.rounds != 1 || o.scale >= 1 || o.goCount != 1 || o.out != "-" || o.keys >= 1_000_000 {
-		t.Errorf("got %+v, %v", o, err)
-	}
-	o, err = parseOptions([]string{"--quick", "--rounds", "3", "--requests-scale", "0.5", "--go-count", "2", "--out", "x.md"}, io.Discard)
-	if err != nil || o.rounds != 3 || o.scale != 0.5 || o.goCount != 2 || o.out != "x.md" {
-		t.Errorf("--quick overrode explicit flags: %+v, %v", o, err)
+	for _, tt := range []struct {
+		args, suites, out string
+		rounds, keys      int // keys is for the first suite
+	}{
+		{"", "existing new steady cluster", "", 5, 1_000_000},
+		{"--rounds 3 large disk --redis r", "large disk", "", 3, 10_000_000},
+		{"new --keys 5000", "new", "-", 5, 5000},
+		{"new --baseline old", "new", "-", 5, 2_000_000},
+		{"new --quick", "new", "-", 1, 100_000},
+		{"new --quick --rounds 2 --out x.md", "new", "x.md", 2, 100_000},
+	} {
+		o, err := parseOptions(strings.Fields(tt.args), io.Discard)
+		if err != nil {
+			t.Fatalf("%s: %v", tt.args, err)
+		}
+		var names []string
+		for _, s := range o.suites {
+			names = append(names, s.name)
+		}
+		if strings.Join(names, " ") != tt.suites || o.out != tt.out || o.rounds != tt.rounds || o.keysFor(o.suites[0]) != tt.keys {
+			t.Errorf("%s: got %v, output %q, %d rounds, %d keys", tt.args, names, o.out, o.rounds, o.keysFor(o.suites[0]))
+		}
 	}
 }
 
 func TestOptionsRefused(t *testing.T) {
 	for args, want := range map[string]string{
-		"--rounds 0":                    "--rounds",
-		"--go-count 0":                  "--go-count",
-		"--requests-scale 0":            "--requests-scale",
-		"--requests-scale NaN":          "--requests-scale",
-		"--cells (":                     "--cells",
-		"surplus":                       "surplus",
-		"--peer a":                      "name=host:port",
-		"--peer a=b":                    "port",
-		"--peer a=b:1":                  "--peer-command",
-		"--peer-command PING":           "name the peer first",
-		"--peer a=b:1 --peer-pid x":     "peer-pid",
-		"--rounds 0 --requests-scale 0": "--requests-scale", // the second error is reported too
+		"--rounds 0":          "--rounds",
+		"--rows (":            "-rows",
+		"--pipelines 1,x":     "from 1 to 1000",
+		"exsting":             `"exsting"; choose from existing, new`,
+		"--keys 0 --rounds 0": "--rounds", // the second error is reported too
 	} {
 		_, err := parseOptions(strings.Fields(args), io.Discard)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", args, err, want)
 		}
+	}
+}
+
+// The table pairs each row with its reference and its baseline, and the mean shows a costly round
+// that the median hides.
+func TestResults(t *testing.T) {
+	o, err := parseOptions([]string{"--baseline", "old", "--rows", "Redis INCR$|ALLOW"}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cpu := map[software][]float64{redis: {1, 2, 1}, rlserver: {2, 2, 8}, baseline: {4, 4, 4}}
+	var targets []*target
+	for _, r := range o.selectRows(existingRows()) {
+		one := &target{row: r}
+		for _, seconds := range cpu[r.software] {
+			one.samples = append(one.samples, sample{requests: 1e6, seconds: 2, cpu: seconds})
+		}
+		targets = append(targets, one)
+	}
+	const want = `
+| title | requests/s | CPU s per million | mean | × INCR | × baseline |
+| --- | ---: | ---: | ---: | ---: | ---: |
+| Redis INCR | 500,000 | 1.00 | 1.33 | - | - |
+| rlserver RL.ALLOW | 500,000 | 2.00 | 4.00 | 2.00 (1.00 to 8.00) | 0.50 (0.50 to 2.00) |
+| baseline RL.ALLOW | 500,000 | 4.00 | 4.00 | 4.00 (2.00 to 4.00) | - |
+`
+	if got := results("title", targets, over(targets, redis, "INCR"), over(targets, redis, "INCREX")); got != want {
+		t.Errorf("got%swant%s", got, want)
 	}
 }

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 )
@@ -20,19 +18,12 @@ type page struct {
 func (p page) begin() string { return "<!-- " + p.name + ":begin -->" }
 func (p page) end() string   { return "<!-- " + p.name + ":end -->" }
 
-// empty returns the initial text for a file that does not exist yet.
-func (p page) empty() string { return "# Benchmarks\n\n" + p.begin() + "\n" + p.end() + "\n" }
-
-// read returns the file's text, or a new page if the file does not exist. It fails if the region
-// markers are missing or malformed.
+// read returns the file's text. It fails if the region markers are missing or malformed.
 func (p page) read() (string, error) {
 	if p.file == "-" {
-		return p.empty(), nil
+		return "", nil
 	}
 	text, err := os.ReadFile(p.file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return p.empty(), nil
-	}
 	if err != nil {
 		return "", err
 	}

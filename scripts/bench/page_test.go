@@ -9,7 +9,8 @@ import (
 
 func TestReplace(t *testing.T) {
 	p := page{name: "bench"}
-	newPage, begin, end := p.empty(), p.begin(), p.end()
+	begin, end := p.begin(), p.end()
+	newPage := "# Benchmarks\n\n" + begin + "\n" + end + "\n"
 	for _, tt := range []struct {
 		name, text, want string
 		bad              bool
@@ -42,10 +43,7 @@ func TestReplace(t *testing.T) {
 
 func TestPageKeepsConcurrentEdits(t *testing.T) {
 	p := page{filepath.Join(t.TempDir(), "page.md"), "bench"}
-	if text, err := p.read(); text != p.empty() || err != nil {
-		t.Fatalf("got %q, %v", text, err)
-	}
-	if err := os.WriteFile(p.file, []byte(p.empty()+"by hand\n"), 0o600); err != nil {
+	if err := os.WriteFile(p.file, []byte(p.begin()+p.end()+"by hand\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.write("fresh", nil); err != nil {

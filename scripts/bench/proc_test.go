@@ -95,11 +95,4 @@ func TestParseMachine(t *testing.T) {
 	if got := parseCPU("processor\t: 0\n"); !strings.HasSuffix(got, " processor") {
 		t.Errorf("got %q", got)
 	}
-	got, err := parseRedisVersion("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64\n")
-	if got != "7.0.15" || err != nil {
-		t.Errorf("got %q, %v", got, err)
-	}
-	if got, err := parseRedisVersion("something else\n"); err == nil {
-		t.Errorf("got %q", got)
-	}
 }

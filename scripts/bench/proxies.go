@@ -22,9 +22,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-const proxiesText = "`make bench ARGS=proxies` sends the same calls to rlserver and to a grpc-go or net/http server with an empty handler,\n" +
-	"in turns. 50 callers choose from {{.Keys}} clients; they share one gRPC connection, and have an HTTP connection each.\n\n{{.Table}}\n"
-
 // In one round, each of the two servers gets load proxyTurns times for the time proxyTurn. Short turns
 // expose both to the same noise.
 const (
@@ -47,13 +44,13 @@ type caller func(client int) error
 type dialer func(ctx context.Context, s *proxyServer) ([]caller, error)
 
 // proxies compares the CPU time of gRPC and HTTP calls with that of servers that do nothing.
-func (b *bench) proxies(ctx context.Context) (string, error) {
+func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 	servers, err := b.startProxyServers(ctx)
 	if err != nil {
 		return "", err
 	}
 	var lines [][]string
-	for _, row := range []struct {
+	for _, call := range []struct {
 		name string
 		dial dialer
 	}{
@@ -63,21 +60,18 @@ func (b *bench) proxies(ctx context.Context) (string, error) {
 		{"GET /v1/forward-auth, one policy", dialHTTP(forwardAuth)},
 		{"POST /json, one descriptor", dialHTTP(post("/json", `{"domain":"bench","descriptors":[{"entries":[{"key":"user","value":"%d"}]}]}`))},
 	} {
-		if !b.cells.MatchString(row.name) {
+		if !b.only.MatchString(call.name) {
 			continue
 		}
-		cpu, err := b.measureCalls(ctx, servers, row.dial)
+		cpu, err := b.measureCalls(ctx, servers, call.dial)
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", row.name, err)
+			return "", fmt.Errorf("%s: %w", call.name, err)
 		}
 		ratio := ratios(cpu[1], cpu[0])
-		b.logf("%s: %s times the empty server", row.name, spread(ratio))
-		lines = append(lines, []string{row.name, digits3(median(cpu[0])), digits3(median(cpu[1])), digits3(median(ratio))})
+		b.logf("%s: %s times the empty server", call.name, spread(ratio))
+		lines = append(lines, []string{call.name, digits3(median(cpu[0])), digits3(median(cpu[1])), digits3(median(ratio))})
 	}
-	r := b.report()
-	return r.execute(proxiesText, map[string]any{
-		"Table": table([]string{"call", "empty server, CPU s per million", "rlserver", "ratio"}, lines),
-	})
+	return b.keysLine("possible") + "\n" + table([]string{"call", "empty server, CPU s per million", "rlserver", "ratio"}, lines), nil
 }
 
 // startProxyServers starts the empty server, and then rlserver with one policy and one Envoy domain.
@@ -109,7 +103,7 @@ func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer,
 	if err := os.WriteFile(domain, []byte(benchDomain), 0o600); err != nil {
 		return servers, err
 	}
-	_, err = output(ctx, "", b.binary, "envoy", "apply", "--url", "http://"+adminAddr, domain)
+	_, err = output(ctx, "", b.programs[rlserver], "envoy", "apply", "--url", "http://"+adminAddr, domain)
 	return [2]*proxyServer{empty, ours}, err
 }
 
@@ -151,7 +145,7 @@ func (b *bench) measureCalls(ctx context.Context, servers [2]*proxyServer, dial 
 
 // callForOneTurn runs all callers at once with random clients, and returns the number of calls.
 func (b *bench) callForOneTurn(ctx context.Context, callers []caller) (int64, error) {
-	turn, cancel := context.WithTimeout(ctx, time.Duration(b.scale*float64(proxyTurn)))
+	turn, cancel := context.WithTimeout(ctx, time.Duration(b.scaled(int(proxyTurn))))
 	defer cancel()
 	var calls atomic.Int64
 	var wg sync.WaitGroup

@@ -18,19 +18,22 @@ type reply struct {
 	elems []reply // elements of an array
 }
 
-// first returns the reply's value, or the first value if the reply is an array.
-func (r reply) first() string {
-	if len(r.elems) > 0 {
-		return r.elems[0].first()
+// field returns the value for name in an array of name-value pairs, or "" if it is absent.
+func (r reply) field(name string) string {
+	for i := 0; i+1 < len(r.elems); i += 2 {
+		if r.elems[i].text == name {
+			return r.elems[i+1].text
+		}
 	}
-	return r.text
+	return ""
 }
 
 // appendCommand appends args to b as a RESP array of bulk strings.
 func appendCommand(b []byte, args []string) []byte {
-	b = fmt.Appendf(b, "*%d\r\n", len(args))
+	b = append(strconv.AppendInt(append(b, '*'), int64(len(args)), 10), "\r\n"...)
 	for _, arg := range args {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(arg), arg)
+		b = append(strconv.AppendInt(append(b, '$'), int64(len(arg)), 10), "\r\n"...)
+		b = append(append(b, arg...), "\r\n"...)
 	}
 	return b
 }
@@ -119,4 +122,26 @@ func query(ctx context.Context, addr string, args ...string) (reply, error) {
 		return reply{}, err
 	}
 	return readReply(bufio.NewReader(conn))
+}
+
+// infoNumber returns a numeric field of INFO. For a list such as "open=1,closed=2" it returns the
+// sum.
+func infoNumber(ctx context.Context, addr, field string) (sum float64, err error) {
+	info, err := query(ctx, addr, "INFO")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, found := strings.Cut(info.text, "\n"+field+":")
+	if !found {
+		return 0, fmt.Errorf("INFO has no field %s", field)
+	}
+	list, _, _ := strings.Cut(rest, "\r")
+	for item := range strings.SplitSeq(list, ",") {
+		n, err := strconv.ParseFloat(item[strings.IndexByte(item, '=')+1:], 64)
+		if err != nil {
+			return 0, fmt.Errorf("INFO field %s: %w", field, err)
+		}
+		sum += n
+	}
+	return sum, nil
 }

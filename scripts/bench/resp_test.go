@@ -2,14 +2,12 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 func TestReadReply(t *testing.T) {
@@ -42,8 +40,8 @@ func TestReadReply(t *testing.T) {
 			r = bufio.NewReader(strings.NewReader(tt.in))
 		}
 		got, err := readReply(r)
-		if got.first() != tt.first || (err != nil) != tt.bad {
-			t.Errorf("%q: got %q, %v", tt.in, got.first(), err)
+		if first(got) != tt.first || (err != nil) != tt.bad {
+			t.Errorf("%q: got %q, %v", tt.in, first(got), err)
 		}
 		if tt.bad {
 			continue
@@ -61,30 +59,43 @@ func TestAppendCommand(t *testing.T) {
 	}
 }
 
-// serve starts a server that replies with answer(request), one connection at a time, and returns
-// its address.
-func serve(t *testing.T, answer func(request []string) string) string {
+// first returns the reply's value, or the first value if the reply is an array.
+func first(r reply) string {
+	if len(r.elems) > 0 {
+		return first(r.elems[0])
+	}
+	return r.text
+}
+
+// serve starts a server that replies with answer(request). Calls of answer do not overlap.
+func serve(t *testing.T, answer func(request []string) string) *process {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	wg.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			answerAll(conn, answer)
+			wg.Go(func() {
+				answerAll(conn, func(request []string) string {
+					mu.Lock()
+					defer mu.Unlock()
+					return answer(request)
+				})
+			})
 		}
-	}()
+	})
 	t.Cleanup(func() {
 		l.Close()
-		<-done
+		wg.Wait()
 	})
-	return l.Addr().String()
+	return &process{addr: l.Addr().String()}
 }
 
 func answerAll(conn net.Conn, answer func([]string) string) {
@@ -105,40 +116,12 @@ func answerAll(conn net.Conn, answer func([]string) string) {
 	}
 }
 
-func TestFillAsksForEachKeyOnce(t *testing.T) {
-	const n = 3000
-	asked := map[string]int{}
-	addr := serve(t, func(words []string) string {
-		asked[strings.Join(words, " ")]++
-		return "*2\r\n:1\r\n:9\r\n"
-	})
-	if err := fill(t.Context(), addr, []string{"RL.ALLOW", uniform, "100", "60"}, n); err != nil {
-		t.Fatal(err)
-	}
-	want := map[string]int{}
-	for i := range n {
-		want[fmt.Sprintf("RL.ALLOW key:%012d 100 60", i)] = 1
-	}
-	if diff := cmp.Diff(want, asked); diff != "" {
-		t.Error(diff)
-	}
-}
-
-func TestFillStopsAtAnError(t *testing.T) {
-	addr := serve(t, func([]string) string { return "-ERR unknown command\r\n" })
-	err := fill(t.Context(), addr, []string{"RL.ALLOW", uniform}, 100_000)
-	if err == nil || !strings.Contains(err.Error(), "key 1 of 100000") || !strings.Contains(err.Error(), "unknown command") {
-		t.Errorf("got %v", err)
-	}
-}
-
-func TestFillStopsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	addr := serve(t, func([]string) string {
-		cancel()
-		return ""
-	})
-	if err := fill(ctx, addr, []string{"PING"}, 10); err == nil {
-		t.Error("fill succeeded although it was canceled")
+func TestInfoNumber(t *testing.T) {
+	const info = "# Stats\r\nexpired_keys:7\r\nkeys:12\r\nfallbacks:open=1,closed=2\r\nrole:master\r\n"
+	p := serve(t, func([]string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(info), info) })
+	for field, want := range map[string]float64{"keys": 12, "fallbacks": 3, "role": 0, "absent": 0} {
+		if got, err := infoNumber(t.Context(), p.addr, field); got != want || (err != nil) != (want == 0) {
+			t.Errorf("%s: got %v, %v", field, got, err)
+		}
 	}
 }

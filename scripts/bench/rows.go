@@ -4,95 +4,82 @@ import (
 	"crypto/sha1"
 	_ "embed"
 	"encoding/hex"
-	"fmt"
-	"slices"
 	"strings"
 )
 
-// randInt is the placeholder that redis-benchmark replaces with a random twelve-digit number.
-const randInt = "__rand_int__"
-
-// uniform is the pattern for a uniformly random key of 16 bytes.
-const uniform = "key:" + randInt
-
-// depths are the measured pipeline depths: how many requests a connection sends before it waits.
-var depths = [...]int{1, 16, 64}
-
-// Names of the rows that the performance goals compare rlserver with.
-const (
-	incrName = "redis-server INCR"
-	cellName = "redis-cell"
-)
-
-type software int
-
-const (
-	redisServer software = iota
-	rlserver
-	external // a server that the user started and named with --peer
-)
-
-// row is one command to benchmark. Each row gets its own server process, so the keys of one row
-// cannot affect another.
+// row is a server and a request to measure. Each row gets its own server process, so the keys of
+// one row cannot affect another.
 type row struct {
-	name     string
 	software software
-	command  []string
-	setup    [][]string // commands to send once before measuring
-	want     string     // expected first reply value after the keys are created; empty for any
-	memory   bool       // measure bytes per key; requires keys that do not expire
-	hasGoal  bool       // check this row against the performance goals
-	peer     peer       // the external server, for a row from --peer
+	label    string
+	flags    []string // for the server
+	setup    []string // a command to send once after the start
+	command  []string // contains anyKey
+	want     []string // how each line of a reply that allows the request begins
+	counter  string   // an INFO field whose growth each sample records
 }
 
-// keyed reports whether the row's command uses random keys.
-func (r row) keyed() bool {
-	return slices.ContainsFunc(r.command, func(arg string) bool { return strings.Contains(arg, randInt) })
+func (r row) name() string { return string(r.software) + " " + r.label }
+
+// wantDecision matches the reply of RL.ALLOW and gcra.lua if the request is allowed.
+func wantDecision() []string { return []string{"*5\r", ":1\r", ":", ":", ":", ":"} }
+
+// allow returns a row with a limit of 100 in the given number of seconds. With a window of a day,
+// a bucket needs 14 minutes to regain one unit, so no key is deleted during a suite.
+func allow(seconds string) row {
+	return row{software: rlserver, label: "RL.ALLOW", command: []string{"RL.ALLOW", anyKey, "100", seconds}, want: wantDecision()}
 }
 
-// cell identifies a measurement: a row at one pipeline depth.
-type cell struct {
-	row   string
-	depth int
+func check() row {
+	return row{
+		software: rlserver, label: "RL.CHECK", command: []string{"RL.CHECK", anyKey},
+		setup: []string{"RL.POLICY.SET", "all", "LIMIT", "100", "WINDOW", "1d"},
+		want:  []string{"*10\r", ":1\r", ":", ":", ":", ":", "$", "all\r", ":", ":", ":", ":"},
+	}
 }
 
-func (c cell) String() string { return fmt.Sprintf("%s -P %d", c.row, c.depth) }
+func incr(s software) row {
+	return row{software: s, label: "INCR", command: []string{"INCR", anyKey}, want: []string{":"}}
+}
+
+// increx returns a row for the limiter of Redis. Its reply ends with the increment, which is 0 for
+// a denial.
+func increx(seconds string) row {
+	return row{
+		software: redis, label: "INCREX", want: []string{"*2\r", ":", ":1\r"},
+		command: []string{"INCREX", anyKey, "BYINT", "1", "UBOUND", "100", "EX", seconds},
+	}
+}
 
 //go:embed gcra.lua
 var gcra string
 
-// rows returns the commands of the comparison with Redis, in table order.
-func rows(peers []peer) []row {
-	load := [][]string{{"SCRIPT", "LOAD", gcra}}
+func lua() row {
 	sum := sha1.Sum([]byte(gcra)) // EVALSHA identifies a script by its SHA-1
-	call := []string{"EVALSHA", hex.EncodeToString(sum[:]), "1", uniform}
-	all := []row{
-		{name: "redis-server PING", software: redisServer, command: []string{"PING"}},
-		{name: incrName, software: redisServer, command: []string{"INCR", uniform}, memory: true},
-		{
-			name: "redis-server Lua GCRA, 100 per minute", software: redisServer, setup: load,
-			command: append(slices.Clone(call), "100", "60000"), want: "1",
-		},
-		{
-			name: "redis-server Lua GCRA, 100 per day", software: redisServer, setup: load,
-			command: append(slices.Clone(call), "100", "86400000"), want: "1", memory: true,
-		},
-		{name: "rlserver PING", software: rlserver, command: []string{"PING"}},
-		{
-			name: "rlserver RL.ALLOW, 100 per minute", software: rlserver,
-			command: []string{"RL.ALLOW", uniform, "100", "60"}, want: "1", hasGoal: true,
-		},
-		{
-			name: "rlserver RL.ALLOW, 100 per day", software: rlserver,
-			command: []string{"RL.ALLOW", uniform, "100", "86400"}, want: "1", memory: true, hasGoal: true,
-		},
-		{
-			name: "rlserver RL.ALLOW of one key, denied", software: rlserver,
-			command: []string{"RL.ALLOW", "key:the-only-one", "100", "86400"}, want: "0", hasGoal: true,
-		},
+	return row{
+		software: redis, label: "Lua limiter", setup: []string{"SCRIPT", "LOAD", gcra}, want: wantDecision(),
+		command: []string{"EVALSHA", hex.EncodeToString(sum[:]), "1", anyKey, "100", "86400000"},
 	}
-	for _, p := range peers {
-		all = append(all, row{name: p.name, software: external, command: p.command, peer: p})
+}
+
+// withFlags returns r with server flags that also appear in its name.
+func (r row) withFlags(flags ...string) row {
+	r.flags, r.label = flags, r.label+", "+strings.Join(flags, " ")
+	return r
+}
+
+// selectRows returns the rows that --rows matches. With --baseline, each row of rlserver is
+// followed by a copy for the baseline.
+func (o *options) selectRows(all []row) (rows []row) {
+	for _, r := range all {
+		if !o.only.MatchString(r.name()) {
+			continue
+		}
+		rows = append(rows, r)
+		if r.software == rlserver && o.programs[baseline] != "" {
+			r.software = baseline
+			rows = append(rows, r)
+		}
 	}
-	return all
+	return rows
 }

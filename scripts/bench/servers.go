@@ -5,110 +5,106 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strconv"
+	"strings"
+)
+
+// software is a kind of server. Its value begins the names of its rows.
+type software string
+
+const (
+	rlserver software = "rlserver"
+	baseline software = "baseline" // the rlserver program of --baseline
+	redis    software = "Redis"
+	valkey   software = "Valkey"
 )
 
 // bench holds the settings and the running servers of one program run.
 type bench struct {
 	options
-	machine  machine
-	root     string // root directory of the Go module
-	dir      string // temporary directory for all files of the run
-	binary   string // path of the rlserver binary; empty until it is built
+	machine  string
+	root     string              // root directory of the Go module
+	dir      string              // temporary directory for all files of the run
+	keys     int                 // number of keys in the current suite
+	versions map[software]string // of Redis and Valkey, once they are found
 	running  []*process
 	progress io.Writer
 }
 
 func (b *bench) logf(format string, args ...any) { fmt.Fprintf(b.progress, format+"\n", args...) }
 
-// wants reports whether --cells selects the row at this pipeline depth.
-func (b *bench) wants(r row, depth int) bool {
-	return b.cells.MatchString(cell{r.name, depth}.String())
-}
-
-// target is a command to benchmark together with its running server.
-type target struct {
-	row
-	addr        string
-	pid         int         // the server's process id; 0 if unknown
-	requests    map[int]int // requests per measurement, by pipeline depth
-	bytesPerKey float64     // resident memory per key; NaN if not measured
-}
-
-// requests is the default suite. It compares throughput, CPU time and latency with Redis, and runs
-// the Go benchmarks.
-func (b *bench) requests(ctx context.Context) (string, error) {
-	r := b.report()
-	if err := b.measureRows(ctx, rows(b.peers), &r); err != nil {
-		return "", err
-	}
-	if !b.skipGo {
-		var err error
-		if r.goBenches, r.goRaw, err = b.goBenches(ctx); err != nil {
-			return "", err
-		}
-	}
-	text, err := r.render()
-	return text, errors.Join(err, r.writeRaw())
-}
-
-// measureRows starts a server for each selected row, stores the results in r and stops the servers.
-func (b *bench) measureRows(ctx context.Context, rows []row, r *report) error {
-	defer b.stopAll()
-	targets, err := b.targets(ctx, rows)
-	if err != nil {
-		return err
-	}
-	for _, t := range targets {
-		if err := b.prepare(ctx, t); err != nil {
-			return fmt.Errorf("%s: %w", t.name, err)
-		}
-	}
-	r.rows = targets
-	if r.cells, err = b.measure(ctx, targets); err != nil {
-		return err
-	}
-	r.paced, err = b.paces(ctx, targets, r.cells)
+// build compiles rlserver.
+func (b *bench) build(ctx context.Context) error {
+	b.logf("building rlserver")
+	b.programs[rlserver] = filepath.Join(b.dir, "rlserver")
+	_, err := output(ctx, b.root, "go", "build", "-o", b.programs[rlserver], "./cmd/rlserver")
 	return err
 }
 
-// targets starts a server for each row that --cells selects, except for external peers.
-func (b *bench) targets(ctx context.Context, rows []row) (targets []*target, err error) {
-	for _, r := range rows {
-		t := &target{row: r, addr: r.peer.addr, pid: r.peer.pid, requests: map[int]int{}, bytesPerKey: math.NaN()}
-		if !slices.ContainsFunc(depths[:], func(depth int) bool { return b.wants(r, depth) }) {
-			continue
-		}
-		if r.software != external {
-			p, err := b.start(ctx, r.software)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", r.name, err)
-			}
-			t.addr, t.pid = p.addr, p.pid
-		}
-		targets = append(targets, t)
+// find locates the program of s and checks that it is suitable.
+func (b *bench) find(ctx context.Context, s software) error {
+	if s == rlserver || b.versions[s] != "" {
+		return nil
 	}
-	if len(targets) == 0 {
-		return nil, errors.New("--cells matches no measurement")
+	path, err := exec.LookPath(b.programs[s])
+	if err == nil {
+		b.programs[s], err = filepath.Abs(path) // servers run in their own directories
 	}
-	return targets, nil
+	if s == baseline {
+		return err
+	}
+	if err == nil {
+		err = b.checkPeer(ctx, s)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nThe benchmark needs Redis 8.8 or later, and Valkey. conda-forge has both; install this one with\n"+
+			"    micromamba create -p DIR -c conda-forge %[2]s-server\n"+
+			"and pass --%[2]s DIR/bin/%[2]s-server, or leave out its rows with --rows", err, strings.ToLower(string(s)))
+	}
+	return nil
 }
 
-// start starts rlserver with its defaults, or redis-server without persistence. flags override
-// these settings. The server runs until stop or stopAll is called.
-func (b *bench) start(ctx context.Context, by software, flags ...string) (*process, error) {
-	name := "redis-server"
-	if by == rlserver {
-		if err := b.build(ctx); err != nil {
-			return nil, err
-		}
-		name = b.binary
+// checkPeer records the version of Redis or Valkey. It checks the product's name too, because
+// Valkey installs a link named redis-server.
+func (b *bench) checkPeer(ctx context.Context, s software) error {
+	text, err := output(ctx, "", b.programs[s], "--version")
+	if err != nil {
+		return err
 	}
-	p, err := start(ctx, b.dir, name, func(home, host, port string) []string {
-		if by == rlserver {
+	match := regexp.MustCompile(`^` + string(s) + ` server v=(\S+)`).FindStringSubmatch(text)
+	if match == nil {
+		return fmt.Errorf("%s is not %s: its version is %q", b.programs[s], s, strings.TrimSpace(text))
+	}
+	if s == redis {
+		p, err := b.start(ctx, redis)
+		if err != nil {
+			return err
+		}
+		defer p.stop()
+		if _, err = query(ctx, p.addr, "INCREX", "key"); errors.Is(err, errReply) {
+			return fmt.Errorf("%s is Redis %s, which has no INCREX", b.programs[s], match[1])
+		} else if err != nil {
+			return err
+		}
+	}
+	if b.versions == nil {
+		b.versions = map[software]string{}
+	}
+	b.versions[s] = match[1]
+	return nil
+}
+
+// start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override
+// these settings. The server runs until stop or stopAll is called.
+func (b *bench) start(ctx context.Context, s software, flags ...string) (*process, error) {
+	if s == rlserver {
+		flags = slices.Concat(flags, b.flags)
+	}
+	p, err := start(ctx, b.dir, b.programs[s], func(home, host, port string) []string {
+		if s == rlserver || s == baseline {
 			return append([]string{"--addr", host + ":" + port, "--dir", filepath.Join(home, "data")}, flags...)
 		}
 		return append([]string{"--bind", host, "--port", port, "--save", "", "--appendonly", "no"}, flags...)
@@ -126,75 +122,4 @@ func (b *bench) stopAll() {
 		p.stop()
 	}
 	b.running = nil
-}
-
-// build compiles rlserver on the first call, so that all measurements use the same binary.
-func (b *bench) build(ctx context.Context) error {
-	if b.binary != "" {
-		return nil
-	}
-	b.logf("building rlserver")
-	binary := filepath.Join(b.dir, "rlserver")
-	if _, err := output(ctx, b.root, "go", "build", "-o", binary, "./cmd/rlserver"); err != nil {
-		return err
-	}
-	b.binary = binary
-	return nil
-}
-
-// prepare creates all keys of the target, or exhausts its single key. It fails if a test request is
-// then not allowed or denied as the row expects.
-func (b *bench) prepare(ctx context.Context, t *target) error {
-	for _, command := range t.setup {
-		if _, err := query(ctx, t.addr, command...); err != nil {
-			return err
-		}
-	}
-	b.logf("preparing %s", t.name)
-	switch {
-	case t.memory:
-		if err := b.measureMemory(ctx, t); err != nil {
-			return err
-		}
-	case t.keyed():
-		if err := fill(ctx, t.addr, t.command, b.keys); err != nil {
-			return err
-		}
-	default:
-		if err := fill(ctx, t.addr, t.command, 1000); err != nil {
-			return err
-		}
-	}
-	answer, err := query(ctx, t.addr, withKey(nil, t.command, 0)...)
-	if err != nil {
-		return err
-	}
-	if t.want != "" && answer.first() != t.want {
-		return fmt.Errorf("the answer begins with %q, want %q", answer.first(), t.want)
-	}
-	return nil
-}
-
-// measureMemory creates all keys and records the growth of resident memory per key.
-func (b *bench) measureMemory(ctx context.Context, t *target) error {
-	before, err := residentBytes(t.pid)
-	if err != nil {
-		return err
-	}
-	if err := fill(ctx, t.addr, t.command, b.keys); err != nil {
-		return err
-	}
-	after, err := residentBytes(t.pid)
-	if err != nil {
-		return err
-	}
-	count, err := query(ctx, t.addr, "DBSIZE")
-	if err != nil {
-		return err
-	}
-	if count.text != strconv.Itoa(b.keys) {
-		return fmt.Errorf("%s keys after filling in %d", count.text, b.keys)
-	}
-	t.bytesPerKey = float64(after-before) / float64(b.keys)
-	return nil
 }
