@@ -66,7 +66,7 @@ func (c *Config) flags() *flag.FlagSet {
 
 	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` for buckets, including sliding logs; beyond this, the "+
 		"buckets whose loss matters least are evicted")
-	fs.Var((*Bool)(&c.HugePages), "huge-pages", "use 2 MB memory pages on Linux; saves up to a third of the CPU "+
+	fs.Var((*Bool)(&c.HugePages), "huge-pages", "use 2 MB memory pages on Linux; can save CPU time "+
 		"with many keys, but raises tail latency on some virtual machines")
 	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "idle `time` after which a bucket with all units available is deleted")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
