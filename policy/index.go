@@ -31,6 +31,13 @@ type shapeCount struct {
 	shape
 	salt     uint64 // initial hash value, so that different shapes get different index keys
 	policies int
+	// only is the shape's single group if the shape has no fields, which saves a search of the index.
+	only *group
+}
+
+// hasFields reports whether the index key depends on the request.
+func (s *shape) hasFields() bool {
+	return s.client || s.tier || s.endpoint != anyEndpoint || s.attr != ""
 }
 
 func (s *shape) compare(o *shape) int {
@@ -143,14 +150,39 @@ type lookup struct {
 	client, tier uint64 // hashes of the request's client and tier
 }
 
-func (v *View) newLookup(req *Request) lookup {
-	p := lookup{Request: req, seed: v.seed}
-	p.method, p.path = splitEndpoint(req.Endpoint)
-	p.client = maphash.Bytes(v.seed, req.Client)
-	if len(req.Tier) > 0 {
+func (v *View) newLookup(req *Request) (p lookup) {
+	p.init(v, req)
+	return p
+}
+
+// init computes only those values that a policy of v needs.
+func (p *lookup) init(v *View, req *Request) {
+	p.Request, p.seed = req, v.seed
+	if v.uses.endpoint {
+		p.method, p.path = splitEndpoint(req.Endpoint)
+	}
+	if v.uses.client {
+		p.client = maphash.Bytes(v.seed, req.Client)
+	}
+	if v.uses.tier && len(req.Tier) > 0 {
 		p.tier = maphash.Bytes(v.seed, req.Tier)
 	}
-	return p
+}
+
+// usedFields records which request fields at least one policy has a condition for.
+type usedFields struct{ client, tier, endpoint bool }
+
+// summarizeShapes updates v.uses and the groups that v.shapes cache, after a change of the index.
+// v.shapes must not be shared with another view.
+func (v *View) summarizeShapes() {
+	v.uses = usedFields{}
+	for i := range v.shapes {
+		s := &v.shapes[i]
+		v.uses = usedFields{v.uses.client || s.client, v.uses.tier || s.tier, v.uses.endpoint || s.endpoint != anyEndpoint}
+		if !s.hasFields() {
+			s.only, _ = v.index.Get(s.salt)
+		}
+	}
 }
 
 // indexKey returns the index key of the policies of shape s that may match the request. It returns

@@ -20,6 +20,7 @@ type View struct {
 	shapes   []shapeCount               // combinations of indexed fields in use, sorted by scope
 	byClient *btree.BTreeG[*Rule]       // all rules in the order of lessByClient
 	byExpiry *btree.BTreeG[*Rule]       // the temporary rules in the order of lessByExpiry
+	uses     usedFields
 	seed     maphash.Seed
 	newest   uint64
 }
@@ -133,7 +134,7 @@ func (v *View) copy() *View {
 		}
 	}
 	return &View{
-		names: v.names.Copy(), index: v.index.Copy(), shapes: v.shapes, seed: v.seed, newest: v.newest,
+		names: v.names.Copy(), index: v.index.Copy(), shapes: v.shapes, uses: v.uses, seed: v.seed, newest: v.newest,
 		byClient: v.byClient.Copy(), byExpiry: v.byExpiry.Copy(),
 	}
 }
@@ -154,6 +155,7 @@ func (v *View) add(r *Rule) {
 	key := v.shapes[i].indexKey(v.seed, r)
 	g, _ := v.index.Get(key)
 	v.index.Set(key, g.with(r))
+	v.summarizeShapes()
 }
 
 // remove deletes r from all indexes except names.
@@ -175,6 +177,7 @@ func (v *View) remove(r *Rule) {
 	if v.shapes[i].policies--; v.shapes[i].policies == 0 {
 		v.shapes = slices.Delete(v.shapes, i, i+1)
 	}
+	v.summarizeShapes()
 }
 
 func (v *View) findShape(s *shape) (int, bool) {
@@ -199,14 +202,21 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	if len(v.shapes) == 0 {
 		return picks
 	}
-	p := v.newLookup(req)
+	var p lookup
+	p.init(v, req) // newLookup would copy the struct
 	var pick Pick
 	for i := range v.shapes {
 		s := &v.shapes[i]
-		if key, ok := p.indexKey(s); ok {
-			if g, ok := v.index.Get(key); ok {
-				pick.Rule = p.best(pick.Rule, g.rules[Enforce], s.scope)
-				pick.Shadow = p.best(pick.Shadow, g.rules[Shadow], s.scope)
+		g := s.only
+		if g == nil {
+			if key, ok := p.indexKey(s); ok {
+				g, _ = v.index.Get(key)
+			}
+		}
+		if g != nil {
+			pick.Rule = p.best(pick.Rule, g.rules[Enforce], s.scope)
+			if shadows := g.rules[Shadow]; len(shadows) > 0 {
+				pick.Shadow = p.best(pick.Shadow, shadows, s.scope)
 			}
 		}
 		if i+1 < len(v.shapes) && v.shapes[i+1].scope == s.scope {
