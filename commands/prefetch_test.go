@@ -49,3 +49,27 @@ func TestPrefetchDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations per pipeline, want 0", n)
 	}
 }
+
+// A check reuses a prefetched bucket only if it is that of its own client and policy.
+func TestPrefetchMisses(t *testing.T) {
+	w := newTestNode(t)
+	w.mustSet(t, "RL.POLICY.SET all LIMIT 9 WINDOW 1h", "RL.POLICY.SET vip LIMIT 5 WINDOW 1h CLIENT vip")
+	const echo = "*2\r\n$4\r\nECHO\r\n$2\r\nba\r\n" // prefetched as the client "ba", which ends like "a"
+	w.send([]byte(checkPipeline("a")))
+	for _, step := range []struct{ in, want string }{
+		{echo + checkPipeline("a", "ba", "a"), "[1 9 7 ,[1 9 8 ,[1 9 6 "},
+		{checkPipeline("a", "vip", "ba", "a"), "[1 9 5 ,[1 5 4 ,[1 9 7 ,[1 9 4 "},
+		{checkPipeline("ba", "a", "vip"), "[1 9 6 ,[1 9 3 ,[1 5 3 "},
+	} {
+		out, _ := w.send([]byte(step.in))
+		var got []string
+		for line := range strings.Lines(show(t, out)) {
+			if line[0] == '[' {
+				got = append(got, line[:len("[1 9 8 ")])
+			}
+		}
+		if strings.Join(got, ",") != step.want {
+			t.Errorf("got %q, want %q", got, step.want)
+		}
+	}
+}

@@ -26,7 +26,9 @@ type check struct {
 	shadowRules   []*policy.Rule
 	shadowBuckets []BucketRef
 
-	keys []byte // backing array of all bucket keys
+	keys []byte // backing array of the bucket keys, except those in prefetched
+
+	prefetched prefetched
 
 	// Scratch space.
 	picks   []policy.Pick
@@ -114,12 +116,16 @@ func (p *Pipeline) beginCheck(req limit.Request) *check {
 
 // addBucket adds an enforced (not shadow) policy to the check, with the bucket that the policy
 // charges for the request.
-func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) error {
+func (k *check) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) (err error) {
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, BucketRef{})
 	bucket := &k.buckets[len(k.buckets)-1]
 	bucket.Trial = !k.req.Peek
-	err := e.setBucket(bucket, &k.keys, rule, about)
-	if err == nil && (rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency) {
+	if found := k.prefetched.take(rule, about.Client); found != nil {
+		fillBucket(bucket, rule, found.Slot, found.Key)
+	} else if err = e.setBucket(bucket, &k.keys, rule, about); err != nil {
+		return err
+	}
+	if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
 		err = ApplyRule(bucket, rule, about, k.req)
 		k.charges = k.charges || bucket.Request(k.req).Charges()
 	}
@@ -166,9 +172,13 @@ func (e *Engine) setBucket(bucket *BucketRef, keys *[]byte, rule *policy.Rule, a
 	if len(key) > maxBucketKey {
 		return errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
 	}
+	fillBucket(bucket, rule, slot, key)
+	return nil
+}
+
+func fillBucket(bucket *BucketRef, rule *policy.Rule, slot uint16, key []byte) {
 	bucket.Slot, bucket.Key, bucket.Spec, bucket.Strict = slot, key, rule.Spec, rule.Strict()
 	bucket.Penalty = rule.Penalty
-	return nil
 }
 
 // locateBuckets sets k.remoteVersions, and reports whether this node owns all of k.buckets.
@@ -277,30 +287,6 @@ func (k *check) appendCopies(dst, buckets []BucketRef) []BucketRef {
 		bucket.Key = slices.Clip(k.keys[from:])
 	}
 	return dst
-}
-
-// PrefetchClients loads the likely buckets of the next calls of Check into the CPU cache. It
-// assumes that the policies of the last call match again. It skips policies with PER, whose buckets
-// can depend on request attributes other than the client.
-func (p *Pipeline) PrefetchClients(clients [][]byte) {
-	k := p.check
-	if k == nil {
-		return
-	}
-	var about policy.Request
-	for _, rule := range k.rules {
-		if rule.Per != nil {
-			continue
-		}
-		k.buckets, k.keys = resize(k.buckets, len(clients)), k.keys[:0]
-		n := 0
-		for _, about.Client = range clients {
-			if p.e.setBucket(&k.buckets[n], &k.keys, rule, &about) == nil {
-				n++
-			}
-		}
-		p.e.cfg.PolicyBuckets.ExpectPolicies(k.buckets[:n])
-	}
 }
 
 // resize returns s with length n. Reused elements keep their old values.
