@@ -23,6 +23,7 @@ type conn struct {
 	net     net.Conn
 	session *resp.Session
 	wake    chan struct{} // signaled when a waiting command is ready or the connection is killed
+	onReady func()        // wakeUp, bound once to save an allocation
 
 	killed        atomic.Bool
 	handshakeDone atomic.Bool // the TLS handshake, if any, is complete
@@ -35,14 +36,17 @@ type conn struct {
 	timers       timers
 
 	// These fields are used only if an event loop serves the connection.
-	socket   *socket // same value as net; nil if the connection has its own goroutine
-	state    atomic.Uint32
-	loop     *loop  // event loop that the serving goroutine is running, or nil
-	serveSeq uint64 // value of loop.serveSeq when the loop began serving this connection
+	socket     *socket // same value as net; nil if the connection has its own goroutine
+	state      atomic.Uint32
+	suspension atomic.Uint32
+	loop       *loop  // event loop that the serving goroutine is running, or nil
+	serveSeq   uint64 // value of loop.serveSeq when the loop began serving this connection
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
-	return &conn{server: s, net: nc, admission: admission{host: hostOf(nc.RemoteAddr())}, wake: make(chan struct{}, 1)}
+	c := &conn{server: s, net: nc, admission: admission{host: hostOf(nc.RemoteAddr())}, wake: make(chan struct{}, 1)}
+	c.onReady = c.wakeUp
+	return c
 }
 
 // start creates the connection's session.
@@ -170,7 +174,7 @@ func (c *conn) handshake() bool {
 }
 
 // process runs the received commands and sends their replies. It returns the reason to close the
-// connection, or "" to read more.
+// connection, reasonSuspend, or "" to read more.
 func (c *conn) process() Reason {
 	for {
 		now := c.server.cfg.Now()
@@ -178,7 +182,7 @@ func (c *conn) process() Reason {
 		status := c.session.Process(now)
 		if status == resp.StatusWait {
 			// Start the waiting command's work now, so that it runs while earlier replies are sent.
-			c.session.Start(c.wakeUp)
+			c.session.Start(c.onReady)
 		}
 		if reason := c.flush(now); reason != "" {
 			return reason
@@ -192,6 +196,9 @@ func (c *conn) process() Reason {
 		case resp.StatusClose:
 			return closeReason(c.session.Err())
 		case resp.StatusWait:
+			if c.maySuspend() {
+				return reasonSuspend
+			}
 			if reason := c.await(); reason != "" {
 				return reason
 			}
@@ -267,13 +274,14 @@ func (c *conn) awaitPeerClose() error {
 	return raw.Read(func(fd uintptr) bool { return peerHasClosed(int(fd)) })
 }
 
-// wakeUp signals the goroutine that waits for a command. It never blocks, because that goroutine
-// may already have exited.
+// wakeUp signals the goroutine that waits for a command, or the event loop if the connection is
+// suspended. It never blocks, because that goroutine may already have exited.
 func (c *conn) wakeUp() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
+	c.requestResume()
 	if c.watchingPeer.Load() {
 		c.expireRead()
 	}

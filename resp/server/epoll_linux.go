@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -13,12 +14,15 @@ import (
 // epoll is the Linux poller of one event loop.
 type epoll struct {
 	fd     int
-	stopFD int // eventfd that stop writes to in order to end wait
+	wakeFD int // eventfd that wake writes to in order to interrupt wait
 	events [maxReady]unix.EpollEvent
 	ready  []*conn
 
-	mu    sync.Mutex    // guards conns, and keeps descriptors from being closed and reused during a call
-	conns map[int]*conn // open connections by descriptor, added by their first watch
+	mu       sync.Mutex    // guards the fields below, and keeps descriptors from being closed and reused during a call
+	conns    map[int]*conn // open connections by descriptor, added by their first watch
+	reported []*conn       // the next wait returns these; see epollSocket.report
+	blocked  bool          // wait may be blocked, and wake was not called since
+	stopped  bool
 }
 
 var errNotPlain = errors.New("not a plain TCP connection")
@@ -28,14 +32,15 @@ func newEpoll() (poller, error) {
 	if err != nil {
 		return nil, err
 	}
-	stopFD, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	wakeFD, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err == nil {
-		err = unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, stopFD, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(stopFD)})
+		// Edge-triggered, the eventfd causes an event after each write and never has to be read.
+		err = unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, wakeFD, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: int32(wakeFD)})
 	}
 	if err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
-	return &epoll{fd: fd, stopFD: stopFD, ready: make([]*conn, 0, maxReady), conns: make(map[int]*conn)}, nil
+	return &epoll{fd: fd, wakeFD: wakeFD, ready: make([]*conn, 0, maxReady), conns: make(map[int]*conn)}, nil
 }
 
 // add takes a TCP socket away from the Go runtime: it duplicates the descriptor and closes the
@@ -65,12 +70,12 @@ func (e *epoll) add(c *conn) (descriptor, error) {
 
 func (e *epoll) wait() []*conn {
 	for {
-		n, err := unix.EpollWait(e.fd, e.events[:], -1)
+		n, err := unix.EpollWait(e.fd, e.events[:], e.beginWait())
 		if err != nil { // a signal interrupted EpollWait, so retry
 			continue
 		}
 		if !e.find(e.events[:n]) {
-			_ = unix.Close(e.stopFD) // a failed close cannot be handled
+			_ = unix.Close(e.wakeFD) // a failed close cannot be handled
 			_ = unix.Close(e.fd)
 			return nil
 		}
@@ -80,28 +85,47 @@ func (e *epoll) wait() []*conn {
 	}
 }
 
-// find fills e.ready with the connections of the events. It returns false if stop was called. A
-// stale event may match a new connection that reuses the descriptor, which causes a harmless extra
-// read.
-func (e *epoll) find(events []unix.EpollEvent) bool {
-	e.ready = e.ready[:0]
+// beginWait returns the timeout for EpollWait: 0 if there are reported connections, and otherwise
+// -1 for none.
+func (e *epoll) beginWait() (timeout int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.blocked = len(e.reported) == 0; e.blocked {
+		return -1
+	}
+	return 0
+}
+
+// find fills e.ready with the reported connections and those of the events. It returns false if stop
+// was called. A stale event may match a new connection that reuses the descriptor, which causes a
+// harmless extra read.
+func (e *epoll) find(events []unix.EpollEvent) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ready = append(e.ready[:0], e.reported...)
+	clear(e.reported)
+	e.reported, e.blocked = e.reported[:0], false
 	for i := range events {
-		fd := int(events[i].Fd)
-		if fd == e.stopFD {
-			return false
-		}
-		if c := e.conns[fd]; c != nil {
+		if c := e.conns[int(events[i].Fd)]; c != nil {
 			e.ready = append(e.ready, c)
 		}
 	}
-	return true
+	return !e.stopped
 }
 
 func (e *epoll) stop() {
-	// Increment the eventfd to end wait. The write cannot fail: the counter is far from full.
-	_, _ = unix.Write(e.stopFD, []byte{1, 0, 0, 0, 0, 0, 0, 0})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.stopped = true
+	e.wake()
+}
+
+// wake interrupts wait. The caller must hold e.mu.
+func (e *epoll) wake() {
+	e.blocked = false
+	var one [8]byte
+	binary.NativeEndian.PutUint64(one[:], 1)
+	_, _ = unix.Write(e.wakeFD, one[:]) // cannot fail: the counter is far from full
 }
 
 // epollSocket is a non-blocking socket that belongs to one epoll instance.
@@ -191,6 +215,15 @@ func (s *epollSocket) watch(what interest) error {
 func (s *epollSocket) unwatch() {
 	// Ignore the error: the socket may not be in the epoll set.
 	s.ifOpen(func() { _ = unix.EpollCtl(s.epoll.fd, unix.EPOLL_CTL_DEL, s.fd, nil) })
+}
+
+func (s *epollSocket) report() {
+	s.ifOpen(func() {
+		e := s.epoll
+		if e.reported = append(e.reported, s.conn); e.blocked {
+			e.wake()
+		}
+	})
 }
 
 func (s *epollSocket) shutdown() {

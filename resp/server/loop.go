@@ -58,7 +58,7 @@ type poller interface {
 	stop()
 }
 
-// maxReady is the maximum number of connections that one poll returns.
+// maxReady is the maximum number of socket events that one poll returns.
 const maxReady = 256
 
 // newLoops starts n event loops and the goroutine that watches them for slow commands.

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rlserver/rlserver/resp/server"
@@ -104,6 +105,32 @@ func TestHandOffKeepsReadyConnections(t *testing.T) {
 		for _, p := range []*peer{first, second} {
 			f.handler.unblock <- struct{}{}
 			p.expect("+OK\r\n")
+		}
+	}, onLoop)
+}
+
+// Connections on an event loop wait for deferred replies without goroutines. Commands that arrive
+// meanwhile run afterwards.
+func TestSuspended(t *testing.T) {
+	withFakeTime(t, func(t *testing.T, f *fixture, ln *pipes) {
+		peers := make([]*peer, 40)
+		for i := range peers {
+			peers[i] = ln.dial(t)
+			peers[i].roundTrip(ping, "+PONG\r\n")
+		}
+		synctest.Wait()
+		before := runtime.NumGoroutine()
+		for _, p := range peers {
+			p.hold(f)
+			p.send(ping)
+		}
+		synctest.Wait()
+		if more := runtime.NumGoroutine() - before; more >= len(peers)/2 {
+			t.Errorf("%d waiting connections use %d goroutines", len(peers), more)
+		}
+		f.handler.release()
+		for _, p := range peers {
+			p.expect(held + "+PONG\r\n")
 		}
 	}, onLoop)
 }

@@ -52,6 +52,9 @@ func (p *simulated) wait() (ready []*conn) {
 	for {
 		p.mu.Lock()
 		for _, s := range p.sockets {
+			if s.reported {
+				ready, s.reported = append(ready, s.conn), false
+			}
 			if s.isReady() {
 				ready = append(ready, s.conn)
 				if s.what != toRead {
@@ -78,14 +81,17 @@ type simulatedSocket struct {
 	net    net.Conn
 	empty  chan struct{} // signaled when all buffered input has been read
 
-	watched bool
-	what    interest
-	in      []byte // buffered input
-	end     error  // error that ended the input, such as io.EOF
-	writing chan struct{}
-	written int // byte count of the last completed write
-	failed  error
+	reported bool
+	watched  bool
+	what     interest
+	in       []byte // buffered input
+	end      error  // error that ended the input, such as io.EOF
+	writing  chan struct{}
+	written  int // byte count of the last completed write
+	failed   error
 }
+
+func (s *simulatedSocket) report() { s.poller.change(func() { s.reported = true }) }
 
 func (s *simulatedSocket) isReady() bool {
 	if !s.watched {

@@ -10,8 +10,8 @@ import (
 // errWouldBlock means that a non-blocking read or write cannot make progress now.
 var errWouldBlock = errors.New("the socket is not ready")
 
-// descriptor is a non-blocking socket. Any goroutine may call unwatch and shutdown. Only the
-// goroutine that serves the connection may call the other methods.
+// descriptor is a non-blocking socket. Any goroutine may call unwatch, report and shutdown.
+// Only the goroutine that serves the connection may call the other methods.
 type descriptor interface {
 	// read returns errWouldBlock if no input is available, and io.EOF if the peer has closed.
 	read([]byte) (int, error)
@@ -25,6 +25,7 @@ type descriptor interface {
 	// active after the first report.
 	watch(what interest) error
 	unwatch()  // stops the poller from reporting the connection
+	report()   // makes the poller report the connection once, whatever the state of the socket
 	shutdown() // shuts down both directions, so that reads and writes fail
 }
 
@@ -205,8 +206,13 @@ func (c *conn) releaseLoop() {
 // goroutine is serving the connection, it notifies that goroutine instead.
 func (c *conn) serveReady(l *loop, seq uint64) {
 	if !c.state.CompareAndSwap(parked, busy) {
-		// Another goroutine is serving the connection, possibly for a long time. Stop polling the
-		// socket, or the loop would spin on it.
+		if c.suspension.CompareAndSwap(resumable, notSuspended) {
+			c.loop, c.serveSeq = l, seq
+			c.parkOrEnd(c.resume())
+			return
+		}
+		// The connection is suspended or another goroutine is serving it, possibly for a long time.
+		// Stop polling the socket, or the loop would spin on it.
 		c.socket.unwatch()
 		if !c.claim(notPolled) {
 			c.socket.notify()
@@ -251,12 +257,17 @@ func (c *conn) onReadDeadline() {
 	c.parkOrEnd(c.checkTimeouts())
 }
 
-// parkOrEnd returns the connection to its event loop if reason is empty, and otherwise closes it.
+// parkOrEnd returns the connection to its event loop if reason is empty, suspends it for
+// reasonSuspend, and otherwise closes it.
 func (c *conn) parkOrEnd(reason Reason) {
 	if reason == "" {
 		reason = c.park()
 	}
-	if reason != "" {
+	switch reason {
+	case "":
+	case reasonSuspend:
+		c.suspend()
+	default:
 		c.end(reason)
 	}
 }
