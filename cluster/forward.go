@@ -57,21 +57,33 @@ type Questions interface {
 
 // Ask forwards each request to the owner of its slot, batched by owner. It does not block. Requests
 // for the same slot are executed in order, even during a handover.
-func (n *forwarder) Ask(q Questions) {
-	a := &forwarding{forwarder: n, requests: q}
-	a.dispatch(nil, maxHops)
+func (n *forwarder) Ask(q Questions) { n.AskAs(q, nil) }
+
+// AskAs is like Ask, but an error that wraps ErrNotAsked also wraps notAsked, unless that is nil. A
+// caller with its own error for "not executed" thus needs no wrapper around q.
+func (n *forwarder) AskAs(q Questions, notAsked error) {
+	forwarding{forwarder: n, requests: q, notAsked: notAsked}.dispatch(nil, maxHops)
 }
 
-// forwarding holds the requests of one call of Ask.
+// forwarding holds the requests of one call of Ask. It is passed by value, to save an allocation.
 type forwarding struct {
 	forwarder *forwarder
 	requests  Questions
+	notAsked  error // see AskAs
+}
+
+// complete passes the result of a request to the caller of Ask.
+func (a forwarding) complete(q inFlight, answer []byte, err error) {
+	if err != nil && a.notAsked != nil && errors.Is(err, ErrNotAsked) {
+		err = fmt.Errorf("%w: %w", a.notAsked, err)
+	}
+	a.requests.Answered(int(q.i), answer, err)
 }
 
 // ownerCall holds the requests that go to one node in one bus call. It returns to a pool after the
 // reply.
 type ownerCall struct {
-	batch    *forwarding
+	batch    forwarding
 	requests []inFlight
 	overflow []inFlight // requests that did not fit; sent after the reply arrives
 	payload  []byte
@@ -100,7 +112,7 @@ type unservedSlot struct {
 
 // dispatch groups requests by owner and sends them without blocking. A nil subset means all
 // requests.
-func (a *forwarding) dispatch(subset []inFlight, hops int) {
+func (a forwarding) dispatch(subset []inFlight, hops int) {
 	view := a.forwarder.log.View()
 	var buf [4]*ownerCall
 	calls := buf[:0]
@@ -138,7 +150,7 @@ func (a *forwarding) dispatch(subset []inFlight, hops int) {
 }
 
 // newCall returns an empty ownerCall, from the pool if possible.
-func (a *forwarding) newCall(owner uint16, hops int) *ownerCall {
+func (a forwarding) newCall(owner uint16, hops int) *ownerCall {
 	p, ok := a.forwarder.callPool.Get().(*ownerCall)
 	if !ok {
 		p = &ownerCall{}
@@ -151,7 +163,7 @@ func (a *forwarding) newCall(owner uint16, hops int) *ownerCall {
 // release returns the call to the pool.
 func (p *ownerCall) release() {
 	by := p.batch.forwarder
-	p.batch, p.peer, p.unserved = nil, nil, nil
+	p.batch, p.peer, p.unserved = forwarding{}, nil, nil
 	by.callPool.Put(p)
 }
 
@@ -258,9 +270,9 @@ func notExecuted(node string, why error) error {
 	return fmt.Errorf("%w: node %s: %w", ErrNotAsked, node, why)
 }
 
-func (a *forwarding) fail(requests []inFlight, err error) {
+func (a forwarding) fail(requests []inFlight, err error) {
 	for _, q := range requests {
-		a.requests.Answered(int(q.i), nil, err)
+		a.complete(q, nil, err)
 	}
 }
 
@@ -288,9 +300,9 @@ func (p *ownerCall) read(answer []byte) {
 		}
 		switch kind {
 		case decideAnswer:
-			a.requests.Answered(int(q.i), text, nil)
+			a.complete(q, text, nil)
 		case decideRefused:
-			a.requests.Answered(int(q.i), nil, notExecuted(p.node, errors.New(string(text))))
+			a.complete(q, nil, notExecuted(p.node, errors.New(string(text))))
 		default:
 			p.markUnserved(q, version, kind == decideInHandover)
 		}
@@ -301,7 +313,7 @@ func (p *ownerCall) read(answer []byte) {
 // this node knows the slot version in that node's reply, and then sends them to the current owner.
 // The requests fail if hops (the resends left) is 0, if the owner is unchanged but has no lease, or
 // if the wait times out.
-func (a *forwarding) retry(l *unservedSlot, hops int) {
+func (a forwarding) retry(l *unservedSlot, hops int) {
 	n := a.forwarder
 	slot, _ := a.requests.Question(int(l.requests[0].i))
 	before := l.requests[0].version

@@ -205,7 +205,7 @@ func (n *Node) executeOne(a Answerer, slot uint16, b, request []byte) (text []by
 
 // executeLocal executes requests that were passed to Ask although this node owns their slot. That
 // happens during and just after a handover. It may block.
-func (n *Node) executeLocal(a *forwarding, slot uint16, requests []inFlight, hops int) {
+func (n *Node) executeLocal(a forwarding, slot uint16, requests []inFlight, hops int) {
 	for i, q := range requests {
 		_, text := a.requests.Question(int(q.i))
 		answer, serves, err := n.executeLocalOne(slot, text)
@@ -213,14 +213,14 @@ func (n *Node) executeLocal(a *forwarding, slot uint16, requests []inFlight, hop
 			n.awaitOwner(a, slot, requests[i:], hops)
 			return
 		}
-		a.requests.Answered(int(q.i), answer, err)
+		a.complete(q, answer, err)
 	}
 }
 
 // awaitOwner waits until the slot's handover ends, and then sends the requests to the slot's owner.
 // The requests fail if hops (the resends left) is 0, if this node owns the slot without a lease, or
 // if the wait times out.
-func (n *Node) awaitOwner(a *forwarding, slot uint16, requests []inFlight, hops int) {
+func (n *Node) awaitOwner(a forwarding, slot uint16, requests []inFlight, hops int) {
 	if hops == 0 || !n.MayAnswer() && !n.Moves(slot) && n.Owner(slot).ID == n.ID() {
 		a.fail(requests, fmt.Errorf("%w: this node owns slot %d but has no lease", ErrNotAsked, slot))
 		return

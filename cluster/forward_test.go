@@ -214,7 +214,7 @@ func FuzzAnswer(f *testing.F) {
 			}
 		}
 		q := newRequests(make([]uint16, 3), "", "", "")
-		(&ownerCall{batch: &forwarding{requests: q}, requests: []inFlight{{i: 0}, {i: 1}, {i: 2}}, node: "n2", hopsLeft: maxHops}).read(b)
+		(&ownerCall{batch: forwarding{requests: q}, requests: []inFlight{{i: 0}, {i: 1}, {i: 2}}, node: "n2", hopsLeft: maxHops}).read(b)
 		if len(q.done) != 3 {
 			t.Fatalf("%d results for 3 requests", len(q.done))
 		}

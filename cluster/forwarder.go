@@ -30,7 +30,7 @@ type forwarder struct {
 	// requests.
 	gateway bool
 	// local executes requests for a slot that this node owns. It is nil on a gateway.
-	local func(a *forwarding, slot uint16, requests []inFlight, hops int)
+	local func(a forwarding, slot uint16, requests []inFlight, hops int)
 
 	callPool sync.Pool // unused *ownerCall values
 

@@ -80,13 +80,22 @@ func (part *ownerPart) execute() {
 	part.remote = part.remote || !part.useLocalSlots()
 	if part.remote {
 		part.data = part.appendRequest(part.data[:0], opDecide)
-		e.forwardOne(part.slot(), part.data, part.receive)
+		e.cfg.Forwarding.Forwarder.Ask(part)
 		return
 	}
 	r := part.request()
 	err := e.decidePolicies(r, part.m.now, part.clearDecisions())
 	part.complete(classify(err, false)) // the store changes nothing if it fails
 }
+
+// Len implements Requests. It returns 1, because a part is one request.
+func (*ownerPart) Len() int { return 1 }
+
+// Question implements Requests. It returns the slot and the request that execute has encoded.
+func (part *ownerPart) Question(int) (slot uint16, request []byte) { return part.slot(), part.data }
+
+// Answered implements Requests. It passes the owner's reply or the error to receive.
+func (part *ownerPart) Answered(_ int, reply []byte, err error) { part.receive(reply, err) }
 
 // useLocalSlots reports whether this node may decide for all of the part's buckets. It records
 // their slot versions, so that ownership can be checked again before the client gets its reply.

@@ -1,9 +1,6 @@
 package node
 
 import (
-	"errors"
-	"fmt"
-
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/snapshot"
@@ -14,11 +11,11 @@ import (
 // requests while a key's owner is unavailable.
 const maxFallbackMemory = 64 << 20
 
-// clusterClient forwards requests to the owners of their slots (Ask), and counts the processes that
-// divide a limit while an owner is unavailable (Sharers). cluster.Node and cluster.Gateway
+// clusterClient forwards requests to the owners of their slots (AskAs), and counts the processes
+// that divide a limit while an owner is unavailable (Sharers). cluster.Node and cluster.Gateway
 // implement it.
 type clusterClient interface {
-	Ask(q cluster.Questions)
+	AskAs(q cluster.Questions, notAsked error)
 	Sharers() int
 }
 
@@ -45,18 +42,4 @@ func (n *Node) startForwarding() {
 type forwarder struct{ to clusterClient }
 
 // Ask implements commands.Remote. It forwards the requests to the owners of their slots.
-func (f forwarder) Ask(q commands.Questions) { f.to.Ask(forwardedRequests{q}) }
-
-// forwardedRequests wraps a set of forwarded requests to translate cluster.ErrNotAsked into
-// commands.ErrNotAsked. Both mean that the slot's owner did not execute a request, so a retry is
-// safe.
-type forwardedRequests struct{ commands.Questions }
-
-// Answered implements cluster.Questions. It passes on the result of request i, and makes a
-// cluster.ErrNotAsked (the request had no effect) match commands.ErrNotAsked too.
-func (q forwardedRequests) Answered(i int, answer []byte, err error) {
-	if errors.Is(err, cluster.ErrNotAsked) {
-		err = fmt.Errorf("%w: %w", commands.ErrNotAsked, err)
-	}
-	q.Questions.Answered(i, answer, err)
-}
+func (f forwarder) Ask(q commands.Questions) { f.to.AskAs(q, commands.ErrNotAsked) }
