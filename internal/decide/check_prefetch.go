@@ -40,8 +40,8 @@ func (p *Pipeline) PrefetchClients(clients [][]byte) {
 	}
 }
 
-// take returns the next prefetched bucket if it is the one that rule charges for client, and
-// otherwise nil. The bucket is valid until the next call of PrefetchClients.
+// take returns the next prefetched bucket if it belongs to rule and client, and otherwise nil.
+// The bucket is valid until the next call of PrefetchClients.
 func (f *prefetched) take(rule *policy.Rule, client []byte) *BucketRef {
 	i := f.next
 	if rule != f.rule || i == len(f.buckets) || !bytes.Equal(f.buckets[i].Key[f.fixed[i]:], client) {
