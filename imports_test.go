@@ -250,10 +250,8 @@ func restrictions() []restriction {
 			except: map[string]string{
 				"resp/server/epoll_linux.go":          "raw system calls on non-blocking sockets avoid the scheduler's overhead",
 				"internal/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
-				"state/key.go":                        "storing a short key inside its entry saves a string header, an allocation and a cache miss",
-				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the pointers are never dereferenced",
-				"state/prefetch_asm.go":               "Go has no function for the prefetch instruction",
-				"state/prefetch_other.go":             "the stub needs the same signature",
+				"state/slab.go":                       "entries and keys in memory without pointers need fewer bytes, and the garbage collector skips them",
+				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
 			},
 			why: "the compiler cannot check unsafe code; list the file here with the benefit",
 		},

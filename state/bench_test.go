@@ -48,7 +48,7 @@ func newBenchStore(keys, times int) benchStore {
 	return benchStore{s, heap() - before}
 }
 
-// BenchmarkHeap reports the heap per 16-byte key, including the 2 MB of an empty store. The floor
+// BenchmarkHeap reports the heap per 16-byte key, including the 4 MB of an empty store. The floor
 // is the theoretical minimum: the key, two numbers, a spec ID and the time of the last charge.
 func BenchmarkHeap(b *testing.B) {
 	const floor = 16 + 2*8 + 2*4
@@ -227,8 +227,8 @@ func (s *testingSeeds) next() int {
 	return s.n
 }
 
-// BenchmarkSweep1M sweeps a million keys that are not idle. The slowest slot gives an upper bound
-// on how long a lock is held.
+// BenchmarkSweep1M examines a million keys that are not idle. The slowest slot gives an upper
+// bound on how long a lock is held.
 func BenchmarkSweep1M(b *testing.B) {
 	s := filled()
 	var longest time.Duration
@@ -236,6 +236,7 @@ func BenchmarkSweep1M(b *testing.B) {
 	b.ResetTimer()
 	for range b.N {
 		for range Slots {
+			s.slots[s.sweepNext.Load()%Slots].sweepSoon()
 			began := b.Elapsed()
 			keys += s.Sweep(start, 1).Keys
 			longest = max(longest, b.Elapsed()-began)

@@ -7,7 +7,7 @@ import (
 )
 
 // Collector identifies a reader of changed buckets: the journal or the replication stream. Each
-// collector has its own dirty bit in every bucket, so a slow one needs no queue. Values combine as
+// collector has its own dirty bit for every bucket, so a slow one needs no queue. Values combine as
 // a bit set.
 type Collector uint8
 
@@ -20,22 +20,10 @@ const (
 const (
 	collectorCount = 2
 	anyCollector   = ForDisk | ForReplica
-
-	// The dirty bits are stored in entry.bits, above the 24-bit spec ID.
-	dirtyShift = 24
-	dirtyMask  = uint32(anyCollector) << dirtyShift
 )
 
 // index returns the collector's position in per-collector arrays.
 func (w Collector) index() int { return bits.TrailingZeros8(uint8(w)) }
-
-func (w Collector) dirtyBits() uint32 { return uint32(w) << dirtyShift }
-
-// isDirty reports whether e has changed since the collector last read it.
-func (e *entry) isDirty(w Collector) bool { return e.bits&w.dirtyBits() != 0 }
-
-// dirtyFor returns the collectors that have not read e's latest change.
-func (e *entry) dirtyFor() Collector { return Collector(e.bits>>dirtyShift) & anyCollector }
 
 // changes tracks the changed slots and deleted keys that the journal or the replica has yet to read.
 type changes struct {
@@ -61,53 +49,22 @@ func (k *deletedKey) bytes() int64 { return int64(len(k.key)) + 96 }
 // Collects reports whether the store tracks changes for the collector.
 func (s *Store) Collects(w Collector) bool { return s.collect&w == w }
 
-// hashRanges is a bit set over 64 equal ranges of key hashes. It marks the ranges with changed
-// entries, so that a scan can skip all other entries and their CPU cache misses.
-type hashRanges uint64
+// chunkSet is a set of a slab's chunks. Chunks whose indexes are equal modulo 64 share one bit.
+type chunkSet uint64
 
-const allRanges = ^hashRanges(0)
+func chunkSetOf(index uint32) chunkSet { return 1 << (index % 64) }
 
-const rangeShift = 58
-
-func rangeOf(h uint64) hashRanges { return 1 << (h >> rangeShift) }
-
-// from returns the smallest hash >= h that lies in a range of the set, or false if there is none.
-func (p hashRanges) from(h uint64) (first uint64, ok bool) {
-	if p&rangeOf(h) != 0 {
-		return h, true
-	}
-	part := bits.TrailingZeros64(uint64(p &^ (rangeOf(h) - 1)))
-	return uint64(part) << rangeShift, part < 64
-}
-
-// recentEntries lists up to eight dirty entries of one slot, in one CPU cache line. Usually only a
-// few entries change between two reads, so the list saves a scan. Further dirty entries are found
-// through hashRanges.
-type recentEntries [8]*entry
-
-// add inserts e unless it is already listed. It returns false if e does not fit.
-func (l *recentEntries) add(e *entry) bool {
-	for i := range l {
-		if l[i] == nil {
-			l[i] = e
-		}
-		if l[i] == e {
-			return true
-		}
-	}
-	return false
-}
-
-// markDirty marks e, which has hash h, as changed, so that the given collectors (journal, replica)
-// read it. It skips those that will reread the whole slot anyway. sl must be locked.
-func (s *Store) markDirty(sl *slot, h uint64, e *entry, collectors Collector) {
+// markDirty marks e as changed, so that the given collectors (journal, replica) read it. It skips
+// those that will reread the whole slot anyway. sl must be locked.
+func (s *Store) markDirty(sl *slot, e *entry, collectors Collector) {
 	collectors &^= sl.resync
+	c, position := sl.place(e)
 	for i := range collectorCount {
-		if w := Collector(1 << i); collectors&w != 0 && !s.recent[i][sl.number].add(e) {
-			sl.ranges[i] |= rangeOf(h)
+		if collectors&(1<<i) != 0 {
+			c.dirty[i] |= 1 << position
+			sl.dirtyChunks[i] |= chunkSetOf(e.chunk)
 		}
 	}
-	e.bits |= collectors.dirtyBits()
 	if sl.dirty&collectors != collectors {
 		s.markSlotDirty(sl, collectors)
 	}
@@ -138,25 +95,18 @@ func (s *Store) markResync(sl *slot, collectors Collector) {
 // slotChanges describes the changes that a collector must read from one slot.
 type slotChanges struct {
 	dirty  bool
-	resync bool          // read all entries, not only the dirty ones
-	recent recentEntries // dirty entries; some may have been deleted since
-	ranges hashRanges    // hash ranges to scan for further dirty entries
+	resync bool     // read all entries, not only the dirty ones
+	chunks chunkSet // the chunks to search for dirty entries
 }
 
 // takeChanges returns and resets the slot's change tracking for the collector. The entries keep
 // their dirty bits. sl must be locked.
 func (s *Store) takeChanges(sl *slot, w Collector) slotChanges {
 	i := w.index()
-	n := slotChanges{dirty: sl.dirty&w != 0, resync: sl.resync&w != 0, ranges: sl.ranges[i]}
-	if s.Collects(w) {
-		n.recent, s.recent[i][sl.number] = s.recent[i][sl.number], n.recent
-	}
-	if n.resync {
-		n.ranges = allRanges
-	}
+	n := slotChanges{dirty: sl.dirty&w != 0, resync: sl.resync&w != 0, chunks: sl.dirtyChunks[i]}
 	sl.resync &^= w
 	sl.dirty &^= w
-	sl.ranges[i] = 0
+	sl.dirtyChunks[i] = 0
 	s.changes.slots[i][sl.number/64].And(^uint64(1 << (sl.number % 64)))
 	return n
 }
@@ -185,7 +135,7 @@ const (
 func (s *Store) deleteAndRecord(sl *slot, h uint64, e *entry, collectors Collector, must bool) {
 	if collectors != 0 {
 		s.recordDeletion(sl, e, collectors, must)
-		e.bits &^= dirtyMask
+		sl.clean(e, anyCollector)
 	}
 	s.deleteEntry(sl, h, e)
 }
@@ -196,7 +146,7 @@ func (s *Store) recordDeletion(sl *slot, e *entry, collectors Collector, must bo
 	if collectors &^= sl.resync; collectors == 0 {
 		return
 	}
-	recorded := s.changes.add(sl.number, deletedKey{key: e.key, policy: e.policy(), pending: collectors})
+	recorded := s.changes.add(sl.number, deletedKey{key: string(e.key()), policy: e.policy(), pending: collectors})
 	if !recorded && !must {
 		return
 	}
@@ -233,7 +183,7 @@ func (c *changes) take(slot uint16, w Collector, b *batch) {
 	left := keys[:0]
 	for _, k := range keys {
 		if k.pending&w != 0 {
-			b.records = append(b.records, Record{Key: b.copyKey(k.key), Policy: k.policy, Gone: true})
+			b.records = append(b.records, Record{Key: b.copyKey([]byte(k.key)), Policy: k.policy, Gone: true})
 		}
 		if k.pending &^= w; k.pending != 0 {
 			left = append(left, k)

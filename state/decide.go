@@ -34,11 +34,9 @@ func (s *Store) Decide(key []byte, spec limit.Spec, req limit.Request, now int64
 
 func (s *Store) decideKey(holder *Held, key []byte, spec limit.Spec, req limit.Request, now int64) (d limit.Decision, err error) {
 	h := s.hash(key)
-	// Search the lookup cache first, so that its CPU cache misses overlap with the slot's.
-	cached := s.cache.find(h, key)
 	var q decideArgs // filled field by field, because a composite literal would cost an extra copy
 	q.slot, q.hash, q.key, q.spec, q.req, q.now, q.holder = &s.slots[Slot(key)], h, key, spec, req, now, holder
-	if err := s.decide(&q, cached, &d); err != nil {
+	if err := s.decide(&q, &d); err != nil {
 		s.countError(err)
 		return limit.Decision{}, err
 	}
@@ -48,18 +46,17 @@ func (s *Store) decideKey(holder *Held, key []byte, spec limit.Spec, req limit.R
 	return d, nil
 }
 
-// decide decides on one bucket, evicting others if it needs memory. cached is the result of the
-// lookup cache, and may be nil or a deleted entry. The decision is written to d, because
-// returning it through several calls costs as much as calculating it.
-func (s *Store) decide(q *decideArgs, cached *entry, d *limit.Decision) (err error) {
+// decide decides on one bucket, evicting others if it needs memory. The decision is written to d,
+// because returning it through several calls costs as much as calculating it.
+func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 	if q.req.ID != 0 {
-		return s.decideID(q, cached, d)
+		return s.decideID(q, d)
 	}
 	sl := q.slot
 	reserved := int64(0) // bytes reserved for a new bucket
 	for {
 		sl.lockFor(q.holder)
-		e := s.lookup(q, cached)
+		e := sl.find(&q.address)
 		if e != nil {
 			var grown int64
 			if stored := s.specs.at(e.bits); *stored == q.spec {
@@ -92,19 +89,6 @@ func (s *Store) countError(err error) {
 	if errors.Is(err, ErrNoRoom) {
 		s.counters.noRoom.Add(1)
 	}
-}
-
-// lookup returns the entry of q's bucket, or nil. It uses cached if that entry is still valid;
-// otherwise it searches the tree and updates the lookup cache. The slot must be locked.
-func (s *Store) lookup(q *decideArgs, cached *entry) *entry {
-	if cached != nil && !cached.deleted() && cached.bits&policyFlag == q.namespace {
-		return cached
-	}
-	e := q.slot.find(&q.address)
-	if e != nil {
-		s.cache.put(q.hash, e)
-	}
-	return e
 }
 
 // outOfMemory returns the result for a new bucket or request ID that does not fit in memory, normally
@@ -154,21 +138,17 @@ func (s *Store) decideNew(q *decideArgs, reserved int64) (d limit.Decision, need
 		size += specBytes
 	}
 	s.memory.adjust(size - reserved)
-	// Store the new bucket and offer it to the lookup cache. That is cheap, because the failed
-	// lookup has just loaded that part of the table into the CPU cache.
-	s.cache.offer(q.hash, s.insertEntry(q, id, &b, s.collect))
+	s.insertEntry(q, id, &b, s.collect)
 	return d, 0, nil
 }
 
 // insertEntry creates the entry for q's bucket and marks it as changed for the given collectors
 // (journal, replica). The entry takes over the caller's reference to the spec id.
 func (s *Store) insertEntry(q *decideArgs, id uint32, b *limit.Bucket, collectors Collector) *entry {
-	e := newEntry(q.key)
+	e := q.slot.insert(&q.address)
 	e.bits = id | q.flags()
-	e.setCharged(q.now)
-	e.put(b)
-	q.slot.insert(q.hash, e)
-	s.markDirty(q.slot, q.hash, e, collectors)
+	q.slot.putCharged(e, b, q.now, limit.FullIn(*s.specs.at(id), b, q.now))
+	s.markDirty(q.slot, e, collectors)
 	s.keyCounter(q.slot, q.namespace != 0).Add(1)
 	return e
 }
@@ -178,7 +158,7 @@ func (s *Store) insertEntry(q *decideArgs, id uint32, b *limit.Bucket, collector
 func (s *Store) decideNewSpec(e *entry, stored limit.Spec, q *decideArgs, d *limit.Decision) (grown int64, err error) {
 	// Peek first, so that the new spec enters the spec table only if the bucket is charged. The
 	// extra work is small, because a key's spec rarely changes.
-	b := e.bucket()
+	b := q.slot.bucket(e)
 	peek := q.req
 	peek.Peek = true
 	if *d, _ = limit.DecideSince(stored, q.spec, &b, e.charged(q.now), q.now, peek); d.Allowed == 0 && !q.req.Overdraw || !q.req.Charges() {
@@ -199,7 +179,7 @@ func (s *Store) decideNewSpec(e *entry, stored limit.Spec, q *decideArgs, d *lim
 	if s.specs.release(e.bits) {
 		grown -= specBytes
 	}
-	e.bits = id | e.bits&dirtyMask | q.flags()
+	e.bits = id | q.flags()
 	s.specChanged(q.slot, e)
 	return grown, nil
 }
@@ -208,7 +188,7 @@ func (s *Store) decideNewSpec(e *entry, stored limit.Spec, q *decideArgs, d *lim
 // grown is the change in e's size, in bytes, which the caller must add to the memory account.
 func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Decision) (grown int64, err error) {
 	var b limit.Bucket
-	e.load(&b)
+	q.slot.load(e, &b)
 	before := stateBytes(&b)
 	if b.Log != nil && q.spec.Algorithm == limit.SlidingLog && s.outgrowsMemory(e, b.Log, q) {
 		// A charge would grow this log beyond the memory limit, so it must fail. Denials and peeks
@@ -226,15 +206,14 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 		return 0, nil
 	}
 	grown = stateBytes(&b) - before
-	e.put(&b)
-	e.setCharged(q.now)
+	q.slot.putCharged(e, &b, q.now, fullInAtLeast(d))
 	e.bits = e.bits&^flags | q.flags()
-	s.markDirty(q.slot, q.hash, e, s.collect)
+	s.markDirty(q.slot, e, s.collect)
 	return grown, nil
 }
 
 // outgrowsMemory reports whether another charge would make e alone exceed the store's memory limit.
 func (s *Store) outgrowsMemory(e *entry, log *limit.Log, q *decideArgs) bool {
 	grown := log.BytesAfter(q.spec, q.now) - log.Bytes()
-	return grown > 0 && e.bytes()+grown > s.memory.ceiling.Load()
+	return grown > 0 && q.slot.bytes(e)+grown > s.memory.ceiling.Load()
 }

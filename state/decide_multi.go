@@ -30,7 +30,6 @@ type part struct {
 	idState    limit.IDState // whether the request ID was unknown, in flight or ended before this call
 	acquired   bool          // a spec reference was acquired, because the bucket or its spec is new
 	added      bool          // acquiring the spec added it to the spec table
-	cached     *entry        // result of the lookup cache; may be nil or a deleted entry
 
 	penalty      int64  // Ask.Penalty
 	trial        bool   // Ask.Trial
@@ -69,8 +68,7 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 		t.parts = append(t.parts, part{})
 		p := &t.parts[i]
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
-		p.slotNumber, p.cached = asks[i].Slot, s.cache.find(p.hash, p.key)
-		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
+		p.slotNumber, p.penalty, p.trial = asks[i].Slot, asks[i].Penalty, asks[i].Trial
 		for _, j := range t.order {
 			if p := &t.parts[j]; p.slotNumber == asks[i].Slot && string(p.key) == string(asks[i].Key) {
 				return false, errSameBucket
@@ -162,10 +160,10 @@ func (s *Store) peekAll(t *multiDecide, out []limit.Decision) (need int64, allow
 	allowed = true
 	for i := range t.parts {
 		p := &t.parts[i]
-		p.entry = s.lookup(&p.decideArgs, p.cached)
+		p.entry = p.slot.find(&p.address)
 		stored, b, charged := p.spec, limit.Bucket{}, p.now
 		if p.entry != nil {
-			stored, b, charged = *s.specs.at(p.entry.bits), p.entry.bucket(), p.entry.charged(p.now)
+			stored, b, charged = *s.specs.at(p.entry.bits), p.slot.bucket(p.entry), p.entry.charged(p.now)
 		} else {
 			b = p.initialBucket()
 		}
@@ -233,26 +231,25 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, er
 		if p.entry == nil {
 			b := p.initialBucket()
 			out[i], _ = limit.Decide(p.spec, p.spec, &b, p.now, p.req)
-			s.cache.offer(p.hash, s.insertEntry(&p.decideArgs, p.id, &b, s.collect))
+			s.insertEntry(&p.decideArgs, p.id, &b, s.collect)
 			grown += newBytes(len(p.key), &b)
 			t.recordTake(p, &b)
 			continue
 		}
-		b := p.entry.bucket()
+		b := p.slot.bucket(p.entry)
 		before := stateBytes(&b)
 		out[i], _ = limit.DecideSince(*s.specs.at(p.entry.bits), p.spec, &b, p.entry.charged(p.now), p.now, p.req)
-		p.entry.put(&b)
-		p.entry.setCharged(p.now)
+		p.slot.putCharged(p.entry, &b, p.now, fullInAtLeast(&out[i]))
 		grown += stateBytes(&b) - before
 		if p.acquired {
 			if s.specs.release(p.entry.bits) {
 				grown -= specBytes
 			}
-			p.entry.bits = p.id | p.entry.bits&dirtyMask
+			p.entry.bits = p.id
 			s.specChanged(p.slot, p.entry)
 		}
 		p.entry.bits = p.entry.bits&^flags | p.flags()
-		s.markDirty(p.slot, p.hash, p.entry, s.collect)
+		s.markDirty(p.slot, p.entry, s.collect)
 		t.recordTake(p, &b)
 	}
 	return grown, nil

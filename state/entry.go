@@ -6,33 +6,36 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// entry stores one key and its bucket. There can be tens of millions of entries, so the struct is
-// exactly 48 bytes, a size class of Go's allocator. The slot's lock guards all fields except key,
-// which never changes.
+// entry stores one bucket in a slab, where its key follows it. It must contain no pointers, because the
+// garbage collector does not read slabs. The slot's lock guards counts, and the rest never changes.
 type entry struct {
-	key         string
+	counts
+	chunk  uint32 // index of the entry's chunk in the slab
+	keyLen uint32
+}
+
+// counts is the part of an entry that does not depend on its place.
+type counts struct {
 	a, b        int64  // limit.Bucket's A and B; the high 24 bits of b refine the last charge's time
-	bits        uint32 // spec ID, dirty bits and flags; deletedSpec once the entry is deleted
+	bits        uint32 // spec ID and flags; deletedSpec once the entry is deleted
 	chargedStep uint32 // time of the last charge, in steps of about 268 ms
-	ext         *extra // rarely needed fields; usually nil
 }
 
 // extra holds the fields that most entries do not need, which keeps entry small. They serve sliding
-// logs, sliding windows, debt (units used beyond the capacity), request IDs and hash collisions.
+// logs, sliding windows, debt (units used beyond the capacity) and request IDs.
 type extra struct {
 	c    int64      // limit.Bucket.C: a sliding window's previous units, or a token bucket's debt
 	log  *limit.Log // limit.Bucket.Log: the charges of a sliding log
-	rare *rare
+	rare *rare      // nil without request IDs
 }
 
-// rare holds the fields for request IDs and hash collisions, so that extra stays at 24 bytes.
+// rare holds the fields for request IDs, so that extra stays at 24 bytes.
 type rare struct {
 	ids    *limit.Reservations    // limit.Bucket.Reservations
 	copied [collectorCount]uint64 // how many ended requests the journal and the replica have each read
-	next   *entry                 // the next entry with the same 64-bit hash
 }
 
-// The flags occupy the two highest bits of entry.bits, above the dirty bits and the spec ID.
+// The flags occupy the two highest bits of entry.bits, above the spec ID.
 const (
 	policyFlag = 1 << 31 // the bucket belongs to a policy, not to an RL.ALLOW key
 	strictFlag = 1 << 30 // the bucket must not be evicted while it has used units
@@ -52,106 +55,77 @@ func (e *entry) strict() bool { return e.bits&strictFlag != 0 }
 
 // matches reports whether e has the address's key and namespace. It does not compare hashes.
 func (e *entry) matches(at *address) bool {
-	return e.bits&policyFlag == at.namespace && e.key == string(at.key)
+	return e.bits&policyFlag == at.namespace && string(e.key()) == string(at.key)
 }
 
-// bucket unpacks the entry's state for package limit.
-func (e *entry) bucket() (b limit.Bucket) {
-	e.load(&b)
+// bucket unpacks e's state for package limit.
+func (s *slab) bucket(e *entry) (b limit.Bucket) {
+	s.load(e, &b)
 	return b
 }
 
-// load unpacks the entry's state into b, which must be zero. Filling b in place saves a copy in each
-// decision, compared with the method bucket.
-func (e *entry) load(b *limit.Bucket) {
+// load unpacks e's state into b, which must be zero. Filling b in place saves a copy in each decision,
+// compared with the method bucket.
+func (s *slab) load(e *entry, b *limit.Bucket) {
 	b.A, b.B = e.a, e.b&countMask
-	if e.ext != nil {
-		b.C, b.Log, b.Reservations = e.ext.c, e.ext.log, e.reservations()
+	if x := s.extra(e); x != nil {
+		b.C, b.Log, b.Reservations = x.c, x.log, x.reservations()
 	}
 }
 
-// put stores b in the entry, keeping the time of the last charge.
-func (e *entry) put(b *limit.Bucket) {
+// put stores b in e, keeping the time of the last charge.
+func (s *slab) put(e *entry, b *limit.Bucket) {
 	e.a, e.b = b.A, e.b&^countMask|b.B
-	if b.Reservations != e.reservations() {
-		r := e.ensureRare()
-		*r = rare{ids: b.Reservations, next: r.next}
-	}
-	switch {
-	case e.ext != nil:
-		e.ext.c, e.ext.log = b.C, b.Log
-	case b.C != 0 || b.Log != nil:
-		e.ext = &extra{c: b.C, log: b.Log}
-	}
-	e.dropExtra()
-}
-
-// ensureRare returns the entry's rare fields, and allocates them if necessary.
-func (e *entry) ensureRare() *rare {
-	switch {
-	case e.ext == nil:
-		// Allocate the extra and rare structs together, which saves a CPU cache miss on access.
-		both := new(struct {
-			extra
-			fields rare
-		})
-		e.ext, both.rare = &both.extra, &both.fields
-	case e.ext.rare == nil:
-		e.ext.rare = new(rare)
-	}
-	return e.ext.rare
-}
-
-// dropExtra frees the parts of e.ext in which all fields are zero.
-func (e *entry) dropExtra() {
-	switch ext := e.ext; {
-	case ext == nil || ext.rare != nil && *ext.rare != (rare{}):
-	case ext.c == 0 && ext.log == nil:
-		e.ext = nil
-	case ext.rare != nil:
-		e.ext = &extra{c: ext.c, log: ext.log}
+	switch x := s.extra(e); {
+	case b.C == 0 && b.Log == nil && b.Reservations == nil:
+		if x != nil {
+			s.setExtra(e, nil)
+		}
+	case x != nil && x.reservations() == b.Reservations:
+		x.c, x.log = b.C, b.Log
+	default:
+		s.setExtra(e, newExtra(b))
 	}
 }
 
-// reservations returns the entry's request IDs, or nil.
-func (e *entry) reservations() *limit.Reservations {
-	if e.ext == nil || e.ext.rare == nil {
+func newExtra(b *limit.Bucket) *extra {
+	if b.Reservations == nil {
+		return &extra{c: b.C, log: b.Log}
+	}
+	// Allocate the extra and rare structs together, which saves a CPU cache miss on access.
+	both := &struct {
+		extra
+		fields rare
+	}{extra{c: b.C, log: b.Log}, rare{ids: b.Reservations}}
+	both.rare = &both.fields
+	return &both.extra
+}
+
+// reservations returns the request IDs, or nil. x may be nil.
+func (x *extra) reservations() *limit.Reservations {
+	if x == nil || x.rare == nil {
 		return nil
 	}
-	return e.ext.rare.ids
-}
-
-// next returns the next entry with the same hash, or nil.
-func (e *entry) next() *entry {
-	if e.ext == nil || e.ext.rare == nil {
-		return nil
-	}
-	return e.ext.rare.next
-}
-
-// setNext links n after e in the chain of entries with the same hash.
-func (e *entry) setNext(n *entry) {
-	e.ensureRare().next = n
-	e.dropExtra()
+	return x.rare.ids
 }
 
 // The heap bytes that count towards the memory limit. Tests compare them with the real heap.
 const (
-	entryBytes = 48  // the entry struct
-	indexBytes = 32  // an entry's share of the tree (24) and of the lookup cache (8), at typical load
-	extraBytes = 24  // the extra struct, if the entry has one
-	rareBytes  = 40  // the rare struct, if the entry has request IDs
+	entryBytes = 32  // the entry struct
+	indexBytes = 24  // an entry's share of the tree, the lookup cache and the slab's overhead, at typical load
+	extraBytes = 40  // the extra struct and a share of its chunk's extras, if the entry has one
+	rareBytes  = 24  // the rare struct, if the entry has request IDs
 	specBytes  = 128 // each distinct spec in the spec table
 )
 
-// keyBytes returns the memory used by a key of n bytes, rounded up as the allocator does. The
-// result is approximate above 512 bytes.
+// keyBytes returns the memory used by a key of n bytes. The result is approximate if the key needs a
+// chunk of its own.
 func keyBytes(n int) int64 {
-	step := 16
-	if n > 256 {
-		step = 32
+	size := int64(entrySize(n))
+	if size > maxSharedBytes {
+		size += size / 8
 	}
-	return int64((n + step - 1) / step * step)
+	return size - entryBytes
 }
 
 // stateBytes returns the memory that b needs outside the entry struct.
@@ -170,11 +144,10 @@ func newBytes(n int, b *limit.Bucket) int64 {
 	return entryBytes + indexBytes + keyBytes(n) + stateBytes(b)
 }
 
-// bytes returns the entry's accounted memory. It ignores collision links, which practically never
-// occur with a keyed 64-bit hash.
-func (e *entry) bytes() int64 {
-	b := e.bucket()
-	return newBytes(len(e.key), &b)
+// bytes returns e's accounted memory.
+func (s *slab) bytes(e *entry) int64 {
+	b := s.bucket(e)
+	return newBytes(int(e.keyLen), &b)
 }
 
 // The time of the last charge is stored in steps of 2^28 ns (about 268 ms), modulo 2^32, so it

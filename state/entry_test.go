@@ -1,7 +1,7 @@
 package state
 
 import (
-	"strings"
+	"reflect"
 	"testing"
 	"time"
 	"unsafe"
@@ -12,10 +12,10 @@ import (
 // Memory accounting and the CPU cache layout depend on these struct sizes.
 func TestSizes(t *testing.T) {
 	for name, size := range map[string]struct{ got, want uintptr }{
-		"entry":      {unsafe.Sizeof(entry{}), entryBytes},
-		"extra":      {unsafe.Sizeof(extra{}), extraBytes},
-		"slot":       {unsafe.Sizeof(slot{}), 128},
-		"lookupLine": {unsafe.Sizeof(lookupLine{}), 64},
+		"entry": {unsafe.Sizeof(entry{}), entryBytes},
+		"extra": {unsafe.Sizeof(extra{}), 24},
+		"rare":  {unsafe.Sizeof(rare{}), rareBytes},
+		"slot":  {unsafe.Sizeof(slot{}), 4 * cacheLine},
 	} {
 		if size.got != size.want {
 			t.Errorf("%s has %d bytes, want %d", name, size.got, size.want)
@@ -23,44 +23,39 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-func TestNewEntryCopiesKeys(t *testing.T) {
-	for _, n := range []int{0, 1, 15, 16, 17, 31, 32, 33, 64, 512} {
-		want := strings.Repeat("k", n)
-		key := []byte(want)
-		e := newEntry(key)
-		for i := range key {
-			key[i] = 'x'
-		}
-		if e.key != want {
-			t.Errorf("a key of %d bytes became %q", n, e.key)
+// A pointer in an entry would be invisible to the garbage collector.
+func TestEntryHasNoPointers(t *testing.T) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[entry]()) {
+		if kind := field.Type.Kind(); !field.Anonymous && kind != reflect.Int64 && kind != reflect.Uint32 {
+			t.Errorf("%s has the type %s", field.Name, field.Type)
 		}
 	}
 }
 
 func TestEntryKeepsBucket(t *testing.T) {
-	log := new(limit.Log)
+	log, ids := new(limit.Log), new(limit.Reservations)
 	log.Add(5, 1)
-	e, other := newEntry([]byte("k")), newEntry([]byte("other"))
+	var s slab
+	before, e, after := s.allocate(nil), s.allocate(nil), s.allocate(nil)
 	for i, step := range []struct {
 		b     limit.Bucket
-		next  *entry
 		extra bool
 	}{
-		{limit.Bucket{A: 1, B: 2}, nil, false},
-		{limit.Bucket{A: 1, B: 2, C: 3}, nil, true},
-		{limit.Bucket{A: 4, B: 5}, nil, false},
-		{limit.Bucket{Log: log}, nil, true},
-		{limit.Bucket{Log: log}, other, true},
-		{limit.Bucket{A: 1}, other, true},
-		{limit.Bucket{A: 1}, nil, false},
+		{limit.Bucket{A: 1, B: 2}, false},
+		{limit.Bucket{A: 1, B: 2, C: 3}, true},
+		{limit.Bucket{A: 4, B: 5}, false},
+		{limit.Bucket{Log: log}, true},
+		{limit.Bucket{Log: log, Reservations: ids}, true},
+		{limit.Bucket{C: 1, Reservations: ids}, true},
+		{limit.Bucket{C: 1}, true},
+		{limit.Bucket{A: 1}, false},
 	} {
-		e.put(&step.b)
-		e.setNext(step.next)
-		if got := e.bucket(); got != step.b {
-			t.Errorf("step %d: bucket = %+v, want %+v", i, got, step.b)
+		s.put(e, &step.b)
+		if got := s.bucket(e); got != step.b || (s.extra(e) != nil) != step.extra {
+			t.Errorf("step %d: bucket = %+v, extra = %v, want %+v", i, got, s.extra(e), step.b)
 		}
-		if e.next() != step.next || (e.ext != nil) != step.extra {
-			t.Errorf("step %d: next = %v, ext = %v", i, e.next(), e.ext)
+		if s.bucket(before) != (limit.Bucket{}) || s.bucket(after) != (limit.Bucket{}) {
+			t.Errorf("step %d changed an adjacent entry", i)
 		}
 	}
 }
@@ -82,7 +77,7 @@ func TestIdle(t *testing.T) {
 		{"set back 4 years", -4 * year, 0, 0},
 	} {
 		for _, seen := range []int64{0, 1, step - 1, step, start, start + 12345678, 1<<60 - 1, 1 << 60} {
-			e := entry{chargedStep: steps(seen)}
+			e := entry{counts: counts{chargedStep: steps(seen)}}
 			if got := e.idle(seen + tt.since); got < tt.least || got > tt.max {
 				t.Errorf("%s after %d: idle = %s, want %s to %s", tt.name, seen,
 					time.Duration(got), time.Duration(tt.least), time.Duration(tt.max))
@@ -92,7 +87,7 @@ func TestIdle(t *testing.T) {
 }
 
 func TestKeyBytes(t *testing.T) {
-	for n, want := range map[int]int64{0: 0, 1: 16, 16: 16, 17: 32, 32: 32, 33: 48, 256: 256, 257: 288, 512: 512} {
+	for n, want := range map[int]int64{0: 0, 1: 16, 16: 16, 17: 32, 32: 32, 33: 48, 224: 224, 225: 274, 512: 580} {
 		if got := keyBytes(n); got != want {
 			t.Errorf("keyBytes(%d) = %d, want %d", n, got, want)
 		}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"math/bits"
 	"sync/atomic"
 
@@ -44,7 +45,7 @@ func (s *Store) protected(e *entry, now int64) bool {
 		return false
 	}
 	needed := s.strictFilter.Load()
-	return needed == nil || e.idle(now) <= strictGrace || (*needed)([]byte(e.key))
+	return needed == nil || e.idle(now) <= strictGrace || (*needed)(bytes.Clone(e.key()))
 }
 
 // requester identifies the bucket that needs memory, so that eviction skips it.
@@ -65,7 +66,7 @@ type candidate struct {
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
 // because its owner still has the bucket. A penalty costs more than any other bucket.
 func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
-	b, spec := e.bucket(), *s.specs.at(e.bits)
+	b, spec := sl.bucket(e), *s.specs.at(e.bits)
 	fullIn := limit.FullIn(spec, &b, now)
 	switch {
 	case fullIn == 0 && s.isRedundant(sl, e, now):
@@ -173,11 +174,8 @@ func (s *Store) sample(sl *slot, now int64, req requester, best *candidate) (sam
 		return 0, 0, 0
 	}
 	gather := func(h uint64, e *entry) bool {
-		for ; e != nil && sampled < len(found); e = e.next() {
-			examined++
-			if sl == req.slot && h == req.hash {
-				continue
-			}
+		examined++
+		if sl != req.slot || h>>posShift != req.hash>>posShift {
 			if cost := s.evictionCost(sl, e, now); cost == 0 || sl.replica || !s.protected(e, now) {
 				found[sampled] = candidate{sl, h, e, cost}
 				sampled++
@@ -185,10 +183,10 @@ func (s *Store) sample(sl *slot, now int64, req requester, best *candidate) (sam
 		}
 		return sampled < len(found) && examined < examinePerSlot
 	}
-	pivot := s.rand()
-	sl.tree.Ascend(pivot, gather)
+	pivot := s.rand() >> posShift
+	sl.ascend(pivot, gather)
 	if sampled < len(found) && examined < min(int(sl.keys), examinePerSlot) {
-		sl.tree.Scan(func(h uint64, e *entry) bool { return h < pivot && gather(h, e) })
+		sl.ascend(0, func(h uint64, e *entry) bool { return h>>posShift < pivot && gather(h, e) })
 	}
 	for _, c := range found[:sampled] {
 		switch {
@@ -199,16 +197,21 @@ func (s *Store) sample(sl *slot, now int64, req requester, best *candidate) (sam
 			*best = c
 		}
 	}
+	if full > 0 {
+		s.compact(sl)
+	}
 	s.counters.evictedFull.Add(int64(full))
 	return sampled, examined, full
 }
 
-// evictCandidate evicts c, unless it was deleted or its eviction cost rose after it was sampled.
+// evictCandidate evicts c, unless it was deleted or moved, or its eviction cost rose after it was
+// sampled.
 func (s *Store) evictCandidate(c candidate, now int64) {
 	c.slot.mu.Lock()
 	defer c.slot.mu.Unlock()
 	if !c.entry.deleted() && s.evictionCost(c.slot, c.entry, now) <= c.cost {
 		s.deleteAndRecord(c.slot, c.hash, c.entry, s.collect, mayOmit)
+		s.compact(c.slot)
 		if c.slot.replica {
 			s.counters.evictedReplicas.Add(1)
 			s.evictedSlots.add(c.slot.number)
@@ -221,19 +224,17 @@ func (s *Store) evictCandidate(c candidate, now int64) {
 // deleteEntry deletes e and releases its memory. It records the deletion only for collectors that
 // have not read e's last change. sl must be locked.
 func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
-	if w := e.dirtyFor(); w != 0 {
+	if w := sl.dirtyFor(e); w != 0 {
 		// The unread change may be a refund that filled the bucket. Without a deletion record, the
 		// journal or replica would keep the used units.
 		s.recordDeletion(sl, e, w, mustRecord)
 	}
-	freed := e.bytes()
+	freed := sl.bytes(e)
 	if s.specs.release(e.bits) {
 		freed += specBytes
 	}
 	counter := s.keyCounter(sl, e.policy())
 	sl.remove(h, e)
-	e.bits = deletedSpec
-	s.cache.drop(h, e)
 	s.memory.adjust(-freed)
 	counter.Add(-1)
 }

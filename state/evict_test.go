@@ -124,7 +124,7 @@ func TestEvictsOnlyForNewState(t *testing.T) {
 func TestLogGrowthEvictsOthers(t *testing.T) {
 	s := newStore(t, maxMemory(100_000))
 	log := limit.Spec{Limit: 1500, Window: second, Burst: 1500, Algorithm: limit.SlidingLog}
-	for i := range 1000 {
+	for i := range 1200 {
 		mustDecide(t, s, fmt.Sprint(i), perYear, take(100), start)
 	}
 	for i := range int64(1500) {

@@ -1,127 +1,85 @@
 package state
 
-import (
-	"math/bits"
-	"sync/atomic"
-)
-
-// lookupCache is a lock-free hash table in front of the slots' trees. It finds most entries with
-// two CPU cache misses, where a tree lookup takes five in sequence. With a million keys, these
-// misses dominate the cost of a decision.
+// lookupCache is a small hash table in front of a slot's tree. It finds most entries with one CPU
+// cache miss that can be prefetched, where a search of the tree takes four in sequence.
 //
-// A result is only a hint. After a hit, the caller locks the slot and checks that the entry is not
-// deleted; after a miss, it searches the tree. So racing writers, or replacing the table with an
-// empty one, can at worst cause a miss.
-type lookupCache struct {
-	table atomic.Pointer[lookupTable]
-}
+// The cache may lack any entry, so the caller searches the tree after a miss. But it never holds the
+// number of a deleted entry.
+type lookupCache []lookupCell
 
-type lookupTable struct{ lines []lookupLine }
-
-// lookupLine fills one CPU cache line with seven entry pointers and a tag for each. The tag is the
-// low byte of the key's hash.
-type lookupLine struct {
-	tags    atomic.Uint64 // byte i is the tag of entries[i]; byte 7 is the index to replace next
-	entries [lookupWays]atomic.Pointer[entry]
-}
+// lookupCell holds an entry's number, followed by a tag of 8 bits from its hash. 0 is a free cell.
+type lookupCell uint32
 
 const (
-	lookupWays     = 7
-	minLookupLines = 1 << 10
+	lookupWays = 8 // an entry is in one of this many adjacent cells
+	tagBits    = 8
+
+	// maxCachedNumber is the highest entry number that fits in a cell. A slot reaches it with about
+	// five million short keys.
+	maxCachedNumber = 1<<(32-tagBits) - 1
 )
 
-// home returns the first line to search for hash h, selected by the hash's high bits.
-func (t *lookupTable) home(h uint64) *lookupLine {
-	i, _ := bits.Mul64(h, uint64(len(t.lines)))
-	return &t.lines[i]
-}
+// tagOf returns the tag for hash h, which is never 0. Like cells, it reads only the bits of h that
+// the tree stores.
+func tagOf(h uint64) uint8 { return uint8(h>>(posShift-1)) | 1 }
 
-// spill returns the line to use if h's home line is full, selected by the hash's low bits. Keys
-// with the same home spill to different lines, so nearly all fit until the table is full (Azar et
-// al., Balanced Allocations, 1994).
-func (t *lookupTable) spill(h uint64) *lookupLine { return t.home(bits.RotateLeft64(h, 32)) }
+func (c lookupCell) tag() uint8     { return uint8(c) }
+func (c lookupCell) number() uint64 { return uint64(c >> tagBits) }
 
-// find returns the cached entry for key, or nil. The entry may have been deleted.
-func (c *lookupCache) find(h uint64, key []byte) *entry {
-	t := c.table.Load()
-	if e := t.home(h).find(h, key); e != nil {
-		return e
+// cells returns the cells that may hold an entry with hash h.
+func (c lookupCache) cells(h uint64) []lookupCell {
+	if len(c) == 0 {
+		return nil
 	}
-	return t.spill(h).find(h, key)
+	first := h >> posShift * uint64(len(c)-lookupWays+1) >> posBits
+	return c[first : first+lookupWays]
 }
 
-func (l *lookupLine) find(h uint64, key []byte) *entry {
-	for ways := l.ways(h); ways != 0; ways &= ways - 1 {
-		way := bits.TrailingZeros64(ways) / 8
-		if e := l.entries[way].Load(); e != nil && e.key == string(key) {
-			return e
+// put caches an item that is not cached yet. If its cells are all used, it replaces one of them.
+func (c lookupCache) put(it item) {
+	cells := c.cells(uint64(it))
+	if len(cells) == 0 || it.number() > maxCachedNumber {
+		return
+	}
+	way := it.number() % (lookupWays - 1) // numbers often share a factor with lookupWays
+	for i, cell := range cells {
+		if cell == 0 {
+			way = uint64(i)
+			break
 		}
 	}
-	return nil
+	cells[way] = lookupCell(it.number()<<tagBits) | lookupCell(tagOf(uint64(it)))
 }
 
-// ways returns a mask with a bit set in byte i if the tag of entries[i] matches h. It can have
-// false positives.
-func (l *lookupLine) ways(h uint64) uint64 {
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	diff := l.tags.Load() ^ h&0xff*ones // a zero byte marks a matching tag
-	return (diff - ones) &^ diff & (highs >> 8)
-}
-
-// put caches e under hash h, replacing another entry if necessary. e's slot must be locked, and e
-// must not be deleted.
-func (c *lookupCache) put(h uint64, e *entry) {
-	if !c.offer(h, e) {
-		home := c.table.Load().home(h)
-		home.set(home.tags.Load()>>56, h, e)
+// drop removes an item, if it is cached.
+func (c lookupCache) drop(it item) {
+	cells := c.cells(uint64(it))
+	for i, cell := range cells {
+		if cell.number() == it.number() && cell != 0 {
+			cells[i] = 0
+			return
+		}
 	}
 }
 
-// offer caches e only if a place is free, and reports whether it did. So keys that are used only
-// once do not displace others.
-func (c *lookupCache) offer(h uint64, e *entry) bool {
-	t := c.table.Load()
-	return t.home(h).fill(h, e) || t.spill(h).fill(h, e)
-}
-
-// fill stores e in a free place of the line, or returns false if the line is full.
-func (l *lookupLine) fill(h uint64, e *entry) bool {
-	for way := range l.entries {
-		if l.entries[way].Load() == nil {
-			l.set(uint64(way), h, e)
+// fitCache replaces the slot's lookup cache if it is too small or too large for the number of keys.
+func (sl *slot) fitCache() {
+	const (
+		minCells  = 16
+		maxRefill = 4096 // more keys would keep the slot locked too long, so their lookups refill the cache
+	)
+	keys, cells := int(sl.keys), len(sl.cache)
+	if keys*4 <= cells*3 && (keys*8 > cells || keys > 0 && cells == minCells) {
+		return
+	}
+	if sl.cache = nil; keys == 0 {
+		return
+	}
+	sl.cache = make(lookupCache, (keys*2+minCells-1)/minCells*minCells)
+	if keys <= maxRefill {
+		sl.tree.Scan(func(it item, _ struct{}) bool {
+			sl.cache.put(it)
 			return true
-		}
+		})
 	}
-	return false
-}
-
-func (l *lookupLine) set(way, h uint64, e *entry) {
-	l.entries[way].Store(e)
-	l.tags.Store(l.tags.Load()&^(0xff<<(8*way)|0xff<<56) | h&0xff<<(8*way) | (way+1)%lookupWays<<56)
-}
-
-// drop removes the deleted entry e from the cache, so that the garbage collector can free it.
-func (c *lookupCache) drop(h uint64, e *entry) {
-	t := c.table.Load()
-	home, spill := t.home(h), t.spill(h)
-	for way := range lookupWays {
-		home.entries[way].CompareAndSwap(e, nil)
-		spill.entries[way].CompareAndSwap(e, nil)
-	}
-}
-
-// fit replaces the table with an empty one if it is too small or too large for the number of keys.
-// It reports whether it replaced the table.
-func (c *lookupCache) fit(keys int64) bool {
-	if t := c.table.Load(); t != nil {
-		places := int64(len(t.lines) * lookupWays)
-		if keys <= places*15/16 && (keys >= places/2 || len(t.lines) == minLookupLines) {
-			return false
-		}
-	}
-	// Aim for a load of 3/4, at which 3 of 1,000 lookups miss. At the maximum load of 15/16, 27
-	// miss, and each miss displaces another entry.
-	lines := max(int(keys*3/16), minLookupLines)
-	c.table.Store(&lookupTable{lines: make([]lookupLine, lines)})
-	return true
 }

@@ -76,42 +76,41 @@ func mustDecide(tb rapid.TB, s *Store, key string, spec limit.Spec, req limit.Re
 	return d
 }
 
-// checkStore verifies the trees, counters, spec references, memory account and lookup cache. No
+// checkStore verifies the trees, slabs, lookup caches, counters, spec references and memory account. No
 // other goroutine may use the store meanwhile.
 func checkStore(tb rapid.TB, s *Store) {
 	tb.Helper()
 	var keys, policies, copies, memory int64
 	refs := map[limit.Spec]int64{}
-	live := map[*entry]bool{}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		inSlot, policiesInSlot := int32(0), int32(0)
-		sl.tree.Scan(func(h uint64, e *entry) bool {
-			for ; e != nil; e = e.next() {
-				inSlot++
-				memory += e.bytes()
-				live[e] = true
-				if e.deleted() {
-					tb.Errorf("slot %d: %q is deleted but still in the tree", i, e.key)
-					continue
-				}
-				refs[*s.specs.at(e.bits)]++
-				at := s.locate([]byte(e.key))
-				if e.policy() {
-					policiesInSlot++
-					at = s.locatePolicy(uint16(i), []byte(e.key))
-				}
-				if at.slot != sl || at.hash != h {
-					tb.Errorf("slot %d: %q does not belong here", i, e.key)
-				}
-				if got := sl.find(&at); got != e {
-					tb.Errorf("slot %d: %q is not found", i, e.key)
-				}
+		sl.ascend(0, func(h uint64, e *entry) bool {
+			inSlot++
+			memory += sl.bytes(e)
+			if e.deleted() {
+				tb.Errorf("slot %d: %q is deleted but still in the tree", i, e.key())
+				return true
+			}
+			refs[*s.specs.at(e.bits)]++
+			at := s.locate(e.key())
+			if e.policy() {
+				policiesInSlot++
+				at = s.locatePolicy(uint16(i), e.key())
+			}
+			if at.slot != sl || at.hash>>posShift != h>>posShift {
+				tb.Errorf("slot %d: %q does not belong here", i, e.key())
+			}
+			if got := sl.find(&at); got != e {
+				tb.Errorf("slot %d: %q is not found", i, e.key())
 			}
 			return true
 		})
 		if inSlot != sl.keys || policiesInSlot != sl.policies || min(inSlot, maxPeak) > int32(sl.peak) {
 			tb.Errorf("slot %d: keys = %d, policies = %d, peak = %d, want %d and %d", i, sl.keys, sl.policies, sl.peak, inSlot, policiesInSlot)
+		}
+		if err := checkSlab(sl); err != nil {
+			tb.Errorf("slot %d: %v", i, err)
 		}
 		if sl.replica {
 			copies += int64(inSlot)
@@ -134,14 +133,6 @@ func checkStore(tb rapid.TB, s *Store) {
 	memory += int64(len(refs)) * specBytes
 	if got := s.Stats().MemoryBytes; got != memory {
 		tb.Errorf("MemoryBytes = %d, want %d", got, memory)
-	}
-	lines := s.cache.table.Load().lines
-	for i := range lines {
-		for way := range lines[i].entries {
-			if e := lines[i].entries[way].Load(); e != nil && !live[e] {
-				tb.Errorf("the lookup cache holds the deleted key %q", e.key)
-			}
-		}
 	}
 }
 

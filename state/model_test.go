@@ -49,7 +49,7 @@ func (m *model) used(key string, now int64) *modelBucket {
 // only if the clock goes back afterwards.
 func (m *model) sweep(first, slots uint64, idle, now int64) {
 	for key, b := range m.keys {
-		e := entry{chargedStep: steps(b.seen)}
+		e := entry{counts: counts{chargedStep: steps(b.seen)}}
 		inRange := (uint64(Slot([]byte(key)))-first)%Slots < slots
 		if inRange && e.idle(now) > idle && m.used(key, now) == nil {
 			delete(m.keys, key)

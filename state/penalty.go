@@ -1,8 +1,8 @@
 package state
 
 import (
+	"bytes"
 	"math/bits"
-	"strings"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -26,13 +26,15 @@ func (s *Store) locatePenalty(at *address, buf *[]byte) address {
 }
 
 // isPenalty reports whether e stores a penalty.
-func (e *entry) isPenalty() bool { return e.policy() && strings.HasPrefix(e.key, penaltyPrefix) }
+func (e *entry) isPenalty() bool {
+	return e.policy() && bytes.HasPrefix(e.key(), []byte(penaltyPrefix))
+}
 
 // penaltyLeft returns the nanoseconds until the penalty e ends, or 0 if it has ended. length is the
 // policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of e.
-func (s *Store) penaltyLeft(e *entry, length, now int64) int64 {
+func (s *Store) penaltyLeft(sl *slot, e *entry, length, now int64) int64 {
 	spec := s.specs.at(e.bits)
-	elapsed := spec.Burst*spec.Window - s.fullIn(e, now)
+	elapsed := spec.Burst*spec.Window - s.fullIn(sl, e, now)
 	return max(min(spec.Window, length)-elapsed, 0)
 }
 
@@ -50,7 +52,7 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	defer s.penaltyKeys.Put(buf)
 	q := decideArgs{address: s.locatePenalty(&p.address, buf), now: p.now}
 	e := q.slot.find(&q.address)
-	if d.Allowed == 0 && p.startsPenalty() && (e == nil || s.fullIn(e, p.now) == 0) {
+	if d.Allowed == 0 && p.startsPenalty() && (e == nil || s.fullIn(q.slot, e, p.now) == 0) {
 		if e != nil {
 			s.deleteEntry(q.slot, q.hash, e)
 		}
@@ -59,7 +61,7 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	if e == nil {
 		return
 	}
-	left := s.penaltyLeft(e, p.penalty, p.now)
+	left := s.penaltyLeft(q.slot, e, p.penalty, p.now)
 	if left == 0 {
 		p.endedPenalty, p.penaltyHash = e, q.hash
 		return
@@ -86,7 +88,7 @@ func (p *part) startsPenalty() bool {
 func (s *Store) resetMS(p *part) int64 {
 	stored, b, charged := p.spec, p.initialBucket(), p.now
 	if e := p.entry; e != nil {
-		stored, b, charged = *s.specs.at(e.bits), e.bucket(), e.charged(p.now)
+		stored, b, charged = *s.specs.at(e.bits), p.slot.bucket(e), e.charged(p.now)
 	}
 	d, _ := limit.DecideSince(stored, p.spec, &b, charged, p.now, limit.Request{})
 	return d.ResetMS
@@ -119,7 +121,7 @@ func (s *Store) endPenalty(holder *Held, at *address, length, now int64) bool {
 	if e == nil {
 		return false
 	}
-	running := length > 0 && s.penaltyLeft(e, length, now) > 0
+	running := length > 0 && s.penaltyLeft(at.slot, e, length, now) > 0
 	s.deleteAndRecord(at.slot, penalty.hash, e, s.collect, mustRecord)
 	return running
 }

@@ -32,7 +32,7 @@ func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now 
 	case len(asks) == 1 && asks[0].Penalty == 0:
 		var q decideArgs
 		s.setPolicyArgs(&q, &asks[0], holder, &req, now)
-		if err = s.decide(&q, s.cache.find(q.hash, q.key), &out[0]); err != nil {
+		if err = s.decide(&q, &out[0]); err != nil {
 			out[0] = limit.Decision{}
 		}
 		allowed = out[0].Allowed > 0
@@ -79,7 +79,7 @@ func (s *Store) fillPolicy(q *decideArgs) bool {
 	spent := limit.FullIn(q.spec, &missing, now) > 0
 	used := spent
 	if e := q.slot.find(&q.address); e != nil {
-		used = s.fullIn(e, now) > 0
+		used = s.fullIn(q.slot, e, now) > 0
 	}
 	q.slot.mu.Unlock()
 	switch {
@@ -121,23 +121,21 @@ func (s *Store) Lose(slot uint16, at int64) {
 		return
 	}
 	sl.lossAt = at
+	sl.sweepSoon()
 	sl.takes = nil // drop the recorded charges, so that GiveBack cannot refill the emptied buckets
 	s.markSlotDirty(sl, s.collect)
 	if at == 0 {
 		return
 	}
 	grown := int64(0)
-	sl.tree.Scan(func(h uint64, e *entry) bool {
-		for ; e != nil; e = e.next() {
-			if e.strict() {
-				before := e.bytes()
-				b := e.bucket()
-				limit.Exhaust(*s.specs.at(e.bits), &b, at)
-				e.put(&b)
-				e.setCharged(max(at, e.charged(at)))
-				s.markDirty(sl, h, e, s.collect)
-				grown += e.bytes() - before
-			}
+	sl.ascend(0, func(_ uint64, e *entry) bool {
+		if e.strict() {
+			before := sl.bytes(e)
+			b := sl.bucket(e)
+			limit.Exhaust(*s.specs.at(e.bits), &b, at)
+			sl.putCharged(e, &b, max(at, e.charged(at)), 0)
+			s.markDirty(sl, e, s.collect)
+			grown += sl.bytes(e) - before
 		}
 		return true
 	})

@@ -270,7 +270,7 @@ func TestStrictBucketsAreNotEvicted(t *testing.T) {
 	s := newStore(t, maxMemory(100_000))
 	spec := limit.Spec{Limit: 10, Window: 3600 * second, Burst: 10}
 	kept := 0
-	for i := range 1200 {
+	for i := range 1600 {
 		allowed, out := decideAll(t, s, take(1), start, strict(ask(fmt.Sprintf("strict:%d", i), spec)))
 		switch {
 		case allowed:
@@ -312,7 +312,7 @@ func TestStrictBucketsOfDeletedPolicy(t *testing.T) {
 	wanted := true
 	s.KeepStrict(func(bucket []byte) bool { return wanted || string(bucket) == "strict:0" })
 	spec := limit.Spec{Limit: 10, Window: 3600 * second, Burst: 10}
-	for i := range 1200 {
+	for i := range 1600 {
 		decideAll(t, s, take(5), start, strict(ask(fmt.Sprintf("strict:%d", i), spec)))
 	}
 	expect := func(now int64, want error) {

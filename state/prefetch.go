@@ -2,9 +2,50 @@ package state
 
 import "unsafe"
 
-// prefetch starts loading the memory at p into the CPU cache and returns at once. p may be nil.
-func prefetch[T any](p *T) { fetch(unsafe.Pointer(p)) }
+// cacheLine is the size of a CPU cache line in bytes.
+const cacheLine = 64
 
-// prefetchNext prefetches the CPU cache line after the one at p. The address is computed in
-// assembly, because a Go pointer must not point past the end of its object.
-func prefetchNext[T any](p *T) { fetchNext(unsafe.Pointer(p)) }
+// prefetcher collects addresses, and loads them into the CPU cache together. A prefetch instruction
+// waits for its page table lookup, and these lookups overlap only if few other instructions are in
+// between. Any address is harmless, so the garbage collector need not know them.
+type prefetcher struct {
+	n         uint
+	addresses [4 * MaxExpected]uintptr
+}
+
+// add queues the memory offset bytes after p. There is room for four addresses of each of MaxExpected
+// buckets, and a caller with more must use startIfFull.
+func (f *prefetcher) add(p unsafe.Pointer, offset int) {
+	f.addresses[f.n] = uintptr(p) + uintptr(offset)
+	f.n++
+}
+
+// startIfFull makes room for two more addresses.
+func (f *prefetcher) startIfFull() {
+	if f.n > uint(len(f.addresses)-2) {
+		f.start()
+	}
+}
+
+// start starts loading the queued addresses, and empties the queue.
+func (f *prefetcher) start() {
+	fetch(f.addresses[:f.n])
+	f.n = 0
+}
+
+// prefetch queues the CPU cache line at p, which may be nil.
+func prefetch[T any](f *prefetcher, p *T) { f.add(unsafe.Pointer(p), 0) }
+
+// prefetchEnds queues the first and the last of size bytes at p, which may be in two cache lines.
+func prefetchEnds[T any](f *prefetcher, p *T, size int) {
+	f.add(unsafe.Pointer(p), 0)
+	f.add(unsafe.Pointer(p), size-1)
+}
+
+// The sizes for prefetchEnds.
+const (
+	slotHead   = 2 * cacheLine // the part of a slot that every decision needs
+	shortEntry = entryBytes + positionBytes
+	chunkSize  = int(unsafe.Sizeof(chunk{}))
+	cellsSize  = lookupWays * int(unsafe.Sizeof(lookupCell(0)))
+)

@@ -1,13 +1,16 @@
 #include "textflag.h"
 
-// func fetch(p unsafe.Pointer)
-TEXT ·fetch(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	PRFM (R0), PLDL1KEEP
-	RET
+// func fetch(addresses []uintptr)
+TEXT ·fetch(SB), NOSPLIT, $0-24
+	MOVD addresses_base+0(FP), R0
+	MOVD addresses_len+8(FP), R1
+	CBZ  R1, done
 
-// func fetchNext(p unsafe.Pointer)
-TEXT ·fetchNext(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	PRFM 64(R0), PLDL1KEEP
+next:
+	MOVD.P 8(R0), R2
+	PRFM   (R2), PLDL1KEEP
+	SUB    $1, R1
+	CBNZ   R1, next
+
+done:
 	RET

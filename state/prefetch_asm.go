@@ -2,14 +2,7 @@
 
 package state
 
-import "unsafe"
-
-// fetch issues a prefetch instruction for the CPU cache line at p.
+// fetch issues a prefetch instruction for each address.
 //
 //go:noescape
-func fetch(p unsafe.Pointer)
-
-// fetchNext issues a prefetch instruction for the CPU cache line at p+64.
-//
-//go:noescape
-func fetchNext(p unsafe.Pointer)
+func fetch(addresses []uintptr)

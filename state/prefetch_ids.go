@@ -1,65 +1,50 @@
 package state
 
-// idDepth is the number of steps in which an entry's request IDs are loaded into the CPU cache. Each
-// step follows a pointer: to entry.ext, to the Reservations, and to the replies of ended requests.
-const idDepth = 3
+// extraDepth is the number of steps in which an entry's extra is loaded into the CPU cache. Each step
+// follows a pointer: to the chunk's extras, to the extra, to the Reservations, and to the replies of
+// ended requests.
+const extraDepth = 4
 
-// prefetchIDs does one step of loading e's request IDs into the CPU cache: e.ext at depth 0, the
-// Reservations at 1, and the stored replies at 2. It reports whether e may have IDs. Callers handle
-// one depth for many entries, so that the cache misses overlap. e's slot must be locked.
-func (e *entry) prefetchIDs(depth int) bool {
-	if e.ext == nil {
+// prefetchExtra does one of the steps that load e's extra and its request IDs into the CPU cache. It
+// reports whether a further step may have work. Callers do one step for many entries, so that the
+// cache misses overlap. The slot must be locked.
+func (s *slab) prefetchExtra(f *prefetcher, e *entry, step int) bool {
+	place := s.extraOf(e)
+	switch {
+	case place == nil:
 		return false
-	}
-	if depth == 0 {
-		prefetch(e.ext)
+	case step == 0:
+		prefetch(f, place)
 		return true
+	case step == 1:
+		prefetch(f, *place)
+		return *place != nil
 	}
-	ids := e.reservations()
-	if depth == 1 {
-		prefetch(ids)
-		prefetchNext(ids)
+	ids := (*place).reservations()
+	if step == 2 {
+		prefetchEnds(f, ids, 2*cacheLine)
 	} else {
-		prefetchEnds(ids.Ended())
+		prefetchForAppend(f, ids.Ended())
 	}
 	return ids != nil
 }
 
-// prefetchEnds prefetches the first element of s, and the place where the next one will be appended.
-func prefetchEnds[T any](s []T) {
+// prefetchForAppend queues the first element of s, and the place where the next one will be appended.
+func prefetchForAppend[T any](f *prefetcher, s []T) {
 	if s = s[:min(len(s)+1, cap(s))]; len(s) > 0 {
-		prefetch(&s[0])
-		prefetch(&s[len(s)-1])
+		prefetch(f, &s[0])
+		prefetch(f, &s[len(s)-1])
 	}
 }
 
-// prefetchIDsOf prefetches the request IDs of n entries of a locked slot.
-func prefetchIDsOf(n int, entryAt func(i int) *entry) {
-	for depth, deeper := 0, true; deeper && depth < idDepth; depth++ {
+// prefetchExtras prefetches the extras and request IDs of n entries of a locked slot.
+func (s *slab) prefetchExtras(f *prefetcher, n int, entryAt func(i int) *entry) {
+	for step, deeper := 0, s.hadExtras; deeper && step < extraDepth; step++ {
 		deeper = false
 		for i := range n {
-			if e := entryAt(i); e != nil && e.ext != nil {
-				deeper = e.prefetchIDs(depth) || deeper
-			}
+			deeper = s.prefetchExtra(f, entryAt(i), step) || deeper
+			f.startIfFull()
 		}
-	}
-}
-
-// prefetchAllIDs loads the request IDs of the buckets at the addresses into the CPU cache. It skips
-// slots that are locked, so it never waits.
-func (s *Store) prefetchAllIDs(at []address) {
-	var entries [MaxExpected]*entry
-	for i := range at {
-		entries[i] = s.cache.find(at[i].hash, at[i].key)
-	}
-	for depth := range idDepth {
-		for i, e := range entries[:len(at)] {
-			if e != nil && at[i].slot.mu.TryLock() {
-				if e.deleted() || !e.prefetchIDs(depth) {
-					entries[i] = nil
-				}
-				at[i].slot.mu.Unlock()
-			}
-		}
+		f.start()
 	}
 }

@@ -2,12 +2,9 @@ package state
 
 import "math/bits"
 
-// With a million keys, a decision spends most of its time on CPU cache misses. It reads the lookup
-// cache, the struct of the key's slot and the bucket's entry. Prefetching several keys of a pipeline
-// lets those misses overlap.
-
-// oneLineKey is the longest key, in bytes, that fits in one CPU cache line together with its entry.
-const oneLineKey = 16
+// With a million keys, a decision spends much of its time on CPU cache misses. It reads the slot, its
+// lookup cache, the description of a chunk and the entry, and each address depends on the previous
+// one. Prefetching several keys of a pipeline lets their misses overlap.
 
 // MaxExpected is the maximum number of keys or slots that one Expect call prefetches.
 const MaxExpected = 16
@@ -15,66 +12,138 @@ const MaxExpected = 16
 // Expect prefetches the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
 // speeds up the following decisions. It waits for no lock and changes no state.
 func (s *Store) Expect(keys [][]byte) {
-	var at [MaxExpected]address
+	var all [MaxExpected]expected
 	keys = keys[:min(len(keys), MaxExpected)]
 	for i, key := range keys {
-		at[i] = s.locate(key)
+		all[i].address = s.locate(key)
 	}
-	s.prefetchAll(at[:len(keys)])
+	prefetchAll(all[:len(keys)])
 }
 
 // ExpectPolicies prefetches the first MaxExpected policy buckets into the CPU cache.
 func (s *Store) ExpectPolicies(asks []Ask) {
-	var at [MaxExpected]address
+	var all [MaxExpected]expected
 	asks = asks[:min(len(asks), MaxExpected)]
 	for i := range asks {
-		at[i] = s.locatePolicy(asks[i].Slot, asks[i].Key)
+		all[i].address = s.locatePolicy(asks[i].Slot, asks[i].Key)
 	}
-	s.prefetchAll(at[:len(asks)])
+	prefetchAll(all[:len(asks)])
 }
 
-func (s *Store) prefetchAll(at []address) {
-	table := s.cache.table.Load()
-	for i := range at {
-		prefetch(table.home(at[i].hash))
-		prefetch(at[i].slot)
+// expected is a bucket that is being prefetched.
+type expected struct {
+	address
+	cell   lookupCell // the cell that probably has the bucket's entry, or 0 if the bucket is probably new
+	locked bool       // the slot was locked for this bucket
+}
+
+// prefetchAll prefetches buckets, one step for all of them at a time. It keeps their slots locked
+// meanwhile, and skips those that it would have to wait for.
+func prefetchAll(all []expected) {
+	var f prefetcher
+	for i := range all {
+		prefetchEnds(&f, all[i].slot, slotHead)
 	}
-	for _, recent := range s.recent {
-		if recent != nil {
-			for i := range at {
-				prefetch(&recent[at[i].slot.number])
-			}
+	f.start()
+	all = tryLockAll(all)
+	for i := range all {
+		if cells := all[i].slot.cache.cells(all[i].hash); cells != nil {
+			prefetchEnds(&f, &cells[0], cellsSize)
 		}
 	}
-	var spilled [MaxExpected]*address
+	f.start()
+	missing, extras := false, false
+	for i := range all {
+		missing = !all[i].prefetchChunk(&f) || missing
+	}
+	f.start()
+	for i := range all {
+		extras = all[i].prefetchEntry(&f) || extras
+	}
+	f.start()
+	for step := 1; missing && step <= treeSteps; step++ {
+		for i := range all {
+			all[i].loadTree(step)
+		}
+	}
+	for step := 0; extras && step < extraDepth; step++ {
+		extras = false
+		for i := range all {
+			if x := &all[i]; x.cell != 0 {
+				extras = x.slot.prefetchExtra(&f, x.slot.at(x.cell.number()), step) || extras
+			}
+		}
+		f.start()
+	}
+	for i := range all {
+		if all[i].locked {
+			all[i].slot.mu.Unlock()
+		}
+	}
+}
+
+// tryLockAll locks the slots of the buckets, and returns all without the buckets whose slots are busy.
+func tryLockAll(all []expected) []expected {
 	n := 0
-	for i := range at {
-		if !table.home(at[i].hash).prefetchMatches(&at[i]) {
-			prefetch(table.spill(at[i].hash))
-			spilled[n] = &at[i]
+	for i := range all {
+		x := &all[i]
+		// Keys with one hash tag share a slot, which is then locked already.
+		if x.locked = x.slot.mu.TryLock(); x.locked || n > 0 && all[n-1].slot == x.slot {
+			if n != i {
+				all[n] = *x
+			}
 			n++
 		}
 	}
-	for _, at := range spilled[:n] {
-		table.spill(at.hash).prefetchMatches(at)
-	}
-	if s.recentIDs.Load() {
-		s.prefetchAllIDs(at)
-	}
+	return all[:n]
 }
 
-// prefetchMatches prefetches the line's entries that may match the address, and reports whether
-// there are any.
-func (l *lookupLine) prefetchMatches(at *address) bool {
-	ways := l.ways(at.hash)
-	for left := ways; left != 0; left &= left - 1 {
-		e := l.entries[bits.TrailingZeros64(left)/8].Load()
-		prefetch(e)
-		if len(at.key) > oneLineKey {
-			prefetchNext(e)
+// prefetchChunk reads the lookup cache, and reports whether it has the bucket. It prefetches the
+// description of the chunk that has the entry or will receive it.
+func (x *expected) prefetchChunk(f *prefetcher) (cached bool) {
+	sl, tag := x.slot, tagOf(x.hash)
+	i := uint64(sl.open)
+	for _, cell := range sl.cache.cells(x.hash) {
+		if cell.tag() == tag {
+			x.cell, i = cell, cell.number()>>positionBits
+			break
 		}
 	}
-	return ways != 0
+	if i < uint64(len(sl.chunks)) {
+		prefetchEnds(f, &sl.chunks[i], chunkSize)
+	}
+	if x.cell == 0 {
+		prefetchEnds(f, &sl.keys, cacheLine)
+	}
+	return x.cell != 0
+}
+
+// prefetchEntry prefetches the bucket's entry or the memory for a new one. It reports whether the
+// entry may have an extra.
+func (x *expected) prefetchEntry(f *prefetcher) bool {
+	sl, size := x.slot, entryBytes+min(len(x.key), cacheLine)
+	switch {
+	case x.cell != 0:
+		prefetchEnds(f, sl.at(x.cell.number()), size)
+		return sl.hadExtras
+	case sl.room > 0:
+		c := &sl.chunks[sl.open]
+		f.add(c.memory, int(c.top))
+		f.add(c.memory, int(c.top)+size-1)
+	}
+	return false
+}
+
+// treeSteps is the number of steps of a binary search that loadTree prepares.
+const treeSteps = 4
+
+// loadTree reads the item that a binary search for a new bucket will probably read in the given step,
+// counted from 1. Hashes are uniform, so the hash's leading bits predict that item. The tree's memory
+// cannot be prefetched, but the CPU overlaps these reads for several slots.
+func (x *expected) loadTree(step int) {
+	if x.cell == 0 {
+		x.slot.tree.GetAt(int((x.hash>>(64-step) | 1) * uint64(x.slot.keys) >> step))
+	}
 }
 
 // ExpectChanged prefetches the changed entries of the first MaxExpected slots into the CPU cache,
@@ -83,21 +152,30 @@ func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 	if !s.Collects(w) {
 		return
 	}
-	recent := s.recent[w.index()]
 	slots = slots[:min(len(slots), MaxExpected)]
+	var f prefetcher
 	for _, slot := range slots {
-		prefetch(&s.slots[slot%Slots])
-		prefetch(&recent[slot%Slots])
+		prefetchEnds(&f, &s.slots[slot%Slots], slotHead)
 	}
+	f.start()
 	for _, slot := range slots {
 		sl := &s.slots[slot%Slots]
 		sl.mu.Lock()
-		for _, e := range recent[sl.number] {
-			if e == nil {
-				break
+		for left := uint64(sl.dirtyChunks[w.index()]); left != 0; left &= left - 1 {
+			if i := bits.TrailingZeros64(left); i < len(sl.chunks) {
+				prefetch(&f, &sl.chunks[i].dirty[w.index()])
+				f.startIfFull()
 			}
-			prefetch(e)
 		}
 		sl.mu.Unlock()
 	}
+	f.start()
+	var buf [8]*entry // Changed prefetches the other entries of a slot while it reads these
+	for _, slot := range slots {
+		sl := &s.slots[slot%Slots]
+		sl.mu.Lock()
+		sl.dirtyEntries(&f, w, sl.dirtyChunks[w.index()], 0, buf[:0])
+		sl.mu.Unlock()
+	}
+	f.start()
 }

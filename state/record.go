@@ -39,9 +39,9 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 	for pos, more := uint64(0), true; more; {
 		sl.mu.Lock()
 		b.reset(sl)
-		pos, more = sl.gather(pos, allRanges, b, func(e *entry) {
-			if e.strict() || s.fullIn(e, now) > 0 || s.hasIDs(e, now) {
-				b.add(s, e, now, 0)
+		pos, more = sl.gather(pos, b, func(e *entry) {
+			if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
+				b.add(s, sl, e, now, 0)
 			}
 		})
 		sl.mu.Unlock()
@@ -63,17 +63,6 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 	b := s.getBatch()
 	defer s.putBatch(b)
 	var n slotChanges
-	take := func(e *entry) {
-		switch {
-		case n.resync:
-			b.add(s, e, now, 0)
-		case e.isDirty(w):
-			b.add(s, e, now, w)
-		default:
-			return
-		}
-		e.bits &^= w.dirtyBits()
-	}
 	for pos, more, first := uint64(0), true, true; more; first = false {
 		sl.mu.Lock()
 		b.reset(sl)
@@ -83,15 +72,21 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 			}
 		}
 		s.changes.take(sl.number, w, b)
-		if first && !n.resync {
-			prefetchIDsOf(len(n.recent), func(i int) *entry { return n.recent[i] })
-			for _, e := range n.recent {
-				if e != nil && !e.deleted() {
-					take(e)
-				}
+		if n.resync {
+			pos, more = sl.gather(pos, b, func(e *entry) {
+				b.add(s, sl, e, now, 0)
+				sl.clean(e, w)
+			})
+		} else {
+			pos, more = s.gatherDirty(sl, w, n.chunks, pos, b, now)
+			// An entry that moved between two batches could get a number below pos, and be missed.
+			switch {
+			case first && more:
+				sl.readers++
+			case !first && !more:
+				sl.readers--
 			}
 		}
-		pos, more = sl.gather(pos, n.ranges, b, take)
 		sl.mu.Unlock()
 		if len(b.records) > 0 || first && n.dirty {
 			visit(b.lossAt, b.records)
@@ -133,43 +128,61 @@ func (b *batch) reset(sl *slot) {
 	*b = batch{lossAt: sl.lossAt, records: b.records[:0], keys: b.keys[:0], ids: b.ids, slice: b.slice}
 }
 
-// gather visits the entries in the hash ranges, starting at the hash prefix pos, until b holds the
-// work for one locking of the slot (batchWork). It never stops between entries with the same prefix.
-// It returns the prefix at which to continue, and whether entries remain.
-func (sl *slot) gather(pos uint64, ranges hashRanges, b *batch, visit func(*entry)) (next uint64, more bool) {
-	var buf [batchWork]head
-	heads, next, more := sl.heads(pos, ranges, batchWork, buf[:0])
-	for i, h := range heads {
-		if at := h.hash >> posShift; i > 0 && b.work >= batchWork && at != heads[i-1].hash>>posShift {
-			return at, true
+// gather visits the entries in hash order, starting at position pos, until b holds the work for one
+// locking of the slot (batchWork). It never stops within a position. It returns the position at which
+// to continue, and whether entries remain.
+func (sl *slot) gather(pos uint64, b *batch, visit func(*entry)) (next uint64, more bool) {
+	var buf [batchWork]item
+	items, next, more := sl.items(pos, batchWork, buf[:0])
+	for i, it := range items {
+		if i > 0 && b.work >= batchWork && it.pos() != items[i-1].pos() {
+			return it.pos(), true
 		}
-		for e := h.entry; e != nil; e = e.next() {
-			b.work++
-			visit(e)
-		}
+		b.work++
+		visit(sl.at(it.number()))
 	}
 	return next, more
 }
 
+// gatherDirty adds the entries in chunks that are dirty for w to b, starting at the entry number from,
+// until b holds the work for one locking of the slot. It returns the number at which to continue, and
+// whether entries remain.
+func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64, b *batch, now int64) (next uint64, more bool) {
+	var buf [batchWork + 1]*entry
+	var f prefetcher
+	entries := sl.dirtyEntries(&f, w, chunks, from, buf[:0])
+	f.start()
+	sl.prefetchExtras(&f, len(entries), func(i int) *entry { return entries[i] })
+	for _, e := range entries {
+		if b.work >= batchWork {
+			return sl.numberOf(e), true
+		}
+		b.work++
+		b.add(s, sl, e, now, w)
+		sl.clean(e, w)
+	}
+	return 0, false
+}
+
 // add appends a copy of e to the batch, without expired log entries. If w is not 0, the copy may omit
 // the ended requests that w (the journal or the replica) has already read. e's slot must be locked.
-func (b *batch) add(s *Store, e *entry, now int64, w Collector) {
+func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	b.records = append(b.records, Record{})
 	r := &b.records[len(b.records)-1] // filled in place, which saves a copy
-	r.Key, r.Policy, r.Strict = b.copyKey(e.key), e.policy(), e.strict()
+	r.Key, r.Policy, r.Strict = b.copyKey(e.key()), e.policy(), e.strict()
 	r.Spec = *s.specs.at(e.bits)
-	e.load(&r.Bucket)
+	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
 		b.work += int(log.Bytes() / (16 * logPerWork))
 	}
 	if r.Bucket.Reservations != nil {
-		r.Bucket.Reservations = b.copyIDs(e, r.Spec, now, w)
+		r.Bucket.Reservations = b.copyIDs(sl.extra(e).rare, r.Spec, now, w)
 		b.work += (len(r.Bucket.Reservations.InFlight()) + len(r.Bucket.Reservations.Ended())) / logPerWork
 	}
 }
 
-func (b *batch) copyKey(key string) []byte {
+func (b *batch) copyKey(key []byte) []byte {
 	begin := len(b.keys)
 	b.keys = append(b.keys, key...)
 	return b.keys[begin:len(b.keys):len(b.keys)]
@@ -224,6 +237,7 @@ func (s *Store) uninstall(at address, collectors Collector) {
 	defer at.slot.mu.Unlock()
 	if e := at.slot.find(&at); e != nil {
 		s.deleteAndRecord(at.slot, at.hash, e, collectors, mustRecord)
+		s.compact(at.slot)
 	}
 }
 
@@ -239,11 +253,10 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector, 
 	if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash}) {
 		return 0, false
 	}
-	cached := s.cache.find(at.hash, at.key)
 	lock()
 	defer at.slot.mu.Unlock()
 	q := decideArgs{address: at, now: now, strict: r.Strict}
-	e := s.lookup(&q, cached)
+	e := at.slot.find(&at)
 	id, added, ok := s.specs.acquire(r.Spec)
 	if !ok {
 		s.memory.adjust(-reserved)
@@ -258,23 +271,22 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector, 
 	if e == nil {
 		s.insertEntry(&q, id, &b, collectors)
 	} else {
-		old := e.bucket()
+		old := at.slot.bucket(e)
 		d, _ := limit.DecideSince(*s.specs.at(e.bits), r.Spec, &old, e.charged(now), now, limit.Request{})
 		remained = d.Remaining
-		size -= e.bytes()
+		size -= at.slot.bytes(e)
 		if s.specs.release(e.bits) {
 			size -= specBytes
 		}
-		e.bits = id | e.bits&dirtyMask | q.flags()
-		e.setCharged(now)
+		e.bits = id | q.flags()
 		if b.Reservations != nil && old.Reservations != nil {
 			size -= b.Reservations.Bytes()
 			old.Reservations.Merge(b.Reservations, now)
 			b.Reservations = old.Reservations
 			size += b.Reservations.Bytes()
 		}
-		e.put(&b)
-		s.markDirty(at.slot, at.hash, e, collectors)
+		at.slot.putCharged(e, &b, now, limit.FullIn(r.Spec, &b, now))
+		s.markDirty(at.slot, e, collectors)
 	}
 	s.memory.adjust(size - reserved)
 	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true

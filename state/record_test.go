@@ -25,13 +25,12 @@ func replicate(s, mirror *Store, w Collector, now int64) (records int) {
 	return records
 }
 
-// Changed reports each dirty bucket exactly once, whether it fits in recentEntries or must be found
-// by a scan.
+// Changed reports each dirty bucket exactly once, in one batch or in several.
 func TestManyOrFewChanged(t *testing.T) {
 	slot := Slot([]byte("{t}"))
 	for _, w := range []Collector{ForDisk, ForReplica} {
 		s, mirror := newStore(t, collect(anyCollector)), newStore(t)
-		for _, changed := range []int{40, 1, len(recentEntries{}), len(recentEntries{}) + 1, 25} {
+		for _, changed := range []int{40, 1, batchWork, batchWork + 1, 2000, 25} {
 			for range 2 {
 				for i := range changed {
 					mustDecide(t, s, fmt.Sprint("{t}", i), perMinute, take(1), start)
@@ -65,18 +64,16 @@ func copyOf(tb testing.TB, s *Store, slots []uint16, now int64) *Store {
 func content(s *Store, slots []uint16, now int64) map[string]string {
 	all := map[string]string{}
 	for _, i := range slots {
-		lossAt := s.slots[i].lossAt
-		s.slots[i].tree.Scan(func(_ uint64, e *entry) bool {
-			for ; e != nil; e = e.next() {
-				spec := *s.specs.at(e.bits)
-				state := bucketText(spec, e.bucket(), now)
-				isNew := s.fullIn(e, now) == 0
-				if e.strict() && lossAt != 0 {
-					isNew = state == bucketText(spec, limit.Spent(spec, lossAt), now)
-				}
-				if !isNew {
-					all[fmt.Sprintf("%d %q %t %t", i, e.key, e.policy(), e.strict())] = state
-				}
+		sl := &s.slots[i]
+		sl.ascend(0, func(_ uint64, e *entry) bool {
+			spec := *s.specs.at(e.bits)
+			state := bucketText(spec, sl.bucket(e), now)
+			isNew := s.fullIn(sl, e, now) == 0
+			if e.strict() && sl.lossAt != 0 {
+				isNew = state == bucketText(spec, limit.Spent(spec, sl.lossAt), now)
+			}
+			if !isNew {
+				all[fmt.Sprintf("%d %q %t %t", i, e.key(), e.policy(), e.strict())] = state
 			}
 			return true
 		})

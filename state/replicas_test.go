@@ -105,8 +105,8 @@ func TestAnew(t *testing.T) {
 		}
 	}
 	tracked := s.changes.bytes != 0
-	s.slots[slot].tree.Scan(func(_ uint64, e *entry) bool {
-		tracked = tracked || e.isDirty(ForReplica)
+	s.slots[slot].ascend(0, func(_ uint64, e *entry) bool {
+		tracked = tracked || s.slots[slot].dirtyFor(e)&ForReplica != 0
 		return true
 	})
 	if tracked {
@@ -162,20 +162,5 @@ func BenchmarkChanged(b *testing.B) {
 				gather()
 			}
 		})
-	}
-}
-
-func TestHashRangesFrom(t *testing.T) {
-	const last = uint64(63) << rangeShift
-	ranges := rangeOf(0) | rangeOf(5<<rangeShift) | rangeOf(last)
-	for h, want := range map[uint64]uint64{
-		0: 0, 7: 7, 1 << rangeShift: 5 << rangeShift, 5<<rangeShift + 9: 5<<rangeShift + 9, 6 << rangeShift: last, ^uint64(0): ^uint64(0),
-	} {
-		if first, ok := ranges.from(h); !ok || first != want {
-			t.Errorf("from %x: %x, %t; want %x", h, first, ok, want)
-		}
-	}
-	if first, ok := rangeOf(0).from(1 << rangeShift); ok {
-		t.Errorf("found %x after the only range", first)
 	}
 }

@@ -5,20 +5,19 @@ import "github.com/rlserver/rlserver/limit"
 // decideID decides a request with an ID on one bucket. In the usual case, it reserves memory for the
 // ID and charges the bucket directly. Otherwise it uses decideParts, which is slower but can also
 // create the bucket, change its spec and evict other buckets.
-func (s *Store) decideID(q *decideArgs, cached *entry, d *limit.Decision) error {
+func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 	q.slot.lockFor(q.holder)
-	cached = s.lookup(q, cached)
-	if reserved, ok := s.reserveID(cached, q); ok {
-		grown, err := s.charge(cached, &q.spec, q, d)
+	e := q.slot.find(&q.address)
+	if reserved, ok := s.reserveID(e, q); ok {
+		grown, err := s.charge(e, &q.spec, q, d)
 		q.slot.mu.Unlock()
 		s.memory.adjust(grown - reserved)
-		s.noteID()
 		return err
 	}
 	q.slot.mu.Unlock()
 
 	var out [1]limit.Decision
-	t := multiDecide{parts: []part{{decideArgs: *q, cached: cached}}, order: []int{0}, holder: q.holder}
+	t := multiDecide{parts: []part{{decideArgs: *q}}, order: []int{0}, holder: q.holder}
 	_, err := s.decideParts(&t, out[:])
 	*d = out[0]
 	return err
@@ -31,7 +30,7 @@ func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
 	if e == nil || q.slot.takes != nil || q.spec.Algorithm == limit.SlidingLog || *s.specs.at(e.bits) != q.spec {
 		return 0, false
 	}
-	ids := e.reservations()
+	ids := q.slot.extra(e).reservations()
 	if ids == nil || ids.Len() >= s.maxIDs {
 		return 0, false
 	}
@@ -39,18 +38,9 @@ func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
 	return bytes, bytes == 0 || s.refuseNewID(ids, q.req) == nil && s.memory.reserve(bytes)
 }
 
-// noteID records that a request had an ID, which turns on the prefetching of IDs until the next
-// Sweep. It writes the flag only if it is unset, because each write slows down the other cores.
-func (s *Store) noteID() {
-	if !s.recentIDs.Load() {
-		s.recentIDs.Store(true)
-	}
-}
-
 // admitID returns an error if b has no room for the request's ID, even after deleting expired IDs.
 // Otherwise it adds the bytes for the ID to p.need, which the caller reserves.
 func (s *Store) admitID(p *part, b *limit.Bucket) error {
-	s.noteID()
 	ids := b.Reservations
 	if ids != nil && p.entry != nil && p.idState == limit.IDUnknown && s.refuseNewID(ids, p.req) != nil {
 		before := ids.Bytes()
@@ -86,32 +76,32 @@ func (s *Store) refuseNewID(ids *limit.Reservations, req limit.Request) error {
 }
 
 // hasIDs reports whether e may have request IDs that have not expired.
-func (s *Store) hasIDs(e *entry, now int64) bool {
-	ids := e.reservations()
+func (s *Store) hasIDs(sl *slot, e *entry, now int64) bool {
+	ids := sl.extra(e).reservations()
 	return ids != nil && !ids.Expired(*s.specs.at(e.bits), now)
 }
 
 // trimIDs frees the memory of e's expired request IDs. e must have Reservations. The empty table
 // stays for up to SweepIdle, because the bucket will probably need it again.
-func (s *Store) trimIDs(e *entry, now int64) {
-	before, b := e.bytes(), e.bucket()
-	if s.hasIDs(e, now) || e.idle(now) <= s.sweepIdle.Load() && s.hasIDs(e, now-s.sweepIdle.Load()) {
+func (s *Store) trimIDs(sl *slot, e *entry, now int64) {
+	before, b := sl.bytes(e), sl.bucket(e)
+	if s.hasIDs(sl, e, now) || e.idle(now) <= s.sweepIdle.Load() && s.hasIDs(sl, e, now-s.sweepIdle.Load()) {
 		b.Reservations.Trim(*s.specs.at(e.bits), now)
 	} else {
 		b.Reservations = nil
-		e.put(&b)
+		sl.put(e, &b)
 	}
-	s.memory.adjust(e.bytes() - before)
+	s.memory.adjust(sl.bytes(e) - before)
 }
 
-// copyIDs returns a copy of e's request IDs, which is valid until the batch is reset. w is the reader
+// copyIDs returns a copy of the request IDs in r, which is valid until the batch is reset. w is the reader
 // of the changes (journal or replica), and the copy may omit the ended requests that w has already
 // read. If w is 0, the copy is complete.
-func (b *batch) copyIDs(e *entry, spec limit.Spec, now int64, w Collector) (ids *limit.Reservations) {
+func (b *batch) copyIDs(r *rare, spec limit.Spec, now int64, w Collector) (ids *limit.Reservations) {
 	if b.usedIDs == len(b.ids) {
 		b.ids = append(b.ids, new(limit.Reservations))
 	}
-	r, buf := e.ext.rare, b.ids[b.usedIDs]
+	buf := b.ids[b.usedIDs]
 	if w == 0 {
 		ids, _ = r.ids.CopyTo(buf, spec, now, 0)
 	} else {

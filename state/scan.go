@@ -37,12 +37,12 @@ func (s *Store) visitKeys(sl *slot, pos uint64, count int, now int64, visit func
 		return 0, false, 0, 0
 	}
 	// Keys are immutable, so they can be visited after the slot is unlocked.
-	var buf [walkBatch]string
+	var buf [walkBatch][]byte
 	keys := buf[:0]
 	next, more = sl.walk(pos, min(count, walkBatch), func(_ uint64, e *entry) {
 		seen++
-		if !e.policy() && s.fullIn(e, now) > 0 {
-			keys = append(keys, e.key)
+		if !e.policy() && s.fullIn(sl, e, now) > 0 {
+			keys = append(keys, e.key())
 		}
 	})
 	sl.mu.Unlock()
@@ -92,7 +92,7 @@ func (s *Store) BytesInSlot(slot uint16) (n int64) {
 	sl := &s.slots[slot%Slots]
 	for pos, more := uint64(0), true; more; {
 		sl.mu.Lock()
-		pos, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) { n += e.bytes() })
+		pos, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) { n += sl.bytes(e) })
 		sl.mu.Unlock()
 	}
 	return n

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// degree is the B-tree's degree. With a million keys, a slot's 61 keys fit in one tree node.
-	degree = 64
+	// degree is the B-tree's degree. With up to three million keys, a slot's keys fit in one tree node.
+	degree = 128
 
-	// A position in a slot is the top 39 bits of a key's hash. Slot and position together form a
+	// A position in a slot is the top 28 bits of a key's hash. Slot and position together form a
 	// scan cursor below 2^53, which clients with floating-point numbers can represent exactly.
-	posBits  = 39
+	posBits  = 28
 	posShift = 64 - posBits
 
 	// walkBatch is how many entries a scan examines before it unlocks the slot. It keeps lock times
@@ -22,125 +22,154 @@ const (
 	maxPeak = 1<<16 - 1 // caps slot.peak, far above the size at which trees are rebuilt
 )
 
-// slot holds the buckets of one hash slot in a B-tree, guarded by mu. Unlike a map, a tree can be
-// scanned in batches while it changes. The tree is ordered by key hash, because comparing the keys
-// themselves would miss the CPU cache. Entries with the same hash are chained.
+// slot holds the buckets of one hash slot, guarded by mu. The slab stores their entries, and a B-tree
+// indexes them. Unlike a map, a tree can be scanned in batches while it changes.
+//
+// The struct fills four CPU cache lines. A decision on an existing bucket needs only the first two.
 type slot struct {
-	keys     int32 // number of entries, including policy buckets
-	policies int32 // number of policy buckets
-	mu       sync.Mutex
-	number   uint16
-	peak     uint16                     // most entries since the tree was last rebuilt, up to maxPeak
-	dirty    Collector                  // collectors with unread changes in this slot
-	resync   Collector                  // collectors that must reread the whole slot; no changes are tracked for them
-	replica  bool                       // the slot is a replica; another node owns it
-	holder   *Held                      // the transaction that has reserved the slot, or nil
-	ranges   [collectorCount]hashRanges // per collector, the hash ranges to scan for dirty entries
-	lossAt   int64                      // time of the last possible data loss in Unix nanoseconds, or 0
-	takes    *[]takeRecord              // recent charges that GiveBack can undo, oldest first; may be nil
-	tree     btree.Map[uint64, *entry]
+	mu          sync.Mutex
+	holder      *Held // the transaction that has reserved the slot, or nil
+	cache       lookupCache
+	dirtyChunks [collectorCount]chunkSet // per collector, the chunks to search for dirty entries
+	dirty       Collector                // collectors with unread changes in this slot
+	resync      Collector                // collectors that must reread the whole slot; no changes are tracked for them
+	replica     bool                     // the slot is a replica; another node owns it
+	readers     uint8                    // calls of Changed that rely on entries staying in place
+	number      uint16
+	peak        uint16 // most entries since the tree was last rebuilt, up to maxPeak
+	sweepBounds
+	slab
+
+	keys     int32         // number of entries, including policy buckets
+	policies int32         // number of policy buckets
+	lossAt   int64         // time of the last possible data loss in Unix nanoseconds, or 0
+	takes    *[]takeRecord // recent charges that GiveBack can undo, oldest first; may be nil
+	tree     btree.Map[item, struct{}]
+	_        [32]byte
 }
 
-func newTree() btree.Map[uint64, *entry] { return *btree.NewMap[uint64, *entry](degree) }
+// item is an element of a slot's tree: an entry's position, followed by its number in the slab. The
+// tree is ordered by hash, because comparing the keys themselves would miss the CPU cache. An item can
+// be used in place of its entry's hash.
+type item uint64
+
+const numberMask = 1<<posShift - 1
+
+func newItem(h, number uint64) item { return item(h&^numberMask | number) }
+
+func (it item) pos() uint64    { return uint64(it) >> posShift }
+func (it item) number() uint64 { return uint64(it) & numberMask }
+
+func newTree() btree.Map[item, struct{}] { return *btree.NewMap[item, struct{}](degree) }
 
 // find returns the entry of an address in this slot, or nil.
 func (sl *slot) find(at *address) *entry {
-	e, _ := sl.tree.Get(at.hash)
-	for e != nil && !e.matches(at) {
-		e = e.next()
+	tag := tagOf(at.hash)
+	for _, cell := range sl.cache.cells(at.hash) {
+		if cell.tag() == tag {
+			if e := sl.at(cell.number()); e.matches(at) {
+				return e
+			}
+		}
 	}
-	return e
+	return sl.search(at)
 }
 
-// insert adds e under hash h. The slot must not already contain e's key.
-func (sl *slot) insert(h uint64, e *entry) {
-	if head, chained := sl.tree.Set(h, e); chained {
-		e.setNext(head)
-	}
+// search looks an address up in the tree, and adds its entry to the lookup cache.
+func (sl *slot) search(at *address) (found *entry) {
+	first := newItem(at.hash, 0)
+	sl.tree.Ascend(first, func(it item, _ struct{}) bool {
+		if it.pos() != first.pos() {
+			return false
+		}
+		if e := sl.at(it.number()); e.matches(at) {
+			found = e
+			sl.cache.put(it)
+		}
+		return found == nil
+	})
+	return found
+}
+
+// insert returns a new entry for an address that the slot does not contain. Only its key is set.
+func (sl *slot) insert(at *address) *entry {
+	e := sl.allocate(at.key)
+	it := newItem(at.hash, sl.numberOf(e))
+	sl.tree.Set(it, struct{}{})
+	sl.cache.put(it)
 	sl.keys++
-	if e.policy() {
+	if at.namespace != 0 {
 		sl.policies++
 	}
 	sl.peak = max(sl.peak, uint16(min(sl.keys, maxPeak)))
+	sl.fitCache()
+	return e
 }
 
-// remove unlinks e, which must be in the slot.
+// remove deletes e, which has hash h and must be in the slot.
 func (sl *slot) remove(h uint64, e *entry) {
-	switch head, _ := sl.tree.Get(h); {
-	case head != e:
-		for head.next() != e {
-			head = head.next()
-		}
-		head.setNext(e.next())
-	case e.next() != nil:
-		sl.tree.Set(h, e.next())
-	default:
-		sl.tree.Delete(h)
-	}
+	it := newItem(h, sl.numberOf(e))
+	sl.tree.Delete(it)
+	sl.cache.drop(it)
 	sl.keys--
 	if e.policy() {
 		sl.policies--
 	}
-	sl.compact()
+	sl.release(e)
+	sl.fitCache()
+	sl.shrinkTree()
 }
 
-// compact rebuilds a small tree that has lost three quarters of its keys. Tree nodes never shrink,
+// shrinkTree rebuilds a small tree that has lost three quarters of its keys. Tree nodes never shrink,
 // so after a flood each of the 16,384 slots would otherwise keep 2 KB.
-func (sl *slot) compact() {
+func (sl *slot) shrinkTree() {
 	const small = 32 // rebuilding a tree with this many keys takes about a microsecond
 	if sl.keys > small || sl.peak <= 8 || sl.keys*4 > int32(sl.peak) {
 		return
 	}
 	tree := newTree()
-	sl.tree.Scan(func(h uint64, e *entry) bool {
-		tree.Load(h, e)
+	sl.tree.Scan(func(it item, _ struct{}) bool {
+		tree.Load(it, struct{}{})
 		return true
 	})
 	sl.tree, sl.peak = tree, uint16(sl.keys)
 }
 
-// head is the first entry in a chain of entries with the same hash.
-type head struct {
-	hash  uint64
-	entry *entry
+// ascend visits the entries in hash order, starting at position pos, until visit returns false. visit
+// must neither add nor delete entries.
+func (sl *slot) ascend(pos uint64, visit func(h uint64, e *entry) bool) {
+	sl.tree.Ascend(item(pos<<posShift), func(it item, _ struct{}) bool { return visit(uint64(it), sl.at(it.number())) })
 }
 
-// heads appends the first entry of each of about n hashes in ranges to buf. It starts at pos, a
-// 39-bit hash prefix, and never stops within a prefix. It also returns the prefix at which to
-// continue, and whether entries remain. It prefetches the entries, which is several times faster
-// than loading them one by one.
-func (sl *slot) heads(pos uint64, ranges hashRanges, n int, buf []head) (found []head, next uint64, more bool) {
-	for hash, ok := ranges.from(pos << posShift); ok; {
-		ok = false
-		sl.tree.Ascend(hash, func(h uint64, e *entry) bool {
-			if at := h >> posShift; len(buf) >= n && at != pos {
-				next, more = at, true
-				return false
-			}
-			if ranges&rangeOf(h) == 0 {
-				hash, ok = ranges.from(h)
-				return false
-			}
-			pos = h >> posShift
-			prefetch(e)
-			buf = append(buf, head{h, e})
-			return true
-		})
-	}
-	prefetchIDsOf(len(buf), func(i int) *entry { return buf[i].entry })
+// items appends about n items to buf in hash order, starting at position pos. It never stops within a
+// position. It also returns the position at which to continue, and whether items remain. It prefetches
+// the entries, which is several times faster than loading them one by one.
+func (sl *slot) items(pos uint64, n int, buf []item) (found []item, next uint64, more bool) {
+	var f prefetcher
+	sl.tree.Ascend(item(pos<<posShift), func(it item, _ struct{}) bool {
+		if len(buf) >= n && it.pos() != pos {
+			next, more = it.pos(), true
+			return false
+		}
+		pos = it.pos()
+		prefetch(&f, sl.at(it.number()))
+		f.startIfFull()
+		buf = append(buf, it)
+		return true
+	})
+	f.start()
+	sl.prefetchExtras(&f, len(buf), func(i int) *entry { return sl.at(buf[i].number()) })
 	return buf, next, more
 }
 
-// walk visits about n entries in hash order, starting at pos, a 39-bit hash prefix. It never stops
-// between entries with the same prefix. It returns the prefix at which to continue, and whether
-// entries remain. visit must not change the slot.
+// walk visits about n entries in hash order, starting at position pos. It never stops within a
+// position. It returns the position at which to continue, and whether entries remain. visit may delete
+// the entry that it receives, but must not otherwise add or delete entries.
 func (sl *slot) walk(pos uint64, n int, visit func(h uint64, e *entry)) (next uint64, more bool) {
-	var buf [walkBatch]head
-	heads, next, more := sl.heads(pos, allRanges, n, buf[:0])
-	for _, h := range heads {
-		for e := h.entry; e != nil; e = e.next() {
-			visit(h.hash, e)
-		}
+	var buf [walkBatch]item
+	items, next, more := sl.items(pos, n, buf[:0])
+	for _, it := range items {
+		visit(uint64(it), sl.at(it.number()))
 	}
 	return next, more
 }

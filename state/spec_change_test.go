@@ -43,12 +43,13 @@ func TestCorrectedPolicy(t *testing.T) {
 func TestEntryKeepsChargeTime(t *testing.T) {
 	b := limit.Bucket{A: -1, B: limit.MaxUnits}
 	for _, at := range []int64{0, start, start + 123_456_789, 1<<60 - 1, 1 << 60} {
-		var e entry
+		var s slab
+		e := s.allocate(nil)
 		e.setCharged(at)
-		e.put(&b)
+		s.put(e, &b)
 		for _, later := range []int64{0, 1, second, 31 * 365 * day, -second, -4 * 365 * day} {
-			if got := e.charged(at + later); got != at&^15 || e.bucket() != b {
-				t.Errorf("charged at %d, read %d ns later: got %d and %+v", at, later, got, e.bucket())
+			if got := e.charged(at + later); got != at&^15 || s.bucket(e) != b {
+				t.Errorf("charged at %d, read %d ns later: got %d and %+v", at, later, got, s.bucket(e))
 			}
 		}
 	}

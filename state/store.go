@@ -1,5 +1,5 @@
 // Package state stores a node's rate limit buckets in memory and applies the algorithms of package
-// limit to them. Buckets are divided into 16,384 slots, each with a lock and a B-tree. The store
+// limit to them. Buckets are divided into 16,384 slots, each with a lock, a slab and a B-tree. The store
 // bounds its memory, deletes idle buckets, and tracks changes for the journal and for replicas.
 //
 // A bucket belongs either to an RL.ALLOW key or to a policy. A full bucket has all its units
@@ -35,7 +35,7 @@ const (
 // Config configures a Store. Hash and Rand are required.
 type Config struct {
 	// MaxMemory limits the memory for buckets, in bytes; 0 means DefaultMaxMemory. The store itself
-	// needs another 2 MB.
+	// needs another 4 MB.
 	MaxMemory int64
 	// MaxIDs limits the request IDs in flight on one bucket; 0 means 100,000.
 	MaxIDs int64
@@ -80,17 +80,14 @@ func checkSweepIdle(d time.Duration) error {
 type Store struct {
 	// Every decision reads these fields. The padding keeps them off the CPU cache lines of the
 	// frequently written fields below.
-	hash      func([]byte) uint64
-	rand      func() uint64
-	slots     *[Slots]slot
-	recent    [collectorCount]*[Slots]recentEntries // dirty entries per slot; nil for a disabled collector
-	cache     lookupCache
-	specs     *specTable
-	top       *topk.Table
-	maxIDs    int64
-	collect   Collector   // the collectors for which changes are tracked
-	recentIDs atomic.Bool // a request had an ID since the last Sweep, so prefetching IDs pays off
-	_         [64]byte
+	hash    func([]byte) uint64
+	rand    func() uint64
+	slots   *[Slots]slot
+	specs   *specTable
+	top     *topk.Table
+	maxIDs  int64
+	collect Collector // the collectors for which changes are tracked
+	_       [64]byte
 
 	// These fields are written when buckets are created or deleted, or a setting changes.
 	memory        memory
@@ -127,15 +124,9 @@ func New(c Config) (*Store, error) {
 		maxIDs:  cmp.Or(c.MaxIDs, limit.DefaultBounds().MaxLog),
 		collect: c.Collect & anyCollector,
 	}
-	for i := range s.recent {
-		if s.Collects(1 << i) {
-			s.recent[i] = new([Slots]recentEntries)
-		}
-	}
 	for i := range s.slots {
 		s.slots[i].tree, s.slots[i].number = newTree(), uint16(i)
 	}
-	s.cache.fit(0)
 	s.memory.setMax(c.MaxMemory)
 	return s, s.SetSweepIdle(c.SweepIdle)
 }
@@ -161,8 +152,8 @@ func (s *Store) locatePolicy(slot uint16, key []byte) address {
 }
 
 // fullIn returns the nanoseconds until e's bucket is full, or 0 if it is full now.
-func (s *Store) fullIn(e *entry, now int64) int64 {
-	b := e.bucket()
+func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
+	b := sl.bucket(e)
 	return limit.FullIn(*s.specs.at(e.bits), &b, now)
 }
 
@@ -170,7 +161,7 @@ func (s *Store) fullIn(e *entry, now int64) int64 {
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
 // recent data loss: without its entry, it would count as emptied.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(e, now) > 0 || s.hasIDs(e, now) {
+	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
 		return false
 	}
 	if sl.lossAt == 0 || !e.strict() {
@@ -192,20 +183,21 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
 	e := at.slot.find(&at)
-	if e == nil || s.fullIn(e, now) == 0 {
+	if e == nil || s.fullIn(at.slot, e, now) == 0 {
 		return 0, 0, false, nil
 	}
-	before := e.bytes()
-	b := e.bucket()
+	before := at.slot.bytes(e)
+	b := at.slot.bucket(e)
 	refunded, remaining, err = limit.Refund(*s.specs.at(e.bits), &b, now, n)
 	if err != nil {
 		return 0, 0, true, err
 	}
-	e.put(&b)
+	at.slot.put(e, &b)
+	at.slot.sweepSoon()
 	if refunded > 0 {
-		s.markDirty(at.slot, at.hash, e, s.collect)
+		s.markDirty(at.slot, e, s.collect)
 	}
-	s.memory.adjust(e.bytes() - before)
+	s.memory.adjust(at.slot.bytes(e) - before)
 	return refunded, remaining, true, nil
 }
 
@@ -221,8 +213,9 @@ func (s *Store) reset(holder *Held, at address, now int64) bool {
 	if e == nil {
 		return false
 	}
-	used := s.fullIn(e, now) > 0
+	used := s.fullIn(at.slot, e, now) > 0
 	s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
+	s.compact(at.slot)
 	return used
 }
 
@@ -247,18 +240,18 @@ func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
 	if e == nil {
 		return Info{}, false
 	}
-	fullIn := s.fullIn(e, now)
+	fullIn := s.fullIn(at.slot, e, now)
 	if fullIn == 0 {
 		return Info{}, false
 	}
-	b := e.bucket()
+	b := at.slot.bucket(e)
 	spec := *s.specs.at(e.bits)
 	return Info{
 		Spec:      spec,
 		Remaining: limit.Remaining(spec, &b, now),
 		ResetMS:   (fullIn-1)/1e6 + 1,
 		IdleMS:    e.idle(now) / 1e6,
-		Bytes:     e.bytes(),
+		Bytes:     at.slot.bytes(e),
 	}, true
 }
 
@@ -272,7 +265,7 @@ func (s *Store) timeToFull(holder *Held, at address, now int64) (ns int64, ok bo
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
 	if e := at.slot.find(&at); e != nil {
-		ns = s.fullIn(e, now)
+		ns = s.fullIn(at.slot, e, now)
 	}
 	return ns, ns > 0
 }

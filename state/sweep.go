@@ -1,5 +1,11 @@
 package state
 
+import (
+	"math"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
 // evictPerSlot is the maximum number of evictions per swept slot while memory use exceeds the
 // limit.
 const evictPerSlot = 16
@@ -16,24 +22,15 @@ type SweepResult struct {
 // for longer than SweepIdle. This changes no decision. If memory use exceeds the limit, as it can
 // after SetMaxMemory, Sweep also evicts.
 //
-// The caller sets the pace. With a million keys in the store, a slot takes a few microseconds.
+// The caller sets the pace. With a million keys in the store, a slot takes a few microseconds. Sweep
+// does not examine the buckets of a slot in which none can be full and idle yet.
 func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 	slots = min(max(slots, 0), Slots)
 	first := s.sweepNext.Add(uint64(slots)) - uint64(slots)
-	s.recentIDs.Store(false)
 	idle := s.sweepIdle.Load()
 	var slice timeSlice
 	for i := range uint64(slots) {
-		sl := &s.slots[(first+i)%Slots]
-		sl.mu.Lock()
-		sl.expireTakes(now)
-		sl.mu.Unlock()
-		s.deleteIf(sl, &r, &slice, func(e *entry) bool {
-			if e.reservations() != nil {
-				s.trimIDs(e, now)
-			}
-			return e.idle(now) > idle && s.isRedundant(sl, e, now)
-		})
+		s.sweepSlot(&s.slots[(first+i)%Slots], now, idle, &r, &slice)
 	}
 	r.Slots = slots
 	s.counters.swept.Add(int64(r.Deleted))
@@ -43,9 +40,62 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 		}
 		r.Evicted++
 	}
-	s.resizeTables()
+	s.specs.compact()
 	return r
 }
+
+// sweepSlot deletes the slot's full buckets that have been idle for longer than idle nanoseconds.
+func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlice) {
+	sl.mu.Lock()
+	sl.expireTakes(now)
+	due := now-sl.firstCharge > idle && now >= sl.firstFull || sl.wasteful()
+	if due {
+		sl.sweepBounds = sweepBounds{math.MaxInt64, math.MaxInt64}
+	}
+	sl.mu.Unlock()
+	if !due {
+		return
+	}
+	s.deleteIf(sl, r, t, func(e *entry) bool {
+		if sl.extra(e).reservations() != nil {
+			s.trimIDs(sl, e, now)
+		}
+		if e.idle(now) > idle && s.isRedundant(sl, e, now) {
+			return true
+		}
+		b := sl.bucket(e)
+		sl.include(&b, e.charged(now), now+limit.FullIn(*s.specs.at(e.bits), &b, now))
+		return false
+	})
+}
+
+// sweepBounds tells when a slot can first have work for a sweep. Its times are Unix nanoseconds, and
+// may be too early.
+type sweepBounds struct {
+	firstCharge int64 // no bucket's last charge is earlier
+	firstFull   int64 // no bucket is full earlier
+}
+
+// sweepSoon makes the next sweep examine the slot.
+func (s *sweepBounds) sweepSoon() { *s = sweepBounds{} }
+
+// include extends the bounds to b, which was last charged at charged and is full at full or later.
+func (s *sweepBounds) include(b *limit.Bucket, charged, full int64) {
+	s.firstCharge, s.firstFull = min(s.firstCharge, charged), min(s.firstFull, full)
+	if b.Reservations != nil {
+		s.sweepSoon() // every sweep deletes the request IDs that have expired
+	}
+}
+
+// putCharged stores b in e, as charged at now. b must need at least fullIn nanoseconds to become full.
+func (sl *slot) putCharged(e *entry, b *limit.Bucket, now, fullIn int64) {
+	sl.put(e, b)
+	e.setCharged(now)
+	sl.include(b, now, now+fullIn)
+}
+
+// fullInAtLeast returns a lower bound of the nanoseconds until a bucket is full after the charge d.
+func fullInAtLeast(d *limit.Decision) int64 { return (d.ResetMS - 1) * 1e6 }
 
 // Flush deletes the buckets of all RL.ALLOW keys and returns their number, including full ones. It
 // works slot by slot, so buckets created during the call may survive.
@@ -62,28 +112,8 @@ func (s *Store) Flush() (n int64) {
 			s.markResync(&s.slots[i], s.collect)
 		}
 	}
-	s.resizeTables()
-	return int64(r.Deleted)
-}
-
-// resizeTables adapts the spec table and the lookup cache to the current number of buckets.
-func (s *Store) resizeTables() {
 	s.specs.compact()
-	if !s.cache.fit(s.keys.Load() + s.policies.Load() + s.replicas.Load()) {
-		return
-	}
-	// Fill the new lookup cache now. Filling it through one miss per key would take ten times as
-	// long.
-	var slice timeSlice
-	for i := range s.slots {
-		sl := &s.slots[i]
-		for pos, more := uint64(0), true; more; {
-			sl.mu.Lock()
-			pos, more = sl.walk(pos, walkBatch, s.cache.put)
-			sl.mu.Unlock()
-			slice.yieldIfDue()
-		}
-	}
+	return int64(r.Deleted)
 }
 
 // deleteIf deletes the slot's entries for which match returns true. It unlocks the slot between
@@ -93,29 +123,27 @@ func (s *Store) deleteIf(sl *slot, r *SweepResult, t *timeSlice, match func(*ent
 		pos, more = s.deleteBatch(sl, pos, r, match)
 		t.yieldIfDue()
 	}
+	for more := true; more; {
+		sl.mu.Lock()
+		more = s.compact(sl)
+		sl.mu.Unlock()
+		if more {
+			t.yieldIfDue()
+		}
+	}
 }
 
 func (s *Store) deleteBatch(sl *slot, pos uint64, r *SweepResult, match func(*entry) bool) (next uint64, more bool) {
-	type found struct {
-		hash  uint64
-		entry *entry
-	}
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.keys == 0 {
 		return 0, false
 	}
-	var buf [walkBatch]found
-	matched := buf[:0]
-	next, more = sl.walk(pos, walkBatch, func(h uint64, e *entry) {
+	return sl.walk(pos, walkBatch, func(h uint64, e *entry) {
 		r.Keys++
 		if match(e) {
-			matched = append(matched, found{h, e})
+			s.deleteEntry(sl, h, e)
+			r.Deleted++
 		}
 	})
-	for _, f := range matched {
-		s.deleteEntry(sl, f.hash, f.entry)
-	}
-	r.Deleted += len(matched)
-	return next, more
 }

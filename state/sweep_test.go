@@ -30,17 +30,51 @@ func TestSweepDeletesFullIdleBuckets(t *testing.T) {
 	} {
 		s := newStore(t)
 		mustDecide(t, s, "k", tt.spec, take(1), start)
-		want := SweepResult{Slots: Slots, Keys: 1}
+		want := SweepResult{Slots: Slots}
+		s.Sweep(start, Slots) // the first sweep of a slot finds out when it is due
 		if tt.swept {
-			want.Deleted = 1
+			want.Keys, want.Deleted = 1, 1
 		}
 		if got := s.Sweep(start+tt.at, Slots); got != want {
 			t.Errorf("%s: %+v, want %+v", tt.name, got, want)
 		}
-		if got := s.Stats(); got.Swept != int64(want.Deleted) || got.Sweeps != 1 {
+		if got := s.Stats(); got.Swept != int64(want.Deleted) || got.Sweeps != 2 {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 		checkStore(t, s)
+	}
+}
+
+// A slot that the sweep skips is examined again as soon as a change lets it delete a bucket earlier.
+func TestSweepSkipsOnlySlotsWithoutWork(t *testing.T) {
+	const later = start + 2*60*second
+	key, ask := []byte("k"), Ask{Slot: Slot([]byte("k")), Key: []byte("k"), Spec: perYear}
+	out, id := make([]limit.Decision, 1), TakeID{By: 1}
+	for name, change := range map[string]func(*Store){
+		"refund":    func(s *Store) { _, _, _, _ = s.Refund(key, 1, start) },
+		"give-back": func(s *Store) { s.GiveBack(id, ask.Slot, key, start) },
+		"new spec":  func(s *Store) { mustDecide(t, s, "k", perMinute, take(1), start) },
+		"new key":   func(s *Store) { mustDecide(t, s, "{k}2", perMinute, take(1), start) },
+		"install": func(s *Store) {
+			s.Install(ask.Slot, []Record{{Key: key, Spec: perMinute, Bucket: limit.Spent(perMinute, start)}}, start, 0)
+		},
+	} {
+		s := newStore(t)
+		mustDecide(t, s, "k", perYear, take(1), start)
+		if _, err := s.Take(id, []Ask{ask}, take(1), start, out); err != nil {
+			t.Fatal(err)
+		}
+		s.Sweep(start, Slots)
+		if r := s.Sweep(start+second, Slots); r.Keys != 0 {
+			t.Errorf("%s: %d buckets were examined before any was due", name, r.Keys)
+		}
+		change(s)
+		if r := s.Sweep(later, Slots); r.Deleted != 1 {
+			t.Errorf("%s: %+v, want one bucket deleted", name, r)
+		}
+		if r := s.Sweep(later+second, Slots); r.Keys != 0 {
+			t.Errorf("%s: %d buckets were examined although none is full", name, r.Keys)
+		}
 	}
 }
 
@@ -159,14 +193,14 @@ func TestSweepIsRoundRobin(t *testing.T) {
 	}
 	keys, slots := 0, 0
 	for _, n := range []int{1, 7, 0, -5, 1000, Slots - 1008} {
-		r := s.Sweep(start, n)
+		r := s.Sweep(start+day, n)
 		keys += r.Keys
 		slots += r.Slots
 	}
 	if keys != 1000 || slots != Slots {
 		t.Errorf("one round saw %d keys in %d slots", keys, slots)
 	}
-	if r := s.Sweep(start, 10*Slots); r.Slots != Slots || r.Keys != 1000 {
+	if r := s.Sweep(start, 10*Slots); r.Slots != Slots {
 		t.Errorf("more than all slots: %+v", r)
 	}
 	if got := s.Stats().Sweeps; got != 2 {
@@ -243,7 +277,7 @@ func TestSweepReleasesMemory(t *testing.T) {
 	if diff := float64(held-base) / float64(accounted); diff < 0.8 || diff > 1.25 {
 		t.Errorf("%d bytes are accounted, %d are held", accounted, held-base)
 	}
-	if perKey > 100 && !quick() {
+	if perKey > 90 && !quick() {
 		t.Errorf("a key of 16 bytes takes %.1f bytes of heap", perKey)
 	}
 

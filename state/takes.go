@@ -61,8 +61,8 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		if t.entry != e {
 			return true // the charged bucket was deleted, so there is nothing to undo
 		}
-		b := e.bucket()
-		before := e.bytes()
+		b := sl.bucket(e)
+		before := sl.bytes(e)
 		spec := *s.specs.at(e.bits)
 		if t.request != 0 {
 			limit.Cancel(spec, &b, now, t.request)
@@ -70,9 +70,10 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		} else if !limit.GiveBack(spec, &b, now, &t.taken) {
 			return false
 		}
-		e.put(&b)
-		s.markDirty(sl, at.hash, e, s.collect)
-		s.memory.adjust(e.bytes() - before)
+		sl.put(e, &b)
+		sl.sweepSoon()
+		s.markDirty(sl, e, s.collect)
+		s.memory.adjust(sl.bytes(e) - before)
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {
 				takes[j].taken.Without(&t.taken, now)
