@@ -26,7 +26,6 @@ func serve(ctx context.Context, cfg *config.Config, platform node.Platform, hang
 	defer context.AfterFunc(ctx, n.Stop)()
 	running := n.Running()
 	go reloadOnHangup(n, hangup)
-	go avoidIdleGC(running, n.Now, n.BucketBytes)
 	if cfg.HugePages {
 		go useHugePages(running)
 	}

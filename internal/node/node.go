@@ -176,9 +176,6 @@ func (n *Node) Limits() resp.Limits { return n.limits }
 // Now returns the time that decisions use, in Unix nanoseconds.
 func (n *Node) Now() int64 { return n.now() }
 
-// BucketBytes returns how much memory the buckets use.
-func (n *Node) BucketBytes() int64 { return n.buckets.Stats().MemoryBytes }
-
 // LogPolicyWarning logs a probable mistake in a policy.
 func (n *Node) LogPolicyWarning(name, warning string) { warnOfPolicy(n.log, name, warning) }
 
