@@ -49,7 +49,7 @@ func (k *deletedKey) bytes() int64 { return int64(len(k.key)) + 96 }
 // Collects reports whether the store tracks changes for the collector.
 func (s *Store) Collects(w Collector) bool { return s.collect&w == w }
 
-// chunkSet is a set of a slab's chunks. Chunks whose indexes are equal modulo 64 share one bit.
+// chunkSet is a set of a slab's chunks. Every 64th chunk shares one bit.
 type chunkSet uint64
 
 func chunkSetOf(index uint32) chunkSet { return 1 << (index % 64) }

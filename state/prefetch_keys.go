@@ -82,7 +82,7 @@ func prefetchAll(all []expected) {
 	}
 }
 
-// tryLockAll locks the slots of the buckets, and returns all without the buckets whose slots are busy.
+// tryLockAll locks the slots of the buckets, and returns all without the buckets in busy slots.
 func tryLockAll(all []expected) []expected {
 	n := 0
 	for i := range all {

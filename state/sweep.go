@@ -69,7 +69,7 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlic
 	})
 }
 
-// sweepBounds tells when a slot can first have work for a sweep. Its times are Unix nanoseconds, and
+// sweepBounds limits how early a slot can have work for a sweep. Its times are Unix nanoseconds, and
 // may be too early.
 type sweepBounds struct {
 	firstCharge int64 // no bucket's last charge is earlier

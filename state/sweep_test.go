@@ -274,7 +274,8 @@ func TestSweepReleasesMemory(t *testing.T) {
 	accounted, held := s.Stats().MemoryBytes, heap()-before
 	perKey := float64(held) / float64(s.Len())
 	t.Logf("%d keys: %d bytes accounted, %d of heap, %.1f a key", s.Len(), accounted, held, perKey)
-	if diff := float64(held-base) / float64(accounted); diff < 0.8 || diff > 1.25 {
+	const unusedEnds = Slots * chunkBytes / 2 // of the slots' open chunks
+	if held-base < accounted*9/10 || held-base > accounted*11/10+unusedEnds {
 		t.Errorf("%d bytes are accounted, %d are held", accounted, held-base)
 	}
 	if perKey > 90 && !quick() {

@@ -85,7 +85,7 @@ func TestConfigSetSweepIdle(t *testing.T) {
 	if _, err := store.Decide([]byte("k"), rule, limit.Request{Cost: 1}, 0); err != nil {
 		t.Fatal(err)
 	}
-	if r := store.Sweep(40*second, state.Slots); r.Keys != 1 || r.Deleted != 0 {
+	if r := store.Sweep(40*second, state.Slots); store.Len() != 1 || r.Deleted != 0 {
 		t.Errorf("idle for 40 s of 1m: %+v", r)
 	}
 	if known, err := n.server.Set("sweep-idle", "30s"); !known || err != nil {

@@ -14,7 +14,7 @@ import (
 
 const connections = 50
 
-// anyKey stands for a key of 16 bytes in a command. Each request replaces its last keyDigits
+// anyKey is the placeholder for a key of 16 bytes in a command. Each request replaces its last keyDigits
 // digits.
 const (
 	anyKey    = "key:000000000000"
