@@ -10,8 +10,8 @@ import (
 // pointers. So the garbage collector sees one object per chunk, and never reads an entry.
 //
 // New entries are appended to the open chunk, and their memory is never reused. A chunk is released
-// with its last entry, and Store.compact moves the entries out of chunks that are mostly deleted. So
-// a pointer to an entry, and its key, stay readable after the entry was deleted or moved.
+// with its last entry, and Store.compact empties chunks with many deleted entries. A pointer to an
+// entry, and its key, stay readable after the entry was deleted or moved.
 type slab struct {
 	chunks []chunk
 
