@@ -21,8 +21,6 @@ require (
 
 require github.com/redis/rueidis v1.0.79
 
-require github.com/HdrHistogram/hdrhistogram-go v1.4.0
-
 require github.com/agnivade/levenshtein v1.2.2
 
 require (
