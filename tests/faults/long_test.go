@@ -303,7 +303,10 @@ func TestFaultTwentyKills(t *testing.T) {
 		gaps[kill%2] = append(gaps[kill%2], time.Since(begun))
 		victim.Start(t).ExpectReady(t)
 		for _, n := range s.Nodes {
-			servertest.Eventually(t, n.Name+" has slots again", func() bool { return n.Status(t)["slots_owned"] != "0" })
+			// Wait for the node that ClientOf asks too, because it can learn of the handover later.
+			servertest.Eventually(t, n.Name+" has slots again", func() bool {
+				return n.Status(t)["slots_owned"] != "0" && len(s.SlotsWhere(t, n, func(string) bool { return true })) > 0
+			})
 		}
 	}
 	for i, who := range []string{"a node that follows", "the leader"} {
