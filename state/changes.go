@@ -22,7 +22,7 @@ const (
 	anyCollector   = ForDisk | ForReplica
 )
 
-// index returns the collector's position in per-collector arrays.
+// index returns the collector's place in per-collector arrays.
 func (w Collector) index() int { return bits.TrailingZeros8(uint8(w)) }
 
 // changes tracks the changed slots and deleted keys that the journal or the replica has yet to read.
@@ -49,7 +49,7 @@ func (k *deletedKey) bytes() int64 { return int64(len(k.key)) + 96 }
 // Collects reports whether the store tracks changes for the collector.
 func (s *Store) Collects(w Collector) bool { return s.collect&w == w }
 
-// chunkSet is a set of a slab's chunks. Every 64th chunk shares one bit.
+// chunkSet is a set of a slab's chunks. Chunks i and i+64 share one bit.
 type chunkSet uint64
 
 func chunkSetOf(index uint32) chunkSet { return 1 << (index % 64) }
@@ -58,10 +58,10 @@ func chunkSetOf(index uint32) chunkSet { return 1 << (index % 64) }
 // those that will reread the whole slot anyway. sl must be locked.
 func (s *Store) markDirty(sl *slot, e *entry, collectors Collector) {
 	collectors &^= sl.resync
-	c, position := sl.place(e)
+	c, place := sl.placeOf(e)
 	for i := range collectorCount {
 		if collectors&(1<<i) != 0 {
-			c.dirty[i] |= 1 << position
+			c.dirty[i] |= 1 << place
 			sl.dirtyChunks[i] |= chunkSetOf(e.chunk)
 		}
 	}

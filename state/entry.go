@@ -14,7 +14,7 @@ type entry struct {
 	keyLen uint32
 }
 
-// counts is the part of an entry that does not depend on its place.
+// counts is the part of an entry that stays the same when the entry moves.
 type counts struct {
 	a, b        int64  // limit.Bucket's A and B; the high 24 bits of b refine the last charge's time
 	bits        uint32 // spec ID and flags; deletedSpec once the entry is deleted

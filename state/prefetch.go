@@ -44,8 +44,8 @@ func prefetchEnds[T any](f *prefetcher, p *T, size int) {
 
 // The sizes for prefetchEnds.
 const (
-	slotHead   = 2 * cacheLine // the part of a slot that every decision needs
-	shortEntry = entryBytes + positionBytes
-	chunkSize  = int(unsafe.Sizeof(chunk{}))
-	cellsSize  = lookupWays * int(unsafe.Sizeof(lookupCell(0)))
+	slotHead        = 2 * cacheLine // the part of a slot that every decision needs
+	shortEntry      = entryBytes + placeBytes
+	descriptionSize = int(unsafe.Sizeof(chunk{}))
+	cellsSize       = lookupWays * int(unsafe.Sizeof(lookupCell(0)))
 )

@@ -9,18 +9,18 @@ const extraDepth = 4
 // reports whether a further step may have work. Callers do one step for many entries, so that the
 // cache misses overlap. The slot must be locked.
 func (s *slab) prefetchExtra(f *prefetcher, e *entry, step int) bool {
-	place := s.extraOf(e)
+	pointer := s.extraOf(e)
 	switch {
-	case place == nil:
+	case pointer == nil:
 		return false
 	case step == 0:
-		prefetch(f, place)
+		prefetch(f, pointer)
 		return true
 	case step == 1:
-		prefetch(f, *place)
-		return *place != nil
+		prefetch(f, *pointer)
+		return *pointer != nil
 	}
-	ids := (*place).reservations()
+	ids := (*pointer).reservations()
 	if step == 2 {
 		prefetchEnds(f, ids, 2*cacheLine)
 	} else {

@@ -105,12 +105,12 @@ func (x *expected) prefetchChunk(f *prefetcher) (cached bool) {
 	i := uint64(sl.open)
 	for _, cell := range sl.cache.cells(x.hash) {
 		if cell.tag() == tag {
-			x.cell, i = cell, cell.number()>>positionBits
+			x.cell, i = cell, cell.number()>>placeBits
 			break
 		}
 	}
 	if i < uint64(len(sl.chunks)) {
-		prefetchEnds(f, &sl.chunks[i], chunkSize)
+		prefetchEnds(f, &sl.chunks[i], descriptionSize)
 	}
 	if x.cell == 0 {
 		prefetchEnds(f, &sl.keys, cacheLine)

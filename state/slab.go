@@ -27,7 +27,7 @@ type slab struct {
 type chunk struct {
 	memory    unsafe.Pointer         // nil if the chunk is released
 	extras    *extras                // nil until one of the chunk's entries needs an extra
-	dirty     [collectorCount]uint64 // per collector, a bit at the position of each dirty entry
+	dirty     [collectorCount]uint64 // per collector, a bit at the place of each dirty entry
 	top, live uint32                 // bytes that were ever used, and those of the entries that are stored
 }
 
@@ -35,36 +35,36 @@ type chunk struct {
 type extras [chunkBytes / entryBytes]*extra
 
 const (
-	// An entry begins at one of 64 positions in its chunk. Its number is the chunk's index, followed by
-	// the position.
-	positionBits  = 6
-	positionBytes = 16
-	chunkBytes    = positionBytes << positionBits
+	// An entry begins at one of 64 places in its chunk. Its number is the chunk's index, followed by
+	// the place.
+	placeBits  = 6
+	placeBytes = 16
+	chunkBytes = placeBytes << placeBits
 
 	firstChunkBytes = 192 // chunks double from this size, so that a slot with few keys stays small
 	maxSharedBytes  = 256 // a larger entry gets a chunk of its own
 )
 
 // entrySize returns the bytes that an entry with a key of n bytes takes in a chunk.
-func entrySize(n int) uint32 { return uint32(entryBytes+n+positionBytes-1) &^ (positionBytes - 1) }
+func entrySize(n int) uint32 { return uint32(entryBytes+n+placeBytes-1) &^ (placeBytes - 1) }
 
 // at returns the entry with the given number.
 func (s *slab) at(number uint64) *entry {
-	return s.chunks[number>>positionBits].at(uint32(number % (1 << positionBits) * positionBytes))
+	return s.chunks[number>>placeBits].at(uint32(number % (1 << placeBits) * placeBytes))
 }
 
 func (c *chunk) at(offset uint32) *entry { return (*entry)(unsafe.Add(c.memory, offset)) }
 
-// place returns the chunk of the stored entry e, and e's position in it.
-func (s *slab) place(e *entry) (c *chunk, position uint64) {
+// placeOf returns the chunk of the stored entry e, and e's place in it.
+func (s *slab) placeOf(e *entry) (c *chunk, place uint64) {
 	c = &s.chunks[e.chunk]
-	return c, uint64(uintptr(unsafe.Pointer(e))-uintptr(c.memory)) / positionBytes
+	return c, uint64(uintptr(unsafe.Pointer(e))-uintptr(c.memory)) / placeBytes
 }
 
 // numberOf returns the number of the stored entry e.
 func (s *slab) numberOf(e *entry) uint64 {
-	_, position := s.place(e)
-	return uint64(e.chunk)<<positionBits | position
+	_, place := s.placeOf(e)
+	return uint64(e.chunk)<<placeBits | place
 }
 
 // key returns e's key, which follows the struct. The caller must not change it.
@@ -174,13 +174,13 @@ func (s *slab) nextToEmpty(buf []*entry) []*entry {
 	return buf
 }
 
-// extraOf returns the place of the pointer to e's extra, or nil if e's chunk has no extras.
+// extraOf returns the address of the pointer to e's extra, or nil if e's chunk has no extras.
 func (s *slab) extraOf(e *entry) **extra {
-	c, position := s.place(e)
+	c, place := s.placeOf(e)
 	if c.extras == nil {
 		return nil
 	}
-	return &c.extras[position*positionBytes/entryBytes]
+	return &c.extras[place*placeBytes/entryBytes]
 }
 
 // extra returns e's rarely needed fields, or nil.
@@ -203,26 +203,26 @@ func (s *slab) setExtra(e *entry, x *extra) {
 
 // dirtyFor returns the collectors that have not read e's latest change.
 func (s *slab) dirtyFor(e *entry) (collectors Collector) {
-	c, position := s.place(e)
+	c, place := s.placeOf(e)
 	for i := range collectorCount {
-		collectors |= Collector(c.dirty[i]>>position&1) << i
+		collectors |= Collector(c.dirty[i]>>place&1) << i
 	}
 	return collectors
 }
 
 // clean records that the collectors need not read e.
 func (s *slab) clean(e *entry, collectors Collector) {
-	c, position := s.place(e)
+	c, place := s.placeOf(e)
 	for i := range collectorCount {
-		c.dirty[i] &^= uint64(collectors>>i&1) << position
+		c.dirty[i] &^= uint64(collectors>>i&1) << place
 	}
 }
 
 // dirtyEntries fills buf with the entries that are dirty for w, in the order of their numbers, and
 // queues them in f. It starts at the number from, and skips the chunks that are not in the set.
 func (s *slab) dirtyEntries(f *prefetcher, w Collector, set chunkSet, from uint64, buf []*entry) []*entry {
-	skipped := from % (1 << positionBits)
-	for i := from >> positionBits; i < uint64(len(s.chunks)); i, skipped = i+1, 0 {
+	skipped := from % (1 << placeBits)
+	for i := from >> placeBits; i < uint64(len(s.chunks)); i, skipped = i+1, 0 {
 		if set&chunkSetOf(uint32(i)) == 0 {
 			continue
 		}
@@ -231,7 +231,7 @@ func (s *slab) dirtyEntries(f *prefetcher, w Collector, set chunkSet, from uint6
 			if len(buf) == cap(buf) {
 				return buf
 			}
-			e := c.at(uint32(bits.TrailingZeros64(left)) * positionBytes)
+			e := c.at(uint32(bits.TrailingZeros64(left)) * placeBytes)
 			prefetchEnds(f, e, shortEntry)
 			f.startIfFull()
 			buf = append(buf, e)

@@ -20,9 +20,9 @@ func checkSlab(sl *slot) error {
 	want := make([]chunk, len(sl.chunks)) // live bytes, and all dirty bits that may be set
 	sl.ascend(0, func(h uint64, e *entry) bool {
 		stored[item(h).number()] = sl.numberOf(e) == item(h).number()
-		_, position := sl.place(e)
+		_, place := sl.placeOf(e)
 		want[e.chunk].live += entrySize(int(e.keyLen))
-		want[e.chunk].dirty[0] |= 1 << position
+		want[e.chunk].dirty[0] |= 1 << place
 		return true
 	})
 	for _, cell := range sl.cache {

@@ -17,8 +17,8 @@ type prefetched struct {
 }
 
 // PrefetchClients loads the likely buckets of the next calls of Check into the CPU cache. It
-// assumes that the policies of the last call match again. It skips policies with PER, whose buckets
-// can depend on request attributes other than the client.
+// assumes that the policies of the last call match again. It skips policies with PER, because their
+// buckets can depend on request attributes other than the client.
 func (p *Pipeline) PrefetchClients(clients [][]byte) {
 	if p.check == nil {
 		return

@@ -14,8 +14,7 @@ import (
 
 const connections = 50
 
-// anyKey is the placeholder for a key of 16 bytes in a command. Each request replaces its last keyDigits
-// digits.
+// anyKey marks where a command has its 16-byte key. Each request replaces the last keyDigits digits.
 const (
 	anyKey    = "key:000000000000"
 	keyDigits = 12

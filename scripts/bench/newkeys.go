@@ -85,8 +85,8 @@ func steadyRows() []row {
 	return []row{theirs, ours}
 }
 
-// steady measures servers that delete old keys as fast as new ones arrive. All servers get their
-// load at the same time, because a waiting server would delete its keys uncounted.
+// steady measures servers that delete old keys at the rate at which keys arrive. All servers get
+// their load at the same time, because a waiting server would delete its keys uncounted.
 func (b *bench) steady(ctx context.Context, rows []row) (string, error) {
 	var targets []*target
 	for _, r := range rows {
