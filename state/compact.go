@@ -19,10 +19,7 @@ func (s *Store) compact(sl *slot) (more bool) {
 
 // move replaces old with a copy in another chunk.
 func (s *Store) move(sl *slot, old *entry) {
-	at := address{hash: s.hash(old.key()), key: old.key()}
-	if old.policy() {
-		at = s.locatePolicy(sl.number, at.key)
-	}
+	at := s.locateRecord(sl.number, &Record{Key: old.key(), Policy: old.policy()})
 	e := sl.insert(&at)
 	e.counts = old.counts
 	sl.setExtra(e, sl.extra(old))
