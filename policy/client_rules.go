@@ -28,7 +28,9 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 			all = append(all, ClientRule{r, req, true})
 		}
 	}
-	p, examined := v.newLookup(req), 0
+	var p lookup
+	p.init(v, req)
+	examined := 0
 	add := func(r *Rule) {
 		if r.limitsOneClient() && !r.Expired(req.Now) && !r.matches(req, p.method, p.path) {
 			if completed := r.complete(req); r.Lacks(completed) == "" {

@@ -51,7 +51,8 @@ func (v *View) matching(req *Request) []*Rule {
 		return nil
 	}
 	var all []*Rule
-	p := v.newLookup(req)
+	var p lookup
+	p.init(v, req)
 	for i := range v.shapes {
 		key, ok := p.indexKey(&v.shapes[i])
 		if !ok {

@@ -150,12 +150,7 @@ type lookup struct {
 	client, tier uint64 // hashes of the request's client and tier
 }
 
-func (v *View) newLookup(req *Request) (p lookup) {
-	p.init(v, req)
-	return p
-}
-
-// init computes only those values that a policy of v needs.
+// init fills p for req. It computes only those values that a policy of v needs.
 func (p *lookup) init(v *View, req *Request) {
 	p.Request, p.seed = req, v.seed
 	if v.uses.endpoint {

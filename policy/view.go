@@ -203,7 +203,7 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 		return picks
 	}
 	var p lookup
-	p.init(v, req) // newLookup would copy the struct
+	p.init(v, req)
 	var pick Pick
 	for i := range v.shapes {
 		s := &v.shapes[i]
