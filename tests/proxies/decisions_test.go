@@ -28,7 +28,7 @@ func checkAllowed(t *testing.T, s *site) {
 		{line: "DELETE /pages/1", headers: []string{"Authorization: Bearer ada", "Origin: https://shop.example"}},
 	} {
 		got := s.decided(t, r)
-		if got.status != http.StatusOK || got.app.Line != r.line || got.app.Body != r.body || got.header.Get("Retry-After") != "" {
+		if got.status != http.StatusOK || got.app.Line != r.line || got.app.BodyHash != hash(r.body) || got.header.Get("Retry-After") != "" {
 			t.Errorf("%s: got %d %v %.200s", r.line, got.status, got.header, got.body)
 		}
 		expectLimits(t, s, got, "pages", "1000")

@@ -113,7 +113,7 @@ func checkOpen(t *testing.T, s *site) {
 	t.Helper()
 	for range 2 {
 		got := s.send(t, request{line: "POST /login", body: "user=ada"})
-		if got.status != http.StatusOK || got.app.Body != "user=ada" {
+		if got.status != http.StatusOK || got.app.BodyHash != hash("user=ada") {
 			t.Errorf("got %d %s, want the application's response", got.status, got.body)
 		}
 		expectNoLimits(t, s, got)

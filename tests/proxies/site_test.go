@@ -3,6 +3,7 @@ package proxies_test
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -103,9 +104,14 @@ func (p proxy) copyFiles(t *testing.T, dir string, replacer *strings.Replacer) {
 
 // received is a request as the application saw it.
 type received struct {
-	Line, Body string
-	Header     http.Header
+	Line, BodyHash string
+	Header         http.Header
 }
+
+// hash returns the SHA-256 sum of a request body. The application sends it instead of the body to
+// keep its response short. Go's reverse proxy, which Traefik uses, sometimes cuts off the response
+// to a POST after 4 KiB (https://go.dev/issue/40747).
+func hash(body string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(body))) }
 
 // application answers with the request that it received. The status is 403 for the path /private.
 func application(w http.ResponseWriter, r *http.Request) {
@@ -116,7 +122,7 @@ func application(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/private" {
 		w.WriteHeader(http.StatusForbidden)
 	}
-	if err := json.NewEncoder(w).Encode(received{r.Method + " " + r.RequestURI, string(body), r.Header}); err != nil {
+	if err := json.NewEncoder(w).Encode(received{r.Method + " " + r.RequestURI, hash(string(body)), r.Header}); err != nil {
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -160,7 +166,10 @@ func (s *site) try(r request) (response, error) {
 		return response{}, err
 	}
 	defer reply.Body.Close()
-	body, _ := io.ReadAll(reply.Body) // for the same reason, a refusal may be cut short
+	body, err := io.ReadAll(reply.Body)
+	if err != nil && reply.StatusCode == http.StatusOK { // for the same reason, a refusal may be cut short
+		return response{}, fmt.Errorf("the response ends after %d bytes: %w", len(body), err)
+	}
 	got := response{status: reply.StatusCode, header: reply.Header, body: string(body)}
 	_ = json.Unmarshal(body, &got.app) // only the application sends this form
 	return got, nil
