@@ -118,19 +118,30 @@ func TestSuspended(t *testing.T) {
 			peers[i] = ln.dial(t)
 			peers[i].roundTrip(ping, "+PONG\r\n")
 		}
-		synctest.Wait()
-		before := runtime.NumGoroutine()
 		for _, p := range peers {
 			p.hold(f)
 			p.send(ping)
 		}
 		synctest.Wait()
-		if more := runtime.NumGoroutine() - before; more >= len(peers)/2 {
-			t.Errorf("%d waiting connections use %d goroutines", len(peers), more)
+		if n := connGoroutines(); n > 0 {
+			t.Errorf("%d waiting connections use %d goroutines", len(peers), n)
 		}
 		f.handler.release()
 		for _, p := range peers {
 			p.expect(held + "+PONG\r\n")
 		}
 	}, onLoop)
+}
+
+// connGoroutines returns the number of goroutines that are serving a connection. It reads their
+// stacks, because runtime.NumGoroutine may count exited goroutines during a garbage collection.
+func connGoroutines() (n int) {
+	stacks := make([]byte, 1<<20)
+	stacks = stacks[:runtime.Stack(stacks, true)]
+	for stack := range strings.SplitSeq(string(stacks), "\n\n") {
+		if strings.Contains(stack, "server.(*conn).") {
+			n++
+		}
+	}
+	return n
 }
