@@ -110,7 +110,7 @@ func (s *server) kill(tb testing.TB) {
 
 func (s *server) signal(tb testing.TB, signal syscall.Signal) {
 	tb.Helper()
-	if err := s.cmd.Process.Signal(signal); err != nil {
+	if err := servertest.Signal(s.cmd.Process, signal); err != nil {
 		tb.Fatal(err)
 	}
 }

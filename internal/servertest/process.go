@@ -3,8 +3,10 @@ package servertest
 import (
 	"bytes"
 	"errors"
+	"os"
 	"os/exec"
 	"runtime"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -57,6 +59,15 @@ func (p *Process) Wait(t *testing.T) error {
 		t.Fatalf("%s still runs after %s", p.Cmd.Path, Timeout)
 		return nil
 	}
+}
+
+// Signal sends a signal to a child process. For SIGSTOP on Linux, it also waits until all threads of
+// the process have stopped, because they can still answer requests until then.
+func Signal(p *os.Process, sig syscall.Signal) error {
+	if err := p.Signal(sig); err != nil {
+		return err
+	}
+	return awaitSignal(p, sig)
 }
 
 // Result holds the output and the exit code of a program.

@@ -2,8 +2,15 @@
 
 package servertest
 
-import "os/exec"
+import (
+	"os"
+	"os/exec"
+	"syscall"
+)
 
 // diesWithParent does nothing on systems other than Linux, so a child process keeps running if the
 // test binary is killed.
 func diesWithParent(*exec.Cmd) {}
+
+// awaitSignal does not wait on systems other than Linux.
+func awaitSignal(*os.Process, syscall.Signal) error { return nil }

@@ -82,10 +82,10 @@ func (s *Server) Stop(t *testing.T) {
 	}
 }
 
-// Signal sends a signal, unless the process has exited.
+// Signal sends a signal with servertest.Signal, unless the process has exited.
 func (s *Server) Signal(t *testing.T, sig syscall.Signal) {
 	t.Helper()
-	if err := s.Cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := servertest.Signal(s.Cmd.Process, sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		t.Fatal(err)
 	}
 }

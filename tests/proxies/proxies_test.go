@@ -52,6 +52,7 @@ func TestTraefik(t *testing.T) {
 
 	t.Run("the gateway hangs", func(t *testing.T) {
 		gateway.Signal(t, syscall.SIGSTOP)
+		defer gateway.Signal(t, syscall.SIGCONT) // the later checks need the gateway even if this one fails
 		answered := make(chan response, 1)
 		go func() {
 			got, _ := s.try(request{line: "GET /login"}) // an error leaves the status 0

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // newRequests returns requests with features that the last release lacks: ID, END and ALGO
@@ -120,7 +122,7 @@ func testLevel(t *testing.T, bin binaries) {
 	checkBuckets(t, []*node{n3, oldGateway}, buckets)
 
 	t.Log("the old gateway misses a new policy")
-	must(t, oldGateway.server.Process.Signal(syscall.SIGSTOP))
+	must(t, servertest.Signal(oldGateway.server.Process, syscall.SIGSTOP))
 	restart(t, bin.current, follows(t, oldGateway, nodes)) // disconnects the paused gateway from the member that sends it policies
 	for _, change := range newPolicies() {
 		n2.retry(t, strings.Fields(change)...)
