@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -154,12 +156,16 @@ func (p *process) logTail() string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-// freeAddr returns a loopback address with a currently unused port.
-func freeAddr() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+// freeAddr returns a loopback address with a currently unused port. The port is below the ephemeral
+// range, so the kernel cannot give it to another socket before the server listens on it.
+func freeAddr() (addr string, err error) {
+	const first, last, tries = 24_000, 26_000, 100
+	for range tries {
+		addr = "127.0.0.1:" + strconv.Itoa(first+rand.IntN(last-first))
+		var l net.Listener
+		if l, err = net.Listen("tcp", addr); err == nil {
+			return addr, l.Close()
+		}
 	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	return "", err
 }
