@@ -44,10 +44,7 @@ type member struct {
 // listen opens a listener on a free port.
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln, err := servertest.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := servertest.Listen(t)
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln
 }

@@ -38,7 +38,7 @@ func sendRequest(t *testing.T, method, url string, fields ...string) (int, http.
 
 func TestAPI(t *testing.T) {
 	t.Parallel()
-	addr := freeAddr(t)
+	addr := servertest.FreeAddr(t)
 	startExample(t, "api", "-addr", addr, "-limiters", startServer(t).addr, "-timeout", testTimeout.String())
 	waitForListener(t, addr)
 	items := "http://" + addr + "/items/7"
@@ -147,7 +147,7 @@ func TestProxy(t *testing.T) {
 		"--bootstrap-expect", "1", "--bus-addr", "127.0.0.1:0")
 	redis(t, node.addr, "RL.POLICY.SET", "all", "LIMIT", "2", "WINDOW", "1h")
 	sidecar := startServer(t, "--role", "gateway", "--join", node.bus, "--gateway-secret-file", gateways)
-	addr := freeAddr(t)
+	addr := servertest.FreeAddr(t)
 	startExample(t, "proxy", "-addr", addr, "-limiter", sidecar.addr, "-to", upstream.URL, "-trusted", "127.0.0.0/8", "-timeout", testTimeout.String())
 	waitForListener(t, addr)
 	for _, client := range []string{"192.0.2.1", "192.0.2.2"} {

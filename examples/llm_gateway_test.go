@@ -144,7 +144,7 @@ type llmGateway struct {
 
 func startLLMGateway(t *testing.T, r recipe) *llmGateway {
 	t.Helper()
-	limiter, err := rlserver.Start(t.Context(), rlserver.Options{Addr: freeAddr(t)})
+	limiter, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t)})
 	noError(t, err)
 	t.Cleanup(func() { noError(t, limiter.Close()) })
 	// With a window of a year, no unit refills during the test.

@@ -106,17 +106,6 @@ func startServer(t *testing.T, flags ...string) server {
 	return server{process: p, addr: s.Addr, bus: s.Bus}
 }
 
-// freeAddr returns a local address with an unused port.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	listener, err := servertest.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
-	return listener.Addr().String()
-}
-
 // eventually polls condition until it is true, and fails the test after testTimeout.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()

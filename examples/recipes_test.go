@@ -141,7 +141,7 @@ func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 		t.Logf("%v\n%s", err, out)
 		servertest.Missing(t, "%s, from %s", r.name, r.install)
 	}
-	addr := freeAddr(t)
+	addr := servertest.FreeAddr(t)
 	if r.command == nil {
 		startNginx(t, folder, addr, limiter)
 	} else {

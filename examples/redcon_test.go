@@ -11,7 +11,7 @@ import (
 func TestRedcon(t *testing.T) {
 	t.Parallel()
 	servertest.Need(t, "redis-cli", "--version")
-	addr := freeAddr(t)
+	addr := servertest.FreeAddr(t)
 	startExample(t, "redcon", "-addr", addr, "-dir", t.TempDir())
 	waitForListener(t, addr)
 	cli := exec.CommandContext(t.Context(), "redis-cli", "-u", "redis://"+addr)

@@ -7,25 +7,39 @@ import (
 	"testing"
 )
 
-// Listen listens on a loopback port below the ephemeral range. No outgoing connection
-// gets such a port, so a test can close it and listen on it again.
-func Listen() (net.Listener, error) {
+// Listen listens on a loopback port that is reserved until the test ends, so the test can close the
+// listener and use the port again. No outgoing connection gets the port, because it is below the
+// ephemeral range.
+func Listen(tb testing.TB) net.Listener {
+	tb.Helper()
 	const first, last = 30_100, 32_700
 	for tries := 0; ; tries++ {
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", first+rand.IntN(last-first)))
-		if err == nil || tries == 100 {
-			return ln, err
+		ln, err := reserve(tb, fmt.Sprintf("127.0.0.1:%d", first+rand.IntN(last-first)))
+		if err == nil {
+			return ln
+		}
+		if tries == 100 {
+			tb.Fatal(err)
 		}
 	}
 }
 
-// FreeAddr returns an unused address in the port range of Listen.
-func FreeAddr(t *testing.T) string {
-	t.Helper()
-	ln, err := Listen()
+// reserve listens on the TCP address addr, and holds the UDP port of the same number until the test
+// ends. The UDP socket is a lock that also excludes the tests of other processes.
+func reserve(tb testing.TB, addr string) (net.Listener, error) {
+	tb.Helper()
+	lock, err := net.ListenPacket("udp", addr)
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
+	tb.Cleanup(func() { lock.Close() })
+	return net.Listen("tcp", addr)
+}
+
+// FreeAddr returns an unused address that is reserved until the test ends. See Listen.
+func FreeAddr(tb testing.TB) string {
+	tb.Helper()
+	ln := Listen(tb)
 	defer ln.Close()
 	return ln.Addr().String()
 }

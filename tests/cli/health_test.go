@@ -23,10 +23,7 @@ func expectHealth(t *testing.T, env []string, args string, exit int, want string
 func TestHealth(t *testing.T) {
 	addr := harness.StartServer(t, "--password", "not-for-health").AdminAddr
 	_, port, _ := net.SplitHostPort(addr)
-	silent, err := servertest.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	silent := servertest.Listen(t)
 	defer silent.Close()
 	expectHealth(t, []string{"RLSERVER_ADMIN_ADDR=" + addr}, "--ready", 0, "ok\n")
 	for _, test := range []struct {

@@ -26,10 +26,7 @@ func TestRunScript(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	taken, err := servertest.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	taken := servertest.Listen(t)
 	defer taken.Close()
 	web, grpc := servertest.FreeAddr(t), servertest.FreeAddr(t)
 

@@ -3,7 +3,6 @@ package clients
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os/exec"
 	"regexp"
@@ -95,7 +94,7 @@ func scrape(t *testing.T, path, server string) map[string]string {
 	// The exporter cannot report a port that the system chose. Pick a free one, and retry if
 	// another process takes it first.
 	for range 5 {
-		addr := freeAddr(t)
+		addr := servertest.FreeAddr(t)
 		p := servertest.Start(t, exec.Command(path, "-redis.addr", "redis://"+server, "-web.listen-address", addr))
 		if page, ok := get(t, p, "http://"+addr+"/metrics"); ok {
 			return parseMetrics(page)
@@ -132,16 +131,6 @@ func get(t *testing.T, p *servertest.Process, url string) (page string, ok bool)
 			t.Fatalf("no page after %s: %v", testTimeout, err)
 		}
 	}
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 func parseMetrics(page string) map[string]string {

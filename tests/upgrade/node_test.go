@@ -47,14 +47,11 @@ func newNodes(t *testing.T, count int, flags ...string) []*node {
 		if count == 1 {
 			break
 		}
-		ln, err := servertest.Listen()
-		must(t, err)
-		defer ln.Close()
-		n.busAddr = ln.Addr().String()
-		n.flags = append(n.flags, "--cluster-secret-file", secret, "--bus-addr", ln.Addr().String())
+		n.busAddr = servertest.FreeAddr(t)
+		n.flags = append(n.flags, "--cluster-secret-file", secret, "--bus-addr", n.busAddr)
 		n.flags = append(n.flags, discovery...)
 		if i == 0 {
-			discovery = []string{"--join", ln.Addr().String()}
+			discovery = []string{"--join", n.busAddr}
 		}
 	}
 	return nodes
