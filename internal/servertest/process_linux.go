@@ -5,8 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 func diesWithParent(cmd *exec.Cmd) {
@@ -18,13 +16,18 @@ func awaitSignal(p *os.Process, sig syscall.Signal) error {
 	if sig != syscall.SIGSTOP {
 		return nil
 	}
+	const (
+		byPID   = 1                                                    // P_PID
+		options = syscall.WSTOPPED | syscall.WEXITED | syscall.WNOWAIT // WNOWAIT leaves the exit status for Cmd.Wait
+	)
 	for {
-		// WNOWAIT leaves the exit status for Cmd.Wait.
-		switch err := unix.Waitid(unix.P_PID, p.Pid, new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil); {
-		case errors.Is(err, unix.ECHILD):
+		switch _, _, errno := syscall.Syscall6(syscall.SYS_WAITID, byPID, uintptr(p.Pid), 0, options, 0, 0); {
+		case errno == 0:
+			return nil
+		case errors.Is(errno, syscall.ECHILD):
 			return os.ErrProcessDone
-		case !errors.Is(err, unix.EINTR):
-			return err
+		case !errors.Is(errno, syscall.EINTR):
+			return errno
 		}
 	}
 }
