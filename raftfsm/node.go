@@ -61,6 +61,7 @@ func Open(cfg Config) (*Node, error) {
 		n.stop()
 		return nil, errors.Join(err, n.closeAll())
 	}
+	n.loops.Go(n.trans.receive)
 	n.loops.Go(n.watchStore)
 	n.loops.Go(n.maintenanceLoop)
 	n.loops.Go(n.boundLog)

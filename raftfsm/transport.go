@@ -23,11 +23,15 @@ type transport interface {
 // heartbeats. Otherwise Raft would double its backoff after each failed send, up to 10 s, and a
 // returning follower would wait that long for new entries. Heartbeats continue at least twice per
 // heartbeat timeout, so they detect the return quickly.
+//
+// It also adjusts incoming vote requests; see admitCandidate.
 type pausingTransport struct {
 	transport
 	raft atomic.Pointer[raft.Raft] // nil until Raft has started
 	ctx  context.Context           // canceled when the node closes
 	now  func() time.Time
+
+	received chan raft.RPC // see receive
 
 	mu     sync.Mutex
 	silent map[raft.ServerID]chan struct{} // per unresponsive follower; closed when it answers
@@ -41,7 +45,10 @@ type heartbeat struct {
 }
 
 func newPausingTransport(ctx context.Context, t transport, now func() time.Time) *pausingTransport {
-	return &pausingTransport{transport: t, ctx: ctx, now: now, silent: map[raft.ServerID]chan struct{}{}, beats: map[raft.ServerID]heartbeat{}}
+	return &pausingTransport{
+		transport: t, ctx: ctx, now: now, received: make(chan raft.RPC),
+		silent: map[raft.ServerID]chan struct{}{}, beats: map[raft.ServerID]heartbeat{},
+	}
 }
 
 // leaderCheckInterval is how often a send that waits for an unresponsive follower checks that this
