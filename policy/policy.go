@@ -5,6 +5,7 @@ package policy
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -148,8 +149,16 @@ type Request struct {
 
 	// LoosePath says that Endpoint is what a visitor sent, with its escapes decoded except for %25, %2F
 	// and %3F. View.Resolve then also matches it regardless of ASCII case, a final slash, ;parameters,
-	// and %2F or a backslash in place of a slash. The other methods of View ignore LoosePath.
+	// and %2F or a backslash in place of a slash. View.Explain does the same; other methods ignore it.
 	LoosePath bool
+
+	// UncleanPath says that the visitor's path had dot segments or // before it became Endpoint. The
+	// application may route it elsewhere, so it matches the ENDPOINT of no exemption.
+	UncleanPath bool
+
+	// Address is the visitor's full address, or the zero Addr. If Client or the attribute address is
+	// the /64 network of Address, then addresses, ranges and prefixes see Address in its place.
+	Address netip.Addr
 }
 
 // Rule is a compiled Policy, ready for matching. It is immutable.

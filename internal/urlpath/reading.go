@@ -102,3 +102,20 @@ func hidesDots(segment string) bool {
 	}
 	return false
 }
+
+// Unclean reports whether a path, escaped or not, has two slashes in a row or a dot segment in any
+// reading. Applications disagree on where such a path leads.
+func Unclean(path string) bool {
+	if strings.Contains(path, "//") {
+		return true
+	}
+	if !strings.ContainsAny(path, ".%") {
+		return false
+	}
+	for segment := range strings.SplitSeq(path, "/") {
+		if hidesDots(Decode(segment)) {
+			return true
+		}
+	}
+	return false
+}
