@@ -24,7 +24,7 @@ func (b *bench) existing(ctx context.Context, rows []row) (string, error) {
 		}
 	}
 	text := b.keysLine("existing")
-	for _, pipeline := range b.pipelines {
+	for _, pipeline := range b.pipelinesOr(1, 16, 64) {
 		for _, t := range targets {
 			t.load.pipeline = pipeline
 		}

@@ -50,6 +50,7 @@ func suites() []suite {
 		{"large", "like new, with ten million keys", false, 10 * million, 1, newRows, (*bench).newKeys},
 		{"disk", "the --sync modes, and a restart after a crash", false, million, 1, diskRows(), (*bench).disk},
 		{"settle", "reservations and their settlements", false, million, 1, settleRows(), (*bench).settle},
+		{"conditions", "RL.CHECK with many address ranges or patterns", false, million, 1, conditionRows(), (*bench).conditions},
 		{"proxies", "Envoy's gRPC calls, the JSON API and forward-auth", false, million, 0, nil, (*bench).proxies},
 	}
 }

@@ -19,7 +19,7 @@ type options struct {
 	quick     bool
 	keyCount  int // 0 for the suite's default
 	only      *regexp.Regexp
-	pipelines []int
+	pipelines []int               // nil for the suite's default
 	flags     []string            // additional flags for rlserver, but not for the baseline
 	programs  map[software]string // names or paths
 	out       string              // "-" is standard output, and "" is docs/benchmarks.md
@@ -29,7 +29,7 @@ type options struct {
 const quickDivisor = 20
 
 func parseOptions(args []string, help io.Writer) (options, error) {
-	o := options{only: regexp.MustCompile(""), pipelines: []int{1, 16, 64}}
+	o := options{only: regexp.MustCompile("")}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.SetOutput(help)
 	fs.Usage = func() { usage(fs) }
@@ -40,7 +40,8 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		o.only, err = regexp.Compile(v)
 		return err
 	})
-	fs.Func("pipelines", "`list` of pipeline lengths for existing and settle (default 1,16,64)", o.setPipelines)
+	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64) and conditions (1,16)",
+		o.setPipelines)
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces; the baseline does not get them")
 	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later")
 	valkeyPath := fs.String("valkey", "valkey-server", "`program` of Valkey")
@@ -133,6 +134,13 @@ func (o *options) keysFor(s suite) int {
 		return o.keyCount
 	}
 	return o.scaled(s.keys)
+}
+
+func (o *options) pipelinesOr(defaults ...int) []int {
+	if o.pipelines == nil {
+		return defaults
+	}
+	return o.pipelines
 }
 
 // page returns the destination for the results of a suite.

@@ -12,11 +12,12 @@ import (
 type row struct {
 	software software
 	label    string
-	flags    []string // for the server
-	setup    []string // a command to send once after the start
-	command  []string // contains anyKey
-	want     []string // how each line of a reply that allows the request begins
-	counter  string   // an INFO field whose growth each sample records
+	flags    []string      // for the server
+	setup    []string      // a command to send once after the start
+	command  []string      // contains anyKey
+	want     []string      // how each line of a reply that allows the request begins
+	counter  string        // an INFO field whose growth each sample records
+	extra    extraPolicies // in the suite conditions
 }
 
 func (r row) name() string { return string(r.software) + " " + r.label }
@@ -34,8 +35,13 @@ func check() row {
 	return row{
 		software: rlserver, label: "RL.CHECK", command: []string{"RL.CHECK", anyKey},
 		setup: []string{"RL.POLICY.SET", "all", "LIMIT", "100", "WINDOW", "1d"},
-		want:  []string{"*10\r", ":1\r", ":", ":", ":", ":", "$", "all\r", ":", ":", ":", ":"},
+		want:  wantPolicy("all\r"),
 	}
+}
+
+// wantPolicy matches the reply of RL.CHECK if a policy whose name begins with prefix allows the request.
+func wantPolicy(prefix string) []string {
+	return []string{"*10\r", ":1\r", ":", ":", ":", ":", "$", prefix, ":", ":", ":", ":"}
 }
 
 func incr(s software) row {

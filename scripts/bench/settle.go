@@ -25,7 +25,7 @@ func (b *bench) settle(ctx context.Context, rows []row) (string, error) {
 		return "", err
 	}
 	text := b.keysLine("existing")
-	for _, pipeline := range b.pipelines {
+	for _, pipeline := range b.pipelinesOr(1, 16, 64) {
 		for _, t := range targets {
 			if t.load.pipeline = pipeline; t.label == pairLabel {
 				t.load.source = pairs(t.command[:4], pipeline, b.keys)
