@@ -42,6 +42,13 @@ type Request struct {
 	Tier     string
 	Endpoint string            // such as "POST /login"
 	Attrs    map[string]string // at most 16
+
+	// URI replaces Endpoint with what a visitor sent, such as "POST /Login/?next=x", or only the
+	// target. It is normalized and matched loosely, as in forward-auth.
+	URI string
+	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
+	// which is matched in full and counted by /64 for IPv6. So is a Client that is the same address.
+	Address string
 }
 
 // Decision is the result of Allow, Check or a reservation.
@@ -153,7 +160,10 @@ func (s *Server) check(ctx context.Context, r *Request, o callOptions) (Decision
 	defer s.calls.end()
 	b := s.buffers.Get().(*requestBuffer)
 	defer s.release(b)
-	result, err := s.engine.Check(ctx, b.request(r, o.attrCosts), o.req)
+	if err := b.fill(r, o.attrCosts); err != nil {
+		return Decision{}, err
+	}
+	result, err := s.engine.Check(ctx, &b.request.About, o.req)
 	return newDecision(&result, o.req), err
 }
 
@@ -173,8 +183,8 @@ func newDecision(r *decide.Result, req limit.Request) Decision {
 
 // requestBuffer turns the strings of a call into bytes without allocating.
 type requestBuffer struct {
-	bytes []byte
-	about policy.Request
+	bytes   []byte
+	request decide.Request
 }
 
 func (b *requestBuffer) copy(s string) []byte {
@@ -183,10 +193,10 @@ func (b *requestBuffer) copy(s string) []byte {
 	return slices.Clip(b.bytes[from:])
 }
 
-// request converts r to a policy.Request that uses b's memory. Each AttrCost option in costs
+// fill converts r to b.request, which uses b's memory. Each AttrCost option in costs
 // becomes an attribute, and replaces an attribute of r with the same name.
-func (b *requestBuffer) request(r *Request, costs *attrcost.List) *policy.Request {
-	about := &b.about
+func (b *requestBuffer) fill(r *Request, costs *attrcost.List) error {
+	about := &b.request.About
 	about.Client, about.Tier, about.Endpoint = b.copy(r.Client), b.copy(r.Tier), b.copy(r.Endpoint)
 	for name, value := range r.Attrs {
 		if costs.Find(name) == nil {
@@ -197,7 +207,8 @@ func (b *requestBuffer) request(r *Request, costs *attrcost.List) *policy.Reques
 		value := strconv.FormatInt(units, 10)
 		about.Attrs = append(about.Attrs, policy.RequestAttr{Name: b.copy(name), Value: b.copy(value)})
 	}
-	return about
+	b.request.URI, b.request.Address = b.copy(r.URI), b.copy(r.Address)
+	return b.request.ApplyVisitor()
 }
 
 // maxPooledBytes keeps the buffers of oversized requests out of the pools.
@@ -206,7 +217,7 @@ const maxPooledBytes = 64 << 10
 func (s *Server) release(b *requestBuffer) {
 	if cap(b.bytes) <= maxPooledBytes {
 		b.bytes = b.bytes[:0]
-		decide.ResetRequest(&b.about)
+		b.request.Reset()
 		s.buffers.Put(b)
 	}
 }

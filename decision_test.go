@@ -86,12 +86,20 @@ func TestTransportsAgree(t *testing.T) {
 		{`RL.CHECK %s ENDPOINT "head https://example.com/page"`, check(Request{Endpoint: "head https://example.com/page"}), "1 3 2 0 28800000 pages"},
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu`, check(inEU), "1 1 0 0 86400000 region"},
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu`, check(inEU), "0 1 0 86"},
-		{`RL.CHECK %s ENDPOINT "GET /page"`, check(Request{Endpoint: "GET /page"}), "1 3 0 0 "},
+		{`RL.CHECK %s URI "HEAD //%%50age/?x=/../"`, check(Request{URI: "HEAD //%50age/?x=/../"}), "1 3 0 0 "},
 		{"RL.REFUND %s 2 POLICY pages", nil, "2 2"},
 		{"RL.REFUND %s 2 POLICY none", nil, `ERR no policy is named "none"`},
 		{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu ATMOST`, check(inEU, AtMost()), "ERR ATMOST needs a single scope"},
 		{"RL.CHECK %s TIER " + long, check(Request{Tier: long}), "ERR TIER must be 0 to 512 bytes, got 513"},
 		{`RL.CHECK %s ATTR "" x`, check(Request{Attrs: map[string]string{"": "x"}}), "ERR the name of an ATTR must be 1 to 64 bytes"},
+		{`RL.CHECK %s URI "" ADDRESS ""`, check(Request{}), "1 0 0 0 0"},
+		{"RL.CHECK %s URI page", check(Request{URI: "page"}), `ERR URI must hold the visitor's path or URL, got "page"`},
+		{"RL.CHECK %s URI /a ENDPOINT /a", check(Request{URI: "/a", Endpoint: "/a"}), "ERR URI and ENDPOINT cannot both be given"},
+		{"RL.CHECK %s ADDRESS 10.0.0", check(Request{Address: "10.0.0"}), `ERR ADDRESS must be one IP address`},
+		{
+			"RL.CHECK %s ADDRESS ::1 ATTR address ::1", check(Request{Address: "::1", Attrs: map[string]string{"address": "::1"}}),
+			`ERR ADDRESS and ATTR "address" cannot both be given`,
+		},
 
 		{"RL.ALLOW %s:r 10 365d COST 4 ID a", reserve("a", ":r", tenPerYear, 4), "1 10 6 0 "},
 		{"RL.ALLOW %s:r 10 365d COST 7 ID b", reserve("b", ":r", tenPerYear, 7), "0 10 6 3153"},
@@ -179,6 +187,7 @@ func TestLocalDecisionsDoNotAllocate(t *testing.T) {
 	_, err := s.SetPolicy(ctx, policy.Policy{Name: "p", Limit: 1e9, Window: int64(year)})
 	noError(t, err)
 	request := Request{Client: "alice", Endpoint: "GET /", Attrs: map[string]string{"region": "eu"}}
+	request.Address = "192.0.2.7"
 	allocations := testing.AllocsPerRun(10_000, func() {
 		allowed, _ := s.Allow(ctx, "k", Limit{Units: 1e9, Window: year}, Cost(2))
 		checked, _ := s.Check(ctx, request)
@@ -271,7 +280,7 @@ func asJSON(t *testing.T, command string) (path, body string) {
 	}
 	for len(words) > 0 {
 		switch option := strings.ToLower(next()); option {
-		case "algo", "id", "tier", "endpoint", "policy":
+		case "algo", "id", "tier", "endpoint", "uri", "address", "policy":
 			fields[option] = next()
 		case "cost":
 			fields[option] = json.Number(next())
@@ -293,5 +302,6 @@ func asJSON(t *testing.T, command string) (path, body string) {
 
 // inJSONWords returns the start of a RESP error with the names that the JSON API uses.
 func inJSONWords(reply string) string {
-	return strings.NewReplacer("ATMOST", "at_most", "COST", "cost", "TIER", "tier", "ID", "id", "ATTR", "entry of attrs").Replace(reply)
+	return strings.NewReplacer("ATMOST", "at_most", "COST", "cost", "TIER", "tier", "ID", "id",
+		"URI", "uri", "ENDPOINT", "endpoint", "ADDRESS", "address", "and ATTR", "and attrs", "ATTR", "entry of attrs").Replace(reply)
 }

@@ -225,7 +225,10 @@ func (t *target) rules() (rules []*policy.Rule) {
 	}
 	b := t.server.buffers.Get().(*requestBuffer)
 	defer t.server.release(b)
-	about := b.request(t.request, t.estimate.attrCosts)
+	if b.fill(t.request, t.estimate.attrCosts) != nil {
+		return nil // no policy has seen such a request
+	}
+	about := &b.request.About
 	about.Endpoint = policy.RequestEndpoint(about.Endpoint)
 	about.Now, about.IgnoreBlocks = t.server.node.Now(), true
 	for _, pick := range t.server.node.Policies().View().Resolve(about, nil) {

@@ -48,6 +48,17 @@ func TestCheckDoesNotAllocate(t *testing.T) {
 	}
 }
 
+func TestCheckWithAddressDoesNotAllocate(t *testing.T) {
+	for _, client := range []string{"user:42", "api:key:42", "ada.b@mail.example.com", "12345", "192.0.2.7"} {
+		w := newTestNode(t)
+		w.mustSet(t, "RL.POLICY.SET all LIMIT 100 WINDOW 1s PER client,address")
+		frame := fmt.Sprintf("*4\r\n$8\r\nRL.CHECK\r\n$%d\r\n%s\r\n$7\r\nADDRESS\r\n$9\r\n192.0.2.7\r\n", len(client), client)
+		if n := w.allocations(t, []byte(frame), 1_000_000); n != 0 {
+			t.Errorf("%s: %v allocations per RL.CHECK, want 0", client, n)
+		}
+	}
+}
+
 func BenchmarkCheck(b *testing.B) {
 	for n := range scopes() {
 		b.Run(fmt.Sprintf("policies=%d", n+1), func(b *testing.B) {

@@ -5,14 +5,15 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// RL.REFUND, RL.RESET and RL.INSPECT normally act on a key of RL.ALLOW. With the arguments `POLICY
-// name [TIER t] [ENDPOINT e] [ATTR name value ...]`, the key is a client. They then act on the
-// bucket that the policy would charge for this request.
+// RL.REFUND, RL.RESET and RL.INSPECT normally act on a key of RL.ALLOW. With `POLICY name` and
+// options such as TIER, the key is a client. They then act on the bucket that the policy would charge
+// for this request.
 
 // policyArgs declares the POLICY option and the options that may accompany it.
 func policyArgs() []Arg { return policyForm.declare() }
 
-const policyFormHelp = "With POLICY, key is a client of that policy. Add TIER, ENDPOINT or ATTR if the policy counts by them."
+const policyFormHelp = "With POLICY, key is a client of that policy. " +
+	"Add TIER, ENDPOINT, URI, ADDRESS or ATTR as in RL.CHECK if the policy counts by them."
 
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.

@@ -84,6 +84,7 @@ func (r *reader) request(f *form, req *decide.Request) {
 			r.store(field, r.take(field.Word), req)
 		}
 	}
+	r.check(req.ApplyVisitor())
 }
 
 // store checks the value of a field that has one, and stores it in req.
@@ -118,8 +119,8 @@ func (c *Call) readCheck(req *decide.Request) error {
 	return req.Charge.Check()
 }
 
-// policyRequest reads `POLICY name [TIER t] [ENDPOINT e] [ATTR name value ...]`,
-// which makes a command that acts on a key act on a policy's bucket. Without arguments, name is nil.
+// policyRequest reads `POLICY name` and the options that describe a request. They make a command that
+// acts on a key act on a policy's bucket. Without arguments, name is nil.
 func (r *reader) policyRequest(request *policy.Request) (name []byte) {
 	if !r.more() {
 		return nil
@@ -127,7 +128,7 @@ func (r *reader) policyRequest(request *policy.Request) (name []byte) {
 	req := decide.Request{About: *request}
 	r.request(policyForm, &req)
 	if req.Policy == nil {
-		r.fail("TIER, ENDPOINT and ATTR need POLICY name")
+		r.fail("TIER, ENDPOINT, URI, ADDRESS and ATTR need POLICY name")
 	}
 	*request = req.About
 	return req.Policy

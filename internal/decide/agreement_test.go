@@ -289,7 +289,7 @@ func (a *agreement) checkCachedDenial(r request, got, want outcome) {
 	case got.WaitMS == 0 || want.WaitMS >= 0 && (got.WaitMS < 0 || got.WaitMS > want.WaitMS+slackMS):
 		a.fail("the cache reports a wrong wait; want %+v", want)
 	case got.policy != want.policy:
-		if len(r.homes()) == 1 && r.endpoint == "" {
+		if len(r.homes()) == 1 && r.endpoint == "" && r.uri == "" {
 			a.fail("the cache names another policy; want %+v", want)
 		}
 	case got.Limit != want.Limit || got.ResetMS > max(want.ResetMS, want.WaitMS)+slackMS:

@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ func newWorkload(random *rand.Rand, cached bool) *workload {
 		return all
 	}
 	w.clients, w.tiers, w.teams = names("client", 4), names("tier", 2), names("team", 2)
+	w.clients[0] = visitorKey
 	for i, key := range names("key", int(limit.MaxAlgorithm)+1) {
 		w.keys = append(w.keys, request{verb: "RL.ALLOW", key: key, spec: w.spec(limit.Algorithm(i))})
 	}
@@ -78,6 +80,9 @@ func (w *workload) spec(algorithm limit.Algorithm) limit.Spec {
 	return limit.Spec{Algorithm: algorithm, Limit: units, Burst: units, Window: window}
 }
 
+// visitorKey is the client of the requests with an address. They send that address as their client.
+const visitorKey = "2001:db8::/64"
+
 // request is a decision, a refund or a reset.
 type request struct {
 	verb string // the RESP command
@@ -85,6 +90,7 @@ type request struct {
 
 	spec                         limit.Spec // for RL.ALLOW
 	tier, team, tokens, endpoint string
+	uri, address                 string
 	policy                       string // for RL.REFUND and RL.RESET
 
 	cost              int64
@@ -119,8 +125,14 @@ func (w *workload) decision() request {
 func (w *workload) check() request {
 	r := request{verb: "RL.CHECK", key: pick(w.random, w.clients...)}
 	r.endpoint = pick(w.random, "", "", "", "/login", "/stream")
+	if r.endpoint == "/login" && w.random.IntN(2) == 0 {
+		r.endpoint, r.uri = "", pick(w.random, "/login?next=x", "/a/../LOGIN/")
+	}
+	if w.random.IntN(5) == 0 {
+		r.key, r.address = visitorKey, pick(w.random, "2001:db8::1", "[2001:DB8::2]:80")
+	}
 	if w.random.IntN(30) == 0 {
-		r.key = "banned"
+		r.key, r.address = "banned", ""
 	}
 	if w.random.IntN(3) == 0 {
 		r.tier = pick(w.random, w.tiers...)
@@ -153,6 +165,9 @@ func (w *workload) refund() request {
 	if w.repeats > 0 && (w.last.verb == "RL.ALLOW") == (r.policy == "") {
 		r.key = w.last.key
 	}
+	if r.key == visitorKey && r.policy != "" {
+		r.address = "2001:db8::3"
+	}
 	return r
 }
 
@@ -176,7 +191,7 @@ func (r request) homes() []string {
 
 // String returns r as an inline RESP command.
 func (r request) String() string {
-	line := r.verb + " " + r.key
+	line := r.verb + " " + cmp.Or(r.address, r.key)
 	add := func(given bool, format string, args ...any) {
 		if given {
 			line += " " + fmt.Sprintf(format, args...)
@@ -187,6 +202,8 @@ func (r request) String() string {
 	add(r.policy != "", "POLICY %s", r.policy)
 	add(r.tier != "", "TIER %s", r.tier)
 	add(r.endpoint != "", "ENDPOINT %s", r.endpoint)
+	add(r.uri != "", "URI %s", r.uri)
+	add(r.address != "", "ADDRESS %s", r.address)
 	add(r.team != "", "ATTR team %s ATTR tokens %s", r.team, r.tokens)
 	add(r.verb == "RL.ALLOW" || r.verb == "RL.CHECK", "COST %d", r.cost)
 	add(r.atMost, "ATMOST")
@@ -197,12 +214,17 @@ func (r request) String() string {
 }
 
 func (r request) about() *policy.Request {
-	about := &policy.Request{Client: []byte(r.key), Tier: []byte(r.tier), Endpoint: []byte(r.endpoint)}
+	read := &decide.Request{URI: []byte(r.uri), Address: []byte(r.address)}
+	about := &read.About
+	*about = policy.Request{Client: []byte(cmp.Or(r.address, r.key)), Tier: []byte(r.tier), Endpoint: []byte(r.endpoint)}
 	if r.team != "" {
 		about.Attrs = []policy.RequestAttr{
 			{Name: []byte("team"), Value: []byte(r.team)},
 			{Name: []byte("tokens"), Value: []byte(r.tokens)},
 		}
+	}
+	if err := read.ApplyVisitor(); err != nil {
+		panic(err)
 	}
 	return about
 }

@@ -17,12 +17,15 @@ type Request struct {
 	Charge limit.Request
 	Units  int64 // of a refund
 	Policy []byte
+
+	URI, Address []byte // as sent; see ApplyVisitor
+	addressAttr  []byte // backing array of the attribute that SetAddress adds
 }
 
-// Reset empties r, so that it does not keep a client's input alive. It keeps the capacity of Attrs.
+// Reset empties r, so that it does not keep a client's input alive. It keeps its buffers.
 func (r *Request) Reset() {
 	ResetRequest(&r.About)
-	*r = Request{About: r.About}
+	*r = Request{About: r.About, addressAttr: r.addressAttr}
 }
 
 // Field describes one field of a request. The RESP and JSON parsers, the commands' help and the
@@ -110,6 +113,16 @@ func makeFields() []Field {
 			Help: "ENDPOINT is METHOD /path, or /path. HEAD counts as GET, and a URL as its path. " +
 				"An empty TIER or ENDPOINT is ignored. ATTR takes at most 16 distinct names.",
 		},
+		{
+			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
+			Help: "URI replaces ENDPOINT with what a visitor sent: METHOD target, or only the target. " +
+				"It is normalized and matched loosely, as in forward-auth.",
+		},
+		{
+			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
+			Help: "ADDRESS: the visitor's IP address. It sets the attribute address, which is matched in full and " +
+				"counted by /64 for IPv6. So is a client that is the same address. An empty URI or ADDRESS is ignored.",
+		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
 			Word: "COST", Name: "cost", In: InAllow | InCheck, Value: "n", Max: limit.MaxUnits,
@@ -162,6 +175,16 @@ func parseAlgorithm(r *Request, text []byte) (err error) {
 
 func parsePolicy(r *Request, text []byte) error {
 	r.Policy = text
+	return nil
+}
+
+func storeURI(r *Request, text []byte) error {
+	r.URI = text
+	return nil
+}
+
+func storeAddress(r *Request, text []byte) error {
+	r.Address = text
 	return nil
 }
 

@@ -7,13 +7,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/urlpath"
 	"github.com/rlserver/rlserver/limit"
 )
-
-// attrAddress is an attribute that forward-auth sets by itself, like urlpath.HostAttr.
-const attrAddress = "address"
 
 // maxQueryAttrs is the attributes of a request, without the two that forward-auth sets.
 const maxQueryAttrs = decide.MaxAttrs - 2
@@ -108,7 +106,7 @@ func (q *query) addAttr(parameter, value string) error {
 	switch {
 	case !isAttr || name == "":
 		return invalidf("unknown parameter %s; want one of client, tier, attr.NAME, cost, deny, hops, paths", quote(parameter))
-	case name == attrAddress || name == urlpath.HostAttr:
+	case name == address.Attr || name == urlpath.HostAttr:
 		return invalidf("%s cannot be given, because forward-auth sets this attribute itself", parameter)
 	case !ok:
 		return invalidf("%s must be header:NAME or text:VALUE, got %s", quote(parameter), quote(value))

@@ -2,12 +2,16 @@ package httpapi
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
+	"net/netip"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -15,18 +19,18 @@ import (
 func (c *call) describeVisitor(r *http.Request) error {
 	q := &c.query
 	addr, addrErr := visitorAddress(r.Header["X-Forwarded-For"], q.hops)
-	endpoint, endpointErr := visitorEndpoint(r, q.loosePaths)
+	endpointErr := c.setEndpoint(r)
 	host, _, hostErr := header(r, "X-Forwarded-Host")
 	client, _, clientErr := q.client.value(r)
 	tier, _, tierErr := q.tier.value(r)
 	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr); err != nil {
 		return err
 	}
-	c.req.About.Client = c.keep(httprate.Bounded(cmp.Or(client, addr)))
+	c.req.About.Client = c.req.SetAddress(addr)
+	if client != "" {
+		c.req.About.Client = c.keep(httprate.Bounded(client))
+	}
 	c.req.About.Tier = c.keep(httprate.Bounded(tier))
-	c.req.About.Endpoint = c.keep(endpoint)
-	c.req.About.LoosePath = q.loosePaths
-	c.addAttr(attrAddress, addr)
 	if host != "" {
 		c.addAttr(urlpath.HostAttr, urlpath.HostName(host))
 	}
@@ -68,9 +72,9 @@ func header(r *http.Request, name string) (value string, found bool, err error) 
 	return "", false, invalidf("the header %s is sent more than once", name)
 }
 
-// visitorAddress returns the key of an entry of X-Forwarded-For: number hops from the right, or the
+// visitorAddress returns an entry of X-Forwarded-For: number hops from the right, or the
 // first if there are fewer. It does not read the entries further left, which a visitor can forge.
-func visitorAddress(lines []string, hops int64) (string, error) {
+func visitorAddress(lines []string, hops int64) (netip.Addr, error) {
 	var entry string
 	for list := strings.Join(lines, ","); list != "" && hops > 0; {
 		comma := strings.LastIndexByte(list, ',')
@@ -81,31 +85,27 @@ func visitorAddress(lines []string, hops int64) (string, error) {
 	}
 	addr, ok := address.Parse(entry)
 	if !ok {
-		return "", invalidf("X-Forwarded-For must hold the visitor's IP address, got %s", quote(entry))
+		return addr, invalidf("X-Forwarded-For must hold the visitor's IP address, got %s", quote(entry))
 	}
-	return address.Key(addr), nil
+	return addr, nil
 }
 
-func visitorEndpoint(r *http.Request, loose bool) (string, error) {
+// setEndpoint sets the endpoint from the visitor's method and target.
+func (c *call) setEndpoint(r *http.Request) error {
 	method, _, methodErr := header(r, "X-Forwarded-Method")
 	uri, _, uriErr := header(r, "X-Forwarded-Uri")
 	if err := cmp.Or(methodErr, uriErr); err != nil {
-		return "", err
+		return err
 	}
 	if !isToken(method) {
-		return "", invalidf("X-Forwarded-Method must hold the visitor's method, got %s", quote(method))
+		return invalidf("X-Forwarded-Method must hold the visitor's method, got %s", quote(method))
 	}
-	path, bad := urlpath.Of(uri)
-	if bad == nil && loose {
-		bad = urlpath.CheckDots(method, path)
+	err := c.req.SetTarget(method, uri, c.query.loosePaths)
+	if long, ok := errors.AsType[*decide.LongTargetError](err); ok {
+		return errorf(http.StatusRequestURITooLong, "X-Forwarded-Uri: %v", long)
 	}
-	if bad != nil {
-		return "", invalidf("X-Forwarded-Uri %s %s", bad.Problem, quote(bad.Text))
+	if bad, ok := errors.AsType[*limit.ArgError](err); ok {
+		return invalidf("X-Forwarded-Uri %s", bad.Msg)
 	}
-	endpoint := urlpath.Endpoint(method, path)
-	if len(endpoint) > httprate.MaxEndpoint {
-		return "", errorf(http.StatusRequestURITooLong,
-			"X-Forwarded-Uri: the method and the path must be at most %d bytes, got %d", httprate.MaxEndpoint, len(endpoint))
-	}
-	return endpoint, nil
+	return err
 }

@@ -31,6 +31,9 @@ func (s *Server) jsonRoute(kind decide.Operation, run func(c *call, b []byte) ([
 		if err := access.CheckKey(user, subject, c.req.About.Client); err != nil {
 			return 0, err
 		}
+		if err := c.req.ApplyVisitor(); err != nil {
+			return 0, withFieldNames(err)
+		}
 		b, err := run(c, append(c.reply[:0], '{'))
 		if err != nil {
 			return 0, withFieldNames(err)

@@ -294,6 +294,8 @@ components:
         client: {$ref: "#/components/schemas/Key"}
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}
+        uri: {$ref: "#/components/schemas/URI"}
+        address: {$ref: "#/components/schemas/Address"}
         attrs: {$ref: "#/components/schemas/Attrs"}
         cost: {$ref: "#/components/schemas/Cost"}
         at_most: {$ref: "#/components/schemas/AtMost"}
@@ -307,13 +309,27 @@ components:
       properties:
         key: {$ref: "#/components/schemas/Key"}
         units: {type: integer, format: int64, minimum: 1, maximum: 1000000000000}
-        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint and attrs allowed."}
+        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, address and attrs allowed."}
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}
+        uri: {$ref: "#/components/schemas/URI"}
+        address: {$ref: "#/components/schemas/Address"}
         attrs: {$ref: "#/components/schemas/Attrs"}
     Key: {type: string, minLength: 1, description: "At most --max-key bytes, 512 by default."}
     Tier: {type: string, nullable: true, description: At most --max-key bytes. Empty means none.}
     Endpoint: {type: string, nullable: true, maxLength: 2048, description: "METHOD /path, or /path. Empty means none."}
+    URI:
+      type: string
+      nullable: true
+      description: |
+        In place of endpoint, what a visitor sent: METHOD target, or only the target. It is normalized and
+        matched loosely, as in forward-auth. The method and the path may have 2,048 bytes. Empty means none.
+    Address:
+      type: string
+      nullable: true
+      description: |
+        The visitor's IP address, with or without a port. It sets the attribute address, which is matched in
+        full and counted by /64 for IPv6. So is a client that is the same address. Empty means none.
     Attrs:
       type: object
       nullable: true

@@ -47,6 +47,16 @@ func Of(target string) (string, *Error) {
 	return escaped, nil
 }
 
+// CutMethod splits "METHOD target". If text does not begin with a method and a space, all of it is
+// the target.
+func CutMethod(text string) (method, target string) {
+	method, target, found := strings.Cut(text, " ")
+	if !found || method == "" || strings.ContainsFunc(method, outsideToken) {
+		return "", text
+	}
+	return method, target
+}
+
 // NotInToken has the printable ASCII characters that an HTTP token (RFC 9110) cannot have.
 const NotInToken = ` "(),/:;<=>?@[\]{}`
 

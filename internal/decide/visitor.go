@@ -1,0 +1,122 @@
+package decide
+
+import (
+	"bytes"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file turns what a visitor sent into what policies match, for the fields URI and ADDRESS and
+// for forward-auth. All errors are ErrInvalid.
+
+// LongTargetError says that a visitor's method and path have over 2,048 bytes (maxEndpoint).
+type LongTargetError struct{ Bytes int }
+
+// Error implements error.
+func (e *LongTargetError) Error() string {
+	return fmt.Sprintf("the method and the path must be at most %d bytes, got %d", maxEndpoint, e.Bytes)
+}
+
+// ApplyVisitor adds r.URI and r.Address to r.About. Call it once, after all fields are read and the
+// user's key patterns are checked, because it may replace the client.
+func (r *Request) ApplyVisitor() error {
+	if len(r.URI) > 0 {
+		if err := r.applyURI(); err != nil {
+			return err
+		}
+	}
+	if len(r.Address) > 0 {
+		return r.applyAddress()
+	}
+	return nil
+}
+
+func (r *Request) applyURI() error {
+	if len(r.About.Endpoint) > 0 {
+		return fieldErrorf(ErrInvalid, "URI", "and ENDPOINT cannot both be given")
+	}
+	method, target := urlpath.CutMethod(string(r.URI))
+	return r.SetTarget(method, target, true)
+}
+
+// SetTarget sets the endpoint from a visitor's method, which may be empty, and request target. With
+// loose, policies also match other spellings of the path. An error wraps a *LongTargetError, or a
+// *limit.ArgError about URI.
+func (r *Request) SetTarget(method, target string, loose bool) error {
+	path, bad := urlpath.Of(target)
+	if bad == nil && loose {
+		bad = urlpath.CheckDots(method, path)
+	}
+	if bad != nil {
+		return fieldErrorf(ErrInvalid, "URI", "%s %s", bad.Problem, Quote([]byte(bad.Text)))
+	}
+	endpoint := policy.RequestEndpoint([]byte(urlpath.Endpoint(method, path)))
+	if len(endpoint) > maxEndpoint {
+		return errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
+	}
+	r.About.Endpoint = endpoint
+	r.About.LoosePath = loose
+	// Some applications take a # and what follows for a part of the path.
+	beforeQuery, _, _ := strings.Cut(target, "?")
+	r.About.UncleanPath = urlpath.Unclean(path) || strings.Contains(beforeQuery, "#")
+	return nil
+}
+
+func (r *Request) applyAddress() error {
+	about := &r.About
+	addr, ok := parseAddress(r.Address)
+	switch {
+	case !ok:
+		return fieldErrorf(ErrInvalid, "ADDRESS", "must be one IP address, with or without a port, got %s", Quote(r.Address))
+	case slices.ContainsFunc(about.Attrs, func(a policy.RequestAttr) bool { return string(a.Name) == address.Attr }):
+		return fieldErrorf(ErrInvalid, "ADDRESS", "and ATTR %q cannot both be given", address.Attr)
+	case len(about.Attrs) >= MaxAttrs:
+		return fieldErrorf(ErrInvalid, "ADDRESS", "is an attribute, so at most %d others may be given", MaxAttrs-1)
+	}
+	key := r.SetAddress(addr)
+	if bytes.Equal(about.Client, r.Address) || spells(about.Client, addr) {
+		about.Client = key
+	}
+	return nil
+}
+
+// SetAddress sets the visitor's address and adds the attribute address, whose value it returns.
+// That value is valid until Reset.
+func (r *Request) SetAddress(addr netip.Addr) (key []byte) {
+	r.addressAttr = append(r.addressAttr[:0], address.Attr...)
+	if addr.Is4() {
+		r.addressAttr = addr.AppendTo(r.addressAttr) // the same as address.Key, which allocates
+	} else {
+		r.addressAttr = append(r.addressAttr, address.Key(addr)...)
+	}
+	name, key := r.addressAttr[:len(address.Attr)], r.addressAttr[len(address.Attr):]
+	r.About.Address = addr
+	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: slices.Clip(name), Value: slices.Clip(key)})
+	return slices.Clip(key)
+}
+
+// spells reports whether client is addr in some spelling. A client such as 192.0.2.7:alice is not,
+// although address.Parse takes any text for a port.
+func spells(client []byte, addr netip.Addr) bool {
+	withoutZone, _, _ := bytes.Cut(client, []byte("%"))
+	if len(bytes.TrimLeft(withoutZone, "0123456789abcdefABCDEF.:[]")) > 0 {
+		return false
+	}
+	if bytes.Count(client, []byte(".")) < 3 && bytes.Count(client, []byte(":")) < 2 {
+		return false // address.Parse would allocate an error
+	}
+	parsed, ok := parseAddress(client)
+	return ok && parsed == addr
+}
+
+// parseAddress is address.Parse without a copy of text.
+func parseAddress(text []byte) (netip.Addr, bool) {
+	return address.Parse(unsafe.String(unsafe.SliceData(text), len(text))) //nolint:gosec // Parse does not retain it
+}
