@@ -138,7 +138,7 @@ func forbidden(components map[string]component, restrictions []restriction, name
 		return h.why
 	}
 	for _, r := range restrictions {
-		if isTest && !r.tests || !belowAny(imported, r.imports) {
+		if isTest && !r.tests || !belowAny(imported, r.imports) || slices.Contains(r.but, imported) {
 			continue
 		}
 		if _, ok := r.except[file]; ok {

@@ -28,6 +28,7 @@ func components(t *testing.T) map[string]component {
 // restriction limits which components may use certain external packages.
 type restriction struct {
 	imports []string          // import paths; each includes its subpackages
+	but     []string          // subpackages that are not restricted
 	only    []string          // components that may import them
 	not     []string          // alternative to only: components that must not import them
 	except  map[string]string // exempt files, with the reason
@@ -49,6 +50,7 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{"os", "net", "syscall"},
+			but:     []string{"net/netip"},
 			not:     []string{"policy", "resp", "commands", "cluster/lease", "internal/decide"},
 			why:     "it does no I/O, so that tests and fuzzers need no sockets; resp/server and internal/node do the I/O",
 		},
@@ -79,6 +81,7 @@ func restrictions() []restriction {
 			except: map[string]string{
 				"resp/server/epoll_linux.go":          "raw system calls on non-blocking sockets avoid the scheduler's overhead",
 				"internal/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
+				"internal/decide/visitor.go":          "package netip parses only strings, and a copy would allocate in each RL.CHECK with ADDRESS",
 				"state/slab.go":                       "entries and keys in memory without pointers need fewer bytes, and the garbage collector skips them",
 				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
 			},
