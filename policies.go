@@ -11,7 +11,8 @@ import (
 
 // SetPolicy creates or replaces the policy with p's name, and returns its version. It
 // waits until a majority of the voters has stored the change. It logs warnings about p.
-// For a block (LIMIT 0), set p.Block. For a temporary policy, set p.ExpiresIn or p.Expires.
+// For a block (LIMIT 0), set p.Block, and for an exemption p.Exempt. For a temporary policy, set
+// p.ExpiresIn or p.Expires.
 //
 // After an error, the policies are unchanged, unless the error wraps
 // policy.ErrOutcomeUnknown. A mistake in p is ErrInvalid. A gateway cannot change policies.
@@ -85,6 +86,7 @@ func (s *Server) Policies() (all []policy.Policy) {
 func clonePolicy(p *policy.Policy) policy.Policy {
 	clone := *p
 	clone.Attrs, clone.Per = slices.Clone(p.Attrs), slices.Clone(p.Per)
+	clone.Clients, clone.Tiers, clone.Endpoints = slices.Clone(p.Clients), slices.Clone(p.Tiers), slices.Clone(p.Endpoints)
 	return clone
 }
 

@@ -139,6 +139,7 @@ type PolicyCount struct {
 	Decisions, Denied      uint64 // requests that the policy decided, and how many it denied
 	Shadowed, ShadowDenied uint64 // requests evaluated in shadow mode, and how many would be denied
 	Fallbacks              uint64 // requests decided while the bucket's owner was unavailable
+	Exempted               uint64 // requests that the policy matched as an exemption
 }
 
 // Cluster is this node's view of its cluster.

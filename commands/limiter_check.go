@@ -20,6 +20,7 @@ func checkCommand() Command {
 			"The reply describes the denial with the longest wait, or else the scope with the smallest share remaining.",
 			"policy, version, per_window, window_ms: the name, version, LIMIT and WINDOW of that scope's policy.",
 			"If no policy matches, allowed is 1 (with ATMOST, the cost), policy is null and the other numbers are 0.",
+			"If only an exemption applies, the reply is the same, but has its name and version.",
 			"source: 0 for the owner's decision, 1 for a cached denial, 2 for a fallback; the highest value of all scopes.",
 		}, fieldHelp(decide.FieldsOf(decide.InCheck)&^decide.FieldsOf(decide.InAllow)), []string{
 			"A policy with LIMIT 0 denies every request except END. Its wait_ms and reset_ms are the time until it expires, or -1.",

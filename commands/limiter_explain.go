@@ -20,10 +20,13 @@ func explainCommand() Command {
 			"policy: the deciding policy of the scope, or null.",
 			"why: the reason why this policy was chosen.",
 			"candidates: maps of policy, version and lost, most specific first. lost is the reason why another policy won, or null for the winner.",
+			"matched: one more field of a candidate with a list or a range, which names the values that match.",
 			"decision: the five integers of RL.ALLOW for this policy alone, or null if there is no policy or the bucket's owner is unavailable.",
 			"shadow: the shadow policy that is evaluated too, or null.",
 			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
 			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
+			"exemption: one more field if an exemption lifts the scope's policy, or matches while none does. It is also the first candidate.",
+			"With URI, a scope has a second map if another policy matches the path loosely.",
 			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",
 			"cause, loss_ms: two more fields if the policy denies because ONLOSS empty has emptied its bucket. loss_ms is the time until such buckets are full.",
 		},
@@ -53,7 +56,7 @@ func runExplain(c *Call) error {
 	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
 	for i := range scopes {
 		if rule := scopes[i].Rule; rule != nil {
-			if err := x.Add(rule, &request); err != nil {
+			if err := x.AddPick(&scopes[i].Pick, rule, &request); err != nil {
 				return err
 			}
 		}
@@ -75,14 +78,14 @@ func runExplain(c *Call) error {
 // writeScope writes the RL.EXPLAIN map of one scope. result is for the scope's deciding policy.
 func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained) {
 	w := c.W
-	w.Map(8 + int(bit(result.Penalized)+2*bit(result.LossMS > 0)))
+	w.Map(8 + int(bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)))
 	c.field("scope").BulkString(s.Scope)
 	w.BulkString("policy")
 	c.textOrNull(nameOf(s.Rule))
 	c.field("why").BulkString(s.Why)
 	c.field("candidates").Array(len(s.Candidates))
 	for _, candidate := range s.Candidates {
-		c.writeCandidate(candidate.Rule, "lost", candidate.Lost)
+		c.writeCandidate(candidate.Rule, "lost", candidate.Lost, candidate.Matched)
 	}
 	w.BulkString("decision")
 	if result.Unknown {
@@ -97,9 +100,12 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	if s.Rule != nil {
 		warnings = view.Warnings(s.Rule)
 	}
-	if s.Shadow != nil {
-		for _, text := range view.Warnings(s.Shadow) {
-			warnings = append(warnings, policy.Warning{Policy: s.Shadow.Name, Text: text}.String())
+	for _, other := range []*policy.Rule{s.Shadow, s.Exempt} {
+		if other == nil {
+			continue
+		}
+		for _, text := range view.Warnings(other) {
+			warnings = append(warnings, policy.Warning{Policy: other.Name, Text: text}.String())
 		}
 	}
 	for _, typo := range s.Typos {
@@ -108,7 +114,10 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	c.writeLines(warnings)
 	c.field("near_misses").Array(len(s.Near))
 	for _, near := range s.Near {
-		c.writeCandidate(near.Rule, "missed", near.Missed)
+		c.writeCandidate(near.Rule, "missed", near.Missed, "")
+	}
+	if s.Exempt != nil {
+		c.field("exemption").BulkString(s.Exempt.Name)
 	}
 	if result.Penalized {
 		c.field("penalty_ms").Int(result.PenaltyMS)
@@ -119,13 +128,17 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	}
 }
 
-// writeCandidate writes a map with a policy's name, its version and one more text field.
-func (c *Call) writeCandidate(rule *policy.Rule, name, text string) {
-	c.W.Map(3)
+// writeCandidate writes a map with a policy's name, its version, one more text field, and matched
+// unless that is empty.
+func (c *Call) writeCandidate(rule *policy.Rule, name, text, matched string) {
+	c.W.Map(3 + int(bit(matched != "")))
 	c.field("policy").BulkString(rule.Name)
 	c.field("version").Int(int64(rule.Version))
 	c.W.BulkString(name)
 	c.textOrNull(text)
+	if matched != "" {
+		c.field("matched").BulkString(matched)
+	}
 }
 
 // nameOf returns the rule's name, or "" for a nil rule.

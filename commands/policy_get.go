@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/policy"
@@ -16,7 +17,8 @@ func policyGetCommand() Command {
 		Reply: "map, or null if the policy does not exist",
 		Help: []string{
 			"The map has name, each non-default option of RL.POLICY.SET in lower case, and the integer version.",
-			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force is 1. expires is a time in UTC.",
+			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force and exempt are 1. expires is a time in UTC.",
+			"client, tier and endpoint are arrays if they have several values.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()
@@ -52,13 +54,15 @@ func (c *Call) writePolicy(p *policy.Policy) {
 	for _, s := range all {
 		w.BulkString(strings.ToLower(s.word.Name))
 		switch {
-		case s.word.Repeat:
+		case s.word.Values == 2:
 			w.Array(len(s.values))
 			for _, values := range s.values {
 				c.writeLines(values)
 			}
 		case s.word.Values == 0:
 			w.Int(1)
+		case len(s.values) > 1:
+			c.writeLines(slices.Concat(s.values...))
 		default:
 			w.BulkString(s.values[0][0])
 		}

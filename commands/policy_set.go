@@ -23,7 +23,7 @@ func policySetCommand() Command {
 func policySetArgs() []Arg {
 	args := []Arg{{Name: "name", Type: TypeKey}}
 	for _, word := range policy.Words() {
-		arg := Arg{Name: strings.ToLower(word.Name), Type: TypeString, Token: word.Name, Optional: word.Name != "LIMIT", Multiple: word.Repeat}
+		arg := Arg{Name: strings.ToLower(word.Name), Type: TypeString, Token: word.Name, Optional: true, Multiple: word.Repeat}
 		switch word.Values {
 		case 0:
 			arg.Type = TypeToken
@@ -36,7 +36,10 @@ func policySetArgs() []Arg {
 }
 
 func policySetHelp() []string {
-	help := []string{"Options may come in any order, and only ATTR may repeat. Omitted options get their defaults. WINDOW is required unless LIMIT is 0."}
+	help := []string{
+		"Options may come in any order, and CLIENT, TIER, ENDPOINT and ATTR may repeat. Omitted options get their defaults.",
+		"LIMIT and WINDOW are required, except that LIMIT 0 needs no WINDOW, and EXEMPT takes neither.",
+	}
 	for _, word := range policy.Words() {
 		help = append(help, word.Name+": "+word.Help)
 	}

@@ -82,6 +82,7 @@ type PolicyCount struct {
 	Shadowed     uint64 // requests that the policy evaluated in shadow mode
 	ShadowDenied uint64 // requests that the policy would have denied, in shadow mode
 	Fallbacks    uint64 // requests that were decided without the bucket's owner
+	Exempted     uint64 // requests that the policy matched as an exemption
 }
 
 // PolicyCounts returns the counts of at most 10,000 existing policies, sorted by name.

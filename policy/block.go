@@ -26,7 +26,7 @@ func (r *Rule) blockWarnings() (all []Warning) {
 	if r.Window != 0 && !r.Temporary() {
 		all = append(all, r.warning("WINDOW", "WINDOW has no effect with LIMIT 0, so this block is permanent; EXPIRES ends a block"))
 	}
-	if r.Client == "" && r.unconditional() && r.Mode == Enforce {
+	if len(r.lists) == 0 && r.unconditional() && r.Mode == Enforce {
 		all = append(all, r.warning("LIMIT", "LIMIT 0 without CLIENT, TIER, ENDPOINT or ATTR blocks all clients"))
 	}
 	return all
@@ -50,6 +50,17 @@ func checkBlock(p *Policy) error {
 	if p.Limit != 0 {
 		return invalidf("LIMIT", "must be 0 for a block, got %d", p.Limit)
 	}
+	if word := p.bucketWord(); word != "" {
+		return invalidf(word, "cannot be used with LIMIT 0, which denies every request and has no bucket")
+	}
+	if p.Months != 0 {
+		return invalidf("WINDOW", "cannot be in months with LIMIT 0, which needs no window")
+	}
+	return checkDuration("WINDOW", p.Window)
+}
+
+// bucketWord returns the first option of p that neither a block nor an exemption can have, or "".
+func (p *Policy) bucketWord() string {
 	for _, option := range []struct {
 		word  string
 		given bool
@@ -65,11 +76,8 @@ func checkBlock(p *Policy) error {
 		{"ZONE", p.Zone != ""},
 	} {
 		if option.given {
-			return invalidf(option.word, "cannot be used with LIMIT 0, which denies every request and has no bucket")
+			return option.word
 		}
 	}
-	if p.Months != 0 {
-		return invalidf("WINDOW", "cannot be in months with LIMIT 0, which needs no window")
-	}
-	return checkDuration("WINDOW", p.Window)
+	return p.prefixWord()
 }

@@ -37,20 +37,25 @@ func (a *Ask) Request(req limit.Request) limit.Request {
 }
 
 // Home returns the bytes from which the bucket's hash slot is computed: the client if PER includes
-// client, otherwise the PER values, or the policy's name if PER is empty. The result either
-// aliases req.Client or is appended to buf.
+// client, otherwise the PER values, or the policy's name if PER is empty. PREFIX4 and PREFIX6
+// apply to these values. The result either aliases req.Client or is appended to buf.
 func (r *Rule) Home(buf []byte, req *Request) []byte {
 	switch {
-	case r.Per == nil, slices.Contains(r.Per, attrClient):
-		return req.Client
+	case r.countsBy(attrClient):
+		return r.perValue(buf, req, attrClient)
 	case len(r.Per) == 0:
 		return append(buf, r.Name...)
 	}
+	var network [maxNetworkText]byte
 	for _, name := range r.Per {
-		value, _ := req.attr(name)
-		buf = append(buf, value...)
+		buf = append(buf, r.perValue(network[:0], req, name)...)
 	}
 	return buf
+}
+
+// countsBy reports whether name is among the attributes that select the rule's bucket.
+func (r *Rule) countsBy(name string) bool {
+	return r.Per == nil && name == attrClient || slices.Contains(r.Per, name)
 }
 
 // bucketKeyPrefix encodes the policy's name and its PER attribute names. All keys of the rule's
@@ -72,12 +77,12 @@ func (r *Rule) bucketKeyPrefix() string {
 // part of the key has a length prefix, so different values never produce the same key.
 func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 	dst = append(dst, r.keyPrefix...)
+	var network [maxNetworkText]byte
 	if r.Per == nil {
-		return wire.AppendBytes(dst, req.Client)
+		return wire.AppendBytes(dst, r.perValue(network[:0], req, attrClient))
 	}
 	for _, name := range r.Per {
-		value, _ := req.attr(name)
-		dst = wire.AppendBytes(dst, value)
+		dst = wire.AppendBytes(dst, r.perValue(network[:0], req, name))
 	}
 	return dst
 }

@@ -1,8 +1,8 @@
 package policy
 
 import (
+	"bytes"
 	"slices"
-	"strings"
 )
 
 // maxClientRules is the most policies that ClientRules examines beyond those that match.
@@ -17,35 +17,42 @@ type ClientRule struct {
 
 // ClientRules returns the policies that give the client of req a bucket of its own, and the blocks
 // that name the client, whatever their tier, endpoint, attributes and mode. It omits a policy if
-// neither req nor the policy's conditions have the value of an attribute in its PER. The policies
-// that match req come first. Of the others, it examines at most 10,000.
+// neither req nor the policy's conditions have the value of an attribute in its PER. A policy with a
+// list of such values is returned once for each. The policies that match req come first. Of the
+// others, it examines at most 10,000.
 func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	if v.Len() == 0 {
 		return nil
 	}
-	for _, r := range v.matching(req) {
-		if r.limitsOneClient() {
-			all = append(all, ClientRule{r, req, true})
+	p := v.lookup(req)
+	buckets := map[string]bool{}
+	add := func(r *Rule, req *Request, matches bool) {
+		if key := string(r.Bucket(nil, req)); !buckets[key] && r.limitsOneClient(req) {
+			buckets[key], all = true, append(all, ClientRule{r, req, matches})
 		}
 	}
-	var p lookup
-	p.init(v, req)
-	examined := 0
-	add := func(r *Rule) {
-		if r.limitsOneClient() && !r.Expired(req.Now) && !r.matches(req, p.method, p.path) {
-			if completed := r.complete(req); r.Lacks(completed) == "" {
-				all = append(all, ClientRule{r, completed, false})
-			}
-		}
+	for _, c := range v.limits.matching(p) {
+		add(c.rule, req, true)
 	}
-	for _, client := range []string{string(req.Client), ""} {
+	examined, done := 0, map[*Rule]bool{}
+	client := condition{field: attrClient, text: string(req.Client), network: p.network(attrClient)}
+	if client.network.IsValid() {
+		client.form = rangeForm
+	}
+	for _, audience := range []*condition{&client, nil, firstOf(rangeOfClients)} {
 		for _, scope := range v.scopes() {
-			v.orders.byClient.Ascend(&Rule{Policy: Policy{Scope: scope, Client: client}}, func(r *Rule) bool {
-				if r.Scope != scope || r.Client != client || examined == maxClientRules {
+			from := pivot(scope, 0, audience)
+			v.orders.byClient.Ascend(from, func(c *combination) bool {
+				if compareClients(from, c) != 0 || examined == maxClientRules {
 					return false
 				}
-				examined++
-				add(r)
+				if r := c.rule; !done[r] && (c.client() == nil || c.client().matches(p)) {
+					examined++
+					done[r] = r.Per == nil || !r.limitsOneClient(req) // its other combinations add no bucket
+					if completed := c.complete(req); !r.Expired(req.Now) && r.Lacks(completed) == "" {
+						add(r, completed, false)
+					}
+				}
 				return true
 			})
 		}
@@ -53,30 +60,30 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	return all
 }
 
-// limitsOneClient reports whether r has a bucket for each client, or blocks a single client.
-func (r *Rule) limitsOneClient() bool {
+// limitsOneClient reports whether r gives the client of req a bucket that it shares with no other, or
+// is a block with CLIENT.
+func (r *Rule) limitsOneClient(req *Request) bool {
 	if r.Blocks() {
-		return r.Client != ""
+		return r.list(attrClient) != nil
 	}
-	return r.Per == nil || slices.Contains(r.Per, attrClient)
+	return r.countsBy(attrClient) && bytes.Equal(r.Home(nil, req), req.Client)
 }
 
-// complete returns req with those values replaced that the conditions of r allow only one of.
-func (r *Rule) complete(req *Request) *Request {
-	if r.Per == nil {
+// complete returns req with those values of PER replaced that the conditions of c allow only one of.
+func (c *combination) complete(req *Request) *Request {
+	if c.rule.Per == nil {
 		return req
 	}
 	completed := *req
-	if r.Tier != "" {
-		completed.Tier = []byte(r.Tier)
-	}
-	if r.endpoint != nil && r.endpoint.exact() && strings.Contains(r.Endpoint, " ") {
-		completed.Endpoint = []byte(r.Endpoint)
-	}
-	for _, a := range r.Attrs {
-		if !isGlob(a.Pattern) {
+	for _, x := range c.conditions {
+		switch {
+		case x.field == attrTier:
+			completed.Tier = []byte(x.text)
+		case x.endpoint != nil && x.endpoint.exact() && x.endpoint.method != "":
+			completed.Endpoint = []byte(x.text)
+		case x.isAttr() && x.form != globForm && (x.form == textForm || !x.matches(&lookup{Request: req})):
 			// Of two attributes with the same name, the first one counts.
-			completed.Attrs = append([]RequestAttr{{[]byte(a.Name), []byte(a.Pattern)}}, completed.Attrs...)
+			completed.Attrs = slices.Concat([]RequestAttr{{[]byte(x.field), []byte(x.text)}}, completed.Attrs)
 		}
 	}
 	return &completed

@@ -17,11 +17,14 @@ const (
 	MaxValue    = 512 // bytes of a client, a tier or the pattern of an attribute
 	MaxEndpoint = 512 // bytes of an endpoint's pattern
 	MaxSegments = 32  // path segments of an endpoint's pattern
-	MaxAttrs    = 16  // entries in a policy's Attrs, and also in its Per
+	MaxAttrs    = 16  // different names in a policy's Attrs, and also in its Per
 	MaxAttrName = 64  // bytes of an attribute's name
 	MaxScope    = 64  // bytes of a scope's name
 	MaxPriority = 1_000_000_000
 	MaxScopes   = 16 // scopes in a View; a request has one deciding policy per scope, or two with LoosePath
+
+	MaxCombinations = 100_000   // ways to choose one value from each list of a policy
+	MaxListed       = 1_000_000 // combinations of all policies in a View that have a list
 )
 
 // maxRefillAfterLoss is the longest refill time, in nanoseconds, that ONLOSS empty accepts without
@@ -31,14 +34,19 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // Compile validates and normalizes a new policy. Errors have type *Error and name the invalid
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
-	if !p.Block && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
+	if !p.Block && !p.Exempt && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
 		return nil, invalidf("LIMIT", "and WINDOW must be given and greater than 0")
 	}
 	r, err := Recompile(p, bounds)
-	if err == nil && r.endpoint != nil && r.endpoint.method == headMethod {
-		return nil, invalidf("ENDPOINT", "cannot name HEAD: policies for GET also apply to HEAD; got %s", quote(r.Endpoint))
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	for _, x := range r.list(attrEndpoint) {
+		if x.endpoint.method == headMethod {
+			return nil, aboutValue(invalidf("ENDPOINT", "cannot name HEAD: policies for GET also apply to HEAD; got %s", quote(x.text)), x.text)
+		}
+	}
+	return r, nil
 }
 
 // Recompile is like Compile for a policy that is already stored. It accepts policies that earlier
@@ -62,23 +70,27 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	}
 	r := &Rule{Policy: p}
 	var err error
-	if p.Block {
+	switch {
+	case p.Exempt:
+		err = checkExemption(&p)
+	case p.Block:
 		err = checkBlock(&p)
-	} else {
+	default:
 		r.Spec, err = bounds.Spec(p.Algorithm, p.Limit, p.Window, p.Burst)
 	}
 	if err != nil {
 		return nil, fromArgError(err)
 	}
-	for _, step := range []func(*Rule) error{compileCalendar, compileCost, compileMatch, compilePer, compileScope, compileFailure, compilePenalty, compileExpires} {
+	for _, step := range []func(*Rule) error{
+		compileCalendar, compileCost, compileConditions, compilePer, compilePrefixes,
+		compileScope, compileFailure, compilePenalty, compileExpires,
+	} {
 		if err := step(r); err != nil {
 			return nil, err
 		}
 	}
-	r.sortKey = r.specificity()
-	r.kind = r.classify()
 	r.keyPrefix = r.bucketKeyPrefix()
-	r.hasTypos = len(r.typos()) > 0
+	r.typos = r.findTypos()
 	return r, nil
 }
 
@@ -92,45 +104,6 @@ func compileCost(r *Rule) error {
 		return invalidf("COST", "must be the name of an attribute that requests pass with ATTR, such as tokens; got %s", quote(r.Cost))
 	}
 	return checkAttrName("COST", r.Cost)
-}
-
-// compileMatch validates CLIENT, TIER, ENDPOINT and ATTR. It also parses the endpoint and sorts
-// the attributes.
-func compileMatch(r *Rule) error {
-	if err := checkText("CLIENT", r.Client, 0, MaxValue); err != nil {
-		return err
-	}
-	if err := checkText("TIER", r.Tier, 0, MaxValue); err != nil {
-		return err
-	}
-	if r.Endpoint != "" {
-		var err error
-		if r.endpoint, err = parsePattern(r.Endpoint); err != nil {
-			return err
-		}
-		r.folded = r.endpoint.folded()
-	}
-	if len(r.Attrs) > MaxAttrs {
-		return invalidf("ATTR", "may be given at most %d times, got %d", MaxAttrs, len(r.Attrs))
-	}
-	r.Attrs = slices.Clone(r.Attrs)
-	slices.SortStableFunc(r.Attrs, func(a, b Attr) int { return strings.Compare(a.Name, b.Name) })
-	for i, attr := range r.Attrs {
-		if err := checkAttrName("ATTR", attr.Name); err != nil {
-			return err
-		}
-		switch attr.Name {
-		case attrClient, attrTier, attrEndpoint:
-			return invalidf("ATTR", "%s is a built-in attribute; use %s", attr.Name, strings.ToUpper(attr.Name))
-		}
-		if i > 0 && r.Attrs[i-1].Name == attr.Name {
-			return invalidf("ATTR", "%s is given twice", attr.Name)
-		}
-		if err := checkText("ATTR "+attr.Name, attr.Pattern, 1, MaxValue); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // compilePer validates PER and normalizes its default, client, to nil.
@@ -155,7 +128,7 @@ func compilePer(r *Rule) error {
 }
 
 func compileScope(r *Rule) error {
-	if r.Scope == DefaultScope {
+	if r.Scope == DefaultScope && !r.Exempt {
 		r.Scope = ""
 	}
 	if err := checkText("SCOPE", r.Scope, 0, MaxScope); err != nil {
@@ -234,15 +207,28 @@ func checkAttrName(word, name string) error {
 	return nil
 }
 
-// Check returns an *Error if adding r would give the view more than MaxScopes scopes.
+// Check returns an *Error if adding r would give the view more than MaxScopes scopes, or its lists more
+// than MaxListed combinations. The scopes of exemptions do not count.
 func (v *View) Check(r *Rule) error {
-	scopes := v.scopes()
-	if old := v.Get(r.Name); old != nil && old.Scope != r.Scope {
-		scopes = v.Delete(r.Name).scopes()
+	scopes, listed := v.scopes(), v.listed
+	if old := v.Get(r.Name); old != nil {
+		listed -= old.listedCombinations()
+		if old.Scope != r.Scope && len(scopes) >= MaxScopes {
+			scopes = v.Delete(r.Name).scopes()
+		}
 	}
-	if !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
+	return r.checkRoom(scopes, listed)
+}
+
+// checkRoom is View.Check, given the scopes and the listed combinations of the other policies.
+func (r *Rule) checkRoom(scopes []string, listed int) error {
+	if !r.Exempt && !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
 		return invalidf("SCOPE", "must be one of the %d scopes in use, because that is the maximum: %s; got %s",
 			MaxScopes, strings.Join(scopeNames(scopes), ", "), quote(r.Scope))
+	}
+	if own := r.listedCombinations(); listed+own > MaxListed {
+		return invalidf("policy", "%s has %d combinations of values, and the other policies with lists have %d; at most %d are allowed together",
+			quote(r.Name), own, listed, MaxListed)
 	}
 	return nil
 }

@@ -136,6 +136,8 @@ func TestConflictsAreNotQuadratic(t *testing.T) {
 	}
 }
 
+func only(r *Rule) *combination { return slices.Collect(r.combinations())[0] }
+
 // Each search finds a conflict if a comparison with every policy does.
 func TestSearchEqualsAScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -163,15 +165,16 @@ func TestSearchEqualsAScan(t *testing.T) {
 			if other.Name == r.Name || other.Scope != r.Scope || other.Mode != r.Mode || r.Mode == Off {
 				continue
 			}
-			a, b := byPrecedence(r, other)
-			overlap := r.Mode == Enforce && !a.Block && a.overlaps(b) && (a.Client == "" || b.Client == "" || a.Client == b.Client)
+			first, second := byPrecedence(only(r), only(other))
+			a, b := first.rule, second.rule
+			overlap := r.Mode == Enforce && !a.Block && first.overlaps(second)
 			same := a.Client == b.Client && a.Tier == b.Tier && a.Endpoint == b.Endpoint && slices.Equal(a.Attrs, b.Attrs)
 			blocks = blocks || overlap && b.Block
 			overrides = overrides || overlap && !b.Block && a.Client != "" && a.Endpoint == "" && a.Attrs == nil && b.Endpoint != ""
-			twins = twins || same && a.needsNoMoreThan(b) && (!b.Block || b.Mode == Shadow)
+			twins = twins || same && first.needsNoMoreThan(second) && (!b.Block || b.Mode == Shadow)
 		}
-		s := newSearch(v.orders)
-		got := []bool{s.blockConflicts(r) != nil, s.overrides(r) != nil, s.twinWarnings(r) != nil}
+		s := newSearch(v.orders, baseCompared)
+		got := []bool{s.blockConflicts(only(r)) != nil, s.overrides(only(r)) != nil, s.twinWarnings(only(r)) != nil}
 		if want := []bool{blocks, overrides, twins}; !slices.Equal(got, want) {
 			t.Fatalf("%+v: got %v, want %v", r.Policy, got, want)
 		}

@@ -36,7 +36,7 @@ func (v *View) Diff(set []*Rule, keep bool) []Change {
 }
 
 // Apply returns a copy of v with the changes from Diff applied. Added and modified policies get
-// the given version. Apply fails without a partial result if a change exceeds MaxScopes.
+// the given version. Apply fails without a partial result if View.Check refuses a change.
 func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 	next := v.copy()
 	for _, change := range changes {
@@ -67,13 +67,16 @@ func (c Change) String() string {
 	}
 	var parts []string
 	for _, word := range Words() {
-		before, after := wordText(word, &c.Old.Policy), wordText(word, &c.New.Policy)
+		was, is := wordTexts(word, &c.Old.Policy), wordTexts(word, &c.New.Policy)
+		before, after := abbreviate(was), abbreviate(is)
 		switch {
-		case before == after:
+		case slices.Equal(was, is):
 		case before == "":
 			parts = append(parts, after)
 		case after == "":
 			parts = append(parts, "no "+before)
+		case word.Values == 1 && len(was)+len(is) > 2, max(len(was), len(is)) > maxShown:
+			parts = append(parts, listChange(word, was, is)...)
 		case word.Values == 1:
 			parts = append(parts, before+" -> "+strings.TrimPrefix(after, word.Name+" "))
 		default:
@@ -87,25 +90,57 @@ func (c Change) String() string {
 func (p *Policy) words() []string {
 	var all []string
 	for _, word := range Words() {
-		if text := wordText(word, p); text != "" {
+		if text := abbreviate(wordTexts(word, p)); text != "" {
 			all = append(all, text)
 		}
 	}
 	return all
 }
 
-// wordText formats one option of p, such as "LIMIT 5" or "ATTR a 1 ATTR b 2". It returns "" if the
-// option has its default value.
-func wordText(word Word, p *Policy) string {
-	var all []string
+// wordTexts formats each occurrence of one option of p, such as "LIMIT 5" or "ATTR a 1".
+func wordTexts(word Word, p *Policy) (all []string) {
 	for _, values := range word.Get(p) {
-		all = append(all, word.Name)
+		text := []string{word.Name}
 		for _, value := range values {
 			if strings.ContainsAny(value, " \"") {
 				value = quote(value)
 			}
-			all = append(all, value)
+			text = append(text, value)
 		}
+		all = append(all, strings.Join(text, " "))
 	}
-	return strings.Join(all, " ")
+	return all
+}
+
+// maxShown limits the occurrences of one option in a change. It suffices for any policy without a list.
+const maxShown = MaxAttrs
+
+func abbreviate(texts []string) string {
+	if len(texts) > maxShown {
+		return fmt.Sprintf("%s and %d more", strings.Join(texts[:maxNamed], " "), len(texts)-maxNamed)
+	}
+	return strings.Join(texts, " ")
+}
+
+// listChange describes the values that a list gains and loses.
+func listChange(word Word, was, is []string) (parts []string) {
+	if added := without(is, was); len(added) > 0 {
+		parts = append(parts, "also "+abbreviate(added))
+	}
+	if removed := without(was, is); len(removed) > 0 {
+		parts = append(parts, "no "+abbreviate(removed))
+	}
+	if parts == nil {
+		return []string{word.Name + " in another order"}
+	}
+	return parts
+}
+
+// without returns the texts of all that are not in others.
+func without(all, others []string) []string {
+	sorted := slices.Sorted(slices.Values(others))
+	return slices.DeleteFunc(slices.Clone(all), func(text string) bool {
+		_, found := slices.BinarySearch(sorted, text)
+		return found
+	})
 }

@@ -21,7 +21,7 @@ import (
 //	    limit: 5
 //	    window: 1m
 //	    endpoint: POST /login
-//	    attr: {country: ch}
+//	    attr: {country: [ch, li]}
 //	    scope: login
 //	    on_error: closed
 //
@@ -46,7 +46,8 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 		return nil, nil, err
 	}
 	seen, words := map[string]bool{}, Words()
-	earlier := new(View).copy() // holds one policy per scope, to enforce MaxScopes
+	var scopes []string // of the policies so far, sorted
+	listed := 0
 	for i, node := range list {
 		rule, line, err := readRule(node, "", words, func(p Policy) (*Rule, error) {
 			if seen[p.Name] {
@@ -59,7 +60,7 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			if err != nil {
 				return nil, err
 			}
-			return rule, earlier.Check(rule)
+			return rule, rule.checkRoom(scopes, listed)
 		})
 		if err != nil {
 			return nil, nil, fmt.Errorf("policies[%d] (line %d): %w", i, line, err)
@@ -67,12 +68,13 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 		seen[rule.Name], set = true, append(set, rule)
 		found := rule.Warnings()
 		for _, w := range found[:min(len(found), maxWarnings-len(warnings))] {
-			w.Line = lineOf(node, words, w.word)
+			w.Line = lineOf(node, words, w.word, w.value)
 			warnings = append(warnings, w)
 		}
-		if !slices.Contains(earlier.scopes(), rule.Scope) {
-			earlier.set(rule)
+		if i, found := slices.BinarySearch(scopes, rule.Scope); !found && !rule.Exempt {
+			scopes = slices.Insert(scopes, i, rule.Scope)
 		}
+		listed += rule.listedCombinations()
 	}
 	slices.SortFunc(set, func(a, b *Rule) int { return strings.Compare(a.Name, b.Name) })
 	return set, warnings, nil

@@ -32,14 +32,15 @@ func readRule(node *yaml.Node, name string, words []Word, compile func(Policy) (
 	}
 	rule, err = compile(p)
 	if e, ok := errors.AsType[*Error](err); ok {
-		return nil, lineOf(node, words, e.Word), err
+		return nil, lineOf(node, words, e.Word, e.value), err
 	}
 	return rule, node.Line, err
 }
 
 // lineOf returns the line number of an option such as BURST or `ATTR country` in a policy's YAML
-// mapping. If the option is absent, it returns the policy's first line.
-func lineOf(node *yaml.Node, words []Word, word string) int {
+// mapping, or that of item if the option is a list with it. If the option is absent, it returns the
+// policy's first line.
+func lineOf(node *yaml.Node, words []Word, word, item string) int {
 	path := strings.Split(word, " ")
 	if i := slices.IndexFunc(words, func(w Word) bool { return w.Name == path[0] }); i >= 0 {
 		path[0] = words[i].Field
@@ -47,11 +48,14 @@ func lineOf(node *yaml.Node, words []Word, word string) int {
 	line := node.Line
 	for _, field := range path {
 		for pair := range slices.Chunk(node.Content, 2) {
-			if pair[0].Value == field {
+			if node.Kind == yaml.MappingNode && pair[0].Value == field {
 				line, node = pair[0].Line, pair[1]
 				break
 			}
 		}
+	}
+	if i := slices.IndexFunc(node.Content, func(n *yaml.Node) bool { return n.Value == item }); i >= 0 && item != "" && node.Kind == yaml.SequenceNode {
+		return node.Content[i].Line
 	}
 	return line
 }
@@ -107,8 +111,10 @@ func requireScalar(word string, value *yaml.Node) error {
 // read sets this option in p from the value of a YAML field.
 func (w *Word) read(p *Policy, value *yaml.Node) error {
 	switch {
-	case w.Repeat:
+	case w.Values == 2:
 		return w.readPairs(p, value)
+	case w.Repeat && value.Kind == yaml.SequenceNode:
+		return w.readItems(p, w.Name, value)
 	case w.List && value.Kind == yaml.SequenceNode:
 		return w.readNames(p, value)
 	}
@@ -156,14 +162,42 @@ func (w *Word) readNames(p *Policy, list *yaml.Node) error {
 	return w.Set(p, [][]byte{[]byte(strings.Join(names, ","))})
 }
 
-// readPairs sets the option once for each entry of a YAML mapping {name: pattern, ...}.
+// readItems sets the option once for each item of a YAML list, which follows the values in before. Errors
+// are about word.
+func (w *Word) readItems(p *Policy, word string, list *yaml.Node, before ...[]byte) error {
+	if len(list.Content) == 0 {
+		return emptyListError(word)
+	}
+	for _, item := range list.Content {
+		if !yamldoc.IsValue(item) || item.Value == "" {
+			return invalidf(word, "must be one value or a list of values; the item in line %d is not a value", item.Line)
+		}
+		if err := w.Set(p, append(slices.Clip(before), []byte(item.Value))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readPairs sets the option once for each pattern of a YAML mapping {name: pattern, name: [pattern, ...]}.
 func (w *Word) readPairs(p *Policy, value *yaml.Node) error {
 	const want = "must be a mapping of names and patterns"
 	if value.Kind != yaml.MappingNode {
 		return invalidf(w.Name, want)
 	}
+	seen := map[string]bool{}
 	for pair := range slices.Chunk(value.Content, 2) {
 		name, pattern := pair[0], pair[1]
+		if seen[name.Value] {
+			return invalidf(w.Name, "%s is given twice; write its values as one list", quote(name.Value))
+		}
+		seen[name.Value] = true
+		if pattern.Kind == yaml.SequenceNode {
+			if err := w.readItems(p, quote(name.Value), pattern, []byte(name.Value)); err != nil {
+				return invalidf(w.Name, "in line %d: %v", name.Line, err)
+			}
+			continue
+		}
 		if err := requireScalar(quote(name.Value), pattern); err != nil {
 			return invalidf(w.Name, "%s; in line %d, %v", want, name.Line, err)
 		}

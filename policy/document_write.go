@@ -2,6 +2,7 @@ package policy
 
 import (
 	"io"
+	"slices"
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
@@ -11,8 +12,7 @@ import (
 
 // node returns the policy as a YAML mapping, including its version unless that is 0.
 func (p *Policy) node() *yaml.Node {
-	text := func(value string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value} }
-	node := &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{text("name"), text(p.Name)}}
+	node := &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{textNode("name"), textNode(p.Name)}}
 	for _, word := range Words() {
 		values := word.Get(p)
 		if len(values) == 0 {
@@ -20,24 +20,59 @@ func (p *Policy) node() *yaml.Node {
 		}
 		var value *yaml.Node
 		switch {
-		case word.Repeat:
-			value = &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
-			for _, pair := range values {
-				value.Content = append(value.Content, text(pair[0]), text(pair[1]))
-			}
+		case word.Values == 2:
+			value = pairsNode(values)
 		case word.Values == 0:
 			value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"}
 		case word.Number:
 			value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: values[0][0]}
 		default:
-			value = text(values[0][0])
+			value = valuesNode(values)
 		}
-		node.Content = append(node.Content, text(word.Field), value)
+		node.Content = append(node.Content, textNode(word.Field), value)
 	}
 	if p.Version != 0 {
-		node.Content = append(node.Content, text("version"), &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.FormatUint(p.Version, 10)})
+		node.Content = append(node.Content, textNode("version"), &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.FormatUint(p.Version, 10)})
 	}
 	return node
+}
+
+func textNode(value string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}
+}
+
+// valuesNode returns the last argument of each occurrence of an option: a text if there is one, and
+// otherwise a list. A long list has a line for each item, so that a change of it is easy to review.
+func valuesNode(occurrences [][]string) *yaml.Node {
+	list := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, values := range occurrences {
+		list.Content = append(list.Content, textNode(values[len(values)-1]))
+	}
+	switch n := len(list.Content); {
+	case n == 1:
+		return list.Content[0]
+	case n <= maxNamed:
+		list.Style = yaml.FlowStyle
+	}
+	return list
+}
+
+// pairsNode returns a mapping of names to valuesNode. Pairs with the same name must be neighbors.
+func pairsNode(pairs [][]string) *yaml.Node {
+	mapping := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+	for len(pairs) > 0 {
+		name := pairs[0][0]
+		end := slices.IndexFunc(pairs, func(pair []string) bool { return pair[0] != name })
+		if end < 0 {
+			end = len(pairs)
+		}
+		if end > maxNamed {
+			mapping.Style = 0
+		}
+		mapping.Content = append(mapping.Content, textNode(name), valuesNode(pairs[:end]))
+		pairs = pairs[end:]
+	}
+	return mapping
 }
 
 // WriteYAML writes the policies as a YAML document that ReadSet can read back.
@@ -77,6 +112,16 @@ func appendJSON(dst []byte, node *yaml.Node) []byte {
 			return append(dst, node.Value...)
 		}
 		return yamldoc.AppendJSONString(dst, node.Value)
+	}
+	if node.Kind == yaml.SequenceNode {
+		dst = append(dst, '[')
+		for i, item := range node.Content {
+			if i > 0 {
+				dst = append(dst, ", "...)
+			}
+			dst = appendJSON(dst, item)
+		}
+		return append(dst, ']')
 	}
 	dst = append(dst, '{')
 	for i := 0; i < len(node.Content); i += 2 {

@@ -13,15 +13,24 @@ type pattern struct {
 	path     string   // the path as written, including wildcards
 	segments []string // the path split at slashes; nil if it has no wildcard
 	literals int      // number of segments before the first wildcard
+
+	folded *foldedPatterns // for loose matching; nil if the pattern needs no change, or is folded itself
 }
 
-// Path wildcards: * matches one segment, and a final ** matches any number of segments.
+// Path wildcards: * matches one segment, and a final ** matches any number of segments. A segment
+// such as login* is partial: it matches one segment that begins with its text.
 const (
 	oneSegment  = "*"
 	anySegments = "**"
 )
 
 func (p *pattern) exact() bool { return p.segments == nil }
+
+func isWildcard(segment string) bool { return strings.HasSuffix(segment, "*") }
+
+func isPartial(segment string) bool {
+	return isWildcard(segment) && segment != oneSegment && segment != anySegments
+}
 
 // parsePattern parses the value of an ENDPOINT option. Errors have type *Error.
 func parsePattern(text string) (*pattern, error) {
@@ -48,24 +57,24 @@ func parsePattern(text string) (*pattern, error) {
 		switch {
 		case !strings.Contains(segment, "*"):
 			continue
-		case segment == oneSegment, segment == anySegments && i == len(segments)-1:
+		case strings.Index(segment, "*") == len(segment)-1, segment == anySegments && i == len(segments)-1:
 			p.literals = min(p.literals, i)
 		case segment == anySegments:
 			return nil, invalidf(word, "may have ** only as the last segment; got %s", quote(text))
 		default:
-			return nil, invalidf(word, "may have * only as a whole segment, as in /a/*/b; got %s", quote(text))
+			return nil, invalidf(word, "may have * only as a whole segment or at the end of one, as in /a/*/b or /login*; got %s", quote(text))
 		}
 	}
 	if p.literals < len(segments) {
 		p.segments = segments
 	}
+	p.folded = p.foldAll()
 	return p, nil
 }
 
-// matches reports whether the request's endpoint, already split into method and path, matches the
-// pattern. A nil pattern matches every request.
-func (p *pattern) matches(req *Request, method, path []byte) bool {
-	return p == nil || len(req.Endpoint) > 0 && (p.method == "" || p.method == string(method)) && p.matchesPath(path)
+// matches reports whether a result of splitEndpoint matches the pattern.
+func (p *pattern) matches(method, path []byte) bool {
+	return (p.method == "" || p.method == string(method)) && p.matchesPath(path)
 }
 
 // matchesPath reports whether path matches the pattern. The path must not include a query string.
@@ -84,12 +93,20 @@ func (p *pattern) matchesPath(path []byte) bool {
 		if i := bytes.IndexByte(path[1:], '/'); i >= 0 {
 			end = i + 1
 		}
-		if segment == oneSegment && end == 1 || segment != oneSegment && string(path[1:end]) != segment {
+		if !matchesSegment(segment, path[1:end]) {
 			return false
 		}
 		path = path[end:]
 	}
 	return len(path) == 0
+}
+
+// matchesSegment reports whether a segment of a pattern, other than **, matches one of a path.
+func matchesSegment(segment string, value []byte) bool {
+	if start, open := strings.CutSuffix(segment, "*"); open {
+		return len(value) >= max(len(start), 1) && string(value[:len(start)]) == start
+	}
+	return string(value) == segment
 }
 
 const headMethod = "HEAD"

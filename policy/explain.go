@@ -1,10 +1,9 @@
 package policy
 
 import (
-	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 )
 
 // maxCandidates is the maximum number of matching policies that an Explanation lists.
@@ -14,135 +13,186 @@ const maxCandidates = 100
 type Candidate struct {
 	Rule *Rule
 	Lost string // the reason why this policy does not decide; empty for the winning policy
+
+	// Matched names the values of the policy's lists and ranges that match, such as "TIER pro". It is
+	// empty if the policy has neither.
+	Matched string
 }
 
-// Explanation describes which policy applies to a request in one scope, and why.
+// Explanation describes which policy applies to a request in one scope, and why. Its Exempt is the
+// exemption that lifts the scope's winner, or one that matches while no policy of the scope does.
 type Explanation struct {
 	Pick
 	Why        string      // human-readable reason for the choice
-	Candidates []Candidate // matching policies, most specific first; at most 100
+	Candidates []Candidate // matching policies, most specific first; at most 100, and the exemption
 	Near       []NearMiss  // at most 10 policies that almost match; may be incomplete for large sets
 	Typos      []Warning   // likely typos that keep policies from matching, for at most 10 policies
 }
 
 // Explain returns, for each scope, which policy applies to req and a human-readable reason. Unlike
 // Resolve, it also lists disabled policies and policies that almost match, and includes scopes in
-// which policies only almost match or have likely typos.
-func (v *View) Explain(req *Request) []Explanation {
-	var all []Explanation
-	matching, near, typos := v.matching(req), v.nearMisses(req), v.typosFor(req)
-	for _, scope := range v.scopes() {
-		end := slices.IndexFunc(matching, func(r *Rule) bool { return r.Scope != scope })
-		if end < 0 {
-			end = len(matching)
-		}
-		e := explain(matching[:end])
-		e.Scope, e.Near, e.Typos = scopeName(scope), near[scope], typos[scope]
-		if e.Rule != nil || e.Shadow != nil || len(e.Near) > 0 || len(e.Typos) > 0 {
-			all = append(all, e)
-		}
-		matching = matching[end:]
+// which policies only almost match or have likely typos. Explanations of Loose picks come last.
+func (v *View) Explain(req *Request) (all []Explanation) {
+	p := v.lookup(req)
+	matching, loose := map[string][]*combination{}, v.explainLoosely(p)
+	for _, c := range v.limits.matching(p) {
+		matching[c.rule.Scope] = append(matching[c.rule.Scope], c)
 	}
-	return all
+	exemptions := v.appendExemptions(p, nil)
+	near, typos := v.nearMisses(p, loose), v.typosFor(p)
+	scopes := slices.Concat(v.scopes(), slices.Collect(maps.Keys(near)), slices.Collect(maps.Keys(typos)))
+	for _, pick := range exemptions {
+		scopes = append(scopes, pick.Exempt.homeScope())
+	}
+	slices.Sort(scopes)
+	for _, scope := range slices.Compact(scopes) {
+		e := explain(matching[scope])
+		e.Scope, e.Near, e.Typos = scopeName(scope), near[scope], typos[scope]
+		all = append(all, e)
+	}
+	all = append(all, loose...)
+	exempting := v.exemptions.matching(p)
+	for i := range all {
+		all[i].exempt(exemptions, exempting)
+	}
+	return slices.DeleteFunc(all, func(e Explanation) bool {
+		return e.Rule == nil && e.Shadow == nil && e.Exempt == nil && len(e.Near) == 0 && len(e.Typos) == 0
+	})
 }
 
-// matching returns all policies that match req, sorted by scope and then most specific first.
-func (v *View) matching(req *Request) []*Rule {
-	if len(v.shapes) == 0 {
+// best returns the winner among the combinations of a mode that do not belong to except, or nil. They
+// must be sorted by rank.
+func best(matching []*combination, mode Mode, except *Rule) *combination {
+	var tied []*combination
+	for _, c := range matching {
+		if c.rule.Mode == mode && c.rule != except && (tied == nil || c.rank() == tied[0].rank()) {
+			tied = append(tied, c)
+		}
+	}
+	if tied == nil {
 		return nil
 	}
-	var all []*Rule
-	var p lookup
-	p.init(v, req)
-	for i := range v.shapes {
-		key, ok := p.indexKey(&v.shapes[i])
-		if !ok {
-			continue
-		}
-		g, ok := v.index.Get(key)
-		if !ok {
-			continue
-		}
-		for _, rules := range g.rules {
-			for _, r := range rules {
-				if r.Scope == v.shapes[i].scope && r.matches(req, p.method, p.path) {
-					all = append(all, r)
-				}
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b *Rule) int {
-		return cmp.Or(strings.Compare(a.Scope, b.Scope), strings.Compare(a.sortKey, b.sortKey))
-	})
-	return slices.Compact(all) // a rule may also be found under a folded pattern
+	return winner(tied)
 }
 
-// explain builds the Explanation for one scope from its matching policies, which must be sorted
-// most specific first.
-func explain(matching []*Rule) (e Explanation) {
-	var second *Rule
-	for _, r := range matching {
-		switch {
-		case r.Mode == Enforce && e.Rule == nil:
-			e.Rule = r
-		case r.Mode == Enforce && second == nil:
-			second = r
-		case r.Mode == Shadow && e.Shadow == nil:
-			e.Shadow = r
-		}
+// explain builds the Explanation for one scope from a result of index.matching, which it overwrites.
+func explain(matching []*combination) (e Explanation) {
+	if shadow := best(matching, Shadow, nil); shadow != nil {
+		e.Shadow = shadow.rule
 	}
+	first := best(matching, Enforce, nil)
 	switch {
-	case e.Rule == nil && e.Shadow == nil:
+	case first == nil && e.Shadow == nil:
 		e.Why = "no policy matches"
-	case e.Rule == nil:
+	case first == nil:
 		e.Why = "only policies in shadow mode match"
-	case second == nil:
-		e.Why = "it is the only policy in enforce mode that matches"
 	default:
-		e.Why = fmt.Sprintf("before %s: %s", second.Name, precedenceReason(e.Rule, second))
-	}
-	for _, r := range matching[:min(len(matching), maxCandidates)] {
-		c := Candidate{Rule: r}
-		switch {
-		case r == e.Rule:
-		case r.Mode != Enforce:
-			c.Lost = "MODE " + modes()[r.Mode]
-		default:
-			c.Lost = precedenceReason(e.Rule, r)
+		e.Rule, e.Why = first.rule, "it is the only policy in enforce mode that matches"
+		if second := best(matching, Enforce, first.rule); second != nil {
+			e.Why = fmt.Sprintf("before %s: %s", second.rule.Name, precedenceReason(first, second))
 		}
-		e.Candidates = append(e.Candidates, c)
+	}
+	matching = firstPerPolicy(matching)
+	for _, c := range matching[:min(len(matching), maxCandidates)] {
+		lost := ""
+		switch {
+		case c.rule == e.Rule:
+			c = first
+		case c.rule.Mode != Enforce:
+			lost = "MODE " + modes()[c.rule.Mode]
+		default:
+			lost = precedenceReason(first, c)
+		}
+		e.Candidates = append(e.Candidates, Candidate{Rule: c.rule, Lost: lost, Matched: c.chosen()})
 	}
 	return e
 }
 
-// precedenceReason describes why the rule first takes precedence over the rule second.
-func precedenceReason(first, second *Rule) string {
-	switch {
-	case first.Priority != second.Priority:
-		return fmt.Sprintf("PRIORITY %d is above %d", first.Priority, second.Priority)
-	case (first.Client != "") != (second.Client != ""):
-		return fmt.Sprintf("%s names the CLIENT", first.Name)
-	case string(first.endpoint.ranks()) != string(second.endpoint.ranks()):
-		return endpointPrecedenceReason(first, second)
-	case (first.Tier != "") != (second.Tier != ""):
-		return fmt.Sprintf("%s names the TIER", first.Name)
-	case first.exactAttrs() != second.exactAttrs():
-		return fmt.Sprintf("%s names more ATTRs exactly, %d and %d", first.Name, first.exactAttrs(), second.exactAttrs())
-	case len(first.Attrs) != len(second.Attrs):
-		return fmt.Sprintf("%s names more ATTRs by pattern, %d and %d",
-			first.Name, len(first.Attrs)-first.exactAttrs(), len(second.Attrs)-second.exactAttrs())
+// explainLoosely returns an Explanation for each Loose pick of the request, before exemptions.
+func (v *View) explainLoosely(p *lookup) (all []Explanation) {
+	if !p.LoosePath {
+		return nil
 	}
-	return fmt.Sprintf("equally specific, and its name %s comes first", first.Name)
+	for _, pick := range v.resolveLoosely(*p, v.limits.resolve(p, nil), 0) {
+		if !pick.Loose {
+			continue
+		}
+		matching := slices.DeleteFunc(v.matchingLoosely(p.Request), func(c *combination) bool {
+			return c.rule != pick.Rule && c.rule != pick.Shadow
+		})
+		e := explain(matching)
+		e.Pick = pick
+		e.Why = "it matches the path loosely, and applies beside any policy that matches it exactly"
+		all = append(all, e)
+	}
+	return all
 }
 
-func endpointPrecedenceReason(first, second *Rule) string {
-	switch {
-	case second.endpoint == nil:
-		return fmt.Sprintf("%s names the ENDPOINT", first.Name)
-	case first.endpoint.exact() != second.endpoint.exact():
-		return fmt.Sprintf("the ENDPOINT of %s is exact, that of %s a pattern", first.Name, second.Name)
-	case first.endpoint.method != "" && second.endpoint.method == "" && first.endpoint.path == second.endpoint.path:
-		return fmt.Sprintf("the ENDPOINT of %s names the method", first.Name)
+// exempt applies to e a result of appendExemptions. matching has the combinations of those exemptions.
+func (e *Explanation) exempt(exemptions []Pick, matching []*combination) {
+	if by := liftedBy(exemptions, e.Shadow); by != nil {
+		e.Shadow, e.Exempt = nil, by
 	}
-	return fmt.Sprintf("the ENDPOINT of %s, %s, is more specific than %s", first.Name, first.Endpoint, second.Endpoint)
+	by := liftedBy(exemptions, e.Rule)
+	switch {
+	case by != nil:
+		e.Why = fmt.Sprintf("the exemption %s lifts %s", by.Name, e.Rule.Name)
+		if i := slices.IndexFunc(e.Candidates, func(c Candidate) bool { return c.Rule == e.Rule }); i >= 0 {
+			e.Candidates[i].Lost = "lifted by the exemption " + by.Name
+		}
+		e.Rule, e.Exempt = nil, by
+	case e.Rule != nil && len(exemptions) > 0 && exemptions[0].Scope == "":
+		e.Why += fmt.Sprintf("; the exemption %s has no SCOPE, and so lifts no block", exemptions[0].Exempt.Name)
+	case e.Rule == nil && e.Exempt == nil:
+		if i := slices.IndexFunc(exemptions, func(p Pick) bool { return p.Exempt.ScopeName() == e.Scope }); i >= 0 {
+			e.Exempt = exemptions[i].Exempt
+			e.Why += fmt.Sprintf(", so the exemption %s lifts nothing here", e.Exempt.Name)
+		}
+	}
+	if i := slices.IndexFunc(matching, func(c *combination) bool { return c.rule == e.Exempt }); i >= 0 {
+		e.Candidates = slices.Insert(e.Candidates, 0, Candidate{Rule: e.Exempt, Matched: matching[i].chosen()})
+	}
+}
+
+// precedenceReason describes why first takes precedence over second.
+func precedenceReason(first, second *combination) string {
+	name := first.rule.Name
+	exact, globs := first.countAttrs()
+	otherExact, otherGlobs := second.countAttrs()
+	switch {
+	case first.rule.Priority != second.rule.Priority:
+		return fmt.Sprintf("PRIORITY %d is above %d", first.rule.Priority, second.rule.Priority)
+	case (first.client() != nil) != (second.client() != nil):
+		return name + " names the CLIENT"
+	case first.endpoint.ranks() != second.endpoint.ranks():
+		return endpointPrecedenceReason(first, second)
+	case (first.on(attrTier) != nil) != (second.on(attrTier) != nil):
+		return name + " names the TIER"
+	case exact != otherExact:
+		return fmt.Sprintf("%s names more ATTRs exactly, %d and %d", name, exact, otherExact)
+	case globs != otherGlobs:
+		return fmt.Sprintf("%s names more ATTRs by pattern, %d and %d", name, globs, otherGlobs)
+	}
+	for _, x := range first.conditions {
+		if y := second.on(x.field); x.narrows(y) {
+			return fmt.Sprintf("%s of %s has a longer prefix than %s", x, name, y.text)
+		}
+	}
+	if second.rule.Name < name {
+		return "another policy has a longer prefix than " + second.rule.Name
+	}
+	return fmt.Sprintf("equally specific, and its name %s comes first", name)
+}
+
+func endpointPrecedenceReason(first, second *combination) string {
+	name, a, b := first.rule.Name, first.endpoint, second.endpoint
+	switch {
+	case b == nil:
+		return name + " names the ENDPOINT"
+	case a.exact() != b.exact():
+		return fmt.Sprintf("the ENDPOINT of %s is exact, that of %s a pattern", name, second.rule.Name)
+	case a.method != "" && b.method == "" && a.path == b.path:
+		return fmt.Sprintf("the ENDPOINT of %s names the method", name)
+	}
+	return fmt.Sprintf("the ENDPOINT of %s, %s, is more specific than %s", name, first.on(attrEndpoint).text, second.on(attrEndpoint).text)
 }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,8 +19,8 @@ type foldedPatterns [urlpath.Readings]*pattern
 // maxStackPath is the length in bytes of the longest path that is folded without an allocation.
 const maxStackPath = 2048
 
-// folded returns the folded forms of p, or nil if they all equal p.
-func (p *pattern) folded() *foldedPatterns {
+// foldAll returns the folded forms of p, or nil if they all equal p.
+func (p *pattern) foldAll() *foldedPatterns {
 	var all foldedPatterns
 	distinct := []*pattern{p}
 	for reading := range urlpath.Readings {
@@ -38,9 +39,10 @@ func (p *pattern) folded() *foldedPatterns {
 }
 
 // fold returns p as reading folds it. It returns p itself if folding would drop the whole literal
-// start, as in //**, or add a wildcard, as in /%2A/*.
+// start, as in //**, or add or drop a wildcard, as in /%2A/* and /a;*.
 func (p *pattern) fold(reading urlpath.Reading) *pattern {
-	path := string(toLower(reading.Append(nil, []byte(urlpath.Decode(p.path)))))
+	decoded, stars := urlpath.Decode(p.path), strings.Count(p.path, "*")
+	path := string(toLower(reading.Append(nil, []byte(decoded))))
 	if path == p.path {
 		return p
 	}
@@ -50,13 +52,11 @@ func (p *pattern) fold(reading urlpath.Reading) *pattern {
 	}
 	folded.segments = strings.Split(path[1:], "/")
 	folded.literals = slices.IndexFunc(folded.segments, isWildcard)
-	if folded.literals == 0 && p.literals > 0 || strings.Count(path, "*") != strings.Count(p.path, "*") {
+	if strings.HasPrefix(path, "/*") && !strings.HasPrefix(p.path, "/*") || strings.Count(decoded, "*") != stars || strings.Count(path, "*") != stars {
 		return p
 	}
 	return folded
 }
-
-func isWildcard(segment string) bool { return segment == oneSegment || segment == anySegments }
 
 // toLower puts the ASCII letters of text in lower case, in place.
 func toLower(text []byte) []byte {
@@ -68,12 +68,30 @@ func toLower(text []byte) []byte {
 	return text
 }
 
-// loosePattern returns the rule's pattern as reading folds it.
-func (r *Rule) loosePattern(reading urlpath.Reading) *pattern {
-	if r.folded == nil {
-		return r.endpoint
+// foldedBy returns the pattern as reading folds it.
+func (p *pattern) foldedBy(reading urlpath.Reading) *pattern {
+	if p.folded == nil {
+		return p
 	}
-	return r.folded[reading]
+	return p.folded[reading]
+}
+
+// appendFolded appends those folded forms of p that all lacks. p may be nil.
+func (p *pattern) appendFolded(all []*pattern) []*pattern {
+	if p == nil || p.folded == nil {
+		return all
+	}
+	for _, form := range p.folded {
+		if !slices.Contains(all, form) {
+			all = append(all, form)
+		}
+	}
+	return all
+}
+
+// hasFolded reports whether an endpoint of the rule has other forms in the index.
+func (r *Rule) hasFolded() bool {
+	return !r.Exempt && slices.ContainsFunc(r.list(attrEndpoint), func(x condition) bool { return x.endpoint.folded != nil })
 }
 
 // resolveLoosely appends the Loose picks of p to picks, which has its exact picks from index first on.
@@ -90,7 +108,7 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 		if v.folded == 0 && bytes.Equal(p.path, path) {
 			continue
 		}
-		for _, won := range v.resolve(&p, winners[:0]) {
+		for _, won := range v.limits.resolve(&p, winners[:0]) {
 			inScope := func(pick Pick) bool { return pick.Scope == won.Scope }
 			var exact Pick
 			if i := slices.IndexFunc(picks[first:end], inScope); i >= 0 {
@@ -99,7 +117,7 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 			rule, shadow := additional(won.Rule, exact.Rule), additional(won.Shadow, exact.Shadow)
 			if i := slices.IndexFunc(picks[end:], inScope); i >= 0 {
 				pick := &picks[end+i]
-				pick.Rule, pick.Shadow = moreSpecific(pick.Rule, rule), moreSpecific(pick.Shadow, shadow)
+				pick.Rule, pick.Shadow = v.moreSpecific(*p.Request, pick.Rule, rule), v.moreSpecific(*p.Request, pick.Shadow, shadow)
 			} else if rule != nil || shadow != nil {
 				picks = append(picks, Pick{Scope: won.Scope, Rule: rule, Shadow: shadow, Loose: true})
 			}
@@ -111,35 +129,64 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 // additional returns the winner of a loose lookup if it applies beside the exact winner, or else nil.
 // A policy without ENDPOINT does not: it has matched exactly too, and lost.
 func additional(loose, exact *Rule) *Rule {
-	if loose == nil || loose == exact || loose.endpoint == nil {
+	if loose == nil || loose == exact || loose.list(attrEndpoint) == nil {
 		return nil
 	}
 	return loose
 }
 
-// moreSpecific returns the rule that takes precedence. Either may be nil.
-func moreSpecific(a, b *Rule) *Rule {
-	if a == nil || b != nil && b.sortKey < a.sortKey {
-		return b
+// moreSpecific returns the one that takes precedence of two rules that match req loosely. Either may be nil.
+func (v *View) moreSpecific(req Request, a, b *Rule) *Rule {
+	if a == nil || b == nil || a == b {
+		return cmp.Or(a, b)
 	}
-	return a
+	// Two readings have different winners. That is rare, so it may allocate.
+	matching := slices.DeleteFunc(v.matchingLoosely(new(req)), func(c *combination) bool { return c.rule != a && c.rule != b })
+	return best(matching, a.Mode, nil).rule
+}
+
+// matchingLoosely returns the combinations of limits and blocks that match req in any reading, by rank.
+func (v *View) matchingLoosely(req *Request) (all []*combination) {
+	p := v.lookup(req)
+	path := p.path
+	for reading := range urlpath.Distinct(path) {
+		p.loose, p.reading = true, reading
+		p.path = toLower(reading.Append(nil, path))
+		all = append(all, v.limits.matching(p)...)
+	}
+	slices.SortStableFunc(all, compareSortKeys)
+	return all
 }
 
 // AppendLooseEndpoint appends to dst the endpoint that selects the rule's bucket if the rule is in a
-// Loose pick of req. Literal segments get the pattern's spelling. Those that match a wildcard keep
-// their case, because they are often IDs.
+// Loose pick of req. Literal text gets the pattern's spelling. What matches a wildcard keeps its case,
+// because it is often an ID.
 func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 	method, path := splitEndpoint(req.Endpoint)
 	if method != nil {
 		dst = append(append(dst, method...), ' ')
 	}
+	list := r.list(attrEndpoint)
+	if len(list) > 1 && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
+		return append(dst, path...) // saves a search of the list, because no endpoint selects the bucket
+	}
 	var buf [maxStackPath]byte
 	for reading := range urlpath.Readings {
-		if folded := r.loosePattern(reading); folded.matchesPath(toLower(reading.Append(buf[:0], path))) {
-			return r.endpoint.appendFilled(dst, folded, reading.Append(buf[:0], path))
+		if p := list.bestFolded(reading, method, toLower(reading.Append(buf[:0], path))); p != nil {
+			return p.appendFilled(dst, p.foldedBy(reading), reading.Append(buf[:0], path))
 		}
 	}
 	return append(dst, path...)
+}
+
+// bestFolded returns the most specific endpoint of l that matches a folded path, or nil.
+func (l conditionList) bestFolded(reading urlpath.Reading, method, path []byte) (best *pattern) {
+	for i := range l {
+		if p := l[i].endpoint; p.foldedBy(reading).matches(method, path) && (best == nil || p.ranks() < best.ranks()) {
+			best = p
+		}
+	}
+	return best
 }
 
 // appendFilled appends the path of p to dst. It replaces each wildcard by what that wildcard of folded,
@@ -156,12 +203,14 @@ func (p *pattern) appendFilled(dst []byte, folded *pattern, path []byte) []byte 
 		}
 		literals := slices.IndexFunc(rest, isWildcard)
 		skipped, _ := leadingSegments(path, literals)
-		value := path[len(skipped):]
-		if segment == oneSegment {
-			value, _ = leadingSegments(value, 1)
+		path = path[len(skipped):]
+		if segment == anySegments {
+			return append(dst, path...)
 		}
-		dst = append(dst, value...)
-		path, rest = path[len(skipped)+len(value):], rest[literals+1:]
+		value, _ := leadingSegments(path, 1)
+		dst = append(append(dst, '/'), strings.TrimSuffix(segment, "*")...)
+		dst = append(dst, value[len(rest[literals]):]...) // the slash of value makes up for the *
+		path, rest = path[len(value):], rest[literals+1:]
 	}
 	return dst
 }

@@ -162,7 +162,7 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 			want := v.Resolve(req, nil)
 			exact := len(want)
 			for _, scope := range []string{DefaultScope, "s"} {
-				p := Pick{scope, naiveLoose(all, req, scope, Enforce), naiveLoose(all, req, scope, Shadow), true}
+				p := Pick{Scope: scope, Rule: naiveLoose(all, req, scope, Enforce), Shadow: naiveLoose(all, req, scope, Shadow), Loose: true}
 				if p.Rule != nil || p.Shadow != nil {
 					want = append(want, p)
 				}
@@ -177,8 +177,8 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 		for name := range all {
 			v = v.Delete(name)
 		}
-		if len(v.shapes) > 0 || v.folded != 0 || v.index != nil && v.index.Len() > 0 {
-			t.Fatalf("an empty view has the shapes %+v and %d folded rules", v.shapes, v.folded)
+		if len(v.limits.shapes) > 0 || v.folded != 0 || v.limits.groups != nil && v.limits.groups.Len() > 0 {
+			t.Fatalf("an empty view has the shapes %+v and %d folded rules", v.limits.shapes, v.folded)
 		}
 	})
 }

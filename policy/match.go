@@ -52,29 +52,6 @@ func (r *Rule) Lacks(req *Request) string {
 	return ""
 }
 
-// matches reports whether the request meets all conditions of the rule. The arguments method and
-// path come from splitEndpoint(req.Endpoint).
-func (r *Rule) matches(req *Request, method, path []byte) bool {
-	return r.matchesWith(r.endpoint, req, method, path)
-}
-
-// matchesWith is like matches, with endpoint in place of the rule's own pattern.
-func (r *Rule) matchesWith(endpoint *pattern, req *Request, method, path []byte) bool {
-	if r.Client != "" && r.Client != string(req.Client) || r.Tier != "" && r.Tier != string(req.Tier) {
-		return false
-	}
-	if r.Expired(req.Now) || r.Block && req.IgnoreBlocks || !endpoint.matches(req, method, path) {
-		return false
-	}
-	for i := range r.Attrs {
-		value, has := req.attr(r.Attrs[i].Name)
-		if !has || !globMatches(r.Attrs[i].Pattern, value) {
-			return false
-		}
-	}
-	return r.Lacks(req) == ""
-}
-
 // isGlob reports whether an attribute's pattern has a wildcard.
 func isGlob(pattern string) bool { return strings.ContainsAny(pattern, "*?") }
 

@@ -1,5 +1,7 @@
 package policy
 
+import "slices"
+
 // NearMiss is a policy that matches a request in all but one attribute.
 type NearMiss struct {
 	Rule   *Rule
@@ -11,23 +13,25 @@ const (
 	maxNearScanned = 10_000 // policies examined for near misses, in name order
 )
 
-// nearMisses returns, by scope, the policies that match req in all but one attribute. Policies for
-// other endpoints or clients come last, because they are numerous and rarely a mistake.
-func (v *View) nearMisses(req *Request) map[string][]NearMiss {
+// nearMisses returns, by scope, the policies that match the request in all but one attribute, except
+// those that apply loosely. Policies for other endpoints or clients come last, because they are numerous
+// and rarely a mistake.
+func (v *View) nearMisses(p *lookup, loose []Explanation) map[string][]NearMiss {
 	near, unlikely := map[string][]NearMiss{}, [...]map[string][]NearMiss{{}, {}}
-	method, path := splitEndpoint(req.Endpoint)
 	seen := 0
 	for r := range v.From("") {
 		if seen++; seen > maxNearScanned {
 			break
 		}
-		if r.Client != "" && r.Client != string(req.Client) && len(unlikely[1][r.Scope]) == maxNear {
+		scope := r.homeScope()
+		if clients := r.list(attrClient); clients != nil && len(unlikely[1][scope]) == maxNear && !clients.matches(p) {
 			// The scope already has enough near misses for other clients, so skip the comparison. This
 			// saves time, because most policies in a large set are for other clients.
 			continue
 		}
-		attr, n := r.misses(req, method, path)
-		if n != 1 || r.Mode == Off || r.Expired(req.Now) {
+		attr, n := r.misses(p)
+		applies := func(e Explanation) bool { return e.Rule == r || e.Shadow == r }
+		if n != 1 || r.Mode == Off || r.Expired(p.Now) || slices.ContainsFunc(loose, applies) {
 			continue
 		}
 		target := near
@@ -37,8 +41,8 @@ func (v *View) nearMisses(req *Request) map[string][]NearMiss {
 		case attrClient:
 			target = unlikely[1]
 		}
-		if all := target[r.Scope]; len(all) < maxNear {
-			target[r.Scope] = append(all, NearMiss{r, r.conditionText(attr)})
+		if all := target[scope]; len(all) < maxNear {
+			target[scope] = append(all, NearMiss{r, r.conditionText(attr)})
 		}
 	}
 	for _, more := range unlikely {
@@ -51,21 +55,17 @@ func (v *View) nearMisses(req *Request) map[string][]NearMiss {
 
 // misses returns the name of the last attribute in which the request fails the rule, and the
 // number of such attributes.
-func (r *Rule) misses(req *Request, method, path []byte) (attr string, n int) {
+func (r *Rule) misses(p *lookup) (attr string, n int) {
 	check := func(name string, matched bool) {
 		if !matched && name != attr {
 			attr, n = name, n+1
 		}
 	}
-	check(attrClient, r.Client == "" || r.Client == string(req.Client))
-	check(attrTier, r.Tier == "" || r.Tier == string(req.Tier))
-	check(attrEndpoint, r.endpoint.matches(req, method, path))
-	for i := range r.Attrs {
-		value, has := req.attr(r.Attrs[i].Name)
-		check(r.Attrs[i].Name, has && globMatches(r.Attrs[i].Pattern, value))
+	for _, list := range r.lists {
+		check(list[0].field, list.matches(p))
 	}
 	for _, name := range r.Per {
-		_, has := req.attr(name)
+		_, has := p.attr(name)
 		check(name, has)
 	}
 	return attr, n
@@ -73,18 +73,8 @@ func (r *Rule) misses(req *Request, method, path []byte) (attr string, n int) {
 
 // conditionText returns the rule's condition on an attribute, such as "TIER gold" or "PER region".
 func (r *Rule) conditionText(attr string) string {
-	switch {
-	case attr == attrClient:
-		return "CLIENT " + r.Client
-	case attr == attrTier && r.Tier != "":
-		return "TIER " + r.Tier
-	case attr == attrEndpoint && r.endpoint != nil:
-		return "ENDPOINT " + r.Endpoint
-	}
-	for _, a := range r.Attrs {
-		if a.Name == attr {
-			return "ATTR " + attr + " " + a.Pattern
-		}
+	if list := r.list(attr); list != nil {
+		return list.String()
 	}
 	return "PER " + attr
 }

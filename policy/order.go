@@ -1,8 +1,11 @@
 package policy
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
-// Byte values in a rule's sort key. A smaller value is more specific and takes precedence.
+// Byte values in a sort key. A smaller value is more specific and takes precedence.
 const (
 	named   = 0
 	unnamed = 1
@@ -12,36 +15,42 @@ const (
 	noEndpoint      = 2
 
 	literalRank = 0
-	oneRank     = 1
-	endRank     = 2
-	anyRank     = 3
+	partialRank = 1
+	oneRank     = 2
+	endRank     = 3
+	anyRank     = 4
 )
 
-// specificity returns the rule's sort key. Each scope (a group of competing policies) has at most
-// one winner for a request: the matching rule with the smallest key. The key does not depend on the
-// request, so rules can be sorted in advance. The criteria are, in order: higher PRIORITY; CLIENT
-// set; ENDPOINT exact, then with wildcards, then unset; TIER set; more exact ATTRs; more glob
-// ATTRs; name ascending. Wildcard endpoints compare segment by segment (literal, *, end of path,
-// **), and a method breaks a tie between endpoints.
-func (r *Rule) specificity() string {
+// specificity appends the combination's sort key to b: its rank, and then the rule's name. Each scope
+// (a group of competing policies) has at most one winner for a request, which has the smallest rank of
+// all that match. The key does not depend on the request, so candidates can be sorted in advance.
+//
+// The criteria of the rank are, in order: higher PRIORITY; CLIENT set; ENDPOINT exact, then with
+// wildcards, then unset; TIER set; more ATTRs without wildcards; more with wildcards. Wildcard endpoints
+// compare segment by segment (literal, longer start before *, *, end of path, **), and a method breaks a
+// tie between endpoints.
+func (c *combination) specificity(b []byte) []byte {
 	// Invert the priority, so that higher ones sort first. The result is at most 2e9 and fits uint32.
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, 16+len(r.Name)), uint32(MaxPriority-r.Priority))
-	b = append(b, rank(r.Client != ""))
-	b = append(b, r.endpoint.ranks()...)
-	exact := r.exactAttrs()
-	b = append(b, rank(r.Tier != ""), byte(MaxAttrs-exact), byte(MaxAttrs-(len(r.Attrs)-exact)))
-	return string(append(b, r.Name...))
+	b = binary.BigEndian.AppendUint32(b, uint32(MaxPriority-c.rule.Priority))
+	b = append(b, rank(c.on(attrClient) != nil))
+	b = c.endpoint.appendRanks(b)
+	exact, globs := c.countAttrs()
+	b = append(b, rank(c.on(attrTier) != nil), byte(MaxAttrs-exact), byte(MaxAttrs-globs))
+	return append(b, c.rule.Name...)
 }
 
-// exactAttrs counts the attributes without a wildcard.
-func (r *Rule) exactAttrs() int {
-	n := 0
-	for _, attr := range r.Attrs {
-		if !isGlob(attr.Pattern) {
-			n++
+func (c *combination) rank() string { return c.sortKey[:c.rankLen] }
+
+// countAttrs counts the ATTR conditions without and with a wildcard.
+func (c *combination) countAttrs() (exact, globs int) {
+	for _, x := range c.conditions {
+		if x.form == globForm {
+			globs++
+		} else if x.isAttr() {
+			exact++
 		}
 	}
-	return n
+	return exact, globs
 }
 
 func rank(isNamed bool) byte {
@@ -51,28 +60,94 @@ func rank(isNamed bool) byte {
 	return unnamed
 }
 
-// ranks returns the endpoint's part of a rule's sort key. The segment list always has a terminator
+// appendRanks appends the endpoint's part of a sort key. The segment list always has a terminator
 // (endRank or anyRank), so segments are never compared with a later part of another key.
-func (p *pattern) ranks() []byte {
+func (p *pattern) appendRanks(b []byte) []byte {
 	switch {
 	case p == nil:
-		return []byte{noEndpoint}
+		return append(b, noEndpoint)
 	case p.exact():
-		return []byte{exactEndpoint, rank(p.method != "")}
+		return append(b, exactEndpoint, rank(p.method != ""))
 	}
-	b := []byte{patternEndpoint}
+	b = append(b, patternEndpoint)
 	for _, segment := range p.segments {
-		switch segment {
-		case anySegments:
-			b = append(b, anyRank)
-		case oneSegment:
+		switch {
+		case segment == anySegments:
+			return append(b, anyRank, rank(p.method != ""))
+		case segment == oneSegment:
 			b = append(b, oneRank)
+		case isPartial(segment):
+			b = binary.BigEndian.AppendUint16(append(b, partialRank), uint16(MaxEndpoint-len(segment)))
 		default:
 			b = append(b, literalRank)
 		}
 	}
-	if b[len(b)-1] != anyRank {
-		b = append(b, endRank)
+	return append(b, endRank, rank(p.method != ""))
+}
+
+func (p *pattern) ranks() string { return string(p.appendRanks(nil)) }
+
+// usualTies is how many matches of one rank a lookup holds without an allocation.
+const usualTies = 8
+
+// winner returns the one that takes precedence among matches of the same rank, and may overwrite tied.
+// Field by field, a range loses to a longer prefix on the same field. Of the rest, the first name wins.
+//
+// A sort key cannot express this: a range is neither better nor worse than a condition on another field.
+func winner(tied []*combination) *combination {
+	for done := ""; len(tied) > 1; {
+		longest := longestRange(tied, done)
+		if longest == nil {
+			break
+		}
+		tied = slices.DeleteFunc(tied, func(c *combination) bool { return longest.narrows(c.on(longest.field)) })
+		done = longest.field
 	}
-	return append(b, rank(p.method != ""))
+	return slices.MinFunc(tied, compareSortKeys)
+}
+
+// winningRule returns the rule of winner, or nil if there is no match.
+func winningRule(tied []*combination) *Rule {
+	switch len(tied) {
+	case 0:
+		return nil
+	case 1:
+		return tied[0].rule
+	}
+	return winner(tied).rule
+}
+
+// longestRange returns the longest prefix on the first field with a range whose name sorts after done.
+func longestRange(tied []*combination, done string) (longest *condition) {
+	for _, c := range tied {
+		for _, x := range c.conditions {
+			if x.form == rangeForm && x.field > done && (longest == nil || x.field < longest.field || x.narrows(longest)) {
+				longest = x
+			}
+		}
+	}
+	return longest
+}
+
+// narrows reports whether x and y are ranges on the same field, and x has the longer prefix. y may be nil.
+func (x *condition) narrows(y *condition) bool {
+	return y != nil && x.form == rangeForm && y.form == rangeForm && x.field == y.field && x.network.Bits() > y.network.Bits()
+}
+
+// precedes reports whether c takes precedence over o for a request that only these two match.
+func (c *combination) precedes(o *combination) bool {
+	if c.ranged && o.ranged && c.rank() == o.rank() {
+		return winner([]*combination{o, c}) == c
+	}
+	return c.sortKey < o.sortKey
+}
+
+// freeBits returns the number of address bits that the combination's ranges leave open.
+func (c *combination) freeBits() (n int) {
+	for _, x := range c.conditions {
+		if x.form == rangeForm {
+			n += x.network.Addr().BitLen() - x.network.Bits()
+		}
+	}
+	return n
 }

@@ -18,92 +18,164 @@ const (
 	kindBlock
 	kindShadow
 	kindOff
+	kindExempt // conflicts with nothing, and is not in orders
 )
 
-func (r *Rule) classify() kind {
-	switch {
+func (c *combination) classify() kind {
+	switch r := c.rule; {
+	case r.Exempt:
+		return kindExempt
 	case r.Mode == Off:
 		return kindOff
 	case r.Mode == Shadow:
 		return kindShadow
 	case r.Blocks():
 		return kindBlock
-	case r.endpoint != nil:
+	}
+	return c.limitKind()
+}
+
+// limitKind returns the kind of an enforced limit with the conditions of c.
+func (c *combination) limitKind() kind {
+	switch {
+	case c.endpoint != nil:
 		return kindEndpoint
-	case r.Client != "" && len(r.Attrs) == 0:
+	case c.client() != nil && len(c.rule.Attrs) == 0:
 		return kindClientWide
 	}
 	return kindOther
 }
 
-// orders holds all rules in two orders, so that those that can conflict with a rule are neighbors.
+// client returns the condition on the client, or nil.
+func (c *combination) client() *condition {
+	if len(c.conditions) > 0 && c.conditions[0].field == attrClient {
+		return c.conditions[0]
+	}
+	return nil
+}
+
+// audience says how many clients a combination names.
+type audience uint8
+
+const (
+	anyClient audience = iota
+	oneClient
+	rangeOfClients
+)
+
+func (c *combination) audience() audience {
+	switch x := c.client(); {
+	case x == nil:
+		return anyClient
+	case x.isWide():
+		return rangeOfClients
+	}
+	return oneClient
+}
+
+// orders holds the combinations of all limits and blocks in two orders, so that those that can conflict
+// with one are neighbors.
 type orders struct {
-	byClient *btree.BTreeG[*Rule] // by compareConditions, then by precedence
-	byKind   *btree.BTreeG[*Rule] // by compareKinds, then by precedence
+	byClient *btree.BTreeG[*combination] // by compareConditions, then by sort key
+	byKind   *btree.BTreeG[*combination] // by compareKinds, then by sort key
 }
 
 func newOrders() orders {
-	tree := func(compare func(a, b *Rule) int) *btree.BTreeG[*Rule] {
-		return btree.NewBTreeGOptions(func(a, b *Rule) bool {
-			order := compare(a, b)
-			return order < 0 || order == 0 && a.sortKey < b.sortKey
+	tree := func(compare func(a, b *combination) int) *btree.BTreeG[*combination] {
+		return btree.NewBTreeGOptions(func(a, b *combination) bool {
+			if order := compare(a, b); order != 0 {
+				return order < 0
+			}
+			return a.sortKey < b.sortKey || a.sortKey == b.sortKey && a.number < b.number
 		}, btree.Options{NoLocks: true})
 	}
 	return orders{tree(compareConditions), tree(compareKinds)}
 }
 
-// compareKinds orders by scope and kind, and puts rules without a client first.
-func compareKinds(a, b *Rule) int {
-	return cmp.Or(strings.Compare(a.Scope, b.Scope), cmp.Compare(a.kind, b.kind), compareBool(a.Client != "", b.Client != ""))
+// compareKinds orders by scope, kind and audience.
+func compareKinds(a, b *combination) int {
+	return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.kind, b.kind), cmp.Compare(a.audience(), b.audience()))
 }
 
-// compareClients orders by scope, client and kind.
-func compareClients(a, b *Rule) int {
-	return cmp.Or(strings.Compare(a.Scope, b.Scope), strings.Compare(a.Client, b.Client), cmp.Compare(a.kind, b.kind))
+// compareClients orders by scope and audience, and single clients by name.
+func compareClients(a, b *combination) int {
+	audience := a.audience()
+	order := cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(audience, b.audience()))
+	if order == 0 && audience == oneClient {
+		return a.client().compare(b.client())
+	}
+	return order
 }
 
-// compareConditions orders like compareClients, and then by the other conditions.
-func compareConditions(a, b *Rule) int {
-	if order := compareClients(a, b); order != 0 {
+// compareConditions orders like compareClients, and then by kind and conditions.
+func compareConditions(a, b *combination) int {
+	if order := cmp.Or(compareClients(a, b), cmp.Compare(a.kind, b.kind)); order != 0 {
 		return order
 	}
-	attrs := slices.CompareFunc(a.Attrs, b.Attrs, func(x, y Attr) int {
-		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Pattern, y.Pattern))
-	})
-	return cmp.Or(strings.Compare(a.Tier, b.Tier), strings.Compare(a.Endpoint, b.Endpoint), attrs)
+	return slices.CompareFunc(a.conditions, b.conditions, (*condition).compare)
 }
 
 func (o orders) copy() orders { return orders{o.byClient.Copy(), o.byKind.Copy()} }
 
-func (o orders) add(r *Rule) {
-	o.byClient.Set(r)
-	o.byKind.Set(r)
+func (o orders) add(combinations []*combination) {
+	for _, c := range combinations {
+		if c.kind != kindExempt {
+			o.byClient.Set(c)
+			o.byKind.Set(c)
+		}
+	}
 }
 
-func (o orders) remove(r *Rule) {
-	o.byClient.Delete(r)
-	o.byKind.Delete(r)
+func (o orders) remove(combinations []*combination) {
+	for _, c := range combinations {
+		o.byClient.Delete(c)
+		o.byKind.Delete(c)
+	}
+}
+
+// hasScope reports whether a limit or a block has the scope.
+func (o orders) hasScope(scope string) (has bool) {
+	o.byKind.Ascend(pivot(scope, 0, nil), func(c *combination) bool {
+		has = c.rule.Scope == scope
+		return false
+	})
+	return has
+}
+
+// pivot returns a combination that sorts before the others of a scope, a kind and the audience of client,
+// which is nil or a condition on the client.
+func pivot(scope string, k kind, client *condition) *combination {
+	c := &combination{rule: &Rule{Policy: Policy{Scope: scope}}, kind: k, number: -1}
+	if client != nil {
+		c.conditions = []*condition{client}
+	}
+	return c
+}
+
+// firstOf returns a condition that sorts before the clients of an audience, or nil for anyClient.
+func firstOf(a audience) *condition {
+	return [...]*condition{oneClient: {field: attrClient}, rangeOfClients: {field: attrClient, form: rangeForm}}[a]
 }
 
 // search finds the policies that conflict with a rule.
 type search struct {
 	orders
-	compared int   // how many policies it has examined
-	pivot    *Rule // the start of the current scan
+	compared    int // how many combinations it has examined
+	maxCompared int // above this, overlapping finds nothing
 }
 
-func newSearch(o orders) *search {
+func newSearch(o orders, maxCompared int) *search {
 	if o.byClient == nil {
 		o = newOrders()
 	}
-	return &search{orders: o, pivot: &Rule{}}
+	return &search{orders: o, maxCompared: maxCompared}
 }
 
-// scan appends to all the first rules of tree that are wanted, at most one more than a warning names.
-// It begins at s.pivot, and ends at the first rule that is not inRange.
-func (s *search) scan(all []*Rule, tree *btree.BTreeG[*Rule], inRange, wanted func(*Rule) bool) []*Rule {
+// scan appends to all the first combinations of tree that are wanted, at most one more than a warning
+// names. It begins at from, and ends at the first one that is not inRange.
+func (s *search) scan(all []*combination, tree *btree.BTreeG[*combination], from *combination, inRange, wanted func(*combination) bool) []*combination {
 	enough := len(all) + maxNamed + 1
-	tree.Ascend(s.pivot, func(other *Rule) bool {
+	tree.Ascend(from, func(other *combination) bool {
 		if !inRange(other) {
 			return false
 		}
@@ -116,59 +188,96 @@ func (s *search) scan(all []*Rule, tree *btree.BTreeG[*Rule], inRange, wanted fu
 	return all
 }
 
-// span is a range of precedence: the sort keys between from and to.
-type span struct{ from, to string }
+// span is a range of precedence: the combinations between two sort keys for which has is true.
+type span struct {
+	from, to string
+	has      func(*combination) bool
+}
 
-// lastKey sorts after every sort key, whose first byte is that of a number below 2^31.
+// lastKey sorts after every sort key, whose first byte is that of a number below 2^31, and after every name.
 const lastKey = "\xff"
 
-func (r *Rule) above() span { return span{"", r.sortKey} }
-func (r *Rule) below() span { return span{r.sortKey, lastKey} }
+func everything() span { return span{"", lastKey, func(*combination) bool { return true }} }
+
+// above returns the span that takes precedence over c. Among ranges, that can be any name of its rank.
+func (c *combination) above() span {
+	in := span{"", c.sortKey, func(other *combination) bool { return other.precedes(c) }}
+	if c.ranged {
+		in.to = c.rank() + lastKey
+	}
+	return in
+}
+
+func (c *combination) below() span {
+	in := span{c.sortKey, lastKey, c.precedes}
+	if c.ranged {
+		in.from = c.rank()
+	}
+	return in
+}
 
 // overlapping returns other policies of a scope, a span and the given kinds that can match a request
-// that r matches, by precedence. It omits some only if it returns more than a warning names. If r names
-// a client, the policies of other clients cost nothing.
-func (s *search) overlapping(r *Rule, scope string, in span, kinds ...kind) (all []*Rule) {
-	wanted := func(other *Rule) bool {
-		return other.Name != r.Name && other.sortKey > in.from && other.sortKey < in.to && r.overlaps(other)
+// that c matches, by precedence. It omits some only if it has found more combinations than a warning
+// names. If c names one client, the policies of other single clients cost nothing.
+func (s *search) overlapping(c *combination, scope string, in span, kinds ...kind) (all []*combination) {
+	if s.compared > s.maxCompared {
+		return nil
 	}
-	inKind := func(other *Rule) bool { return compareKinds(s.pivot, other) == 0 && other.sortKey < in.to }
-	ofClient := func(other *Rule) bool { return compareClients(s.pivot, other) == 0 }
-	for _, k := range kinds {
-		*s.pivot = Rule{Policy: Policy{Scope: scope}, kind: k, sortKey: in.from}
-		all = s.scan(all, s.byKind, inKind, wanted)
-		if r.Client == "" {
-			s.pivot.Client = "any" // byKind does not tell clients apart
-			all = s.scan(all, s.byKind, inKind, wanted)
+	wanted := func(other *combination) bool {
+		return other.rule.Name != c.rule.Name && in.has(other) && c.overlaps(other)
+	}
+	from := pivot(scope, 0, nil)
+	inKind := func(other *combination) bool { return compareKinds(from, other) == 0 && other.sortKey < in.to }
+	ofClient := func(other *combination) bool { return compareClients(from, other) == 0 && other.kind == from.kind }
+	one, some := []*condition{firstOf(oneClient)}, []*condition{firstOf(rangeOfClients)}
+	for _, from.kind = range kinds {
+		from.conditions, from.sortKey = nil, in.from
+		all = s.scan(all, s.byKind, from, inKind, wanted)
+		if c.audience() == oneClient {
+			from.conditions = c.conditions[:1]
+			all = s.scan(all, s.byClient, from, ofClient, wanted)
 		} else {
-			s.pivot.Client = r.Client
-			all = s.scan(all, s.byClient, ofClient, wanted)
+			from.conditions = one
+			all = s.scan(all, s.byKind, from, inKind, wanted)
+		}
+		if client := c.client(); client == nil || client.form == rangeForm {
+			from.conditions = some
+			all = s.scan(all, s.byKind, from, inKind, wanted)
 		}
 	}
-	return sortByPrecedence(all)
+	return onePerPolicy(all)
 }
 
-// twins returns other policies of r's scope and mode that have the same conditions, and of which
-// either they or r never apply as a result. They are sorted by precedence.
-func (s *search) twins(r *Rule) (all []*Rule) {
-	wanted := func(other *Rule) bool {
-		first, second := byPrecedence(r, other)
+// twins returns other policies of c's scope and mode that have the same conditions, and of which
+// either they or c never apply as a result. They are sorted by precedence.
+func (s *search) twins(c *combination) (all []*combination) {
+	wanted := func(other *combination) bool {
+		first, second := byPrecedence(c, other)
 		// An enforced block that loses gets the warning of blockConflicts.
-		return other.Name != r.Name && second.kind != kindBlock && first.needsNoMoreThan(second)
+		return other.rule.Name != c.rule.Name && second.kind != kindBlock && first.needsNoMoreThan(second)
 	}
-	same := func(other *Rule) bool { return compareConditions(s.pivot, other) == 0 }
-	*s.pivot = Rule{Policy: r.Policy, endpoint: r.endpoint}
-	s.pivot.Block = false
-	s.pivot.kind = s.pivot.classify()
-	all = s.scan(all, s.byClient, same, wanted)
-	if r.Mode == Enforce {
-		s.pivot.kind = kindBlock
-		all = s.scan(all, s.byClient, same, wanted)
+	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind}
+	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
+	if c.rule.Mode == Enforce {
+		from.kind = c.limitKind()
+		all = s.scan(all, s.byClient, from, same, wanted)
+		from.kind = kindBlock
 	}
-	return sortByPrecedence(all)
+	return onePerPolicy(s.scan(all, s.byClient, from, same, wanted))
 }
 
-func sortByPrecedence(rules []*Rule) []*Rule {
-	slices.SortFunc(rules, func(a, b *Rule) int { return strings.Compare(a.sortKey, b.sortKey) })
-	return rules
+// onePerPolicy sorts combinations by sort key, and keeps the first of each policy.
+func onePerPolicy(all []*combination) []*combination {
+	slices.SortStableFunc(all, compareSortKeys)
+	return firstPerPolicy(all)
+}
+
+// firstPerPolicy removes all but the first combination of each policy, in place.
+func firstPerPolicy(all []*combination) []*combination {
+	seen := map[*Rule]bool{}
+	return slices.DeleteFunc(all, func(c *combination) bool {
+		repeated := seen[c.rule]
+		seen[c.rule] = true
+		return repeated
+	})
 }

@@ -6,35 +6,38 @@ import (
 	"strings"
 )
 
-// maxNamed limits how many policies a warning names.
+// maxNamed limits how many policies or values a message names.
 const maxNamed = 5
 
-// overlaps reports whether a request can meet the TIER, ENDPOINT and ATTR conditions of both rules.
-// It assumes that two patterns with wildcards for one attribute overlap.
-func (r *Rule) overlaps(other *Rule) bool {
-	if r.Tier != "" && other.Tier != "" && r.Tier != other.Tier {
-		return false
-	}
-	for _, a := range r.Attrs {
-		for _, b := range other.Attrs {
-			if a.Name == b.Name && (excludes(a.Pattern, b.Pattern) || excludes(b.Pattern, a.Pattern)) {
-				return false
-			}
+// overlaps reports whether a request can meet the conditions of both combinations.
+func (c *combination) overlaps(other *combination) bool {
+	for _, x := range c.conditions {
+		if y := other.on(x.field); y != nil && !x.overlaps(y) {
+			return false
 		}
 	}
-	return r.endpoint.overlaps(other.endpoint)
+	return true
 }
 
-// excludes reports whether value has no wildcard and does not match pattern.
-func excludes(pattern, value string) bool {
-	return !isGlob(value) && !globMatches(pattern, []byte(value))
-}
-
-// overlaps reports whether an endpoint can match both patterns. A nil pattern matches any endpoint.
-func (p *pattern) overlaps(o *pattern) bool {
-	if p == nil || o == nil {
-		return true
+// overlaps reports whether a value can meet two conditions on the same field. It assumes that a pattern
+// with wildcards overlaps with any other, and with any wide range.
+func (x *condition) overlaps(y *condition) bool {
+	if y.form == globForm {
+		x, y = y, x
 	}
+	switch {
+	case x.endpoint != nil:
+		return x.endpoint.overlaps(y.endpoint)
+	case x.form == globForm:
+		return y.form == globForm || y.isWide() || globMatches(x.text, []byte(y.text))
+	case x.form == rangeForm:
+		return x.network.Overlaps(y.network)
+	}
+	return x.text == y.text
+}
+
+// overlaps reports whether an endpoint can match both patterns.
+func (p *pattern) overlaps(o *pattern) bool {
 	if p.method != "" && o.method != "" && p.method != o.method {
 		return false
 	}
@@ -44,7 +47,7 @@ func (p *pattern) overlaps(o *pattern) bool {
 	for a != "" && b != "" && a != anyRest && b != anyRest {
 		x, _, _ := strings.Cut(a[1:], "/")
 		y, _, _ := strings.Cut(b[1:], "/")
-		if x != y && x != oneSegment && y != oneSegment {
+		if x != y && !covers(x, y) && !covers(y, x) {
 			return false
 		}
 		a, b = a[1+len(x):], b[1+len(y):]
@@ -52,26 +55,33 @@ func (p *pattern) overlaps(o *pattern) bool {
 	return a == b || a == anyRest || b == anyRest
 }
 
-// unconditional reports whether the rule has no condition besides CLIENT.
-func (r *Rule) unconditional() bool {
-	return r.Tier == "" && r.endpoint == nil && len(r.Attrs) == 0 && !slices.ContainsFunc(r.Per, func(name string) bool { return name != attrClient })
+// covers reports whether the segment wide ends in *, and the segment of another pattern begins like it.
+func covers(wide, segment string) bool {
+	start, open := strings.CutSuffix(wide, "*")
+	return open && strings.HasPrefix(segment, start)
 }
 
-// otherScopeWarnings warns if r sets the limit of one client, but policies in other scopes limit
+// unconditional reports whether the rule has no condition besides CLIENT.
+func (r *Rule) unconditional() bool {
+	return !slices.ContainsFunc(r.lists, func(l conditionList) bool { return l[0].field != attrClient }) &&
+		!slices.ContainsFunc(r.Per, func(name string) bool { return name != attrClient })
+}
+
+// otherScopeWarnings warns if c sets the limit of one client, but policies in other scopes limit
 // that client too. An operator who raises the limit would otherwise expect the client to pass.
-func (v *View) otherScopeWarnings(r *Rule) []Warning {
-	if r.Client == "" || r.Blocks() || r.Mode != Enforce {
+func (s *search) otherScopeWarnings(c *combination, scopes []string) []Warning {
+	r := c.rule
+	if c.client() == nil || c.kind >= kindBlock {
 		return nil
 	}
 	var names []string
-	s := newSearch(v.orders)
-	for _, scope := range v.scopes() {
+	for _, scope := range scopes {
 		if scope == r.Scope {
 			continue
 		}
-		for _, other := range s.overlapping(r, scope, span{"", lastKey}, kindClientWide, kindEndpoint, kindOther, kindBlock) {
-			names = append(names, fmt.Sprintf("%s (scope %s)", other.Name, other.ScopeName()))
-			if other.unconditional() {
+		for _, other := range s.overlapping(c, scope, everything(), kindClientWide, kindEndpoint, kindOther, kindBlock) {
+			names = append(names, fmt.Sprintf("%s (scope %s)", other.rule.Name, other.rule.ScopeName()))
+			if other.rule.unconditional() {
 				break // the policies after it never apply to this client
 			}
 		}
@@ -80,20 +90,21 @@ func (v *View) otherScopeWarnings(r *Rule) []Warning {
 		return nil
 	}
 	return []Warning{r.warning("SCOPE", fmt.Sprintf("it applies only in scope %s, so client %s is still limited by %s",
-		r.ScopeName(), quote(r.Client), joinNames(names)))}
+		r.ScopeName(), quote(c.client().text), joinNames(names)))}
 }
 
-// blockConflicts warns if r is a block that other policies override, or if r overrides blocks.
-func (s *search) blockConflicts(r *Rule) []Warning {
-	var others []*Rule
-	if r.kind == kindBlock {
-		others = s.overlapping(r, r.Scope, r.above(), kindClientWide, kindEndpoint, kindOther)
-	} else if r.Mode == Enforce {
-		others = s.overlapping(r, r.Scope, r.below(), kindBlock)
+// blockConflicts warns if c is a block that other policies override, or if c overrides blocks.
+func (s *search) blockConflicts(c *combination) []Warning {
+	r := c.rule
+	var others []*combination
+	if c.kind == kindBlock {
+		others = s.overlapping(c, r.Scope, c.above(), kindClientWide, kindEndpoint, kindOther)
+	} else if c.kind < kindBlock {
+		others = s.overlapping(c, r.Scope, c.below(), kindBlock)
 	}
 	var names []string
 	for _, other := range others {
-		names = append(names, other.Name)
+		names = append(names, other.rule.Name)
 	}
 	if len(names) == 0 {
 		return nil

@@ -45,7 +45,7 @@ const (
 // Attr is a policy's condition on a custom request attribute, such as a country.
 type Attr struct {
 	Name    string
-	Pattern string // the required value: exact text, or a glob with * and ?
+	Pattern string // the required value: exact text, an IP address or CIDR range, or a glob with * and ?
 }
 
 // DefaultScope is the scope of policies that do not set one.
@@ -64,6 +64,10 @@ type Policy struct {
 	Block   bool
 	Penalty int64 // nanoseconds for which a bucket stays denied after a request exceeds its limit
 
+	// Exempt makes the policy an exemption, which has no limit. Without a Scope it lifts every limit for
+	// the requests that it matches, but no block. With a Scope it lifts everything in that scope.
+	Exempt bool
+
 	Expires   int64 // Unix nanoseconds from which the policy matches nothing; 0 if it is permanent
 	ExpiresIn int64 // EXPIRES as a duration in nanoseconds; Rule.StartingAt converts it to Expires
 
@@ -73,15 +77,24 @@ type Policy struct {
 	Zone   string // IANA time zone name; empty means UTC
 
 	// A request matches the policy if it meets all of these conditions.
-	Client   string // empty matches any client
-	Tier     string // empty matches any tier
-	Endpoint string // a pattern such as `POST /api/*`; empty matches any endpoint
-	Attrs    []Attr // sorted by name, without duplicate names
+	Client   string // a text, an IP address or a CIDR range; see also Clients
+	Tier     string // see also Tiers
+	Endpoint string // a pattern such as `POST /api/*`; see also Endpoints
+	Attrs    []Attr // sorted by name; of those with the same name, one must match
+
+	// Clients, Tiers and Endpoints hold further values, of which one must match. If both fields of a
+	// condition are unset, it matches any request; a list that is empty but not nil is an error. Compile
+	// puts a single value into Client, Tier or Endpoint, and several values only into the list.
+	Clients, Tiers, Endpoints []string
 
 	// Per lists the attributes that select the bucket. If it is nil, each client has its own
 	// bucket. If it is empty but not nil, all requests share one bucket.
-	Per      []string
-	Scope    string // group in which at most one policy decides; empty means DefaultScope
+	Per []string
+	// Prefix4 and Prefix6 make Per values that are IPv4 or IPv6 addresses share a bucket if they agree in
+	// that many bits. 0 keeps the values as they are.
+	Prefix4, Prefix6 int64
+
+	Scope    string // group in which at most one policy decides; empty means DefaultScope, except with Exempt
 	Priority int64  // the matching policy with the highest priority wins in its scope
 
 	Algorithm limit.Algorithm
@@ -101,6 +114,8 @@ func (p *Policy) Equal(o *Policy) bool {
 		p.Block == o.Block && p.Penalty == o.Penalty && p.Expires == o.Expires && p.ExpiresIn == o.ExpiresIn &&
 		p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
 		p.Client == o.Client && p.Tier == o.Tier && p.Endpoint == o.Endpoint && slices.Equal(p.Attrs, o.Attrs) &&
+		slices.Equal(p.Clients, o.Clients) && slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
+		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
 		p.Scope == o.Scope && p.Priority == o.Priority &&
 		p.OnError == o.OnError && p.OnLoss == o.OnLoss && p.Force == o.Force && p.Mode == o.Mode
@@ -117,8 +132,8 @@ func (p *Policy) sameRequests(o *Policy) bool {
 }
 
 // NewWord returns the first option of p that nodes of older releases (those without request IDs)
-// cannot read, with its value, such as "WINDOW 1mo" or "COST tokens". It returns "" if every release
-// can read p.
+// cannot read, with its value, such as "WINDOW 1mo" or "COST tokens". It returns "" if p has none
+// of the options that came with request IDs.
 func (p *Policy) NewWord() string {
 	switch word, value := p.calendarWord(); {
 	case word != "":
@@ -166,12 +181,9 @@ type Rule struct {
 	Policy
 	Spec limit.Spec
 
-	endpoint  *pattern        // parsed Endpoint; nil matches any endpoint
-	folded    *foldedPatterns // endpoint for loose matching; nil if it needs no change
-	sortKey   string          // in each scope, the matching rule with the smallest sortKey wins
-	kind      kind            // the result of classify
+	lists     []conditionList // on the client, the tier, the endpoint and each attribute, as far as it has any
+	typos     []Warning       // the result of findTypos
 	keyPrefix string          // common prefix of the keys of this rule's buckets
-	hasTypos  bool            // whether the typos method returns warnings; cached for Explain
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
 }
 

@@ -30,13 +30,12 @@ func TestValidationErrors(t *testing.T) {
 		`p LIMIT 1 WINDOW 1s ENDPOINT "get /x"`:                    `ENDPOINT must be a path, or a method in capitals and a path with one space between; got "get /x"`,
 		`p LIMIT 1 WINDOW 1s ENDPOINT "GET  /x"`:                   `ENDPOINT must have a path that begins with / and has no spaces, ? or #; got "GET  /x"`,
 		`p LIMIT 1 WINDOW 1s ENDPOINT "HEAD /x"`:                   `ENDPOINT cannot name HEAD: policies for GET also apply to HEAD; got "HEAD /x"`,
-		"p LIMIT 1 WINDOW 1s ENDPOINT /a*":                         `ENDPOINT may have * only as a whole segment, as in /a/*/b; got "/a*"`,
+		"p LIMIT 1 WINDOW 1s ENDPOINT /a*b":                        `ENDPOINT may have * only as a whole segment or at the end of one, as in /a/*/b or /login*; got "/a*b"`,
 		"p LIMIT 1 WINDOW 1s ENDPOINT /**/b":                       `ENDPOINT may have ** only as the last segment; got "/**/b"`,
 		"p LIMIT 1 WINDOW 1s ENDPOINT /a?b":                        `ENDPOINT must have a path that begins with / and has no spaces, ? or #; got "/a?b"`,
 		"p LIMIT 1 WINDOW 1s ENDPOINT " + strings.Repeat("/a", 33): "ENDPOINT must have at most 32 segments, got 33",
 		"p LIMIT 1 WINDOW 1s ATTR tier gold":                       "ATTR tier is a built-in attribute; use TIER",
 		"p LIMIT 1 WINDOW 1s ATTR a,b x":                           `ATTR names are 1 to 64 letters, digits, - _ and ., a letter or digit first; got "a,b"`,
-		"p LIMIT 1 WINDOW 1s ATTR a x ATTR a y":                    `ATTR "a" is given twice`,
 		`p LIMIT 1 WINDOW 1s ATTR a ""`:                            "ATTR a must be 1 to 512 bytes, got 0",
 		"p LIMIT 1 WINDOW 1s PER client,client":                    "PER names client twice",
 		"p LIMIT 1 WINDOW 1s PER client,":                          `PER names are 1 to 64 letters, digits, - _ and ., a letter or digit first; got ""`,
@@ -93,7 +92,7 @@ func TestWordsRoundTrip(t *testing.T) {
 			}
 		}
 		again, err := Compile(got, limit.DefaultBounds())
-		if err != nil || !again.Equal(&want.Policy) || again.sortKey != want.sortKey || again.keyPrefix != want.keyPrefix {
+		if err != nil || !again.Equal(&want.Policy) || again.keyPrefix != want.keyPrefix {
 			t.Fatalf("wrote %+v, read %+v: %v", want.Policy, got, err)
 		}
 	})

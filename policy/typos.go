@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,27 +11,31 @@ import (
 	"github.com/rlserver/rlserver/internal/urlpath"
 )
 
-// typos returns a warning for each value that requests are unlikely to match. These values are not
+// maxTypos limits a policy's warnings about the values of one list.
+const maxTypos = 10
+
+// findTypos returns a warning for each value that requests are unlikely to match. These values are not
 // errors, because an application may really send them.
-func (r *Rule) typos() (all []Warning) {
+func (r *Rule) findTypos() (all []Warning) {
 	add := func(word, value, advice string) {
 		if advice != "" {
-			all = append(all, r.warning(word, fmt.Sprintf("%s %s %s", word, quote(value), advice)))
+			w := r.warning(word, fmt.Sprintf("%s %s %s", word, quote(value), advice))
+			w.value = value
+			all = append(all, w)
 		}
 	}
-	add("CLIENT", r.Client, exactTypo("CLIENT", r.Client))
-	add("TIER", r.Tier, exactTypo("TIER", r.Tier))
-	if r.endpoint != nil {
-		add("ENDPOINT", r.Endpoint, r.endpoint.methodTypo())
-		add("ENDPOINT", r.Endpoint, r.endpoint.pathTypo())
-	}
-	for _, attr := range r.Attrs {
-		add("ATTR", attr.Name, nameTypo(attr.Name))
-		advice := patternTypo(attr.Pattern)
-		if advice == "" && attr.Name == urlpath.HostAttr {
-			advice = hostTypo(attr.Pattern)
+	for _, list := range r.lists {
+		if list[0].isAttr() {
+			add("ATTR", list[0].field, nameTypo(list[0].field))
 		}
-		add("ATTR "+attr.Name, attr.Pattern, advice)
+		word, enough := list[0].word(), len(all)+maxTypos
+		for i := 0; i < len(list) && len(all) < enough; i++ {
+			x := &list[i]
+			if x.endpoint != nil {
+				add(word, x.text, x.endpoint.methodTypo())
+			}
+			add(word, x.text, x.typo())
+		}
 	}
 	for _, name := range r.Per {
 		add("PER", name, perTypo(name))
@@ -38,23 +43,22 @@ func (r *Rule) typos() (all []Warning) {
 	return all
 }
 
-// typosFor returns, by scope, the typo warnings of policies that might match req if they were
+// typosFor returns, by scope, the typo warnings of policies that might match the request if they were
 // corrected. It examines at most 10,000 policies (maxNearScanned), and adds no more policies to a
 // scope that has 10 warnings (maxNear).
-func (v *View) typosFor(req *Request) map[string][]Warning {
+func (v *View) typosFor(p *lookup) map[string][]Warning {
 	all := map[string][]Warning{}
-	method, path := splitEndpoint(req.Endpoint)
 	seen := 0
 	for r := range v.From("") {
 		if seen++; seen > maxNearScanned {
 			break
 		}
-		if !r.hasTypos || r.Mode == Off || len(all[r.Scope]) >= maxNear {
+		scope := r.homeScope()
+		if r.typos == nil || r.Mode == Off || len(all[scope]) >= maxNear {
 			continue
 		}
-		typos := r.typos()
-		if _, n := r.misses(req, method, path); n > 0 && n <= len(typos) {
-			all[r.Scope] = append(all[r.Scope], typos...)
+		if _, n := r.misses(p); n > 0 && n <= len(r.typos) {
+			all[scope] = append(all[scope], r.typos...)
 		}
 	}
 	return all
@@ -62,6 +66,24 @@ func (v *View) typosFor(req *Request) map[string][]Warning {
 
 // The ...Typo functions below each check one value of a policy for a likely typing mistake. They
 // return the advice for a warning, or "" if the value looks right.
+
+func (x *condition) typo() string {
+	switch {
+	case x.endpoint != nil:
+		return x.endpoint.pathTypo()
+	case x.field == attrTier:
+		return exactTypo("TIER", x.text)
+	case x.field == urlpath.HostAttr && x.form != rangeForm:
+		return cmp.Or(patternTypo(x.text), hostTypo(x.text))
+	case x.form == rangeForm, looksLikeRange(x.text):
+		return rangeTypo(x)
+	case x.field == attrClient:
+		return exactTypo("CLIENT", x.text)
+	}
+	return patternTypo(x.text)
+}
+
+const useList = "repeat the option (a list in a file), or set one policy for each value"
 
 func textTypo(value string) string {
 	if clean := strings.Trim(value, " \"'“”‘’"); clean != value {
@@ -81,14 +103,14 @@ func exactTypo(word, value string) string {
 		return "matches only this exact text; use ATTR for a pattern"
 	// A comma suggests a list of values, except in a certificate name such as CN=a,O=b.
 	case strings.Contains(value, ",") && !strings.Contains(value, "="):
-		return "matches only this exact text; set one policy for each value"
+		return "matches only this exact text; " + useList
 	}
 	return textTypo(value)
 }
 
 func patternTypo(pattern string) string {
 	if strings.HasPrefix(pattern, "^") || strings.HasSuffix(pattern, "$") || strings.Contains(pattern, "|") {
-		return "is not read as a regular expression; use * and ?, or one policy for each value"
+		return "is not read as a regular expression; use * and ?, " + useList
 	}
 	return textTypo(pattern)
 }
@@ -97,7 +119,7 @@ func hostTypo(pattern string) string {
 	const never = "never matches in forward-auth, "
 	switch {
 	case strings.ContainsAny(pattern, ", "):
-		return never + "which sees one host; set one policy for each value"
+		return never + "which sees one host; " + useList
 	case strings.ContainsFunc(pattern, func(c rune) bool { return c > unicode.MaxASCII }):
 		return never + "because browsers send such a name in its ASCII form, which begins with xn--"
 	}

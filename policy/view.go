@@ -18,15 +18,17 @@ import (
 type View struct {
 	copying sync.Mutex // copying a B-tree writes to a field of the original that only changes read
 
-	names    *btree.Map[string, *Rule]  // rules by name; nil in the zero View
-	index    *btree.Map[uint64, *group] // rules by the hash of the values that they match
-	shapes   []shapeCount               // combinations of indexed fields in use, sorted by scope
-	orders   orders                     // for finding conflicts, and the policies of a client
-	byExpiry *btree.BTreeG[*Rule]       // the temporary rules in the order of lessByExpiry
-	uses     usedFields
-	folded   int // number of rules that have folded patterns
-	seed     maphash.Seed
-	newest   uint64
+	names       *btree.Map[string, *Rule] // rules by name; nil in the zero View
+	limits      index                     // the limits and blocks, by the requests that they match
+	exemptions  index                     // likewise; those without a scope are under ""
+	orders      orders                    // for finding conflicts, and the policies of a client
+	byExpiry    *btree.BTreeG[*Rule]      // the temporary rules in the order of lessByExpiry
+	needAddress *btree.Map[string, *Rule] // by name; see NeedingAddress
+	uses        usedFields
+	folded      int // number of rules that have folded patterns
+	listed      int // sum of listedCombinations
+	seed        maphash.Seed
+	newest      uint64
 
 	lastReschedule uint64
 }
@@ -40,6 +42,10 @@ type Pick struct {
 	// Loose marks policies that win only loosely (Request.LoosePath), and apply beside those of the
 	// scope's other Pick. Their buckets need the endpoint from Rule.AppendLooseEndpoint.
 	Loose bool
+
+	// Exempt is an exemption that matches. In a result of Resolve it has a Pick of its own, whose Scope
+	// is empty if the exemption has none.
+	Exempt *Rule
 }
 
 // Len returns the number of policies.
@@ -66,13 +72,13 @@ func (v *View) Newest() uint64 { return v.newest }
 // Newer lets a bucket's owner apply a policy change that the forwarding node lacks. It returns the
 // policy of the bucket key if the policy changed after version known, the newest version on the
 // forwarding node. Otherwise it returns nil. It also returns nil if the policy's conditions changed,
-// because the policy may no longer match the forwarded request, and for a block, which has no spec.
+// because the policy may no longer match the forwarded request, and for a policy without a spec.
 func (v *View) Newer(bucket []byte, known uint64) *Rule {
 	if v.newest <= known {
 		return nil
 	}
 	r := v.Get(string(policyOf(bucket)))
-	if r == nil || r.Blocks() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
+	if r == nil || r.Blocks() || r.Exempt || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
 		return nil
 	}
 	return r
@@ -153,86 +159,70 @@ func (v *View) delete(name string) {
 func (v *View) copy() *View {
 	if v.names == nil {
 		return &View{
-			names: &btree.Map[string, *Rule]{}, index: &btree.Map[uint64, *group]{}, seed: maphash.MakeSeed(),
+			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
+			needAddress: &btree.Map[string, *Rule]{},
 		}
 	}
 	v.copying.Lock()
 	defer v.copying.Unlock()
 	return &View{
-		names: v.names.Copy(), index: v.index.Copy(), shapes: v.shapes, uses: v.uses, seed: v.seed, newest: v.newest,
-		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), folded: v.folded, lastReschedule: v.lastReschedule,
+		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
+		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
+		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
+}
+
+// indexOf returns the index to which r belongs.
+func (v *View) indexOf(r *Rule) *index {
+	if r.Exempt {
+		return &v.exemptions
+	}
+	return &v.limits
 }
 
 // add inserts r into all indexes except names.
 func (v *View) add(r *Rule) {
-	v.orders.add(r)
+	combinations := slices.Collect(r.combinations())
+	v.orders.add(combinations)
+	v.indexOf(r).update(v.seed, combinations, true)
 	if r.Temporary() {
 		v.byExpiry.Set(r)
 	}
-	if r.folded != nil {
-		v.folded++
+	if r.needsAddress() {
+		v.needAddress.Set(r.Name, r)
 	}
-	for _, endpoint := range r.indexedPatterns() {
-		v.addToIndex(r, endpoint)
-	}
-}
-
-func (v *View) addToIndex(r *Rule, endpoint *pattern) {
-	s := r.shape(endpoint)
-	i, found := v.findShape(&s)
-	v.shapes = slices.Clone(v.shapes)
-	if !found {
-		v.shapes = slices.Insert(v.shapes, i, shapeCount{shape: s, salt: s.hash(v.seed)})
-	}
-	v.shapes[i].policies++
-	key := v.shapes[i].indexKey(v.seed, r, endpoint)
-	g, _ := v.index.Get(key)
-	v.index.Set(key, g.with(r))
-	v.summarizeShapes()
+	v.summarize(r, 1)
 }
 
 // remove deletes r from all indexes except names.
 func (v *View) remove(r *Rule) {
-	v.orders.remove(r)
+	combinations := slices.Collect(r.combinations())
+	v.orders.remove(combinations)
+	v.indexOf(r).update(v.seed, combinations, false)
 	if r.Temporary() {
 		v.byExpiry.Delete(r)
 	}
-	if r.folded != nil {
-		v.folded--
-	}
-	for _, endpoint := range r.indexedPatterns() {
-		v.removeFromIndex(r, endpoint)
-	}
+	v.needAddress.Delete(r.Name)
+	v.summarize(r, -1)
 }
 
-func (v *View) removeFromIndex(r *Rule, endpoint *pattern) {
-	s := r.shape(endpoint)
-	i, _ := v.findShape(&s)
-	key := v.shapes[i].indexKey(v.seed, r, endpoint)
-	g, _ := v.index.Get(key)
-	if g = g.without(r.Name); g.empty() {
-		v.index.Delete(key)
-	} else {
-		v.index.Set(key, g)
+// summarize updates the view's counts after r was added (sign 1) or removed (sign -1).
+func (v *View) summarize(r *Rule, sign int) {
+	v.listed += sign * r.listedCombinations()
+	if r.hasFolded() {
+		v.folded += sign
 	}
-	v.shapes = slices.Clone(v.shapes)
-	if v.shapes[i].policies--; v.shapes[i].policies == 0 {
-		v.shapes = slices.Delete(v.shapes, i, i+1)
-	}
-	v.summarizeShapes()
+	v.uses = usedFields{}
+	v.uses.add(v.limits.shapes)
+	v.uses.add(v.exemptions.shapes)
 }
 
-func (v *View) findShape(s *shape) (int, bool) {
-	return slices.BinarySearchFunc(v.shapes, s, func(a shapeCount, b *shape) int { return a.compare(b) })
-}
-
-// scopes returns the sorted scopes in use, with "" for the default scope.
+// scopes returns the sorted scopes of the limits and blocks, with "" for the default scope.
 func (v *View) scopes() []string {
 	var all []string
-	for i := range v.shapes {
-		if scope := v.shapes[i].scope; len(all) == 0 || all[len(all)-1] != scope {
+	for i := range v.limits.shapes {
+		if scope := v.limits.shapes[i].scope; len(all) == 0 || all[len(all)-1] != scope {
 			all = append(all, scope)
 		}
 	}
@@ -241,45 +231,18 @@ func (v *View) scopes() []string {
 
 // Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
 // with a match, at most MaxScopes: the default scope first, then the others by name. With
-// req.LoosePath, at most one Loose pick for each scope follows. Resolve does not allocate if picks
-// has enough capacity.
+// req.LoosePath, at most one Loose pick for each scope follows. The picks of matching exemptions come
+// last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {
-	if len(v.shapes) == 0 {
-		return picks
-	}
 	var p lookup
 	p.init(v, req)
+	first := len(picks)
+	picks = v.limits.resolve(&p, picks)
 	if req.LoosePath {
-		return v.resolveLoosely(p, v.resolve(&p, picks), len(picks))
+		picks = v.resolveLoosely(p, picks, first)
 	}
-	return v.resolve(&p, picks)
-}
-
-// resolve appends the winners of each scope for the path of p.
-func (v *View) resolve(p *lookup, picks []Pick) []Pick {
-	var pick Pick
-	for i := range v.shapes {
-		s := &v.shapes[i]
-		g := s.only
-		if g == nil {
-			if key, ok := p.indexKey(s); ok {
-				g, _ = v.index.Get(key)
-			}
-		}
-		if g != nil {
-			pick.Rule = p.best(pick.Rule, g.rules[Enforce], s.scope)
-			if shadows := g.rules[Shadow]; len(shadows) > 0 {
-				pick.Shadow = p.best(pick.Shadow, shadows, s.scope)
-			}
-		}
-		if i+1 < len(v.shapes) && v.shapes[i+1].scope == s.scope {
-			continue
-		}
-		if pick.Rule != nil || pick.Shadow != nil {
-			pick.Scope = scopeName(s.scope)
-			picks = append(picks, pick)
-			pick = Pick{}
-		}
+	if len(v.exemptions.shapes) > 0 {
+		picks = v.exempt(&p, picks, first)
 	}
 	return picks
 }

@@ -256,12 +256,12 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 		}
 	}
 	var names []string
-	method, path := splitEndpoint(req.Endpoint)
+	p := v.lookup(req)
 	for r := range v.From("") {
 		if all[r.Name] != r || v.Get(r.Name) != r {
 			t.Fatalf("%s differs from the stored rule", r.Name)
 		}
-		if attr, n := r.misses(req, method, path); (n == 0) != r.matches(req, method, path) {
+		if attr, n := r.misses(p); (n == 0) != naiveMatches(r, req) {
 			t.Fatalf("%+v misses %+v for %d attributes, %s", req, r.Policy, n, attr)
 		}
 		names = append(names, r.Name)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -14,7 +15,7 @@ const maxConflicts = 3
 const maxWarnings = 1000
 
 // Many changed policies may each have to be compared with many that they do not overlap. That search
-// ends after baseCompared comparisons plus comparedPerChange for each change.
+// ends after baseCompared comparisons plus comparedPerChange for each changed combination.
 const (
 	baseCompared      = 10_000_000
 	comparedPerChange = 100
@@ -31,7 +32,8 @@ type Warning struct {
 	Line   int    // the field's line; 0 if it is unknown
 	Text   string
 
-	word string // the option that the warning is about, such as ALGO; empty for the whole policy
+	word  string // the option that the warning is about, such as ALGO; empty for the whole policy
+	value string // the item that it is about, if the option may be a list
 }
 
 // String returns the warning with its policy and line.
@@ -48,7 +50,7 @@ func (r *Rule) warning(word, text string) Warning {
 
 // Warnings returns the warnings that do not depend on other policies.
 func (r *Rule) Warnings() []Warning {
-	all := slices.Concat(r.typos(), r.calendarWarnings(), r.blockWarnings())
+	all := slices.Concat(r.typos, r.calendarWarnings(), r.blockWarnings(), r.exemptionWarnings())
 	if r.OnLoss == OnLossEmpty && r.OnError != OnErrorClosed {
 		all = append(all, r.warning("ONLOSS", "ONLOSS empty without ONERROR closed: requests that cannot be counted may pass, so it may still admit more than its limit"))
 	}
@@ -61,11 +63,24 @@ func (r *Rule) Warnings() []Warning {
 }
 
 // Warnings returns the warnings about adding r to v: those of Rule.Warnings, conflicts in which
-// one policy hides another, and other scopes that limit r's client.
+// one policy hides another, other scopes that limit r's client, and too many patterns that are not indexed.
 func (v *View) Warnings(r *Rule) []string {
 	var all []string
-	s := newSearch(v.orders)
-	for _, w := range slices.Concat(r.Warnings(), s.blockConflicts(r), s.overrides(r), s.twinWarnings(r), v.otherScopeWarnings(r)) {
+	var combinations []*combination
+	for c := range r.combinations() {
+		if len(combinations) > maxUnindexed && v.Get(r.Name) == r {
+			break // all were examined when r was stored, and RL.EXPLAIN must not take as long
+		}
+		combinations = append(combinations, c)
+	}
+	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
+	crowds := newCrowds(v, func(name string) bool { return name == r.Name })
+	otherScopes := func(c *combination) []Warning { return s.otherScopeWarnings(c, scopes) }
+	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r))
+	for _, find := range []func(*combination) []Warning{s.blockConflicts, s.overrides, s.twinWarnings, otherScopes, crowds.add} {
+		found = append(found, firstFound(combinations, find)...)
+	}
+	for _, w := range found {
 		all = append(all, w.Text)
 	}
 	if old := v.Get(r.Name); old != nil && r.Temporary() && !old.Temporary() {
@@ -75,6 +90,16 @@ func (v *View) Warnings(r *Rule) []string {
 		all = append(all, "MODE off: it applies to no request")
 	}
 	return all
+}
+
+// firstFound returns the warnings about the first combination that has any.
+func firstFound(combinations []*combination, find func(*combination) []Warning) []Warning {
+	for _, c := range combinations {
+		if found := find(c); found != nil {
+			return found
+		}
+	}
+	return nil
 }
 
 // Conflicts returns the result of View.Conflicts for a set that is added to an empty view.
@@ -89,77 +114,96 @@ func Conflicts(set []*Rule) []Warning {
 // Conflicts returns warnings about the policies that changes add or modify, if they hide another policy
 // or are hidden by it. A policy hides another if it wins for requests that the other is meant to limit.
 // Up to 1,000 warnings about policies that never apply come first, and then as many about overrides and
-// blocks. A changed policy gets at most one of each sort.
+// blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
+// scopes, and about too many patterns that are not indexed.
 func (v *View) Conflicts(changes []Change) []Warning {
-	return v.conflicts(changes, baseCompared+comparedPerChange*len(changes))
+	maxCompared := baseCompared
+	for _, change := range changes {
+		if change.New != nil {
+			maxCompared += comparedPerChange * change.New.countCombinations()
+		}
+	}
+	return v.conflicts(changes, maxCompared)
 }
 
 func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
-	s := newSearch(v.copy().orders)
+	s, replaced := newSearch(v.copy().orders, maxCompared), map[string]bool{}
 	for _, change := range changes {
 		if change.Old != nil {
-			s.remove(change.Old)
+			s.remove(slices.Collect(change.Old.combinations()))
+			replaced[change.Name] = true
 		}
 	}
-	var twins, overlaps []Warning
+	crowds := newCrowds(v, func(name string) bool { return replaced[name] })
+	var twins, overlaps, others []Warning
 	gaveUp := false
 	for _, change := range changes {
 		r := change.New
 		if r == nil {
 			continue
 		}
+		combinations := slices.Collect(r.combinations())
 		if len(twins) < maxWarnings {
-			twins = appendFirst(twins, s.twinWarnings(r))
+			twins = appendFirst(twins, firstFound(combinations, s.twinWarnings))
 		}
-		switch {
-		case gaveUp || len(overlaps) == maxWarnings:
-		case s.compared > maxCompared:
-			gaveUp = true
-			overlaps = append(overlaps, r.warning("",
-				"it and the policies after it were not checked for overrides and overridden blocks, because that needs too many comparisons"))
-		default:
-			overlaps = appendFirst(overlaps, append(s.blockConflicts(r), s.overrides(r)...))
+		if !gaveUp && len(overlaps) < maxWarnings {
+			overlaps = appendFirst(overlaps, append(firstFound(combinations, s.blockConflicts), firstFound(combinations, s.overrides)...))
+			if gaveUp = s.compared > maxCompared; gaveUp {
+				overlaps = append(overlaps, r.warning("",
+					"it and the policies after it were not checked for overrides and overridden blocks, because that needs too many comparisons"))
+			}
 		}
-		s.add(r)
+		others = append(others, firstFound(combinations, crowds.add)...)
+		s.add(combinations)
 	}
-	return append(twins, overlaps...)
+	for _, change := range changes {
+		if change.New != nil {
+			others = append(others, s.unusedScopeWarnings(change.New)...)
+		}
+	}
+	return slices.Concat(twins, overlaps, others[:min(len(others), maxWarnings)])
 }
 
 func appendFirst(all, found []Warning) []Warning { return append(all, found[:min(len(found), 1)]...) }
 
-// overrides warns if r is a client's policy that exempts the client from an endpoint's policy, or the
+// overrides warns if c is a client's policy that frees the client from an endpoint's policy, or the
 // reverse.
-func (s *search) overrides(r *Rule) (all []Warning) {
-	var others []*Rule
-	switch r.kind {
+func (s *search) overrides(c *combination) (all []Warning) {
+	r := c.rule
+	var others []*combination
+	switch c.kind {
 	case kindClientWide:
-		others = s.overlapping(r, r.Scope, r.below(), kindEndpoint)
+		others = s.overlapping(c, r.Scope, c.below(), kindEndpoint)
 	case kindEndpoint:
-		others = s.overlapping(r, r.Scope, r.above(), kindClientWide)
+		others = s.overlapping(c, r.Scope, c.above(), kindClientWide)
 	default:
 	}
 	for _, other := range others[:min(len(others), maxConflicts)] {
-		first, second := byPrecedence(r, other)
+		first, second := byPrecedence(c, other)
 		all = append(all, r.warning("", fmt.Sprintf(
-			"in scope %s policy %s overrides %s, so the limit on ENDPOINT %s does not apply to client %s: give %s its own SCOPE if it must always apply",
-			r.ScopeName(), first.Name, second.Name, second.Endpoint, quote(first.Client), second.Name)))
+			"in scope %s policy %s overrides %s, so the limit on %s does not apply to client %s: give %s its own SCOPE if it must always apply",
+			r.ScopeName(), first.rule.Name, second.rule.Name, second.on(attrEndpoint), quote(first.client().text), second.rule.Name)))
 	}
 	return all
 }
 
-// twinWarnings warns if r and another policy match the same requests, so that only one of them applies.
-func (s *search) twinWarnings(r *Rule) (all []Warning) {
-	if r.Mode == Off {
+// twinWarnings warns if c and another policy match the same requests, so that only one of them applies.
+func (s *search) twinWarnings(c *combination) (all []Warning) {
+	if c.kind == kindOff || c.kind == kindExempt {
 		return nil
 	}
-	others := s.twins(r)
+	r, others := c.rule, s.twins(c)
 	for _, other := range others[:min(len(others), maxConflicts)] {
 		result := "no longer applies, because this policy takes precedence"
-		if other.sortKey < r.sortKey {
+		if other.precedes(c) {
 			result = "takes precedence, so this policy never applies"
 		}
-		all = append(all, r.warning("", fmt.Sprintf("policy %s matches the same requests in scope %s and %s%s",
-			other.Name, r.ScopeName(), result, r.scopeAdvice(other))))
+		text := fmt.Sprintf("policy %s matches the same requests in scope %s and %s%s",
+			other.rule.Name, r.ScopeName(), result, r.scopeAdvice(other.rule))
+		if r.countCombinations()+other.rule.countCombinations() > 2 {
+			text = fmt.Sprintf("for %s, %s", cmp.Or(c.chosen(), other.chosen()), text)
+		}
+		all = append(all, r.warning("", text))
 	}
 	return all
 }
@@ -176,21 +220,17 @@ func (r *Rule) scopeAdvice(other *Rule) string {
 	return "; give each its own SCOPE to apply both"
 }
 
-func byPrecedence(a, b *Rule) (first, second *Rule) {
-	if a.sortKey < b.sortKey {
+func byPrecedence(a, b *combination) (first, second *combination) {
+	if a.precedes(b) {
 		return a, b
 	}
 	return b, a
 }
 
-// needsNoMoreThan reports whether every request that matches other has the attributes in r's PER.
-func (r *Rule) needsNoMoreThan(other *Rule) bool {
-	least := Request{Tier: []byte(other.Tier), Endpoint: []byte(other.Endpoint)}
-	for _, attr := range other.Attrs {
-		least.Attrs = append(least.Attrs, RequestAttr{Name: []byte(attr.Name)})
-	}
-	return !slices.ContainsFunc(r.Per, func(name string) bool {
-		_, has := least.attr(name)
-		return !has && !slices.Contains(other.Per, name)
+// needsNoMoreThan reports whether every request that matches other has the attributes in the PER of c.
+func (c *combination) needsNoMoreThan(other *combination) bool {
+	return !slices.ContainsFunc(c.rule.Per, func(name string) bool {
+		builtin := builtinName(name)
+		return builtin != attrClient && other.on(name) == nil && other.on(builtin) == nil && !slices.Contains(other.rule.Per, name)
 	})
 }

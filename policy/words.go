@@ -33,22 +33,27 @@ func Words() []Word {
 		windowWord(),
 		numberWord("BURST", "units that can be used at once, 1 to 1000000000000; 0, the default, is LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
 		choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm }),
-		textWord("CLIENT", "applies only to this client", func(p *Policy) *string { return &p.Client }),
-		textWord("TIER", "applies only to requests of this tier", func(p *Policy) *string { return &p.Tier }),
-		textWord("ENDPOINT", "applies only to requests that match `[METHOD ]/path`; * matches one path segment, and a final ** matches any number of segments", func(p *Policy) *string { return &p.Endpoint }),
+		listWord("CLIENT", "applies only to this client, IP address or CIDR range", clientFields),
+		listWord("TIER", "applies only to requests of this tier", tierFields),
+		listWord("ENDPOINT", "applies only to requests that match `[METHOD ]/path`; * matches one path segment or the rest of one, "+
+			"and a final ** matches any number of segments", endpointFields),
 		attrWord(),
 		perWord(),
 		textWord("SCOPE", "one policy applies in each scope, and all scopes must allow a request; the default is "+DefaultScope, func(p *Policy) *string { return &p.Scope }),
 		numberWord("PRIORITY", "the highest priority wins within a scope, -1000000000 to 1000000000; the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
 		choiceWord("ONERROR", "on_error", "the fallback when the bucket's owner does not answer", onErrors(), func(p *Policy) *OnError { return &p.OnError }),
 		choiceWord("ONLOSS", "on_loss", "how a bucket starts after a possible data loss", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		forceWord(),
+		flagWord("FORCE", "allows ONLOSS empty even if a refill takes more than an hour", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "whether the policy decides, only counts, or is ignored", modes(), func(p *Policy) *Mode { return &p.Mode }),
 		textWord("COST", "the request attribute that holds the cost for this policy; without the attribute, the request's COST counts", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "for fixed-window: a local time at which a window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "for fixed-window: the IANA time zone that the windows follow, such as Europe/Berlin; the default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
+		flagWord("EXEMPT", "makes the policy an exemption, without LIMIT and WINDOW: it lifts every limit but no block, "+
+			"or with SCOPE everything in that scope", func(p *Policy) *bool { return &p.Exempt }),
+		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
+		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
 	}
 }
 
@@ -111,7 +116,9 @@ func windowWord() Word {
 			p.Window, p.Months = period.Length, period.Months
 			return nil
 		},
-		Get: func(p *Policy) [][]string { return valueIf(!p.Block || p.Window != 0 || p.Months != 0, p.WindowText()) },
+		Get: func(p *Policy) [][]string {
+			return valueIf(!p.Block && !p.Exempt || p.Window != 0 || p.Months != 0, p.WindowText())
+		},
 	}
 }
 
@@ -149,16 +156,9 @@ func choiceWord[T ~uint8](name, field, help string, choices []string, target fun
 func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
-		Help: fmt.Sprintf("name and pattern: applies only if the attribute's value matches; * matches any bytes and ? one byte; at most %d", MaxAttrs),
+		Help: fmt.Sprintf("name and pattern: applies only if the attribute's value matches; * matches any bytes and ? one byte, "+
+			"and an IP address or CIDR range matches by bits; at most %d names, each of which may be repeated", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
-			if len(p.Attrs) == MaxAttrs {
-				return invalidf("ATTR", "may be given at most %d times", MaxAttrs)
-			}
-			for _, attr := range p.Attrs {
-				if attr.Name == string(values[0]) {
-					return invalidf("ATTR", "%s is given twice", quote(values[0]))
-				}
-			}
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
 		},
@@ -199,15 +199,15 @@ func perWord() Word {
 	}
 }
 
-func forceWord() Word {
+func flagWord(name, help string, field func(*Policy) *bool) Word {
 	return Word{
-		Name: "FORCE", Field: "force", Help: "allows ONLOSS empty even if a refill takes more than an hour",
+		Name: name, Field: strings.ToLower(name), Help: help,
 		Set: func(p *Policy, _ [][]byte) error {
-			p.Force = true
+			*field(p) = true
 			return nil
 		},
 		Get: func(p *Policy) [][]string {
-			if p.Force {
+			if *field(p) {
 				return [][]string{{}}
 			}
 			return nil

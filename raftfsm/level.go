@@ -23,8 +23,11 @@ const (
 	// DomainLevel is the first feature level that supports Envoy domains, NodeExpire, and policies
 	// with LIMIT 0, EXPIRES or PENALTY.
 	DomainLevel = 5
+	// CallerLevel is the first feature level that supports policies with lists, EXEMPT, PREFIX4, PREFIX6
+	// or a path segment such as login*.
+	CallerLevel = 6
 	// MaxLevel is the feature level of this build.
-	MaxLevel = DomainLevel
+	MaxLevel = CallerLevel
 )
 
 // UseLevel is the Raft log command that records the first use of a feature level above Level. From
@@ -89,6 +92,9 @@ func Requires(c Command) (level uint64, feature string) {
 // that needs it. It returns 0 if every release can read r. To give a new option a level, add a case
 // here; higher levels come first.
 func policyRequires(r *policy.Rule) (level uint64, word string) {
+	if word := r.CallerWord(); word != "" {
+		return CallerLevel, word
+	}
 	switch word := r.NewWord(); {
 	case r.Blocks():
 		return DomainLevel, "LIMIT 0"

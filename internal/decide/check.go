@@ -21,6 +21,8 @@ type check struct {
 	shadowRules   []*policy.Rule
 	shadowBuckets []policy.Ask
 
+	exemptions []*policy.Rule // those that match; the reply names the first if no policy applies
+
 	keys []byte // backing array of those bucket keys that the check owns
 }
 
@@ -44,7 +46,7 @@ type matcher struct {
 
 	prefetched prefetched
 	picks      []policy.Pick
-	endpoint   []byte // of the latest result of requestFor
+	loose      looseRequest
 	answers    []policy.Answer
 	one        [1]limit.Decision
 }
@@ -94,39 +96,58 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	about.IgnoreBlocks = req.End
 	k.picks = view.Resolve(about, k.picks[:0])
 	blocked := k.matchBlocks(p.e, about)
-	var spare policy.Request
 	for i := range k.picks {
 		pick := &k.picks[i]
+		if pick.Exempt != nil {
+			k.exemptions = append(k.exemptions, pick.Exempt)
+		}
 		if pick.Rule != nil && !blocked {
 			if req.AtMost && len(k.rules) > 0 {
-				return nil, errorf(ErrInvalid, "ATMOST needs a single scope, but both %s and %s apply", Quote([]byte(k.rules[0].ScopeName())), Quote([]byte(pick.Scope)))
+				return nil, atMostError(k.rules[0], pick.Rule)
 			}
-			if err := k.addBucket(p.e, pick.Rule, k.requestFor(pick, pick.Rule, about, &spare)); err != nil {
+			if err := k.addBucket(p.e, pick.Rule, k.loose.of(pick, pick.Rule, about)); err != nil {
 				return nil, err
 			}
 		}
 		if pick.Shadow != nil {
-			about := k.requestFor(pick, pick.Shadow, about, &spare)
+			about := k.loose.of(pick, pick.Shadow, about)
 			bucket := policy.Ask{Trial: !req.Peek}
 			if p.e.setBucket(&bucket, &k.keys, pick.Shadow, about) == nil && ApplyRule(&bucket, pick.Shadow, about, req) == nil {
 				k.shadowRules, k.shadowBuckets = append(k.shadowRules, pick.Shadow), append(k.shadowBuckets, bucket)
 			}
 		}
 	}
+	if about.LoosePath {
+		k.loose.about = policy.Request{} // must not keep a client's input alive
+	}
 	k.decisions = resize(k.decisions, len(k.buckets))
 	return &k.check, nil
 }
 
-// requestFor returns the request that selects the bucket of rule, one of pick's policies: about, or
-// spare with another spelling of the endpoint. The result is valid until the next call.
-func (k *matcher) requestFor(pick *policy.Pick, rule *policy.Rule, about, spare *policy.Request) *policy.Request {
+// atMostError returns the error for ATMOST in a request to which two policies apply.
+func atMostError(a, b *policy.Rule) error {
+	if a.Scope == b.Scope {
+		return errorf(ErrInvalid, "ATMOST needs a single policy, but %s applies to this URI loosely, beside %s", Quote([]byte(b.Name)), Quote([]byte(a.Name)))
+	}
+	return errorf(ErrInvalid, "ATMOST needs a single scope, but both %s and %s apply", Quote([]byte(a.ScopeName())), Quote([]byte(b.ScopeName())))
+}
+
+// looseRequest is memory for the request of a policy that matches loosely.
+type looseRequest struct {
+	about    policy.Request
+	endpoint []byte
+}
+
+// of returns the request that selects the bucket of rule, one of pick's policies: about, or a copy with
+// another spelling of the endpoint. The result is valid until the next call.
+func (l *looseRequest) of(pick *policy.Pick, rule *policy.Rule, about *policy.Request) *policy.Request {
 	if !pick.Loose {
 		return about
 	}
-	k.endpoint = rule.AppendLooseEndpoint(k.endpoint[:0], about)
-	*spare = *about
-	spare.Endpoint = k.endpoint
-	return spare
+	l.endpoint = rule.AppendLooseEndpoint(l.endpoint[:0], about)
+	l.about = *about
+	l.about.Endpoint = l.endpoint
+	return &l.about
 }
 
 // beginCheck returns the pipeline's check, without any buckets.
@@ -143,6 +164,7 @@ func (k *check) reset(options checkOptions) {
 	k.rules, k.buckets = k.rules[:0], k.buckets[:0]
 	k.decisions, k.remoteVersions = k.decisions[:0], k.remoteVersions[:0]
 	k.shadowRules, k.shadowBuckets = k.shadowRules[:0], k.shadowBuckets[:0]
+	k.exemptions = k.exemptions[:0]
 }
 
 // add adds a bucket, without copying its key.
@@ -252,7 +274,10 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		}
 		p.e.countPolicy(p.lastCounters[i].get(rule, counts), rule, k.buckets[i].Key, k.decisions[i].Allowed == 0, now)
 	}
-	if result.Rule != nil {
+	for _, rule := range k.exemptions {
+		counts.countExempted(rule.Name)
+	}
+	if len(k.rules) > 0 {
 		p.e.counters.countDecision(p.lane, result.Rule.Spec.Algorithm, result.Allowed > 0)
 	}
 	return result
@@ -266,6 +291,9 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 	switch len(k.rules) {
 	case 0:
 		*r = Result{Decision: limit.Decision{Allowed: unlimited(k.req)}}
+		if len(k.exemptions) > 0 {
+			r.Rule = k.exemptions[0]
+		}
 	case 1:
 		r.Decision, r.Rule, r.Source = k.decisions[0], k.rules[0], source
 	default:
@@ -296,6 +324,7 @@ func (k *check) copyFrom(src *check) {
 		k.shadowRules, k.shadowBuckets = append(k.shadowRules, rule), append(k.shadowBuckets, src.shadowBuckets[i])
 		k.ownKey(&k.shadowBuckets[i])
 	}
+	k.exemptions = append(k.exemptions, src.exemptions...)
 }
 
 // ownKey replaces the key of bucket with a copy in k.keys.

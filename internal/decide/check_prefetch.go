@@ -26,7 +26,7 @@ func (p *Pipeline) PrefetchClients(clients [][]byte) {
 	f := &p.check.prefetched
 	var about policy.Request
 	for _, rule := range p.check.rules {
-		if rule.Per != nil {
+		if rule.Per != nil || rule.Groups() {
 			continue
 		}
 		f.rule, f.next, f.buckets, f.fixed, f.keys = rule, 0, resize(f.buckets, len(clients)), f.fixed[:0], f.keys[:0]

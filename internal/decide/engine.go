@@ -20,7 +20,7 @@ const (
 type Result struct {
 	limit.Decision
 
-	Rule   *policy.Rule // the most restrictive policy; nil for Allow, or if none matched
+	Rule   *policy.Rule // the most restrictive policy, or else an exemption; nil for Allow, or if none matched
 	Source Source
 }
 

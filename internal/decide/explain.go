@@ -27,8 +27,8 @@ type Explained struct {
 }
 
 // Explain returns what the policies that apply to about would do with a request of one unit, for
-// each scope the deciding policy and then the shadow policy. It charges nothing, and the Remaining
-// and ResetMS of each decision describe the bucket as it is.
+// each scope the deciding policy and then the shadow policy, and last the exemptions. It charges
+// nothing, and the Remaining and ResetMS of each decision describe the bucket as it is.
 //
 // At most 100 Unmatched policies follow: the client's other blocks, and the other policies in which
 // it has used units or a penalty.
@@ -42,11 +42,11 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 	x := c.p.NewExplanation(limit.Request{Cost: 1})
 	x.readState = true
 	for _, pick := range view.Resolve(&c.about, nil) {
-		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
+		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow, pick.Exempt} {
 			if rule == nil {
 				continue
 			}
-			if err := x.Add(rule, &c.about); err != nil {
+			if err := x.AddPick(&pick, rule, &c.about); err != nil {
 				return nil, err
 			}
 		}
@@ -96,10 +96,15 @@ func (p *Pipeline) NewExplanation(req limit.Request) *Explanation {
 	return &Explanation{p: p, req: req}
 }
 
+// AddPick is like Add for one of the policies of pick, which may match loosely.
+func (x *Explanation) AddPick(pick *policy.Pick, rule *policy.Rule, about *policy.Request) error {
+	return x.Add(rule, new(looseRequest).of(pick, rule, about))
+}
+
 // Add adds a policy. It returns ErrInvalid if the policy cannot decide the request about.
 func (x *Explanation) Add(rule *policy.Rule, about *policy.Request) (err error) {
 	peek := policyPeek{rule: rule}
-	if !rule.Blocks() {
+	if !rule.Blocks() && !rule.Exempt {
 		if peek.bucket, err = x.p.e.Bucket(rule, about); err != nil {
 			return err
 		}
@@ -161,8 +166,11 @@ func lossProbe(bucket *policy.Ask) policy.Ask {
 
 // peekLocally sets peek.decisions, unless another node owns the bucket.
 func (x *Explanation) peekLocally(peek *policyPeek, now int64) (err error) {
-	if peek.rule.Blocks() {
-		d := peek.rule.BlockDecision(now)
+	if peek.rule.Blocks() || peek.rule.Exempt {
+		d := limit.Decision{Allowed: unlimited(x.req)}
+		if peek.rule.Blocks() {
+			d = peek.rule.BlockDecision(now)
+		}
 		peek.local, peek.decisions = true, [3]limit.Decision{d, d}
 		return nil
 	}

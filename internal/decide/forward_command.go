@@ -20,7 +20,7 @@ func (e *Engine) KeyBucket(key []byte) NamedBucket {
 }
 
 // PolicyBucket returns the bucket that the policy with the given name charges for a request. It fails
-// with ErrInvalid if there is no such policy, if it is a block, or if about lacks one of its PER attributes.
+// with ErrInvalid if there is no such policy, if it has no buckets, or if about lacks one of its PER attributes.
 func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, error) {
 	view, err := e.Policies()
 	if err != nil {
@@ -33,8 +33,18 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, 
 	if rule.Blocks() {
 		return NamedBucket{}, errorf(ErrInvalid, "policy %s has LIMIT 0 and therefore no buckets; RL.POLICY.DEL lifts the block", Quote(name))
 	}
+	if rule.Exempt {
+		return NamedBucket{}, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
+	}
 	if attr := rule.Lacks(about); attr != "" {
 		return NamedBucket{}, errorf(ErrInvalid, "policy %s counts by %s, which is not given", Quote(name), attr)
+	}
+	if about.LoosePath {
+		for _, pick := range view.Resolve(about, nil) {
+			if pick.Rule == rule || pick.Shadow == rule {
+				about = new(looseRequest).of(&pick, rule, about)
+			}
+		}
 	}
 	bucket, err := e.Bucket(rule, about)
 	return NamedBucket{Name: about.Client, Rule: rule, Ref: bucket}, err

@@ -14,7 +14,7 @@ import (
 type PolicyCount struct {
 	Name string
 
-	Decisions, Denied, Shadowed, ShadowDenied, Fallbacks uint64
+	Decisions, Denied, Shadowed, ShadowDenied, Fallbacks, Exempted uint64
 }
 
 // maxCounted bounds the policies that have their own counters, because there can be a
@@ -36,8 +36,8 @@ type countShard struct {
 }
 
 type policyCounter struct {
-	decisions, denied, shadowed, shadowDenied, fallbacks atomic.Uint64
-	deleted                                              atomic.Bool // the counter was removed from its shard
+	decisions, denied, shadowed, shadowDenied, fallbacks, exempted atomic.Uint64
+	deleted                                                        atomic.Bool // the counter was removed from its shard
 
 	top atomic.Pointer[topTable] // nil if the policy uses the shared table
 }
@@ -86,6 +86,14 @@ func (p *policyCounts) countFallback(name string) {
 	}
 }
 
+// countExempted counts a request that the named exemption has matched.
+func (p *policyCounts) countExempted(name string) {
+	p.sum.exempted.Add(1)
+	if counter := p.counter(name); counter != nil {
+		counter.exempted.Add(1)
+	}
+}
+
 // countDecision counts a decision, and returns its serial number.
 func (p *policyCounter) countDecision(denied bool) uint64 {
 	n := p.decisions.Add(1)
@@ -105,7 +113,10 @@ func (p *policyCounter) countShadow(denied bool) uint64 {
 }
 
 func (p *policyCounter) load(name string) PolicyCount {
-	return PolicyCount{name, p.decisions.Load(), p.denied.Load(), p.shadowed.Load(), p.shadowDenied.Load(), p.fallbacks.Load()}
+	return PolicyCount{
+		Name: name, Decisions: p.decisions.Load(), Denied: p.denied.Load(), Shadowed: p.shadowed.Load(),
+		ShadowDenied: p.shadowDenied.Load(), Fallbacks: p.fallbacks.Load(), Exempted: p.exempted.Load(),
+	}
 }
 
 func (p *policyCounts) shard(name string) *countShard {

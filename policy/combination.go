@@ -1,0 +1,79 @@
+package policy
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// combination is a rule with one condition chosen from each of its lists. Matching, precedence and
+// conflicts work on combinations; buckets belong to the rule. A rule without lists has one.
+type combination struct {
+	rule       *Rule
+	conditions []*condition // in the order of rule.lists
+	endpoint   *pattern     // of the condition on the endpoint; nil matches any endpoint
+	sortKey    string       // see specificity
+	rankLen    uint16       // the length of sortKey without the rule's name
+	ranged     bool         // whether a condition has rangeForm
+	kind       kind
+	number     int32 // position among the rule's combinations
+}
+
+// combinations yields all combinations of the rule.
+func (r *Rule) combinations() iter.Seq[*combination] {
+	return func(yield func(*combination) bool) {
+		var key []byte
+		var lastKey string // long lists mostly have one key, which they then share
+		for number := range r.countCombinations() {
+			c := &combination{rule: r, conditions: make([]*condition, len(r.lists)), number: int32(number)}
+			for i, list := range r.lists {
+				x := &list[number%len(list)]
+				number /= len(list)
+				c.conditions[i] = x
+				c.ranged = c.ranged || x.form == rangeForm
+				if x.endpoint != nil {
+					c.endpoint = x.endpoint
+				}
+			}
+			if key = c.specificity(key[:0]); string(key) != lastKey {
+				lastKey = string(key)
+			}
+			c.sortKey, c.rankLen = lastKey, uint16(len(lastKey)-len(r.Name))
+			c.kind = c.classify()
+			if !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// on returns the condition on field, or nil.
+func (c *combination) on(field string) *condition {
+	if i := slices.IndexFunc(c.conditions, func(x *condition) bool { return x.field == field }); i >= 0 {
+		return c.conditions[i]
+	}
+	return nil
+}
+
+// matches reports whether the request of p meets all conditions, and the rule applies to it.
+func (c *combination) matches(p *lookup) bool {
+	for _, x := range c.conditions {
+		if !x.matches(p) {
+			return false
+		}
+	}
+	r := c.rule
+	return !r.Expired(p.Now) && (!r.Block || !p.IgnoreBlocks) && r.Lacks(p.Request) == ""
+}
+
+// chosen names those conditions that come from a list or are a wide range, such as "TIER pro". The
+// others are evident from the policy.
+func (c *combination) chosen() string {
+	var all []string
+	for i, x := range c.conditions {
+		if len(c.rule.lists[i]) > 1 || x.isWide() {
+			all = append(all, x.String())
+		}
+	}
+	return strings.Join(all, ", ")
+}

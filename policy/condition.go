@@ -1,0 +1,139 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/urlpath"
+)
+
+// form says how a condition is compared with a request.
+type form uint8
+
+const (
+	textForm      form = iota // byte by byte
+	rangeForm                 // by bits; an IP address is the range of only itself
+	globForm                  // with * and ?
+	endpointForm              // by method and path segments
+	cleanPathForm             // like endpointForm, for an exemption: an unclean path does not match
+)
+
+// condition is one value of a policy's CLIENT, TIER or ENDPOINT, or of one of its ATTR names.
+type condition struct {
+	field    string // attrClient, attrTier, attrEndpoint, or the name of the ATTR
+	text     string // as the policy has it
+	form     form
+	network  netip.Prefix // valid for rangeForm
+	endpoint *pattern     // set for ENDPOINT
+}
+
+// conditionList holds the conditions of a policy on one field. A request must meet one of them.
+type conditionList []condition
+
+// newCondition validates and parses the value text of field. Errors have type *Error.
+func newCondition(field, text string) (x condition, err error) {
+	x = condition{field: field, text: text}
+	if field == attrEndpoint {
+		x.form = endpointForm
+		x.endpoint, err = parsePattern(text)
+		return x, err
+	}
+	if network, ok := address.ParseRange(text); ok && field != attrTier {
+		x.form, x.network = rangeForm, network
+	} else if x.isAttr() && isGlob(text) {
+		x.form = globForm
+	}
+	if x.isAttr() || text == "" {
+		return x, checkText(x.word(), text, 1, MaxValue)
+	}
+	return x, checkText(x.word(), text, 0, MaxValue)
+}
+
+func (x *condition) isAttr() bool {
+	return x.field != attrClient && x.field != attrTier && x.field != attrEndpoint
+}
+
+// word returns the option that sets the condition, such as "TIER" or "ATTR country".
+func (x *condition) word() string {
+	if x.isAttr() {
+		return "ATTR " + x.field
+	}
+	return strings.ToUpper(x.field)
+}
+
+func (x *condition) String() string { return x.word() + " " + x.text }
+
+// isWide reports whether the condition is a range of more than one address.
+func (x *condition) isWide() bool { return x.form == rangeForm && !x.network.IsSingleIP() }
+
+// compare orders conditions by field and value. Spellings of the same range are equal.
+func (x *condition) compare(y *condition) int {
+	if order := cmp.Or(strings.Compare(x.field, y.field), cmp.Compare(x.form, y.form)); order != 0 {
+		return order
+	}
+	if x.form == rangeForm {
+		return x.network.Compare(y.network)
+	}
+	return strings.Compare(x.text, y.text)
+}
+
+// matches reports whether the request of p meets the condition.
+func (x *condition) matches(p *lookup) bool {
+	switch x.form {
+	case rangeForm:
+		network := p.network(x.field)
+		return network.Bits() >= x.network.Bits() && x.network.Contains(network.Addr())
+	case endpointForm:
+		return p.matchesEndpoint(x.endpoint)
+	case cleanPathForm:
+		return p.matchesEndpoint(x.endpoint) && !p.UncleanPath && !urlpath.Unclean(string(p.path))
+	case globForm:
+		value, has := p.attr(x.field)
+		return has && globMatches(x.text, value)
+	default:
+		value, _ := p.attr(x.field)
+		return string(value) == x.text
+	}
+}
+
+func (l conditionList) matches(p *lookup) bool {
+	for i := range l {
+		if l[i].matches(p) {
+			return true
+		}
+	}
+	return false
+}
+
+// String returns a text such as "TIER pro or enterprise", with at most maxNamed values.
+func (l conditionList) String() string {
+	var values []string
+	for i := range min(len(l), maxNamed) {
+		values = append(values, l[i].text)
+	}
+	if len(l) > maxNamed {
+		values = append(values, fmt.Sprintf("%d more", len(l)-maxNamed))
+	}
+	return l[0].word() + " " + strings.Join(values, " or ")
+}
+
+// Conditions returns a text for each field on which the rule has a condition, such as "TIER pro or
+// enterprise" or "ATTR country ch". It abbreviates long lists.
+func (r *Rule) Conditions() (all []string) {
+	for _, list := range r.lists {
+		all = append(all, list.String())
+	}
+	return all
+}
+
+// list returns the rule's conditions on field, or nil.
+func (r *Rule) list(field string) conditionList {
+	if i := slices.IndexFunc(r.lists, func(l conditionList) bool { return l[0].field == field }); i >= 0 {
+		return r.lists[i]
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package policy
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/gaissmai/bart"
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+)
+
+// candidates holds the combinations at one place of the index: one list per Mode, by sortKey. The lists
+// are immutable.
+type candidates [Off + 1][]*combination
+
+func (l *candidates) empty() bool { return len(l[Enforce])+len(l[Shadow])+len(l[Off]) == 0 }
+
+func compareSortKeys(a, b *combination) int { return strings.Compare(a.sortKey, b.sortKey) }
+
+// insert adds combinations of one rule.
+func (l *candidates) insert(added []*combination) {
+	list := &l[added[0].rule.Mode]
+	if len(added) == 1 {
+		i, _ := slices.BinarySearchFunc(*list, added[0], compareSortKeys)
+		*list = slices.Concat((*list)[:i], added, (*list)[i:])
+		return
+	}
+	*list = slices.Concat(*list, added)
+	slices.SortStableFunc(*list, compareSortKeys)
+}
+
+// remove deletes all combinations of r.
+func (l *candidates) remove(r *Rule) {
+	l[r.Mode] = slices.DeleteFunc(slices.Clone(l[r.Mode]), func(c *combination) bool { return c.rule == r })
+}
+
+// group holds the combinations that share a shape and the values of its hashed fields. It is immutable.
+// The shape says which of the fields is in use; a tree is nil while it is empty.
+type group struct {
+	all    candidates
+	ranges *bart.Table[candidates]
+	starts *iradix.Tree[candidates]
+}
+
+func (g *group) empty() bool { return g.all.empty() && g.ranges == nil && g.starts == nil }
+
+// at returns the candidates at a place. g may be nil.
+func (g *group) at(at *place) (found candidates) {
+	switch {
+	case g == nil:
+	case at.searched == "":
+		found = g.all
+	case at.byRange && g.ranges != nil:
+		found, _ = g.ranges.Get(at.network)
+	case !at.byRange && g.starts != nil:
+		found, _ = g.starts.Get([]byte(at.start))
+	}
+	return found
+}
+
+// with returns a copy of g that has list at a place. g may be nil.
+func (g *group) with(at *place, list candidates) *group {
+	var next group
+	if g != nil {
+		next = *g
+	}
+	switch {
+	case at.searched == "":
+		next.all = list
+	case at.byRange && list.empty():
+		if next.ranges = next.ranges.DeletePersist(at.network); next.ranges.Size() == 0 {
+			next.ranges = nil
+		}
+	case at.byRange:
+		next.ranges = cmp.Or(next.ranges, &bart.Table[candidates]{}).InsertPersist(at.network, list)
+	case list.empty():
+		if next.starts, _, _ = next.starts.Delete([]byte(at.start)); next.starts.Len() == 0 {
+			next.starts = nil
+		}
+	default:
+		if next.starts == nil {
+			next.starts = iradix.New[candidates]()
+		}
+		next.starts, _, _ = next.starts.Insert([]byte(at.start), list)
+	}
+	return &next
+}
+
+// search calls visit with each list whose range contains the request's value of the searched field, or
+// whose literal start begins it.
+func (g *group) search(s *shape, p *lookup, visit func(candidates)) {
+	switch {
+	case s.byRange && g.ranges != nil:
+		for _, list := range g.ranges.Supernets(p.network(s.searched)) {
+			visit(list)
+		}
+	case !s.byRange && g.starts != nil:
+		value := p.path
+		if s.searched != attrEndpoint {
+			value, _ = p.attr(s.searched)
+		}
+		g.starts.Root().WalkPath(value, func(_ []byte, list candidates) (stop bool) {
+			visit(list)
+			return false
+		})
+	}
+}

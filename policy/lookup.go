@@ -1,0 +1,77 @@
+package policy
+
+import (
+	"hash/maphash"
+
+	"github.com/rlserver/rlserver/internal/urlpath"
+)
+
+// lookup holds a request and the values that are computed once for searching the index.
+type lookup struct {
+	*Request
+	seed         maphash.Seed
+	method, path []byte
+	client, tier uint64 // hashes of the request's client and tier
+
+	loose   bool // path is folded, so it is compared with folded patterns
+	reading urlpath.Reading
+}
+
+// usedFields records which request fields the shapes of a view hash.
+type usedFields struct{ client, tier, endpoint bool }
+
+func (u *usedFields) add(shapes []usedShape) {
+	for i := range shapes {
+		u.client = u.client || shapes[i].client
+		u.tier = u.tier || shapes[i].tier
+		u.endpoint = u.endpoint || shapes[i].endpoint != anyEndpoint
+	}
+}
+
+// init fills p for req. It computes only those values that a policy of v needs.
+func (p *lookup) init(v *View, req *Request) {
+	p.Request, p.seed = req, v.seed
+	if v.uses.endpoint {
+		p.method, p.path = splitEndpoint(req.Endpoint)
+	}
+	if v.uses.client {
+		p.client = maphash.Bytes(v.seed, req.Client)
+	}
+	if v.uses.tier && len(req.Tier) > 0 {
+		p.tier = maphash.Bytes(v.seed, req.Tier)
+	}
+}
+
+func (v *View) lookup(req *Request) *lookup {
+	p := &lookup{}
+	p.init(v, req)
+	return p
+}
+
+// matchesEndpoint reports whether the request's method and path match endpoint.
+func (p *lookup) matchesEndpoint(endpoint *pattern) bool {
+	if p.loose {
+		endpoint = endpoint.foldedBy(p.reading)
+	}
+	return len(p.Endpoint) > 0 && endpoint.matches(p.method, p.path)
+}
+
+// keepBest returns the best matches among best and those of list, which is sorted by sortKey, in a
+// scope. They all have the same rank. It leaves out some that lose to another by name alone.
+func (p *lookup) keepBest(best, list []*combination, scope string) []*combination {
+	for _, c := range list {
+		if len(best) > 0 && best[0].rank() < c.rank() {
+			break
+		}
+		if c.rule.Scope != scope || !c.matches(p) {
+			continue
+		}
+		if len(best) > 0 && c.rank() < best[0].rank() {
+			best = best[:0]
+		}
+		if best = append(best, c); !c.ranged {
+			break // the others of this rank have the same shape, and so no range either
+		}
+	}
+	return best
+}
