@@ -22,6 +22,10 @@ func isBlock(rule *policy.Rule, now int64) bool {
 // block denies all requests of a client until the time end. It replaces the client's earlier block
 // from the status page, and no other policy.
 func (s *Server) block(ctx context.Context, client string, end int64) error {
+	if isRange(client) { // a visitor may have chosen the name 0.0.0.0/0
+		return problemf(http.StatusBadRequest, "%q is a range, so a block would deny every address in it; "+
+			"RL.POLICY.SET with LIMIT 0 blocks a range", client)
+	}
 	policies := s.cfg.Policies
 	view, err := wait(ctx, policies.Latest)
 	if err != nil {
@@ -69,14 +73,15 @@ func blockName(view *policy.View, client string) (name string, version uint64) {
 
 // scopeForBlock returns a scope in which the block with the given name wins. It prefers blockScope,
 // and otherwise takes a scope that is in use. A block has the highest priority and names a client,
-// so only a policy that does the same can override it.
+// so only a policy that does the same can override it. It does not avoid an exemption: the operator
+// wants that to lift blocks.
 func scopeForBlock(view *policy.View, name, client string) (scope string, ok bool) {
 	scopes, contested := []string{blockScope, policy.DefaultScope}, map[string]bool{}
 	for rule := range view.From("") {
 		if !slices.Contains(scopes, rule.ScopeName()) {
 			scopes = append(scopes, rule.ScopeName())
 		}
-		if rule.Client == client && rule.Priority == policy.MaxPriority && rule.Name != name {
+		if rule.Priority == policy.MaxPriority && rule.Name != name && namesClient(rule, client) {
 			contested[rule.ScopeName()] = true
 		}
 	}
@@ -92,15 +97,15 @@ func scopeForBlock(view *policy.View, name, client string) (scope string, ok boo
 	return "", false
 }
 
-// unblock deletes all blocks that name the client, however they were made. It returns the names of
-// the deleted policies, even after an error.
-func (s *Server) unblock(ctx context.Context, client string) (deleted []string, err error) {
+// unblock deletes all blocks that name only the client, however they were made. It returns the names
+// of the deleted policies, even after an error.
+func (s *Server) unblock(ctx context.Context, about *policy.Request) (deleted []string, err error) {
 	view, err := wait(ctx, s.cfg.Policies.Latest)
 	if err != nil {
 		return nil, err
 	}
 	for rule := range view.From("") {
-		if rule.Client != client || !isBlock(rule, s.cfg.Now()) {
+		if !isBlock(rule, s.cfg.Now()) || !forClient(rule, about) {
 			continue
 		}
 		if _, err := wait(ctx, func(done func(bool, error)) { s.cfg.Policies.Delete(rule.Name, &rule.Version, done) }); err != nil {

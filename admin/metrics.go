@@ -102,7 +102,7 @@ const maxLabelled = 100
 func labelled(view *policy.View, counts []PolicyCount) []PolicyCount {
 	counts = slices.DeleteFunc(counts, func(c PolicyCount) bool {
 		rule := view.Get(c.Name)
-		return rule == nil || rule.Client != ""
+		return rule == nil || forOneClient(rule)
 	})
 	slices.SortFunc(counts, func(a, b PolicyCount) int { return strings.Compare(a.Name, b.Name) })
 	return counts[:min(len(counts), maxLabelled)]
@@ -125,7 +125,7 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed`, `denied`"}}
 	reason := []label{{"reason", "fixed set"}}
-	policies := label{"policy", fmt.Sprintf("first %d used policies by name, excluding single-client policies", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("first %d used policies by name, excluding those for one client (not a list or a range)", maxLabelled)}
 	door := []label{{"door", "`redis`, `http` (the admin port), `http-addr`, `grpc-addr`"}}
 	command := []label{{"command", "such as `client|list`"}}
 	return []metric{
@@ -366,9 +366,13 @@ func metrics() []metric {
 			read: scalar(func(r *reading) int64 { return r.policies }),
 		},
 		{
-			name: "rlserver_policy_decisions_total", kind: counter, labels: outcome,
-			help: "Policy decisions, one per request and scope.",
-			read: byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Decisions, c.Denied }),
+			name: "rlserver_policy_decisions_total", kind: counter,
+			help:   "Policy decisions, one per request and scope. `exempt` counts the matches of exemptions.",
+			labels: []label{{"outcome", "`allowed`, `denied`, `exempt`"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Decisions, c.Denied })(r, yield)
+				yield(float64(r.Policies.Exempted), "exempt")
+			},
 		},
 		{
 			name: "rlserver_policy_shadow_decisions_total", kind: counter, labels: outcome,
@@ -377,14 +381,17 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_answers_total", kind: counter,
-			help:   "Decisions per policy.",
-			labels: []label{policies, {"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`"}},
+			help:   "Decisions per policy. Only an exemption has `exempt`: the requests that it matched.",
+			labels: []label{policies, {"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `exempt`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
 					yield(float64(c.Denied), c.Name, "denied")
 					yield(float64(c.Shadowed-min(c.Shadowed, c.ShadowDenied)), c.Name, "shadow_allowed")
 					yield(float64(c.ShadowDenied), c.Name, "shadow_denied")
+					if c.Exempted > 0 {
+						yield(float64(c.Exempted), c.Name, "exempt")
+					}
 				}
 			},
 		},

@@ -116,9 +116,10 @@ func (s *Server) addIncident(v *view, r *http.Request) {
 	if !s.managesClients() {
 		return
 	}
-	v.Search, v.Searching, v.Result = q.editable(), r.URL.Query().Has("client"), resultOf(r)
+	v.Search, v.Searching = q.editable(), r.URL.Query().Has("client")
 	if q.Client != "" {
 		v.Client = s.newClientPanel(r.Context(), q, visitor, &report)
+		v.Result = resultOf(r, v.Client)
 	}
 	if visitor.Role < RoleAdmin {
 		v.LoginURL = q.url("/login")

@@ -58,11 +58,13 @@ func (p *page) post(name string, do action) http.HandlerFunc {
 			logged  []any
 		)
 		about, err := q.request(visitorOf(r))
+		client := q.Client
 		if err == nil {
+			client = string(about.Client)
 			changed, logged, err = do(r, about)
 		}
 		// The attribute audit exempts a message from the limit on repeated messages.
-		log := p.server.cfg.Log.With("action", name, "client", readable(q.Client), "user", p.server.userName(r), "addr", r.RemoteAddr).With(logged...)
+		log := p.server.cfg.Log.With("action", name, "client", readable(client), "user", p.server.userName(r), "addr", r.RemoteAddr).With(logged...)
 		if err != nil {
 			log.Warn("a change on the status page failed", "err", err, "audit", true)
 			p.render(w, r, "page.html", fmt.Errorf("%s failed: %w", name, err))
@@ -92,7 +94,7 @@ func (s *Server) blockAction(r *http.Request, about *policy.Request) (changed in
 }
 
 func (s *Server) unblockAction(r *http.Request, about *policy.Request) (changed int64, logged []any, err error) {
-	deleted, err := s.unblock(r.Context(), string(about.Client))
+	deleted, err := s.unblock(r.Context(), about)
 	return int64(len(deleted)), []any{"deleted", deleted}, err
 }
 
@@ -103,14 +105,19 @@ func (s *Server) resetAction(r *http.Request, about *policy.Request) (changed in
 
 // resultOf describes the action that redirected to r, or returns "". Anyone can write a link, so the
 // query only selects among fixed texts.
-func resultOf(r *http.Request) string {
+func resultOf(r *http.Request, panel *clientPanel) string {
 	q := r.URL.Query()
 	n, _ := strconv.ParseUint(q.Get("n"), 10, 32) // 0 if it is not a number
 	switch done := q.Get("done"); {
+	case done == "block" && panel.liftedBy != "":
+		return fmt.Sprintf("The block was stored, but has no effect here: the exemption %s lifts its scope.", panel.liftedBy)
 	case done == "block":
 		return "The block was stored."
+	case done == "unblock" && panel.sharedBlock != "":
+		return fmt.Sprintf("Blocks removed: %d. The policy %s still blocks this client. "+
+			"It also applies to others, so it was not removed.", n, panel.sharedBlock)
 	case done == "unblock" && n == 0:
-		return "No block names this client, so nothing was removed."
+		return "No block names only this client, so nothing was removed."
 	case done == "unblock":
 		return fmt.Sprintf("Blocks removed: %d. If a limit or a penalty still denies the client, reset it.", n)
 	case done == "reset" && n == 0:

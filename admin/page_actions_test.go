@@ -145,6 +145,8 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 		"name is taken": {"a", []policy.Policy{{Name: "block:a"}, {Name: "block:a:2", Block: true, Client: "b", Expires: start + 1e12}}},
 		"all scopes":    {"a", allScopes},
 		"rival":         {"a", []policy.Policy{{Name: "a", Client: "a", Scope: blockScope, Priority: policy.MaxPriority}}},
+		"rival list":    {"a", []policy.Policy{{Name: "a", Clients: []string{"a", "b"}, Scope: blockScope, Priority: policy.MaxPriority}}},
+		"rival range":   {"10.0.0.1", []policy.Policy{{Name: "a", Client: "10.0.0.0/8", Tier: "t", Scope: blockScope, Priority: policy.MaxPriority}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, cfg := newFakeCluster(newFakeNode())
@@ -155,7 +157,7 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 			for _, form := range []string{"for=1h", "for=2m"} { // the second block replaces the first
 				expectPage(t, browse(s, "", search{Client: test.client}.url("/client/block"), form), http.StatusSeeOther)
 			}
-			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Now: cfg.Now()}, nil)
+			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Tier: []byte("t"), Now: cfg.Now()}, nil)
 			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Now()+120e9 }) {
 				t.Errorf("no block of two minutes decides: %+v", picks)
 			}
@@ -289,8 +291,9 @@ func TestVerdict(t *testing.T) {
 
 func TestLinkSelectsTheDeniedBucket(t *testing.T) {
 	rule, err := policy.Compile(policy.Policy{
-		Name: "p", Limit: 1, Window: 1e9, Tier: "free", Endpoint: "POST /api/*",
-		Attrs: []policy.Attr{{Name: "plan", Pattern: "a*"}}, Per: []string{"client", "endpoint", "city"},
+		Name: "p", Limit: 1, Window: 1e9, Tiers: []string{"free", "pro"}, Endpoint: "POST /api/*",
+		Attrs: []policy.Attr{{Name: "plan", Pattern: "a*"}, {Name: "plan", Pattern: "b"}},
+		Per:   []string{"client", "endpoint", "city"},
 	}, limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)

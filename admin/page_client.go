@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -34,6 +35,7 @@ type Explained struct {
 type clientPanel struct {
 	Name     string
 	Padded   bool   // the name starts or ends with a space, which is easy to overlook
+	Note     string // how a name that is an address was read
 	Err      string // why the client cannot be explained
 	Verdict  string
 	Denied   bool
@@ -41,6 +43,9 @@ type clientPanel struct {
 	KeyCount string // recent denials of the RL.ALLOW key with this name; empty if there are none
 
 	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may change this client
+
+	liftedBy    string // an exemption that lifts the client's block from the status page
+	sharedBlock string // a block that denies the client and others
 }
 
 type explainedRow struct {
@@ -55,6 +60,7 @@ func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, 
 		p.Err = err.Error()
 		return p
 	}
+	p.Note = addressNote(q.Client, req)
 	if visitor.Role >= RoleAdmin {
 		p.BlockURL, p.UnblockURL, p.ResetURL = q.url(clientPath+"block"), q.url(clientPath+"unblock"), q.url(clientPath+"reset")
 	}
@@ -66,11 +72,47 @@ func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, 
 		p.Err = err.Error()
 		return p
 	}
+	all = withoutLifted(all)
+	view := s.cfg.Policies.View()
+	name, _ := blockName(view, string(req.Client))
+	block := view.Get(name)
 	for _, e := range all {
-		p.Rows = append(p.Rows, newExplainedRow(e))
+		p.Rows = append(p.Rows, newExplainedRow(e, visitor))
+		switch {
+		case block != nil && lifts(e.Rule, block):
+			p.liftedBy = readable(e.Rule.Name)
+		case isBlock(e.Rule, s.cfg.Now()) && !forClient(e.Rule, req):
+			p.sharedBlock = readable(e.Rule.Name)
+		}
 	}
 	p.Verdict, p.Denied = verdict(all)
 	return p
+}
+
+// lifts reports whether rule is an exemption that lifts other, for a request that matches both.
+func lifts(rule, other *policy.Rule) bool {
+	return rule.Exempt && (rule.Scope == other.ScopeName() || rule.Scope == "" && !other.Blocks())
+}
+
+// withoutLifted leaves out the policies for other requests that an exemption lifts on all endpoints.
+func withoutLifted(all []Explained) []Explained {
+	return slices.DeleteFunc(slices.Clone(all), func(other Explained) bool {
+		return other.Unmatched && slices.ContainsFunc(all, func(e Explained) bool {
+			return lifts(e.Rule, other.Rule) && e.Rule.EndpointValues() == nil
+		})
+	})
+}
+
+// addressNote says how the search for name became req, or returns "" if that needs no words.
+func addressNote(name string, req *policy.Request) string {
+	if name != string(req.Client) {
+		return "As in forward-auth, this address counts as the client " + string(req.Client) +
+			". For a client with exactly this name, add the attribute address=" + name + "."
+	}
+	if network, ok := address.ParseRange(name); ok && !network.IsSingleIP() {
+		return "This name is a network. To see the policies for only a part of it, search for a full address."
+	}
+	return ""
 }
 
 // verdict sums up what would happen to the client's next request.
@@ -79,10 +121,15 @@ func verdict(all []Explained) (text string, denied bool) {
 		waitMS                    int64
 		blocked, unknown, forever bool
 		matched, deniesOthers     bool
+		limited                   bool // a matching policy is enforced, and is no exemption
+		exempt                    bool
 	)
 	for _, e := range all {
 		matched = matched || !e.Unmatched
+		limited = limited || !e.Unmatched && !e.Rule.Exempt && e.Rule.Mode != policy.Shadow
 		switch {
+		case e.Rule.Exempt:
+			exempt = true
 		case e.Rule.Mode == policy.Shadow:
 		case e.Unknown:
 			unknown = true
@@ -108,17 +155,27 @@ func verdict(all []Explained) (text string, denied bool) {
 		return "Denied for some requests, depending on their tier, endpoint or attributes.", true
 	case unknown:
 		return "Unknown: the owner of a bucket did not answer.", false
+	case exempt && !limited:
+		return "Exempt. The next request passes.", false
 	case !matched:
 		return "Not denied. These policies need a tier, an endpoint or attributes.", false
 	}
 	return "The next request passes.", false
 }
 
-func newExplainedRow(e Explained) explainedRow {
+func newExplainedRow(e Explained, visitor Visitor) explainedRow {
 	d := e.Decision
 	row := explainedRow{
-		Name: readable(e.Rule.Name), Rule: readable(describeRule(e.Rule)), Shadow: e.Rule.Mode == policy.Shadow, Unmatched: e.Unmatched,
+		Name: readable(e.Rule.Name), Rule: readable(describeRule(e.Rule)),
+		Shadow: e.Rule.Mode == policy.Shadow, Unmatched: e.Unmatched,
 		State: "allows", Left: formatCount(d.Remaining) + " of " + formatCount(d.Limit), Again: "now",
+	}
+	if !visitor.seesPolicy(e.Rule) {
+		row.Rule = readable(describeLimit(e.Rule)) + "; for this and other clients"
+	}
+	if e.Rule.Exempt {
+		row.State, row.Left = "exempt", "–"
+		return row
 	}
 	if e.Unknown {
 		row.State, row.Left, row.Again = "owner did not answer", "–", "–"
@@ -154,7 +211,7 @@ type blockList struct {
 }
 
 type blockRow struct {
-	Who, Link, Policy string // Link is empty if the block names no client
+	Who, Link, Policy string // Link is empty unless the block is for one client
 	Left, End         string // empty for a permanent block
 }
 
@@ -169,8 +226,8 @@ func newBlockList(policies *policy.View, now int64, visitor Visitor) (list block
 	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
 	for _, rule := range blocks[:min(len(blocks), topShown)] {
 		row := blockRow{Who: readable(cmp.Or(describeMatch(rule), "all requests")), Policy: readable(rule.Name)}
-		if rule.Client != "" {
-			row.Who, row.Link = strings.TrimPrefix(row.Who, "client "), searchFor(rule.Client, rule, "").url("/")
+		if forOneClient(rule) {
+			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), searchFor(rule.Client, rule, "").url("/")
 		}
 		if rule.Expires != 0 {
 			row.Left, row.End = formatWait((rule.Expires-now)/1e6), formatTime(rule.Expires)

@@ -38,7 +38,7 @@ func newPolicyList(view *policy.View, counts []PolicyCount, visitor Visitor) *po
 	slices.SortFunc(counts, func(a, b PolicyCount) int {
 		return cmp.Or(
 			cmp.Compare(b.Denied, a.Denied),
-			cmp.Compare(b.Decisions+b.Shadowed, a.Decisions+a.Shadowed),
+			cmp.Compare(b.Decisions+b.Shadowed+b.Exempted, a.Decisions+a.Shadowed+a.Exempted),
 			cmp.Compare(a.Name, b.Name),
 		)
 	})
@@ -65,7 +65,7 @@ func newPolicyList(view *policy.View, counts []PolicyCount, visitor Visitor) *po
 func newPolicyRow(rule *policy.Rule, c PolicyCount) policyRow {
 	row := policyRow{
 		Name: readable(rule.Name), Rule: readable(describeRule(rule)),
-		Decisions: formatCount(c.Decisions), Denied: formatCount(c.Denied),
+		Decisions: formatCount(c.Decisions + c.Exempted), Denied: formatCount(c.Denied),
 	}
 	switch rule.Mode {
 	case policy.Shadow:
@@ -92,7 +92,7 @@ func describeRule(r *policy.Rule) string {
 	if where := describeMatch(r); where != "" {
 		fmt.Fprintf(&b, "; for %s", where)
 	}
-	if r.Scope != "" {
+	if r.Scope != "" && !r.Exempt {
 		fmt.Fprintf(&b, "; scope %s", r.Scope)
 	}
 	if r.Priority == policy.MaxPriority {
@@ -105,8 +105,13 @@ func describeRule(r *policy.Rule) string {
 
 // describeLimit describes a policy's limit and how it assigns buckets.
 func describeLimit(r *policy.Rule) string {
-	if r.Blocks() {
+	switch {
+	case r.Blocks():
 		return "block"
+	case r.Exempt && r.Scope == "":
+		return "exempt from all limits, not from blocks"
+	case r.Exempt:
+		return "exempt from scope " + r.Scope
 	}
 	var b strings.Builder
 	if r.Algorithm == limit.Concurrency {
@@ -127,6 +132,12 @@ func describeLimit(r *policy.Rule) string {
 		fmt.Fprintf(&b, ", burst %s", formatCount(r.Spec.Burst))
 	}
 	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
+	if r.Prefix4 != 0 {
+		fmt.Fprintf(&b, ", IPv4 by /%d", r.Prefix4)
+	}
+	if r.Prefix6 != 0 {
+		fmt.Fprintf(&b, ", IPv6 by /%d", r.Prefix6)
+	}
 	if r.Penalty != 0 {
 		fmt.Fprintf(&b, ", penalty %s", limit.FormatWindow(r.Penalty))
 	}
@@ -134,21 +145,7 @@ func describeLimit(r *policy.Rule) string {
 }
 
 // describeMatch lists the conditions of a policy. It returns "" if the policy matches all requests.
-func describeMatch(r *policy.Rule) string {
-	var where []string
-	add := func(what, value string) {
-		if value != "" {
-			where = append(where, what+" "+value)
-		}
-	}
-	add("client", r.Client)
-	add("tier", r.Tier)
-	add("endpoint", r.Endpoint)
-	for _, a := range r.Attrs {
-		add(a.Name, a.Pattern)
-	}
-	return strings.Join(where, ", ")
-}
+func describeMatch(r *policy.Rule) string { return strings.Join(r.Conditions(), ", ") }
 
 // describePer describes a policy's PER fields, which determine the requests that share a bucket.
 func describePer(per []string) string {

@@ -37,14 +37,14 @@ type Policies interface {
 
 // Size limits of the policy API.
 const (
-	maxPolicyBody = 64 << 10      // bytes in a request body with one policy
-	maxSetBody    = input.MaxFile // bytes in a request body with a policy set
+	maxSetBody    = input.MaxFile // bytes in a request body with a policy or a policy set
+	maxListedSize = 4 << 20       // bytes in a response after which no further policy is added
 	maxListed     = 1000          // policies in one response
 	defaultListed = 100
 )
 
-// setTimeout is the response timeout for replacing the policy set. The usual writeTimeout is too
-// short to read and validate a large set.
+// setTimeout is the response timeout for writing policies. The usual writeTimeout is too short to
+// read and validate a large set or a long list.
 const setTimeout = time.Minute
 
 // policyRoutes registers the policy API, which includes Envoy's domains. Reading requires
@@ -116,8 +116,8 @@ func (h policyHandlers) warn(name, warning string) {
 }
 
 // list responds with one page of policies: {"policies": [...], "next": "..."}. The query parameter
-// count is the page size, and from is the first name. "next" is the from value for the next page
-// and is absent on the last page.
+// count is the page size, and from is the first name. A page with long lists ends earlier. "next" is
+// the from value for the next page and is absent on the last page.
 func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
 	count := int64(defaultListed)
 	if text := r.FormValue("count"); text != "" {
@@ -132,7 +132,7 @@ func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
 		if rule.Expired(now) {
 			continue
 		}
-		if n == count {
+		if n == count || len(text) > maxListedSize {
 			next = rule.Name
 			break
 		}
@@ -173,7 +173,7 @@ func (h policyHandlers) put(w http.ResponseWriter, r *http.Request, ref policyRe
 	if err != nil {
 		return err
 	}
-	body, err := readBody(w, r, maxPolicyBody)
+	body, err := h.readBody(w, r, maxSetBody)
 	if err != nil {
 		return err
 	}
@@ -182,6 +182,10 @@ func (h policyHandlers) put(w http.ResponseWriter, r *http.Request, ref policyRe
 		return problemf(http.StatusBadRequest, "%w", err)
 	}
 	if ref.client != "" {
+		if n := len(rule.Clients); n > 0 {
+			return problemf(http.StatusBadRequest, "client must be %q or left out, got a list of %d; "+
+				"PUT /v1/policies/{name} takes a list", ref.client, n)
+		}
 		if rule.Client != "" && rule.Client != ref.client {
 			return problemf(http.StatusBadRequest, "client must be %q or left out, got %q", ref.client, rule.Client)
 		}
@@ -268,7 +272,9 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 }
 
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
-func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
+func (h policyHandlers) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
+	// If extending the response deadline fails, the shorter writeTimeout applies.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, problemf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBytes)

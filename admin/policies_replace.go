@@ -6,7 +6,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/yamldoc"
@@ -69,10 +68,7 @@ func (h policyHandlers) readReplacement(w http.ResponseWriter, r *http.Request, 
 	if err := cmp.Or(err1, err2); err != nil {
 		return replacement{}, err
 	}
-	// Extend the response deadline, because a large set takes long to read and validate. If
-	// extending fails, the shorter writeTimeout applies.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout))
-	body, err := readBody(w, r, maxBytes)
+	body, err := h.readBody(w, r, maxBytes)
 	return replacement{body, dryRun, keep}, err
 }
 

@@ -139,7 +139,7 @@ func TestPolicyAPI(t *testing.T) {
 		{"PUT /v1/policies/free", `{"limit": -1, "window": "1m"}`, 400, "", `limit must be an integer between 0 and 1000000000000, got \"-1\"`},
 		{"PUT /v1/policies/free", `{"name": "other", "limit": 1, "window": "1m"}`, 400, "", `name must be \"free\", got \"other\"`},
 		{"PUT /v1/policies/free", `{"limit": 1`, 400, "", "line 1: invalid JSON"},
-		{"PUT /v1/policies/free", strings.Repeat("x", maxPolicyBody+1), 413, "", "the body must be at most 65536 bytes"},
+		{"PUT /v1/policies/free", strings.Repeat("x", maxSetBody+1), 413, "", "the body must be at most 16777216 bytes"},
 		{"PUT /v1/policies/login", `{"limit": 5, "window": "1m", "endpoint": "POST /login"}`, 201, `"4"`, `"endpoint": "POST /login"`},
 		{
 			"PUT /admin/policies/acme", `{"limit": 100, "window": "1s", "burst": 50, "on_error": "fail_open"}`, 201, `"5"`,
@@ -150,6 +150,7 @@ func TestPolicyAPI(t *testing.T) {
 		{"GET /admin/policies/nobody", "", 404, "", `client \"nobody\" has no override; its policy would be named \"client:nobody\"`},
 		{"PUT /admin/policies/a%2Fb%20c", `{"limit": 1, "window": "1s"}`, 201, `"6"`, `"name": "client:a/b c"`},
 		{"PUT /admin/policies/acme", `{"limit": 1, "window": "1s", "client": "other"}`, 400, "", `client must be \"acme\" or left out, got \"other\"`},
+		{"PUT /admin/policies/acme", `{"limit": 0, "client": ["acme", "b"]}`, 400, "", "or left out, got a list of 2"},
 		{"GET /v1/policies?count=2", "", 200, "", `], "next": "free"}`},
 		{"GET /v1/policies?count=2&from=free", "", 200, "", "{\"policies\": [\n{\"name\": \"free\""},
 		{"GET /v1/policies?count=0", "", 400, "", `count must be 1 to 1000, got \"0\"`},
@@ -171,6 +172,25 @@ func TestPolicyAPI(t *testing.T) {
 		if kind := w.Header().Get("Content-Type"); w.Code >= 400 && w.Code != 405 && kind != "application/problem+json" {
 			t.Errorf("%s: the error is %s", step.request, kind)
 		}
+	}
+}
+
+// A long list fits one request, and ends a page of the listing.
+func TestLongLists(t *testing.T) {
+	s, _ := policyServer(t)
+	clients := make([]string, maxListedSize/policy.MaxValue)
+	for i := range clients {
+		clients[i] = fmt.Sprintf("%0*d", policy.MaxValue, i)
+	}
+	for name, list := range map[string][]string{"long": clients, "short": {"a", "b"}} {
+		body := `{"limit": 0, "client": ["` + strings.Join(list, `", "`) + `"]}`
+		if w := call(s, "PUT /v1/policies/"+name, body); w.Code != http.StatusCreated {
+			t.Fatalf("%s: %d %.200s", name, w.Code, w.Body)
+		}
+	}
+	page := call(s, "GET /v1/policies", "").Body.String()
+	if !strings.Contains(page, clients[len(clients)-1]) || !strings.HasSuffix(page, `"next": "short"}`+"\n") {
+		t.Errorf("the first page ends in %s", page[len(page)-100:])
 	}
 }
 

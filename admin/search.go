@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -57,7 +58,27 @@ func (s search) request(visitor Visitor) (*policy.Request, error) {
 	if !ok {
 		return nil, problemf(http.StatusBadRequest, `attributes must be pairs such as region=eu city="New York"; got %q`, s.Attrs)
 	}
-	return &policy.Request{Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)), Attrs: attrs}, nil
+	req := &policy.Request{
+		Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)), Attrs: attrs,
+	}
+	if assumeAddress(req); !visitor.sees(string(req.Client)) {
+		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match the client %s", req.Client)
+	}
+	return req, nil
+}
+
+// assumeAddress makes req what forward-auth sends for a visitor, if its client is an address or a
+// network and it lacks the attribute address.
+func assumeAddress(req *policy.Request) {
+	network, ok := address.ParseRange(string(req.Client))
+	if !ok || slices.ContainsFunc(req.Attrs, func(a policy.RequestAttr) bool { return string(a.Name) == address.Attr }) {
+		return
+	}
+	if network.IsSingleIP() {
+		req.Address = network.Addr()
+		req.Client = []byte(address.Key(req.Address))
+	}
+	req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(address.Attr), Value: req.Client})
 }
 
 // parsePairs reads name=value pairs that are separated by spaces, as in activity.Top.Bucket. A value
@@ -87,12 +108,21 @@ func parsePairs(text string) (pairs []policy.RequestAttr, ok bool) {
 // denied client explains the policy that denied it. rule may be nil.
 func searchFor(client string, rule *policy.Rule, bucket string) search {
 	if rule == nil {
-		return search{Client: client}
+		rule = &policy.Rule{}
 	}
-	// A pattern matches its own text, so it serves as the value if the bucket has none.
-	s, attrs := search{Client: client, Tier: rule.Tier, Endpoint: rule.Endpoint}, map[string]string{}
-	for _, a := range rule.Attrs {
-		attrs[a.Name] = a.Pattern
+	// A pattern or a range matches its own text, so the first one serves as the value if the bucket has none.
+	s := search{Client: client, Tier: first(rule.TierValues()), Endpoint: first(rule.EndpointValues())}
+	attrs := map[string]string{}
+	for i, a := range rule.Attrs {
+		if i == 0 || a.Name != rule.Attrs[i-1].Name {
+			attrs[a.Name] = a.Pattern
+		}
+	}
+	if network, ok := address.ParseRange(client); ok {
+		delete(attrs, address.Attr)
+		if network.IsSingleIP() && address.Key(network.Addr()) != client {
+			attrs[address.Attr] = client // keeps assumeAddress from selecting another client
+		}
 	}
 	if rule.Per != nil {
 		pairs, _ := parsePairs(bucket) // the end of a long bucket is cut off
@@ -117,4 +147,11 @@ func searchFor(client string, rule *policy.Rule, bucket string) search {
 	}
 	s.Attrs = strings.TrimPrefix(s.Attrs, " ")
 	return s
+}
+
+func first(values []string) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return values[0]
 }

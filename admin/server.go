@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,8 +51,10 @@ type Visitor struct {
 
 func (v Visitor) sees(key string) bool { return v.Sees == nil || v.Sees(key) }
 
-// seesPolicy reports whether the status page may list rule, which can reveal the name of a client.
-func (v Visitor) seesPolicy(rule *policy.Rule) bool { return rule.Client == "" || v.sees(rule.Client) }
+// seesPolicy reports whether the status page may list rule, which can reveal the names of clients.
+func (v Visitor) seesPolicy(rule *policy.Rule) bool {
+	return !slices.ContainsFunc(rule.ClientValues(), func(client string) bool { return !v.sees(client) })
+}
 
 // Role is an access level. Each role includes the permissions of the lower roles.
 type Role int

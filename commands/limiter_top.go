@@ -34,7 +34,7 @@ func topCommand() Command {
 			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64. " +
 				"A sampled count can be too high or too low.",
 			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
-				"Further policies, and those with CLIENT, are tracked and sampled together.",
+				"Further policies, and those with a single CLIENT value, are tracked and sampled together.",
 			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",
 		},
 		Run: runTop,

@@ -27,12 +27,15 @@ const variousPolicies = `policies:
     on_loss: empty
     force: true
     mode: shadow
+  - {name: office, exempt: true, scope: default, attr: {address: [198.51.100.0/24, "2001:db8:1::/48", "::1"]}}
+  - {name: probes, exempt: true, endpoint: [GET /health, GET /ready*]}
+  - {name: lists, limit: 1, window: 1s, client: ["a: b", "[c]", "null"], tier: ["1", "no"], prefix4: 24, prefix6: 48}
 `
 
 // Applying an export reproduces the same policies, in both YAML and JSON.
 func TestExportRoundTrip(t *testing.T) {
 	h := hostPolicies(t, nil, nil)
-	h.run(t, variousPolicies, "apply", "-").expect(t, 0, "5 added, 0 changed, 0 deleted\n", "")
+	h.run(t, variousPolicies, "apply", "-").expect(t, 0, "8 added, 0 changed, 0 deleted\n", "")
 	other := hostPolicies(t, nil, nil)
 	for _, format := range []string{"yaml", "json"} {
 		out := h.run(t, "", "export", "--format", format)
@@ -42,7 +45,7 @@ func TestExportRoundTrip(t *testing.T) {
 		}
 		h.run(t, out.stdout, "apply", "-").expect(t, 0, "nothing to change\n", "")
 		other.run(t, "policies: []", "apply", "-")
-		other.run(t, out.stdout, "apply", "-").expect(t, 0, "5 added", "")
+		other.run(t, out.stdout, "apply", "-").expect(t, 0, "8 added", "")
 		if again := other.run(t, "", "export", "--format", format); again.stdout != out.stdout {
 			t.Errorf("exported again it is\n%s\nnot\n%s", again.stdout, out.stdout)
 		}

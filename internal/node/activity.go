@@ -65,7 +65,7 @@ func (n *Node) activityTotals() activity.Report {
 	r := activity.Report{Allowed: float64(allowed), Denied: float64(denied)}
 	for _, c := range n.engine.PolicyCounts() {
 		r.Policies = append(r.Policies, activity.PolicyRate{
-			Name: c.Name, Asked: float64(c.Decisions), Denied: float64(c.Denied),
+			Name: c.Name, Asked: float64(c.Decisions + c.Exempted), Denied: float64(c.Denied),
 			ShadowAsked: float64(c.Shadowed), ShadowDenied: float64(c.ShadowDenied),
 		})
 	}

@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+func TestForOneClient(t *testing.T) {
+	for client, want := range map[string]bool{
+		"": false, "ann": true, "10.0.0.1": true, "10.0.0.1/32": true, "10.0.0.0/33": true, "10.0.0.0/31": false,
+		"2001:db8::1": true, "2001:db8::/64": true, "2001:db8::/63": false, "::ffff:0.0.0.0/96": false,
+	} {
+		if got := forOneClient(&policy.Rule{Policy: policy.Policy{Client: client}}); got != want {
+			t.Errorf("CLIENT %q: got %v", client, got)
+		}
+	}
+}
+
+func TestListsShowNoOtherClients(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	c.addPolicy(t, policy.Policy{Name: "mixed", Block: true, Clients: []string{"team:a", "secret"}})
+	c.addPolicy(t, policy.Policy{Name: "ours", Block: true, Clients: []string{"team:b", "team:c"}})
+	c.explained = []Explained{{Rule: c.View().Get("mixed")}}
+	s := newServer(t, cfg)
+	expectPage(t, browse(s, "", "/?client=team:a", ""), http.StatusOK, "secret")
+	w := browse(s, "reader", "/?client=team:a", "")
+	expectPage(t, w, http.StatusOK, "team:b or team:c", "block; for this and other clients")
+	if strings.Contains(w.Body.String(), "secret") {
+		t.Error("the page shows a client that the user may not see")
+	}
+}
