@@ -116,12 +116,27 @@ func TestRecipes(t *testing.T) {
 				"an invented key": {"", "eve"},
 				"a long key":      {"", strings.Repeat("k", 1000)},
 				"a long path":     {"/" + strings.Repeat("p", 3000), ""},
+				"escaped dots":    {"/%2e%2e/items", ""},
 			} {
 				eventually(t, "a denial of "+what, func() bool {
 					status, _ := sendRequest(t, http.MethodGet, items+sent[0], "X-Api-Key", sent[1])
-					return status == http.StatusTooManyRequests || status == http.StatusRequestURITooLong
+					refused := status == http.StatusBadRequest || status == http.StatusRequestURITooLong
+					return status == http.StatusTooManyRequests || refused && sent[0] != ""
 				})
 			}
+			// Only the plain spelling of a path gets its exemption.
+			redis(t, limiter.addr, "RL.POLICY.SET", "items", "EXEMPT", "ENDPOINT", "GET /items")
+			for path, want := range map[string]int{
+				"/items":          http.StatusOK,
+				"//items":         http.StatusTooManyRequests,
+				"/admin/../items": http.StatusTooManyRequests,
+			} {
+				eventually(t, fmt.Sprint("status ", want, " for ", path), func() bool {
+					status, _ := sendRequest(t, http.MethodGet, "http://"+addr+path, "X-Api-Key", "ada")
+					return status == want
+				})
+			}
+			redis(t, limiter.addr, "RL.POLICY.DEL", "items")
 			limiter.kill()
 			eventually(t, "an allowed request while rlserver is down", func() bool {
 				status, _ := sendRequest(t, http.MethodGet, items, "X-Api-Key", "ada")
@@ -213,7 +228,7 @@ func TestSpring(t *testing.T) {
 	for next() != "+OK" { // skip the HELLO reply, up to the OK of CLIENT SETINFO
 	}
 	for _, allowed := range []string{":1", ":0"} {
-		send("RL.CHECK", "ada", "ENDPOINT", "GET /items")
+		send("RL.CHECK", "ada", "URI", "GET /items")
 		reply := []string{next()}
 		// An RL.CHECK reply has 12 lines: the array header, nine integers, and two for the policy
 		// name.

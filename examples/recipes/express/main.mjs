@@ -15,13 +15,13 @@ limiter.on("error", () => {}); // connection errors also fail each call, and are
 const customers = new Set(["ada", "bob"]); // valid API keys; an unknown key must not get its own bucket
 
 async function limit(request, response, next) {
-  if (request.path.length > 2000) return response.sendStatus(414); // RL.CHECK accepts endpoints of at most 2,048 bytes
   const key = request.get("X-Api-Key");
   const client = customers.has(key) ? key : request.ip;
   let decision;
   try {
-    decision = await limiter.call("RL.CHECK", client, "ENDPOINT", `${request.method} ${request.path}`);
-  } catch {
+    decision = await limiter.call("RL.CHECK", client, "URI", `${request.method} ${request.path}`);
+  } catch (error) {
+    if (error.message.includes("URI")) return response.sendStatus(400); // the path is ambiguous or too long
     return next(); // rlserver is unavailable, so allow the request
   }
   const [allowed, , remaining, waitMs] = decision;
@@ -34,9 +34,6 @@ async function limit(request, response, next) {
 }
 
 const app = express();
-// Otherwise Express would route /ITEMS and /items/ to /items, bypassing that endpoint's policy.
-app.enable("case sensitive routing");
-app.enable("strict routing");
 app.use(limit);
 app.get("/items", (_request, response) => response.json(["a", "b"]));
 app.listen(Number(process.env.PORT ?? 3000), "127.0.0.1");

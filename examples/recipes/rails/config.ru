@@ -12,9 +12,8 @@ class Limiter
     request = ActionDispatch::Request.new(env)
     key = request.get_header("HTTP_X_API_KEY")
     client = CUSTOMERS.include?(key) ? key : request.remote_ip
-    path = ActionDispatch::Journey::Router::Utils.normalize_path(request.path) # the path that the router uses
-    return [414, {}, []] if path.bytesize > 2000 # RL.CHECK accepts endpoints of at most 2,048 bytes
-    allowed, _limit, remaining, wait_ms = decide(client, "#{request.request_method} #{path}")
+    allowed, _limit, remaining, wait_ms = decide(client, "#{request.request_method} #{request.path}")
+    return [400, {}, []] if allowed == :bad_uri
     if allowed == 0
       seconds = [1, (wait_ms / 1000.0).ceil].max
       return [429, { "Content-Type" => "application/json", "Retry-After" => seconds.to_s }, ['{"title":"Too many requests"}']]
@@ -26,14 +25,14 @@ class Limiter
 
   private
 
-  # Returns the reply of RL.CHECK, or nil after an error or 50 ms. Each thread has its own
-  # connection.
-  def decide(client, endpoint)
+  # Returns the reply of RL.CHECK, :bad_uri if the path is ambiguous or too long, or nil after another
+  # error or 50 ms. Each thread has its own connection.
+  def decide(client, uri)
     host, port = ENV.fetch("RLSERVER", "127.0.0.1:7379").split(":")
     redis = Thread.current[:limiter] ||= Redis.new(host: host, port: port.to_i, timeout: 0.05, reconnect_attempts: 0)
-    redis.call("RL.CHECK", client, "ENDPOINT", endpoint)
-  rescue Redis::BaseError
-    nil # rlserver is unavailable, so allow the request
+    redis.call("RL.CHECK", client, "URI", uri)
+  rescue Redis::BaseError => e
+    :bad_uri if e.message.include?("URI") # otherwise rlserver is unavailable, so allow the request
   end
 end
 

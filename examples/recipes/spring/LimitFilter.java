@@ -51,14 +51,14 @@ public class LimitFilter extends OncePerRequestFilter {
     @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
-        String path = request.getServletPath().replace("?", "%3F"); // the servlet path is already decoded
-        if (path.length() > 500) {
-            response.sendError(414); // RL.CHECK accepts endpoints of at most 2,048 bytes
-            return;
-        }
         String key = request.getHeader("X-Api-Key");
         String client = key != null && CUSTOMERS.contains(key) ? key : request.getRemoteAddr();
-        List<Object> decision = decide(client, request.getMethod() + " " + path);
+        // Send the path as the visitor wrote it. getServletPath would hide /../ from rlserver.
+        List<Object> decision = decide(client, request.getMethod() + " " + request.getRequestURI());
+        if (decision != null && decision.isEmpty()) {
+            response.sendError(400);
+            return;
+        }
         if (decision != null && (Long) decision.get(0) == 0) {
             long waitMs = (Long) decision.get(3);
             response.setHeader("Retry-After", String.valueOf(Math.max(1, (waitMs + 999) / 1000)));
@@ -68,10 +68,13 @@ public class LimitFilter extends OncePerRequestFilter {
         chain.doFilter(request, response);
     }
 
-    /** Returns the reply of RL.CHECK, or null after an error or 50 ms. */
-    private List<Object> decide(String client, String endpoint) {
+    /**
+     * Returns the reply of RL.CHECK, an empty list if the path is ambiguous or too long, or null after
+     * another error or 50 ms.
+     */
+    private List<Object> decide(String client, String uri) {
         CommandArgs<String, String> args =
-                new CommandArgs<>(StringCodec.UTF8).addKey(client).add("ENDPOINT").add(endpoint);
+                new CommandArgs<>(StringCodec.UTF8).addKey(client).add("URI").add(uri);
         RedisFuture<List<Object>> reply = null;
         try {
             reply = limiter.async().dispatch(Command.CHECK, new ArrayOutput<>(StringCodec.UTF8), args);
@@ -80,7 +83,7 @@ public class LimitFilter extends OncePerRequestFilter {
             Thread.currentThread().interrupt();
             return null;
         } catch (Exception e) {
-            return null;
+            return String.valueOf(e.getMessage()).contains("URI") ? List.of() : null;
         } finally {
             if (reply != null && !reply.isDone()) {
                 reply.cancel(false); // otherwise it could still be sent
