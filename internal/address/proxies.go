@@ -19,8 +19,8 @@ type Proxies struct {
 // returns the values of a request header.
 func (p Proxies) ClientKey(peer string, unix bool, values func(name string) []string) string {
 	addr, ok := Parse(peer)
-	if p.trusts(addr) || !ok && unix && p.TrustUnix {
-		addr = p.client(addr, strings.Join(values(cmp.Or(p.Field, "X-Forwarded-For")), ","))
+	if p.Trusts(addr) || !ok && unix && p.TrustUnix {
+		addr, _ = p.Client(addr, strings.Join(values(cmp.Or(p.Field, "X-Forwarded-For")), ","))
 	}
 	if !addr.IsValid() {
 		return ""
@@ -28,31 +28,34 @@ func (p Proxies) ClientKey(peer string, unix bool, values func(name string) []st
 	return Key(addr)
 }
 
-func (p Proxies) trusts(addr netip.Addr) bool {
+// Trusts reports whether addr belongs to a trusted proxy.
+func (p Proxies) Trusts(addr netip.Addr) bool {
 	return slices.ContainsFunc(p.Trusted, func(prefix netip.Prefix) bool { return prefix.Contains(addr) })
 }
 
-// client returns the last address in list that is not a trusted proxy. If that
-// address is missing or hidden, it returns the proxy nearest to the client.
-func (p Proxies) client(proxy netip.Addr, list string) netip.Addr {
+// Client returns the last address in list, which proxy has sent, that is not a
+// trusted proxy. If that address is missing or hidden, it returns the proxy
+// nearest to the client. unreadable is then the element that hides it, if any.
+func (p Proxies) Client(proxy netip.Addr, list string) (_ netip.Addr, unreadable string) {
 	for list != "" {
 		var element string
 		if list, element = cutLast(list, ','); element == "" {
 			continue
 		}
+		text := element
 		if strings.EqualFold(p.Field, "Forwarded") {
-			element = forwardedFor(element)
+			text = forwardedFor(element)
 		}
-		addr, ok := Parse(element)
+		addr, ok := Parse(text)
 		if !ok {
-			break
+			return proxy, element
 		}
-		if !p.trusts(addr) {
-			return addr
+		if !p.Trusts(addr) {
+			return addr, ""
 		}
 		proxy = addr
 	}
-	return proxy
+	return proxy, ""
 }
 
 // forwardedFor returns the value of for= in an element of Forwarded (RFC 7239).

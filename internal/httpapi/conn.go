@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// now returns the real time, for socket deadlines and for headers that hold an absolute time.
+// now returns the real time, for socket deadlines, warnings and headers that hold an absolute time.
 func now() time.Time {
-	return time.Now() //nolint:forbidigo // neither use affects a decision
+	return time.Now() //nolint:forbidigo // none of them affects a decision
 }
 
 // deadline returns the time at which timeout expires, or the zero time for a timeout of 0.

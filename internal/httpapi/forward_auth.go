@@ -30,6 +30,9 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 	if err := access.CheckKey(user, "client", c.req.About.Client); err != nil {
 		return 0, s.refuseProxy(r, err)
 	}
+	if !c.req.About.Address.IsValid() {
+		s.warnWithoutAddress(r)
+	}
 	result, err := s.cfg.Engine.Check(s.ctx, &c.req.About, limit.Request{Cost: c.query.cost})
 	if err != nil {
 		return 0, s.checkError(err)

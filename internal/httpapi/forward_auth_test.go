@@ -90,7 +90,7 @@ func TestVisitorValues(t *testing.T) {
 		{"client=address&hops=2", []string{xff + "10.0.0.1, 192.0.2.7,", xff + "10.0.0.2"}, plain},
 		{"client=address&hops=3", []string{xff + "192.0.2.7, 10.0.0.2"}, plain},
 		{"client=address", []string{xff + "192.0.2.7, unknown"}, `400 X-Forwarded-For must hold the visitor's IP address, got "unknown"`},
-		{"client=text:a", []string{xff}, "400 X-Forwarded-For must hold"},
+		{"client=address", []string{xff}, "400 X-Forwarded-For must hold"},
 		{"client=address", []string{"X-Forwarded-Host: Example.COM.:x"}, plain + " {host example.com}]"},
 		{"client=address", []string{"X-Forwarded-Host: [::1]:80"}, plain + " {host ::1}]"},
 		{"client=address", []string{"X-Forwarded-Host: " + long}, plain + " {host " + httprate.Bounded(long)},
@@ -181,6 +181,11 @@ func FuzzForwardAuth(f *testing.F) {
 		got := describe(forwardRequest("client=address", visitor(method, uri+"?"+value, "X-Forwarded-For: "+value+",192.0.2.7")...))
 		if got != want && (got[:3] != "400" || want[:3] != "400") {
 			t.Fatalf("got %s, want %s", got, want)
+		}
+		const trusted = "client=address&trusted=10.0.0.0/8"
+		got = describe(forwardRequest(trusted, visitor(method, uri, "X-Forwarded-For: "+value+",192.0.2.7,10.0.0.1")...))
+		if got != want {
+			t.Fatalf("with trusted: got %s, want %s", got, want)
 		}
 	})
 }

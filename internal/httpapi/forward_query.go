@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -25,9 +26,13 @@ type query struct {
 	attrs        []queryAttr
 	cost         int64
 	deny         int // the status of a denial
-	hops         int64
 	loosePaths   bool
 	names        []string // of all parameters read so far
+
+	// These say where the visitor's address is.
+	hops          int64 // 1 if trusted is not empty
+	trusted       []netip.Prefix
+	addressHeader string // in canonical form, or ""
 }
 
 type queryAttr struct {
@@ -43,7 +48,10 @@ type source struct {
 
 // parse reads a raw query into q, reusing q's memory.
 func (q *query) parse(raw string) error {
-	*q = query{attrs: q.attrs[:0], names: q.names[:0], cost: 1, deny: http.StatusTooManyRequests, hops: 1, loosePaths: true}
+	*q = query{
+		attrs: q.attrs[:0], names: q.names[:0], trusted: q.trusted[:0],
+		cost: 1, deny: http.StatusTooManyRequests, hops: 1, loosePaths: true,
+	}
 	for pair := range strings.SplitSeq(raw, "&") {
 		if pair == "" {
 			continue
@@ -62,8 +70,13 @@ func (q *query) parse(raw string) error {
 			return err
 		}
 	}
-	if !slices.Contains(q.names, "client") {
+	switch {
+	case !slices.Contains(q.names, "client"):
 		return invalidf("missing parameter: client, which must be address, header:NAME or text:VALUE")
+	case len(q.trusted) > 0 && slices.Contains(q.names, "hops"):
+		return invalidf("hops and trusted cannot both be given")
+	case len(q.trusted) == 0 && q.addressHeader != "":
+		return invalidf("address needs trusted, the ranges of the proxies that set the header %s", q.addressHeader)
 	}
 	return nil
 }
@@ -84,6 +97,13 @@ func (q *query) set(name, value string) (err error) {
 		q.cost, err = integer(name, value, 0, limit.MaxUnits)
 	case "hops":
 		q.hops, err = integer(name, value, 1, maxHops)
+	case "trusted":
+		return q.setTrusted(value)
+	case "address":
+		from, ok := parseSource(value)
+		if q.addressHeader = from.header; !ok || from.header == "" {
+			return invalidf("address must be header:NAME, got %s", quote(value))
+		}
 	case "deny":
 		if value == "403" {
 			q.deny = http.StatusForbidden
@@ -100,12 +120,24 @@ func (q *query) set(name, value string) (err error) {
 	return err
 }
 
+func (q *query) setTrusted(list string) error {
+	for text := range strings.SplitSeq(list, ",") {
+		prefix, ok := address.ParseRange(strings.TrimSpace(text))
+		if !ok {
+			return invalidf("trusted must list IP addresses or ranges, such as 10.0.0.0/8,::1, got %s", quote(text))
+		}
+		q.trusted = append(q.trusted, prefix)
+	}
+	return nil
+}
+
 func (q *query) addAttr(parameter, value string) error {
 	name, isAttr := strings.CutPrefix(parameter, "attr.")
 	from, ok := parseSource(value)
 	switch {
 	case !isAttr || name == "":
-		return invalidf("unknown parameter %s; want one of client, tier, attr.NAME, cost, deny, hops, paths", quote(parameter))
+		return invalidf("unknown parameter %s; want one of client, tier, attr.NAME, cost, deny, hops, trusted, address, paths",
+			quote(parameter))
 	case name == address.Attr || name == urlpath.HostAttr:
 		return invalidf("%s cannot be given, because forward-auth sets this attribute itself", parameter)
 	case !ok:

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"net/netip"
-	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/urlpath"
@@ -18,15 +15,17 @@ import (
 // describeVisitor fills c.req.About with the visitor's request, as the proxy reports it in r's headers.
 func (c *call) describeVisitor(r *http.Request) error {
 	q := &c.query
-	addr, addrErr := visitorAddress(r.Header["X-Forwarded-For"], q.hops)
 	endpointErr := c.setEndpoint(r)
 	host, _, hostErr := header(r, "X-Forwarded-Host")
 	client, _, clientErr := q.client.value(r)
 	tier, _, tierErr := q.tier.value(r)
+	addr, addrErr := q.visitorAddress(r, client == "" && clientErr == nil)
 	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr); err != nil {
 		return err
 	}
-	c.req.About.Client = c.req.SetAddress(addr)
+	if addr.IsValid() {
+		c.req.About.Client = c.req.SetAddress(addr)
+	}
 	if client != "" {
 		c.req.About.Client = c.keep(httprate.Bounded(client))
 	}
@@ -70,24 +69,6 @@ func header(r *http.Request, name string) (value string, found bool, err error) 
 		return values[0], true, nil
 	}
 	return "", false, invalidf("the header %s is sent more than once", name)
-}
-
-// visitorAddress returns an entry of X-Forwarded-For: number hops from the right, or the
-// first if there are fewer. It does not read the entries further left, which a visitor can forge.
-func visitorAddress(lines []string, hops int64) (netip.Addr, error) {
-	var entry string
-	for list := strings.Join(lines, ","); list != "" && hops > 0; {
-		comma := strings.LastIndexByte(list, ',')
-		if last := strings.TrimSpace(list[comma+1:]); last != "" {
-			entry, hops = last, hops-1
-		}
-		list = list[:max(comma, 0)]
-	}
-	addr, ok := address.Parse(entry)
-	if !ok {
-		return addr, invalidf("X-Forwarded-For must hold the visitor's IP address, got %s", quote(entry))
-	}
-	return addr, nil
 }
 
 // setEndpoint sets the endpoint from the visitor's method and target.

@@ -118,18 +118,34 @@ paths:
           description: Which entry of X-Forwarded-For is the address, from the right. If there are fewer, the first is.
           schema: {type: integer, minimum: 1, maximum: 100, default: 1}
           example: 2
+        - name: trusted
+          in: query
+          description: |
+            In place of hops, the addresses or ranges of the proxies, separated by commas. The address is the
+            last entry of X-Forwarded-For outside them, or else the first.
+          schema: {type: string}
+          example: 10.0.0.0/8,2001:db8::/32
+        - name: address
+          in: query
+          description: Needs trusted. If the last entry of X-Forwarded-For is trusted, this header must hold the address.
+          schema: {type: string, pattern: "^header:.+$"}
+          example: "header:CF-Connecting-IP"
         - name: paths
           in: query
           description: With loose, endpoints also match regardless of ASCII case, a final slash, `;parameters`, and `%2F` or a backslash for a slash.
           schema: {type: string, enum: [loose, exact], default: loose}
           example: exact
-        - {name: X-Forwarded-For, in: header, required: true, schema: {type: string}, example: 192.0.2.7}
+        - name: X-Forwarded-For
+          in: header
+          description: Required if the client is the address. Otherwise a proxy on a Unix socket may omit it, or send `unix:`.
+          schema: {type: string}
+          example: 192.0.2.7
         - {name: X-Forwarded-Method, in: header, required: true, schema: {type: string}, example: POST}
         - {name: X-Forwarded-Uri, in: header, required: true, schema: {type: string}, example: /login}
         - {name: X-Forwarded-Host, in: header, schema: {type: string}, example: example.com}
       responses:
         "200":
-          description: Allowed. With a leaky bucket, the reply comes at the request's turn. Without a matching policy, it has no rate limit headers.
+          description: Allowed. With a leaky bucket, the reply comes at the request's turn. Without a matching policy, or if the request is exempt, it has no rate limit headers.
           headers:
             X-RateLimit-Limit: {$ref: "#/components/headers/Limit"}
             X-RateLimit-Remaining: {$ref: "#/components/headers/Remaining"}
@@ -361,7 +377,7 @@ components:
         remaining: {$ref: "#/components/schemas/Remaining"}
         wait_ms: {$ref: "#/components/schemas/Wait"}
         reset_ms: {$ref: "#/components/schemas/Reset"}
-        policy: {type: string, nullable: true, description: "The policy's name. If none matches, it is null, the request is allowed, and all numbers but granted are 0."}
+        policy: {type: string, nullable: true, description: "The policy's name. If none matches, it is null, the request is allowed, and all numbers but granted are 0. If only an exemption applies, policy and version name it."}
         version: {type: integer, format: int64, description: The policy's version.}
         per_window: {type: integer, format: int64, description: The policy's limit.}
         window_ms: {type: integer, format: int64, description: The policy's window.}

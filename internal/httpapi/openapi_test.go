@@ -107,11 +107,20 @@ func TestOpenAPIRequests(t *testing.T) {
 		if omitted.Value.In == openapi3.ParameterInQuery {
 			names = append(names, omitted.Value.Name)
 		}
+		// hops excludes trusted, and address needs it. Only the client "address" needs X-Forwarded-For.
+		skipped := "hops"
+		if omitted.Value.Name == "trusted" {
+			skipped = "address"
+		}
 		r := forwardRequest("")
 		for _, p := range parameters {
-			if p != omitted && p.Value.In == openapi3.ParameterInQuery {
+			switch {
+			case p == omitted || p.Value.Name == skipped:
+			case p.Value.Name == "client" && omitted.Value.Name == forwardedFor:
+				r.URL.RawQuery += "&client=text:a"
+			case p.Value.In == openapi3.ParameterInQuery:
 				r.URL.RawQuery += fmt.Sprintf("&%s=%v", p.Value.Name, p.Value.Example)
-			} else if p != omitted {
+			default:
 				r.Header.Set(p.Value.Name, fmt.Sprint(p.Value.Example))
 			}
 		}

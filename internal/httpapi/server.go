@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/access"
@@ -51,6 +52,8 @@ type Server struct {
 	http   *http.Server
 	routes map[string]route // by path
 	calls  sync.Pool        // of *call
+
+	addressWarned atomic.Pointer[time.Time] // when warnWithoutAddress last logged
 
 	// Decisions use ctx, which ends with the server. A request's own context would also end when a
 	// client closes only its sending side and still waits for the reply.
