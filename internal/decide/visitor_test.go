@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
 func TestURI(t *testing.T) {
@@ -75,6 +76,26 @@ func TestAddressCountsAsAnAttribute(t *testing.T) {
 		r := decide.Request{About: policy.Request{Attrs: make([]policy.RequestAttr, others)}, Address: []byte("::1")}
 		if got := fmt.Sprint(r.ApplyVisitor()); got != want {
 			t.Errorf("with %d others: got %s, want %s", others, got, want)
+		}
+	}
+}
+
+// TestAddressOnEveryNode checks that all nodes find the bucket of a client that ADDRESS replaces,
+// although the client as it was sent has another slot.
+func TestAddressOnEveryNode(t *testing.T) {
+	cluster := memcluster.New(t, memcluster.Options{Members: 3, Clock: &memcluster.ManualClock{}})
+	cluster.Nodes[0].MustSend("RL.POLICY.SET all LIMIT 10 WINDOW 1d")
+	for i, node := range cluster.Nodes {
+		for _, c := range []struct{ command, want string }{
+			{"RL.CHECK %s ADDRESS %[1]s COST 4", "[1 10 6 "},
+			{"RL.REFUND %s 1 POLICY all ADDRESS %[1]s", "[1 7]"},
+			{"RL.INSPECT %s POLICY all ADDRESS %[1]s", `"remaining" 7`},
+			{"RL.RESET %s POLICY * ADDRESS %[1]s", "1"},
+		} {
+			command := fmt.Sprintf(c.command, fmt.Sprint("2001:db8::", i+1))
+			if got := node.Send(command); !strings.Contains(got, c.want) || strings.Contains(got, "error") {
+				t.Errorf("node %d, %s: got %s, want %s", i, command, got, c.want)
+			}
 		}
 	}
 }

@@ -27,6 +27,7 @@ type proxy struct {
 	probe     []string // the program, and the argument that prints its version
 	args      []string
 	failsOpen bool
+	socket    string // the Unix socket on which an edit makes it listen, or ""
 }
 
 func nginx() proxy {
@@ -167,9 +168,16 @@ type response struct {
 
 func (r response) passed() bool { return r.app.Line != "" }
 
+func (s *site) dial(from string) (net.Conn, error) {
+	if s.socket != "" {
+		return net.Dial("unix", s.socket)
+	}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+	return dialer.Dial("tcp", s.addr)
+}
+
 func (s *site) try(r request) (response, error) {
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(r.from)}}
-	conn, err := dialer.Dial("tcp", s.addr)
+	conn, err := s.dial(r.from)
 	if err != nil {
 		return response{}, err
 	}
