@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -83,7 +84,7 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("an old node joins a cluster of new nodes")
 	restart(t, bin.current, n1)
-	awaitStatus(t, n2, "feature_level", "5")
+	awaitStatus(t, n2, "feature_level", "6")
 	start(t, bin.released, n3)
 	settle(t, nodes)
 	checkOldMember("n3", n1, n2, newGateway)
@@ -117,27 +118,7 @@ func testLevel(t *testing.T, bin binaries) {
 	checkBuckets(t, []*node{n3, oldGateway}, buckets)
 
 	t.Log("the old gateway misses a new policy")
-	must(t, servertest.Signal(oldGateway.server.Process, syscall.SIGSTOP))
-	restart(t, bin.current, follows(t, oldGateway, nodes)) // disconnects the paused gateway from the member that sends it policies
-	for _, change := range newPolicies() {
-		n2.retry(t, strings.Fields(change)...)
-	}
-	checkPolicies(t, []*node{n1, n3, newGateway}, policies(t, n2))
-	must(t, oldGateway.server.Process.Signal(syscall.SIGCONT))
-	eventually(t, func() error { return matches(oldGateway.server.Log(), "upgrade this gateway") })
-	eventually(t, func() error {
-		return matches(fmt.Sprint(oldGateway.do("RL.ALLOW", "k", "1000", "1s").Error()), "gateway old is too old")
-	})
-	starting := gateway("starting")
-	launch(t, bin.released, starting)
-	eventually(t, func() error { return matches(starting.server.Log(), "upgrade this gateway") })
-	select {
-	case <-starting.server.Ready:
-		t.Error("an old gateway is ready without the policies")
-	default:
-	}
-	n2.retry(t, "RL.POLICY.DEL", "new")
-	checkPolicies(t, []*node{oldGateway}, policies(t, n2))
+	checkMissedPolicy(t, bin, nodes, oldGateway, gateway("starting"), newPolicies(), newGateway)
 	chargeAll(t, oldGateway, buckets)
 
 	t.Log("the old gateway works without the Envoy domains, also after a restart")
@@ -153,6 +134,34 @@ func testLevel(t *testing.T, bin binaries) {
 	start(t, bin.current, n3)
 	must(t, matches(n3.http(t, http.MethodGet, "/v1/envoy", ""), "^200 OK"+regexp.QuoteMeta(someDomain)+"$"))
 	checkBuckets(t, nodes, buckets)
+}
+
+// checkMissedPolicy sends changes of the policy "new" while the old gateway is away. That gateway, and one
+// of its release that is starting, must be refused until the policy is deleted. The current gateways get it.
+func checkMissedPolicy(t *testing.T, bin binaries, members []*node, old, starting *node, changes []string, current ...*node) {
+	t.Helper()
+	n := members[1]
+	must(t, servertest.Signal(old.server.Process, syscall.SIGSTOP))
+	restart(t, bin.current, follows(t, old, members)) // disconnects the paused gateway from the member that sends it policies
+	for _, change := range changes {
+		n.retry(t, strings.Fields(change)...)
+	}
+	checkPolicies(t, slices.Concat(members, current), policies(t, n))
+	must(t, old.server.Process.Signal(syscall.SIGCONT))
+	eventually(t, func() error { return matches(old.server.Log(), "upgrade this gateway") })
+	eventually(t, func() error {
+		return matches(fmt.Sprint(old.do("RL.ALLOW", "k", "1000", "1s").Error()), "gateway "+old.name+" is too old")
+	})
+	launch(t, bin.released, starting)
+	eventually(t, func() error { return matches(starting.server.Log(), "upgrade this gateway") })
+	select {
+	case <-starting.server.Ready:
+		t.Error("an old gateway is ready without the policies")
+	default:
+	}
+	n.retry(t, "RL.POLICY.DEL", "new")
+	awaitReady(t, starting)
+	checkPolicies(t, []*node{old, starting}, changePolicy(t, n))
 }
 
 // testRollbackEnds downgrades a standalone node from the current code to 0.1.0, which must
@@ -259,6 +268,7 @@ func checkPoliciesRefused(t *testing.T, bin binaries, n *node, old string) {
 	t.Helper()
 	checkRefused(t, n, old, newPolicies()...)
 	checkRefused(t, n, old, incidentPolicies()...)
+	checkRefused(t, n, old, callerPolicies()...)
 
 	const policy = `{"name": "new", "tier": "new", "limit": 5, "window": "1m", "cost": "tokens"}`
 	must(t, matches(n.http(t, http.MethodPut, "/v1/policies/new", policy), "^400 .*"+old+tooOld))

@@ -94,6 +94,12 @@ func launch(t *testing.T, bin string, nodes ...*node) {
 func start(t *testing.T, bin string, nodes ...*node) {
 	t.Helper()
 	launch(t, bin, nodes...)
+	awaitReady(t, nodes...)
+}
+
+// awaitReady waits until the launched nodes are ready, and connects to them.
+func awaitReady(t *testing.T, nodes ...*node) {
+	t.Helper()
 	for _, n := range nodes {
 		select {
 		case <-n.server.Ready:

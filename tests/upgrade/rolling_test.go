@@ -73,13 +73,19 @@ func testRolling(t *testing.T, bin binaries) {
 			restart(n, bin.current)
 			applyFile(t, bin.released, n)
 			checkTop(t, n, last, bin.level < 5)
+			checkCallersRefused(t, n, "node n.")
+			checkRangeAccepted(t, n, all)
 		}
 	}
 	for leader(t, nodes) == last {
 		restart(last, bin.released)
 	}
 	applyFile(t, bin.current, last)
+	checkCallersRefused(t, leader(t, nodes), "node "+last.name)
 	restart(last, bin.current)
+	for _, n := range nodes {
+		checkCallersRefused(t, n, "gateway late")
+	}
 	restart(lateGateway, bin.current)
 
 	cancel()
@@ -101,6 +107,15 @@ func testRolling(t *testing.T, bin binaries) {
 		allowed, failed = allowed+b.allowed.Load(), failed+b.unknown.Load()
 	}
 	t.Logf("%d requests allowed, %d failed", allowed, failed)
+
+	if bin.level == 5 { // testLevel does the same with an older gateway
+		old := gatewayOf(t, "old", nodes, flags...)
+		start(t, bin.released, old)
+		checkMissedPolicy(t, bin, nodes, old, gatewayOf(t, "starting", nodes, flags...), callerPolicies(), earlyGateway)
+		awaitStatus(t, last, "feature_level_used", "6")
+		chargeAll(t, old, buckets)
+		checkBuckets(t, []*node{old}, buckets)
+	}
 }
 
 // checkTop checks that RL.TOP works on n, and reports the released node as missing if it is too old.

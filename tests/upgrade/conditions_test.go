@@ -1,0 +1,211 @@
+package upgrade_test
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// releasedConditions returns the names and conditions of policies for 0.2.0, which compares addresses as text.
+func releasedConditions() []string {
+	return []string{
+		"any",
+		"client4 CLIENT 192.0.2.1",
+		"client6 CLIENT 2001:db8:1::1",
+		"client64 CLIENT 2001:db8:2::/64",
+		"client-range CLIENT 198.51.100.0/24",
+		"exact4 ATTR address 192.0.2.2",
+		"exact6 ATTR address 2001:db8:3::1",
+		"exact64 ATTR address 2001:db8::/64",
+		"upper ATTR address 2001:DB8:4::A",
+		"mapped ATTR address ::ffff:192.0.2.3",
+		"zone ATTR address fe80::1%eth0",
+		"zeros ATTR address 010.0.0.1",
+		"no-range ATTR address 10.0.0.0/33",
+		"host-bits ATTR address 172.16.0.9/24",
+		"range ATTR address 203.0.113.0/24",
+		"range6 ATTR address 2001:db8:5::/48",
+		"pattern ATTR address 10.1.2.*",
+		"pattern-short ATTR address 10.1.*",
+		"pattern-one ATTR address 10.2.0.?",
+		"pattern6 ATTR address 2001:db8:6:*::/64",
+		"pattern-in-range ATTR address 203.0.113.1*",
+		"peer ATTR peer 192.0.2.4",
+		"two ATTR address 192.0.2.2 ATTR plan two",
+		"tier-address TIER 192.0.2.5",
+
+		// Only the name decides between these.
+		"tie-a ATTR plan early",
+		"tie-b ATTR address 192.0.2.6",
+		"tie-c ATTR address 2001:db8:7::/64",
+		"tie-d ATTR peer 192.0.2.7",
+		"tie-e ATTR plan late",
+		"tie-f ATTR address 192.0.2.8",
+		"tie-g ATTR address 192.0.2.9 ATTR plan pair",
+		"tie-h ATTR address 192.0.2.9 ATTR peer 192.0.2.10",
+
+		"login ENDPOINT /login",
+		"login-address ENDPOINT /login ATTR address 192.0.2.2",
+		"user ENDPOINT /users/*",
+		"users ENDPOINT /users/**",
+		"per-address ENDPOINT /shared PER address",
+		"per-both ENDPOINT /both PER client,address",
+	}
+}
+
+// conditionCase is a request, the policy that decides it in 0.2.0, and the one that does now if it is another.
+// The request is the arguments of RL.CHECK, or "proxy", an address and a path for forward-auth.
+type conditionCase struct{ request, was, now string }
+
+func conditionCases() []conditionCase {
+	return []conditionCase{
+		{"alice", "any", ""},
+		{"192.0.2.1", "client4", ""},
+		{"192.0.2.11", "any", ""},
+		{"192.0.2.1 ATTR address 192.0.2.2", "client4", ""},
+		{"2001:db8:1::1", "client6", ""},
+		{"2001:db8:2::/64", "client64", ""},
+		{"198.51.100.0/24", "client-range", ""},
+		{"a ATTR address 192.0.2.2", "exact4", ""},
+		{"a ATTR address 192.0.2.2:80", "any", ""},
+		{"a ATTR address 2001:db8:3::1", "exact6", ""},
+		{"a ATTR address 2001:db8:3::/64", "any", ""},
+		{"a ATTR address 2001:db8::/64", "exact64", ""},
+		{"a ATTR address 2001:DB8:4::A", "upper", ""},
+		{"a ATTR address ::ffff:192.0.2.3", "mapped", ""},
+		{"a ATTR address fe80::1%eth0", "zone", ""},
+		{"a ATTR address 010.0.0.1", "zeros", ""},
+		{"a ATTR address 10.0.0.0/33", "no-range", ""},
+		{"a ATTR address 10.0.0.0", "any", ""},
+		{"a ATTR address 10.0.0.1", "any", ""},
+		{"a ATTR address 172.16.0.9/24", "host-bits", ""},
+		{"a ATTR address 203.0.113.0/24", "range", ""},
+		{"a ATTR address 203.0.112.0/23", "any", ""},
+		{"a ATTR address 10.1.2.3", "pattern", ""},
+		{"a ATTR address 10.1.2.text", "pattern", ""},
+		{"a ATTR address 10.1.20.3", "pattern-short", ""},
+		{"a ATTR address 10.2.0.7", "pattern-one", ""},
+		{"a ATTR address 10.2.0.77", "any", ""},
+		{"a ATTR peer 192.0.2.4", "peer", ""},
+		{"a ATTR address 192.0.2.4", "any", ""},
+		{"a ATTR address 192.0.2.2 ATTR plan two", "two", ""},
+		{"a TIER 192.0.2.5", "tier-address", ""},
+		{"a TIER ::ffff:192.0.2.5", "any", ""},
+
+		{"a ATTR address 192.0.2.6 ATTR plan early", "tie-a", ""},
+		{"a ATTR address 192.0.2.6 ATTR plan late", "tie-b", ""},
+		{"a ATTR address 2001:db8:7::/64 ATTR plan early", "tie-a", ""},
+		{"a ATTR address 2001:db8:7::/64 ATTR plan late", "tie-c", ""},
+		{"a ATTR address 2001:db8:7::/64 ATTR peer 192.0.2.7", "tie-c", ""},
+		{"a ATTR address 192.0.2.8 ATTR peer 192.0.2.7", "tie-d", ""},
+		{"a ATTR address 192.0.2.8 ATTR plan late", "tie-e", ""},
+		{"a ATTR address 192.0.2.9 ATTR peer 192.0.2.10 ATTR plan pair", "tie-g", ""},
+
+		{"a ENDPOINT /login", "login", ""},
+		{"a ENDPOINT /logins", "any", ""},
+		{"a ENDPOINT /login ATTR address 192.0.2.2", "login-address", ""},
+		{"a ENDPOINT /users/7", "user", ""},
+		{"a ENDPOINT /users/7/posts", "users", ""},
+		{"a ENDPOINT /shared ATTR address 192.0.2.20", "per-address", ""},
+		{"b ENDPOINT /shared ATTR address 192.0.2.20", "per-address", ""},
+		{"a ENDPOINT /shared ATTR address ::ffff:192.0.2.20", "per-address", ""},
+		{"a ENDPOINT /shared ATTR address 2001:db8:8::1", "per-address", ""},
+		{"a ENDPOINT /shared ATTR address 2001:db8:8::2", "per-address", ""},
+		{"a ENDPOINT /both ATTR address 192.0.2.20", "per-both", ""},
+
+		{"proxy 192.0.2.1 /", "client4", ""},
+		{"proxy ::ffff:192.0.2.2 /", "exact4", ""},
+		{"proxy 2001:db8:2::7 /", "client64", ""},
+		{"proxy 2001:db8::7 /", "exact64", ""},
+		{"proxy 2001:db8:6:1::7 /", "pattern6", ""},
+		{"proxy 10.1.2.3 /", "pattern", ""},
+		{"proxy 192.0.2.21 //login", "login", ""},
+		{"proxy 192.0.2.20 /shared", "per-address", ""},
+		{"proxy 2001:db8:8::1 /shared", "per-address", ""},
+		{"proxy 2001:db8:8::2 /shared", "per-address", ""},
+
+		// Each of these has a client of its own, because it leaves its old bucket.
+		{"198.51.100.7", "any", "client-range"},
+		{"2001:db8:2::7", "any", "client64"},
+		{"::ffff:192.0.2.1", "any", "client4"},
+		{"c ATTR address 203.0.113.7", "any", "range"},
+		{"d ATTR address 203.0.113.17", "pattern-in-range", "range"},
+		{"e ATTR address 203.0.113.128/25", "pattern-in-range", "range"},
+		{"f ATTR address 2001:db8::7", "any", "exact64"},
+		{"g ATTR address 2001:db8:4:0::a", "any", "upper"},
+		{"h ATTR address 192.0.2.3", "any", "mapped"},
+		{"proxy 203.0.113.7 /", "any", "range"},
+		{"proxy 2001:db8:5:1::7 /", "any", "range6"},
+		{"proxy 2001:db8:3::1 /", "any", "exact6"},
+		{"proxy 2001:db8:1::1 /", "any", "client6"},
+	}
+}
+
+// testConditions gives two nodes of 0.2.0 the same policies and requests, and upgrades one. It must go on
+// deciding like the other, except that ranges and other spellings of an address match.
+func testConditions(t *testing.T, bin binaries) {
+	t.Helper()
+	t.Parallel()
+	released := newNodes(t, 1, bin.flags()...)[0]
+	upgraded := newNodes(t, 1, bin.flags()...)[0]
+	for _, n := range []*node{released, upgraded} {
+		start(t, bin.released, n)
+		for _, words := range releasedConditions() {
+			n.retry(t, strings.Fields("RL.POLICY.SET "+words+" LIMIT 100 WINDOW "+window)...)
+		}
+		for _, c := range conditionCases() {
+			if policy, _ := n.ask(t, c.request); policy != c.was {
+				t.Errorf("%s: the release chooses %s, want %s", c.request, policy, c.was)
+			}
+		}
+	}
+	stored := policies(t, upgraded)
+	restart(t, bin.current, upgraded)
+	checkPolicies(t, []*node{upgraded}, stored)
+	for _, c := range conditionCases() {
+		_, wantRemaining := released.ask(t, c.request)
+		if c.now != "" {
+			wantRemaining = "99"
+		}
+		want := cmp.Or(c.now, c.was)
+		if policy, remaining := upgraded.ask(t, c.request); policy != want || remaining != wantRemaining {
+			t.Errorf("%s: %s leaves %s units, want %s and %s", c.request, policy, remaining, want, wantRemaining)
+		}
+	}
+	awaitStatus(t, upgraded, "feature_level_used", released.status(t)["feature_level_used"])
+}
+
+// ask sends the request of a conditionCase, and returns the deciding policy and its remaining units.
+func (n *node) ask(t *testing.T, request string) (policy, remaining string) {
+	t.Helper()
+	words := strings.Fields(request)
+	if words[0] == "proxy" {
+		return n.askForwardAuth(t, words[1], words[2])
+	}
+	reply, err := n.retry(t, append([]string{"RL.CHECK"}, words...)...).ToAny()
+	must(t, err)
+	values := strings.Fields(fmt.Sprint(reply))
+	return values[5], values[2]
+}
+
+func (n *node) askForwardAuth(t *testing.T, address, path string) (policy, remaining string) {
+	t.Helper()
+	url, err := n.url("http-addr")
+	must(t, err)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/v1/forward-auth?client=address", nil)
+	must(t, err)
+	request.Header.Set("X-Forwarded-For", address)
+	request.Header.Set("X-Forwarded-Method", http.MethodGet)
+	request.Header.Set("X-Forwarded-Uri", path)
+	response, err := http.DefaultClient.Do(request)
+	must(t, err)
+	defer response.Body.Close()
+	found := regexp.MustCompile(`^"(.*)";a=(\d+)`).FindStringSubmatch(response.Header.Get("RateLimit"))
+	if found == nil {
+		t.Fatalf("%s %s: %s %v", address, path, response.Status, response.Header)
+	}
+	return found[1], found[2]
+}
