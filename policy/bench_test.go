@@ -1,7 +1,10 @@
 package policy
 
 import (
+	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
+	"net/netip"
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
@@ -79,5 +82,45 @@ func BenchmarkWarnings(b *testing.B) {
 	v, r := benchView(b, 1_000_000), mustRead(b, "p LIMIT 5 WINDOW 1s CLIENT c SCOPE other")
 	for b.Loop() {
 		v.Warnings(r)
+	}
+}
+
+// rangeList returns a block of n ranges with mixed lengths, and requests of which half are in one.
+func rangeList(b *testing.B, n int) (*Rule, []*Request) {
+	b.Helper()
+	random := rand.New(rand.NewPCG(1, 2))
+	address := func() netip.Addr {
+		return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, random.Uint32())))
+	}
+	p, requests := Policy{Name: "p", Block: true}, []*Request{}
+	for i := range n {
+		inside := address()
+		network, _ := inside.Prefix([]int{24, 32, 24, 32, 24, 22, 20, 28}[i%8])
+		p.Attrs = append(p.Attrs, Attr{"address", network.String()})
+		requests = append(requests, request("address="+inside.String()), request("address="+address().String()))
+	}
+	r, err := Compile(p, limit.DefaultBounds())
+	if err != nil {
+		b.Fatal(err)
+	}
+	return r, requests
+}
+
+func BenchmarkRanges(b *testing.B) {
+	r, requests := rangeList(b, MaxCombinations)
+	v, picks := new(View).Set(r), make([]Pick, 0, MaxScopes)
+	for name, run := range map[string]func(i int){
+		"resolve":   func(i int) { picks = v.Resolve(requests[i*7919%len(requests)], picks[:0]) },
+		"explain":   func(i int) { v.Explain(requests[i%len(requests)]); v.Warnings(r) },
+		"set":       func(int) { new(View).Set(r) },
+		"replace":   func(int) { v.Set(r) },
+		"conflicts": func(int) { Conflicts([]*Rule{r}) },
+	} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				run(i)
+			}
+		})
 	}
 }

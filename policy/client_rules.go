@@ -39,9 +39,10 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	if client.network.IsValid() {
 		client.form = rangeForm
 	}
-	for _, audience := range []*condition{&client, nil, firstOf(rangeOfClients)} {
+	firstRange := condition{field: attrClient, form: rangeForm}
+	for _, audience := range []*condition{&client, nil, &firstRange} {
 		for _, scope := range v.scopes() {
-			from := pivot(scope, 0, audience)
+			from := pivot(scope, audience)
 			v.orders.byClient.Ascend(from, func(c *combination) bool {
 				if compareClients(from, c) != 0 || examined == maxClientRules {
 					return false

@@ -16,6 +16,7 @@ type combination struct {
 	rankLen    uint16       // the length of sortKey without the rule's name
 	ranged     bool         // whether a condition has rangeForm
 	kind       kind
+	audience   audience
 	number     int32 // position among the rule's combinations
 }
 
@@ -39,7 +40,7 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 				lastKey = string(key)
 			}
 			c.sortKey, c.rankLen = lastKey, uint16(len(lastKey)-len(r.Name))
-			c.kind = c.classify()
+			c.kind, c.audience = c.classify(), audienceOf(c.client())
 			if !yield(c) {
 				return
 			}

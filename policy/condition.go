@@ -85,8 +85,7 @@ func (x *condition) compare(y *condition) int {
 func (x *condition) matches(p *lookup) bool {
 	switch x.form {
 	case rangeForm:
-		network := p.network(x.field)
-		return network.Bits() >= x.network.Bits() && x.network.Contains(network.Addr())
+		return x.contains(p.network(x.field))
 	case endpointForm:
 		return p.matchesEndpoint(x.endpoint)
 	case cleanPathForm:
@@ -100,9 +99,16 @@ func (x *condition) matches(p *lookup) bool {
 	}
 }
 
+// contains reports whether network lies within the condition's range.
+func (x *condition) contains(network netip.Prefix) bool {
+	return network.Bits() >= x.network.Bits() && x.network.Contains(network.Addr())
+}
+
+// matches reports whether the request of p meets one of the conditions. It tries each.
 func (l conditionList) matches(p *lookup) bool {
+	network := p.network(l[0].field)
 	for i := range l {
-		if l[i].matches(p) {
+		if x := &l[i]; x.form == rangeForm && x.contains(network) || x.form != rangeForm && x.matches(p) {
 			return true
 		}
 	}

@@ -136,18 +136,13 @@ func TestConflictsAreNotQuadratic(t *testing.T) {
 	}
 }
 
-func only(r *Rule) *combination { return slices.Collect(r.combinations())[0] }
-
 // Each search finds a conflict if a comparison with every policy does.
 func TestSearchEqualsAScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func() *Rule {
 			p := drawPolicy(t)
-			if rapid.IntRange(0, 3).Draw(t, "block") == 0 {
-				p.Block, p.Limit = true, 0
-			}
 			if rapid.Bool().Draw(t, "few conditions") {
-				p.Tier, p.Attrs, p.Endpoint = "", nil, ""
+				p.Tiers, p.Attrs, p.Endpoints = nil, nil, nil
 			}
 			r, err := Compile(p, limit.DefaultBounds())
 			if err != nil {
@@ -160,23 +155,32 @@ func TestSearchEqualsAScan(t *testing.T) {
 			v = v.Set(draw())
 		}
 		r := draw()
-		var blocks, overrides, twins bool
-		for other := range v.From("") {
-			if other.Name == r.Name || other.Scope != r.Scope || other.Mode != r.Mode || r.Mode == Off {
-				continue
+		for c := range r.combinations() {
+			s := newSearch(v.orders, baseCompared)
+			got := []bool{s.blockConflicts(c) != nil, s.overrides(c) != nil, s.twinWarnings(c) != nil}
+			if want := scanConflicts(v, c); !slices.Equal(got, want) {
+				t.Fatalf("%s of %+v: got %v, want %v", c.conditions, r.Policy, got, want)
 			}
-			first, second := byPrecedence(only(r), only(other))
-			a, b := first.rule, second.rule
-			overlap := r.Mode == Enforce && !a.Block && first.overlaps(second)
-			same := a.Client == b.Client && a.Tier == b.Tier && a.Endpoint == b.Endpoint && slices.Equal(a.Attrs, b.Attrs)
-			blocks = blocks || overlap && b.Block
-			overrides = overrides || overlap && !b.Block && a.Client != "" && a.Endpoint == "" && a.Attrs == nil && b.Endpoint != ""
-			twins = twins || same && first.needsNoMoreThan(second) && (!b.Block || b.Mode == Shadow)
-		}
-		s := newSearch(v.orders, baseCompared)
-		got := []bool{s.blockConflicts(only(r)) != nil, s.overrides(only(r)) != nil, s.twinWarnings(only(r)) != nil}
-		if want := []bool{blocks, overrides, twins}; !slices.Equal(got, want) {
-			t.Fatalf("%+v: got %v, want %v", r.Policy, got, want)
 		}
 	})
+}
+
+// scanConflicts reports whether c has a conflict with a block, an override, and a twin.
+func scanConflicts(v *View, c *combination) []bool {
+	var blocks, overrides, twins bool
+	for rule := range v.From("") {
+		if r := c.rule; rule.Name == r.Name || rule.Scope != r.Scope || rule.Mode != r.Mode || r.Mode == Off || r.Exempt || rule.Exempt {
+			continue
+		}
+		for other := range rule.combinations() {
+			first, second := byPrecedence(c, other)
+			a, b := first.rule, second.rule
+			overlap := a.Mode == Enforce && !a.Block && first.overlaps(second)
+			same := slices.CompareFunc(first.conditions, second.conditions, (*condition).compare) == 0
+			blocks = blocks || overlap && b.Block
+			overrides = overrides || overlap && !b.Block && first.client() != nil && first.endpoint == nil && a.Attrs == nil && second.endpoint != nil
+			twins = twins || same && first.needsNoMoreThan(second) && (!b.Block || b.Mode == Shadow)
+		}
+	}
+	return []bool{blocks, overrides, twins}
 }

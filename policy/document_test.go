@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -146,6 +147,7 @@ func TestDiff(t *testing.T) {
 func FuzzReadSet(f *testing.F) {
 	f.Add([]byte(document))
 	f.Add([]byte(`{"policies": [{"name": "a", "limit": 1, "window": "1s", "attr": {"k": "v"}}]}`))
+	f.Add([]byte(exampleFile))
 	f.Add([]byte("policies: &a [*a]"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		set, err := ReadSet(bytes.NewReader(text), limit.DefaultBounds())
@@ -157,7 +159,7 @@ func FuzzReadSet(f *testing.F) {
 			t.Fatal(err)
 		}
 		again, err := ReadSet(&out, limit.DefaultBounds())
-		if err != nil || len(again) != len(set) {
+		if err != nil || !slices.EqualFunc(again, set, func(a, b *Rule) bool { return a.Equal(&b.Policy) }) {
 			t.Fatalf("%q was accepted, but its JSON export was not: %v", text, err)
 		}
 	})

@@ -1,7 +1,7 @@
 package policy
 
 import (
-	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -34,12 +34,16 @@ func (l *candidates) remove(r *Rule) {
 	l[r.Mode] = slices.DeleteFunc(slices.Clone(l[r.Mode]), func(c *combination) bool { return c.rule == r })
 }
 
-// group holds the combinations that share a shape and the values of its hashed fields. It is immutable.
-// The shape says which of the fields is in use; a tree is nil while it is empty.
+// group holds the combinations that share a shape and the values of its hashed fields. It is immutable
+// once its view is shared. The shape says which of the fields is in use; a tree is nil while it is empty.
 type group struct {
 	all    candidates
 	ranges *bart.Table[candidates]
 	starts *iradix.Tree[candidates]
+
+	generation uint64 // of the index that last changed ranges
+	changes    int    // of ranges, in that generation
+	private    bool   // whether that generation has its own copy of ranges
 }
 
 func (g *group) empty() bool { return g.all.empty() && g.ranges == nil && g.starts == nil }
@@ -58,8 +62,8 @@ func (g *group) at(at *place) (found candidates) {
 	return found
 }
 
-// with returns a copy of g that has list at a place. g may be nil.
-func (g *group) with(at *place, list candidates) *group {
+// with returns a copy of g that has list at a place, for an index of the given generation. g may be nil.
+func (g *group) with(at *place, list candidates, generation uint64) *group {
 	var next group
 	if g != nil {
 		next = *g
@@ -67,12 +71,8 @@ func (g *group) with(at *place, list candidates) *group {
 	switch {
 	case at.searched == "":
 		next.all = list
-	case at.byRange && list.empty():
-		if next.ranges = next.ranges.DeletePersist(at.network); next.ranges.Size() == 0 {
-			next.ranges = nil
-		}
 	case at.byRange:
-		next.ranges = cmp.Or(next.ranges, &bart.Table[candidates]{}).InsertPersist(at.network, list)
+		next.setRange(at.network, list, generation)
 	case list.empty():
 		if next.starts, _, _ = next.starts.Delete([]byte(at.start)); next.starts.Len() == 0 {
 			next.starts = nil
@@ -84,6 +84,37 @@ func (g *group) with(at *place, list candidates) *group {
 		next.starts, _, _ = next.starts.Insert([]byte(at.start), list)
 	}
 	return &next
+}
+
+// rangesPerChange is about how many ranges can be copied in the time of one persistent change.
+const rangesPerChange = 64
+
+// setRange stores list under network, or deletes network if list is empty. A persistent change copies
+// several kilobytes, so a generation with many changes copies the whole table once, and then changes that.
+func (g *group) setRange(network netip.Prefix, list candidates, generation uint64) {
+	if g.ranges == nil {
+		g.ranges = &bart.Table[candidates]{}
+	}
+	if g.generation != generation {
+		g.generation, g.changes, g.private = generation, 0, false
+	}
+	if !g.private && g.changes > g.ranges.Size()/rangesPerChange {
+		g.ranges, g.private = g.ranges.Clone(), true
+	}
+	g.changes++
+	switch {
+	case g.private && list.empty():
+		g.ranges.Delete(network)
+	case g.private:
+		g.ranges.Insert(network, list)
+	case list.empty():
+		g.ranges = g.ranges.DeletePersist(network)
+	default:
+		g.ranges = g.ranges.InsertPersist(network, list)
+	}
+	if g.ranges.Size() == 0 {
+		g.ranges = nil
+	}
 }
 
 // search calls visit with each list whose range contains the request's value of the searched field, or

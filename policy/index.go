@@ -17,6 +17,8 @@ import (
 type index struct {
 	groups *btree.Map[uint64, *group]
 	shapes []usedShape // sorted by scope; copied before a change
+
+	generation uint64 // higher than that of every index from which this one was copied
 }
 
 // usedShape is a shape that combinations in the index have.
@@ -30,7 +32,7 @@ type usedShape struct {
 
 func newIndex() index { return index{groups: &btree.Map[uint64, *group]{}} }
 
-func (x *index) copy() index { return index{x.groups.Copy(), x.shapes} }
+func (x *index) copy() index { return index{x.groups.Copy(), x.shapes, x.generation + 1} }
 
 // placesOf sorts the combinations of one rule by place. A rule other than an exemption is also stored
 // under its folded endpoints.
@@ -75,7 +77,7 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 			list.remove(placed[0].rule)
 			s.count -= len(placed)
 		}
-		if g = g.with(&at, list); g.empty() {
+		if g = g.with(&at, list, x.generation); g.empty() {
 			x.groups.Delete(at.key)
 		} else {
 			x.groups.Set(at.key, g)

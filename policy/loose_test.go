@@ -107,26 +107,34 @@ func naiveFolds(endpoint string) (all []string) {
 }
 
 // naiveLoose returns the policy that applies beside the exact winner of a scope and mode, or nil.
-func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) (best *Rule) {
+func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) *Rule {
 	exact, endpoints := naiveResolve(all, req, scope, mode), naiveFolds(string(req.Endpoint))
 	if !strings.Contains(string(req.Endpoint), "%2F") && !strings.ContainsAny(string(req.Endpoint), `;\`) {
 		endpoints = endpoints[:1]
 	}
+	var inAnyReading []*Rule
+	var winners []string
+	best := ""
 	for reading, endpoint := range endpoints {
-		var winner *Rule
+		var matching []*Rule
 		for _, r := range all {
-			foldedRule, foldedRequest := *r, *req
-			foldedRule.Endpoint, foldedRequest.Endpoint = naiveFolds(r.Endpoint)[reading], []byte(endpoint)
-			matches := r.ScopeName() == scope && r.Mode == mode && naiveMatches(&foldedRule, &foldedRequest)
-			if matches && (winner == nil || naiveBefore(r, winner)) {
-				winner = r
+			for _, one := range naiveCombinations(r) {
+				foldedRule, foldedRequest := *one, *req
+				foldedRule.Endpoint, foldedRequest.Endpoint = naiveFolds(one.Endpoint)[reading], []byte(endpoint)
+				if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && naiveMatches(&foldedRule, &foldedRequest) {
+					matching = append(matching, one)
+				}
 			}
 		}
-		if winner != nil && winner != exact && winner.Endpoint != "" && (best == nil || naiveBefore(winner, best)) {
-			best = winner
+		inAnyReading = append(inAnyReading, matching...)
+		if winner := all[naiveWinner(matching)]; winner != nil && winner != exact && winner.EndpointValues() != nil {
+			winners = append(winners, winner.Name)
 		}
 	}
-	return best
+	for _, name := range winners {
+		best = naiveWinner(slices.DeleteFunc(slices.Clone(inAnyReading), func(r *Rule) bool { return r.Name != name && r.Name != best }))
+	}
+	return all[best]
 }
 
 func drawPath(t *rapid.T, parts ...string) string {
@@ -142,14 +150,15 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(t, "changes") {
 			p := drawPolicy(t)
 			if rapid.Bool().Draw(t, "only an endpoint") {
-				p.Client, p.Tier, p.Attrs, p.Per = "", "", nil, nil
+				p.Clients, p.Tiers, p.Attrs, p.Per = nil, nil, nil, nil
 			}
-			if p.Endpoint != "" {
-				p.Endpoint = drawPath(t, "x", "X", "y", "*", "*", "**", "%78", "x;a", "x%2fy", "x;a%2Fy")
+			for i := range p.Endpoints {
+				p.Endpoints[i] = drawPath(t, "x", "X", "y", "*", "*", "**", "x*", "X*", "%78", "x;a", "x%2fy", "x;a%2Fy")
 			}
 			// A misplaced ** is an error, which serves to delete policies.
 			if r, err := Compile(p, limit.DefaultBounds()); err == nil {
-				v, all[p.Name] = v.Set(r), r
+				v = v.Set(r)
+				all[p.Name] = v.Get(p.Name)
 			} else {
 				v = v.Delete(p.Name)
 				delete(all, p.Name)
@@ -157,18 +166,29 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 		}
 		for range 10 {
 			req := drawRequest(t)
-			req.Endpoint = []byte(drawPath(t, "x", "x", "X", "y", "Y", ";b", "x;a", "x%2Fy", "X;a%2Fy", `y\x`, "%2F"))
+			req.Endpoint = []byte(drawPath(t, "x", "x", "X", "Xy", "y", "Y", ";b", "x;a", "x%2Fy", "X;a%2Fy", `y\x`, "%2F"))
 			compareWithScan(t, v, all, req)
-			want := v.Resolve(req, nil)
+			isExemption := func(p Pick) bool { return p.Exempt != nil }
+			want, exempt := slices.DeleteFunc(v.Resolve(req, nil), isExemption), naiveExemptions(all, req)
 			exact := len(want)
 			for _, scope := range []string{DefaultScope, "s"} {
 				p := Pick{Scope: scope, Rule: naiveLoose(all, req, scope, Enforce), Shadow: naiveLoose(all, req, scope, Shadow), Loose: true}
+				p.Rule, p.Shadow = naiveLift(p.Rule, exempt), naiveLift(p.Shadow, exempt)
 				if p.Rule != nil || p.Shadow != nil {
 					want = append(want, p)
 				}
 			}
 			req.LoosePath = true
-			got := v.Resolve(req, nil)
+			got := slices.DeleteFunc(v.Resolve(req, nil), isExemption)
+			var explained []Pick
+			for _, e := range v.Explain(req) {
+				if e.Exempt = nil; e.Rule != nil || e.Shadow != nil {
+					explained = append(explained, e.Pick)
+				}
+			}
+			if !slices.Equal(explained, got) {
+				t.Fatalf("%s resolves to %+v, but is explained as %+v", req.Endpoint, got, explained)
+			}
 			slices.SortFunc(got[exact:], func(a, b Pick) int { return strings.Compare(a.Scope, b.Scope) })
 			if !slices.Equal(got, want) {
 				t.Fatalf("%s resolves to %+v, want %+v", req.Endpoint, got, want)
@@ -177,7 +197,7 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 		for name := range all {
 			v = v.Delete(name)
 		}
-		if len(v.limits.shapes) > 0 || v.folded != 0 || v.limits.groups != nil && v.limits.groups.Len() > 0 {
+		if len(v.limits.shapes)+len(v.exemptions.shapes) > 0 || v.listed != 0 || v.NeedingAddress() != nil || v.folded != 0 || v.limits.groups != nil && v.limits.groups.Len() > 0 {
 			t.Fatalf("an empty view has the shapes %+v and %d folded rules", v.limits.shapes, v.folded)
 		}
 	})

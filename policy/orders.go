@@ -63,8 +63,9 @@ const (
 	rangeOfClients
 )
 
-func (c *combination) audience() audience {
-	switch x := c.client(); {
+// audienceOf returns the audience of x, which is a condition on the client or nil.
+func audienceOf(x *condition) audience {
+	switch {
 	case x == nil:
 		return anyClient
 	case x.isWide():
@@ -94,14 +95,13 @@ func newOrders() orders {
 
 // compareKinds orders by scope, kind and audience.
 func compareKinds(a, b *combination) int {
-	return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.kind, b.kind), cmp.Compare(a.audience(), b.audience()))
+	return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.kind, b.kind), cmp.Compare(a.audience, b.audience))
 }
 
 // compareClients orders by scope and audience, and single clients by name.
 func compareClients(a, b *combination) int {
-	audience := a.audience()
-	order := cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(audience, b.audience()))
-	if order == 0 && audience == oneClient {
+	order := cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.audience, b.audience))
+	if order == 0 && a.audience == oneClient {
 		return a.client().compare(b.client())
 	}
 	return order
@@ -135,26 +135,21 @@ func (o orders) remove(combinations []*combination) {
 
 // hasScope reports whether a limit or a block has the scope.
 func (o orders) hasScope(scope string) (has bool) {
-	o.byKind.Ascend(pivot(scope, 0, nil), func(c *combination) bool {
+	o.byKind.Ascend(pivot(scope, nil), func(c *combination) bool {
 		has = c.rule.Scope == scope
 		return false
 	})
 	return has
 }
 
-// pivot returns a combination that sorts before the others of a scope, a kind and the audience of client,
+// pivot returns a combination that sorts before the others of a scope and the audience of client,
 // which is nil or a condition on the client.
-func pivot(scope string, k kind, client *condition) *combination {
-	c := &combination{rule: &Rule{Policy: Policy{Scope: scope}}, kind: k, number: -1}
+func pivot(scope string, client *condition) *combination {
+	c := &combination{rule: &Rule{Policy: Policy{Scope: scope}}, audience: audienceOf(client), number: -1}
 	if client != nil {
 		c.conditions = []*condition{client}
 	}
 	return c
-}
-
-// firstOf returns a condition that sorts before the clients of an audience, or nil for anyClient.
-func firstOf(a audience) *condition {
-	return [...]*condition{oneClient: {field: attrClient}, rangeOfClients: {field: attrClient, form: rangeForm}}[a]
 }
 
 // search finds the policies that conflict with a rule.
@@ -226,22 +221,20 @@ func (s *search) overlapping(c *combination, scope string, in span, kinds ...kin
 	wanted := func(other *combination) bool {
 		return other.rule.Name != c.rule.Name && in.has(other) && c.overlaps(other)
 	}
-	from := pivot(scope, 0, nil)
+	from := pivot(scope, nil)
 	inKind := func(other *combination) bool { return compareKinds(from, other) == 0 && other.sortKey < in.to }
 	ofClient := func(other *combination) bool { return compareClients(from, other) == 0 && other.kind == from.kind }
-	one, some := []*condition{firstOf(oneClient)}, []*condition{firstOf(rangeOfClients)}
 	for _, from.kind = range kinds {
-		from.conditions, from.sortKey = nil, in.from
+		from.audience, from.sortKey = anyClient, in.from
 		all = s.scan(all, s.byKind, from, inKind, wanted)
-		if c.audience() == oneClient {
+		if from.audience = oneClient; c.audience == oneClient {
 			from.conditions = c.conditions[:1]
 			all = s.scan(all, s.byClient, from, ofClient, wanted)
 		} else {
-			from.conditions = one
 			all = s.scan(all, s.byKind, from, inKind, wanted)
 		}
 		if client := c.client(); client == nil || client.form == rangeForm {
-			from.conditions = some
+			from.audience = rangeOfClients
 			all = s.scan(all, s.byKind, from, inKind, wanted)
 		}
 	}
@@ -256,7 +249,7 @@ func (s *search) twins(c *combination) (all []*combination) {
 		// An enforced block that loses gets the warning of blockConflicts.
 		return other.rule.Name != c.rule.Name && second.kind != kindBlock && first.needsNoMoreThan(second)
 	}
-	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind}
+	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind, audience: c.audience}
 	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
 	if c.rule.Mode == Enforce {
 		from.kind = c.limitKind()

@@ -66,12 +66,14 @@ func TestValidationErrors(t *testing.T) {
 func TestWordsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := drawPolicy(t)
-		p.Burst = rapid.SampledFrom([]int64{0, 7}).Draw(t, "burst")
-		p.Algorithm = rapid.SampledFrom([]limit.Algorithm{limit.TokenBucket, limit.LeakyBucket}).Draw(t, "algo")
-		p.OnError = OnError(rapid.IntRange(0, 4).Draw(t, "onerror"))
-		p.OnLoss = OnLoss(rapid.IntRange(0, 1).Draw(t, "onloss"))
-		p.Force = rapid.Bool().Draw(t, "force")
-		p.Window = rapid.Int64Range(1, 10_000).Draw(t, "window") * limit.MinWindow
+		if !p.Block && !p.Exempt {
+			p.Burst = rapid.SampledFrom([]int64{0, 7}).Draw(t, "burst")
+			p.Algorithm = rapid.SampledFrom([]limit.Algorithm{limit.TokenBucket, limit.LeakyBucket}).Draw(t, "algo")
+			p.OnError = OnError(rapid.IntRange(0, 4).Draw(t, "onerror"))
+			p.OnLoss = OnLoss(rapid.IntRange(0, 1).Draw(t, "onloss"))
+			p.Force = rapid.Bool().Draw(t, "force")
+			p.Window = rapid.Int64Range(1, 10_000).Draw(t, "window") * limit.MinWindow
+		}
 		want, err := Compile(p, limit.DefaultBounds())
 		if err != nil {
 			t.Fatal(err)

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"fmt"
+	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -12,168 +14,51 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// naiveResolve is the reference implementation of Resolve for one scope and mode. It scans all
-// policies and follows the documented order of precedence.
-func naiveResolve(all map[string]*Rule, req *Request, scope string, mode Mode) *Rule {
-	var best *Rule
-	for _, r := range all {
-		if r.ScopeName() == scope && r.Mode == mode && naiveMatches(r, req) && (best == nil || naiveBefore(r, best)) {
-			best = r
-		}
-	}
-	return best
-}
-
-func naiveMatches(r *Rule, req *Request) bool {
-	attrs := map[string]string{"client": string(req.Client)}
-	if len(req.Tier) > 0 {
-		attrs["tier"] = string(req.Tier)
-	}
-	if len(req.Endpoint) > 0 {
-		attrs["endpoint"] = string(req.Endpoint)
-	}
-	for _, a := range req.Attrs {
-		attrs[string(a.Name)] = string(a.Value)
-	}
-	for _, a := range r.Attrs {
-		value, has := attrs[a.Name]
-		if !has || !naiveGlob(a.Pattern, value) {
-			return false
-		}
-	}
-	for _, name := range r.Per {
-		if _, has := attrs[name]; !has {
-			return false
-		}
-	}
-	if r.Endpoint != "" {
-		if attrs["endpoint"] == "" {
-			return false
-		}
-		method, path, found := strings.Cut(attrs["endpoint"], " ")
-		if !found {
-			method, path = "", method
-		}
-		wantMethod, want, found := strings.Cut(r.Endpoint, " ")
-		if !found {
-			wantMethod, want = "", wantMethod
-		}
-		if wantMethod != "" && wantMethod != method || !naivePath(strings.Split(want, "/"), strings.Split(path, "/")) {
-			return false
-		}
-	}
-	return (r.Client == "" || r.Client == attrs["client"]) && (r.Tier == "" || r.Tier == attrs["tier"])
-}
-
-func naivePath(want, path []string) bool {
-	switch {
-	case len(want) == 0:
-		return len(path) == 0
-	case want[0] == "**":
-		return true
-	case len(path) == 0:
-		return false
-	}
-	return (want[0] == path[0] || want[0] == "*" && path[0] != "") && naivePath(want[1:], path[1:])
-}
-
-func naiveGlob(pattern, value string) bool {
-	switch {
-	case pattern == "":
-		return value == ""
-	case pattern[0] == '*':
-		return naiveGlob(pattern[1:], value) || value != "" && naiveGlob(pattern, value[1:])
-	case value == "":
-		return false
-	}
-	return (pattern[0] == '?' || pattern[0] == value[0]) && naiveGlob(pattern[1:], value[1:])
-}
-
-// naiveBefore reports whether a takes precedence over b, given that both match a request.
-func naiveBefore(a, b *Rule) bool {
-	kind := func(r *Rule) int {
-		switch {
-		case r.Endpoint == "":
-			return 2
-		case strings.Contains(r.Endpoint, "*"):
-			return 1
-		}
-		return 0
-	}
-	globs := func(r *Rule) (n int) {
-		for _, attr := range r.Attrs {
-			if strings.ContainsAny(attr.Pattern, "*?") {
-				n++
-			}
-		}
-		return n
-	}
-	segment := func(s []string, i int) int {
-		switch {
-		case i >= len(s):
-			return 2
-		case s[i] == "**":
-			return 3
-		case s[i] == "*":
-			return 1
-		}
-		return 0
-	}
-	switch {
-	case a.Priority != b.Priority:
-		return a.Priority > b.Priority
-	case (a.Client == "") != (b.Client == ""):
-		return a.Client != ""
-	case kind(a) != kind(b):
-		return kind(a) < kind(b)
-	}
-	if kind(a) < 2 {
-		x, y := strings.Split(a.Endpoint, "/")[1:], strings.Split(b.Endpoint, "/")[1:]
-		for i := range max(len(x), len(y)) {
-			if segment(x, i) != segment(y, i) && kind(a) == 1 {
-				return segment(x, i) < segment(y, i)
-			}
-		}
-		if m, n := strings.Contains(a.Endpoint, " "), strings.Contains(b.Endpoint, " "); m != n {
-			return m
-		}
-	}
-	switch {
-	case (a.Tier == "") != (b.Tier == ""):
-		return a.Tier != ""
-	case len(a.Attrs)-globs(a) != len(b.Attrs)-globs(b):
-		return len(a.Attrs)-globs(a) > len(b.Attrs)-globs(b)
-	case globs(a) != globs(b):
-		return globs(a) > globs(b)
-	}
-	return a.Name < b.Name
-}
-
 // drawPolicy generates a random policy from few distinct values, so that policies often overlap.
 func drawPolicy(t *rapid.T) Policy {
 	maybe := func(label string, values ...string) string {
 		return rapid.SampledFrom(append(values, "", "")).Draw(t, label)
 	}
-	p := Policy{
-		Name:      fmt.Sprintf("p%d", rapid.IntRange(0, 12).Draw(t, "name")),
-		Limit:     rapid.Int64Range(1, 3).Draw(t, "limit"),
-		Window:    1_000_000_000,
-		Client:    maybe("client", "a", "b"),
-		Tier:      maybe("tier", "gold", "free"),
-		Endpoint:  maybe("endpoint", "/x", "GET /x", "/x/y", "POST /x/y", "/x/*", "GET /x/*", "/*/y", "/x/**", "/**", "GET /**", "/*/**", "/*"),
-		Scope:     maybe("scope", "s"),
-		Priority:  rapid.Int64Range(-1, 1).Draw(t, "priority"),
-		Mode:      rapid.SampledFrom([]Mode{Enforce, Enforce, Shadow, Off}).Draw(t, "mode"),
-		Algorithm: limit.TokenBucket,
-	}
-	for _, name := range []string{"k", "l"} {
-		if pattern := maybe("attr", "1", "2", "*", "1?", "?"); pattern != "" {
-			p.Attrs = append(p.Attrs, Attr{name, pattern})
+	// some returns no value half of the time, and otherwise mostly one.
+	some := func(label string, values ...string) []string {
+		n := rapid.SampledFrom([]int{0, 0, 0, 0, 1, 1, 1, 3}).Draw(t, label)
+		if n == 0 {
+			return nil
 		}
+		return rapid.SliceOfN(rapid.SampledFrom(values), n, n).Draw(t, label)
+	}
+	p := Policy{
+		Name:    fmt.Sprintf("p%d", rapid.IntRange(0, 12).Draw(t, "name")),
+		Clients: some("client", "a", "b", "10.0.0.0/8", "10.1.0.0/16", "10.1.2.3", "2001:db8::/64", "2001:DB8::1"),
+		Tiers:   some("tier", "gold", "free"),
+		Endpoints: some("endpoint", "/x", "GET /x", "/x/y", "POST /x/y", "/x/*", "GET /x/*", "/*/y", "/x/**", "/**", "GET /**", "/*/**", "/*",
+			"/x*", "/xy*", "/x/y*", "/x*/**"),
+		Scope:    maybe("scope", "s", DefaultScope),
+		Priority: rapid.SampledFrom([]int64{0, 0, 0, -1, 1}).Draw(t, "priority"),
+		Mode:     rapid.SampledFrom([]Mode{Enforce, Enforce, Shadow, Off}).Draw(t, "mode"),
+	}
+	for _, attr := range [][]string{
+		{"address", "0.0.0.0/0", "10.0.0.0/8", "::ffff:10.1.0.0/112", "10.1.2.0/23", "64:ff9b::a01:203", "::/0", "2001:db8::/32", "2001:db8::1", "10.1.*", "10.0.0.0/33"},
+		{"k", "1", "2", "*", "1?", "?", "1*", "12*"},
+		{"l", "1", "*", "10.1.0.0/16", "10.1.2.0/24"},
+	} {
+		for _, value := range some(attr[0], attr[1:]...) {
+			p.Attrs = append(p.Attrs, Attr{attr[0], value})
+		}
+	}
+	switch maybe("kind", "", "", "", "block", "exemption") {
+	case "exemption":
+		p.Exempt, p.Mode = true, rapid.SampledFrom([]Mode{Enforce, Off}).Draw(t, "mode")
+		return p
+	case "block":
+		p.Block = true
+	default:
+		p.Limit, p.Window = rapid.Int64Range(1, 3).Draw(t, "limit"), 1_000_000_000
+		p.Prefix4 = rapid.SampledFrom([]int64{0, 24}).Draw(t, "prefix4")
 	}
 	switch maybe("per", "-", "tier", "l") {
 	case "-":
-		p.Per = []string{}
+		p.Per, p.Prefix4 = []string{}, 0
 	case "tier":
 		p.Per = []string{"client", "tier"}
 	case "l":
@@ -183,18 +68,23 @@ func drawPolicy(t *rapid.T) Policy {
 }
 
 func drawRequest(t *rapid.T) *Request {
-	pairs := []string{"client=" + rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "client")}
+	addresses := []string{"10.1.2.3", "::ffff:10.1.3.1", "10.2.0.0/16", "10.0.0.0/7", "2001:db8::/64", "2001:db8:0::1", "10.0.0.0/33"}
+	pairs := []string{"client=" + rapid.SampledFrom(append([]string{"a", "b", "c"}, addresses...)).Draw(t, "client")}
 	for _, attr := range [][]string{
 		{"tier", "gold", "free"},
-		{"endpoint", "/x", "GET /x", "POST /x/y", "GET /x/y", "GET /z/y", "/", "/x/", "/x/y/z", "x"},
+		{"endpoint", "/x", "GET /x", "POST /x/y", "GET /x/y", "GET /z/y", "/", "/x/", "/x/y/z", "x", "/xyz", "/x/yz", "/x//y"},
+		append([]string{"address"}, addresses...),
 		{"k", "1", "2", "12"},
-		{"l", "1", "3"},
+		{"l", "1", "3", "10.1.2.3"},
 	} {
 		if i := rapid.IntRange(0, len(attr)-1).Draw(t, attr[0]); i > 0 {
 			pairs = append(pairs, attr[0]+"="+attr[i])
 		}
 	}
-	return request(pairs...)
+	req := request(pairs...)
+	req.Address, _ = netip.ParseAddr(rapid.SampledFrom([]string{"", "2001:db8::1", "2001:db8::2", "2001:db9::1"}).Draw(t, "full address"))
+	req.UncleanPath = rapid.IntRange(0, 4).Draw(t, "unclean") == 4
+	return req
 }
 
 // After any sequence of changes, Resolve agrees with a scan of all policies. Later changes do not
@@ -207,8 +97,12 @@ func TestResolveEqualsAScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v, all := &View{}, map[string]*Rule{}
 		var history []revision
+		onlyAttrs := rapid.Bool().Draw(t, "only attributes") // gives many ties between ranges
 		for i := range rapid.IntRange(1, 30).Draw(t, "changes") {
 			p := drawPolicy(t)
+			if onlyAttrs {
+				p.Clients, p.Tiers, p.Endpoints, p.Priority = nil, nil, nil, 0
+			}
 			if rapid.IntRange(0, 4).Draw(t, "delete") == 0 {
 				v = v.Delete(p.Name)
 				delete(all, p.Name)
@@ -219,7 +113,7 @@ func TestResolveEqualsAScan(t *testing.T) {
 				}
 				r = r.WithVersion(uint64(i + 1))
 				v = v.Set(r)
-				all[p.Name] = r
+				all[p.Name] = v.Get(p.Name)
 			}
 			copied := map[string]*Rule{}
 			for name, r := range all {
@@ -237,12 +131,20 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 	if v.Len() != len(all) {
 		t.Fatalf("%d policies, want %d", v.Len(), len(all))
 	}
-	got := map[string]Pick{}
+	got, exempt := map[string]Pick{}, map[string]bool{}
 	for _, p := range v.Resolve(req, nil) {
-		got[p.Scope] = p
+		if p.Exempt == nil {
+			got[p.Scope] = p
+		} else if naiveMatchesAny(p.Exempt, req) {
+			exempt[p.Scope] = true
+		}
+	}
+	if want := naiveExemptions(all, req); !maps.Equal(exempt, want) {
+		t.Fatalf("%+v is exempt in %v, want %v", req, exempt, want)
 	}
 	for _, scope := range []string{DefaultScope, "s"} {
 		want := Pick{Scope: scope, Rule: naiveResolve(all, req, scope, Enforce), Shadow: naiveResolve(all, req, scope, Shadow)}
+		want.Rule, want.Shadow = naiveLift(want.Rule, exempt), naiveLift(want.Shadow, exempt)
 		if want.Rule == nil && want.Shadow == nil {
 			want.Scope = ""
 		}
@@ -258,10 +160,10 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 	var names []string
 	p := v.lookup(req)
 	for r := range v.From("") {
-		if all[r.Name] != r || v.Get(r.Name) != r {
+		if !all[r.Name].Equal(&r.Policy) || v.Get(r.Name) != r {
 			t.Fatalf("%s differs from the stored rule", r.Name)
 		}
-		if attr, n := r.misses(p); (n == 0) != naiveMatches(r, req) {
+		if attr, n := r.misses(p); (n == 0) != naiveMatchesAny(r, req) {
 			t.Fatalf("%+v misses %+v for %d attributes, %s", req, r.Policy, n, attr)
 		}
 		names = append(names, r.Name)

@@ -48,6 +48,10 @@ func golden(t *testing.T) map[string]Command {
 			rule(t, "block", `"limit": 0, "client": "mallory", "expires": "2030-01-31T09:00:00.25Z"`),
 			rule(t, "penalty", `"limit": 5, "window": "1m", "penalty": "15m"`),
 		}},
+		"policy-replace-1-callers": PolicyReplace{Rules: []*policy.Rule{
+			rule(t, "logins", `"limit": 5, "window": "1m", "tier": ["a", "b"], "endpoint": ["/login*", "/x"], "prefix4": 24, "prefix6": 48`),
+			rule(t, "office", `"exempt": true, "scope": "default", "client": ["c", "::1"], "attr": {"address": ["10.0.0.0/8", "::/64"]}`),
+		}},
 	}
 }
 

@@ -27,6 +27,12 @@ func levelCommands(t *testing.T, level uint64) []Command {
 	return append([]Command{UseLevel{level}}, map[uint64][]Command{
 		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
 		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
+		CallerLevel: {
+			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
+			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},
+			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s", "prefix6": 48`)},
+			PolicyReplace{Rules: []*policy.Rule{plain, rule(t, "p", `"limit": 1, "window": "1s", "endpoint": "/login*"`)}},
+		},
 	}[level]...)
 }
 
