@@ -8,6 +8,12 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// isNetwork reports whether text is an IP address or a network.
+func isNetwork(text string) bool {
+	_, ok := address.ParseRange(text)
+	return ok
+}
+
 // isRange reports whether a CLIENT with this name matches more than one visitor. An IPv6 network of
 // address.KeyBits is one visitor.
 func isRange(client string) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -81,6 +82,9 @@ func topRows(tops []activity.Top, policies *policy.View, visitor Visitor) (rows 
 		highest = max(highest, top.Count)
 		row := newKeyRow(top.Bucket, top.Count, highest)
 		row.Policy = readable(top.Policy)
+		if network, ok := strings.CutPrefix(top.Bucket, address.Attr+"="); ok && key == "" && isNetwork(network) {
+			key = network // a bucket of PER address
+		}
 		if key != "" {
 			row.Link = searchFor(key, policies.Get(top.Policy), top.Bucket).url("/")
 		}

@@ -79,6 +79,15 @@ func TestPageFindsAGroupOfAddresses(t *testing.T) {
 	expectReply(t, n, "RL.CHECK 10.0.0.2 ENDPOINT 'POST /login'", "*10\r\n:1")
 }
 
+func TestPageLinksABucketOfPerAddress(t *testing.T) {
+	n := startPageNode(t)
+	expectReply(t, n, "RL.POLICY.SET nets SCOPE nets PER address PREFIX6 48 LIMIT 1 WINDOW 100d", ":")
+	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:5::1", "*10\r\n:1")
+	const link = "/?attrs=address%3D2001%3Adb8%3A5%3A%3A%2F48&client=2001%3Adb8%3A5%3A%3A%2F48"
+	expectPage(t, n, "/", `href="`+link)
+	expectPage(t, n, link, "Denied.", "0 of 1")
+}
+
 func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
 	n := startPageNode(t)
 	expectReply(t, n, "RL.CHECK carl ENDPOINT 'POST /login'", "*10\r\n:1")
