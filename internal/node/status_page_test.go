@@ -86,6 +86,8 @@ func TestPageLinksABucketOfPerAddress(t *testing.T) {
 	const link = "/?attrs=address%3D2001%3Adb8%3A5%3A%3A%2F48&client=2001%3Adb8%3A5%3A%3A%2F48"
 	expectPage(t, n, "/", `href="`+link)
 	expectPage(t, n, link, "Denied.", "0 of 1")
+	expectReply(t, n, "RL.RESET carl POLICY nets ATTR address 2001:db8:5::1", ":1")
+	expectPage(t, n, link, "The next request passes.")
 }
 
 func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
