@@ -131,7 +131,7 @@ func looksLikeRange(text string) bool {
 	}
 	hasLength := strings.HasPrefix(rest, "/")
 	switch dots := strings.Count(start, "."); {
-	case strings.Trim(rest, "0123456789abcdefABCDEF.:/- ") != "", isGlob(text) && !(hasLength && dots > 0):
+	case strings.Trim(rest, "0123456789abcdefABCDEF.:/- ") != "", isGlob(text) && (!hasLength || dots == 0):
 		return false
 	case strings.Trim(start, "0123456789.*") == "":
 		return dots == 3 || dots > 0 && hasLength
