@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-	"unsafe"
 
 	"github.com/rlserver/rlserver/internal/address"
 )
@@ -25,8 +24,7 @@ func (q *Request) network(name string) netip.Prefix {
 	if zone := bytes.IndexByte(value, '%'); zone >= 0 && bytes.IndexByte(value[:zone], ':') >= 0 {
 		value = value[:zone]
 	}
-	// A copy would be an allocation for each request, and ParseRange does not retain the text.
-	network, _ := address.ParseRange(unsafe.String(unsafe.SliceData(value), len(value))) //nolint:gosec // see above
+	network, _ := address.ParseRangeBytes(value)
 	if network.Bits() == address.KeyBits && network.Contains(q.Address) && (name == address.Attr || name == attrClient) {
 		return netip.PrefixFrom(q.Address, ipv6Bits)
 	}
@@ -82,13 +80,6 @@ func compilePrefixes(r *Rule) error {
 // perValue returns what the named PER attribute adds to a bucket's key. The result either aliases req,
 // or is a network that is appended to buf.
 func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
-	if name == attrClient && !r.Groups() {
-		return req.Client
-	}
-	return r.groupedValue(buf, req, name)
-}
-
-func (r *Rule) groupedValue(buf []byte, req *Request, name string) []byte {
 	value, _ := req.attr(name)
 	if !r.Groups() {
 		return value

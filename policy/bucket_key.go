@@ -41,6 +41,8 @@ func (a *Ask) Request(req limit.Request) limit.Request {
 // apply to these values. The result either aliases req.Client or is appended to buf.
 func (r *Rule) Home(buf []byte, req *Request) []byte {
 	switch {
+	case r.Per == nil && !r.Groups():
+		return req.Client
 	case r.countsBy(attrClient):
 		return r.perValue(buf, req, attrClient)
 	case len(r.Per) == 0:
@@ -77,6 +79,9 @@ func (r *Rule) bucketKeyPrefix() string {
 // part of the key has a length prefix, so different values never produce the same key.
 func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 	dst = append(dst, r.keyPrefix...)
+	if r.Per == nil && !r.Groups() {
+		return wire.AppendBytes(dst, req.Client)
+	}
 	var network [maxNetworkText]byte
 	if r.Per == nil {
 		return wire.AppendBytes(dst, r.perValue(network[:0], req, attrClient))

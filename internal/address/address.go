@@ -31,7 +31,7 @@ func Parse(text string) (netip.Addr, bool) {
 
 // ParseRange parses a CIDR range, or an IP address as the range of only itself. It clears the bits
 // after the prefix, and converts a range of IPv4-mapped or NAT64 addresses to IPv4. Unlike Parse, it
-// accepts no port, brackets or zone. It does not retain text.
+// accepts no port, brackets or zone.
 func ParseRange(text string) (netip.Prefix, bool) {
 	if !mayBeRange(text) {
 		return netip.Prefix{}, false

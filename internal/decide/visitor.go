@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/urlpath"
@@ -71,7 +70,7 @@ func (r *Request) SetTarget(method, target string, loose bool) error {
 
 func (r *Request) applyAddress() error {
 	about := &r.About
-	addr, ok := parseAddress(r.Address)
+	addr, ok := address.ParseBytes(r.Address)
 	switch {
 	case !ok:
 		return fieldErrorf(ErrInvalid, "ADDRESS", "must be one IP address, with or without a port, got %s", Quote(r.Address))
@@ -112,11 +111,6 @@ func spells(client []byte, addr netip.Addr) bool {
 	if bytes.Count(client, []byte(".")) < 3 && bytes.Count(client, []byte(":")) < 2 {
 		return false // address.Parse would allocate an error
 	}
-	parsed, ok := parseAddress(client)
+	parsed, ok := address.ParseBytes(client)
 	return ok && parsed == addr
-}
-
-// parseAddress is address.Parse without a copy of text.
-func parseAddress(text []byte) (netip.Addr, bool) {
-	return address.Parse(unsafe.String(unsafe.SliceData(text), len(text))) //nolint:gosec // Parse does not retain it
 }

@@ -81,8 +81,7 @@ func restrictions() []restriction {
 			except: map[string]string{
 				"resp/server/epoll_linux.go":          "raw system calls on non-blocking sockets avoid the scheduler's overhead",
 				"internal/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
-				"internal/decide/visitor.go":          "package netip parses only strings, and a copy would allocate in each RL.CHECK with ADDRESS",
-				"policy/address.go":                   "package netip parses only strings, and a copy would allocate in each RL.CHECK that meets a range",
+				"internal/address/bytes.go":           "package netip parses only strings, and a copy would allocate in each RL.CHECK with an address",
 				"state/slab.go":                       "entries and keys in memory without pointers need fewer bytes, and the garbage collector skips them",
 				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
 			},
