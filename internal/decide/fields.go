@@ -24,8 +24,10 @@ type Request struct {
 
 // Reset empties r, so that it does not keep a client's input alive. It keeps its buffers.
 func (r *Request) Reset() {
-	ResetRequest(&r.About)
-	*r = Request{About: r.About, addressAttr: r.addressAttr}
+	attrs, addressAttr := r.About.Attrs, r.addressAttr
+	clear(attrs)
+	*r = Request{} // faster than a literal with the buffers, which is built and then copied
+	r.About.Attrs, r.addressAttr = attrs[:0], addressAttr
 }
 
 // Field describes one field of a request. The RESP and JSON parsers, the commands' help and the
