@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/client/internal/uri"
 	"github.com/rlserver/rlserver/internal/attrcost"
 )
 
@@ -52,12 +54,15 @@ func (l Limit) capacity() int64 {
 }
 
 // The client checks the server's argument limits itself. Otherwise a fallback would accept invalid
-// arguments, and an argument longer than maxArgBytes would make the server close the connection
-// that all callers share.
+// arguments, and too large a command would make the server close the connection that all callers
+// share.
 const (
 	maxUnits    = attrcost.MaxUnits
 	maxWindow   = 366 * 24 * time.Hour
 	maxArgBytes = 64 << 10
+
+	maxArgs         = 1024 // the default of --max-args
+	maxCommandBytes = 1 << 20
 )
 
 func (l Limit) validate() error {
@@ -120,6 +125,14 @@ type Request struct {
 	Tier     string // optional plan of the client, such as "gold"
 	Endpoint string // optional, such as "POST /login"
 	Attrs    []Attr // at most 16 custom attributes with distinct names
+
+	// URI replaces Endpoint with the method and the target that a visitor sent, such as
+	// "POST /Login/?next=x". It is normalized and matched loosely, as in forward-auth. A path that
+	// forward-auth refuses is ErrInvalid, so do not allow the request after that error.
+	URI string
+	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
+	// which is matched in full, but counted by /64 for IPv6. A Client that equals it is treated alike.
+	Address string
 }
 
 // Attr is a custom request attribute. In a Policy, Value is a pattern that the attribute must
@@ -128,7 +141,11 @@ type Attr struct{ Name, Value string }
 
 // Check is like Allow, but takes the limit from the server's policies that match request.
 func (c *Client) Check(ctx context.Context, request Request, options ...Option) (Decision, error) {
-	return c.decide(ctx, requestKey(request), newCallOptions(options))
+	q, err := requestKey(request)
+	if err != nil {
+		return Decision{}, err
+	}
+	return c.decide(ctx, q, newCallOptions(options))
 }
 
 // decisionKey holds all inputs of a decision except the cost. It is comparable, so the client's
@@ -136,13 +153,16 @@ func (c *Client) Check(ctx context.Context, request Request, options ...Option) 
 type decisionKey struct {
 	subject  string // the key for Allow, or Request.Client for Check
 	policies bool   // true for Check, which uses policies instead of limit
+	loose    bool   // endpoint is a normalized Request.URI
+	unclean  bool   // that URI had dot segments or //
 	limit    Limit
 	tier     string
 	endpoint string
-	attrs    string // attribute names and values, each encoded as "length:text"
+	attrs    string // the address, if any (see cutAddress); then names and values, each as "length:text"
 }
 
-func requestKey(request Request) decisionKey {
+// requestKey returns ErrInvalid if the server would refuse the request's URI or Address.
+func requestKey(request Request) (decisionKey, error) {
 	q := decisionKey{subject: request.Client, policies: true, tier: request.Tier, endpoint: normalizeEndpoint(request.Endpoint)}
 	if len(request.Attrs) > 0 {
 		var packed []byte
@@ -151,7 +171,11 @@ func requestKey(request Request) decisionKey {
 		}
 		q.attrs = string(packed)
 	}
-	return q
+	if request.URI == "" && request.Address == "" {
+		return q, nil
+	}
+	err := cmp.Or(q.setURI(request.URI), q.setAddress(request.Address))
+	return q, err
 }
 
 // normalizeEndpoint drops the query string and replaces HEAD with GET, as the server does.
@@ -172,7 +196,7 @@ func appendPacked(packed []byte, word string) []byte {
 // unpackAttrs returns the attributes as alternating names and values.
 func (q *decisionKey) unpackAttrs() []string {
 	var words []string
-	for rest := q.attrs; rest != ""; {
+	for _, rest := q.cutAddress(); rest != ""; {
 		digits, tail, _ := strings.Cut(rest, ":")
 		size, _ := strconv.Atoi(digits) // appendPacked wrote a valid number
 		words = append(words, tail[:size])
@@ -217,8 +241,13 @@ func (q *decisionKey) appendAttributes(args []string, costs *attrcost.List) []st
 	if q.tier != "" {
 		args = append(args, "TIER", q.tier)
 	}
-	if q.endpoint != "" {
+	if q.loose {
+		args = append(args, "URI", uri.Of(q.endpoint, q.unclean))
+	} else if q.endpoint != "" {
 		args = append(args, "ENDPOINT", q.endpoint)
+	}
+	if address := q.address(); address != "" {
+		args = append(args, "ADDRESS", address)
 	}
 	words := q.unpackAttrs()
 	for i := 0; i < len(words); i += 2 {

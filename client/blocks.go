@@ -20,15 +20,25 @@ func (b *blockCache) record(q *decisionKey, decision *Decision, sent time.Durati
 	switch {
 	case decision.blocked():
 		b.used.Store(true)
-		b.denials.put(q, denial{sent: sent, decision: *decision})
+		for key := range q.filedUnder {
+			b.denials.put(&key, denial{sent: sent, decision: *decision})
+		}
 	case b.used.Load():
-		b.denials.remove(q)
+		for key := range q.filedUnder {
+			b.denials.remove(&key)
+		}
 	}
 }
 
-// lookup returns the denial of q if a block made the last decision for q and has not expired.
+// lookup returns the denial of q if a block made the last decision for q, or for another spelling of
+// its URI, and has not expired.
 func (b *blockCache) lookup(q *decisionKey, now time.Duration) (Decision, bool) {
-	cached := b.denials.get(q)
+	var cached *denial
+	for key := range q.foundUnder {
+		if cached = b.denials.get(&key); cached != nil {
+			break
+		}
+	}
 	if cached == nil {
 		return Decision{}, false
 	}

@@ -197,9 +197,10 @@ func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions
 	c.updateDenials(q, opts, now, decision)
 	if !opts.end { // a block does not deny the end of a reservation
 		c.policyCache.blocks.record(q, &decision, now)
+		c.policyCache.exempt.record(q, &decision)
 	}
 	if decision.Policy != "" && !decision.blocked() {
-		c.cachePolicy(q, decision.Policy, decision.Version)
+		c.cachePolicy(q, policyVersion{decision.Policy, decision.Version})
 	}
 	return decision, nil
 }

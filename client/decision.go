@@ -44,7 +44,8 @@ type Decision struct {
 	Reset     time.Duration // time until all units are available again; for a block, the same as Wait
 
 	// Units per Window is the limit that applied. Both are zero if no policy matched, or if a
-	// fallback decided without knowing the limit. Units is also zero if a policy blocks the request.
+	// fallback decided without knowing the limit. Units is also zero if a policy blocks the request,
+	// or if the request is allowed because Policy is an exemption.
 	Units  int64
 	Window time.Duration
 	Policy string // name of the policy that decided; set only by Check

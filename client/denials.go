@@ -71,7 +71,7 @@ func (c *Client) updateDenials(q *decisionKey, opts callOptions, sent time.Durat
 		// A peek starts no penalty, so the next real request must reach the server.
 	case !decision.Allowed:
 		c.denials.put(q, denial{cost: opts.minCost(), sent: sent, decision: decision, gate: make(chan struct{}, 1)})
-	case decision.Remaining > 0:
+	case decision.Remaining > 0 || decision.Units == 0: // without Units, no limit applies any longer
 		c.denials.remove(q)
 	}
 }

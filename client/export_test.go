@@ -9,8 +9,8 @@ import (
 
 // HasCachedPolicy reports whether a fallback would apply the named policy to request.
 func (c *Client) HasCachedPolicy(request Request, policy string) bool {
-	q := requestKey(request)
-	return c.policyCache.lookup(&q, c.now()).name == policy
+	q, err := requestKey(request)
+	return err == nil && c.policyCache.lookup(&q, c.now()).name == policy
 }
 
 // HasNode reports whether the client is connected, or trying to connect, to addr.
@@ -56,4 +56,10 @@ type stuckTarget struct{ *target }
 func (t stuckTarget) SendEnd(context.Context, callOptions) error {
 	<-t.client.ctx.Done()
 	return nil
+}
+
+// CachedPolicyExpires reports whether a fallback would apply another policy to request after some time.
+func (c *Client) CachedPolicyExpires(request Request, after time.Duration) bool {
+	q, err := requestKey(request)
+	return err == nil && c.policyCache.lookup(&q, c.now()) != c.policyCache.lookup(&q, c.now()+after)
 }

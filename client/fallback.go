@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rlserver/rlserver/client/internal/uri"
+	"github.com/rlserver/rlserver/internal/address"
 )
 
 // Fallback selects how the client decides when no server answers.
@@ -41,7 +44,7 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 	if fallback == Fail {
 		return Decision{}, nil, err
 	}
-	if d, blocked := c.policyCache.blocks.lookup(q, now); blocked {
+	if d, blocked := c.policyCache.blocks.lookup(q, now); blocked && !policy.exempt {
 		d.Source, d.Cause = FellBack, err
 		return d, nil, nil
 	}
@@ -67,6 +70,9 @@ func (c *Client) fallbackFor(q *decisionKey, opts callOptions) (cachedPolicy, Fa
 	policy := cachedPolicy{limit: q.limit}
 	if q.policies {
 		policy = *c.policyCache.lookup(q, c.now())
+	}
+	if policy.exempt && opts.fallback == Closed {
+		policy = cachedPolicy{} // a denial by a policy without units would look like a block
 	}
 	return policy, cmp.Or(opts.fallback, policy.fallback, c.options.Fallback)
 }
@@ -164,9 +170,12 @@ func roundUp(d time.Duration) time.Duration {
 type cachedPolicy struct {
 	name     string
 	version  int64
-	limit    Limit // zero if the policy is unknown
-	client   string
+	limit    Limit // zero if the policy is unknown, or an exemption
+	exempt   bool
+	reach    reach
 	per      string
+	prefix4  int
+	prefix6  int
 	cost     string // name of the attribute that holds the cost; may be empty
 	fallback Fallback
 	expires  time.Duration // Client.now at which a temporary policy ends; 0 for a permanent one
@@ -190,7 +199,10 @@ func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 		case "tier":
 			value = q.tier
 		case "endpoint":
-			value = q.endpoint
+			value = uri.Folded(q.endpoint)[0] // a visitor must not get a bucket for each spelling
+		case address.Attr:
+			value = q.network()
+			fallthrough // the address may be among Request.Attrs
 		default:
 			for i := 0; i < len(words); i += 2 {
 				if words[i] == name {
@@ -198,7 +210,24 @@ func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 				}
 			}
 		}
-		packed = appendPacked(packed, value)
+		packed = appendPacked(packed, r.group(q, value))
 	}
 	return decisionKey{subject: string(packed), policies: true}
+}
+
+// group returns the network in which PREFIX4 or PREFIX6 counts a PER value of q, or else the value.
+func (r *cachedPolicy) group(q *decisionKey, value string) string {
+	if r.prefix4 == 0 && r.prefix6 == 0 {
+		return value
+	}
+	text := value
+	if value == q.network() {
+		text = q.address()
+	}
+	if network, ok := address.ParseRange(text); ok {
+		if network, ok = address.Group(network, r.prefix4, r.prefix6); ok {
+			return network.String()
+		}
+	}
+	return value
 }

@@ -156,7 +156,7 @@ func TestFillUsesFreshUnits(t *testing.T) {
 }
 
 func TestBucketKey(t *testing.T) {
-	q := requestKey(Request{Client: "alice", Tier: "gold", Endpoint: "HEAD /a?b=HEAD ", Attrs: []Attr{{"region", "eu"}, {"a:b", "1:2"}}})
+	q, _ := requestKey(Request{Client: "alice", Tier: "gold", Endpoint: "HEAD /a?b=HEAD ", Attrs: []Attr{{"region", "eu"}, {"a:b", "1:2"}}})
 	if diff := cmp.Diff([]string{"region", "eu", "a:b", "1:2"}, q.unpackAttrs()); diff != "" {
 		t.Errorf("words (-want +got):\n%s", diff)
 	}

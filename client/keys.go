@@ -29,19 +29,24 @@ type Bucket struct {
 	Request Request // the Client and any other attributes in the policy's Per
 }
 
-func (b *Bucket) arguments() (key string, args []string) {
-	if b.Policy == "" {
-		return b.Key, nil
+// bucketCommand sends a command about bucket. The bucket's options follow args.
+func (c *Client) bucketCommand(
+	ctx context.Context, name string, bucket Bucket, args ...string,
+) (rueidis.RedisMessage, error) {
+	if bucket.Policy == "" {
+		return c.command(ctx, name, bucket.Key, args...)
 	}
-	q := requestKey(b.Request)
-	return q.subject, q.appendAttributes([]string{"POLICY", b.Policy}, nil)
+	q, err := requestKey(bucket.Request)
+	if err != nil {
+		return rueidis.RedisMessage{}, err
+	}
+	return c.command(ctx, name, q.subject, q.appendAttributes(append(args, "POLICY", bucket.Policy), nil)...)
 }
 
 // Refund returns units to a bucket. The result is the number refunded, which is at most the number
 // in use. Refunding to a leaky bucket or a concurrency limit fails with ErrInvalid.
 func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64, error) {
-	key, args := bucket.arguments()
-	reply, err := c.command(ctx, "RL.REFUND", key, append([]string{strconv.FormatInt(units, 10)}, args...)...)
+	reply, err := c.bucketCommand(ctx, "RL.REFUND", bucket, strconv.FormatInt(units, 10))
 	if err != nil {
 		return 0, err
 	}
@@ -55,8 +60,7 @@ func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64,
 // Reset makes all units of a bucket available again, and ends its penalty. It returns false if
 // there was nothing to reset. It requires administrator rights.
 func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
-	key, args := bucket.arguments()
-	reply, err := c.command(ctx, "RL.RESET", key, args...)
+	reply, err := c.bucketCommand(ctx, "RL.RESET", bucket)
 	if err != nil {
 		return false, err
 	}
@@ -67,8 +71,7 @@ func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
 // penalties. It returns the number of buckets that it changed. The request needs only Client, unless
 // a policy's Per has more attributes. ResetClient lifts no block, and requires administrator rights.
 func (c *Client) ResetClient(ctx context.Context, request Request) (int64, error) {
-	key, args := (&Bucket{Policy: "*", Request: request}).arguments()
-	reply, err := c.command(ctx, "RL.RESET", key, args...)
+	reply, err := c.bucketCommand(ctx, "RL.RESET", Bucket{Policy: "*", Request: request})
 	if err != nil {
 		return 0, err
 	}
@@ -90,8 +93,7 @@ type Usage struct {
 // Inspect returns the state of a bucket without changing it. It returns false if the server has no
 // usage on record for the bucket.
 func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error) {
-	key, args := bucket.arguments()
-	reply, err := c.command(ctx, "RL.INSPECT", key, args...)
+	reply, err := c.bucketCommand(ctx, "RL.INSPECT", bucket)
 	if err != nil || reply.IsNil() {
 		return Usage{}, false, err
 	}

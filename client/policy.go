@@ -13,7 +13,7 @@ import (
 )
 
 // Policy is a named limit stored on the server. Only Name, Limit.Units and Limit.Window (or
-// Months) are required; a block needs only Name and Block.
+// Months) are required; a block needs only Name and Block, and an exemption Name and Exempt.
 // See docs/policies.md for how requests are matched.
 type Policy struct {
 	Name  string
@@ -23,7 +23,14 @@ type Policy struct {
 	Client   string
 	Tier     string
 	Endpoint string // a pattern such as "POST /api/*"
-	Attrs    []Attr // custom attributes, each with a pattern to match
+	Attrs    []Attr // custom attributes, each with a pattern; of those with the same name, one must match
+
+	// Clients, Tiers and Endpoints add further values to Client, Tier and Endpoint, of which one
+	// must match. An empty list that is not nil is an error. A policy that is read from the server has
+	// a list only for several values, and the single field is then empty.
+	Clients   []string
+	Tiers     []string
+	Endpoints []string
 
 	Per      string   // comma-separated attributes that select the bucket; default "client"; "-" for one shared bucket
 	Scope    string   // one policy per scope applies to a request; empty for the default scope
@@ -32,6 +39,10 @@ type Policy struct {
 	OnLoss   string   // state of buckets after a possible data loss: "keep" (default) or "empty"
 	Force    bool     // accept OnLoss "empty" even if a refill takes more than an hour
 	Mode     string   // "enforce" (default), "shadow" or "off"
+
+	// Prefix4 and Prefix6 group the Per values that are IP addresses into networks of that many bits.
+	Prefix4 int64
+	Prefix6 int64
 
 	Cost string // name of the attribute that holds a request's cost; see AttrCost
 
@@ -43,6 +54,9 @@ type Policy struct {
 	// Block makes the policy deny every request to which it applies (LIMIT 0). Limit.Units must then
 	// be 0. Without Block, a Limit.Units of 0 is an error.
 	Block bool
+	// Exempt makes the policy an exemption, which has no Limit. Without a Scope, it lifts all limits
+	// but no block. With one, which may be "default", it lifts everything in that scope.
+	Exempt bool
 	// Penalty is how long a bucket stays denied after a request exceeds its limit.
 	Penalty time.Duration
 	// Expires or ExpiresIn makes the policy temporary; set at most one. The server converts
@@ -61,7 +75,8 @@ const nominalMonth = 30 * 24 * time.Hour
 const commandTimeout = 5 * time.Second
 
 // SetPolicy creates or completely replaces a policy and returns its new version. It requires
-// administrator rights.
+// administrator rights. A policy with more than about 500 values does not fit into a command, and
+// fails with ErrInvalid; apply it from a file.
 func (c *Client) SetPolicy(ctx context.Context, policy Policy) (int64, error) {
 	return c.setPolicy(ctx, policy, nil)
 }
@@ -77,11 +92,31 @@ func (c *Client) setPolicy(ctx context.Context, policy Policy, condition []strin
 	if err != nil {
 		return 0, err
 	}
-	reply, err := c.command(ctx, "RL.POLICY.SET", policy.Name, append(words, condition...)...)
+	words = append(words, condition...)
+	if err := checkPolicySize(policy.Name, words); err != nil {
+		return 0, err
+	}
+	reply, err := c.command(ctx, "RL.POLICY.SET", policy.Name, words...)
 	if err != nil {
 		return 0, err
 	}
 	return reply.ToInt64()
+}
+
+// checkPolicySize refuses an RL.POLICY.SET for which the server would close the shared connection.
+func checkPolicySize(name string, words []string) error {
+	const framing = len("$65536\r\n\r\n") // the most that RESP adds to an argument
+	command := append([]string{"RL.POLICY.SET", name}, words...)
+	size := framing
+	for _, word := range command {
+		size += len(word) + framing
+	}
+	if len(command) <= maxArgs && size <= maxCommandBytes {
+		return nil
+	}
+	return fmt.Errorf("%w: the policy needs %d arguments and %d bytes, but a command may have at most %d and %d; "+
+		"put long lists into a file for \"rlserver policies apply\"",
+		ErrInvalid, len(command), size, maxArgs, maxCommandBytes)
 }
 
 // Policy returns the named policy, or false if it does not exist.
@@ -157,12 +192,14 @@ func (p *Policy) arguments() ([]string, error) {
 		return nil, fmt.Errorf("%w: Window must be 0 if Months is set, got %s", ErrInvalid, limit.Window)
 	case p.Block && limit.Units != 0:
 		return nil, fmt.Errorf("%w: Units must be 0 if Block is set, got %d", ErrInvalid, limit.Units)
+	case p.Exempt && (p.Block || limit != Limit{} || p.Months != 0):
+		return nil, fmt.Errorf("%w: Limit, Months and Block must be zero if Exempt is set", ErrInvalid)
 	case !p.Expires.IsZero() && p.ExpiresIn != 0:
 		return nil, fmt.Errorf("%w: ExpiresIn must be 0 if Expires is set, got %s", ErrInvalid, p.ExpiresIn)
 	case p.Months > 0:
 		limit.Window, window = nominalMonth, strconv.Itoa(p.Months)+"mo"
 	}
-	if err := limit.validate(); err != nil && !p.Block {
+	if err := limit.validate(); err != nil && !p.Block && !p.Exempt {
 		return nil, err
 	}
 	if limit.Window == 0 {
@@ -173,14 +210,16 @@ func (p *Policy) arguments() ([]string, error) {
 		expires = p.Expires.UTC().Format(time.RFC3339Nano)
 	}
 	words := []string{"LIMIT", strconv.FormatInt(p.Limit.Units, 10)}
+	if p.Exempt {
+		words = []string{"EXEMPT"}
+	}
 	for _, w := range []struct{ name, value string }{
 		{"WINDOW", window},
 		{"BURST", formatNonZero(p.Limit.Burst)},
 		{"ALGO", string(p.Limit.Algorithm)},
-		{"CLIENT", p.Client},
-		{"TIER", p.Tier},
-		{"ENDPOINT", p.Endpoint},
 		{"PER", p.Per},
+		{"PREFIX4", formatNonZero(p.Prefix4)},
+		{"PREFIX6", formatNonZero(p.Prefix6)},
 		{"SCOPE", p.Scope},
 		{"PRIORITY", formatNonZero(p.Priority)},
 		{"ONERROR", p.OnError.keyword()},
@@ -196,11 +235,44 @@ func (p *Policy) arguments() ([]string, error) {
 			words = append(words, w.name, w.value)
 		}
 	}
-	for _, attr := range p.Attrs {
-		words = append(words, "ATTR", attr.Name, attr.Value)
-	}
 	if p.Force {
 		words = append(words, "FORCE")
+	}
+	return p.appendConditions(words)
+}
+
+// listField is a condition of a Policy that has a field for one value, and one for several.
+type listField struct {
+	name string // of the single field; in any case, also the condition's word in commands and replies
+	one  *string
+	list *[]string
+}
+
+func (p *Policy) listFields() []listField {
+	return []listField{
+		{"Client", &p.Client, &p.Clients},
+		{"Tier", &p.Tier, &p.Tiers},
+		{"Endpoint", &p.Endpoint, &p.Endpoints},
+	}
+}
+
+// appendConditions appends the arguments that select the policy's requests.
+func (p *Policy) appendConditions(words []string) ([]string, error) {
+	for _, f := range p.listFields() {
+		values := *f.list
+		if values != nil && len(values) == 0 {
+			return nil, fmt.Errorf("%w: %ss is empty; give it a value, or nil to match any request", ErrInvalid, f.name)
+		}
+		if *f.one != "" {
+			values = append([]string{*f.one}, values...)
+		}
+		word := strings.ToUpper(f.name)
+		for _, value := range values {
+			words = append(words, word, value)
+		}
+	}
+	for _, attr := range p.Attrs {
+		words = append(words, "ATTR", attr.Name, attr.Value)
 	}
 	return words, nil
 }
@@ -260,11 +332,20 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 	p = Policy{
 		Name:   text("name"),
 		Limit:  Limit{Units: integer("limit"), Burst: integer("burst"), Algorithm: Algorithm(text("algo"))},
-		Client: text("client"), Tier: text("tier"), Endpoint: text("endpoint"),
+		Exempt: text("exempt") == "1", Prefix4: integer("prefix4"), Prefix6: integer("prefix6"),
 		Per: text("per"), Scope: text("scope"), Priority: integer("priority"),
 		OnLoss: text("onloss"), Force: text("force") == "1", Mode: text("mode"),
 		Cost: text("cost"), Anchor: text("anchor"), Zone: text("zone"),
 		Version: integer("version"),
+	}
+	for _, f := range p.listFields() {
+		name := strings.ToLower(f.name)
+		if m := fields[name]; m.IsArray() {
+			*f.list, err = m.AsStrSlice()
+			errs = append(errs, err)
+		} else {
+			*f.one = text(name)
+		}
 	}
 	p.Limit.Window, p.Months, err = parseWindow(text("window"))
 	errs = append(errs, err)

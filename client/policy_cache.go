@@ -14,9 +14,11 @@ import (
 // version once.
 type policyCache struct {
 	policies *lossyCache[*cachedPolicy] // keyed by policy name
-	matches  *lossyCache[policyMatch]   // keyed by request; the key includes the client only if the policy names one
+	matches  *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
 	blocks   blockCache
-	fetching atomic.Bool
+	exempt   exemptCache
+	fetching atomic.Bool   // a decision has started a fetch in the background
+	gate     chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
 }
 
 // policyMatch records which policy decided a request, and when (Client.now).
@@ -39,20 +41,43 @@ func newPolicyCache() policyCache {
 	return policyCache{
 		policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size),
 		blocks: blockCache{denials: newLossyCache[denial](size)},
+		exempt: exemptCache{requests: newLossyCache[policyVersion](size)},
+		gate:   make(chan struct{}, 1),
 	}
 }
 
-// lookup returns the policy that last decided q, or the same request from another client. It
-// returns an empty policy if there is none, or if it has expired.
+// lookup returns the exemption or the policy that last decided q, or else a policy that decided the
+// same request from another client and reaches q. It returns an empty policy if there is none, or if
+// it has expired.
 func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
-	anyClient := *q
-	anyClient.subject = ""
-	for _, q := range []*decisionKey{q, &anyClient} {
-		if cached := r.matches.get(q); cached != nil && !cached.policy.expired(now) {
-			return cached.policy
+	if id := r.exempt.lookup(q); id != nil {
+		if exemption := r.version(*id); exemption != nil && exemption.exempt && !exemption.expired(now) {
+			return exemption
+		}
+	}
+	for reach := q.narrowestReach(); reach >= everybody; reach-- {
+		within := q.within(reach)
+		for key := range within.foundUnder {
+			if cached := r.matches.get(&key); cached != nil && !cached.policy.expired(now) {
+				return cached.policy
+			}
 		}
 	}
 	return &cachedPolicy{}
+}
+
+// policyVersion identifies one version of a policy.
+type policyVersion struct {
+	name    string
+	version int64
+}
+
+// version returns that version of a policy if it is cached, or nil.
+func (r *policyCache) version(id policyVersion) *cachedPolicy {
+	if cached := r.policies.get(&decisionKey{subject: id.name}); cached != nil && (*cached).version == id.version {
+		return *cached
+	}
+	return nil
 }
 
 // policyFetchBackoff is the pause after a failed policy fetch. Without it, a user who may not read
@@ -61,14 +86,14 @@ const policyFetchBackoff = time.Second
 
 // cachePolicy records which policy decided q. It fetches an unknown policy version in the
 // background, with at most one fetch in flight.
-func (c *Client) cachePolicy(q *decisionKey, policy string, version int64) {
-	cached := c.policyCache.policies.get(&decisionKey{subject: policy})
-	if cached == nil || (*cached).version != version {
+func (c *Client) cachePolicy(q *decisionKey, id policyVersion) {
+	cached := c.policyCache.version(id)
+	if cached == nil {
 		if c.policyCache.fetching.CompareAndSwap(false, true) {
 			asked := *q
 			c.tasks.Go(func() {
 				defer c.policyCache.fetching.Store(false)
-				if fetched, err := c.fetchPolicy(c.ctx, policy); err == nil {
+				if fetched, err := c.fetchPolicy(c.ctx, id); err == nil {
 					c.policyCache.record(&asked, fetched, c.now())
 				} else {
 					background.Sleep(c.ctx, policyFetchBackoff)
@@ -77,18 +102,24 @@ func (c *Client) cachePolicy(q *decisionKey, policy string, version int64) {
 		}
 		return
 	}
-	c.policyCache.record(q, *cached, c.now())
+	c.policyCache.record(q, cached, c.now())
 }
 
 // record remembers that policy decided q, so that a fallback can apply the policy during an outage.
-// If another policy with the Closed fallback decided q recently (closedPrecedence), only a policy
-// that is also Closed replaces it.
 func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Duration) {
-	key := *q
-	if policy.client == "" {
-		key.subject = ""
+	if policy.exempt {
+		return // exemptCache holds it, for no other request
 	}
-	if last := r.matches.get(&key); last != nil && !last.policy.expired(now) {
+	within := q.within(policy.reach)
+	for key := range within.filedUnder {
+		r.recordUnder(&key, policy, now)
+	}
+}
+
+// recordUnder stores policy under key. If another policy with the Closed fallback was stored there
+// recently (closedPrecedence), only a policy that is also Closed replaces it.
+func (r *policyCache) recordUnder(key *decisionKey, policy *cachedPolicy, now time.Duration) {
+	if last := r.matches.get(key); last != nil && !last.policy.expired(now) {
 		age := now - last.at
 		cached := last.policy == policy && age < closedPrecedence/2
 		closed := last.policy.name != policy.name && last.policy.fallback == Closed && policy.fallback != Closed && age < closedPrecedence
@@ -96,11 +127,25 @@ func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Dura
 			return
 		}
 	}
-	r.matches.put(&key, policyMatch{policy, now})
+	r.matches.put(key, policyMatch{policy, now})
 }
 
-// fetchPolicy reads a policy from the server and caches it.
-func (c *Client) fetchPolicy(ctx context.Context, name string) (*cachedPolicy, error) {
+// fetchPolicy returns a version of a policy from the cache. If it is not there, fetchPolicy reads and
+// caches the server's current version, without its conditions.
+func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPolicy, error) {
+	if cached := c.policyCache.version(id); cached != nil {
+		return cached, nil
+	}
+	select {
+	case c.policyCache.gate <- struct{}{}:
+		defer func() { <-c.policyCache.gate }()
+	case <-ctx.Done():
+		return nil, unavailable(ctx.Err())
+	}
+	if cached := c.policyCache.version(id); cached != nil { // the previous holder of the gate has fetched it
+		return cached, nil
+	}
+	name := id.name
 	policy, found, err := c.Policy(ctx, name)
 	if err != nil {
 		return nil, err
@@ -110,7 +155,11 @@ func (c *Client) fetchPolicy(ctx context.Context, name string) (*cachedPolicy, e
 	}
 	cached := &cachedPolicy{
 		name: name, version: policy.Version, limit: policy.Limit,
-		client: policy.Client, per: policy.Per, fallback: policy.OnError, cost: policy.Cost,
+		exempt: policy.Exempt, reach: reachOf(&policy), fallback: policy.OnError, cost: policy.Cost,
+		per: policy.Per, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
+	}
+	if policy.Exempt {
+		cached.fallback = Open // like the server, which needs no bucket to allow the request
 	}
 	if !policy.Expires.IsZero() {
 		cached.expires = max(1, c.now()+policy.Expires.Sub(background.Now()))

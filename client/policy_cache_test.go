@@ -38,3 +38,26 @@ func TestClosedPrecedence(t *testing.T) {
 		}
 	}
 }
+
+// TestExemptionEndsDenial checks that the callers of an exempt request do not keep queueing behind
+// the gate of its expired denial.
+func TestExemptionEndsDenial(t *testing.T) {
+	c := &Client{denials: newLossyCache[denial](2)}
+	q, opts := &decisionKey{subject: "ada", policies: true}, newCallOptions(nil)
+	c.updateDenials(q, opts, 0, Decision{Policy: "free", Units: 1, Wait: time.Second})
+	c.updateDenials(q, opts, time.Second, Decision{Allowed: true, Policy: "staff"})
+	if _, hit, expired := c.cachedDenial(q, opts, time.Second); hit || expired != nil {
+		t.Errorf("the denial is still cached: %t, %+v", hit, expired)
+	}
+}
+
+// TestSpellingCannotMovePolicy checks that a path with several readings does not file its policy under
+// the path of one of them.
+func TestSpellingCannotMovePolicy(t *testing.T) {
+	r := newPolicyCache()
+	logins := &cachedPolicy{name: "logins", fallback: Closed}
+	r.record(&decisionKey{policies: true, loose: true, endpoint: "POST /api;x%2Flogin"}, logins, 0)
+	if got := r.lookup(&decisionKey{policies: true, loose: true, endpoint: "POST /api"}, 0); got == logins {
+		t.Error("POST /api has the policy of POST /api/login")
+	}
+}

@@ -90,19 +90,15 @@ func (c *Client) decidingPolicy(ctx context.Context, scope rueidis.RedisMessage)
 	if rueidis.IsRedisNil(err) {
 		return &cachedPolicy{}, nil
 	}
-	if cached := c.policyCache.policies.get(&decisionKey{subject: name}); cached != nil {
-		// Use the cached policy if the reply lists the same version. Parse errors are ignored,
-		// because they only cause the policy to be fetched again.
-		candidates, _ := field(scope, "candidates").ToArray()
-		for _, candidate := range candidates {
-			other, _ := field(candidate, "policy").ToString()
-			version, _ := field(candidate, "version").ToInt64()
-			if other == name && version == (*cached).version {
-				return *cached, nil
-			}
+	// Parse errors are ignored, because they only cause the policy to be fetched again.
+	id := policyVersion{name: name}
+	candidates, _ := field(scope, "candidates").ToArray()
+	for _, candidate := range candidates {
+		if other, _ := field(candidate, "policy").ToString(); other == name {
+			id.version, _ = field(candidate, "version").ToInt64()
 		}
 	}
-	return c.fetchPolicy(ctx, name)
+	return c.fetchPolicy(ctx, id)
 }
 
 // field returns a value of a map reply, or an empty message if there is none.

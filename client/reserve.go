@@ -41,7 +41,11 @@ func (c *Client) Reserve(ctx context.Context, key string, limit Limit, estimate 
 // To reserve one request and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000).
 // AtMost cannot be combined with AttrCost or Request.Attrs.
 func (c *Client) ReserveCheck(ctx context.Context, request Request, estimate int64, options ...Option) (*Reservation, error) {
-	return c.reserve(ctx, requestKey(request), callOptions{cost: estimate}.with(options))
+	q, err := requestKey(request)
+	if err != nil {
+		return nil, err
+	}
+	return c.reserve(ctx, q, callOptions{cost: estimate}.with(options))
 }
 
 func (c *Client) reserve(ctx context.Context, q decisionKey, opts callOptions) (*Reservation, error) {

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -57,6 +58,7 @@ func run(m *testing.M) (code int, err error) {
 
 // server is an rlserver process that a test can kill and restart at the same address.
 type server struct {
+	bin   string // directory of the binary, if it is not the one of this source
 	dir   string
 	flags []string
 	addr  string // address for clients
@@ -86,7 +88,7 @@ func (s *server) start(tb testing.TB) {
 
 // run starts the process and waits until it is ready.
 func (s *server) run() error {
-	process := servertest.New(bin, s.dir, append([]string{"--addr", s.addr}, s.flags...)...)
+	process := servertest.New(cmp.Or(s.bin, bin), s.dir, append([]string{"--addr", s.addr}, s.flags...)...)
 	s.cmd = process.Cmd
 	if err := s.cmd.Start(); err != nil {
 		return err

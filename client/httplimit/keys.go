@@ -82,7 +82,15 @@ type Proxies struct {
 // count as IPv4.
 func Address(proxies Proxies) Key {
 	return func(r *http.Request) string {
-		_, unix := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr)
-		return address.Proxies(proxies).ClientKey(r.RemoteAddr, unix, r.Header.Values)
+		if addr := proxies.visitor(r); addr.IsValid() {
+			return address.Key(addr)
+		}
+		return ""
 	}
+}
+
+// visitor returns the full address of the client behind the proxies, or the zero Addr.
+func (p *Proxies) visitor(r *http.Request) netip.Addr {
+	_, unix := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr)
+	return address.Proxies(*p).Visitor(r.RemoteAddr, unix, r.Header.Values)
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
+	"github.com/rlserver/rlserver/client/internal/uri"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/httprate"
 )
@@ -24,7 +26,7 @@ type Rule struct {
 	Key Key
 
 	// Limit is the limit for each key. If it is zero, rlserver's policies decide, based on Key,
-	// Tier, Endpoint and Attrs.
+	// Tier, Endpoint (or URI), Attrs and Address.
 	Limit client.Limit
 	Tier  Key
 	// Endpoint returns the value that policies match against ENDPOINT. The default is "METHOD
@@ -32,6 +34,15 @@ type Rule struct {
 	// router interprets paths differently. An endpoint longer than 2,048 bytes gets status 414.
 	Endpoint Key
 	Attrs    func(*http.Request) []client.Attr // custom attributes for a policy's ATTR or PER
+
+	// URI makes policies match the request's path as in forward-auth: also in another case, with a
+	// final slash or with ;parameters. A path that applications read in different ways gets status
+	// 400. Endpoint and Limit must be zero.
+	URI bool
+	// Address, if set, sends the visitor's IP address, as seen through these proxies. Policies then
+	// have the attribute "address", and ranges see all bits of an IPv6 address. The default Key uses
+	// the same proxies. Limit must be zero.
+	Address *Proxies
 
 	// Name identifies Limit in responses, which show "default" if Name is empty. Policies use their
 	// own names. Rules with a Limit and the same Name share the bucket of a Key. Rules without a Name
@@ -69,10 +80,7 @@ type Rule struct {
 // cancels the request's context, so it frees them as soon as the handler stops.
 func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handler {
 	if rule.Key == nil {
-		rule.Key = Address(Proxies{})
-	}
-	if rule.Endpoint == nil {
-		rule.Endpoint = endpoint
+		rule.Key = Address(*cmp.Or(rule.Address, &Proxies{}))
 	}
 	if rule.Denied == nil {
 		rule.Denied = http.HandlerFunc(tooManyRequests)
@@ -159,11 +167,36 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 		cost = new(rule.Cost(r))
 	}
 	if rule.Limit != (client.Limit{}) {
+		if rule.URI || rule.Address != nil {
+			return client.Decision{}, nil, errNeedsPolicies
+		}
 		return shared.Admit(r.Context(), client.Request{Client: key}, cost)
 	}
-	request := client.Request{Client: key, Endpoint: rule.Endpoint(r)}
-	if len(request.Endpoint) > httprate.MaxEndpoint {
-		return client.Decision{}, nil, errLongPath
+	request, err := rule.request(r, key)
+	if err != nil {
+		return client.Decision{}, nil, err
+	}
+	decision, ticket, err := shared.Admit(r.Context(), request, cost)
+	if request.URI != "" && !rule.URI && errors.Is(err, errors.ErrUnsupported) {
+		// A server that does not know URI has no exemptions either, so the cleaned path is safe.
+		request.URI, request.Endpoint = "", endpoint(r)
+		return shared.Admit(r.Context(), request, cost)
+	}
+	return decision, ticket, err
+}
+
+var errNeedsPolicies = fmt.Errorf("%w: Rule.Limit must be zero if URI or Address is set", client.ErrInvalid)
+
+// request returns what the policies see of r.
+func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
+	request := client.Request{Client: key}
+	if err := rule.setPath(&request, r); err != nil {
+		return request, err
+	}
+	if rule.Address != nil {
+		if addr := rule.Address.visitor(r); addr.IsValid() {
+			request.Address = addr.String()
+		}
 	}
 	if rule.Tier != nil {
 		request.Tier = httprate.Bounded(rule.Tier(r))
@@ -174,14 +207,18 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 			request.Attrs[i].Value = httprate.Bounded(request.Attrs[i].Value)
 		}
 	}
-	return shared.Admit(r.Context(), request, cost)
+	return request, nil
 }
 
 func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
 	admission.Rejected(r.Context())
-	// A path that is too long is the HTTP client's mistake, so it is not reported to Rule.Failed.
-	if errors.Is(err, errLongPath) {
+	// A bad path is the HTTP client's mistake, so it is not reported to Rule.Failed.
+	switch {
+	case errors.Is(err, uri.ErrTooLong):
 		httprate.NewProblem(http.StatusRequestURITooLong, "").Write(w)
+		return
+	case errors.Is(err, uri.ErrPath):
+		httprate.NewProblem(http.StatusBadRequest, "").Write(w)
 		return
 	}
 	// Skip Failed if the request's context has ended, but still write an error. The client may

@@ -196,3 +196,21 @@ func TestTwoRules(t *testing.T) {
 		}
 	}
 }
+
+// TestConflictingSettings checks that URI and Address are not ignored where they cannot take effect.
+func TestConflictingSettings(t *testing.T) {
+	t.Parallel()
+	limiter := offlineClient(t, client.Options{})
+	for i, rule := range []httplimit.Rule{
+		{URI: true, Limit: client.PerHour(1)},
+		{URI: true, Endpoint: func(*http.Request) string { return "GET /items" }},
+		{Address: &httplimit.Proxies{}, Limit: client.PerHour(1)},
+	} {
+		var failure error
+		rule.Failed = func(_ *http.Request, err error) { failure = err }
+		status := get(limiter, rule, nil).StatusCode
+		if status != http.StatusInternalServerError || !errors.Is(failure, client.ErrInvalid) {
+			t.Errorf("rule %d: %d, %v", i, status, failure)
+		}
+	}
+}

@@ -63,8 +63,9 @@ func run(ctx context.Context, addr, sidecar, to, trusted string, timeout time.Du
 		r.SetXForwarded()
 	}}
 	limited := httplimit.Middleware(limiter, httplimit.Rule{
-		Key:    httplimit.Address(proxies),
-		Failed: func(r *http.Request, err error) { slog.Error("no decision", "path", r.URL.Path, "error", err) },
+		URI:     true, // the upstream may read /Login/ as /login
+		Address: &proxies,
+		Failed:  func(r *http.Request, err error) { slog.Error("no decision", "path", r.URL.Path, "error", err) },
 	})
 	server := http.Server{Addr: addr, Handler: limited(proxy), ReadHeaderTimeout: 5 * time.Second}
 	context.AfterFunc(ctx, func() { _ = server.Close() })

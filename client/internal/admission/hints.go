@@ -1,10 +1,12 @@
 package admission
 
 import (
+	"cmp"
 	"hash/maphash"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/client"
+	"github.com/rlserver/rlserver/client/internal/uri"
 )
 
 // hintUses is how many requests reserve directly after their tier and endpoint matched a concurrency
@@ -28,7 +30,9 @@ type hint struct {
 }
 
 func (t *hintTable) cell(request client.Request) (*atomic.Pointer[hint], uint64) {
-	hash := maphash.Comparable(t.seed, [2]string{request.Tier, request.Endpoint})
+	// All spellings share a hint. During an outage, a request without one would hold no units.
+	endpoint := uri.Folded(cmp.Or(request.URI, request.Endpoint))[0]
+	hash := maphash.Comparable(t.seed, [2]string{request.Tier, endpoint})
 	return &t.cells[hash%uint64(len(t.cells))], hash
 }
 

@@ -1,0 +1,113 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/client/internal/uri"
+	"github.com/rlserver/rlserver/internal/address"
+)
+
+// setURI stores a Request.URI, which may be empty, in its normalized form.
+func (q *decisionKey) setURI(text string) (err error) {
+	switch {
+	case text == "":
+		return nil
+	case q.endpoint != "":
+		return fmt.Errorf("%w: Endpoint must be empty if URI is set, got %.100q", ErrInvalid, q.endpoint)
+	}
+	if q.endpoint, q.unclean, err = uri.Parse(text); err != nil {
+		return fmt.Errorf("%w: URI %w", ErrInvalid, err)
+	}
+	q.loose = true
+	return nil
+}
+
+// setAddress stores a Request.Address, which may be empty, in its canonical form. Like the server, it
+// replaces a client that is the same address by its network. That also selects the bucket's owner.
+func (q *decisionKey) setAddress(text string) error {
+	if text == "" {
+		return nil
+	}
+	addr, ok := address.Parse(text)
+	if !ok {
+		return fmt.Errorf("%w: Address must be one IP address, with or without a port, got %.100q", ErrInvalid, text)
+	}
+	q.replaceAddress(addr.String())
+	if q.subject == text || address.Spells(q.subject, addr) {
+		q.subject = address.Key(addr)
+	}
+	return nil
+}
+
+// addressMark encloses the address at the start of decisionKey.attrs. A field of its own would make
+// all keys larger and slower to hash.
+const addressMark = "@"
+
+// cutAddress splits q.attrs into the address, which may be empty, and the packed attributes.
+func (q *decisionKey) cutAddress() (addr, packed string) {
+	if packed, found := strings.CutPrefix(q.attrs, addressMark); found {
+		addr, packed, _ = strings.Cut(packed, addressMark)
+		return addr, packed
+	}
+	return "", q.attrs
+}
+
+// address returns the full Request.Address in its canonical form, or "".
+func (q *decisionKey) address() string {
+	addr, _ := q.cutAddress()
+	return addr
+}
+
+func (q *decisionKey) replaceAddress(addr string) {
+	_, packed := q.cutAddress()
+	q.attrs = addressMark + addr + addressMark + packed
+}
+
+// network returns the text by which q's address is counted, or "" if there is no address.
+func (q *decisionKey) network() string {
+	text := q.address()
+	if !strings.Contains(text, ":") {
+		return text
+	}
+	addr, _ := address.Parse(text) // setAddress has checked it
+	return address.Key(addr)
+}
+
+// filedUnder yields the keys under which a fallback remembers a limit or a block of q: its endpoint,
+// and for a URI also the form that it shares with its other spellings. That is the form that ignores
+// the least, so that a visitor cannot file the policy of one path under another.
+func (q *decisionKey) filedUnder(yield func(decisionKey) bool) {
+	if !q.loose {
+		yield(*q)
+	} else if yield(q.withEndpoint(q.endpoint, false)) {
+		forms := uri.Folded(q.endpoint)
+		yield(q.withEndpoint(forms[len(forms)-1], true))
+	}
+}
+
+// foundUnder yields the keys under which a fallback looks for a limit or a block of q, the closest first.
+func (q *decisionKey) foundUnder(yield func(decisionKey) bool) {
+	if !q.loose {
+		yield(*q)
+		return
+	}
+	if !yield(q.withEndpoint(q.endpoint, false)) {
+		return
+	}
+	for _, form := range slices.Backward(uri.Folded(q.endpoint)) {
+		if !yield(q.withEndpoint(form, true)) {
+			return
+		}
+	}
+}
+
+// withEndpoint returns q with another endpoint. It drops q.unclean, which concerns only exemptions.
+func (q *decisionKey) withEndpoint(endpoint string, folded bool) decisionKey {
+	key := *q
+	key.endpoint = endpoint
+	key.loose = folded
+	key.unclean = false
+	return key
+}
