@@ -93,3 +93,22 @@ func TestGatewaysSubscribeToLiveMember(t *testing.T) {
 		t.Error("the gateways lost their state")
 	}
 }
+
+// A starting member may lack policies. A gateway that began with its state would be ready, and allow
+// what they deny.
+func TestNewGatewayAvoidsStartingMember(t *testing.T) {
+	absent := listen(t)
+	starting := newMember(t, "n2")
+	starting.start(acceptGateways(t), func(b *BusConfig) { b.Join = []string{absent.Addr().String()} })
+	g := openGateway(t, "g1", starting.addr)
+	eventually(t, "the member's answer", func() bool { return g.warnings.last() != "" || g.Follows() != "" })
+	if g.Follows() != "" {
+		t.Fatal("the gateway follows a member that is not ready")
+	}
+
+	first := newMember(t, "n1").startOn(absent, acceptGateways(t), bootstrapAlone).ready()
+	if err := first.set("p", 5); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the policy at the gateway", func() bool { return g.View().Policies.Get("p") != nil })
+}

@@ -124,6 +124,10 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 		return err
 	}
 	index := binary.BigEndian.Uint64(lastIndex[:])
+	if index == 0 && !n.ready.Load() {
+		// This node may still lack policies, and the gateway would become ready without them.
+		return errors.New("this node is starting")
+	}
 	w := bufio.NewWriterSize(conn, 32<<10)
 	n.subscribers.record(c.Peer().Node, n.now())
 	n.countSharers()
