@@ -33,8 +33,8 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 			return "", err
 		}
 		r.counter = "fallbacks"
-		direct := &target{row: r, servers: nodes, load: b.turn(owned, usualPipeline)}
-		anyNode := &target{row: r, servers: nodes, load: b.turn(randomKeys(r.command, b.keys), usualPipeline)}
+		direct := &target{row: r, servers: nodes, load: b.turn(owned)}
+		anyNode := &target{row: r, servers: nodes, load: b.turn(randomKeys(r.command, b.keys))}
 		direct.label, anyNode.label = "direct", "any key on any node"
 		if err := b.fill(ctx, anyNode); err != nil {
 			return "", err

@@ -68,7 +68,7 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 			return "", fmt.Errorf("%s: %w", r.name(), err)
 		}
 		t.want = wantPolicy("")
-		t.load = b.turn(func(to []byte, _ int) []byte { return request(to, rand.IntN(b.keys)) }, usualPipeline)
+		t.load = b.turn(func(to []byte, _ int) []byte { return request(to, rand.IntN(b.keys)) })
 		targets = append(targets, t)
 	}
 	if err := wait(ctx, 2*tailTime); err != nil { // as in startFilled

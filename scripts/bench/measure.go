@@ -81,7 +81,7 @@ func (b *bench) startFilled(ctx context.Context, rows []row) (targets []*target,
 		if err := b.fill(ctx, t); err != nil {
 			return nil, err
 		}
-		t.load = b.turn(randomKeys(r.command, b.keys), usualPipeline)
+		t.load = b.turn(randomKeys(r.command, b.keys))
 		targets = append(targets, t)
 	}
 	return targets, wait(ctx, 2*tailTime) // the first turn must not pay for writing the keys to disk
@@ -98,8 +98,8 @@ func (b *bench) fill(ctx context.Context, t *target) error {
 }
 
 // turn returns the load for one turn.
-func (b *bench) turn(s source, pipeline int) load {
-	return load{source: s, pipeline: pipeline, duration: time.Duration(b.scaled(int(turnTime)))}
+func (b *bench) turn(s source) load {
+	return load{source: s, pipeline: usualPipeline, duration: time.Duration(b.scaled(int(turnTime)))}
 }
 
 // alternate replaces the samples of the targets with one per round, which take returns. Each round
