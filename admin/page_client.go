@@ -79,7 +79,7 @@ func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, 
 	for _, e := range all {
 		p.Rows = append(p.Rows, newExplainedRow(e, visitor))
 		switch {
-		case block != nil && lifts(e.Rule, block):
+		case block != nil && e.Rule.Lifts(block):
 			p.liftedBy = readable(e.Rule.Name)
 		case isBlock(e.Rule, s.cfg.Now()) && !forClient(e.Rule, req):
 			p.sharedBlock = readable(e.Rule.Name)
@@ -89,16 +89,11 @@ func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, 
 	return p
 }
 
-// lifts reports whether rule is an exemption that lifts other, for a request that matches both.
-func lifts(rule, other *policy.Rule) bool {
-	return rule.Exempt && (rule.Scope == other.ScopeName() || rule.Scope == "" && !other.Blocks())
-}
-
 // withoutLifted leaves out the policies for other requests that an exemption lifts on all endpoints.
 func withoutLifted(all []Explained) []Explained {
 	return slices.DeleteFunc(slices.Clone(all), func(other Explained) bool {
 		return other.Unmatched && slices.ContainsFunc(all, func(e Explained) bool {
-			return lifts(e.Rule, other.Rule) && e.Rule.EndpointValues() == nil
+			return e.Rule.Lifts(other.Rule) && e.Rule.EndpointValues() == nil
 		})
 	})
 }

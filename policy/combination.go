@@ -15,6 +15,7 @@ type combination struct {
 	sortKey    string       // see specificity
 	rankLen    uint16       // the length of sortKey without the rule's name
 	ranged     bool         // whether a condition has rangeForm
+	implied    bool         // whether every request for which the index finds it meets its conditions
 	kind       kind
 	audience   audience
 	number     int32 // position among the rule's combinations
@@ -36,6 +37,7 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 					c.endpoint = x.endpoint
 				}
 			}
+			c.implied = len(c.conditions) == 1 && c.conditions[0].isPrefix()
 			if key = c.specificity(key[:0]); string(key) != lastKey {
 				lastKey = string(key)
 			}
@@ -63,8 +65,12 @@ func (c *combination) matches(p *lookup) bool {
 			return false
 		}
 	}
-	r := c.rule
-	return !r.Expired(p.Now) && (!r.Block || !p.IgnoreBlocks) && r.Lacks(p.Request) == ""
+	return c.rule.appliesTo(p.Request)
+}
+
+// appliesTo reports whether the rule applies to a request that meets its conditions.
+func (r *Rule) appliesTo(req *Request) bool {
+	return !r.Expired(req.Now) && (!r.Block || !req.IgnoreBlocks) && r.Lacks(req) == ""
 }
 
 // chosen names those conditions that come from a list or are a wide range, such as "TIER pro". The

@@ -70,6 +70,13 @@ func (x *condition) String() string { return x.word() + " " + x.text }
 // isWide reports whether the condition is a range of more than one address.
 func (x *condition) isWide() bool { return x.form == rangeForm && !x.network.IsSingleIP() }
 
+// isPrefix reports whether the condition is a range, or a text and a final *. A prefix tree finds these
+// for exactly the values that match.
+func (x *condition) isPrefix() bool {
+	last := len(x.text) - 1
+	return x.form == rangeForm || x.form == globForm && last > 0 && x.text[last] == '*' && !isGlob(x.text[:last])
+}
+
 // compare orders conditions by field and value. Spellings of the same range are equal.
 func (x *condition) compare(y *condition) int {
 	if order := cmp.Or(strings.Compare(x.field, y.field), cmp.Compare(x.form, y.form)); order != 0 {

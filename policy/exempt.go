@@ -24,18 +24,16 @@ func checkExemption(p *Policy) error {
 	return nil
 }
 
-// lifts reports whether the exemption r lifts the policy other, for a request that matches both.
-func (r *Rule) lifts(other *Rule) bool {
-	if r.Scope == "" {
-		return !other.Block
-	}
-	return r.Scope == other.ScopeName()
+// Lifts reports whether r is an exemption that lifts the limit or block other, for a request that
+// matches both.
+func (r *Rule) Lifts(other *Rule) bool {
+	return r.Exempt && (r.Scope == other.ScopeName() || r.Scope == "" && !other.Block)
 }
 
 // liftedBy returns the first exemption that lifts r, or nil. r may be nil.
 func liftedBy(exemptions []Pick, r *Rule) *Rule {
 	for i := 0; r != nil && i < len(exemptions); i++ {
-		if exemption := exemptions[i].Exempt; exemption.lifts(r) {
+		if exemption := exemptions[i].Exempt; exemption.Lifts(r) {
 			return exemption
 		}
 	}

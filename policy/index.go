@@ -26,7 +26,7 @@ type usedShape struct {
 	shape
 	salt  uint64
 	count int
-	// only is the shape's single group if it hashes no field, which saves a search of the groups.
+	// only is the shape's single group if it hashes no field. That one is not in index.groups.
 	only *group
 }
 
@@ -55,20 +55,35 @@ func placesOf(seed maphash.Seed, combinations []*combination) map[place][]*combi
 
 // at returns the candidates at a place.
 func (x *index) at(at *place) candidates {
-	g, _ := x.groups.Get(at.key)
-	return g.at(at)
+	if i, found := x.findShape(&at.shape); found {
+		return x.groupAt(&x.shapes[i], at.key).at(at)
+	}
+	return candidates{}
+}
+
+func (x *index) findShape(s *shape) (int, bool) {
+	return slices.BinarySearchFunc(x.shapes, s, func(a usedShape, b *shape) int { return a.compare(b) })
+}
+
+// groupAt returns the group of shape s with the given key, or nil.
+func (x *index) groupAt(s *usedShape, key uint64) *group {
+	if !s.hashesFields() {
+		return s.only
+	}
+	g, _ := x.groups.Get(key)
+	return g
 }
 
 // update adds all combinations of one rule, or removes them. The index must not be shared yet.
 func (x *index) update(seed maphash.Seed, combinations []*combination, add bool) {
 	x.shapes = slices.Clone(x.shapes)
 	for at, placed := range placesOf(seed, combinations) {
-		i, found := slices.BinarySearchFunc(x.shapes, &at.shape, func(a usedShape, b *shape) int { return a.compare(b) })
+		i, found := x.findShape(&at.shape)
 		if !found {
 			x.shapes = slices.Insert(x.shapes, i, usedShape{shape: at.shape, salt: at.salt(seed)})
 		}
 		s := &x.shapes[i]
-		g, _ := x.groups.Get(at.key)
+		g := x.groupAt(s, at.key)
 		list := g.at(&at)
 		if add {
 			list.insert(placed)
@@ -77,13 +92,13 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 			list.remove(placed[0].rule)
 			s.count -= len(placed)
 		}
-		if g = g.with(&at, list, x.generation); g.empty() {
-			x.groups.Delete(at.key)
-		} else {
-			x.groups.Set(at.key, g)
-		}
-		if !s.hashesFields() {
+		switch g = g.with(&at, list, x.generation); {
+		case !s.hashesFields():
 			s.only = g
+		case g.empty():
+			x.groups.Delete(at.key)
+		default:
+			x.groups.Set(at.key, g)
 		}
 	}
 	x.shapes = slices.DeleteFunc(x.shapes, func(s usedShape) bool { return s.count == 0 })
@@ -92,7 +107,7 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 // group returns the group of shape s that may match the request, or nil.
 func (x *index) group(s *usedShape, p *lookup) (g *group) {
 	if key, ok := p.groupKey(s); ok {
-		g, _ = x.groups.Get(key)
+		g = x.groupAt(s, key)
 	}
 	return g
 }

@@ -63,7 +63,8 @@ func (p *lookup) keepBest(best, list []*combination, scope string) []*combinatio
 		if len(best) > 0 && best[0].rank() < c.rank() {
 			break
 		}
-		if c.rule.Scope != scope || !c.matches(p) {
+		// To skip the comparison saves two cache misses.
+		if c.implied && !c.rule.appliesTo(p.Request) || !c.implied && (c.rule.Scope != scope || !c.matches(p)) {
 			continue
 		}
 		if len(best) > 0 && c.rank() < best[0].rank() {

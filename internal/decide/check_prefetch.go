@@ -2,51 +2,109 @@ package decide
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/rlserver/rlserver/policy"
 )
 
-// prefetched holds the buckets that PrefetchClients found for one policy without PER, so that Check
-// need not compute their slots and keys again.
+// maxPrefetched is the most policies for which a pipeline prefetches buckets.
+const maxPrefetched = 8
+
+// prefetched holds the policies that recent checks have used, and the buckets that PrefetchClients
+// found for them, so that Check need not compute their slots and keys again.
 type prefetched struct {
+	policies []prefetchedPolicy // nil until the first call of PrefetchClients
+}
+
+type prefetchedPolicy struct {
 	rule    *policy.Rule
+	uses    int          // checks since the last call of PrefetchClients
 	buckets []policy.Ask // one for each client, in order
-	next    int          // index of the bucket that take expects to be asked for
+	next    int          // index of the first bucket that take has not passed
 	fixed   []int        // for each bucket, the length of its key without the client
 	keys    []byte       // backing array of the buckets' keys
 }
 
-// PrefetchClients loads the likely buckets of the next calls of Check into the CPU cache. It
-// assumes that the policies of the last call match again. It skips policies with PER, because their
-// buckets can depend on request attributes other than the client.
+// minUses is how many checks of a batch must have used a policy for it to be expected in the next.
+const minUses = 2
+
+// PrefetchClients loads the likely buckets of the next calls of Check into the CPU cache. It assumes
+// that the policies match again which several checks have used since its last call. At first, it takes
+// those of the last check.
 func (p *Pipeline) PrefetchClients(clients [][]byte) {
 	if p.check == nil {
 		return
 	}
 	f := &p.check.prefetched
-	var about policy.Request
-	for _, rule := range p.check.rules {
-		if rule.Per != nil || rule.Groups() {
+	if f.policies == nil {
+		f.policies = []prefetchedPolicy{}
+		for _, rule := range p.check.rules {
+			f.add(rule, minUses)
+		}
+	}
+	kept := 0
+	for i := range f.policies {
+		if f.policies[i].uses < minUses {
+			f.policies[i].rule = nil
 			continue
 		}
-		f.rule, f.next, f.buckets, f.fixed, f.keys = rule, 0, resize(f.buckets, len(clients)), f.fixed[:0], f.keys[:0]
-		for _, about.Client = range clients {
-			if bucket := &f.buckets[len(f.fixed)]; p.e.setBucket(bucket, &f.keys, rule, &about) == nil {
-				f.fixed = append(f.fixed, len(bucket.Key)-len(about.Client))
-			}
+		if i != kept {
+			f.policies[kept], f.policies[i] = f.policies[i], f.policies[kept]
 		}
-		f.buckets = f.buckets[:len(f.fixed)]
-		p.e.cfg.PolicyBuckets.ExpectPolicies(f.buckets)
+		f.policies[kept].fill(p.e, clients)
+		kept++
 	}
+	f.policies = f.policies[:kept]
 }
 
-// take returns the next prefetched bucket if it belongs to rule and client, and otherwise nil.
+// add starts to count the uses of rule, unless its buckets depend on more than the client's name.
+func (f *prefetched) add(rule *policy.Rule, uses int) {
+	n := len(f.policies)
+	if n == maxPrefetched || rule.Per != nil || rule.Groups() || rule.Blocks() {
+		return
+	}
+	f.policies = slices.Grow(f.policies, 1)[:n+1]
+	added := &f.policies[n] // keeps the buffers of an earlier policy
+	added.rule, added.uses = rule, uses
+	added.buckets, added.next = added.buckets[:0], 0
+}
+
+func (f *prefetchedPolicy) fill(e *Engine, clients [][]byte) {
+	f.uses, f.next = 0, 0
+	f.buckets = resize(f.buckets, len(clients))
+	f.fixed, f.keys = f.fixed[:0], f.keys[:0]
+	var about policy.Request
+	for _, about.Client = range clients {
+		if bucket := &f.buckets[len(f.fixed)]; e.setBucket(bucket, &f.keys, f.rule, &about) == nil {
+			f.fixed = append(f.fixed, len(bucket.Key)-len(about.Client))
+		}
+	}
+	f.buckets = f.buckets[:len(f.fixed)]
+	e.cfg.PolicyBuckets.ExpectPolicies(f.buckets)
+}
+
+// take counts a use of rule, and returns the client's bucket if it was prefetched, and otherwise nil.
 // The bucket is valid until the next call of PrefetchClients.
 func (f *prefetched) take(rule *policy.Rule, client []byte) *policy.Ask {
-	i := f.next
-	if rule != f.rule || i == len(f.buckets) || !bytes.Equal(f.buckets[i].Key[f.fixed[i]:], client) {
-		return nil
+	for i := range f.policies {
+		if f.policies[i].rule == rule {
+			return f.policies[i].take(client)
+		}
 	}
-	f.next++
-	return &f.buckets[i]
+	if f.policies != nil {
+		f.add(rule, 1)
+	}
+	return nil
+}
+
+// take passes over the clients for which other policies have decided.
+func (f *prefetchedPolicy) take(client []byte) *policy.Ask {
+	f.uses++
+	for i := f.next; i < len(f.buckets); i++ {
+		if bytes.Equal(f.buckets[i].Key[f.fixed[i]:], client) {
+			f.next = i + 1
+			return &f.buckets[i]
+		}
+	}
+	return nil
 }

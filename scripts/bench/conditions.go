@@ -106,7 +106,8 @@ func (b *bench) startWithPolicies(ctx context.Context, r row, list blocklist) (*
 	if err := os.WriteFile(file, []byte("policies:\n"+r.extra.format(values)), 0o600); err != nil {
 		return nil, err
 	}
-	_, err = output(ctx, "", b.programs[rlserver], "policies", "apply", "--keep", "--url", "http://"+adminAddr, file)
+	_, err = output(ctx, "", b.programs[rlserver], "policies", "apply", "--keep",
+		"--timeout", "2m", "--url", "http://"+adminAddr, file)
 	return t, err
 }
 
