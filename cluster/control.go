@@ -60,7 +60,7 @@ type statusReply struct {
 func (n *Node) openBus(id string) (raftfsm.Stream, error) {
 	cfg := bus.DefaultConfig()
 	cfg.Identity = func() bus.Identity {
-		me := bus.Identity{Node: id, Name: n.cfg.Name, Level: raftfsm.MaxLevel}
+		me := bus.Identity{Node: id, Name: n.cfg.Name, Level: raftfsm.BuildLevel}
 		select {
 		case <-n.opened:
 			me.Cluster = n.raft.Cluster()

@@ -70,7 +70,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	b := bus.DefaultConfig()
 	b.Credentials, b.Dial, b.Events, b.Now = cfg.Credentials, cfg.Dial, cfg.Events, cfg.Now
 	b.Identity = func() bus.Identity {
-		return bus.Identity{Cluster: g.follower.View().Cluster, Node: g.follower.ID(), Name: cfg.Name, Level: raftfsm.MaxLevel}
+		return bus.Identity{Cluster: g.follower.View().Cluster, Node: g.follower.ID(), Name: cfg.Name, Level: raftfsm.BuildLevel}
 	}
 	gatewayBus, err := bus.New(b)
 	if err != nil {

@@ -84,7 +84,7 @@ type seenGateway struct {
 	at   time.Time
 }
 
-// oldGateways returns, for each feature level below raftfsm.MaxLevel, the name of one gateway of
+// oldGateways returns, for each feature level below raftfsm.BuildLevel, the name of one gateway of
 // that level that gets its Raft updates from this node. A name is still returned for three seconds
 // (aliveFor) after the gateway disconnects, because the gateway may be about to subscribe to
 // another member.

@@ -26,7 +26,7 @@ type subscribers struct {
 	sharers atomic.Int64 // number of members and gateways, cached by countSharers
 
 	// old holds the most recently seen gateway of each feature level below this node's.
-	old      [raftfsm.MaxLevel]atomic.Pointer[seenGateway]
+	old      [raftfsm.BuildLevel]atomic.Pointer[seenGateway]
 	warnings repeatFilter // suppresses repeated warnings about refused gateways
 }
 
@@ -138,7 +138,7 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 		if index, err = n.raft.TellLevel(w, index, uint64(c.Peer().Level)); err != nil {
 			return err
 		}
-		if level := c.Peer().Level; level < raftfsm.MaxLevel {
+		if level := c.Peer().Level; level < raftfsm.BuildLevel {
 			n.subscribers.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
 		}
 		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader()})

@@ -84,14 +84,10 @@ func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
 	if !r.Groups() {
 		return value
 	}
-	network, bits := req.network(name), int(r.Prefix6)
-	if network.Addr().Is4() {
-		bits = int(r.Prefix4)
-	}
-	if !network.IsValid() || bits == 0 {
+	network, grouped := address.Group(req.network(name), int(r.Prefix4), int(r.Prefix6))
+	if !grouped || !network.IsValid() {
 		return value
 	}
-	network = netip.PrefixFrom(network.Addr(), min(bits, network.Bits())).Masked()
 	if network.IsSingleIP() {
 		return network.Addr().AppendTo(buf)
 	}

@@ -170,7 +170,8 @@ func (w *Word) readItems(p *Policy, word string, list *yaml.Node, before ...[]by
 	}
 	for _, item := range list.Content {
 		if !yamldoc.IsValue(item) || item.Value == "" {
-			return invalidf(word, "must be one value or a list of values; the item in line %d is not a value", item.Line)
+			return invalidf(word, "must be one value or a list of values; the item in line %d is not a value "+
+				"(put an IPv6 address in quotes)", item.Line)
 		}
 		if err := w.Set(p, append(slices.Clip(before), []byte(item.Value))); err != nil {
 			return err

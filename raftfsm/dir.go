@@ -54,8 +54,8 @@ func loadOrCreateNodeID(dir string, rand io.Reader) (id string, level uint64, er
 	switch {
 	case err != nil || !isID(id):
 		return "", 0, fmt.Errorf("%s must hold 40 hex digits, but holds %q: restore it, or start with an empty directory", path, content)
-	case level > MaxLevel:
-		return "", 0, fmt.Errorf("%s: %s (it has feature level %d)", dir, note, MaxLevel)
+	case level > BuildLevel:
+		return "", 0, fmt.Errorf("%s: %s (it has feature level %d)", dir, note, BuildLevel)
 	}
 	return id, level, nil
 }

@@ -62,7 +62,7 @@ type View struct {
 	removed map[string]string
 	slots   *slotTable
 
-	oldest          *Member                 // member with the lowest feature level; nil if all support MaxLevel
+	oldest          *Member                 // member with the lowest feature level; nil if all support BuildLevel
 	policiesRequire func() (uint64, string) // calls policiesRequire for all policies; cached
 }
 

@@ -92,7 +92,7 @@ func (f *FSM) entriesAfter(index uint64) (entries []indexedEntry, ok bool) {
 //
 // Deprecated: Use [Node.TellLevel], because an older gateway cannot read every entry.
 func (n *Node) Tell(w *bufio.Writer, index uint64) (upTo uint64, err error) {
-	return n.TellLevel(w, index, MaxLevel)
+	return n.TellLevel(w, index, BuildLevel)
 }
 
 // TellLevel writes the updates for a gateway that has applied the Raft log up to index, which is 0

@@ -15,7 +15,7 @@ import (
 // syncFollower brings the gateway state f up to date with m, and returns the number of bytes sent.
 func syncFollower(t *testing.T, m *machine, f *Follower) int {
 	t.Helper()
-	return syncAtLevel(t, m, f, MaxLevel)
+	return syncAtLevel(t, m, f, BuildLevel)
 }
 
 func syncAtLevel(t *testing.T, m *machine, f *Follower, level uint64) int {
@@ -133,7 +133,7 @@ func FuzzHear(f *testing.F) {
 	m.must(PolicySet{rule(f, "p", `"limit": 1, "window": "1s"`), nil})
 	var b bytes.Buffer
 	w := bufio.NewWriter(&b)
-	if _, err := m.sendUpdates(w, 0, MaxLevel); err != nil || w.Flush() != nil {
+	if _, err := m.sendUpdates(w, 0, BuildLevel); err != nil || w.Flush() != nil {
 		f.Fatal(err)
 	}
 	f.Add(b.Bytes())

@@ -13,7 +13,7 @@ import (
 // member reports its level when it registers in the Raft log. The cluster uses the features of a
 // level only if all members support it, and from then on refuses nodes with a lower level.
 const (
-	// Level is the feature level of the first release. See MaxLevel for this build.
+	// Level is the feature level of the first release. See BuildLevel for this build.
 	Level = 3
 	// ReplicaLevel is the first feature level that supports slot replicas.
 	ReplicaLevel = 3
@@ -26,14 +26,16 @@ const (
 	// CallerLevel is the first feature level that supports policies with lists, EXEMPT, PREFIX4, PREFIX6
 	// or a path segment such as login*.
 	CallerLevel = 6
-	// MaxLevel is the feature level of this build.
-	MaxLevel = CallerLevel
+	// MaxLevel is the feature level of release 0.2.0.
+	MaxLevel = DomainLevel
+	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
+	BuildLevel = CallerLevel
 )
 
 // UseLevel is the Raft log command that records the first use of a feature level above Level. From
 // then on, nodes with a lower level cannot join or restart.
 type UseLevel struct {
-	Level uint64 // ReservationLevel to MaxLevel
+	Level uint64 // ReservationLevel to BuildLevel
 }
 
 // ReservationLevel has an entry type of its own, because nodes of that level cannot read
@@ -58,7 +60,7 @@ func readUseReservations(*decoder) UseLevel  { return UseLevel{ReservationLevel}
 func readUseLevel(d *decoder) UseLevel {
 	c := UseLevel{d.Uvarint()}
 	switch {
-	case c.Level > MaxLevel:
+	case c.Level > BuildLevel:
 		d.Fail(fmt.Errorf("it needs feature level %d: upgrade this node", c.Level))
 	case c.Level <= ReservationLevel:
 		d.Fail(fmt.Errorf("feature level %d is too low for this type", c.Level))
@@ -123,7 +125,7 @@ func policiesRequire(rules iter.Seq[*policy.Rule]) (level uint64, feature string
 // Level returns the highest feature level that all members support.
 func (v *View) Level() uint64 {
 	if v.oldest == nil {
-		return MaxLevel
+		return BuildLevel
 	}
 	return v.oldest.Level
 }
@@ -155,10 +157,10 @@ func (v *View) UnreadablePolicy(level uint64) string {
 }
 
 // oldestMember returns the member with the lowest feature level, or nil if all members support
-// MaxLevel. Names break ties, so that all nodes choose the same member.
+// BuildLevel. Names break ties, so that all nodes choose the same member.
 func (s *state) oldestMember() (oldest *Member) {
 	for _, m := range s.members {
-		if m.Level < MaxLevel && (oldest == nil || m.Level < oldest.Level || m.Level == oldest.Level && m.Name < oldest.Name) {
+		if m.Level < BuildLevel && (oldest == nil || m.Level < oldest.Level || m.Level == oldest.Level && m.Name < oldest.Name) {
 			oldest = &m
 		}
 	}

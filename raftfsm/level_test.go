@@ -39,7 +39,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 // forEachLevel runs test for each feature level above that of the first release.
 func forEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
 	t.Helper()
-	for level := uint64(Level + 1); level <= MaxLevel; level++ {
+	for level := uint64(Level + 1); level <= BuildLevel; level++ {
 		t.Run(strconv.FormatUint(level, 10), func(t *testing.T) {
 			t.Parallel()
 			test(t, level)
@@ -97,7 +97,7 @@ func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
 		checkLog()
 	}
 	for id := uint64(3); id < 60; id += 3 {
-		serve(id, registerAt(MaxLevel))
+		serve(id, registerAt(BuildLevel))
 		var used bool
 		var wg sync.WaitGroup
 		wg.Go(func() { used = serve(id+1, UseLevel{level}) })
@@ -189,7 +189,7 @@ func TestLevelNote(t *testing.T) {
 	n.kill()
 	check(note(DomainLevel))
 
-	must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(MaxLevel+1)), 0o600))
+	must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(BuildLevel+1)), 0o600))
 	_, openErr := Open(testConfig(n.dir, n.name, n.fatal))
 	_, recoverErr := recoverDir(n.dir)
 	for _, err := range []error{openErr, recoverErr} {
@@ -200,7 +200,7 @@ func TestLevelNote(t *testing.T) {
 }
 
 func TestUseLevelOfLaterRelease(t *testing.T) {
-	if _, _, err := Decode(Encode(requestID(1), UseLevel{MaxLevel + 1})); err == nil || !strings.Contains(err.Error(), "upgrade this node") {
+	if _, _, err := Decode(Encode(requestID(1), UseLevel{BuildLevel + 1})); err == nil || !strings.Contains(err.Error(), "upgrade this node") {
 		t.Errorf("got %v, want a request to upgrade", err)
 	}
 }

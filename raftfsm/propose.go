@@ -83,7 +83,7 @@ func (n *Node) newEntry(c Command) ([]byte, error) {
 func (n *Node) Register(ctx context.Context, count, lease uint64) error {
 	m := Member{
 		ID: n.id, Name: n.cfg.Name, Addr: n.cfg.Addr, BusAddr: n.cfg.BusAddr,
-		Nonce: n.nonce, Count: count, Level: MaxLevel, Lease: lease,
+		Nonce: n.nonce, Count: count, Level: BuildLevel, Lease: lease,
 	}
 	for {
 		r, err := n.Propose(ctx, Register{m})

@@ -11,7 +11,7 @@ import (
 func TestNodeExpire(t *testing.T) {
 	m := newMachine(t)
 	register := func(n int, name string) uint64 {
-		return m.must(Register{Member{ID: nodeID(n), Name: name, Level: MaxLevel}}).Version
+		return m.must(Register{Member{ID: nodeID(n), Name: name, Level: BuildLevel}}).Version
 	}
 	refused := func(n int, why string) {
 		t.Helper()

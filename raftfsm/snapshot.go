@@ -161,8 +161,8 @@ func readState(r io.Reader) (*state, error) {
 			return nil, fmt.Errorf("raftfsm: section %d of the snapshot cannot be read: %w", kind, err)
 		}
 	}
-	if s.level > MaxLevel {
-		return nil, fmt.Errorf("raftfsm: the snapshot has entries of feature level %d, this program knows %d: upgrade this node", s.level, MaxLevel)
+	if s.level > BuildLevel {
+		return nil, fmt.Errorf("raftfsm: the snapshot has entries of feature level %d, this program knows %d: upgrade this node", s.level, BuildLevel)
 	}
 	return s, nil
 }

@@ -1,7 +1,6 @@
 package address
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,10 +17,7 @@ type Proxies struct {
 // known. The peer is on a Unix socket if unix is true. The function values
 // returns the values of a request header.
 func (p Proxies) ClientKey(peer string, unix bool, values func(name string) []string) string {
-	addr, ok := Parse(peer)
-	if p.Trusts(addr) || !ok && unix && p.TrustUnix {
-		addr, _ = p.Client(addr, strings.Join(values(cmp.Or(p.Field, "X-Forwarded-For")), ","))
-	}
+	addr := p.Visitor(peer, unix, values)
 	if !addr.IsValid() {
 		return ""
 	}

@@ -16,7 +16,7 @@ func (p Proxies) Visitor(peer string, unix bool, values func(name string) []stri
 }
 
 // Spells reports whether client is addr in some spelling. A client such as 192.0.2.7:alice is not,
-// although Parse takes any text for a port. Spells does not retain client.
+// although Parse takes any text for a port.
 func Spells(client string, addr netip.Addr) bool {
 	withoutZone, _, _ := strings.Cut(client, "%")
 	if strings.TrimLeft(withoutZone, "0123456789abcdefABCDEF.:[]") != "" {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/urlpath"
@@ -49,22 +48,17 @@ func (r *Request) applyURI() error {
 // loose, policies also match other spellings of the path. An error wraps a *LongTargetError, or a
 // *limit.ArgError about URI.
 func (r *Request) SetTarget(method, target string, loose bool) error {
-	path, bad := urlpath.Of(target)
-	if bad == nil && loose {
-		bad = urlpath.CheckDots(method, path)
-	}
+	text, unclean, bad := urlpath.Normalize(method, target, loose)
 	if bad != nil {
 		return fieldErrorf(ErrInvalid, "URI", "%s %s", bad.Problem, Quote([]byte(bad.Text)))
 	}
-	endpoint := policy.RequestEndpoint([]byte(urlpath.Endpoint(method, path)))
+	endpoint := policy.RequestEndpoint([]byte(text))
 	if len(endpoint) > maxEndpoint {
 		return errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
 	}
 	r.About.Endpoint = endpoint
 	r.About.LoosePath = loose
-	// Some applications take a # and what follows for a part of the path.
-	beforeQuery, _, _ := strings.Cut(target, "?")
-	r.About.UncleanPath = urlpath.Unclean(path) || strings.Contains(beforeQuery, "#")
+	r.About.UncleanPath = unclean
 	return nil
 }
 
@@ -80,7 +74,7 @@ func (r *Request) applyAddress() error {
 		return fieldErrorf(ErrInvalid, "ADDRESS", "is an attribute, so at most %d others may be given", MaxAttrs-1)
 	}
 	key := r.SetAddress(addr)
-	if bytes.Equal(about.Client, r.Address) || spells(about.Client, addr) {
+	if bytes.Equal(about.Client, r.Address) || address.SpellsBytes(about.Client, addr) {
 		about.Client = key
 	}
 	return nil
@@ -99,18 +93,4 @@ func (r *Request) SetAddress(addr netip.Addr) (key []byte) {
 	r.About.Address = addr
 	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: slices.Clip(name), Value: slices.Clip(key)})
 	return slices.Clip(key)
-}
-
-// spells reports whether client is addr in some spelling. A client such as 192.0.2.7:alice is not,
-// although address.Parse takes any text for a port.
-func spells(client []byte, addr netip.Addr) bool {
-	withoutZone, _, _ := bytes.Cut(client, []byte("%"))
-	if len(bytes.TrimLeft(withoutZone, "0123456789abcdefABCDEF.:[]")) > 0 {
-		return false
-	}
-	if bytes.Count(client, []byte(".")) < 3 && bytes.Count(client, []byte(":")) < 2 {
-		return false // address.Parse would allocate an error
-	}
-	parsed, ok := address.ParseBytes(client)
-	return ok && parsed == addr
 }

@@ -47,6 +47,21 @@ func Of(target string) (string, *Error) {
 	return escaped, nil
 }
 
+// Normalize returns the Endpoint of a visitor's method and target, and whether the path as sent is too
+// unclean for an exemption. If the endpoint is to be matched loosely, it also applies CheckDots.
+func Normalize(method, target string, loose bool) (endpoint string, unclean bool, bad *Error) {
+	escaped, bad := Of(target)
+	if bad == nil && loose {
+		bad = CheckDots(method, escaped)
+	}
+	if bad != nil {
+		return "", false, bad
+	}
+	// Some applications take a # and what follows for a part of the path.
+	beforeQuery, _, _ := strings.Cut(target, "?")
+	return Endpoint(method, escaped), Unclean(escaped) || strings.Contains(beforeQuery, "#"), nil
+}
+
 // CutMethod splits "METHOD target". If text does not begin with a method and a space, all of it is
 // the target.
 func CutMethod(text string) (method, target string) {

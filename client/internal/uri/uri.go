@@ -20,20 +20,15 @@ var ErrPath = errors.New("has a path that is refused")
 // is too unclean for an exemption. An error wraps ErrTooLong or ErrPath.
 func Parse(text string) (endpoint string, unclean bool, err error) {
 	method, target := urlpath.CutMethod(text)
-	method = strings.ToUpper(method)
-	path, bad := urlpath.Of(target)
-	if bad == nil {
-		bad = urlpath.CheckDots(method, path)
-	}
+	endpoint, unclean, bad := urlpath.Normalize(strings.ToUpper(method), target, true)
 	if bad != nil {
 		return "", false, fmt.Errorf("%w: it %s %.100q", ErrPath, bad.Problem, bad.Text)
 	}
-	endpoint = strings.TrimPrefix(urlpath.Endpoint(method, path), " ")
+	endpoint = strings.TrimPrefix(endpoint, " ")
 	if len(endpoint) > httprate.MaxEndpoint {
 		return "", false, fmt.Errorf("%w, got %d", ErrTooLong, len(endpoint))
 	}
-	beforeQuery, _, _ := strings.Cut(target, "?")
-	return endpoint, urlpath.Unclean(path) || strings.Contains(beforeQuery, "#"), nil
+	return endpoint, unclean, nil
 }
 
 // Of returns a short URI that the server normalizes to endpoint, a result of urlpath.Endpoint. If
