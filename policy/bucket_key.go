@@ -26,6 +26,10 @@ type Ask struct {
 	// a peek. If Trial is set, a peek stands for a real request, and starts it too.
 	Penalty int64
 	Trial   bool
+
+	// Guess tells a prefetch that another policy may well decide, so that a missing bucket will probably
+	// not be created. Decisions ignore it.
+	Guess bool
 }
 
 // Request returns req with the cost that applies to this bucket.

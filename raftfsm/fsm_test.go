@@ -176,6 +176,21 @@ func TestRequestsAreAppliedOnce(t *testing.T) {
 	}
 }
 
+// A few policies with long lists can have more bytes than a section.
+func TestSectionsEndAfterLargeElements(t *testing.T) {
+	large := strings.Repeat("x", sectionBytes/2+1)
+	list := slices.Concat([]string{large, large, large}, make([]string, perSection))
+	var counts []int
+	var read []string
+	writeChunks(func(section []byte) {
+		elements := readList(newDecoder(section), (*decoder).text)
+		counts, read = append(counts, len(elements)), append(read, elements...)
+	}, list, appendText)
+	if !slices.Equal(counts, []int{2, perSection, 1}) || !slices.Equal(read, list) {
+		t.Errorf("the sections have %v elements", counts)
+	}
+}
+
 func TestRequestsAreBounded(t *testing.T) {
 	r := newRequests()
 	for n := range uint64(maxRequests + 100) {

@@ -58,12 +58,17 @@ const retryInterval = 50 * time.Millisecond
 // An error is a *policy.VersionError or a *RefusedError, or wraps policy.ErrNotWritten or
 // policy.ErrOutcomeUnknown.
 func (n *Node) Propose(ctx context.Context, c Command) (Result, error) {
-	if err := n.View().CheckMembers(Requires(c)); err != nil {
+	level, feature := Requires(c)
+	if err := n.View().CheckMembers(level, feature); err != nil {
 		return Result{}, err
 	}
 	entry, err := n.newEntry(c)
 	if err != nil {
 		return Result{}, err
+	}
+	// Lists make it easy to exceed what a gateway reads. Earlier releases accept any size without them.
+	if level >= CallerLevel && len(entry) > maxSection {
+		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts, with --keep", len(entry), maxSection)}
 	}
 	r, err := n.askLeader(ctx, append([]byte{requestEntry}, entry...))
 	return r, cmp.Or(err, r.err())

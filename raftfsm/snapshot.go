@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -54,6 +53,8 @@ func sections() []section {
 const (
 	perSection = 1000     // maximum number of policies or request results in a section
 	maxSection = 64 << 20 // maximum payload of a section, in bytes
+	// sectionBytes leaves room below maxSection for the largest policy, whose lists take under 60 MB.
+	sectionBytes = 4 << 20
 )
 
 // snapshot is a frozen copy of the state that Raft writes to disk in the background.
@@ -92,10 +93,17 @@ func (s *state) write(w io.Writer) error {
 	return writeSection(w, sectionEnd, nil)
 }
 
-// writeChunks writes a list that may be too long for one section, perSection elements at a time.
+// writeChunks writes a list that may be too long for one section. A section ends after perSection
+// elements, or after the element with which it exceeds sectionBytes.
 func writeChunks[T any](write func([]byte), list []T, appendOne func([]byte, T) []byte) {
-	for chunk := range slices.Chunk(list, perSection) {
-		write(appendList(nil, chunk, appendOne))
+	var elements []byte
+	count := uint64(0)
+	for i, element := range list {
+		elements = appendOne(elements, element)
+		if count++; count == perSection || len(elements) > sectionBytes || i == len(list)-1 {
+			write(append(appendNumber(nil, count), elements...))
+			elements, count = elements[:0], 0
+		}
 	}
 }
 

@@ -17,17 +17,18 @@ func (s *Store) Expect(keys [][]byte) {
 	for i, key := range keys {
 		all[i].address = s.locate(key)
 	}
-	prefetchAll(all[:len(keys)])
+	prefetchAll(all[:len(keys)], true)
 }
 
-// ExpectPolicies prefetches the first MaxExpected policy buckets into the CPU cache.
+// ExpectPolicies prefetches the first MaxExpected policy buckets into the CPU cache. The Guess of the
+// first counts for all.
 func (s *Store) ExpectPolicies(asks []Ask) {
 	var all [MaxExpected]expected
 	asks = asks[:min(len(asks), MaxExpected)]
 	for i := range asks {
 		all[i].address = s.locatePolicy(asks[i].Slot, asks[i].Key)
 	}
-	prefetchAll(all[:len(asks)])
+	prefetchAll(all[:len(asks)], len(asks) > 0 && !asks[0].Guess)
 }
 
 // expected is a bucket that is being prefetched.
@@ -38,8 +39,9 @@ type expected struct {
 }
 
 // prefetchAll prefetches buckets, one step for all of them at a time. It keeps their slots locked
-// meanwhile, and skips those that it would have to wait for.
-func prefetchAll(all []expected) {
+// meanwhile, and skips those that it would have to wait for. With create, it also loads what is needed to
+// insert those that are missing.
+func prefetchAll(all []expected, create bool) {
 	var f prefetcher
 	for i := range all {
 		prefetchEnds(&f, all[i].slot, slotHead)
@@ -61,7 +63,7 @@ func prefetchAll(all []expected) {
 		extras = all[i].prefetchEntry(&f) || extras
 	}
 	f.start()
-	for step := 1; missing && step <= treeSteps; step++ {
+	for step := 1; create && missing && step <= treeSteps; step++ {
 		for i := range all {
 			all[i].loadTree(step)
 		}

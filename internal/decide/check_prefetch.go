@@ -70,12 +70,14 @@ func (f *prefetched) add(rule *policy.Rule, uses int) {
 }
 
 func (f *prefetchedPolicy) fill(e *Engine, clients [][]byte) {
+	guess := 4*f.uses < 3*len(f.buckets) // other policies have decided for over a quarter of the last batch
 	f.uses, f.next = 0, 0
 	f.buckets = resize(f.buckets, len(clients))
 	f.fixed, f.keys = f.fixed[:0], f.keys[:0]
 	var about policy.Request
 	for _, about.Client = range clients {
 		if bucket := &f.buckets[len(f.fixed)]; e.setBucket(bucket, &f.keys, f.rule, &about) == nil {
+			bucket.Guess = guess
 			f.fixed = append(f.fixed, len(bucket.Key)-len(about.Client))
 		}
 	}

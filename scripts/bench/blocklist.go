@@ -4,7 +4,10 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
+
+	"github.com/gaissmai/bart"
 )
 
 // blocklist holds address ranges, and /24 networks that overlap none of them. Every run gets the same.
@@ -40,6 +43,27 @@ func newBlocklist(ranges, patterns int) blocklist {
 		}
 	}
 	return l
+}
+
+// others returns a blocklist of the same size that overlaps nothing in l.
+func (l blocklist) others() blocklist {
+	var taken bart.Lite
+	for _, p := range slices.Concat(l.ranges, l.patterns) {
+		taken.Insert(p)
+	}
+	draw := func(n int, random func() netip.Prefix) (all []netip.Prefix) {
+		for len(all) < n {
+			if p := random(); !taken.OverlapsPrefix(p) {
+				taken.Insert(p)
+				all = append(all, p)
+			}
+		}
+		return all
+	}
+	return blocklist{
+		ranges:   draw(len(l.ranges), l.randomRange),
+		patterns: draw(len(l.patterns), func() netip.Prefix { return l.randomNetwork("0.0.0.0/0", 24) }),
+	}
 }
 
 func widen(p netip.Prefix, length int) netip.Prefix {

@@ -16,8 +16,9 @@ const onePolicy = "one policy"
 
 // extraPolicies describes the policies that a row has besides "all". The zero value adds none.
 type extraPolicies struct {
-	patterns bool // the values are the patterns, not the ranges
-	format   func(values []string) string
+	patterns  bool // the values are the patterns, not the ranges
+	unmatched bool // the values are others of that kind, which match no request
+	format    func(values []string) string
 }
 
 func conditionRows() []row {
@@ -33,7 +34,13 @@ func conditionRows() []row {
 		with("100,000 policies with a range", extraPolicies{format: onePolicyEach}),
 		with("10,000 patterns in one policy", extraPolicies{format: oneList, patterns: true}),
 		with("10,000 policies with a pattern", extraPolicies{format: onePolicyEach, patterns: true}),
+		with("100,000 blocked ranges, none matches", extraPolicies{format: oneBlock, unmatched: true}),
+		with("10,000 blocked patterns, none matches", extraPolicies{format: oneBlock, patterns: true, unmatched: true}),
 	}
+}
+
+func oneBlock(values []string) string {
+	return strings.Replace(oneList(values), "limit: 100, window: 1d", "limit: 0, scope: blocks", 1)
 }
 
 func oneList(values []string) string {
@@ -49,7 +56,7 @@ func onePolicyEach(values []string) string {
 }
 
 // conditions measures what RL.CHECK spends on matching addresses. All rows get the same requests.
-// A client keeps its address, and all policies share a scope, so each client has one bucket.
+// A client keeps its address, and all limits share a scope, so each client has one bucket.
 func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 	list := newBlocklist(100_000, 10_000)
 	addresses := list.addresses(b.keys)
@@ -98,6 +105,9 @@ func (b *bench) startWithPolicies(ctx context.Context, r row, list blocklist) (*
 	if err != nil || r.extra.format == nil {
 		return t, err
 	}
+	if r.extra.unmatched {
+		list = list.others()
+	}
 	values := list.rangeTexts()
 	if r.extra.patterns {
 		values = list.patternTexts()
@@ -117,7 +127,7 @@ func (b *bench) fillAndVerify(ctx context.Context, t *target, request func(b []b
 	b.logf("creating the keys of %s", t.name())
 	for first := range 2 {
 		want := wantPolicy("all\r")
-		if t.extra.format != nil && t.extra.patterns == inPattern(first) {
+		if t.extra.format != nil && !t.extra.unmatched && t.extra.patterns == inPattern(first) {
 			want = wantPolicy("in")
 		}
 		l := load{source: everySecond(first, request), pipeline: usualPipeline, requests: (b.keys + 1 - first) / 2}
