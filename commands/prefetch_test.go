@@ -60,6 +60,38 @@ func TestPrefetchChecks(t *testing.T) {
 	}
 }
 
+// If policies share the traffic, the buckets of each are prefetched, and the replies are those that
+// single commands get.
+func TestPrefetchForSeveralPolicies(t *testing.T) {
+	policies := []string{
+		"RL.POLICY.SET all LIMIT 3 WINDOW 1h", "RL.POLICY.SET some LIMIT 2 WINDOW 1h CLIENT a CLIENT c",
+		"RL.POLICY.SET free EXEMPT CLIENT e", "RL.POLICY.SET net LIMIT 4 WINDOW 1h CLIENT 10.0.0.0/8 PREFIX4 24",
+	}
+	w, plain := newTestNode(t), newTestNode(t)
+	cfg, seen := w.config(), map[string][]string{}
+	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
+	w.serve(t, cfg)
+	w.mustSet(t, policies...)
+	plain.mustSet(t, policies...)
+	clients := []string{"a", "b", "10.0.0.1", "e", "c", "a", "d", "10.0.0.2", "b"}
+	for range 4 {
+		clear(seen)
+		want := ""
+		for _, client := range clients {
+			reply, _ := plain.send([]byte(checkPipeline(client)))
+			want += string(reply)
+		}
+		if got, _ := w.send([]byte(checkPipeline(clients...))); string(got) != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+	for _, ask := range seen["asked"] {
+		if grouped := strings.Contains(ask, "net"); slices.Contains(seen["expected"], ask) == grouped {
+			t.Errorf("asked %s, expected %q", ask, seen["expected"])
+		}
+	}
+}
+
 func TestPrefetchDoesNotAllocate(t *testing.T) {
 	w := newTestNode(t)
 	w.mustSet(t, scopes()...)
