@@ -29,8 +29,10 @@ func TestNginxRecipe(t *testing.T) {
 
 	s := start()
 	checkUpgrades(t, s)
-	if got := s.send(t, request{line: strings.Repeat("M", 3000) + " /pages/1"}); got.status != http.StatusRequestURITooLong {
-		t.Errorf("a long method got %d, want 414", got.status)
+	for _, line := range []string{strings.Repeat("M", 3000) + " /pages/1", "GET /a/%2e%2e/pages/1"} {
+		if got := s.send(t, request{line: line}); got.status != http.StatusBadRequest {
+			t.Errorf("%.30s got %d, want 400", line, got.status)
+		}
 	}
 
 	root := t.TempDir()
