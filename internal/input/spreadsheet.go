@@ -1,0 +1,45 @@
+package input
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+)
+
+// formulaStarts holds the characters that start a formula in some spreadsheet.
+const formulaStarts = "=+-@＝＋－＠"
+
+// rounded matches what a spreadsheet leaves of a long string of digits, such as 1.23E+15.
+var rounded = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
+
+// SpreadsheetCell returns text as a CSV cell that no spreadsheet runs as a formula, by putting ' before
+// it if necessary. CellText reverses that. The caller still has to quote the cell, as encoding/csv does.
+func SpreadsheetCell(text string) string {
+	if needsApostrophe(text) {
+		return "'" + text
+	}
+	return text
+}
+
+// CellText returns the text of a CSV cell without the spaces around it. It removes a leading ' only where
+// SpreadsheetCell adds one. It refuses a number that a spreadsheet has rounded, and does not quote it.
+func CellText(cell string) (string, error) {
+	if text, found := strings.CutPrefix(cell, "'"); found && needsApostrophe(text) {
+		return text, nil
+	}
+	text := strings.TrimSpace(cell)
+	if isRounded(text) {
+		return "", errors.New("is a number that a spreadsheet has rounded, like 1.23E+15; " +
+			"format the column as text and fill it again")
+	}
+	return text, nil
+}
+
+// needsApostrophe reports whether a spreadsheet may run text, or CellText would not return it unchanged.
+func needsApostrophe(text string) bool {
+	first, _ := utf8.DecodeRuneInString(text)
+	return first == '\'' || strings.ContainsRune(formulaStarts, first) || text != strings.TrimSpace(text) || isRounded(text)
+}
+
+func isRounded(text string) bool { return strings.Contains(text, "+") && rounded.MatchString(text) }
