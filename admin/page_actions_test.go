@@ -45,7 +45,9 @@ func newFakeCluster(node *fakeNode) (*fakeCluster, Config) {
 	cfg.Policies, cfg.Clients, cfg.Activity, cfg.Log = c, c, c, slog.New(slog.NewTextHandler(&c.log, nil))
 	cfg.Access = func(user, _ string) Visitor {
 		team := func(key string) bool { return strings.HasPrefix(key, "team:") }
-		return map[string]Visitor{"": {Role: RoleAdmin}, "reader": {RoleReader, team}, "team": {RoleAdmin, team}}[user]
+		return map[string]Visitor{
+			"": {Role: RoleAdmin}, "reader": {Role: RoleReader, Sees: team}, "team": {Role: RoleAdmin, Sees: team},
+		}[user]
 	}
 	return c, cfg
 }

@@ -47,6 +47,9 @@ type Config struct {
 type Visitor struct {
 	Role Role
 	Sees func(key string) bool // reports whether the user may see a key; nil allows all keys
+	// ManagesRecords is true for a user with @clients or @admin. Whatever its Role, it may read and
+	// change the records and grants of the clients that it sees. RoleReader may only read them.
+	ManagesRecords bool
 }
 
 func (v Visitor) sees(key string) bool { return v.Sees == nil || v.Sees(key) }

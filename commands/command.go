@@ -49,12 +49,14 @@ func (g Group) native() bool { return g == GroupDecision || g == GroupPolicies |
 // Category is the ACL category that a user needs to run a command.
 type Category string
 
-// The ACL categories. Every authenticated user may run connection commands.
+// The ACL categories. Every authenticated user may run connection commands, and CategoryAdmin includes
+// CategoryClients.
 const (
 	CategoryDecide     Category = "decide"
 	CategoryRead       Category = "read"
 	CategoryAdmin      Category = "admin"
 	CategoryConnection Category = "connection"
+	CategoryClients    Category = "clients"
 )
 
 // Flag is a bit set of command properties.

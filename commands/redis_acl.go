@@ -34,7 +34,10 @@ func runACLCat(c *Call) error {
 		return c.subcommandSyntax()
 	}
 	if len(c.Args) == 2 {
-		c.writeLines([]string{string(CategoryConnection), string(CategoryDecide), string(CategoryRead), string(CategoryAdmin)})
+		c.writeLines([]string{
+			string(CategoryConnection), string(CategoryDecide), string(CategoryRead), string(CategoryAdmin),
+			string(CategoryClients),
+		})
 		return nil
 	}
 	category := Category(strings.ToLower(string(c.Args[2])))

@@ -98,7 +98,9 @@ func userSet(users ...*User) *Users {
 }
 
 func allCategories() map[Category]bool {
-	return map[Category]bool{CategoryConnection: true, CategoryDecide: true, CategoryRead: true, CategoryAdmin: true}
+	return map[Category]bool{
+		CategoryConnection: true, CategoryDecide: true, CategoryRead: true, CategoryAdmin: true, CategoryClients: true,
+	}
 }
 
 // Authenticate returns the named user if the password is correct. An unknown name takes as long as
@@ -196,6 +198,9 @@ func (u *User) String() string {
 		if u.categories[c] {
 			words = append(words, "+@"+string(c))
 		}
+	}
+	if u.categories[CategoryClients] && !u.categories[CategoryAdmin] {
+		words = append(words, "+@"+string(CategoryClients))
 	}
 	return strings.Join(words, " ")
 }

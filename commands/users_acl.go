@@ -18,9 +18,9 @@ import (
 //	user ops on #<SHA-256 of the password in hex> ~* +@all
 //
 // The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category and -@category.
-// The categories are decide, read, admin and all. A user starts disabled, without passwords, keys
-// and categories. Without a line for `default`, every client must authenticate. The error lists
-// every invalid line.
+// The categories are decide, read, clients, admin and all; admin includes clients. A user starts
+// disabled, without passwords, keys and categories. Without a line for `default`, every client must
+// authenticate. The error lists every invalid line.
 func ParseACL(r io.Reader) (*Users, error) {
 	set := userSet()
 	file, err := input.Read(r, "the ACL")
@@ -69,6 +69,9 @@ func parseUser(words []string) (*User, error) {
 	}
 	if user.enabled && !user.noPassword && len(user.secrets) == 0 {
 		return nil, fmt.Errorf("user %s is on and has neither a password nor nopass", shown)
+	}
+	if user.categories[CategoryAdmin] && !user.categories[CategoryClients] {
+		return nil, fmt.Errorf("user %s: -@clients has no effect, because @admin includes it; add -@admin", shown)
 	}
 	return user, nil
 }
@@ -119,8 +122,12 @@ func (u *User) addPassword(sum [sha256.Size]byte) error {
 
 func (u *User) grant(name string, granted bool) error {
 	switch c := Category(name); c {
-	case CategoryDecide, CategoryRead, CategoryAdmin:
+	case CategoryDecide, CategoryRead, CategoryClients:
 		u.categories[c] = granted
+	case CategoryAdmin:
+		// Revoke both, or `+@all -@admin` would let an application change its clients' plans.
+		u.categories[CategoryAdmin] = granted
+		u.categories[CategoryClients] = granted
 	case "all":
 		for c := range allCategories() {
 			u.categories[c] = granted
@@ -130,7 +137,7 @@ func (u *User) grant(name string, granted bool) error {
 			// Shorten the category for the error, so that the typo "+@read>password" leaks no password.
 			name = name[:i+1] + "..."
 		}
-		return fmt.Errorf("unknown category @%s; want @decide, @read, @admin or @all", name)
+		return fmt.Errorf("unknown category @%s; want @decide, @read, @clients, @admin or @all", name)
 	}
 	return nil
 }

@@ -91,6 +91,34 @@ func TestParseACL(t *testing.T) {
 	}
 }
 
+func TestWhoManagesRecords(t *testing.T) {
+	for _, test := range []struct {
+		rules, listed string
+		manages       bool
+	}{
+		{"+@decide +@read", " +@decide +@read", false},
+		{"+@clients", " +@clients", true},
+		{"+@admin", " +@admin", true},
+		{"+@all", " +@decide +@read +@admin", true},
+		{"+@all -@admin", " +@decide +@read", false},
+		{"+@all -@admin +@clients", " +@decide +@read +@clients", true},
+		{"+@all -@admin +@admin", " +@decide +@read +@admin", true},
+		{"+@all -@clients -@admin", " +@decide +@read", false},
+		{"+@clients -@admin", "", false},
+		{"+@clients -@clients", "", false},
+		{"+@clients -@all", "", false},
+	} {
+		users, err := ParseACL(strings.NewReader("user default on nopass " + test.rules))
+		if err != nil {
+			t.Fatal(err)
+		}
+		user := users.Initial()
+		if user.Runs(CategoryClients) != test.manages || user.String() != "user default on nopass"+test.listed {
+			t.Errorf("%s: manages records: %v, listed as %q", test.rules, user.Runs(CategoryClients), user)
+		}
+	}
+}
+
 func TestParseACLErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                "names no user",
@@ -98,7 +126,8 @@ func TestParseACLErrors(t *testing.T) {
 		"user":                            "line 1: want `user NAME word ...`",
 		"user a on >x\nuser a on >y":      `line 2: user "a" is defined twice`,
 		"user a on":                       "user a is on and has neither a password nor nopass",
-		"user a on >x +@everything":       "user a: word 3: unknown category @everything; want @decide, @read, @admin or @all",
+		"user a on >x +@everything":       "user a: word 3: unknown category @everything; want @decide, @read, @clients, @admin or @all",
+		"user a on >x +@all -@clients":    "user a: -@clients has no effect, because @admin includes it",
 		"user a on hunter2":               "user a: word 2: want on, off, nopass, >password, #digest, ~pattern, allkeys, +@category or -@category",
 		"user a on #1234":                 "user a: word 2: # must be followed by the SHA-256 of the password, 64 hex digits",
 		"user a on nopass >" + " ~":       "user a: word 3: the password has no value",

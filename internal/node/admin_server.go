@@ -99,6 +99,7 @@ func httpAccess(users func() *commands.Users) func(user, password string) admin.
 			return v
 		}
 		v.Sees = func(key string) bool { return user.Reaches([]byte(key)) }
+		v.ManagesRecords = user.Runs(commands.CategoryClients)
 		switch {
 		case user.Runs(commands.CategoryAdmin):
 			v.Role = admin.RoleAdmin

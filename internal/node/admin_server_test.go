@@ -10,7 +10,8 @@ import (
 
 func TestHTTPAccess(t *testing.T) {
 	acl, err := commands.ParseACL(strings.NewReader(
-		"user default off\nuser some on >pw ~mine:* +@read\nuser app on >pw ~* +@decide\nuser ops on >pw ~* +@all\n"))
+		"user default off\nuser some on >pw ~mine:* +@read\nuser app on >pw ~* +@decide\nuser ops on >pw ~* +@all\n" +
+			"user billing on >pw ~* +@clients\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,12 +33,16 @@ func TestHTTPAccess(t *testing.T) {
 		{"ACL, nobody", acl, "", "", admin.RoleNobody, false},
 		{"ACL, decides only", acl, "app", "pw", admin.RoleUser, true},
 		{"ACL, some keys", acl, "some", "pw", admin.RoleReader, false},
+		{"ACL, clients only", acl, "billing", "pw", admin.RoleUser, true},
 		{"ACL, all", acl, "ops", "pw", admin.RoleAdmin, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			v := httpAccess(func() *commands.Users { return test.users })(test.user, test.password)
 			if v.Role != test.role {
 				t.Errorf("role %d, want %d", v.Role, test.role)
+			}
+			if want := test.role == admin.RoleAdmin || test.user == "billing"; v.ManagesRecords != want {
+				t.Errorf("manages records: %v", v.ManagesRecords)
 			}
 			if sees := v.Sees != nil && v.Sees("other"); sees != test.sees {
 				t.Errorf("sees a key: %v", sees)
