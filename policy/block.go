@@ -74,6 +74,7 @@ func (p *Policy) bucketWord() string {
 		{"COST", p.Cost != ""},
 		{"ANCHOR", p.Anchor != ""},
 		{"ZONE", p.Zone != ""},
+		{"BUCKET", p.Bucket != ""},
 	} {
 		if option.given {
 			return option.word

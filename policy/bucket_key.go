@@ -41,7 +41,7 @@ func (a *Ask) Request(req limit.Request) limit.Request {
 }
 
 // Home returns the bytes from which the bucket's hash slot is computed: the client if PER includes
-// client, otherwise the PER values, or the policy's name if PER is empty. PREFIX4 and PREFIX6
+// client, otherwise the PER values, or the BucketName if PER is empty. PREFIX4 and PREFIX6
 // apply to these values. The result either aliases req.Client or is appended to buf.
 func (r *Rule) Home(buf []byte, req *Request) []byte {
 	switch {
@@ -50,7 +50,7 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 	case r.countsBy(attrClient):
 		return r.perValue(buf, req, attrClient)
 	case len(r.Per) == 0:
-		return append(buf, r.Name...)
+		return append(buf, r.BucketName()...)
 	}
 	var network [maxNetworkText]byte
 	for _, name := range r.Per {
@@ -64,10 +64,10 @@ func (r *Rule) countsBy(name string) bool {
 	return r.Per == nil && name == attrClient || slices.Contains(r.Per, name)
 }
 
-// bucketKeyPrefix encodes the policy's name and its PER attribute names. All keys of the rule's
+// bucketKeyPrefix encodes the BucketName and its PER attribute names. All keys of the rule's
 // buckets start with this prefix, so changing PER starts new buckets.
 func (r *Rule) bucketKeyPrefix() string {
-	b := wire.AppendBytes(nil, r.Name)
+	b := wire.AppendBytes(nil, r.BucketName())
 	per := r.Per
 	if per == nil {
 		per = []string{attrClient}
@@ -96,7 +96,28 @@ func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 	return dst
 }
 
-// policyOf returns the policy name at the start of a bucket key, or nil if the key is malformed.
+// KeyPrefix returns the bytes with which the keys of all the rule's buckets begin.
+func (r *Rule) KeyPrefix() string { return r.keyPrefix }
+
+// NamedKey returns the key of one of the rule's buckets with the policy's name in place of its BUCKET, for
+// statistics by policy.
+func (r *Rule) NamedKey(bucket []byte) []byte {
+	if r.Policy.Bucket == "" {
+		return bucket
+	}
+	key := wire.NewReader(bucket)
+	key.Bytes()
+	return append(wire.AppendBytes(nil, r.Name), key.Rest()...)
+}
+
+// firstValue returns the first PER value in the key of one of the rule's buckets, or nil.
+func (r *Rule) firstValue(bucket []byte) []byte {
+	key := wire.NewReader(bucket)
+	key.Take(len(r.keyPrefix))
+	return key.Bytes()
+}
+
+// policyOf returns the BucketName at the start of a bucket key, or nil if the key is malformed.
 func policyOf(bucket []byte) []byte {
 	r := wire.NewReader(bucket)
 	return r.Bytes()

@@ -2,7 +2,7 @@ package policy
 
 import "github.com/rlserver/rlserver/internal/wire"
 
-// ParseBucket splits a result of Rule.Bucket into the policy's name, the names of its PER
+// ParseBucket splits a result of Rule.Bucket into the policy's BucketName, the names of its PER
 // attributes, and their values. If the key was cut short, complete is false, the last value may be
 // cut too, and there may be fewer values than names.
 func ParseBucket(key []byte) (name string, per, values []string, complete bool) {

@@ -28,12 +28,8 @@ func (p *Policy) calendarWord() (word, value string) {
 
 // compileCalendar validates and normalizes ANCHOR and ZONE, and adds the calendar to the spec.
 func compileCalendar(r *Rule) (err error) {
-	if r.Anchor != "" {
-		anchor, ok := calendar.ParseAnchor(r.Anchor)
-		if !ok {
-			return invalidf("ANCHOR", "must be %s, got %s", calendar.AnchorSyntax, quote(r.Anchor))
-		}
-		r.Anchor = calendar.FormatAnchor(anchor)
+	if r.Anchor, err = normalAnchor(r.Anchor); err != nil {
+		return err
 	}
 	if r.Zone != "" {
 		name := calendar.ZoneName(r.Zone)
@@ -53,6 +49,18 @@ func compileCalendar(r *Rule) (err error) {
 		return invalidf(word, "%s cannot be used: %v", value, err)
 	}
 	return nil
+}
+
+// normalAnchor validates the value of ANCHOR, which may be empty, and returns its shortest form.
+func normalAnchor(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	anchor, ok := calendar.ParseAnchor(text)
+	if !ok {
+		return "", invalidf("ANCHOR", "must be %s, got %s", calendar.AnchorSyntax, quote(text))
+	}
+	return calendar.FormatAnchor(anchor), nil
 }
 
 // calendarWarnings returns warnings about WINDOW and ZONE values that are easy to misread, such as

@@ -1,9 +1,6 @@
 package policy
 
-import (
-	"bytes"
-	"slices"
-)
+import "slices"
 
 // maxClientRules is the most policies that ClientRules examines beyond those that match.
 const maxClientRules = 10_000
@@ -67,7 +64,7 @@ func (r *Rule) limitsOneClient(req *Request) bool {
 	if r.Blocks() {
 		return r.list(attrClient) != nil
 	}
-	return r.countsBy(attrClient) && bytes.Equal(r.Home(nil, req), req.Client)
+	return r.hasOwnBucket(req)
 }
 
 // complete returns req with those values of PER replaced that the conditions of c allow only one of.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	}
 	for _, step := range []func(*Rule) error{
 		compileCalendar, compileCost, compileConditions, compilePer, compilePrefixes,
-		compileScope, compileFailure, compilePenalty, compileExpires,
+		compileScope, compileFailure, compilePenalty, compileExpires, compileBucket,
 	} {
 		if err := step(r); err != nil {
 			return nil, err
@@ -208,8 +209,13 @@ func checkAttrName(word, name string) error {
 }
 
 // Check returns an *Error if adding r would give the view more than MaxScopes scopes, or its lists more
-// than MaxListed combinations. The scopes of exemptions do not count.
+// than MaxListed combinations. The scopes of exemptions do not count. It also fails if r disagrees with the
+// policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
+	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)))
+}
+
+func (v *View) checkRoom(r *Rule) error {
 	scopes, listed := v.scopes(), v.listed
 	if old := v.Get(r.Name); old != nil {
 		listed -= old.listedCombinations()
@@ -220,7 +226,7 @@ func (v *View) Check(r *Rule) error {
 	return r.checkRoom(scopes, listed)
 }
 
-// checkRoom is View.Check, given the scopes and the listed combinations of the other policies.
+// checkRoom is View.checkRoom, given the scopes and the listed combinations of the other policies.
 func (r *Rule) checkRoom(scopes []string, listed int) error {
 	if !r.Exempt && !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
 		return invalidf("SCOPE", "must be one of the %d scopes in use, because that is the maximum: %s; got %s",

@@ -48,10 +48,14 @@ func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 		if change.New == nil {
 			continue
 		}
-		if err := next.Check(change.New); err != nil {
+		if err := next.checkRoom(change.New); err != nil {
 			return nil, fmt.Errorf("policy %s: %w", change.Name, err)
 		}
 		next.set(change.New.WithVersion(version))
+	}
+	// Policies that share buckets can only change together, so they are compared at the end.
+	if err := next.checkShared(changes); err != nil {
+		return nil, err
 	}
 	return next, nil
 }

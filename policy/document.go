@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -48,6 +49,7 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 	seen, words := map[string]bool{}, Words()
 	var scopes []string // of the policies so far, sorted
 	listed := 0
+	charging := map[string]*Rule{} // one policy for each BucketName
 	for i, node := range list {
 		rule, line, err := readRule(node, "", words, func(p Policy) (*Rule, error) {
 			if seen[p.Name] {
@@ -60,7 +62,7 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			if err != nil {
 				return nil, err
 			}
-			return rule, rule.checkRoom(scopes, listed)
+			return rule, cmp.Or(rule.checkRoom(scopes, listed), rule.checkSharing(charging[rule.BucketName()]))
 		})
 		if err != nil {
 			return nil, nil, fmt.Errorf("policies[%d] (line %d): %w", i, line, err)
@@ -75,6 +77,9 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			scopes = slices.Insert(scopes, i, rule.Scope)
 		}
 		listed += rule.listedCombinations()
+		if rule.hasBuckets() {
+			charging[rule.BucketName()] = rule
+		}
 	}
 	slices.SortFunc(set, func(a, b *Rule) int { return strings.Compare(a.Name, b.Name) })
 	return set, warnings, nil

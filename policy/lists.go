@@ -160,6 +160,9 @@ func (r *Rule) CallerWord() string {
 	if r.Exempt {
 		return "EXEMPT"
 	}
+	if r.Policy.Bucket != "" {
+		return "BUCKET"
+	}
 	if word := r.prefixWord(); word != "" {
 		return word
 	}

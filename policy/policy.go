@@ -1,6 +1,6 @@
 // Package policy defines named rate limits, finds the policies that match a request, and
-// identifies the buckets to charge. It also reads and writes policies as YAML and JSON. The
-// package uses no clock, so the same changes give the same results on every node.
+// identifies the buckets to charge. It also holds the clients' records and grants, and reads and writes
+// policies as YAML and JSON. The package uses no clock, so the same changes give the same results on every node.
 package policy
 
 import (
@@ -93,6 +93,9 @@ type Policy struct {
 	// Prefix4 and Prefix6 make Per values that are IPv4 or IPv6 addresses share a bucket if they agree in
 	// that many bits. 0 keeps the values as they are.
 	Prefix4, Prefix6 int64
+	// Bucket replaces Name in the keys of the policy's buckets. Policies with the same BucketName share
+	// their used units.
+	Bucket string
 
 	Scope    string // group in which at most one policy decides; empty means DefaultScope, except with Exempt
 	Priority int64  // the matching policy with the highest priority wins in its scope
@@ -115,7 +118,7 @@ func (p *Policy) Equal(o *Policy) bool {
 		p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
 		p.Client == o.Client && p.Tier == o.Tier && p.Endpoint == o.Endpoint && slices.Equal(p.Attrs, o.Attrs) &&
 		slices.Equal(p.Clients, o.Clients) && slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
-		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 &&
+		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
 		p.Scope == o.Scope && p.Priority == o.Priority &&
 		p.OnError == o.OnError && p.OnLoss == o.OnLoss && p.Force == o.Force && p.Mode == o.Mode
@@ -157,6 +160,11 @@ type Request struct {
 	Endpoint []byte // empty, or `METHOD /path` or `/path` from RequestEndpoint; a query is ignored
 	Attrs    []RequestAttr
 	Now      int64 // Unix nanoseconds; a policy that has expired by then does not match
+
+	// APIKey is a secret that selects a record, or is empty; see View.Identify. If UnverifiedClient is
+	// set, only the key selects a record, because a visitor may have chosen Client.
+	APIKey           []byte
+	UnverifiedClient bool
 
 	// IgnoreBlocks makes policies with LIMIT 0 match nothing. The END of a reservation needs it, to
 	// find the policies that applied before a block.

@@ -13,7 +13,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// View is an immutable set of policies. The zero value is the empty set.
+// View is an immutable set of policies, with the clients' records. The zero value is the empty set.
 // Its methods are safe for concurrent use.
 type View struct {
 	copying sync.Mutex // copying a B-tree writes to a field of the original that only changes read
@@ -24,6 +24,8 @@ type View struct {
 	orders      orders                    // for finding conflicts, and the policies of a client
 	byExpiry    *btree.BTreeG[*Rule]      // the temporary rules in the order of lessByExpiry
 	needAddress *btree.Map[string, *Rule] // by name; see NeedingAddress
+	sharers     *btree.Map[string, *Rule] // the rules with BUCKET, by sharerKey
+	records     *Records
 	uses        usedFields
 	folded      int // number of rules that have folded patterns
 	listed      int // sum of listedCombinations
@@ -72,13 +74,17 @@ func (v *View) Newest() uint64 { return v.newest }
 // Newer lets a bucket's owner apply a policy change that the forwarding node lacks. It returns the
 // policy of the bucket key if the policy changed after version known, the newest version on the
 // forwarding node. Otherwise it returns nil. It also returns nil if the policy's conditions changed,
-// because the policy may no longer match the forwarded request, and for a policy without a spec.
+// because the policy may no longer match the forwarded request, and for a policy without a spec. Nor does
+// one policy decide the spec of a bucket that is shared, or that has a grant or its client's anchor.
 func (v *View) Newer(bucket []byte, known uint64) *Rule {
 	if v.newest <= known {
 		return nil
 	}
 	r := v.Get(string(policyOf(bucket)))
-	if r == nil || r.Blocks() || r.Exempt || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
+	if r == nil || !r.hasBuckets() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
+		return nil
+	}
+	if r.Policy.Bucket != "" || v.sharer(r.Name, r.Name) != nil || v.isPersonal(r, bucket) {
 		return nil
 	}
 	return r
@@ -91,9 +97,10 @@ func (v *View) Strict(bucket []byte) bool {
 	return r != nil && r.Strict()
 }
 
-// RuleOf returns the current policy to which a bucket key belongs, or nil.
+// RuleOf returns the current policy to which a bucket key belongs, or nil. For a shared bucket it returns
+// one of the policies, whose limit may differ from that of the others.
 func (v *View) RuleOf(bucket []byte) *Rule {
-	if r := v.Get(string(policyOf(bucket))); r != nil && bytes.HasPrefix(bucket, []byte(r.keyPrefix)) {
+	if r := v.sharer(string(policyOf(bucket)), ""); r != nil && bytes.HasPrefix(bucket, []byte(r.keyPrefix)) {
 		return r
 	}
 	return nil
@@ -161,7 +168,7 @@ func (v *View) copy() *View {
 		return &View{
 			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
-			needAddress: &btree.Map[string, *Rule]{},
+			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{},
 		}
 	}
 	v.copying.Lock()
@@ -169,6 +176,7 @@ func (v *View) copy() *View {
 	return &View{
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
+		sharers: v.sharers.Copy(), records: v.records,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
 }
@@ -192,6 +200,9 @@ func (v *View) add(r *Rule) {
 	if r.needsAddress() {
 		v.needAddress.Set(r.Name, r)
 	}
+	if r.Policy.Bucket != "" {
+		v.sharers.Set(sharerKey(r.Policy.Bucket, r.Name), r)
+	}
 	v.summarize(r, 1)
 }
 
@@ -204,6 +215,7 @@ func (v *View) remove(r *Rule) {
 		v.byExpiry.Delete(r)
 	}
 	v.needAddress.Delete(r.Name)
+	v.sharers.Delete(sharerKey(r.Policy.Bucket, r.Name))
 	v.summarize(r, -1)
 }
 

@@ -76,7 +76,7 @@ func (v *View) Warnings(r *Rule) []string {
 	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
 	crowds := newCrowds(v, func(name string) bool { return name == r.Name })
 	otherScopes := func(c *combination) []Warning { return s.otherScopeWarnings(c, scopes) }
-	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r))
+	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)))
 	for _, find := range []func(*combination) []Warning{s.blockConflicts, s.overrides, s.twinWarnings, otherScopes, crowds.add} {
 		found = append(found, firstFound(combinations, find)...)
 	}
@@ -115,7 +115,7 @@ func Conflicts(set []*Rule) []Warning {
 // or are hidden by it. A policy hides another if it wins for requests that the other is meant to limit.
 // Up to 1,000 warnings about policies that never apply come first, and then as many about overrides and
 // blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
-// scopes, and about too many patterns that are not indexed.
+// scopes, about a new BUCKET, and about too many patterns that are not indexed.
 func (v *View) Conflicts(changes []Change) []Warning {
 	maxCompared := baseCompared
 	for _, change := range changes {
@@ -159,6 +159,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	for _, change := range changes {
 		if change.New != nil {
 			others = append(others, s.unusedScopeWarnings(change.New)...)
+			others = append(others, change.New.abandonedWarnings(change.Old)...)
 		}
 	}
 	return slices.Concat(twins, overlaps, others[:min(len(others), maxWarnings)])

@@ -54,6 +54,7 @@ func Words() []Word {
 			"or with SCOPE everything in that scope", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
+		textWord("BUCKET", "policies with the same BUCKET share their used units; the default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
 	}
 }
 

@@ -14,17 +14,22 @@ var ErrNotWritten = errors.New("nothing was changed")
 var ErrOutcomeUnknown = errors.New("outcome unknown")
 
 // VersionError reports that a conditional write (IFVERSION) expected a different version of the
-// policy. The write had no effect.
+// policy or record. The write had no effect.
 type VersionError struct {
-	Want, Have uint64 // expected and actual version; 0 means that the policy does not exist
+	Want, Have uint64 // expected and actual version; 0 means that it does not exist
+	Record     bool   // the write was to a client's record, not to a policy
 }
 
 func (e *VersionError) Error() string {
+	what := "policy"
+	if e.Record {
+		what = "record"
+	}
 	switch {
 	case e.Have == 0:
-		return fmt.Sprintf("IFVERSION is %d, but there is no such policy; nothing was changed", e.Want)
+		return fmt.Sprintf("IFVERSION is %d, but there is no such %s; nothing was changed", e.Want, what)
 	case e.Want == 0:
-		return fmt.Sprintf("IFVERSION is 0, but the policy exists with version %d; nothing was changed", e.Have)
+		return fmt.Sprintf("IFVERSION is 0, but the %s exists with version %d; nothing was changed", what, e.Have)
 	}
-	return fmt.Sprintf("IFVERSION is %d, but the policy has version %d; nothing was changed", e.Want, e.Have)
+	return fmt.Sprintf("IFVERSION is %d, but the %s has version %d; nothing was changed", e.Want, what, e.Have)
 }

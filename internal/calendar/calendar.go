@@ -47,6 +47,15 @@ func New(period Period, anchor, zone string) (*limit.Calendar, error) {
 	return Parse(period.String() + " " + cmp.Or(anchor, defaultAnchor) + " " + cmp.Or(zone, "UTC"))
 }
 
+// WithAnchor returns the calendar with the period and zone of c, and with anchor, a result of FormatAnchor.
+// For any other anchor it returns c.
+func WithAnchor(c *limit.Calendar, anchor []byte) *limit.Calendar {
+	period := c.Text[:strings.IndexByte(c.Text, ' ')+1]
+	zone := c.Text[strings.LastIndexByte(c.Text, ' '):]
+	anchored, _ := Parse(period + string(anchor) + zone)
+	return cmp.Or(anchored, c)
+}
+
 // Parse returns the calendar that text defines. Calendars with the same period, anchor and zone
 // share one pointer. Parsing the Text of a calendar that is in use does not allocate.
 func Parse(text string) (*limit.Calendar, error) {
@@ -78,9 +87,6 @@ func (r *registry) add(text string) (*limit.Calendar, error) {
 		return nil, fmt.Errorf("calendar anchor must be %s, got %q", AnchorSyntax, parts[1])
 	}
 	name := parts[2]
-	if ZoneName(name) != name || name == "" {
-		return nil, fmt.Errorf("calendar zone must be %s, got %q", ZoneSyntax, name)
-	}
 	text = period.String() + " " + FormatAnchor(anchor) + " " + name
 
 	r.mu.Lock()
@@ -89,6 +95,9 @@ func (r *registry) add(text string) (*limit.Calendar, error) {
 		return c, nil
 	}
 	if r.zones[name] == nil {
+		if ZoneName(name) != name || name == "" {
+			return nil, fmt.Errorf("calendar zone must be %s, got %q", ZoneSyntax, name)
+		}
 		zone, err := time.LoadLocation(name)
 		if err != nil {
 			return nil, err

@@ -1,0 +1,131 @@
+package policy
+
+import (
+	"cmp"
+	"iter"
+	"strings"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Grant raises one client's limit for the rest of one window.
+type Grant struct {
+	Client string
+	Bucket string // the result of Rule.BucketName
+	Units  int64  // 0 removes a grant
+	From   int64  // when it was set, in Unix nanoseconds
+	End    int64  // the end of the client's window at From
+}
+
+// grantKey sorts grants by client. Names are printable, so they do not contain the separator.
+func grantKey(client, bucket string) string { return client + "\x00" + bucket }
+
+func lessByEnd(a, b Grant) bool {
+	return cmp.Or(cmp.Compare(a.End, b.End), strings.Compare(a.Client, b.Client), strings.Compare(a.Bucket, b.Bucket)) < 0
+}
+
+// NewGrant returns the grant of units to a client at now, in Unix nanoseconds. name is that of a policy,
+// or else of a shared bucket. Errors have type *Error.
+func (v *View) NewGrant(client, name string, units, now int64) (Grant, error) {
+	if err := checkText("client", client, 1, MaxValue); err != nil {
+		return Grant{}, err
+	}
+	r := cmp.Or(v.Active(name, now), v.sharer(name, ""))
+	req := &Request{Client: []byte(client)}
+	switch {
+	case r == nil:
+		return Grant{}, invalidf("POLICY", "must be the name of a policy or of a shared bucket, got %s", quote(name))
+	case !r.takesGrants() || !r.hasOwnBucket(req):
+		return Grant{}, invalidf("POLICY", "must have ALGO fixed-window and one bucket for each client (PER client), unlike %s", quote(name))
+	case units < 0 || units > limit.MaxUnits-r.Limit:
+		return Grant{}, invalidf("units", "must be between 0 and %d, got %d", limit.MaxUnits-r.Limit, units)
+	}
+	spec, _ := v.records.anchoredSpec(r, req.Client)
+	return Grant{Client: client, Bucket: r.BucketName(), Units: units, From: now, End: windowEnd(spec, now)}, nil
+}
+
+func (r *Rule) takesGrants() bool { return r.Per == nil && r.Algorithm == limit.FixedWindow }
+
+// windowEnd returns the end of the fixed window that contains at.
+func windowEnd(spec limit.Spec, at int64) int64 {
+	spent := limit.Spent(spec, at)
+	return at + limit.FullIn(spec, &spent, at)
+}
+
+// unitsAt returns the units that g adds to spec at now. If windows have become shorter or have moved since
+// g was set, it ends with the window that contains g.From, so that it does not count several times.
+func (g *Grant) unitsAt(spec limit.Spec, now int64) int64 {
+	if now >= g.End || now >= windowEnd(spec, g.From) {
+		return 0
+	}
+	return min(g.Units, limit.MaxUnits-spec.Limit)
+}
+
+// GrantCount returns the number of grants, including those that have ended but are not deleted yet.
+func (r *Records) GrantCount() int {
+	if r == nil {
+		return 0
+	}
+	return r.grants.Len()
+}
+
+// Grants returns the grants of a client, sorted by bucket. Some may have ended.
+func (r *Records) Grants(client string) (all []Grant) {
+	if r != nil {
+		r.grants.Ascend(grantKey(client, ""), func(_ string, g Grant) bool {
+			if g.Client == client {
+				all = append(all, g)
+			}
+			return g.Client == client
+		})
+	}
+	return all
+}
+
+// AllGrants iterates over the grants in the order in which they end.
+func (r *Records) AllGrants() iter.Seq[Grant] {
+	return func(yield func(Grant) bool) {
+		if r != nil {
+			r.grantsByEnd.Scan(yield)
+		}
+	}
+}
+
+// grant returns what a client was granted in the buckets of rule.
+func (r *Records) grant(rule *Rule, client []byte) (_ Grant, ok bool) {
+	if r.GrantCount() == 0 || !rule.takesGrants() {
+		return Grant{}, false
+	}
+	return r.grants.Get(grantKey(string(client), rule.BucketName()))
+}
+
+// SetGrant stores g in place of the client's grant for the same bucket. previous is the amount of that
+// grant, unless it had ended by g.From.
+func (r *Records) SetGrant(g Grant) (previous int64, err error) {
+	key := grantKey(g.Client, g.Bucket)
+	old, existed := r.grants.Delete(key)
+	if !existed && g.Units > 0 && r.grants.Len() >= MaxRecords {
+		return 0, invalidf("client", "%s cannot get a grant: at most %d are allowed", quote(g.Client), MaxRecords)
+	}
+	r.grantsByEnd.Delete(old)
+	if g.Units > 0 {
+		r.grants.Set(key, g)
+		r.grantsByEnd.Set(g)
+	}
+	if old.End <= g.From {
+		return 0, nil
+	}
+	return old.Units, nil
+}
+
+// ExpireGrants deletes at most n grants that have ended at now.
+func (r *Records) ExpireGrants(now int64, n int) {
+	for range n {
+		g, ok := r.grantsByEnd.Min()
+		if !ok || g.End > now {
+			return
+		}
+		r.grantsByEnd.Delete(g)
+		r.grants.Delete(grantKey(g.Client, g.Bucket))
+	}
+}

@@ -1,0 +1,113 @@
+package policy
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// This file applies a client's record to a request, and its anchor and grant to a bucket.
+
+// Records returns the client records and grants, which may be nil. They must not be changed.
+func (v *View) Records() *Records { return v.records }
+
+// WithRecords returns a copy of v with other records, which must not be changed afterwards.
+func (v *View) WithRecords(records *Records) *View {
+	next := v.copy()
+	next.records = records
+	return next
+}
+
+// Identify applies a record to req, and reports whether there is one. Call it before Resolve or Explain.
+// If a record has req.APIKey, its name becomes the client. The client's record then overwrites the tier
+// and the attributes that it has. The new values of req must not be modified.
+func (v *View) Identify(req *Request) bool {
+	return v.records != nil && v.records.identify(req)
+}
+
+func (r *Records) identify(req *Request) bool {
+	var found packedRecord
+	if len(req.APIKey) > 0 && r.byKey.Len() > 0 {
+		if key, err := HashKey(req.APIKey); err == nil {
+			found = r.withKey(&key)
+		}
+	}
+	if found == nil && !req.UnverifiedClient {
+		found = r.named(req.Client)
+	}
+	if found == nil {
+		return false
+	}
+	f := found.fields()
+	req.Client = f.name
+	if len(f.tier) > 0 {
+		req.Tier = f.tier
+	}
+	for attrs := wire.NewReader(f.attrs); attrs.Len() > 0; {
+		attr := RequestAttr{Name: attrs.Bytes(), Value: attrs.Bytes()}
+		if i := slices.IndexFunc(req.Attrs, func(a RequestAttr) bool { return bytes.Equal(a.Name, attr.Name) }); i >= 0 {
+			req.Attrs[i] = attr
+		} else {
+			req.Attrs = append(req.Attrs, attr)
+		}
+	}
+	return true
+}
+
+// Personalize sets bucket.Spec, which must be that of rule, to follow the anchor and the grant of the
+// client of req at req.Now. It returns the granted units. Both belong to the client's bucket, so they
+// also apply to an unverified client; otherwise it could move the bucket's window.
+func (v *View) Personalize(bucket *Ask, rule *Rule, req *Request) (granted int64) {
+	if v.records == nil || !rule.takesGrants() || !rule.hasOwnBucket(req) {
+		return 0
+	}
+	bucket.Spec, _ = v.records.anchoredSpec(rule, req.Client)
+	if g, ok := v.records.grant(rule, req.Client); ok {
+		granted = g.unitsAt(bucket.Spec, req.Now)
+		bucket.Spec.Limit += granted
+		bucket.Spec.Burst += granted
+	}
+	return granted
+}
+
+// hasOwnBucket reports whether r gives the client of req a bucket that it shares with no other.
+func (r *Rule) hasOwnBucket(req *Request) bool {
+	return r.countsBy(attrClient) && (!r.Groups() || bytes.Equal(r.Home(nil, req), req.Client))
+}
+
+// anchoredSpec returns the spec of rule with the client's anchor, if that applies to rule. since is when
+// the anchor last changed, or 0.
+func (r *Records) anchoredSpec(rule *Rule, client []byte) (spec limit.Spec, since int64) {
+	spec = rule.Spec
+	if r == nil || r.anchored == 0 || rule.Months == 0 || rule.Per != nil {
+		return spec, 0
+	}
+	f := r.named(client).fields()
+	if len(f.anchor) > 0 {
+		spec.Calendar = calendar.WithAnchor(spec.Calendar, f.anchor)
+	}
+	return spec, f.anchorSince
+}
+
+// Schedule returns the windows that a bucket should follow now: the spec of a policy that charges it,
+// with the anchor of its client. since is when that anchor last changed, in Unix nanoseconds, or 0. ok is
+// false if no policy charges the bucket.
+func (v *View) Schedule(bucket []byte) (spec limit.Spec, since int64, ok bool) {
+	r := v.RuleOf(bucket)
+	if r == nil {
+		return spec, 0, false
+	}
+	spec, since = v.records.anchoredSpec(r, r.firstValue(bucket))
+	return spec, since, true
+}
+
+// isPersonal reports whether an anchor or a grant may apply to a bucket of r.
+func (v *View) isPersonal(r *Rule, bucket []byte) bool {
+	client := r.firstValue(bucket)
+	_, granted := v.records.grant(r, client)
+	spec, _ := v.records.anchoredSpec(r, client)
+	return granted || spec != r.Spec
+}

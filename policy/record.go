@@ -1,0 +1,178 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/urlpath"
+)
+
+// Limits on the size of records. A record may also have MaxAttrs attributes, and its name, its tier
+// and each attribute's value may have MaxValue bytes.
+const (
+	MaxAPIKey        = 4096      // bytes of an API key
+	MaxRecordKeys    = 1000      // API keys of one record
+	MaxRecords       = 5_000_000 // records in Records, and also grants
+	MaxRecordChanges = 5000      // changes in one call of RecordStore.ChangeRecords
+)
+
+// KeyHash is the SHA-256 of an API key.
+type KeyHash [sha256.Size]byte
+
+// HashKey returns the hash of an API key. It fails if the key is empty or has over MaxAPIKey bytes.
+func HashKey(secret []byte) (KeyHash, error) {
+	if len(secret) == 0 || len(secret) > MaxAPIKey {
+		return KeyHash{}, invalidf("APIKEY", "must be 1 to %d bytes, got %d", MaxAPIKey, len(secret))
+	}
+	return sha256.Sum256(secret), nil
+}
+
+// ParseKeyHash reads 64 hex digits. Its error does not quote text, which may be a key by mistake.
+func ParseKeyHash(text string) (hash KeyHash, err error) {
+	decoded, err := hex.DecodeString(text)
+	if err != nil || len(decoded) != len(hash) {
+		return hash, invalidf("APIKEYHASH", "must be a key's SHA-256 as 64 hex digits, got %d bytes of other text", len(text))
+	}
+	return KeyHash(decoded), nil
+}
+
+// String returns the hash in lower-case hex.
+func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
+
+func compareHashes(a, b KeyHash) int { return bytes.Compare(a[:], b[:]) }
+
+// Record is what the cluster knows about a client. Every field but Name is optional.
+type Record struct {
+	Name   string
+	Tier   string
+	Anchor string // the billing date, as in Policy.Anchor
+	Attrs  map[string]string
+	Keys   []KeyHash // sorted
+
+	Version     uint64 // Raft log index of the record's last change
+	AnchorSince int64  // when Anchor last changed, in Unix nanoseconds; 0 if it was never set
+}
+
+// RecordChange creates, changes or deletes the record of one client. It keeps what it does not name.
+type RecordChange struct {
+	Name             string
+	Tier, Anchor     *string           // "" removes the value
+	Attrs            map[string]string // "" removes an attribute
+	AddKeys, DelKeys []KeyHash         // to revoke a key that the record lacks is no error
+
+	Replace   bool    // begin with an empty record
+	Delete    bool    // delete the record; only Name and IfVersion may be set too
+	IfVersion *uint64 // the version that the record must have; 0 if it must not exist
+}
+
+// RecordResult is the outcome of a RecordChange.
+type RecordResult struct {
+	Version uint64 // of the record, which keeps its version if nothing changed; 0 if it was deleted
+	Existed bool   // there was a record before
+}
+
+// RecordStore changes the replicated records and grants, which View.Records reads. Its methods do not
+// block, and call done once, from any goroutine. An error says why the change was refused, or is or wraps
+// ErrNotWritten, ErrOutcomeUnknown or *VersionError.
+type RecordStore interface {
+	// ChangeRecords applies 1 to MaxRecordChanges changes in order, all or none. The result is that of
+	// the last one.
+	ChangeRecords(changes []RecordChange, done func(RecordResult, error))
+	// SetGrant stores a result of View.NewGrant. previous is the amount that it replaces.
+	SetGrant(g Grant, done func(previous int64, err error))
+}
+
+// Check returns an *Error if the change is invalid whatever the record is.
+func (c *RecordChange) Check() error {
+	if err := checkText("client", c.Name, 1, MaxValue); err != nil {
+		return err
+	}
+	if c.Delete && (c.Replace || c.Tier != nil || c.Anchor != nil || len(c.Attrs)+len(c.AddKeys)+len(c.DelKeys) > 0) {
+		return invalidf("client", "%s cannot be both deleted and changed", quote(c.Name))
+	}
+	if c.Tier != nil {
+		if err := checkText("TIER", *c.Tier, 0, MaxValue); err != nil {
+			return err
+		}
+	}
+	if c.Anchor != nil {
+		if _, err := normalAnchor(*c.Anchor); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(c.checkAttrs(), c.checkKeys())
+}
+
+func (c *RecordChange) checkAttrs() error {
+	for _, name := range sortedNames(c.Attrs) {
+		if err := cmp.Or(checkAttrName("ATTR", name), checkText("ATTR", c.Attrs[name], 0, MaxValue)); err != nil {
+			return err
+		}
+		if builtinName(name) != "" || strings.EqualFold(name, address.Attr) || strings.EqualFold(name, urlpath.HostAttr) {
+			return invalidf("ATTR", "of a record may have any name but client, tier, endpoint, address and host; got %s", quote(name))
+		}
+	}
+	return nil
+}
+
+func (c *RecordChange) checkKeys() error {
+	if most := max(len(c.AddKeys), len(c.DelKeys)); most > MaxRecordKeys {
+		return c.tooManyKeys(most)
+	}
+	for _, key := range c.DelKeys {
+		if slices.Contains(c.AddKeys, key) {
+			return invalidf("DELKEY", "revokes the key %s, which the same change adds", key)
+		}
+	}
+	return nil
+}
+
+func (c *RecordChange) tooManyKeys(n int) error {
+	return invalidf("client", "%s may have at most %d API keys, got %d", quote(c.Name), MaxRecordKeys, n)
+}
+
+// sortedNames returns the keys of attrs in order.
+func sortedNames(attrs map[string]string) []string {
+	if len(attrs) == 0 {
+		return nil // saves the iterator's allocations for most records
+	}
+	return slices.Sorted(maps.Keys(attrs))
+}
+
+// appliedTo returns the record that the valid change makes of r. It may modify r.Attrs and r.Keys.
+func (c *RecordChange) appliedTo(r Record, now int64) (Record, error) {
+	anchor := r.Anchor
+	if r.Name = c.Name; c.Replace {
+		r.Tier, r.Anchor, r.Attrs, r.Keys = "", "", nil, nil
+	}
+	if c.Tier != nil {
+		r.Tier = *c.Tier
+	}
+	if c.Anchor != nil {
+		r.Anchor, _ = normalAnchor(*c.Anchor) // Check has accepted it
+	}
+	if r.Anchor != anchor {
+		r.AnchorSince = now
+	}
+	if r.Attrs == nil && len(c.Attrs) > 0 {
+		r.Attrs = map[string]string{}
+	}
+	maps.Copy(r.Attrs, c.Attrs)
+	maps.DeleteFunc(r.Attrs, func(_, value string) bool { return value == "" })
+	r.Keys = slices.DeleteFunc(append(r.Keys, c.AddKeys...), func(key KeyHash) bool { return slices.Contains(c.DelKeys, key) })
+	slices.SortFunc(r.Keys, compareHashes)
+	r.Keys = slices.Compact(r.Keys)
+	switch {
+	case len(r.Attrs) > MaxAttrs:
+		return r, invalidf("client", "%s may have at most %d attributes, got %d", quote(c.Name), MaxAttrs, len(r.Attrs))
+	case len(r.Keys) > MaxRecordKeys:
+		return r, c.tooManyKeys(len(r.Keys))
+	}
+	return r, nil
+}

@@ -1,0 +1,121 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+)
+
+// Policies with the same BucketName share their buckets. This file finds them, and checks that they agree.
+
+// BucketName returns the name in the keys of the policy's buckets: its BUCKET, or else its own name.
+func (p *Policy) BucketName() string { return cmp.Or(p.Bucket, p.Name) }
+
+func (p *Policy) hasBuckets() bool { return !p.Block && !p.Exempt }
+
+// compileBucket validates BUCKET and normalizes its default, the policy's name, to "".
+func compileBucket(r *Rule) error {
+	if r.Policy.Bucket == r.Name {
+		r.Policy.Bucket = ""
+	}
+	if r.Policy.Bucket != "" && r.Mode == Shadow {
+		return invalidf("BUCKET", "cannot be used with MODE shadow, which must not charge the buckets of other policies")
+	}
+	return checkText("BUCKET", r.Policy.Bucket, 0, MaxName)
+}
+
+// sharerKey sorts the policies with BUCKET by that name.
+func sharerKey(bucket, policy string) string { return bucket + "\x00" + policy }
+
+// Sharing returns the policies that charge the buckets with the given name: first the policy with that
+// name, if it has buckets and no other BUCKET, and then those with that BUCKET, sorted by name.
+func (v *View) Sharing(bucket string) []*Rule { return slices.Collect(v.sharing(bucket)) }
+
+func (v *View) sharing(bucket string) iter.Seq[*Rule] {
+	return func(yield func(*Rule) bool) {
+		if r := v.Get(bucket); r != nil && r.hasBuckets() && r.Policy.Bucket == "" && !yield(r) {
+			return
+		}
+		if v.sharers != nil && v.sharers.Len() > 0 {
+			v.sharers.Ascend(sharerKey(bucket, ""), func(_ string, r *Rule) bool { return r.Policy.Bucket == bucket && yield(r) })
+		}
+	}
+}
+
+// sharer returns the first result of Sharing that does not have the name except, or nil.
+func (v *View) sharer(bucket, except string) *Rule {
+	for r := range v.sharing(bucket) {
+		if r.Name != except {
+			return r
+		}
+	}
+	return nil
+}
+
+// checkSharing returns an *Error if r and other, which may be nil, cannot share their buckets.
+func (r *Rule) checkSharing(other *Rule) error {
+	if other == nil || other.Name == r.Name || !r.hasBuckets() {
+		return nil
+	}
+	if r.Mode == Shadow || other.Mode == Shadow {
+		return invalidf("MODE", "must not be shadow for %s or %s, because they share the bucket %s",
+			quote(r.Name), quote(other.Name), quote(r.BucketName()))
+	}
+	differing := func(word string, own, others any) error {
+		if own == others {
+			return nil
+		}
+		return invalidf(word, "must be as in policy %s, which shares the bucket %s and has %s; got %s. To change both, apply one file",
+			quote(other.Name), quote(r.BucketName()), other.option(word), r.option(word))
+	}
+	return cmp.Or(
+		differing("SCOPE", r.Scope, other.Scope),
+		differing("PER", r.keyPrefix, other.keyPrefix),
+		differing("PREFIX4", r.Prefix4, other.Prefix4),
+		differing("PREFIX6", r.Prefix6, other.Prefix6),
+		differing("COST", r.Cost, other.Cost),
+		differing("PENALTY", r.Penalty, other.Penalty),
+		differing("ONLOSS", r.OnLoss, other.OnLoss),
+		differing("ALGO", r.Algorithm, other.Algorithm),
+		differing("WINDOW", r.period(), other.period()),
+		differing("ANCHOR", r.Anchor, other.Anchor),
+		differing("ZONE", cmp.Or(r.Zone, "UTC"), cmp.Or(other.Zone, "UTC")),
+	)
+}
+
+// checkShared returns an error if policies of v disagree that share their buckets with a changed one.
+func (v *View) checkShared(changes []Change) error {
+	checked := map[string]bool{}
+	for _, change := range changes {
+		r := change.New
+		if r == nil || !r.hasBuckets() || checked[r.BucketName()] {
+			continue
+		}
+		checked[r.BucketName()] = true
+		for other := range v.sharing(r.BucketName()) {
+			if err := r.checkSharing(other); err != nil {
+				return fmt.Errorf("policy %s: %w", r.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// option formats one option of p for a message, such as "WINDOW 1mo" or "no ZONE".
+func (p *Policy) option(name string) string {
+	words := Words()
+	word := words[slices.IndexFunc(words, func(w Word) bool { return w.Name == name })]
+	return cmp.Or(strings.Join(wordTexts(word, p), " "), "no "+name)
+}
+
+// abandonedWarnings warns if r replaces old, which may be nil, and charges buckets of another name.
+func (r *Rule) abandonedWarnings(old *Rule) []Warning {
+	if old == nil || !old.hasBuckets() || !r.hasBuckets() || old.BucketName() == r.BucketName() {
+		return nil
+	}
+	return []Warning{r.warning("BUCKET", fmt.Sprintf(
+		"its bucket changes from %s to %s, so the units that clients have used and their grants no longer count; "+
+			"to keep them, give the policies BUCKET %[1]s", old.BucketName(), r.BucketName()))}
+}
