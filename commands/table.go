@@ -12,6 +12,7 @@ func Table() []Command {
 		resetKeyCommand(),
 		inspectCommand(),
 		explainCommand(),
+		usageCommand(),
 		topCommand(),
 		helpCommand(),
 

@@ -75,15 +75,17 @@ type Explanation struct {
 	p         *Pipeline
 	req       limit.Request
 	readState bool // report Remaining and ResetMS as they are, not as they would be after the request
+	readUsage bool // make the peeks of a UsageQuery instead
 	peeks     []policyPeek
 	now       int64
 }
 
 // policyPeek is one policy of an Explanation.
 type policyPeek struct {
-	rule   *policy.Rule
-	bucket policy.Ask
-	local  bool
+	rule    *policy.Rule
+	bucket  policy.Ask
+	local   bool
+	granted int64 // the units of a grant in the bucket's limit; only for a UsageQuery
 	// The first decision is for the request. The second, if needed, is for a cost of 0, which only a
 	// penalty denies. The third, for a strict bucket, is that of lossProbe.
 	decisions [3]limit.Decision
@@ -145,6 +147,9 @@ type bucketRequest struct {
 
 // requests returns the requests that give peek.decisions.
 func (x *Explanation) requests(peek *policyPeek) []bucketRequest {
+	if x.readUsage {
+		return usageRequests(&peek.bucket)
+	}
 	all := []bucketRequest{{peek.bucket, x.req}}
 	if x.readState || peek.rule.Penalty != 0 || peek.bucket.Strict {
 		state := peek.bucket
@@ -186,16 +191,24 @@ func (x *Explanation) peekLocally(peek *policyPeek, now int64) (err error) {
 	return nil
 }
 
+// readReplies copies the owner's decisions to peek.decisions, or returns why one is missing.
+func (peek *policyPeek) readReplies() error {
+	for n, asked := range peek.forwarded {
+		if asked.err != nil {
+			return asked.err
+		}
+		peek.decisions[n] = asked.decisions[0]
+	}
+	return nil
+}
+
 // Results returns one element for each policy, in the order of Add.
 func (x *Explanation) Results() []Explained {
 	all := make([]Explained, len(x.peeks))
 	for i := range x.peeks {
 		peek, r := &x.peeks[i], &all[i]
 		r.Rule = peek.rule
-		for n, asked := range peek.forwarded {
-			peek.decisions[n], r.Unknown = asked.decisions[0], r.Unknown || asked.err != nil
-		}
-		if r.Unknown {
+		if r.Unknown = peek.readReplies() != nil; r.Unknown {
 			continue
 		}
 		state := peek.rule.CapWait(peek.decisions[1], x.now)

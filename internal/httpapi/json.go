@@ -86,6 +86,27 @@ func (s *Server) refund(c *call, b []byte) (_ []byte, err error) {
 	return appendInt(b, `,"remaining":`, refunded.Remaining), err
 }
 
+func (s *Server) usage(c *call, b []byte) ([]byte, error) {
+	if err := c.req.Charge.Check(); err != nil { // these fields have no effect, but check would refuse them
+		return nil, invalidf("%v", err)
+	}
+	all, err := s.cfg.Engine.Usage(s.ctx, &c.req.About)
+	b = append(b, `"usage":[`...)
+	for i, u := range all {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b, _ = jsontext.AppendQuote(append(b, `{"policy":`...), u.Rule.Name) // as in check
+		b = appendInt(b, `,"limit":`, u.Limit)
+		b = appendInt(b, `,"used":`, u.Used)
+		b = appendInt(b, `,"remaining":`, u.Remaining)
+		b = appendInt(b, `,"reset_ms":`, u.ResetMS)
+		b = appendInt(b, `,"granted":`, u.Granted)
+		b = append(b, '}')
+	}
+	return append(b, ']'), err
+}
+
 // appendDecision appends the fields that the replies of allow and check share.
 func appendDecision(b []byte, d *limit.Decision, req limit.Request) []byte {
 	granted := d.Allowed

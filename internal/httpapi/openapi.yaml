@@ -8,7 +8,7 @@ info:
     A denial is a reply with status 200 and `"allowed": false`. Errors are problem details
     (RFC 9457). Field names are case-sensitive. Content-Type is ignored. Lengths are in bytes of UTF-8.
 
-    The schemas give the usual type of each field. The routes allow, check and refund also read a
+    The schemas give the usual type of each field. The routes allow, check, refund and usage also read a
     number in place of a string, a string in place of an integer, a string, 1 or 0 in place of a
     boolean, and a boolean as the value of an attribute. A field that is null, "" or [] counts as
     absent, and so does an attribute that is null or []. A query parameter that is named like a field
@@ -79,6 +79,29 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/RefundReply"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/Timeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/usage:
+    post:
+      operationId: usage
+      summary: Show how much is used of each policy that applies, as RL.USAGE does.
+      description: Nothing is charged, so cost, at_most, peek, id and end have no effect.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CheckRequest"}
+            example: {client: alice, endpoint: POST /login}
+      responses:
+        "200":
+          description: The enforced policies that apply, also those that are unused.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/UsageReply"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -391,6 +414,23 @@ components:
       properties:
         refunded: {type: integer, format: int64, description: At most the units in use.}
         remaining: {type: integer, format: int64, nullable: true, description: Null for an unknown or full bucket.}
+    UsageReply:
+      type: object
+      required: [usage]
+      properties:
+        usage:
+          type: array
+          items: {$ref: "#/components/schemas/Usage"}
+    Usage:
+      type: object
+      required: [policy, limit, used, remaining, reset_ms, granted]
+      properties:
+        policy: {type: string, description: The policy's name.}
+        limit: {type: integer, format: int64, description: "The bucket's capacity, including granted. 0 for a block."}
+        used: {type: integer, format: int64, description: "It can exceed limit, for example after a change to a smaller plan."}
+        remaining: {$ref: "#/components/schemas/Remaining"}
+        reset_ms: {type: integer, format: int64, minimum: -1, description: "The time until the bucket is full. For a block, the time until it expires, or -1."}
+        granted: {type: integer, format: int64, description: The units that RL.GRANT has added to the limit of this window.}
     Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
     Capacity: {type: integer, format: int64, description: The bucket's capacity.}
     Remaining: {type: integer, format: int64, description: The whole units that are available now.}

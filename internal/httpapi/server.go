@@ -38,7 +38,7 @@ type Config struct {
 	// Envoy serves POST /json, after the Server has checked the method, the origin and the
 	// password. size is -1 if it is unknown. If Envoy is nil, the route does not exist.
 	Envoy func(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error)
-	// OnReply counts a reply. route is allow, check, refund, forward-auth, envoy-json or other.
+	// OnReply counts a reply. route is allow, check, refund, usage, forward-auth, envoy-json or other.
 	OnReply func(route string, status int)
 
 	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
@@ -88,6 +88,7 @@ func New(cfg Config) *Server {
 		"/v1/allow":        {"allow", post, s.jsonRoute(decide.InAllow, s.allow)},
 		"/v1/check":        {"check", post, s.jsonRoute(decide.InCheck, s.check)},
 		"/v1/refund":       {"refund", post, s.jsonRoute(decide.InRefund, s.refund)},
+		"/v1/usage":        {"usage", post, s.jsonRoute(decide.InCheck, s.usage)},
 		"/v1/forward-auth": {"forward-auth", nil, s.forwardAuth},
 		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
 		"/healthcheck":     {otherRoute, get, s.healthcheck},

@@ -1,0 +1,63 @@
+package commands
+
+import "github.com/rlserver/rlserver/internal/decide"
+
+func usageCommand() Command {
+	return Command{
+		Name: "rl.usage", Group: GroupDecision, Since: "0.3.0",
+		Summary:    "Shows how much a client has used of each policy that applies to a request.",
+		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
+		Flags:      FlagReadOnly | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
+		Args:  checkForm.declare(),
+		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
+		Help: []string{
+			"The options are those of RL.CHECK. Nothing is charged or counted, so COST, ATMOST, PEEK, ID and END have no effect.",
+			"limit: the bucket's capacity, including the units in granted. It is 0 for a block.",
+			"used: it can exceed limit, for example after a change to a smaller plan.",
+			"remaining: the units that are available now; 0 during a PENALTY.",
+			"reset_ms: the time until the bucket is full, so 0 if it is unused. For a block, the time until it expires, or -1.",
+			"Shadow policies, exemptions and the policies that they lift are not listed.",
+			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
+		},
+		Run: runUsage,
+	}
+}
+
+func runUsage(c *Call) error {
+	if c.slotLost {
+		return decide.ErrUsageLost
+	}
+	var req decide.Request
+	if err := c.readCheck(&req); err != nil {
+		return err
+	}
+	view, err := c.d.engine.Policies()
+	if err != nil {
+		return err
+	}
+	req.About.Now = c.Now
+	query, err := c.pipeline.NewUsageQuery(view, &req.About)
+	if err != nil {
+		return err
+	}
+	return c.startAndReply(query.Start, func() error {
+		all, err := query.Results()
+		if err == nil {
+			c.writeUsage(all)
+		}
+		return err
+	})
+}
+
+func (c *Call) writeUsage(all []decide.Usage) {
+	c.W.Array(len(all))
+	for _, u := range all {
+		c.W.Map(6)
+		c.field("policy").BulkString(u.Rule.Name)
+		c.field("limit").Int(u.Limit)
+		c.field("used").Int(u.Used)
+		c.field("remaining").Int(u.Remaining)
+		c.field("reset_ms").Int(u.ResetMS)
+		c.field("granted").Int(u.Granted)
+	}
+}

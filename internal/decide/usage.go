@@ -1,0 +1,131 @@
+package decide
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// ErrUsageLost replaces ErrSlotLost for a reading of usage, which cannot have charged anything.
+var ErrUsageLost = errorf(ErrNotExecuted, "this node lost a bucket's slot while it read the usage; nothing was charged")
+
+// Usage is how much of one policy's bucket is used. All counts are in units.
+type Usage struct {
+	Rule      *policy.Rule
+	Limit     int64 // the bucket's capacity, which includes Granted; 0 for a block
+	Used      int64 // rounded up; it can exceed Limit
+	Remaining int64 // 0 during a penalty
+	ResetMS   int64 // as in a decision: the time until the bucket is full, or until a block expires
+	Granted   int64
+}
+
+// Usage returns one element for each enforced policy that applies to about, in the order of the scopes.
+// It charges and counts nothing. If an owner does not answer, it fails with ErrNotExecuted.
+func (e *Engine) Usage(ctx context.Context, about *policy.Request) ([]Usage, error) {
+	c := e.beginCall()
+	defer c.end()
+	view, err := c.beginClientCall(about)
+	if err != nil {
+		return nil, err
+	}
+	q, err := c.p.NewUsageQuery(view, &c.about)
+	if err != nil {
+		return nil, err
+	}
+	return c.readUsage(ctx, q)
+}
+
+func (c *blockingCall) readUsage(ctx context.Context, q UsageQuery) ([]Usage, error) {
+	switch err := c.runBatch(ctx, limit.Request{Peek: true}, q.Start); {
+	case errors.Is(err, ErrSlotLost):
+		return nil, ErrUsageLost
+	case err != nil:
+		return nil, err
+	}
+	return q.Results()
+}
+
+// UsageQuery reads the usage of buckets from their owners. Call Start, then Results.
+type UsageQuery struct{ x *Explanation }
+
+func (p *Pipeline) emptyUsageQuery() UsageQuery {
+	x := p.NewExplanation(limit.Request{})
+	x.readUsage = true
+	return UsageQuery{x}
+}
+
+// NewUsageQuery finds the buckets that Engine.Usage reads. about.Now must be set. It applies the
+// client's record to about.
+func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (UsageQuery, error) {
+	q := p.emptyUsageQuery()
+	view.Identify(about)
+	for _, pick := range view.Resolve(about, nil) {
+		switch rule := pick.Rule; {
+		case rule == nil:
+		case rule.Blocks():
+			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule})
+		default:
+			bucket, err := p.e.Bucket(rule, new(looseRequest).of(&pick, rule, about))
+			if err != nil {
+				return q, err
+			}
+			q.addOnce(policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
+		}
+	}
+	return q, nil
+}
+
+// addOnce adds peek. Of two policies that share its bucket, it keeps the one with the lower limit.
+func (q UsageQuery) addOnce(peek policyPeek) {
+	peeks := q.x.peeks
+	i := slices.IndexFunc(peeks, func(other policyPeek) bool { return bytes.Equal(other.bucket.Key, peek.bucket.Key) })
+	switch {
+	case i < 0:
+		q.x.peeks = append(peeks, peek)
+	case peek.bucket.Spec.Capacity() < peeks[i].bucket.Spec.Capacity():
+		peeks[i] = peek
+	}
+}
+
+// Start is like Explanation.Start.
+func (q UsageQuery) Start(now int64) (queued bool, err error) { return q.x.Start(now) }
+
+// usageRequests returns two peeks with a cost of 0. The first shows bucket as a client finds it. Its
+// Remaining stops at 0, so the second has the largest capacity, from which all used units are missing.
+// The rate stays the same, because another one would refill the bucket differently.
+func usageRequests(bucket *policy.Ask) []bucketRequest {
+	wide := policy.Ask{Slot: bucket.Slot, Key: bucket.Key, Spec: bucket.Spec}
+	wide.Spec.Burst = limit.MaxUnits
+	peek := limit.Request{Peek: true}
+	return []bucketRequest{{*bucket, peek}, {wide, peek}}
+}
+
+// Results returns the usage of each bucket, or the error of the first owner that did not answer.
+func (q UsageQuery) Results() ([]Usage, error) {
+	all := make([]Usage, len(q.x.peeks))
+	for i := range q.x.peeks {
+		peek := &q.x.peeks[i]
+		if err := peek.readReplies(); err != nil {
+			return nil, forwardError(err)
+		}
+		state, wide := peek.decisions[0], peek.decisions[1]
+		used := wide.Limit - wide.Remaining
+		if !isDenial(state) {
+			// Only the first peek sees a strict bucket that a data loss has emptied, and that is not stored.
+			used = max(used, state.Limit-state.Remaining)
+		}
+		all[i] = Usage{
+			Rule:      peek.rule,
+			Limit:     state.Limit,
+			Used:      used,
+			Remaining: min(state.Remaining, max(state.Limit-used, 0)), // a charge may come between the peeks
+			ResetMS:   state.ResetMS,
+			Granted:   peek.granted,
+		}
+	}
+	return all, nil
+}
