@@ -9,8 +9,6 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 )
 
-const forwardedFor = "X-Forwarded-For"
-
 // visitorAddress returns the visitor's address. It reads X-Forwarded-For from the right, and never
 // the entries left of that address, which a visitor can forge. If the address is unreadable, it
 // fails rather than use that of a proxy, which may be exempt. If the proxy reports no address at all,

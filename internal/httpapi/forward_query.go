@@ -23,6 +23,7 @@ const maxHops = 100
 // query holds the parameters of a forward-auth request, which come from the proxy's configuration.
 type query struct {
 	client, tier source // the zero source as client means the address
+	keyHeader    string // the header with the API key, in canonical form, or ""
 	attrs        []queryAttr
 	cost         int64
 	deny         int // the status of a denial
@@ -59,6 +60,9 @@ func (q *query) parse(raw string) error {
 		name, value, _ := strings.Cut(pair, "=")
 		name, nameErr := url.QueryUnescape(name)
 		value, valueErr := url.QueryUnescape(value)
+		if valueErr != nil && name == "api_key" {
+			return invalidf("api_key has a bad escape") // without the value, which may be a key
+		}
 		if nameErr != nil || valueErr != nil {
 			return invalidf("parameter %s has a bad escape", quote(pair))
 		}
@@ -78,7 +82,7 @@ func (q *query) parse(raw string) error {
 	case len(q.trusted) == 0 && q.addressHeader != "":
 		return invalidf("address needs trusted, the ranges of the proxies that set the header %s", q.addressHeader)
 	}
-	return nil
+	return q.checkKeyHeader()
 }
 
 func (q *query) set(name, value string) (err error) {
@@ -93,6 +97,8 @@ func (q *query) set(name, value string) (err error) {
 		if q.tier, ok = parseSource(value); !ok {
 			return invalidf("tier must be header:NAME or text:VALUE, got %s", quote(value))
 		}
+	case "api_key":
+		return q.setKeyHeader(value)
 	case "cost":
 		q.cost, err = integer(name, value, 0, limit.MaxUnits)
 	case "hops":
@@ -136,8 +142,8 @@ func (q *query) addAttr(parameter, value string) error {
 	from, ok := parseSource(value)
 	switch {
 	case !isAttr || name == "":
-		return invalidf("unknown parameter %s; want one of client, tier, attr.NAME, cost, deny, hops, trusted, address, paths",
-			quote(parameter))
+		return invalidf("unknown parameter %s; want one of "+
+			"client, api_key, tier, attr.NAME, cost, deny, hops, trusted, address, paths", quote(parameter))
 	case name == address.Attr || name == urlpath.HostAttr:
 		return invalidf("%s cannot be given, because forward-auth sets this attribute itself", parameter)
 	case !ok:

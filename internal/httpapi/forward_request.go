@@ -12,15 +12,24 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// The headers in which a proxy describes the visitor's request.
+const (
+	forwardedFor    = "X-Forwarded-For"
+	forwardedHost   = "X-Forwarded-Host"
+	forwardedMethod = "X-Forwarded-Method"
+	forwardedURI    = "X-Forwarded-Uri"
+)
+
 // describeVisitor fills c.req.About with the visitor's request, as the proxy reports it in r's headers.
 func (c *call) describeVisitor(r *http.Request) error {
 	q := &c.query
 	endpointErr := c.setEndpoint(r)
-	host, _, hostErr := header(r, "X-Forwarded-Host")
+	host, _, hostErr := header(r, forwardedHost)
 	client, _, clientErr := q.client.value(r)
 	tier, _, tierErr := q.tier.value(r)
+	keyErr := c.setAPIKey(r)
 	addr, addrErr := q.visitorAddress(r, client == "" && clientErr == nil)
-	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr); err != nil {
+	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr, keyErr); err != nil {
 		return err
 	}
 	if addr.IsValid() {
@@ -28,6 +37,8 @@ func (c *call) describeVisitor(r *http.Request) error {
 	}
 	if client != "" {
 		c.req.About.Client = c.keep(httprate.Bounded(client))
+		// Otherwise a visitor could get a customer's plan by sending the name without the key.
+		c.req.About.UnverifiedClient = q.keyHeader != "" && q.client.header != ""
 	}
 	c.req.About.Tier = c.keep(httprate.Bounded(tier))
 	if host != "" {
@@ -73,8 +84,8 @@ func header(r *http.Request, name string) (value string, found bool, err error) 
 
 // setEndpoint sets the endpoint from the visitor's method and target.
 func (c *call) setEndpoint(r *http.Request) error {
-	method, _, methodErr := header(r, "X-Forwarded-Method")
-	uri, _, uriErr := header(r, "X-Forwarded-Uri")
+	method, _, methodErr := header(r, forwardedMethod)
+	uri, _, uriErr := header(r, forwardedURI)
 	if err := cmp.Or(methodErr, uriErr); err != nil {
 		return err
 	}

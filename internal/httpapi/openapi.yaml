@@ -123,6 +123,13 @@ paths:
           description: The client. If the header is absent or empty, the address is used.
           schema: {type: string, pattern: "^(address|header:.+|text:.+)$"}
           example: address
+        - name: api_key
+          in: query
+          description: |
+            The header with the visitor's API key, from which a leading `Bearer` is dropped. If a record has that key,
+            its name becomes the client. The header cannot be Authorization, or one that another parameter reads.
+          schema: {type: string, pattern: "^header:.+$"}
+          example: "header:X-Api-Key"
         - name: tier
           in: query
           schema: {type: string, pattern: "^(header:.+|text:.*)$"}

@@ -41,7 +41,7 @@ func nginxWith(parameters string) []string {
 	return append(patient(), "client=address", parameters, "X-Forwarded-For $remote_addr;", `
 		X-Forwarded-For $proxy_add_x_forwarded_for;
 		proxy_set_header CF-Connecting-IP $http_cf_connecting_ip;
-		proxy_set_header X-Api-Key $http_x_api_key;
+		proxy_set_header X-User $http_x_user;
 		proxy_set_header X-Tier $http_x_tier;`)
 }
 
@@ -217,10 +217,10 @@ func TestUnixSocket(t *testing.T) {
 			servertest.Need(t, p.probe...)
 			node := startSmallService(t)
 			p.socket = filepath.Join(t.TempDir(), "s")
-			s := p.start(t, node.HTTPAddr, append(nginxWith("client=header:X-Api-Key"),
+			s := p.start(t, node.HTTPAddr, append(nginxWith("client=header:X-User"),
 				"listen 127.0.0.1:8080", "listen unix:"+p.socket, "bind 127.0.0.1", "bind unix/"+p.socket)...)
 
-			headers := []string{"X-Api-Key: k", "X-Forwarded-For: 198.51.100.7"}
+			headers := []string{"X-User: k", "X-Forwarded-For: 198.51.100.7"}
 			expectCounted(t, s, request{line: "POST /login", headers: headers}, "anonymous", "60")
 			s.expect(t, request{line: "GET /", headers: headers[1:]}, http.StatusBadRequest)
 			line := node.ExpectLog(t, "forward-auth got no visitor's address, so policies that need one do not apply")

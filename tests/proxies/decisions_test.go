@@ -143,6 +143,7 @@ func checkLargeHeaders(t *testing.T, s *site) {
 	for _, size := range []int{7_000, 19_000, 70_000, 900_000} {
 		for _, r := range []request{
 			{line: "GET /login", headers: []string{"Accept: " + strings.Repeat("a", size)}},
+			{line: "GET /login", headers: []string{"X-Api-Key: " + strings.Repeat("k", size)}},
 			{line: "GET /login?" + strings.Repeat("\xff", size)},
 			{line: "GET /login", host: strings.Repeat("h", size)},
 		} {

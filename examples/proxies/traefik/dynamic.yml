@@ -5,13 +5,13 @@ http:
       forwardAuth:
         # A gateway on this machine, without a password: Traefik cannot fail
         # open, and it would log a password in this address.
-        address: http://127.0.0.1:9379/v1/forward-auth?client=address
+        address: http://127.0.0.1:9379/v1/forward-auth?client=address&api_key=header:X-Api-Key
         trustForwardHeader: false
         maxResponseBodySize: 65536
         # An empty list would send all of the visitor's headers, including
         # Authorization. Add each header that the address names with header:.
         authRequestHeaders:
-          - Accept
+          - X-Api-Key
         # The application receives these headers. The visitor sees them only in
         # a denial, unless the application copies them to its response.
         authResponseHeaders:
