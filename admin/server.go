@@ -25,6 +25,8 @@ type Config struct {
 	Log  *slog.Logger
 
 	Policies Policies // nil disables the policy API
+	// Records changes client records and grants. If it or Policies is nil, /v1/clients is not served.
+	Records policy.RecordStore
 	// Domains holds the configuration for Envoy's calls. If it or Policies is nil, /v1/envoy is
 	// not served.
 	Domains envoyconfig.Store

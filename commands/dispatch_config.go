@@ -24,6 +24,7 @@ type Config struct {
 	// standalone server. Commands that need them then return an error.
 	Policies      Policies
 	PolicyBuckets PolicyBuckets
+	Records       policy.RecordStore // nil if client records and grants cannot be changed
 	Cluster       Cluster
 	Sharing       *Sharing    // nil if this node serves every slot
 	Persistence   Persistence // nil if buckets are kept in memory only

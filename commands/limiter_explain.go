@@ -53,6 +53,7 @@ func runExplain(c *Call) error {
 		}
 	}
 	request.Now = c.Now
+	view.Identify(&request)
 	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
 	for i := range scopes {
 		if rule := scopes[i].Rule; rule != nil {

@@ -45,6 +45,7 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucke
 		if known := view.Get(rule.Name); known != nil {
 			bucket.Spec, bucket.Penalty = known.Spec, known.Penalty
 			bucket.Strict = known.Strict()
+			view.Personalize(&bucket, known, request)
 		}
 	}
 	return decide.NamedBucket{Name: request.Client, Rule: rule, Ref: bucket}, nil

@@ -30,7 +30,9 @@ func runResetKey(c *Call) error {
 	}
 	// Another node forwards one command for each bucket, so its * is the name of a policy.
 	if view, err := c.d.engine.Policies(); err == nil && string(name) == "*" && view.Get("*") == nil && c.forwarded == nil {
-		reset := c.pipeline.NewClientReset(view, new(request))
+		about := new(request)
+		view.Identify(about)
+		reset := c.pipeline.NewClientReset(view, about)
 		return c.startAndReply(reset.Start, func() error { return c.writeCount(reset.Result()) })
 	}
 	bucket, err := c.bucketOf(name, &request)

@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/rlserver/rlserver/internal/wire"
 )
@@ -35,6 +36,9 @@ type decoder struct{ wire.Reader }
 func newDecoder(b []byte) *decoder { return &decoder{wire.NewCanonicalReader(b)} }
 
 func (d *decoder) text() string { return string(d.Bytes()) }
+
+// time reads Unix nanoseconds.
+func (d *decoder) time() int64 { return d.AtMost(math.MaxInt64) }
 
 func (d *decoder) requestID() (id RequestID) {
 	copy(id[:], d.Take(len(id)))

@@ -35,6 +35,10 @@ const (
 	TypeUseLevel        Type = 16 // records the first use of a higher feature level
 	TypeDomainReplace   Type = 17 // replaces the Envoy domains atomically
 	TypeNodeExpire      Type = 18 // deletes a member that is down, and lets it return
+
+	TypeRecordsChange Type = 19 // changes the records of clients atomically
+	TypeGrantSet      Type = 20
+	typeGrantsExpire  Type = 21 // deletes grants that have ended
 )
 
 // kind describes one type of Raft log entry.
@@ -66,6 +70,10 @@ func kinds() map[Type]kind {
 		TypeUseLevel:        {"use-level", DomainLevel, readAs(readUseLevel)},
 		TypeDomainReplace:   {"domain-replace", DomainLevel, readAs(readDomainReplace)},
 		TypeNodeExpire:      {"node-expire", DomainLevel, readAs(readNodeExpire)},
+
+		TypeRecordsChange: {"records-change", CallerLevel, readAs(readRecordsChange)},
+		TypeGrantSet:      {"grant-set", CallerLevel, readAs(readGrantSet)},
+		typeGrantsExpire:  {"grants-expire", CallerLevel, readAs(readGrantsExpire)},
 	}
 }
 
@@ -142,7 +150,7 @@ func Decode(entry []byte) (RequestID, Command, error) {
 // keeps it to answer retries.
 type Result struct {
 	Index   uint64  // Raft log index of the entry
-	Version uint64  // resulting policy version, slot version or member epoch
+	Version uint64  // resulting policy version, record version, slot version or member epoch; see also GrantSet
 	Existed bool    // the command found something to delete or assign
 	Refusal Refusal // any value but Done means that nothing changed
 	Want    uint64  // for RefusedVersion: the policy version that the command required

@@ -40,3 +40,15 @@ func (n *Node) deleteExpired(ctx context.Context) error {
 	}
 	return nil
 }
+
+// deleteEndedGrants deletes grants that no longer count. That frees their memory, and admits older gateways.
+func (n *Node) deleteEndedGrants(ctx context.Context) (err error) {
+	now := n.cfg.Now().UnixNano()
+	for first := range n.View().Policies.Records().AllGrants() {
+		if first.End <= now && n.store.room.check(0) == nil {
+			_, err = n.Propose(ctx, grantsExpire{now})
+		}
+		break
+	}
+	return err
+}

@@ -185,7 +185,7 @@ func TestSectionsEndAfterLargeElements(t *testing.T) {
 	writeChunks(func(section []byte) {
 		elements := readList(newDecoder(section), (*decoder).text)
 		counts, read = append(counts, len(elements)), append(read, elements...)
-	}, list, appendText)
+	}, slices.Values(list), appendText)
 	if !slices.Equal(counts, []int{2, perSection, 1}) || !slices.Equal(read, list) {
 		t.Errorf("the sections have %v elements", counts)
 	}

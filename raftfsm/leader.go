@@ -69,13 +69,14 @@ func (n *Node) maintain() error {
 			return err
 		}
 	}
-	return errors.Join(n.adjustVoters(ctx), n.deleteExpired(ctx))
+	return errors.Join(n.adjustVoters(ctx), n.deleteExpired(ctx), n.deleteEndedGrants(ctx))
 }
 
 // adjustSnapshotThreshold scales the number of entries between Raft snapshots with the number of
-// policies. A Raft snapshot contains all policies, so this bounds the snapshot cost per entry.
+// policies, records and grants. A Raft snapshot contains them all, so this bounds its cost per entry.
 func (n *Node) adjustSnapshotThreshold() {
-	want := max(snapshotEntries, uint64(n.View().Policies.Len()))
+	view := n.View().Policies
+	want := max(snapshotEntries, uint64(view.Len()+view.Records().Len()+view.Records().GrantCount()))
 	if c := n.raft.ReloadableConfig(); c.SnapshotThreshold < want || c.SnapshotThreshold > 2*want {
 		c.SnapshotThreshold = want
 		if err := n.raft.ReloadConfig(c); err != nil {

@@ -23,13 +23,19 @@ const (
 	// DomainLevel is the first feature level that supports Envoy domains, NodeExpire, and policies
 	// with LIMIT 0, EXPIRES or PENALTY.
 	DomainLevel = 5
-	// CallerLevel is the first feature level that supports policies with lists, EXEMPT, PREFIX4, PREFIX6
-	// or a path segment such as login*.
+	// CallerLevel is the first feature level that supports client records, grants, and policies with lists,
+	// EXEMPT, PREFIX4, PREFIX6, BUCKET or a path segment such as login*.
 	CallerLevel = 6
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
 	BuildLevel = CallerLevel
+)
+
+// The names of features in error messages.
+const (
+	recordFeature = "client records"
+	grantFeature  = "grants"
 )
 
 // UseLevel is the Raft log command that records the first use of a feature level above Level. From
@@ -78,6 +84,10 @@ func Requires(c Command) (level uint64, feature string) {
 		level, feature = DomainLevel, "Envoy domains"
 	case NodeExpire:
 		level, feature = DomainLevel, "--auto-remove"
+	case RecordsChange:
+		level, feature = CallerLevel, recordFeature
+	case GrantSet:
+		level, feature = CallerLevel, grantFeature
 	case PolicySet:
 		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}))
 	case PolicyReplace:
@@ -144,11 +154,17 @@ func (v *View) CheckMembers(level uint64, feature string) error {
 		v.oldest.Name, feature, v.oldest.Level, level)}
 }
 
-// UnreadablePolicy describes a policy that a gateway with the given feature level cannot read. It
-// returns "" if there is none.
+// UnreadablePolicy describes a policy, record or grant that a gateway with the given feature level cannot
+// read. It returns "" if there is none.
 func (v *View) UnreadablePolicy(level uint64) string {
 	if level >= v.level {
 		return ""
+	}
+	switch records := v.Policies.Records(); {
+	case level < CallerLevel && records.Len() > 0:
+		return recordFeature
+	case level < CallerLevel && records.GrantCount() > 0:
+		return grantFeature
 	}
 	if needed, feature := v.policiesRequire(); needed > level {
 		return feature

@@ -178,7 +178,7 @@ func (c PolicyReplace) apply(s *state, index uint64) Result {
 // savePolicies writes the version and content of each policy.
 func (s *state) savePolicies(write func([]byte)) {
 	codec := newPolicyCodec()
-	writeChunks(write, slices.Collect(s.policies.From("")), func(b []byte, r *policy.Rule) []byte {
+	writeChunks(write, s.policies.From(""), func(b []byte, r *policy.Rule) []byte {
 		return codec.append(appendNumber(b, r.Version), r)
 	})
 }

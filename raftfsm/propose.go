@@ -68,7 +68,7 @@ func (n *Node) Propose(ctx context.Context, c Command) (Result, error) {
 	}
 	// Lists make it easy to exceed what a gateway reads. Earlier releases accept any size without them.
 	if level >= CallerLevel && len(entry) > maxSection {
-		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts, with --keep", len(entry), maxSection)}
+		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts (policies with --keep)", len(entry), maxSection)}
 	}
 	r, err := n.askLeader(ctx, append([]byte{requestEntry}, entry...))
 	return r, cmp.Or(err, r.err())
@@ -344,7 +344,7 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 		return Result{}, &RefusedError{err.Error()}
 	}
 	switch c.(type) {
-	case PolicySet, PolicyDelete, PolicyReplace, DomainReplace:
+	case PolicySet, PolicyDelete, PolicyReplace, DomainReplace, RecordsChange, GrantSet:
 		if err := n.store.room.check(len(entry)); err != nil {
 			return Result{}, err
 		}

@@ -43,7 +43,7 @@ func (r *requests) clone() requests {
 func (r *requests) all() []RequestID { return slices.Concat(r.order[r.oldest:], r.order[:r.oldest]) }
 
 func (s *state) saveRequests(write func([]byte)) {
-	writeChunks(write, s.requests.all(), func(b []byte, id RequestID) []byte {
+	writeChunks(write, slices.Values(s.requests.all()), func(b []byte, id RequestID) []byte {
 		result := s.requests.results[id]
 		return result.Append(append(b, id[:]...))
 	})

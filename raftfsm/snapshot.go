@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"iter"
 
 	"github.com/hashicorp/raft"
 
@@ -46,12 +47,14 @@ func sections() []section {
 		{8, (*state).saveBalance, (*state).restoreBalance},
 		{9, (*state).saveDomains, (*state).restoreDomains},
 		{4, (*state).savePolicies, (*state).restorePolicies},
+		{10, (*state).saveRecords, (*state).restoreRecords},
+		{11, (*state).saveGrants, (*state).restoreGrants},
 		{5, (*state).saveRequests, (*state).restoreRequests},
 	}
 }
 
 const (
-	perSection = 1000     // maximum number of policies or request results in a section
+	perSection = 1000     // maximum number of elements in a section, such as policies
 	maxSection = 64 << 20 // maximum payload of a section, in bytes
 	// sectionBytes leaves room below maxSection for the largest policy, whose lists take under 60 MB.
 	sectionBytes = 4 << 20
@@ -95,15 +98,21 @@ func (s *state) write(w io.Writer) error {
 
 // writeChunks writes a list that may be too long for one section. A section ends after perSection
 // elements, or after the element with which it exceeds sectionBytes.
-func writeChunks[T any](write func([]byte), list []T, appendOne func([]byte, T) []byte) {
+func writeChunks[T any](write func([]byte), list iter.Seq[T], appendOne func([]byte, T) []byte) {
 	var elements []byte
 	count := uint64(0)
-	for i, element := range list {
+	flush := func() {
+		write(append(appendNumber(nil, count), elements...))
+		elements, count = elements[:0], 0
+	}
+	for element := range list {
 		elements = appendOne(elements, element)
-		if count++; count == perSection || len(elements) > sectionBytes || i == len(list)-1 {
-			write(append(appendNumber(nil, count), elements...))
-			elements, count = elements[:0], 0
+		if count++; count == perSection || len(elements) > sectionBytes {
+			flush()
 		}
+	}
+	if count > 0 {
+		flush()
 	}
 }
 

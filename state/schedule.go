@@ -7,7 +7,8 @@ import (
 
 // After a change of schedule, limit.Rescheduled needs the time of the change. No file or message has
 // that time, so the store watches the policies and moves their buckets to a new schedule at once. The
-// window's new end is then saved and replicated like any other.
+// window's new end is then saved and replicated like any other. A client's record has the time at which
+// its anchor changed, so its buckets can wait for their next use.
 
 // seenPolicies is a set of policies, and a time at which it was still current.
 type seenPolicies struct {
@@ -42,8 +43,10 @@ func (s *Store) rescheduleBatch(sl *slot, pos uint64, view *policy.View, now int
 		if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow {
 			return
 		}
-		if rule := view.RuleOf(e.key()); rule != nil && limit.Reschedules(*s.specs.at(e.bits), rule.Spec) {
-			s.reschedule(sl, e, rule.Spec, now)
+		stored := *s.specs.at(e.bits)
+		if spec, _, ok := view.Schedule(e.key()); ok && limit.Reschedules(stored, spec) {
+			spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own
+			s.reschedule(sl, e, spec, now)
 		}
 	})
 }
@@ -79,9 +82,11 @@ func (s *Store) scheduledUntil(e *entry, now int64) (until int64) {
 		until = e.charged(now)
 	}
 	if seen := s.seen.Load(); seen != nil && e.policy() {
-		if rule := seen.view.RuleOf(e.key()); rule != nil && rule.Spec.Calendar == s.specs.at(e.bits).Calendar {
-			until = max(until, seen.at)
+		spec, anchorSince, ok := seen.view.Schedule(e.key())
+		if ok && spec.Calendar == s.specs.at(e.bits).Calendar {
+			return max(until, seen.at)
 		}
+		return max(until, anchorSince)
 	}
 	return until
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// beginClientCall validates about, stores it in c.about with the current time, and returns the
-// policies.
+// beginClientCall validates about, stores it in c.about with the current time and the client's record,
+// and returns the policies.
 func (c *blockingCall) beginClientCall(about *policy.Request) (*policy.View, error) {
 	e := c.p.e
 	if err := e.validateCheck(&c.about, about, limit.Request{}); err != nil {
@@ -19,7 +19,11 @@ func (c *blockingCall) beginClientCall(about *policy.Request) (*policy.View, err
 		return nil, err
 	}
 	c.about.Now = e.cfg.Clock()
-	return e.Policies()
+	view, err := e.Policies()
+	if err == nil {
+		view.Identify(&c.about)
+	}
+	return view, err
 }
 
 // runBatch is like run for work that has no fallback. It calls start, and waits for the requests that

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -94,6 +95,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	}
 	k := p.beginCheck(checkOptions{req: req, charges: req.Charges(), newestPolicy: view.Newest()})
 	about.IgnoreBlocks = req.End
+	view.Identify(about)
 	k.picks = view.Resolve(about, k.picks[:0])
 	blocked := k.matchBlocks(p.e, about)
 	for i := range k.picks {
@@ -105,14 +107,18 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 			if req.AtMost && len(k.rules) > 0 {
 				return nil, atMostError(k.rules[0], pick.Rule)
 			}
-			if err := k.addBucket(p.e, pick.Rule, k.loose.of(pick, pick.Rule, about)); err != nil {
+			if err := k.addBucket(p.e, view, pick.Rule, k.loose.of(pick, pick.Rule, about)); err != nil {
 				return nil, err
+			}
+			if pick.Loose {
+				k.mergeLast()
 			}
 		}
 		if pick.Shadow != nil {
 			about := k.loose.of(pick, pick.Shadow, about)
 			bucket := policy.Ask{Trial: !req.Peek}
 			if p.e.setBucket(&bucket, &k.keys, pick.Shadow, about) == nil && ApplyRule(&bucket, pick.Shadow, about, req) == nil {
+				view.Personalize(&bucket, pick.Shadow, about)
 				k.shadowRules, k.shadowBuckets = append(k.shadowRules, pick.Shadow), append(k.shadowBuckets, bucket)
 			}
 		}
@@ -176,7 +182,7 @@ func (k *check) add(rule *policy.Rule, bucket *policy.Ask, remoteVersion uint64)
 
 // addBucket adds an enforced (not shadow) policy to the check, with the bucket that the policy
 // charges for the request.
-func (k *matcher) addBucket(e *Engine, rule *policy.Rule, about *policy.Request) (err error) {
+func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, about *policy.Request) (err error) {
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, policy.Ask{})
 	bucket := &k.buckets[len(k.buckets)-1]
 	bucket.Trial = !k.req.Peek
@@ -185,6 +191,11 @@ func (k *matcher) addBucket(e *Engine, rule *policy.Rule, about *policy.Request)
 	} else if err = e.setBucket(bucket, &k.keys, rule, about); err != nil {
 		return err
 	}
+	if view.Records() != nil && view.Personalize(bucket, rule, about) > 0 {
+		raised := *rule // replies show the rule's limit
+		raised.Limit, raised.Spec = bucket.Spec.Limit, bucket.Spec
+		k.rules[len(k.rules)-1] = &raised
+	}
 	if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
 		err = ApplyRule(bucket, rule, about, k.req)
 		k.charges = k.charges || bucket.Request(k.req).Charges()
@@ -192,16 +203,35 @@ func (k *matcher) addBucket(e *Engine, rule *policy.Rule, about *policy.Request)
 	return err
 }
 
-// Bucket returns the bucket that rule charges for a request. It fails with ErrInvalid
-// if the bucket's key would be longer than 4096 bytes (maxBucketKey).
+// mergeLast removes the bucket that was added last if an earlier one has the same key, and keeps the
+// lower limit. That happens if a path matches one policy of a shared bucket exactly, and another loosely.
+func (k *check) mergeLast() {
+	last := len(k.buckets) - 1
+	for i := range last {
+		if bytes.Equal(k.buckets[i].Key, k.buckets[last].Key) {
+			if k.buckets[last].Spec.Limit < k.buckets[i].Spec.Limit {
+				k.rules[i], k.buckets[i] = k.rules[last], k.buckets[last]
+			}
+			k.rules, k.buckets = k.rules[:last], k.buckets[:last]
+			return
+		}
+	}
+}
+
+// Bucket returns the bucket that rule charges for a request, with the client's anchor and grant. It fails
+// with ErrInvalid if the bucket's key would be longer than 4096 bytes (maxBucketKey).
 func (e *Engine) Bucket(rule *policy.Rule, about *policy.Request) (policy.Ask, error) {
 	var keys []byte
 	var bucket policy.Ask
 	err := e.setBucket(&bucket, &keys, rule, about)
+	if err == nil && e.cfg.Policies != nil {
+		e.cfg.Policies.View().Personalize(&bucket, rule, about)
+	}
 	return bucket, err
 }
 
-// setBucket is like Bucket, but fills bucket in place, and stores its key at the end of *keys.
+// setBucket fills bucket with the rule's own spec, and stores its key at the end of *keys. It fails as
+// Bucket does.
 func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, about *policy.Request) error {
 	from := len(*keys)
 	slot := e.cfg.Ownership.Slot(rule.Home((*keys)[from:], about))

@@ -125,6 +125,12 @@ func makeFields() []Field {
 			Help: "ADDRESS: the visitor's IP address. It sets the attribute address, which is matched in full and " +
 				"counted by /64 for IPv6. So is a client that is the same address. An empty URI or ADDRESS is ignored.",
 		},
+		{
+			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
+			Text: func(about *policy.Request) *[]byte { return &about.APIKey },
+			Help: "APIKEY: if a client's record has this key, that client replaces the given one. An empty key is ignored. " +
+				"The client's record overrides TIER and ATTR.",
+		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
 			Word: "COST", Name: "cost", In: InAllow | InCheck, Value: "n", Max: limit.MaxUnits,

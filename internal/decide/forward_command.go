@@ -21,6 +21,7 @@ func (e *Engine) KeyBucket(key []byte) NamedBucket {
 
 // PolicyBucket returns the bucket that the policy with the given name charges for a request. It fails
 // with ErrInvalid if there is no such policy, if it has no buckets, or if about lacks one of its PER attributes.
+// It applies the client's record to about.
 func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, error) {
 	view, err := e.Policies()
 	if err != nil {
@@ -36,6 +37,7 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, 
 	if rule.Exempt {
 		return NamedBucket{}, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
 	}
+	view.Identify(about)
 	if attr := rule.Lacks(about); attr != "" {
 		return NamedBucket{}, errorf(ErrInvalid, "policy %s counts by %s, which is not given", Quote(name), attr)
 	}

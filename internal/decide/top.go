@@ -94,6 +94,7 @@ func (t *policyTops) record(counter *policyCounter, rule *policy.Rule, key []byt
 	if counter != nil && counter.top.Load() == nil && t.fullIn.Load() != now>>periodBits && rule.Client == "" {
 		t.assignTable(counter, now)
 	}
+	key = rule.NamedKey(key)
 	table, h := t.tableOf(counter), maphash.Bytes(t.seed, key)
 	key = key[:min(len(key), maxTopKey)]
 	if s := &table.samplers[topk.Asked]; !s.skips(n, now) {

@@ -33,6 +33,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Now:      n.now,
 		Log:      log,
 		Policies: n.policies,
+		Records:  n.records,
 		Domains:  n.domains,
 		Activity: n.activity,
 		Clients:  clientsAdapter{n.engine},

@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/slotstore"
+	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
 	"github.com/rlserver/rlserver/state"
@@ -31,6 +32,7 @@ type components struct {
 	users      *config.Users
 	reloader   *reloader
 	policies   admin.Policies
+	records    policy.RecordStore
 	domains    envoyconfig.Store
 	activity   *activity.Batcher // gathers the reports of the whole cluster
 	meter      *activity.Meter
@@ -112,6 +114,7 @@ func (n *Node) openDispatcher(c commands.Config) (err error) {
 	c.Engine = n.engine
 	c.PolicyBuckets = commandstore.Store{Store: n.buckets}
 	c.Policies = n.policies
+	c.Records = n.records
 	c.Server = n.server
 	c.Activity = n.activity.Request
 	c.Users = n.users.Current

@@ -30,7 +30,8 @@ func (n *Node) openGateway() (r role, err error) {
 	if err != nil {
 		return r, err
 	}
-	n.gateway, n.policies = gateway, gatewayPolicies{gateway, cfg.Bounds()}
+	readOnly := gatewayPolicies{gateway, cfg.Bounds()}
+	n.gateway, n.policies, n.records = gateway, readOnly, readOnly
 	n.domains = gateway.Domains()
 	n.closeCluster = sync.OnceValue(func() error {
 		gateway.Close()

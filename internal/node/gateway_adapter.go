@@ -37,6 +37,16 @@ func (p gatewayPolicies) Delete(_ string, _ *uint64, done func(existed bool, err
 	done(false, p.gateway.ReadOnlyError())
 }
 
+// ChangeRecords implements policy.RecordStore. It always fails, because a gateway cannot change records.
+func (p gatewayPolicies) ChangeRecords(_ []policy.RecordChange, done func(policy.RecordResult, error)) {
+	done(policy.RecordResult{}, p.gateway.ReadOnlyError())
+}
+
+// SetGrant implements policy.RecordStore. It always fails, because a gateway cannot change grants.
+func (p gatewayPolicies) SetGrant(_ policy.Grant, done func(previous int64, err error)) {
+	done(0, p.gateway.ReadOnlyError())
+}
+
 // Replace implements admin.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Replace(_ []*policy.Rule, _ bool, done func(err error)) {
 	done(p.gateway.ReadOnlyError())

@@ -40,6 +40,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 		return r, err
 	}
 	n.member, n.persister, n.policies, n.closeCluster = member, persister, member.Policies(), sync.OnceValue(member.Close)
+	n.records = member.Records()
 	n.domains = member.Domains()
 	persister.Start(member.Returns())
 	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })

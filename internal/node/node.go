@@ -13,6 +13,7 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -174,6 +175,9 @@ func (n *Node) Engine() *decide.Engine { return n.engine }
 
 // Policies returns the replicated policies. A gateway refuses to change them.
 func (n *Node) Policies() admin.Policies { return n.policies }
+
+// Records returns the store that changes client records and grants. A gateway refuses all changes.
+func (n *Node) Records() policy.RecordStore { return n.records }
 
 // Limits returns the protocol limits of the node's sessions.
 func (n *Node) Limits() resp.Limits { return n.limits }

@@ -129,6 +129,7 @@ func (n *Node) config(policies *Policies) commands.Config {
 		PolicyBuckets: NewBuckets(n.Store),
 		Ownership:     n.Ownership,
 		Policies:      policies,
+		Records:       policies,
 		Server:        server{},
 		Users:         func() *commands.Users { return users },
 		Clock:         n.cluster.Now,

@@ -8,7 +8,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Policies implements commands.Policies in memory, without Raft. The zero value has no policies.
+// Policies implements commands.Policies and policy.RecordStore in memory, without Raft. The zero value has no policies.
 type Policies struct {
 	Err error // if not nil, every write fails with this error
 
