@@ -25,8 +25,8 @@ func (c *refusals) counts() []Count {
 }
 
 // guard passes a request to next only if its Host header names this server and it is not a
-// cross-origin request. Except for policy changes and the status page's forms, it must also be a GET
-// or HEAD without a body.
+// cross-origin request. Except for changes of policies or records and the status page's forms, it must
+// also be a GET or HEAD without a body.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
@@ -41,7 +41,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
-			writeText(w, http.StatusMethodNotAllowed, "method not allowed: use GET or HEAD; only policies and Envoy's domains can be changed over HTTP")
+			writeText(w, http.StatusMethodNotAllowed, "method not allowed: use GET or HEAD; only policies, clients and Envoy's domains can be changed over HTTP")
 		case r.ContentLength != 0:
 			w.Header().Set("Connection", "close")
 			writeText(w, http.StatusRequestEntityTooLarge, "this request must not have a body")
@@ -124,19 +124,24 @@ func fromOwnPage(r *http.Request) bool {
 // visitorKey is the request context key for the user's permissions, a Visitor.
 type visitorKey struct{}
 
-// visitorOf returns the permissions that requireRole has stored in r.
+// visitorOf returns the permissions that require has stored in r.
 func visitorOf(r *http.Request) Visitor {
 	visitor, _ := r.Context().Value(visitorKey{}).(Visitor)
 	return visitor
 }
 
-// requireRole passes a request to next if its user has at least minRole. Otherwise it responds with
-// 403 to an authenticated user and with 401 to any other client.
+// requireRole passes a request to next if its user has at least minRole.
 func (s *Server) requireRole(minRole Role, next http.Handler) http.Handler {
+	return s.require(func(v Visitor) bool { return v.Role >= minRole }, next)
+}
+
+// require passes a request to next if its user is allowed. Otherwise it responds with 403 to an
+// authenticated user and with 401 to any other client.
+func (s *Server) require(allowed func(Visitor) bool, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		visitor, hasCredentials := s.permissions(r)
 		switch {
-		case visitor.Role >= minRole:
+		case allowed(visitor):
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), visitorKey{}, visitor)))
 		case hasCredentials && visitor.Role > RoleNobody:
 			s.refused.auth.Add(1)
@@ -166,7 +171,7 @@ func (s *Server) recordAuthFailure(r *http.Request) {
 }
 
 // permissions returns what the sender of r may access, and whether r has Basic credentials. A
-// request from another machine gets RoleAdmin only if Config.Access has checked its credentials.
+// request from another machine may change something only if Config.Access has checked its credentials.
 func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 	user, password, hasCredentials := r.BasicAuth()
 	switch {
@@ -180,8 +185,9 @@ func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 	default:
 		v = s.cfg.Access("", "")
 	}
-	if v.Role == RoleAdmin && !fromLoopback(r) {
-		v.Role = RoleReader
+	if !fromLoopback(r) {
+		v.Role = min(v.Role, RoleReader)
+		v.ManagesRecords = false
 	}
 	return v, hasCredentials
 }

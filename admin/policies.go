@@ -51,42 +51,33 @@ const setTimeout = time.Minute
 // RoleReader, and writing RoleAdmin.
 func (s *Server) policyRoutes(mux *http.ServeMux) {
 	h := policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}
-	route := func(pattern string, minRole Role, handler func(w http.ResponseWriter, r *http.Request) error) {
-		mux.Handle(pattern, s.requireRole(minRole, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if err := handler(w, r); err != nil {
-				writeProblem(w, err)
-			}
-		})))
+	route := func(pattern string, minRole Role, handler apiHandler) {
+		mux.Handle(pattern, s.requireRole(minRole, handler))
 	}
-	rejectOtherMethods := func(path, allowed string) {
-		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Allow", allowed)
-			writeText(w, http.StatusMethodNotAllowed, "this path allows only "+allowed+" requests")
-		})
-	}
-	rejectOtherMethods("/v1/policies", "GET, HEAD, PUT")
+	rejectOtherMethods(mux, "/v1/policies", "GET, HEAD, PUT")
 	route("GET /v1/policies", RoleReader, h.list)
 	route("PUT /v1/policies", RoleAdmin, h.replace)
 	if s.cfg.Domains != nil {
 		envoy := envoyHandlers{h, s.cfg.Domains}
-		rejectOtherMethods(envoyPath, "GET, HEAD, PUT")
+		rejectOtherMethods(mux, envoyPath, "GET, HEAD, PUT")
 		route("GET "+envoyPath, RoleReader, envoy.export)
 		route("PUT "+envoyPath, RoleAdmin, envoy.apply)
 	}
 	for path, parseRef := range map[string]func(*http.Request) policyRef{"/v1/policies/{name}": refByName, "/admin/policies/{client}": refByClient} {
-		rejectOtherMethods(path, "GET, HEAD, PUT, DELETE")
+		rejectOtherMethods(mux, path, "GET, HEAD, PUT, DELETE")
 		route("GET "+path, RoleReader, func(w http.ResponseWriter, r *http.Request) error { return h.get(w, parseRef(r)) })
 		route("PUT "+path, RoleAdmin, func(w http.ResponseWriter, r *http.Request) error { return h.put(w, r, parseRef(r)) })
 		route("DELETE "+path, RoleAdmin, func(w http.ResponseWriter, r *http.Request) error { return h.delete(w, r, parseRef(r)) })
 	}
 }
 
-// changesPolicies reports whether r targets the policy API with a method other than GET or HEAD. It
-// checks neither permissions nor whether the method is supported.
+// changesPolicies reports whether r targets the API for policies or records with a method other than GET
+// or HEAD. It checks neither permissions nor whether the method is supported.
 func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.cfg.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
-			s.cfg.Domains != nil && r.URL.Path == envoyPath)
+			s.cfg.Domains != nil && r.URL.Path == envoyPath ||
+			s.cfg.Records != nil && strings.HasPrefix(r.URL.Path, recordsPath))
 }
 
 // policyRef identifies the policy that a URL path refers to.
@@ -119,34 +110,17 @@ func (h policyHandlers) warn(name, warning string) {
 // count is the page size, and from is the first name. A page with long lists ends earlier. "next" is
 // the from value for the next page and is absent on the last page.
 func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
-	count := int64(defaultListed)
-	if text := r.FormValue("count"); text != "" {
-		var err error
-		if count, err = input.Int(text); err != nil || count < 1 || count > maxListed {
-			return problemf(http.StatusBadRequest, "count must be 1 to %d, got %q", maxListed, text)
-		}
+	page, err := newListing(r, "policies", maxListed)
+	if err != nil {
+		return err
 	}
-	text, next := []byte(`{"policies": [`), ""
-	n, now := int64(0), h.now()
+	now := h.now()
 	for rule := range h.View().From(r.FormValue("from")) {
-		if rule.Expired(now) {
-			continue
-		}
-		if n == count || len(text) > maxListedSize {
-			next = rule.Name
+		if !rule.Expired(now) && !page.add(rule.Name, rule.AppendJSON) {
 			break
 		}
-		if n > 0 {
-			text = append(text, ',')
-		}
-		text = rule.AppendJSON(append(text, '\n'))
-		n++
 	}
-	text = append(text, "\n]"...)
-	if next != "" {
-		text = yamldoc.AppendJSONString(append(text, `, "next": `...), next)
-	}
-	writeJSON(w, http.StatusOK, append(text, '}'))
+	page.write(w)
 	return nil
 }
 
@@ -268,7 +242,7 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 			return &version, nil
 		}
 	}
-	return nil, problemf(http.StatusBadRequest, `If-Match must be the ETag of a policy, such as "7", or If-None-Match must be *; not both`)
+	return nil, problemf(http.StatusBadRequest, `If-Match must be the ETag of a policy or record, such as "7", or If-None-Match must be *; not both`)
 }
 
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
@@ -287,8 +261,12 @@ func (h policyHandlers) readBody(w http.ResponseWriter, r *http.Request, maxByte
 
 // writePolicy responds with a policy as JSON and sets the ETag header to its version.
 func writePolicy(w http.ResponseWriter, status int, rule *policy.Rule, warnings []string) {
-	w.Header().Set("ETag", fmt.Sprintf("%q", strconv.FormatUint(rule.Version, 10)))
+	setETag(w, rule.Version)
 	writeJSON(w, status, withList(rule.AppendJSON(nil), "warnings", warnings))
+}
+
+func setETag(w http.ResponseWriter, version uint64) {
+	w.Header().Set("ETag", fmt.Sprintf("%q", strconv.FormatUint(version, 10)))
 }
 
 // withList adds a field with a list of strings to a JSON object, unless the list is empty.

@@ -22,6 +22,24 @@ func problemf(status int, format string, args ...any) error {
 	return &problem{status, fmt.Errorf(format, args...)}
 }
 
+// apiHandler is a handler whose error becomes the response.
+type apiHandler func(w http.ResponseWriter, r *http.Request) error
+
+// ServeHTTP implements http.Handler.
+func (h apiHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := h(w, r); err != nil {
+		writeProblem(w, err)
+	}
+}
+
+// rejectOtherMethods responds with 405 to the methods of path that have no route.
+func rejectOtherMethods(mux *http.ServeMux, path, allowed string) {
+	mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Allow", allowed)
+		writeText(w, http.StatusMethodNotAllowed, "this path allows only "+allowed+" requests")
+	})
+}
+
 // statusOf returns the HTTP status for err. A write that certainly had no effect gets 503. A write
 // with an unknown outcome gets 504, and the client should check the result before it retries.
 func statusOf(err error) int {

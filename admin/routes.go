@@ -35,11 +35,14 @@ func (s *Server) routes() http.Handler {
 	if s.cfg.Policies != nil {
 		s.policyRoutes(mux)
 	}
+	if s.cfg.Policies != nil && s.cfg.Records != nil {
+		s.recordRoutes(mux)
+	}
 	if s.managesClients() {
 		page.actionRoutes(mux)
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/envoy or /debug/pprof/")
+		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/clients, /v1/envoy or /debug/pprof/")
 	})
 	return s.guard(mux)
 }

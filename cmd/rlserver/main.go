@@ -56,6 +56,8 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 		return policiesCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, stderr)
 	case "envoy":
 		return envoyCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
+	case "clients":
+		return clientsCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
 	case "check":
 		args = rest
 	}

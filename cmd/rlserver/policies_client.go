@@ -22,10 +22,13 @@ const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
 type resource struct {
 	path  string
 	items string // what the set holds, for messages
+	rights string // the ACL categories that its commands need, for messages
 }
 
-func policiesResource() resource { return resource{"/v1/policies", "policies"} }
-func envoyResource() resource    { return resource{"/v1/envoy", "domains"} }
+const applyRights = "apply needs the ACL category @admin, export needs @read"
+
+func policiesResource() resource { return resource{"/v1/policies", "policies", applyRights} }
+func envoyResource() resource    { return resource{"/v1/envoy", "domains", applyRights} }
 
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {

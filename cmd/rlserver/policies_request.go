@@ -163,7 +163,7 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	case status == http.StatusUnauthorized:
 		hint = fmt.Sprintf(": the server rejects user %q with this password", r.user)
 	case status == http.StatusForbidden:
-		hint = " (apply needs the ACL category @admin, export needs @read)"
+		hint = " (" + r.resource.rights + ")"
 	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
 		hint = ": check that --url is the server's --admin-addr and that the server is up to date"
 	case status == http.StatusServiceUnavailable:
@@ -171,5 +171,13 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
 		hint = fmt.Sprintf(": redirects are not followed; you may need to point --url at the server of %q", response.Header.Get("Location"))
 	}
-	return fmt.Errorf("%s answers %d: %s%s", r.endpoint, response.StatusCode, detail, hint)
+	return &responseError{response.StatusCode, fmt.Sprintf("%s answers %d: %s%s", r.endpoint, response.StatusCode, detail, hint)}
 }
+
+// responseError is a response other than 200.
+type responseError struct {
+	code int
+	text string
+}
+
+func (e *responseError) Error() string { return e.text }

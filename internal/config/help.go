@@ -54,11 +54,12 @@ Usage:
   rlserver check [flags]    validate the configuration and its files, then exit
   rlserver health [flags]   exit with 0 if the running server is healthy
   rlserver policies ...     check, apply or export a policy file
+  rlserver clients ...      import or export client records and API keys
   rlserver envoy ...        check, apply or export envoyproxy/ratelimit files
   rlserver cluster ...      watch slots move, or recover from a lost majority
   rlserver inspect FILE     print a snapshot or journal as text
 
-The commands health, policies, envoy, cluster and inspect have their own --help.
+Each command from health on has its own --help.
 
 Examples:
   # Run a local server. In a second terminal, allow a key 100 requests a minute.

@@ -1,0 +1,237 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// recordsPath is the path of the client records.
+const recordsPath = "/v1/clients"
+
+// Size limits of the API for records.
+const (
+	maxRecordsBody   = 4 << 20 // bytes in a request body
+	maxListedRecords = 10_000  // records in one response
+)
+
+func (v Visitor) writesRecords() bool { return v.ManagesRecords || v.Role >= RoleAdmin }
+func (v Visitor) readsRecords() bool  { return v.ManagesRecords || v.Role >= RoleReader }
+
+// recordRoutes registers the API for records and grants. None uses POST, which a form on another site
+// could send.
+func (s *Server) recordRoutes(mux *http.ServeMux) {
+	h := recordHandlers{policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}, s.cfg.Records}
+	const one, grant = recordsPath + "/{name}", recordsPath + "/{name}/grants/{policy}"
+	read := func(pattern string, h apiHandler) { mux.Handle(pattern, s.require(Visitor.readsRecords, h)) }
+	write := func(pattern string, h apiHandler) { mux.Handle(pattern, s.require(Visitor.writesRecords, h)) }
+
+	rejectOtherMethods(mux, recordsPath, "GET, HEAD, PATCH")
+	read("GET "+recordsPath, h.list)
+	write("PATCH "+recordsPath, h.changeMany)
+	rejectOtherMethods(mux, one, "GET, HEAD, PUT, PATCH, DELETE")
+	read("GET "+one, named(h.get))
+	write("PUT "+one, named(h.change))
+	write("PATCH "+one, named(h.change))
+	write("DELETE "+one, named(h.delete))
+	rejectOtherMethods(mux, grant, "PUT")
+	write("PUT "+grant, named(h.grant))
+}
+
+// named passes the client's name in the path to handle, if the user's key patterns allow it.
+func named(handle func(w http.ResponseWriter, r *http.Request, name string) error) apiHandler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		name := r.PathValue("name")
+		if !visitorOf(r).sees(name) {
+			return errUnseenClient
+		}
+		if r.URL.Query().Has("dry_run") {
+			return problemf(http.StatusBadRequest, "only PATCH %s takes dry_run", recordsPath)
+		}
+		return handle(w, r, name)
+	}
+}
+
+var errUnseenClient = problemf(http.StatusForbidden, "the key patterns of this user do not allow this client's name")
+
+type recordHandlers struct {
+	policies policyHandlers
+	store    policy.RecordStore
+}
+
+// list responds with one page of the records that the user sees, as policyHandlers.list does:
+// {"clients": [...], "next": "..."}. With ?latest=true it includes every change made through any node.
+func (h recordHandlers) list(w http.ResponseWriter, r *http.Request) error {
+	page, err1 := newListing(r, "clients", maxListedRecords)
+	latest, err2 := boolParameter(r, "latest")
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	view := h.policies.View()
+	if latest {
+		var err error
+		if view, err = wait(r.Context(), h.policies.Latest); err != nil {
+			return err
+		}
+	}
+	visitor, now := visitorOf(r), h.policies.now()
+	for record := range view.Records().From(r.FormValue("from")) {
+		if !visitor.sees(record.Name) {
+			continue
+		}
+		if !page.add(record.Name, func(b []byte) []byte { return appendRecord(b, &record, view, now) }) {
+			break
+		}
+	}
+	page.write(w)
+	return nil
+}
+
+// appendRecord appends a record as JSON, with its grants that have not ended.
+func appendRecord(b []byte, record *policy.Record, view *policy.View, now int64) []byte {
+	b = recordjson.AppendRecord(append(b, '{'), "name", record)
+	b = strconv.AppendUint(append(b, `, "version": `...), record.Version, 10)
+	before, after := `, "grants": [`, "}"
+	for _, g := range view.Records().Grants(record.Name) {
+		if g.End > now {
+			b = yamldoc.AppendJSONString(append(b, before+`{"bucket": `...), g.Bucket)
+			b = fmt.Appendf(b, `, "units": %d, "end_ms": %d}`, g.Units, g.End/1e6)
+			before, after = ", ", "]}"
+		}
+	}
+	return append(b, after...)
+}
+
+func (h recordHandlers) get(w http.ResponseWriter, _ *http.Request, name string) error {
+	record, ok := h.policies.View().Records().Get(name)
+	if !ok {
+		return errNoSuchRecord
+	}
+	h.writeRecord(w, http.StatusOK, &record)
+	return nil
+}
+
+// errNoSuchRecord does not quote the name, which may be an API key that someone tried to look up.
+var errNoSuchRecord = problemf(http.StatusNotFound, "this client has no record; GET %s lists them", recordsPath)
+
+func (h recordHandlers) writeRecord(w http.ResponseWriter, status int, record *policy.Record) {
+	setETag(w, record.Version)
+	writeJSON(w, status, appendRecord(nil, record, h.policies.View(), h.policies.now()))
+}
+
+// change replaces a record (PUT), or changes the fields that the body names (PATCH). Both create a
+// missing record.
+func (h recordHandlers) change(w http.ResponseWriter, r *http.Request, name string) error {
+	var c policy.RecordChange
+	err := h.readJSON(w, r, func(body recordjson.Reader) (err error) {
+		c, err = body.Change()
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case c.Name != "" && c.Name != name:
+		return problemf(http.StatusBadRequest, "name must be that in the path, or left out")
+	case c.Delete:
+		return problemf(http.StatusBadRequest, "delete is only for PATCH %s; use the method DELETE", recordsPath)
+	}
+	c.Name = name
+	c.Replace = c.Replace || r.Method == http.MethodPut
+	result, err := h.changeOne(r, c)
+	if err != nil {
+		return err
+	}
+	record, ok := h.policies.View().Records().Get(name)
+	if !ok { // it was deleted meanwhile
+		record = policy.Record{Name: name, Version: result.Version}
+	}
+	status := http.StatusCreated
+	if result.Existed {
+		status = http.StatusOK
+	}
+	h.writeRecord(w, status, &record)
+	return nil
+}
+
+func (h recordHandlers) delete(w http.ResponseWriter, r *http.Request, name string) error {
+	result, err := h.changeOne(r, policy.RecordChange{Name: name, Delete: true})
+	if err != nil {
+		return err
+	}
+	if !result.Existed {
+		return errNoSuchRecord
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// changeOne makes a change, on the condition in the headers of r.
+func (h recordHandlers) changeOne(r *http.Request, c policy.RecordChange) (_ policy.RecordResult, err error) {
+	if c.IfVersion, err = wantedVersion(r); err != nil {
+		return policy.RecordResult{}, err
+	}
+	if err := c.Check(); err != nil {
+		return policy.RecordResult{}, err
+	}
+	return h.write(r.Context(), []policy.RecordChange{c})
+}
+
+func (h recordHandlers) write(ctx context.Context, changes []policy.RecordChange) (policy.RecordResult, error) {
+	return wait(ctx, func(done func(policy.RecordResult, error)) { h.store.ChangeRecords(changes, done) })
+}
+
+// readJSON passes the body of r to read, which must read one value.
+func (h recordHandlers) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
+	text, err := h.policies.readBody(w, r, maxRecordsBody)
+	if err != nil {
+		return err
+	}
+	body := recordjson.NewReader(text)
+	if err := read(body); err != nil {
+		return err
+	}
+	return body.End()
+}
+
+// grant sets the units that a client is granted: {"units": 5000}. The response has the previous amount,
+// and the end in Unix milliseconds.
+func (h recordHandlers) grant(w http.ResponseWriter, r *http.Request, name string) error {
+	errWantUnits := errors.New(`the body must be like {"units": 5000}, with a whole number`)
+	var text string
+	err := h.readJSON(w, r, func(body recordjson.Reader) error {
+		return body.Object(func(field string) (err error) {
+			if text, err = body.Text(); err != nil || field != "units" {
+				return errWantUnits
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
+	units, err := input.Int(text)
+	if err != nil {
+		return errWantUnits
+	}
+	view, err := wait(r.Context(), h.policies.Latest) // the client's anchor or the policy may be new
+	if err != nil {
+		return err
+	}
+	g, err := view.NewGrant(name, r.PathValue("policy"), units, h.policies.now())
+	if err != nil {
+		return err
+	}
+	previous, err := wait(r.Context(), func(done func(int64, error)) { h.store.SetGrant(g, done) })
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, fmt.Appendf(nil, `{"previous": %d, "end_ms": %d}`, previous, g.End/1e6))
+	return nil
+}

@@ -1,0 +1,156 @@
+package recordfile
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// maxHeaderLine is the last line in which the header is looked for.
+const maxHeaderLine = 100
+
+// header is a row that names the column client.
+type header struct {
+	cells     []string
+	separator rune
+	offset    int // of the row in the file
+}
+
+func newCSVReader(text []byte, separator rune) *csv.Reader {
+	r := csv.NewReader(bytes.NewReader(text))
+	r.Comma = separator
+	r.FieldsPerRecord = -1
+	r.TrimLeadingSpace = separator != '\t' // it would also trim the tabs of empty cells
+	r.ReuseRecord = true
+	return r
+}
+
+// findHeader returns the first row that names client and another column. Without one it returns the
+// widest row that names client, because a title may be "Client" too. A line sep=; needs no special case.
+func findHeader(text []byte) (best header) {
+	const maxHeader = 1 << 20 // bytes; bounds the search after a quote that does not end
+	offset, lines := 0, 0
+	for line := range bytes.Lines(text) {
+		for _, separator := range ",;\t|" {
+			cells, err := newCSVReader(text[offset:min(len(text), offset+maxHeader)], separator).Read()
+			known := slices.DeleteFunc(columnsOf(cells), func(column string) bool { return column == "" })
+			switch {
+			case err != nil || !slices.Contains(known, clientColumn):
+			case len(known) > 1:
+				return header{cells, separator, offset}
+			case len(cells) > len(best.cells):
+				best = header{cells, separator, offset}
+			}
+		}
+		offset += len(line)
+		if lines++; lines == maxHeaderLine {
+			break
+		}
+	}
+	return best
+}
+
+func columnsOf(headers []string) (columns []string) {
+	for _, header := range headers {
+		columns = append(columns, columnOf(header))
+	}
+	return columns
+}
+
+// table is the state of reading the rows below a header.
+type table struct {
+	header
+
+	columns []string // by position; "" if the column is skipped
+	unnamed []bool   // the column has no header, and no value so far
+}
+
+func (f *File) readCSV(text []byte) error {
+	t := table{header: findHeader(text)}
+	if t.cells == nil {
+		return fmt.Errorf("no header in the first %d lines: want a row with the column client, and any of tier, "+
+			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs", maxHeaderLine)
+	}
+	above := input.LineAt(text, t.offset) - 1
+	r := newCSVReader(text[t.offset:], t.separator)
+	_, _ = r.Read() // findHeader has read this row
+	headerLine, _ := r.FieldPos(0)
+	if len(bytes.TrimSpace(text[:t.offset])) > 0 {
+		f.notef("the header is in line %d; the lines above it are skipped", above+headerLine)
+	}
+	if err := f.useHeaders(&t); err != nil {
+		return fmt.Errorf("line %d: %w", above+headerLine, err)
+	}
+	for {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
+			f.problems.Add(above+bad.StartLine, fmt.Errorf(`%w; put the cell in quotes, and write " in it as ""`, bad.Err))
+			continue
+		}
+		line, _ := r.FieldPos(0)
+		if err := f.readCells(&t, cells, above+line); err != nil {
+			f.problems.Add(above+line, err)
+		}
+	}
+}
+
+func (f *File) useHeaders(t *table) error {
+	seen := map[string]int{}
+	for i, header := range t.cells {
+		column := ""
+		if !isBlank(header) {
+			column = f.useHeader(header)
+		}
+		if first := seen[column]; first > 0 && column != "" {
+			return fmt.Errorf("columns %d and %d are both %s; remove one", first, i+1, input.QuoteLabel(column))
+		}
+		seen[column] = i + 1
+		t.columns = append(t.columns, column)
+		t.unnamed = append(t.unnamed, isBlank(header))
+	}
+	return nil
+}
+
+func isBlank(cell string) bool  { return strings.TrimSpace(cell) == "" }
+func hasValue(cell string) bool { return !isBlank(cell) }
+
+// readCells reads one row. Cells that are missing at its end count as absent, not as empty, so that a
+// line that was cut off removes nothing.
+func (f *File) readCells(t *table, cells []string, line int) error {
+	width := min(len(cells), len(t.columns))
+	switch {
+	case !slices.ContainsFunc(cells, hasValue):
+		return nil
+	case len(cells) > 1 && slices.Equal(cells, t.cells): // files that were joined repeat the header
+		return nil
+	case slices.ContainsFunc(cells[width:], hasValue), len(cells) == 1 && len(t.columns) > 1:
+		return fmt.Errorf("want %d cells separated by %q, as in the header, got %d", len(t.columns), t.separator, len(cells))
+	}
+	row := &Change{Line: line}
+	for i, column := range t.columns[:width] {
+		if t.unnamed[i] && hasValue(cells[i]) {
+			t.unnamed[i] = false
+			f.notef("column %d has no header and is skipped", i+1)
+		}
+		if column == "" {
+			continue
+		}
+		text, err := input.CellText(cells[i])
+		if err == nil {
+			err = f.set(row, column, text)
+		}
+		if err != nil {
+			return fmt.Errorf("%s %w", input.Visible(column), err)
+		}
+	}
+	return f.add(row)
+}

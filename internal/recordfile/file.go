@@ -1,0 +1,114 @@
+// Package recordfile reads and writes files of client records, in CSV and JSON Lines, and finds the
+// changes that importing a file makes. It hashes API keys as it reads them. Its errors name lines and
+// columns rather than quote cells, because any cell may hold a misplaced key.
+package recordfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// File is the content of a file of records.
+type File struct {
+	Notes []string // what was skipped or guessed
+
+	clients  []*Change // in the order of their first rows
+	byName   map[string]*Change
+	anchors  map[string]string // results of readAnchor, because many clients share a date
+	problems Problems
+}
+
+// Change is what all rows of one client say, or the deletion of a client that has no row.
+type Change struct {
+	policy.RecordChange
+
+	Line     int   // of the client's first row
+	keyLines []int // of each of AddKeys
+}
+
+// jsonStart matches the start of an object or a list of objects, but not a title in brackets.
+var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*[{\]])`)
+
+// Read reads a file in either format. It fails if no row can be read; Plan reports the errors of single
+// rows. Even after an error, the File has its Notes.
+func Read(raw []byte) (*File, error) {
+	f := &File{byName: map[string]*Change{}, anchors: map[string]string{}}
+	text, err := f.decode(raw)
+	switch {
+	case err != nil || len(bytes.TrimSpace(text)) == 0:
+	case jsonStart.Match(text):
+		f.readJSON(text)
+	default:
+		err = f.readCSV(text)
+	}
+	return f, err
+}
+
+// decode returns the file as UTF-8 with \n at the end of lines.
+func (f *File) decode(raw []byte) ([]byte, error) {
+	switch {
+	case bytes.HasPrefix(raw, []byte("PK\x03\x04")), bytes.HasPrefix(raw, []byte("\xd0\xcf\x11\xe0")):
+		return nil, errors.New(`this is a workbook (.xlsx, .xls, .ods) or a ZIP archive; save the sheet as "CSV UTF-8"`)
+	case bytes.HasPrefix(raw, []byte("\x1f\x8b")):
+		return nil, errors.New("this file is compressed; use gunzip -c FILE | rlserver clients import -")
+	}
+	text, err := input.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.IndexByte(text, '\r') >= 0 { // no value may contain it, so it ends a line
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	if utf8.Valid(text) {
+		return text, nil
+	}
+	line := input.LineAt(text, bytes.IndexRune(text, utf8.RuneError))
+	if bytes.ContainsFunc(text, func(c rune) bool { return c >= utf8.RuneSelf && c != utf8.RuneError }) {
+		return nil, fmt.Errorf("line %d is not UTF-8, but other text is; save the whole file as UTF-8", line)
+	}
+	f.notef("line %d is not UTF-8, so the file is read as Windows-1252", line)
+	return charmap.Windows1252.NewDecoder().Bytes(text)
+}
+
+func (f *File) notef(format string, args ...any) {
+	f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+}
+
+// maxReported is the number of errors that are reported in full.
+const maxReported = 20
+
+// Problems collects the errors of rows.
+type Problems struct {
+	first []string
+	count int
+}
+
+// Add records an error in a line.
+func (p *Problems) Add(line int, err error) {
+	if p.count++; p.count <= maxReported {
+		p.first = append(p.first, fmt.Sprintf("line %d: %v", line, err))
+	}
+}
+
+// Err returns an error with the first problems and the number of the others, or nil if there is none.
+func (p *Problems) Err() error {
+	text := strings.Join(p.first, "\n")
+	switch {
+	case p.count == 0:
+		return nil
+	case p.count == 1:
+		return errors.New(text)
+	case p.count > maxReported:
+		text += fmt.Sprintf("\nand %d more", p.count-maxReported)
+	}
+	return fmt.Errorf("%d errors:\n%s", p.count, text)
+}

@@ -1,0 +1,105 @@
+package recordfile
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/recordjson"
+)
+
+// jsonRows is the state of reading objects, which may also span lines or be in a list. Its methods
+// return only the errors after which reading cannot continue.
+type jsonRows struct {
+	recordjson.Reader
+
+	file    *File
+	columns map[string]string // by field
+
+	text         []byte
+	offset, line int // a position in text, and its line
+
+	row     *Change
+	seen    map[string]bool // the columns of row
+	invalid error           // the first error in a value of row
+}
+
+func (f *File) readJSON(text []byte) {
+	r := jsonRows{
+		Reader: recordjson.NewReader(text), file: f, columns: map[string]string{}, text: text, line: 1,
+		seen: map[string]bool{},
+	}
+	end := int64(len(bytes.TrimRight(text, " \t\n")))
+	for r.InputOffset() < end {
+		var err error
+		if r.PeekKind() == '[' {
+			err = r.List(r.readRow)
+		} else {
+			err = r.readRow()
+		}
+		if err != nil {
+			f.problems.Add(r.line, err)
+			return
+		}
+	}
+}
+
+func (r *jsonRows) readRow() error {
+	start := len(r.text) - len(bytes.TrimLeft(r.text[r.InputOffset():], ", \t\n"))
+	r.line += bytes.Count(r.text[r.offset:start], []byte("\n"))
+	r.offset = start
+	r.row, r.invalid = &Change{Line: r.line}, nil
+	clear(r.seen)
+	if err := r.Object(r.readField); err != nil {
+		return err
+	}
+	if r.invalid == nil {
+		r.invalid = r.file.add(r.row)
+	}
+	if r.invalid != nil {
+		r.file.problems.Add(r.line, r.invalid)
+	}
+	return nil
+}
+
+func (r *jsonRows) readField(field string) error {
+	if strings.EqualFold(field, "attr") || strings.EqualFold(field, "attrs") {
+		if r.PeekKind() == 'n' {
+			return r.Skip()
+		}
+		return r.Object(func(name string) error { return r.readCell(attrPrefix + name) })
+	}
+	column, known := r.columns[field]
+	if !known {
+		column = r.file.useHeader(field)
+		r.columns[field] = column
+	}
+	if column == "" {
+		return r.Skip()
+	}
+	return r.readCell(column)
+}
+
+// readCell reads the value of a column. Keys may be a list.
+func (r *jsonRows) readCell(column string) (err error) {
+	if r.seen[column] {
+		return fmt.Errorf("%s is given twice", input.QuoteLabel(column))
+	}
+	r.seen[column] = true
+	set := func(text string) error {
+		if err := r.file.set(r.row, column, text); err != nil && r.invalid == nil {
+			r.invalid = fmt.Errorf("%s %w", input.Visible(column), err)
+		}
+		return nil
+	}
+	if column == keyColumn || column == hashColumn {
+		err = r.Texts(set)
+	} else {
+		err = r.OneText(set)
+	}
+	if err != nil {
+		return fmt.Errorf("field %s: %w", input.QuoteLabel(column), err)
+	}
+	return nil
+}

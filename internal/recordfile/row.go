@@ -1,0 +1,184 @@
+package recordfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// The names of the columns.
+const (
+	clientColumn = "client"
+	tierColumn   = "tier"
+	anchorColumn = "anchor"
+	keyColumn    = "api_key"
+	hashColumn   = "api_key_hash"
+	attrPrefix   = "attr."
+)
+
+var fixedColumns = [...]string{clientColumn, tierColumn, anchorColumn, keyColumn, hashColumn}
+
+// columnOf returns the column that a header such as "API Key" means, or "". The names of attributes are
+// case-sensitive, but a header that does not begin with attr. in lower case was capitalized as a whole.
+func columnOf(header string) string {
+	header = strings.TrimSpace(header)
+	prefix, name, dotted := strings.Cut(header, ".")
+	if dotted && (strings.EqualFold(prefix, "attr") || strings.EqualFold(prefix, "attrs")) {
+		if prefix != strings.ToLower(prefix) {
+			name = strings.ToLower(name)
+		}
+		return attrPrefix + strings.TrimSpace(name)
+	}
+	for _, column := range fixedColumns {
+		if strings.EqualFold(withoutGaps(header), withoutGaps(column)) {
+			return column
+		}
+	}
+	return ""
+}
+
+func withoutGaps(header string) string {
+	return strings.Map(func(c rune) rune {
+		if c == '_' || c == '-' || unicode.IsSpace(c) {
+			return -1
+		}
+		return c
+	}, header)
+}
+
+// useHeader returns columnOf(header), and notes if the column is skipped or an attribute is renamed.
+func (f *File) useHeader(header string) string {
+	header = strings.TrimSpace(header)
+	column := columnOf(header)
+	attr, isAttr := strings.CutPrefix(column, attrPrefix)
+	switch {
+	case isAttr && !strings.HasSuffix(header, attr):
+		f.notef("column %s is read as %s", input.QuoteLabel(header), input.QuoteLabel(column))
+	case column == "":
+		f.notef("column %s is skipped%s", input.QuoteLabel(header), suggestion(header))
+	}
+	return column
+}
+
+func suggestion(header string) string {
+	near := input.Nearest(withoutGaps(header), fixedColumns[:]...)
+	if words := strings.FieldsFunc(header, func(c rune) bool { return !unicode.IsLetter(c) }); near == "" && len(words) > 1 {
+		switch input.Nearest(words[0], "attr", "attribute", clientColumn) {
+		case "attr", "attribute":
+			near = attrPrefix + "NAME"
+		case clientColumn:
+			near = clientColumn
+		}
+	}
+	if near == "" {
+		return ""
+	}
+	return "; did you mean " + near + "?"
+}
+
+// set stores the text of a cell in a row.
+func (f *File) set(row *Change, column, text string) (err error) {
+	if i := strings.IndexFunc(text, func(c rune) bool { return !unicode.IsPrint(c) }); i >= 0 {
+		return fmt.Errorf("has the unprintable character %U", []rune(text[i:])[0])
+	}
+	switch column {
+	case clientColumn:
+		row.Name = text
+	case tierColumn:
+		row.Tier = new(text)
+	case anchorColumn:
+		anchor, known := f.anchors[text]
+		if !known {
+			if anchor, err = readAnchor(text); err != nil {
+				return err
+			}
+			f.anchors[text] = anchor
+		}
+		row.Anchor = &anchor
+	case keyColumn, hashColumn:
+		return row.addKey(column, text)
+	default:
+		if row.Attrs == nil {
+			row.Attrs = map[string]string{}
+		}
+		row.Attrs[strings.TrimPrefix(column, attrPrefix)] = text
+	}
+	return nil
+}
+
+func (c *Change) addKey(column, text string) (err error) {
+	var key policy.KeyHash
+	switch {
+	case text == "":
+		return nil
+	case column == keyColumn:
+		key, err = policy.HashKey([]byte(text))
+	default:
+		key, err = policy.ParseKeyHash(strings.TrimPrefix(text, `\x`)) // PostgreSQL writes bytes with this prefix
+	}
+	if invalid, ok := errors.AsType[*policy.Error](err); ok {
+		return errors.New(invalid.Msg)
+	}
+	c.AddKeys = append(c.AddKeys, key)
+	c.keyLines = append(c.keyLines, c.Line)
+	return nil
+}
+
+// add adds a row to the earlier rows of its client.
+func (f *File) add(row *Change) error {
+	if row.Name == "" {
+		return errors.New("client is empty")
+	}
+	if err := row.Check(); err != nil {
+		return err
+	}
+	if earlier := f.byName[row.Name]; earlier != nil {
+		return earlier.merge(row)
+	}
+	f.byName[row.Name] = row
+	f.clients = append(f.clients, row)
+	return nil
+}
+
+// merge adds a later row to c. An empty value gives way to any other.
+func (c *Change) merge(row *Change) error {
+	var differs string
+	join := func(column string, a, b *string) *string {
+		if a == nil || b == nil {
+			return cmp.Or(a, b)
+		}
+		if *a != "" && *b != "" && *a != *b {
+			differs = column
+		}
+		return new(cmp.Or(*a, *b))
+	}
+	c.Tier = join(tierColumn, c.Tier, row.Tier)
+	c.Anchor = join(anchorColumn, c.Anchor, row.Anchor)
+	if c.Attrs == nil {
+		c.Attrs = row.Attrs
+	}
+	for _, name := range slices.Sorted(maps.Keys(row.Attrs)) {
+		c.Attrs[name] = *join(attrPrefix+name, new(c.Attrs[name]), new(row.Attrs[name]))
+	}
+	if differs != "" {
+		return fmt.Errorf("%s differs from an earlier row of this client, whose first row is in line %d", differs, c.Line)
+	}
+	for _, key := range row.AddKeys {
+		if slices.Contains(c.AddKeys, key) {
+			continue
+		}
+		if len(c.AddKeys) == policy.MaxRecordKeys {
+			return fmt.Errorf("a client may have at most %d API keys", policy.MaxRecordKeys)
+		}
+		c.AddKeys = append(c.AddKeys, key)
+		c.keyLines = append(c.keyLines, row.Line)
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package recordjson
+
+import (
+	"encoding/hex"
+	"maps"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// AppendRecord appends the fields of a record that are set, without the version and without the braces
+// around them. nameField is the field for its name.
+func AppendRecord(b []byte, nameField string, r *policy.Record) []byte {
+	c := policy.RecordChange{Name: r.Name, Attrs: r.Attrs, AddKeys: r.Keys}
+	if r.Tier != "" {
+		c.Tier = &r.Tier
+	}
+	if r.Anchor != "" {
+		c.Anchor = &r.Anchor
+	}
+	return appendFields(b, nameField, &c)
+}
+
+// AppendChange appends what Reader.Change reads as c. It supports the fields that an import sets, so not
+// DelKeys, Replace and IfVersion.
+func AppendChange(b []byte, c *policy.RecordChange) []byte {
+	b = appendFields(append(b, '{'), "name", c)
+	if c.Delete {
+		b = append(b, `, "delete": true`...)
+	}
+	return append(b, '}')
+}
+
+func appendFields(b []byte, nameField string, c *policy.RecordChange) []byte {
+	b = appendField(b, nameField, c.Name)
+	if c.Tier != nil {
+		b = appendField(append(b, ", "...), "tier", *c.Tier)
+	}
+	if c.Anchor != nil {
+		b = appendField(append(b, ", "...), "anchor", *c.Anchor)
+	}
+	if len(c.Attrs) > 0 {
+		before := `, "attr": {`
+		for _, name := range slices.Sorted(maps.Keys(c.Attrs)) {
+			b = appendField(append(b, before...), name, c.Attrs[name])
+			before = ", "
+		}
+		b = append(b, '}')
+	}
+	if len(c.AddKeys) > 0 {
+		before := `, "api_key_hash": ["`
+		for _, key := range c.AddKeys {
+			b = hex.AppendEncode(append(b, before...), key[:])
+			before = `", "`
+		}
+		b = append(b, `"]`...)
+	}
+	return b
+}
+
+// appendField cannot fail, because the texts of valid records are UTF-8.
+func appendField(b []byte, name, value string) []byte {
+	b, _ = jsontext.AppendQuote(b, name)
+	b, _ = jsontext.AppendQuote(append(b, ": "...), value)
+	return b
+}
