@@ -19,6 +19,8 @@ const exampleFile = `policies:
   - {name: free, tier: free, limit: 600, window: 1m}
   - {name: pro, tier: [pro, enterprise], limit: 6000, window: 1m}
   - {name: logins, scope: logins, endpoint: "POST /login*", per: address, prefix4: 24, prefix6: 48, limit: 20, window: 15m}
+  - {name: free-month, scope: quota, bucket: monthly, tier: free, limit: 10000, window: 1mo, algo: fixed-window}
+  - {name: pro-month, scope: quota, bucket: monthly, tier: pro, limit: 1000000, window: 1mo, algo: fixed-window}
 `
 
 // policies returns a view of the given policies. Those that are neither blocks nor exemptions get a rate.
@@ -56,6 +58,7 @@ func TestExampleFile(t *testing.T) {
 	for pairs, want := range map[string]string{
 		"address=192.0.2.1":                          "anonymous",
 		"address=192.0.2.1,tier=enterprise":          "pro",
+		"address=192.0.2.1,tier=free":                "free free-month",
 		"address=192.0.2.1,endpoint=POST /login.php": "anonymous logins",
 		"address=192.0.2.1,endpoint=POST /login/x":   "anonymous",
 		"address=192.0.2.1,endpoint=GET /ready":      "probes",

@@ -30,7 +30,7 @@ func (v *View) NewGrant(client, name string, units, now int64) (Grant, error) {
 	if err := checkText("client", client, 1, MaxValue); err != nil {
 		return Grant{}, err
 	}
-	r := cmp.Or(v.Active(name, now), v.sharer(name, ""))
+	r := cmp.Or(v.Active(name, now), v.sharer(name, name))
 	req := &Request{Client: []byte(client)}
 	switch {
 	case r == nil:

@@ -52,6 +52,13 @@ func golden(t *testing.T) map[string]Command {
 			rule(t, "logins", `"limit": 5, "window": "1m", "tier": ["a", "b"], "endpoint": ["/login*", "/x"], "prefix4": 24, "prefix6": 48`),
 			rule(t, "office", `"exempt": true, "scope": "default", "client": ["c", "::1"], "attr": {"address": ["10.0.0.0/8", "::/64"]}`),
 		}},
+		"policy-set-1-bucket": PolicySet{Rule: rule(t, "pro", `"limit": 5, "window": "1m", "bucket": "month"`)},
+		"records-change-1": recordsOf(policy.RecordChange{Name: "gone", Delete: true, IfVersion: new(uint64(0))}, policy.RecordChange{
+			Name: "acme", Tier: new("pro"), Anchor: new("2026-01-31 09:00"), Attrs: map[string]string{"seats": "5", "old": "", "region": "eu"},
+			AddKeys: []policy.KeyHash{{2}, {1}}, DelKeys: []policy.KeyHash{{3}}, Replace: true,
+		}),
+		"grant-set-1":     GrantSet{policy.Grant{Client: "acme", Bucket: "month", Units: 5000, From: 1e18, End: 2e18}},
+		"grants-expire-1": grantsExpire{2e18},
 	}
 }
 

@@ -32,6 +32,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s", "prefix6": 48`)},
 			PolicyReplace{Rules: []*policy.Rule{plain, rule(t, "p", `"limit": 1, "window": "1s", "endpoint": "/login*"`)}},
+			golden(t)["policy-set-1-bucket"], golden(t)["records-change-1"], golden(t)["grant-set-1"],
 		},
 	}[level]...)
 }

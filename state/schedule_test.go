@@ -27,11 +27,22 @@ func (q *monthlyQuota) anchor(anchor string) {
 	q.view = q.view.Set(rule.WithVersion(q.view.Newest() + 1))
 }
 
+// anchorClient changes the anchor in the client's record without telling the store.
+func (q *monthlyQuota) anchorClient(anchor string, now int64) {
+	records := q.view.Records().Copy()
+	if _, err := records.Apply(&policy.RecordChange{Name: "c", Anchor: &anchor}, 1, now); err != nil {
+		q.t.Fatal(err)
+	}
+	q.view = q.view.WithRecords(records)
+}
+
 func (q *monthlyQuota) follow(now int64) { q.s.FollowSchedules(q.view, now) }
 
 func (q *monthlyQuota) decide(cost, now int64) limit.Decision {
 	rule, out := q.view.Get("p"), make([]limit.Decision, 1)
-	ask := Ask{Key: rule.Bucket(nil, &policy.Request{Client: []byte("c")}), Spec: rule.Spec}
+	about := &policy.Request{Client: []byte("c"), Now: now}
+	ask := Ask{Key: rule.Bucket(nil, about), Spec: rule.Spec}
+	q.view.Personalize(&ask, rule, about)
 	if _, err := q.s.DecideAll([]Ask{ask}, take(cost), now, out); err != nil {
 		q.t.Fatal(err)
 	}
@@ -84,6 +95,21 @@ func TestFollowSchedules(t *testing.T) {
 			q.follow(january(6))
 			q.follow(january(15))
 			q.anchor("2027-01-01T12:00")
+		}},
+		"the client's boundary was before its change": {days: 12, then: func(q *monthlyQuota) {
+			q.anchorClient("2027-01-10T12:00", january(15))
+			q.follow(january(15))
+			q.move(january(16))
+		}},
+		"the client's boundary came after its change": {days: 0, then: func(q *monthlyQuota) {
+			q.anchorClient("2027-01-10T12:00", january(6))
+			q.follow(january(19))
+		}},
+		"the client's anchor outlasts a change of the policy's": {days: 12, then: func(q *monthlyQuota) {
+			q.anchorClient("2026-12-01T12:00", january(6))
+			q.decide(0, january(6))
+			q.anchor("2027-01-10T12:00")
+			q.follow(january(7))
 		}},
 		"two changes before any boundary": {days: 3, then: func(q *monthlyQuota) {
 			q.anchor("2027-01-25T12:00")
