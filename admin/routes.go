@@ -26,6 +26,10 @@ func (s *Server) routes() http.Handler {
 		ErrorHandling:       promhttp.ContinueOnError, // an invalid metric does not fail the scrape
 		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),
 	}))
+	if s.cfg.Usage != nil {
+		rejectOtherMethods(mux, "/v1/usage/{name}", "GET, HEAD")
+		reader("GET /v1/usage/{name}", apiHandler(s.listUsage))
+	}
 	reader("/{$}", http.HandlerFunc(page.full))
 	reader("/live", http.HandlerFunc(page.live))
 	public("/page.css", page.file("page.css", "text/css; charset=utf-8"))
@@ -42,7 +46,8 @@ func (s *Server) routes() http.Handler {
 		page.actionRoutes(mux)
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/clients, /v1/envoy or /debug/pprof/")
+		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/clients, "+
+			"/v1/usage/NAME, /v1/envoy or /debug/pprof/")
 	})
 	return s.guard(mux)
 }

@@ -35,6 +35,9 @@ type Config struct {
 	// Clients answers the status page's search. If it or Policies is nil, the page has no search box
 	// and changes nothing.
 	Clients Clients
+	// Usage returns a page of the buckets of a policy or a shared bucket, from all nodes. from is "" or
+	// the Next of a page. If it is nil, /v1/usage is not served.
+	Usage func(ctx context.Context, name, from string) (activity.UsagePage, error)
 
 	// Access checks a user's password and returns the user's permissions. Anonymous requests have
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback

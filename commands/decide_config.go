@@ -26,6 +26,7 @@ func newEngine(cfg *Config) *decide.Engine {
 	}
 	if cfg.PolicyBuckets != nil {
 		c.PolicyBuckets = &policyPort{cfg.PolicyBuckets}
+		c.Scanner, _ = cfg.PolicyBuckets.(decide.PolicyScanner)
 	}
 	if s := cfg.Sharing; s != nil {
 		c.Forwarding = &decide.Forwarding{

@@ -58,6 +58,8 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 		return envoyCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
 	case "clients":
 		return clientsCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
+	case "usage":
+		return exitCode("usage", runUsage(ctx, rest, shell{getenv, os.Stdin, stdout}), stderr)
 	case "check":
 		args = rest
 	}

@@ -164,6 +164,7 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 		hint = fmt.Sprintf(": the server rejects user %q with this password", r.user)
 	case status == http.StatusForbidden:
 		hint = " (" + r.resource.rights + ")"
+	case status == http.StatusNotFound && problem.Detail != "": // the route exists, and has said what is missing
 	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
 		hint = ": check that --url is the server's --admin-addr and that the server is up to date"
 	case status == http.StatusServiceUnavailable:

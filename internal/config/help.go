@@ -57,6 +57,7 @@ Usage:
   rlserver clients ...      import or export client records and API keys
   rlserver envoy ...        check, apply or export envoyproxy/ratelimit files
   rlserver cluster ...      watch slots move, or recover from a lost majority
+  rlserver usage NAME       list how much each client has used of a limit
   rlserver inspect FILE     print a snapshot or journal as text
 
 Each command from health on has its own --help.

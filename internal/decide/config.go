@@ -23,6 +23,7 @@ type Config struct {
 
 	Policies      interface{ View() *policy.View }
 	PolicyBuckets PolicyStore            // required with Policies
+	Scanner       PolicyScanner          // lists PolicyBuckets, for ListUsage
 	Forwarding    *Forwarding            // nil on a standalone node
 	Disk          interface{ Durable() } // Durable waits for the disk if --sync is always
 

@@ -22,6 +22,8 @@ const (
 	// Only Envoy domains use these two, so every member of such a cluster knows them.
 	opOverdraw byte = 5 // a wireRequest with one fixed window, charged even beyond its limit
 	opSubtract byte = 6 // a wireRequest with one bucket, and the units to refund as its cost
+
+	opScan byte = 7 // a scanCursor and a key prefix; owners before 0.3.0 refuse it
 )
 
 // hasDecisions reports whether the reply to op has one decision for each bucket.

@@ -63,8 +63,11 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 		return b, ErrMalformed
 	}
 	op, body, r := request[0], request[1:], &f.request
-	if op == opReportDenials {
+	switch op {
+	case opReportDenials:
 		return b, f.countDenials(body)
+	case opScan:
+		return f.scan(b, body)
 	}
 	if err := r.read(body); err != nil {
 		return b, err

@@ -79,14 +79,14 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (Usag
 	return q, nil
 }
 
-// addOnce adds peek. Of two policies that share its bucket, it keeps the one with the lower limit.
+// addOnce adds peek. Of two policies that share its bucket, it keeps the lower limit, as a check does.
 func (q UsageQuery) addOnce(peek policyPeek) {
 	peeks := q.x.peeks
 	i := slices.IndexFunc(peeks, func(other policyPeek) bool { return bytes.Equal(other.bucket.Key, peek.bucket.Key) })
 	switch {
 	case i < 0:
 		q.x.peeks = append(peeks, peek)
-	case peek.bucket.Spec.Capacity() < peeks[i].bucket.Spec.Capacity():
+	case peek.bucket.Spec.Limit < peeks[i].bucket.Spec.Limit:
 		peeks[i] = peek
 	}
 }

@@ -37,6 +37,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Domains:  n.domains,
 		Activity: n.activity,
 		Clients:  clientsAdapter{n.engine},
+		Usage:    n.engine.ListUsage,
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
 	})

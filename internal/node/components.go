@@ -98,6 +98,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 // openEngine creates n.engine, which decides for every transport. c holds the role's settings.
 func (n *Node) openEngine(c decide.Config) {
 	c.PolicyBuckets = n.buckets
+	c.Scanner = n.buckets
 	c.Policies = n.policies
 	c.Clock = n.now
 	c.After = n.timers.after

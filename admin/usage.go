@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"unicode/utf8"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// listUsage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
+// The query parameter from is the next of the previous page, and above is a percentage of the limit.
+func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
+	var above int64 // in hundredths of a percent
+	if text := query.Get("above"); query.Has("above") {
+		var err error
+		if above, err = input.Percent(text); err != nil {
+			return problemf(http.StatusBadRequest, "above %v, got %q", err, text)
+		}
+	}
+	page, err := s.cfg.Usage(r.Context(), r.PathValue("name"), query.Get("from"))
+	switch {
+	case errors.Is(err, activity.ErrNoBuckets):
+		return &problem{http.StatusNotFound, err}
+	case errors.Is(err, activity.ErrCursor):
+		return &problem{http.StatusBadRequest, err}
+	case err != nil:
+		return &problem{http.StatusServiceUnavailable, err}
+	}
+	shown, visitor := []activity.Usage{}, visitorOf(r)
+	for _, u := range page.Usage {
+		if u.Used*10_000 <= above*u.Limit || !visitor.sees(u.Client) {
+			continue
+		}
+		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one
+			u.Bucket = readable(u.Bucket)
+		}
+		shown = append(shown, u)
+	}
+	text, _ := json.Marshal(activity.UsagePage{Usage: shown, Next: page.Next}) // strings and integers cannot fail
+	writeJSON(w, http.StatusOK, text)
+	return nil
+}

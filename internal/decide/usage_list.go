@@ -1,0 +1,118 @@
+package decide
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/topk"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// A page of ListUsage ends once it has usagePage buckets, or after scansPerPage requests to owners.
+const (
+	usagePage    = 1000
+	scansPerPage = 64
+)
+
+// ListUsage returns one page of the used buckets of a policy or a shared bucket, from all nodes and in
+// no particular order. If a policy shares its buckets, they are all listed. cursor is "" for the first
+// page. A bucket that is in use throughout appears on exactly one page, or else a page fails.
+func (e *Engine) ListUsage(ctx context.Context, name, cursor string) (page activity.UsagePage, err error) {
+	at, err := parseCursor(cursor)
+	if err != nil {
+		return page, err
+	}
+	plans, err := e.plansOf(name)
+	if err != nil {
+		return page, err
+	}
+	var buckets []policy.Ask
+	for scans := 0; scans < scansPerPage && len(buckets) < usagePage && !at.done(); scans++ {
+		if buckets, at, err = e.scanOwner(ctx, at, plans.first.KeyPrefix(), buckets); err != nil {
+			return page, err
+		}
+	}
+	if !at.done() {
+		page.Next = hex.EncodeToString(at.append(nil))
+	}
+	page.Usage, err = e.usageOf(ctx, plans, buckets)
+	return page, err
+}
+
+func parseCursor(text string) (at scanCursor, err error) {
+	if text == "" {
+		return at, nil
+	}
+	raw, err := hex.DecodeString(text)
+	r := wire.NewReader(raw)
+	if at = readCursor(&r); err != nil || r.End() != nil || at.done() {
+		return at, errorf(activity.ErrCursor, "from must be the value of next in the last page, got %s", Quote([]byte(text)))
+	}
+	return at, nil
+}
+
+// scanOwner appends the next buckets with the prefix to all. It asks the owner of the cursor's slot.
+func (e *Engine) scanOwner(
+	ctx context.Context, at scanCursor, prefix string, all []policy.Ask,
+) (_ []policy.Ask, next scanCursor, err error) {
+	reply, err := e.askOwner(ctx, at.slot, scanRequest(at, prefix))
+	if err == nil {
+		return readScanned(reply, all)
+	}
+	// An owner's error arrives as text. These words are in every release's refusal of an unknown operation.
+	if strings.Contains(err.Error(), "upgrade this node") {
+		err = fmt.Errorf("it runs a release that cannot list usage; upgrade all nodes first (%w)", err)
+	}
+	return nil, at, fmt.Errorf("cannot list slot %d of node %s: %w", at.slot, e.cfg.Ownership.Owner(at.slot), err)
+}
+
+// askOwner returns the confirmed reply to a request that only reads. The slot's owner may be this node.
+func (e *Engine) askOwner(ctx context.Context, slot uint16, request []byte) (reply []byte, err error) {
+	if e.cfg.Forwarding == nil || e.Serves(slot) {
+		var f ForwardedCall
+		e.BeginForwarded(&f, 1, e.cfg.Clock())
+		if reply, err = f.Execute(nil, request); err == nil && !f.Confirmed() {
+			return nil, ErrUsageLost
+		}
+		return reply, err
+	}
+	c := e.beginCall()
+	defer c.end()
+	r := c.p.newRequest(request[0], &policy.Ask{Slot: slot}, checkOptions{})
+	r.data = append(r.data[:0], request...)
+	c.p.queue.add(r)
+	if !c.wait(ctx, queuedBatch{c.p}) {
+		return nil, ctx.Err()
+	}
+	return r.reply, r.err
+}
+
+// usageOf reads scanned buckets as Engine.Usage does, and leaves out those that are unused by now.
+func (e *Engine) usageOf(ctx context.Context, plans *plans, buckets []policy.Ask) ([]activity.Usage, error) {
+	c := e.beginCall()
+	defer c.end()
+	q := c.p.emptyUsageQuery()
+	for i := range buckets {
+		q.x.peeks = append(q.x.peeks, plans.peek(&buckets[i]))
+	}
+	all, err := c.readUsage(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]activity.Usage, 0, len(all))
+	for i, u := range all {
+		if u.Used == 0 {
+			continue
+		}
+		described := describeBucket(topk.Key{Key: string(buckets[i].Key)})
+		rows = append(rows, activity.Usage{
+			Bucket: described.Bucket, Client: described.Client, Policy: u.Rule.Name,
+			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
+		})
+	}
+	return rows, nil
+}

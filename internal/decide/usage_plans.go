@@ -1,0 +1,137 @@
+package decide
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// plans holds the policies that share the buckets of one name. A bucket stores only the spec of its last
+// charge, so plans finds the policy, and the limit that ListUsage shows.
+type plans struct {
+	view      *policy.View
+	now       int64
+	first     *policy.Rule
+	general   []*policy.Rule // the enforced ones without CLIENT
+	endpoints []string       // one value of each ENDPOINT; a pattern matches its own text
+}
+
+// plansOf returns the plans of a policy's buckets, or else those of the shared bucket with that name.
+func (e *Engine) plansOf(name string) (*plans, error) {
+	if err := e.Ready(); err != nil { // a starting node may not know all policies yet
+		return nil, err
+	}
+	view, err := e.Policies()
+	if err != nil {
+		return nil, err
+	}
+	p, bucket := &plans{view: view, now: e.cfg.Clock()}, name
+	named := view.Active(name, p.now)
+	if named != nil {
+		bucket = named.BucketName()
+	}
+	sharing := slices.DeleteFunc(view.Sharing(bucket), func(r *policy.Rule) bool { return r.Expired(p.now) })
+	switch {
+	case len(sharing) > 0:
+		p.first = sharing[0]
+	case named != nil:
+		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block or an exemption, so it has no buckets", Quote([]byte(name)))
+	default:
+		return nil, errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", Quote([]byte(name)))
+	}
+	for _, rule := range sharing {
+		if rule.ClientValues() == nil && rule.Mode == policy.Enforce {
+			p.general = append(p.general, rule)
+		}
+		if values := rule.EndpointValues(); len(values) > 0 && !slices.Contains(p.endpoints, values[0]) {
+			p.endpoints = append(p.endpoints, values[0])
+		}
+	}
+	return p, nil
+}
+
+// peek returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
+// client's record selects, or else that of the last charge.
+func (p *plans) peek(scanned *policy.Ask) policyPeek {
+	about := requestOf(scanned.Key)
+	about.Now = p.now
+	hasRecord := p.view.Identify(about)
+	candidates := p.selected(about, scanned.Key)
+	byRecord := hasRecord && len(candidates) > 0
+	if !byRecord {
+		candidates = append(candidates, p.general...)
+	}
+	granted := p.view.Personalize(&policy.Ask{Spec: p.first.Spec}, p.first, about)
+	rule := cmp.Or(likeliest(candidates, scanned.Spec.Limit, granted), p.first)
+
+	peek := policyPeek{rule: rule}
+	fillBucket(&peek.bucket, rule, scanned.Slot, scanned.Key)
+	peek.granted = p.view.Personalize(&peek.bucket, rule, about)
+	// The last charge may predate today's grant, or include one that was removed.
+	grantMayDiffer := granted > 0 || scanned.Spec.Limit > rule.Limit && p.takesGrants(rule, about)
+	if !byRecord && !grantMayDiffer {
+		peek.bucket.Spec = scanned.Spec
+	}
+	return peek
+}
+
+func (p *plans) takesGrants(rule *policy.Rule, about *policy.Request) bool {
+	_, err := p.view.NewGrant(string(about.Client), rule.Name, 0, p.now)
+	return err == nil
+}
+
+// selected returns the policies that charge the bucket with the given key for about, at any endpoint.
+func (p *plans) selected(about *policy.Request, key []byte) (rules []*policy.Rule) {
+	add := func(req *policy.Request) {
+		for _, pick := range p.view.Resolve(req, nil) {
+			for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
+				if rule != nil && !rule.Blocks() && bytes.Equal(rule.Bucket(nil, req), key) {
+					rules = append(rules, rule)
+				}
+			}
+		}
+	}
+	add(about)
+	req := *about
+	for _, endpoint := range p.endpoints {
+		req.Endpoint = []byte(endpoint)
+		add(&req)
+	}
+	return rules
+}
+
+// likeliest returns the rule that best explains a charge with the limit last, or nil if there are no rules.
+// That is the one whose limit gives last with today's grant, or else with the smallest other grant.
+func likeliest(rules []*policy.Rule, last, granted int64) (best *policy.Rule) {
+	for _, rule := range rules {
+		switch {
+		case rule.Limit+granted == last:
+			return rule
+		case best == nil, best.Limit > last && rule.Limit < best.Limit, best.Limit < rule.Limit && rule.Limit <= last:
+			best = rule
+		}
+	}
+	return best
+}
+
+// requestOf returns a request with the values in a bucket's key.
+func requestOf(key []byte) *policy.Request {
+	about := &policy.Request{}
+	_, per, values, _ := policy.ParseBucket(key)
+	for i, value := range values {
+		switch per[i] {
+		case "client":
+			about.Client = []byte(value)
+		case "tier":
+			about.Tier = []byte(value)
+		case "endpoint":
+			about.Endpoint = []byte(value)
+		default:
+			about.Attrs = append(about.Attrs, policy.RequestAttr{Name: []byte(per[i]), Value: []byte(value)})
+		}
+	}
+	return about
+}

@@ -1,0 +1,34 @@
+package state
+
+import (
+	"bytes"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// ScanPolicies examines about 128 entries of a slot from position pos, which is 0 at first. It visits
+// the policy buckets whose keys begin with prefix and that are not full, with the spec of their last
+// charge. It returns the next position, whether entries remain, and how many it has examined.
+//
+// A bucket that exists throughout is visited exactly once. A position has no meaning in another Store.
+// key is valid only during visit, which may call the Store.
+func (s *Store) ScanPolicies(
+	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
+) (next uint64, more bool, examined int) {
+	var found []Ask
+	sl := &s.slots[slot%Slots]
+	sl.mu.Lock()
+	if !sl.replica && sl.policies > 0 {
+		next, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) {
+			examined++
+			if e.policy() && bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0 {
+				found = append(found, Ask{Key: bytes.Clone(e.key()), Spec: *s.specs.at(e.bits)})
+			}
+		})
+	}
+	sl.mu.Unlock()
+	for i := range found {
+		visit(found[i].Key, found[i].Spec)
+	}
+	return next, more, examined
+}
