@@ -3,8 +3,8 @@
 //
 // Each command is one record of [Table]. The table drives dispatch, arity errors,
 // COMMAND, access, statistics, RL.HELP and docs/commands.md. A command's file starts
-// with its group: limiter_, policy_, cluster_ or redis_. The package knows neither
-// sockets nor the store; ports.go declares the interfaces that it needs.
+// with its group: limiter_, policy_, record_, cluster_ or redis_. The package knows
+// neither sockets nor the store; ports.go declares the interfaces that it needs.
 package commands
 
 import "strings"
@@ -34,6 +34,7 @@ type Group string
 const (
 	GroupDecision     Group = "decision"
 	GroupPolicies     Group = "policies"
+	groupRecords      Group = "records"
 	GroupNodes        Group = "nodes"
 	GroupConnection   Group = "connection"
 	GroupTransactions Group = "transactions"
@@ -44,7 +45,9 @@ const (
 )
 
 // native reports whether the group holds rlserver's own commands, which Redis does not have.
-func (g Group) native() bool { return g == GroupDecision || g == GroupPolicies || g == GroupNodes }
+func (g Group) native() bool {
+	return g == GroupDecision || g == GroupPolicies || g == groupRecords || g == GroupNodes
+}
 
 // Category is the ACL category that a user needs to run a command.
 type Category string
@@ -120,6 +123,31 @@ func (c *Command) bucketKeys(args [][]byte) [][]byte {
 		return nil
 	}
 	return c.Keys.extract(args)
+}
+
+// restrictedKeys returns the arguments that a user's key patterns must match.
+func (c *Command) restrictedKeys(args [][]byte) [][]byte {
+	if c.Group == groupRecords {
+		return c.Keys.extract(args)
+	}
+	return c.bucketKeys(args)
+}
+
+// aclCategories returns the categories of which a user needs one. A command that reads records has
+// two, so that a user with only @clients can read what it writes.
+func (c *Command) aclCategories() []Category {
+	if c.Group == groupRecords && c.Category == CategoryRead {
+		return []Category{CategoryRead, CategoryClients}
+	}
+	return []Category{c.Category}
+}
+
+// aclNames returns aclCategories as rules name them, such as @read.
+func (c *Command) aclNames() (names []string) {
+	for _, category := range c.aclCategories() {
+		names = append(names, "@"+string(category))
+	}
+	return names
 }
 
 // Arg is one argument as COMMAND DOCS describes it.

@@ -183,7 +183,7 @@ func (c *Call) run(e *entry) {
 	}
 	if remote, ok := errors.AsType[*notOwnerError](err); ok {
 		if err = c.redirect(e, c.Args); err == nil {
-			c.forward(remote.Target)
+			c.forward(remote.Target, c.Args)
 			return
 		}
 	}

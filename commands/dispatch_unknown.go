@@ -6,6 +6,7 @@ import "strings"
 // arguments. Advice comes last, because clients match the start of the text.
 func unknownCommand(args [][]byte) error {
 	const maxLen = 128
+	args = withoutAPIKeys(args)
 	var rest strings.Builder
 	for _, arg := range args[1:] {
 		if rest.Len() >= maxLen {

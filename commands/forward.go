@@ -82,10 +82,10 @@ func (c *Call) enqueueRemote(target decide.Target, proto int, args [][]byte) *de
 	return c.pipeline.ForwardCommand(&command, changedKey)
 }
 
-// forward sends the running command, which has one key, to the owner of the target's slot. The
-// client gets that node's reply unchanged.
-func (c *Call) forward(target decide.Target) {
-	r := c.enqueueRemote(target, c.S.Proto(), c.Args)
+// forward sends args, a form of the running command with one key, to the owner of the target's slot.
+// The client gets that node's reply unchanged.
+func (c *Call) forward(target decide.Target, args [][]byte) {
+	r := c.enqueueRemote(target, c.S.Proto(), args)
 	c.afterForwarding(func() error {
 		reply, err := r.RESP()
 		c.W.Raw(reply)

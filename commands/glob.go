@@ -7,6 +7,9 @@ const (
 	maxPatterns = 32
 )
 
+// globSpecial holds the bytes that do not stand for themselves in a glob.
+const globSpecial = `*?[\`
+
 // globPattern is a compiled Redis glob. * matches any bytes, ? matches one byte, and [abc], [a-z]
 // or [^a] match one byte of a set. \ escapes the next byte. An unclosed set extends to the end of
 // the pattern.

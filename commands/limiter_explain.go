@@ -25,6 +25,8 @@ func explainCommand() Command {
 			"shadow: the shadow policy that is evaluated too, or null.",
 			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
 			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
+			"record: one more field if a client's record applies, with its name, or null if the user's key patterns hide that. " +
+				"Its tier and attributes replace those of the request.",
 			"exemption: one more field if an exemption lifts the scope's policy, or matches while none does. It is also the first candidate.",
 			"With URI, a scope has a second map if another policy matches the path loosely.",
 			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",
@@ -53,7 +55,13 @@ func runExplain(c *Call) error {
 		}
 	}
 	request.Now = c.Now
-	view.Identify(&request)
+	var record *string
+	if view.Identify(&request) {
+		record = new(string)
+		if c.user.Reaches(request.Client) {
+			*record = string(request.Client)
+		}
+	}
 	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
 	for i := range scopes {
 		if rule := scopes[i].Rule; rule != nil {
@@ -70,16 +78,17 @@ func runExplain(c *Call) error {
 			if scopes[i].Rule != nil {
 				result, results = &results[0], results[1:]
 			}
-			c.writeScope(view, &scopes[i], result)
+			c.writeScope(view, &scopes[i], result, record)
 		}
 		return nil
 	})
 }
 
-// writeScope writes the RL.EXPLAIN map of one scope. result is for the scope's deciding policy.
-func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained) {
+// writeScope writes the RL.EXPLAIN map of one scope. result is for the scope's deciding policy. record
+// is nil if no record applies, and "" if the user may not see its name.
+func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained, record *string) {
 	w := c.W
-	w.Map(8 + int(bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)))
+	w.Map(8 + int(bit(record != nil)+bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)))
 	c.field("scope").BulkString(s.Scope)
 	w.BulkString("policy")
 	c.textOrNull(nameOf(s.Rule))
@@ -116,6 +125,10 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	c.field("near_misses").Array(len(s.Near))
 	for _, near := range s.Near {
 		c.writeCandidate(near.Rule, "missed", near.Missed, "")
+	}
+	if record != nil {
+		w.BulkString("record")
+		c.textOrNull(*record)
 	}
 	if s.Exempt != nil {
 		c.field("exemption").BulkString(s.Exempt.Name)

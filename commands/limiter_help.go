@@ -61,5 +61,6 @@ func helpLines(c *Command) []string {
 	if len(c.Aliases) > 0 {
 		lines = append(lines, "Aliases: "+strings.ToUpper(strings.Join(c.Aliases, ", ")))
 	}
-	return append(lines, "Complexity: "+c.Complexity, "Category: @"+string(c.Category)+", since "+c.Since)
+	categories := strings.Join(c.aclNames(), " or ")
+	return append(lines, "Complexity: "+c.Complexity, "Category: "+categories+", since "+c.Since)
 }

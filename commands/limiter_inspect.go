@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"errors"
+
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -30,9 +32,18 @@ func runInspect(c *Call) error {
 	if err != nil {
 		return err
 	}
+	if !c.user.Reaches(bucket.Name) {
+		bucket.Name = c.Args[1] // APIKEY has selected a record whose name the user may not see
+	}
 	ref := &bucket.Ref
 	c.pipeline.AvoidDeadlock(ref.Slot)
-	if err := c.requireLocal(bucket.Target()); err != nil {
+	err = c.requireLocal(bucket.Target())
+	if remote, ok := errors.AsType[*notOwnerError](err); ok && bucket.Rule != nil {
+		// The target identifies the bucket, so the owner needs no other option, and gets no API key.
+		c.forward(remote.Target, [][]byte{c.Args[0], bucket.Name, []byte("POLICY"), []byte(bucket.Rule.Name)})
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	if bucket.Rule == nil {

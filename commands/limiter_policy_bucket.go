@@ -13,7 +13,7 @@ import (
 func policyArgs() []Arg { return policyForm.declare() }
 
 const policyFormHelp = "With POLICY, key is a client of that policy. " +
-	"Add TIER, ENDPOINT, URI, ADDRESS or ATTR as in RL.CHECK if the policy counts by them."
+	"Add TIER, ENDPOINT, URI, ADDRESS or ATTR as in RL.CHECK if the policy counts by them, or APIKEY to select the client."
 
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.

@@ -71,8 +71,7 @@ func (r *reader) request(f *form, req *decide.Request) {
 		if !r.more() || field.Place == decide.Optional && !r.isNumber() {
 			break
 		}
-		r.store(field, r.args[r.next], req)
-		r.next++
+		r.store(field, r.take(field.Word), req)
 	}
 	for r.more() && r.option(f.words...) != "" {
 		switch field := f.options[bits.TrailingZeros64(r.last)]; {
@@ -128,7 +127,7 @@ func (r *reader) policyRequest(request *policy.Request) (name []byte) {
 	req := decide.Request{About: *request}
 	r.request(policyForm, &req)
 	if req.Policy == nil {
-		r.fail("TIER, ENDPOINT, URI, ADDRESS and ATTR need POLICY name")
+		r.fail("TIER, ENDPOINT, URI, ADDRESS, APIKEY and ATTR need POLICY name")
 	}
 	*request = req.About
 	return req.Policy

@@ -16,6 +16,7 @@ type reader struct {
 	seen   uint64 // one bit for each option read so far
 	last   uint64 // the bit of the option read last
 	maxKey int
+	secret bool // any argument may be a misplaced API key, so errors quote none
 	err    error
 }
 
@@ -24,7 +25,7 @@ func (r *reader) more() bool { return r.err == nil && r.next < len(r.args) }
 // end returns the first parse error. Unread arguments are an error too.
 func (r *reader) end() error {
 	if r.err == nil && r.next < len(r.args) {
-		r.fail("unexpected argument %s", decide.Quote(r.args[r.next]))
+		r.fail("unexpected argument %s", r.quote(r.next))
 	}
 	return r.err
 }
@@ -68,14 +69,16 @@ func (r *reader) integer(name string, lo, hi int64) int64 {
 	return r.integerOf(r.take(name), name, lo, hi)
 }
 
-// integerOf is like integer for an argument that has been read.
+// integerOf is like integer for the argument that was read last.
 func (r *reader) integerOf(word []byte, name string, lo, hi int64) int64 {
 	n, ok := parseInt(word)
-	if !ok || n < lo || n > hi {
-		r.fail("%s must be an integer between %d and %d, got %s", name, lo, hi, decide.Quote(word))
-		return 0
+	if ok && n >= lo && n <= hi {
+		return n
 	}
-	return n
+	if r.err == nil {
+		r.fail("%s must be an integer between %d and %d, got %s", name, lo, hi, r.quote(r.next-1))
+	}
+	return 0
 }
 
 // units reads an amount of units within lo..1e12.
@@ -110,7 +113,7 @@ func (r *reader) option(names ...string) string {
 		r.seen |= r.last
 		return name
 	}
-	r.fail("unknown option %s; want one of %s", decide.Quote(word), strings.Join(names, ", "))
+	r.fail("unknown option %s; want one of %s", r.quote(r.next-1), strings.Join(names, ", "))
 	return ""
 }
 

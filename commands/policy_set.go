@@ -32,7 +32,11 @@ func policySetArgs() []Arg {
 		}
 		args = append(args, arg)
 	}
-	return append(args, Arg{Name: "version", Type: TypeInteger, Token: "IFVERSION", Optional: true})
+	return append(args, ifVersionArg())
+}
+
+func ifVersionArg() Arg {
+	return Arg{Name: "version", Type: TypeInteger, Token: "IFVERSION", Optional: true}
 }
 
 func policySetHelp() []string {
@@ -94,8 +98,7 @@ func (c *Call) readPolicy() (p *policy.Policy, ifVersion *uint64, err error) {
 			if ifVersion != nil {
 				r.fail("IFVERSION is given twice")
 			}
-			version := uint64(r.integer("IFVERSION", 0, maxVersion))
-			ifVersion = &version
+			ifVersion = r.ifVersion()
 			continue
 		}
 		r.policyOption(p, words, given, name)
@@ -105,6 +108,9 @@ func (c *Call) readPolicy() (p *policy.Policy, ifVersion *uint64, err error) {
 
 // maxVersion is the largest version that fits an integer reply.
 const maxVersion = 1<<63 - 1
+
+// ifVersion reads the value after IFVERSION.
+func (r *reader) ifVersion() *uint64 { return new(uint64(r.integer("IFVERSION", 0, maxVersion))) }
 
 // policyOption parses the values of the option name into p. given tracks repeated options.
 func (r *reader) policyOption(p *policy.Policy, words []policy.Word, given []bool, name []byte) {

@@ -1,6 +1,9 @@
 package commands
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 func aclCommand() Command {
 	const complexity = "O(n) in the users"
@@ -43,7 +46,7 @@ func runACLCat(c *Call) error {
 	category := Category(strings.ToLower(string(c.Args[2])))
 	var names []string
 	for _, e := range c.d.entries {
-		if e.Category == category {
+		if slices.Contains(e.aclCategories(), category) {
 			names = append(names, e.fullName)
 		}
 	}

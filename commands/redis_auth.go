@@ -1,6 +1,10 @@
 package commands
 
-import "github.com/rlserver/rlserver/resp"
+import (
+	"slices"
+
+	"github.com/rlserver/rlserver/resp"
+)
 
 // Errors of authentication, permissions and client names. All but the last are Redis' texts.
 const (
@@ -87,10 +91,10 @@ func (c *Call) authorize(e *entry) error {
 		return errNoAuth
 	case c.user == nil:
 		return nil
-	case !c.user.Runs(e.Category):
+	case !c.user.Runs(e.Category) && !slices.ContainsFunc(e.aclCategories(), c.user.Runs):
 		return replyError("NOPERM this user has no permissions to run the '" + e.fullName + "' command")
 	case !c.user.anyKey:
-		for _, key := range e.bucketKeys(c.Args) {
+		for _, key := range e.restrictedKeys(c.Args) {
 			if !c.user.Reaches(key) {
 				return errNoKey
 			}

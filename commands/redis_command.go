@@ -133,9 +133,9 @@ func (c *Call) keySpec(e *entry) {
 	c.field("limit").Int(0)
 }
 
-// categories returns the command's ACL category, and the Redis categories that its flags imply.
+// categories returns the command's ACL categories, and the Redis categories that its flags imply.
 func (e *entry) categories() []string {
-	all := []string{"@" + string(e.Category)}
+	all := e.aclNames()
 	if e.Flags&FlagWrite != 0 {
 		all = append(all, "@write")
 	}

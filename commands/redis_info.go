@@ -150,6 +150,8 @@ func (c *Call) infoRateLimit(i *ServerInfo, b *strings.Builder) {
 		fallbacks[policy.OnErrorLocal]+fallbacks[policy.OnErrorDefault], fallbacks[policy.OnErrorError], stats.LostGiveBacks)
 	fmt.Fprintf(b, "keys:%d\r\nspecs:%d\r\nbuckets_swept:%d\r\nbuckets_evicted:%d\r\nbuckets_evicted_not_full:%d\r\nconversions:%d\r\n",
 		c.d.cfg.Buckets.Len(), i.Specs, i.Swept, i.Evicted, i.EvictedUsed, i.Conversions)
+	records, _ := c.records() // a server without policies has none
+	fmt.Fprintf(b, "client_records:%d\r\nclient_grants:%d\r\n", records.Len(), records.GrantCount())
 }
 
 func (c *Call) infoCluster(_ *ServerInfo, b *strings.Builder) {

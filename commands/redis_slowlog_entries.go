@@ -45,8 +45,13 @@ func (l *slowlog) record(c *Call, duration int64) {
 	}
 	peer := c.S.Info()
 	e := slowEntry{at: c.Now, duration: duration, addr: peer.RemoteAddr, name: peer.Name}
-	if e.args = shortened(c.Args); c.entry.Flags&FlagSecret != 0 {
-		e.args = []string{c.entry.fullName, "(redacted)"}
+	switch {
+	case c.entry.Flags&FlagSecret != 0:
+		e.args = []string{c.entry.fullName, redactedArg}
+	case c.entry.group == GroupDecision || c.entry.group == groupRecords:
+		e.args = shortened(withoutAPIKeys(c.Args))
+	default:
+		e.args = shortened(c.Args)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -96,6 +96,7 @@ func (w *testNode) config() commands.Config {
 		Bounds:        limit.DefaultBounds(),
 		MaxKey:        commands.DefaultMaxKey,
 		Policies:      w.policies,
+		Records:       w.policies,
 		PolicyBuckets: memcluster.NewBuckets(w.store),
 		Cluster:       w.cluster,
 		Events:        commands.Events{PolicyWarning: w.warned},

@@ -21,6 +21,12 @@ func Table() []Command {
 		policyListCommand(),
 		policySetCommand(),
 
+		recordDelCommand(),
+		recordGetCommand(),
+		recordListCommand(),
+		recordSetCommand(),
+		grantCommand(),
+
 		clusterStatusCommand(),
 		nodeListCommand(),
 		slotListCommand(),

@@ -18,7 +18,8 @@ RESP2 and a map in RESP3. An invalid argument causes an error that names it, and
 ` + "`RL.HELP command` and `COMMAND DOCS`" + ` also show a command's complexity and first version.
 
 The category determines who may run a command: @connection is for every authenticated user,
-@decide and @read are for applications, and @admin is for operators.
+@decide and @read are for applications, @clients is for those that manage client records, and
+@admin, which includes @clients, is for operators.
 `)
 	table := Table()
 	for _, section := range []struct {
@@ -28,6 +29,8 @@ The category determines who may run a command: @connection is for every authenti
 	}{
 		{GroupDecision, "Decisions", "These commands decide on requests and manage buckets."},
 		{GroupPolicies, "Policies", "[policies.md](policies.md) explains policies. A policy's name is declared as a key, so that cluster clients can route the command. Any node accepts it, and ACL key patterns do not apply. The aliases are for clients that cannot send names with two dots."},
+		{groupRecords, "Client records", "[clients.md](clients.md) explains records and grants. A client's name is " +
+			"declared as a key, and must match the user's key patterns. Any node accepts these commands; a gateway only reads."},
 		{GroupNodes, "Nodes and slots", "[cluster.md](cluster.md) explains when to use these commands. A server without a cluster lists only itself and refuses cluster changes."},
 		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands. `RL.HELP command` shows their arguments and explains their subcommands, some of which are only stubs. A subcommand has its command's category unless noted."},
 		{GroupTransactions, "Transactions", "A transaction runs its commands in order, at one timestamp, and locks the slots of their keys. There is no rollback. Other clients can run in between in these cases:\n\n" +
@@ -65,7 +68,7 @@ func markdownCommand(b *strings.Builder, c *Command) {
 			fmt.Fprintf(b, "- %s\n", line)
 		}
 	}
-	fmt.Fprintf(b, "\nReply: %s.\n\nCategory: @%s.", c.Reply, c.Category)
+	fmt.Fprintf(b, "\nReply: %s.\n\nCategory: %s.", c.Reply, strings.Join(c.aclNames(), " or "))
 	if len(c.Aliases) > 0 {
 		fmt.Fprintf(b, " Alias: %s.", strings.ToUpper(strings.Join(c.Aliases, ", ")))
 	}

@@ -20,9 +20,10 @@ func eachRecord(visit func(full string, c *Command)) {
 
 func TestRecordsAreComplete(t *testing.T) {
 	groups := []Group{
-		GroupDecision, GroupPolicies, GroupNodes, GroupConnection, GroupTransactions, GroupGeneric, GroupServer, GroupCluster, GroupPubSub,
+		GroupDecision, GroupPolicies, groupRecords, GroupNodes, GroupConnection,
+		GroupTransactions, GroupGeneric, GroupServer, GroupCluster, GroupPubSub,
 	}
-	categories := []Category{CategoryDecide, CategoryRead, CategoryAdmin, CategoryConnection}
+	categories := []Category{CategoryDecide, CategoryRead, CategoryAdmin, CategoryConnection, CategoryClients}
 	eachRecord(func(full string, c *Command) {
 		isSub := strings.Contains(full, "|")
 		for what, wrong := range map[string]bool{

@@ -163,6 +163,25 @@ func (u *User) Reaches(key []byte) bool {
 	return slices.ContainsFunc(u.patterns, func(p keyPattern) bool { return p.matches(key) })
 }
 
+// keyPrefixes returns sorted prefixes, of which none begins with another. Every key that the user
+// reaches has one of them.
+func (u *User) keyPrefixes() (prefixes []string) {
+	if u.anyKey {
+		return []string{""}
+	}
+	var all []string
+	for _, p := range u.patterns {
+		all = append(all, p.text[:strings.IndexAny(p.text+"*", globSpecial)])
+	}
+	slices.Sort(all)
+	for _, prefix := range all {
+		if len(prefixes) == 0 || !strings.HasPrefix(prefix, prefixes[len(prefixes)-1]) {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes
+}
+
 // List returns one sorted line per user in ACL file syntax, without password digests.
 func (u *Users) List() []string {
 	lines := make([]string, 0, len(u.byName))

@@ -85,11 +85,10 @@ func (u *User) hasRightsOf(other *User) bool {
 // covers reports whether p certainly matches every key that other matches. It recognizes equal
 // patterns, single keys, and prefixes such as user:* for user:a*.
 func (p keyPattern) covers(other keyPattern) bool {
-	const special = `*?[\`
-	if !strings.ContainsAny(other.text, special) {
+	if !strings.ContainsAny(other.text, globSpecial) {
 		return p.matches([]byte(other.text))
 	}
-	if prefix, ok := strings.CutSuffix(p.text, "*"); ok && !strings.ContainsAny(prefix, special) {
+	if prefix, ok := strings.CutSuffix(p.text, "*"); ok && !strings.ContainsAny(prefix, globSpecial) {
 		return strings.HasPrefix(other.text, prefix)
 	}
 	return p.text == other.text

@@ -1,0 +1,31 @@
+package commands
+
+import "github.com/rlserver/rlserver/policy"
+
+func recordDelCommand() Command {
+	return Command{
+		Name: "rl.client.del", Aliases: []string{"rl.clientdel"}, Group: groupRecords, Since: "0.3.0",
+		Summary:    "Deletes a client's record, and so revokes its API keys.",
+		Complexity: "O(log n) in the records, plus a Raft commit",
+		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryClients,
+		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
+		Reply: "integer: 1, or 0 if the client had no record",
+		Help: []string{
+			"IFVERSION: deletes the record only if it has this version.",
+			"The client's buckets and grants remain.",
+		},
+		Run: runRecordDel,
+	}
+}
+
+func runRecordDel(c *Call) error {
+	r := c.reader()
+	change := policy.RecordChange{Name: string(r.take("name")), Delete: true}
+	if r.more() && r.option("IFVERSION") != "" {
+		change.IfVersion = r.ifVersion()
+	}
+	if err := r.end(); err != nil {
+		return err
+	}
+	return c.changeRecord(&change, func(result policy.RecordResult) { c.W.Int(bit(result.Existed)) })
+}

@@ -1,0 +1,83 @@
+package commands
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+func recordGetCommand() Command {
+	return Command{
+		Name: "rl.client.get", Aliases: []string{"rl.clientget"}, Group: groupRecords, Since: "0.3.0",
+		Summary:    "Shows a client's record as this node knows it.",
+		Complexity: "O(log n) in the records",
+		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: CategoryRead,
+		Args:  []Arg{{Name: "name", Type: TypeKey}},
+		Reply: "map, or null if the client has no record",
+		Help: []string{
+			"The map has name and version, and those of tier, attr, api_key_hash, anchor and grants that are set.",
+			"attr is an array of [name, value], and api_key_hash an array of SHA-256 hashes in hex.",
+			"grants: maps of bucket, units and end_ms (Unix milliseconds), for the grants that have not ended.",
+		},
+		Run: runRecordGet,
+	}
+}
+
+func runRecordGet(c *Call) error {
+	records, err := c.records()
+	if err != nil {
+		return err
+	}
+	if record, ok := records.Get(string(c.Args[1])); ok {
+		c.writeRecord(records, &record)
+	} else {
+		c.W.Null()
+	}
+	return nil
+}
+
+// records returns the records and grants that this node knows.
+func (c *Call) records() (*policy.Records, error) {
+	view, err := c.d.engine.Policies()
+	if err != nil {
+		return nil, err
+	}
+	return view.Records(), nil
+}
+
+// writeRecord writes a map with r, and with its client's grants in records.
+func (c *Call) writeRecord(records *policy.Records, r *policy.Record) {
+	grants := slices.DeleteFunc(records.Grants(r.Name), func(g policy.Grant) bool { return g.End <= c.Now })
+	set := bit(r.Tier != "") + bit(len(r.Attrs) > 0) + bit(len(r.Keys) > 0) + bit(r.Anchor != "") + bit(len(grants) > 0)
+	c.W.Map(2 + int(set))
+	c.field("name").BulkString(r.Name)
+	c.field("version").Int(int64(r.Version))
+	if r.Tier != "" {
+		c.field("tier").BulkString(r.Tier)
+	}
+	if len(r.Attrs) > 0 {
+		c.field("attr").Array(len(r.Attrs))
+		for _, name := range slices.Sorted(maps.Keys(r.Attrs)) {
+			c.writeLines([]string{name, r.Attrs[name]})
+		}
+	}
+	if len(r.Keys) > 0 {
+		c.field("api_key_hash").Array(len(r.Keys))
+		for _, key := range r.Keys {
+			c.W.BulkString(key.String())
+		}
+	}
+	if r.Anchor != "" {
+		c.field("anchor").BulkString(r.Anchor)
+	}
+	if len(grants) > 0 {
+		c.field("grants").Array(len(grants))
+		for _, g := range grants {
+			c.W.Map(3)
+			c.field("bucket").BulkString(g.Bucket)
+			c.field("units").Int(g.Units)
+			c.field("end_ms").Int(g.End / millisecond)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package commands
+
+import "cmp"
+
+func grantCommand() Command {
+	return Command{
+		Name: "rl.grant", Group: groupRecords, Since: "0.3.0",
+		Summary:    "Raises a client's limit by some units until its current window ends.",
+		Complexity: "O(log n) in the grants, plus a Raft commit",
+		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryClients,
+		Args: []Arg{
+			{Name: "client", Type: TypeKey},
+			{Name: "units", Type: TypeInteger},
+			{Name: "name", Type: TypeString, Token: "POLICY"},
+		},
+		Reply: "array: the previous amount, and the end of the window in Unix milliseconds",
+		Help: []string{
+			"It sets the amount, so a retry is safe, and 0 removes the grant. The client needs no record.",
+			"POLICY: a fixed-window policy with PER client, or the BUCKET of such policies.",
+			"The grant belongs to the bucket's name, so it applies to all policies with that BUCKET.",
+		},
+		Run: runGrant,
+	}
+}
+
+func runGrant(c *Call) error {
+	view, err := c.d.engine.Policies()
+	r := c.reader()
+	client := r.take("client")
+	units := r.units("units", 0)
+	r.option("POLICY")
+	name := r.take("POLICY")
+	if err := cmp.Or(err, c.requireRecordStore(), r.end()); err != nil {
+		return err
+	}
+	grant, err := view.NewGrant(string(client), string(name), units, c.Now)
+	if err != nil {
+		return err
+	}
+	await(c, "RL.USAGE", func(done func(int64, error)) {
+		c.d.cfg.Records.SetGrant(grant, done)
+	}, func(previous int64) {
+		c.W.Array(2)
+		c.W.Int(previous)
+		c.W.Int(grant.End / millisecond)
+	})
+	return nil
+}

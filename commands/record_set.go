@@ -1,0 +1,120 @@
+package commands
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
+)
+
+func recordSetCommand() Command {
+	return Command{
+		Name: "rl.client.set", Aliases: []string{"rl.clientset"}, Group: groupRecords, Since: "0.3.0",
+		Summary:    "Creates a client's record, or changes the parts that it names.",
+		Complexity: "O(log n) in the records, plus a Raft commit",
+		Flags:      FlagWrite | FlagNames | FlagSecret, Keys: oneKey(), Category: CategoryClients,
+		Args: []Arg{
+			{Name: "name", Type: TypeKey},
+			{Name: "tier", Type: TypeString, Token: "TIER", Optional: true},
+			{Name: "name value", Type: TypeString, Token: "ATTR", Optional: true, Multiple: true},
+			{Name: "secret", Type: TypeString, Token: "APIKEY", Optional: true, Multiple: true},
+			{Name: "sha256-hex", Type: TypeString, Token: "APIKEYHASH", Optional: true, Multiple: true},
+			{Name: "time", Type: TypeString, Token: "ANCHOR", Optional: true},
+			{Name: "sha256-hex", Type: TypeString, Token: "DELKEY", Optional: true, Multiple: true},
+			{Name: "replace", Type: TypeToken, Token: "REPLACE", Optional: true},
+			ifVersionArg(),
+		},
+		Reply: "integer: the record's version, which changes only if the content changes",
+		Help: []string{
+			"TIER, ATTR: these win over what the client's requests say. A record cannot set address or host.",
+			"APIKEY adds a key, of which only the SHA-256 is stored. APIKEYHASH adds a key by that hash, and DELKEY " +
+				"revokes one. Taking another client's key is an error.",
+			"ANCHOR: the billing date, in each policy's zone. It replaces the anchor of policies with a window in " +
+				"months or years and PER client.",
+			"An empty TIER, ANCHOR or value of an ATTR removes it.",
+			"REPLACE: removes everything that the command does not name, including keys.",
+			"IFVERSION: sets the record only if it has this version; 0 means that it must not exist.",
+			"The server replies when a majority of the voters has the record on disk. After an error nothing has " +
+				"changed, unless the error says that the outcome is unknown.",
+		},
+		Run: runRecordSet,
+	}
+}
+
+func runRecordSet(c *Call) error {
+	r := c.reader()
+	r.secret = true
+	change := policy.RecordChange{Name: string(r.take("name")), Attrs: map[string]string{}}
+	for r.more() {
+		switch option := r.option("TIER", "ATTR", "APIKEY", "APIKEYHASH", "ANCHOR", "DELKEY", "REPLACE", "IFVERSION"); option {
+		case "TIER":
+			change.Tier = new(string(r.take(option)))
+		case "ATTR":
+			r.recordAttr(change.Attrs)
+		case "APIKEY", "APIKEYHASH":
+			change.AddKeys = append(change.AddKeys, r.keyHash(option))
+		case "ANCHOR":
+			change.Anchor = new(string(r.take(option)))
+		case "DELKEY":
+			change.DelKeys = append(change.DelKeys, r.keyHash(option))
+		case "REPLACE":
+			change.Replace = true
+		case "IFVERSION":
+			change.IfVersion = r.ifVersion()
+		}
+	}
+	if err := r.end(); err != nil {
+		return err
+	}
+	return c.changeRecord(&change, func(result policy.RecordResult) { c.W.Int(int64(result.Version)) })
+}
+
+// recordAttr reads the name and the value after ATTR into attrs.
+func (r *reader) recordAttr(attrs map[string]string) {
+	r.allowRepeat()
+	// With ATTR APIKEY secret, the attribute is missing, and the record would store the secret.
+	if len(r.args)-r.next < 2 || strings.EqualFold(string(r.args[r.next]), "APIKEY") {
+		r.fail("ATTR needs a name and a value")
+		return
+	}
+	name := r.take("ATTR")
+	if _, given := attrs[string(name)]; given {
+		r.fail("ATTR %s is given twice", decide.Quote(name))
+	}
+	attrs[string(name)] = string(r.take("ATTR"))
+}
+
+// keyHash reads the secret after APIKEY, or the hash after another option.
+func (r *reader) keyHash(option string) policy.KeyHash {
+	r.allowRepeat()
+	word := r.take(option)
+	if option == "APIKEY" {
+		hash, err := policy.HashKey(word)
+		r.check(err)
+		return hash
+	}
+	hash, err := policy.ParseKeyHash(string(word))
+	if err != nil {
+		r.fail("%s must be a key's SHA-256 as 64 hex digits, got %s", option, r.quote(r.next-1))
+	}
+	return hash
+}
+
+// changeRecord checks a change and waits for its commit. After success, reply writes the reply.
+func (c *Call) changeRecord(change *policy.RecordChange, reply func(policy.RecordResult)) error {
+	if err := cmp.Or(c.requireRecordStore(), change.Check()); err != nil {
+		return err
+	}
+	await(c, "RL.CLIENT.GET", func(done func(policy.RecordResult, error)) {
+		c.d.cfg.Records.ChangeRecords([]policy.RecordChange{*change}, done)
+	}, reply)
+	return nil
+}
+
+func (c *Call) requireRecordStore() error {
+	if c.d.cfg.Records == nil {
+		return errorf("this server stores no client records")
+	}
+	return nil
+}

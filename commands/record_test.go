@@ -1,0 +1,138 @@
+package commands_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/resp"
+	"github.com/rlserver/rlserver/tests/memcluster"
+)
+
+func (w *testNode) show(t *testing.T, line string) string {
+	t.Helper()
+	out, _ := w.send([]byte(line + "\r\n"))
+	return memcluster.Show(t, out)
+}
+
+// The pages hold each record that the user reaches once, in order, and no cursor names another.
+func TestRecordPagesFollowKeyPatterns(t *testing.T) {
+	w := newTestNode(t)
+	rapid.Check(t, func(rt *rapid.T) {
+		*w.policies = memcluster.Policies{}
+		w.runDirective(t, []string{"open"})
+		names := rapid.SliceOfDistinct(rapid.StringMatching(`[xyz]{1,3}`), rapid.ID).Draw(rt, "names")
+		for _, name := range names {
+			w.show(t, "RL.CLIENT.SET "+name)
+		}
+		patterns := rapid.SliceOf(rapid.StringMatching(`~([xyz*?]|\[xz\]|\\y){1,3}`)).Draw(rt, "patterns")
+		w.runDirective(t, append(strings.Fields("acl user default on nopass +@clients"), patterns...))
+		want := slices.DeleteFunc(names, func(name string) bool { return !w.users.Initial().Reaches([]byte(name)) })
+		slices.Sort(want)
+
+		count := rapid.IntRange(1, 4).Draw(rt, "count")
+		var got []string
+		for cursor := "0"; ; {
+			quoted := strings.Split(w.show(t, fmt.Sprintf("RL.CLIENT.LIST CURSOR %s COUNT %d", cursor, count)), `"`)
+			for i := 5; i < len(quoted); i += 6 { // each map has three strings, and its second is the name
+				got = append(got, quoted[i])
+			}
+			if cursor = quoted[1]; cursor == "0" {
+				break
+			}
+			if !slices.Contains(want, cursor[1:]) || len(got) > len(want) {
+				rt.Fatalf("the cursor is %q after %q, want only %q", cursor, got, want)
+			}
+		}
+		if !slices.Equal(got, want) {
+			rt.Fatalf("listed %q, want %q", got, want)
+		}
+	})
+}
+
+func TestRecordCommandsWaitLikePolicyCommands(t *testing.T) {
+	for line, writes := range map[string]bool{
+		"RL.CLIENT.SET c": true, "RL.CLIENT.DEL c": true, "RL.GRANT c 1 POLICY p": true,
+		"RL.CLIENT.GET c": false, "RL.CLIENT.LIST": false,
+	} {
+		w := newTestNode(t)
+		cfg := w.config()
+		starting := errors.New("no leader is known")
+		cfg.Starting = func() error { return starting }
+		w.serve(t, cfg)
+		if got := w.show(t, line); !strings.HasPrefix(got, "(error) LOADING") {
+			t.Errorf("%s while starting: %s", line, got)
+		}
+		starting = nil
+		w.show(t, "CLIENT PAUSE 1000 WRITE")
+		w.session.Received(copy(w.session.Buffer(), line+"\r\n"))
+		if waits := w.session.Process(w.now) == resp.StatusWait; waits != writes {
+			t.Errorf("%s waits for the end of the pause: %v", line, waits)
+		}
+	}
+}
+
+func TestServerWithoutRecordStore(t *testing.T) {
+	w := newTestNode(t)
+	cfg := w.config()
+	cfg.Records = nil
+	w.serve(t, cfg)
+	for _, line := range []string{"RL.CLIENT.SET c", "RL.CLIENT.DEL c", "RL.GRANT c 1 POLICY p"} {
+		if got := w.show(t, line); got != "(error) ERR this server stores no client records\n" {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+}
+
+// FuzzAPIKeyStaysSecret puts a key among arbitrary words, which 0xff separates.
+func FuzzAPIKeyStaysSecret(f *testing.F) {
+	const secret = "canary-key"
+	for _, c := range commands.Table() {
+		if strings.HasPrefix(c.Name, "rl.") {
+			f.Add(c.Name, "")
+			f.Add(c.Name+"\xffc", "PEEK")
+			f.Add(c.Name+"\xffc\xffTIER", "")
+			f.Add(c.Name+"\xffc\xff1\xffPOLICY", "")
+		}
+	}
+	f.Add("nosuch", "")
+	w := newTestNode(f)
+	f.Fuzz(func(t *testing.T, before, after string) {
+		words := strings.Split(before, "\xff")
+		if !takesClient(words[0]) || strings.Contains(before+after, secret) {
+			return
+		}
+		words = append(words, "APIKEY", secret)
+		if after != "" {
+			words = append(words, strings.Split(after, "\xff")...)
+		}
+		var args [][]byte
+		for _, word := range words {
+			args = append(args, []byte(word))
+		}
+		*w.policies = memcluster.Policies{}
+		w.session = w.connect(1)
+		w.show(t, "CONFIG SET slowlog-log-slower-than 0")
+		reply, _ := w.send(resp.AppendCommand(nil, args))
+		w.session = w.connect(2)
+		if shown := string(reply) + w.show(t, "SLOWLOG GET 1\r\nRL.CLIENT.LIST"); strings.Contains(shown, secret) {
+			t.Fatalf("%q shows the key: %s", words, shown)
+		}
+	})
+}
+
+// takesClient reports whether name is a command whose first argument is a client, or an unknown command.
+func takesClient(name string) bool {
+	name = strings.ToLower(name)
+	for _, c := range commands.Table() {
+		if c.Name == name || slices.Contains(c.Aliases, name) {
+			return c.Keys.First > 0 && (c.Group == commands.GroupDecision || c.Group == "records")
+		}
+	}
+	return true
+}
