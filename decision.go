@@ -49,6 +49,9 @@ type Request struct {
 	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
 	// which is matched in full and counted by /64 for IPv6. So is a Client that is the same address.
 	Address string
+	// APIKey is the secret that the caller has presented. If a record has that key, the record's name
+	// replaces Client. Any other key is ignored, so this is no authentication.
+	APIKey string
 }
 
 // Decision is the result of Allow, Check or a reservation.
@@ -167,10 +170,46 @@ func (s *Server) check(ctx context.Context, r *Request, o callOptions) (Decision
 	return newDecision(&result, o.req), err
 }
 
+// Usage is how much a client has used of one policy. All counts are in units.
+type Usage struct {
+	Policy    *policy.Policy // the caller must not change it
+	Limit     int64          // the bucket's capacity, which includes Granted; 0 for a block
+	Used      int64          // can exceed Limit, for example after a change to a smaller plan
+	Remaining int64
+	Reset     time.Duration // as in Decision
+	Granted   int64         // set by Server.Grant
+}
+
+// Usage lists the policies that apply to r, as RL.USAGE does. It charges nothing. If the owner of a
+// bucket does not answer, the error is ErrNotExecuted.
+func (s *Server) Usage(ctx context.Context, r Request) ([]Usage, error) {
+	if !s.calls.begin() {
+		return nil, ErrClosed
+	}
+	defer s.calls.end()
+	b := s.buffers.Get().(*requestBuffer)
+	defer s.release(b)
+	if err := b.fill(&r, nil); err != nil {
+		return nil, err
+	}
+	rows, err := s.engine.Usage(ctx, &b.request.About)
+	var all []Usage
+	for _, u := range rows {
+		all = append(all, Usage{
+			Policy: &u.Rule.Policy, Limit: u.Limit, Used: u.Used, Remaining: u.Remaining,
+			Reset: waitOf(u.ResetMS), Granted: u.Granted,
+		})
+	}
+	return all, err
+}
+
+// waitOf converts a time in milliseconds, of which -1 means Never.
+func waitOf(ms int64) time.Duration { return max(time.Duration(ms)*time.Millisecond, Never) }
+
 func newDecision(r *decide.Result, req limit.Request) Decision {
 	d := Decision{
 		Allowed: r.Allowed > 0, Granted: r.Allowed, Limit: r.Limit, Remaining: r.Remaining, Source: Source(r.Source),
-		Wait: max(time.Duration(r.WaitMS)*time.Millisecond, Never), Reset: max(time.Duration(r.ResetMS)*time.Millisecond, Never),
+		Wait: waitOf(r.WaitMS), Reset: waitOf(r.ResetMS),
 	}
 	if d.Allowed && !req.AtMost {
 		d.Granted = req.Cost
@@ -198,6 +237,7 @@ func (b *requestBuffer) copy(s string) []byte {
 func (b *requestBuffer) fill(r *Request, costs *attrcost.List) error {
 	about := &b.request.About
 	about.Client, about.Tier, about.Endpoint = b.copy(r.Client), b.copy(r.Tier), b.copy(r.Endpoint)
+	about.APIKey = b.copy(r.APIKey)
 	for name, value := range r.Attrs {
 		if costs.Find(name) == nil {
 			about.Attrs = append(about.Attrs, policy.RequestAttr{Name: b.copy(name), Value: b.copy(value)})

@@ -6,7 +6,7 @@
 // cluster as a member or a gateway. [Server.Allow] and [Server.Check] decide as RL.ALLOW
 // and RL.CHECK do, and [Server.Handler] adds those commands to a redcon server.
 // [Server.Reserve] and [Server.ReserveCheck] handle concurrency limits, and costs that are
-// known only afterwards.
+// known only afterwards. [Server.SetRecord] gives a client a plan and API keys.
 //
 // A Server reads no RLSERVER_ environment variables, handles no signals, and changes no
 // setting of the Go runtime. Several can run in one process.

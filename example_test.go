@@ -150,6 +150,38 @@ policies:
 	// tokens 998470
 }
 
+// A customer is found by its API key, changes its plan and gets extra units.
+func ExampleServer_SetRecord() {
+	ctx := context.Background()
+	server, err := rlserver.Start(ctx, rlserver.Options{})
+	must(err)
+	defer server.Close()
+
+	must(server.ApplyPolicies(ctx, strings.NewReader(`
+policies:
+  - {name: free, tier: free, bucket: yearly, limit: 100, window: 1y, algo: fixed-window}
+  - {name: pro, tier: pro, bucket: yearly, limit: 5000, window: 1y, algo: fixed-window}
+`)))
+	key, err := policy.HashKey([]byte("the secret of acme"))
+	must(err)
+	_, err = server.SetRecord(ctx, policy.RecordChange{Name: "acme", Tier: new("free"), AddKeys: []policy.KeyHash{key}})
+	must(err)
+	d, err := server.Check(ctx, rlserver.Request{Client: "192.0.2.7", APIKey: "the secret of acme"}, rlserver.Cost(80))
+	must(err)
+	fmt.Println(d.Policy.Name, d.Remaining)
+
+	_, err = server.SetRecord(ctx, policy.RecordChange{Name: "acme", Tier: new("pro")})
+	must(err)
+	_, _, err = server.Grant(ctx, "acme", "pro", 500)
+	must(err)
+	usage, err := server.Usage(ctx, rlserver.Request{Client: "acme"})
+	must(err)
+	fmt.Println(usage[0].Policy.Name, usage[0].Used, usage[0].Limit)
+	// Output:
+	// free 20
+	// pro 80 5500
+}
+
 func ExampleServer_ApplyPolicies() {
 	ctx := context.Background()
 	server, err := rlserver.Start(ctx, rlserver.Options{})

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -90,7 +93,71 @@ func clonePolicy(p *policy.Policy) policy.Policy {
 	return clone
 }
 
-// awaitChange starts a change of the policies, and waits for its result or the end of ctx.
+// SetRecord creates a client's record or changes the parts that change names, as RL.CLIENT.SET does,
+// and returns its version. Use policy.HashKey for the keys. Its errors are those of SetPolicy. The
+// cluster also refuses another client's key, and a wrong change.IfVersion with a *policy.VersionError.
+func (s *Server) SetRecord(ctx context.Context, change policy.RecordChange) (version uint64, err error) {
+	result, err := s.changeRecord(ctx, cloneChange(change)) // the Raft write may outlast this call
+	return result.Version, err
+}
+
+// DeleteRecord deletes a client's record, and reports whether it existed. Its errors are those of SetPolicy.
+func (s *Server) DeleteRecord(ctx context.Context, name string) (existed bool, err error) {
+	result, err := s.changeRecord(ctx, policy.RecordChange{Name: name, Delete: true})
+	return result.Existed, err
+}
+
+func (s *Server) changeRecord(ctx context.Context, change policy.RecordChange) (policy.RecordResult, error) {
+	if err := change.Check(); err != nil {
+		return policy.RecordResult{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return awaitChange(ctx, s, func(done func(policy.RecordResult, error)) {
+		s.node.Records().ChangeRecords([]policy.RecordChange{change}, done)
+	})
+}
+
+// Record returns a copy of a client's record as this server knows it.
+func (s *Server) Record(name string) (record policy.Record, ok bool) {
+	return s.node.Policies().View().Records().Get(name)
+}
+
+// Records iterates over copies of the records that this server knows now, in name order, starting at from.
+func (s *Server) Records(from string) iter.Seq[policy.Record] {
+	return s.node.Policies().View().Records().From(from)
+}
+
+// Grant raises a client's limit in a fixed-window policy by units until end, when its current window
+// ends. It replaces the previous amount, so a retry is safe, and 0 removes the grant. Its errors are
+// those of SetPolicy.
+func (s *Server) Grant(ctx context.Context, client, policyName string, units int64) (previous int64, end time.Time, err error) {
+	grant, err := s.node.Policies().View().NewGrant(client, policyName, units, s.node.Now())
+	if err != nil {
+		return 0, time.Time{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	previous, err = awaitChange(ctx, s, func(done func(int64, error)) { s.node.Records().SetGrant(grant, done) })
+	if err != nil {
+		return 0, time.Time{}, err
+	}
+	return previous, time.Unix(0, grant.End), nil
+}
+
+func cloneChange(c policy.RecordChange) policy.RecordChange {
+	c.Tier = clonePointer(c.Tier)
+	c.Anchor = clonePointer(c.Anchor)
+	c.IfVersion = clonePointer(c.IfVersion)
+	c.Attrs = maps.Clone(c.Attrs)
+	c.AddKeys, c.DelKeys = slices.Clone(c.AddKeys), slices.Clone(c.DelKeys)
+	return c
+}
+
+func clonePointer[T any](p *T) *T {
+	if p == nil {
+		return nil
+	}
+	return new(*p)
+}
+
+// awaitChange starts a change of the policies or records, and waits for its result or the end of ctx.
 func awaitChange[T any](ctx context.Context, s *Server, start func(done func(T, error))) (zero T, _ error) {
 	if !s.calls.begin() {
 		return zero, ErrClosed

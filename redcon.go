@@ -18,8 +18,8 @@ const (
 	// AccessDecide allows the commands that decide or read, including RL.REFUND. The rest
 	// fail with NOPERM.
 	AccessDecide Access = iota
-	// AccessAdmin also allows the commands that reset buckets, change policies or change
-	// the cluster.
+	// AccessAdmin also allows the commands that reset buckets, or change policies, client
+	// records, grants or the cluster.
 	AccessAdmin
 )
 

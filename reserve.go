@@ -38,13 +38,30 @@ func (s *Server) Reserve(ctx context.Context, key string, l Limit, estimate int6
 }
 
 // ReserveCheck is like Reserve, but uses the policies that match r. To reserve one request
-// and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000).
+// and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000). The reservation
+// stays with the client that r.APIKey selects now, even if the key is revoked meanwhile.
 func (s *Server) ReserveCheck(ctx context.Context, r Request, estimate int64, options ...Option) (*Reservation, error) {
 	// Copy the caller's map, because renewing the reservation reads it after this call returns.
 	r.Attrs = maps.Clone(r.Attrs)
+	s.resolveKey(&r)
 	t := &target{server: s, request: &r, estimate: newCallOptions(estimate, options)}
 	t.decide = func(ctx context.Context, o callOptions) (Decision, error) { return s.check(ctx, &r, o) }
 	return t.begin(ctx)
+}
+
+// resolveKey replaces r.APIKey by the client that it selects. It leaves an invalid r for check to refuse.
+func (s *Server) resolveKey(r *Request) {
+	if r.APIKey == "" || r.Client == "" {
+		return
+	}
+	key, err := policy.HashKey([]byte(r.APIKey))
+	if err != nil {
+		return
+	}
+	if name, ok := s.node.Policies().View().Records().Owner(key); ok {
+		r.Client = name
+	}
+	r.APIKey = ""
 }
 
 // Settle ends the reservation with the request's total cost, and returns the bucket's new state. A
@@ -231,7 +248,9 @@ func (t *target) rules() (rules []*policy.Rule) {
 	about := &b.request.About
 	about.Endpoint = policy.RequestEndpoint(about.Endpoint)
 	about.Now, about.IgnoreBlocks = t.server.node.Now(), true
-	for _, pick := range t.server.node.Policies().View().Resolve(about, nil) {
+	view := t.server.node.Policies().View()
+	view.Identify(about)
+	for _, pick := range view.Resolve(about, nil) {
 		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
 			if rule != nil {
 				rules = append(rules, rule)

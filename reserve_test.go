@@ -94,6 +94,26 @@ policies:
 	}
 }
 
+// The record selects the policies of a reservation, which ends in its bucket even after the key is revoked.
+func TestReserveWithAPIKey(t *testing.T) {
+	s, ctx := startServer(t, Options{}), t.Context()
+	noError(t, s.ApplyPolicies(ctx, strings.NewReader("policies: [{name: p, tier: llm, limit: 100, window: 365d, cost: tokens}]")))
+	change := keyed(t, "acme", "llm", "secret")
+	_, err := s.SetRecord(ctx, change)
+	noError(t, err)
+	request := Request{Client: "visitor", APIKey: "secret"}
+	first, err := s.ReserveCheck(ctx, request, 1, AttrCost("tokens", 40))
+	noError(t, err)
+	rest, err := s.ReserveCheck(ctx, request, 1, AttrCost("tokens", 500), AtMost())
+	noError(t, err)
+	_, err = s.SetRecord(ctx, policy.RecordChange{Name: "acme", DelKeys: change.AddKeys})
+	noError(t, err)
+	noError(t, rest.Release(ctx))
+	if d, err := first.Settle(ctx, 1, AttrCost("tokens", 15)); err != nil || rest.Granted != 60 || d.Remaining != 25 {
+		t.Errorf("got %+v, %v after %+v", d, err, rest.Decision)
+	}
+}
+
 func TestDroppedReservationIsReleased(t *testing.T) {
 	s := startServer(t, Options{})
 	_, err := s.Reserve(t.Context(), "k", oneAtOnce, 1)

@@ -12,6 +12,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/metrics"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/rlserver/rlserver/internal/node"
 	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/internal/servertest/leaks"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -320,5 +322,105 @@ func TestBlocksOfAnEmbeddedServer(t *testing.T) {
 	}
 	if d, err := s.Check(ctx, Request{Client: "trudy"}); err != nil || d.Allowed || d.Wait.Round(time.Hour) != time.Hour {
 		t.Errorf("trudy: %+v, %v", d, err)
+	}
+}
+
+// keyed returns the change that gives a client a tier and the API key secret.
+func keyed(t *testing.T, name, tier, secret string) policy.RecordChange {
+	t.Helper()
+	key, err := policy.HashKey([]byte(secret))
+	noError(t, err)
+	return policy.RecordChange{Name: name, Tier: &tier, AddKeys: []policy.KeyHash{key}}
+}
+
+func TestRecordChanges(t *testing.T) {
+	options, ctx := Options{Dir: t.TempDir()}, t.Context()
+	s := startServer(t, options)
+	_, err := s.SetPolicy(ctx, policy.Policy{
+		Name: "quota", Tier: "pro", Bucket: "yearly", Limit: 5, Months: 12, Algorithm: limit.FixedWindow,
+	})
+	noError(t, err)
+	version, err := s.SetRecord(ctx, keyed(t, "acme", "pro", "secret"))
+	noError(t, err)
+	_, err = s.SetRecord(ctx, policy.RecordChange{Name: "zeta"})
+	noError(t, err)
+	_, end, err := s.Grant(ctx, "acme", "quota", 2)
+	noError(t, err)
+
+	if _, err := s.SetRecord(ctx, keyed(t, "thief", "pro", "secret")); !strings.Contains(fmt.Sprint(err), "another client has it") {
+		t.Errorf("another client's key: got %v", err)
+	}
+	_, address := s.SetRecord(ctx, policy.RecordChange{Name: "acme", Attrs: map[string]string{"address": "::1"}})
+	_, unnamed := s.DeleteRecord(ctx, "")
+	_, _, noPolicy := s.Grant(ctx, "acme", "nosuch", 1)
+	_, noClient := s.Usage(ctx, Request{})
+	_, longKey := s.ReserveCheck(ctx, Request{Client: "c", APIKey: strings.Repeat("secret", policy.MaxAPIKey)}, 1)
+	for i, err := range []error{address, unnamed, noPolicy, noClient, longKey} {
+		if !errors.Is(err, ErrInvalid) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("mistake %d: got %v", i, err)
+		}
+	}
+	_, err = s.SetRecord(ctx, policy.RecordChange{Name: "acme", IfVersion: new(uint64)})
+	if stale, ok := errors.AsType[*policy.VersionError](err); !ok || stale.Have != version {
+		t.Errorf("a wrong version: got %v", err)
+	}
+
+	noError(t, s.Close())
+	if _, err := s.Usage(ctx, Request{Client: "acme"}); !errors.Is(err, ErrClosed) {
+		t.Errorf("Usage after Close: got %v", err)
+	}
+	s = startServer(t, options)
+	if record, ok := s.Record("acme"); !ok || record.Tier != "pro" || record.Version != version {
+		t.Errorf("got %+v, want version %d", record, version)
+	}
+	if all := slices.Collect(s.Records("b")); len(all) != 1 || all[0].Name != "zeta" {
+		t.Errorf("the records from b are %+v", all)
+	}
+	usage, err := s.Usage(ctx, Request{Client: "visitor", APIKey: "secret"})
+	if err != nil || len(usage) != 1 || usage[0].Limit != 7 || usage[0].Granted != 2 || s.Policies()[0].Bucket != "yearly" {
+		t.Errorf("got %+v, %v with %+v", usage, err, s.Policies())
+	}
+	if previous, again, err := s.Grant(ctx, "acme", "yearly", 0); previous != 2 || !again.Equal(end) || err != nil {
+		t.Errorf("Grant: got %d, %v, %v; want 2, %v", previous, again, err, end)
+	}
+	for _, want := range []bool{true, false} {
+		if existed, err := s.DeleteRecord(ctx, "acme"); existed != want || err != nil {
+			t.Errorf("DeleteRecord: got %v, %v; want %v", existed, err, want)
+		}
+	}
+}
+
+// A gateway knows the records, also behind a redcon handler, but changes none.
+func TestRecordsOnAGateway(t *testing.T) {
+	member, ctx := startMember(t, "a", "--bootstrap-expect=1"), t.Context()
+	gateway := startGateway(t, member)
+	_, err := member.SetPolicy(ctx, policy.Policy{Name: "quota", Tier: "pro", Limit: 5, Months: 12, Algorithm: limit.FixedWindow})
+	noError(t, err)
+	_, err = member.SetRecord(ctx, keyed(t, "acme", "pro", "secret"))
+	noError(t, err)
+	servertest.Eventually(t, "the gateway has the record", func() bool { _, ok := gateway.Record("acme"); return ok })
+	if d, err := gateway.Check(ctx, Request{Client: "visitor", APIKey: "secret"}, Cost(3)); err != nil || d.Remaining != 2 {
+		t.Errorf("got %+v, %v", d, err)
+	}
+	_, refusal := gateway.DeletePolicy(ctx, "quota")
+	if _, err := gateway.DeleteRecord(ctx, "acme"); err == nil || err.Error() != refusal.Error() {
+		t.Errorf("got %v, want %v", err, refusal)
+	}
+
+	admin := serveRedcon(t, gateway.Handler(AccessAdmin, nil))
+	user := serveRedcon(t, member.Handler(AccessDecide, nil))
+	for _, test := range []struct{ addr, command, want string }{
+		{admin, "RL.REFUND visitor 1 POLICY quota APIKEY secret", "1 3"},
+		{admin, "RL.INSPECT visitor POLICY quota APIKEY secret", "key acme"},
+		{admin, "RL.CLIENT.LIST", "0 name acme"},
+		{admin, "RL.CLIENT.SET acme TIER free", refusal.Error()},
+		{admin, "RL.GRANT acme 1 POLICY quota", refusal.Error()},
+		{user, "RL.CHECK visitor APIKEY secret", "1 5 2 0"},
+		{user, "RL.CLIENT.GET acme", "tier pro"},
+		{user, "RL.CLIENT.SET acme TIER free", "NOPERM"},
+	} {
+		if got := redisCLI(t, test.addr, test.command); !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", test.command, got, test.want)
+		}
 	}
 }
