@@ -187,6 +187,14 @@ func (h recordHandlers) write(ctx context.Context, changes []policy.RecordChange
 	return wait(ctx, func(done func(policy.RecordResult, error)) { h.store.ChangeRecords(changes, done) })
 }
 
+// refuseConditions is for requests that have no version to compare.
+func refuseConditions(r *http.Request) error {
+	if r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "" {
+		return errors.New("this request takes neither If-Match nor If-None-Match")
+	}
+	return nil
+}
+
 // readJSON passes the body of r to read, which must read one value.
 func (h recordHandlers) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
 	text, err := h.policies.readBody(w, r, maxRecordsBody)
@@ -203,6 +211,9 @@ func (h recordHandlers) readJSON(w http.ResponseWriter, r *http.Request, read fu
 // grant sets the units that a client is granted: {"units": 5000}. The response has the previous amount,
 // and the end in Unix milliseconds.
 func (h recordHandlers) grant(w http.ResponseWriter, r *http.Request, name string) error {
+	if err := refuseConditions(r); err != nil {
+		return err
+	}
 	errWantUnits := errors.New(`the body must be like {"units": 5000}, with a whole number`)
 	var text string
 	err := h.readJSON(w, r, func(body recordjson.Reader) error {

@@ -24,8 +24,8 @@ func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
-	if r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "" {
-		return errors.New("a list of changes takes neither If-Match nor If-None-Match")
+	if err := refuseConditions(r); err != nil {
+		return err
 	}
 	changes, err := h.readChanges(w, r)
 	if err != nil {

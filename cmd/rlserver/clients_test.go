@@ -143,7 +143,7 @@ func TestImportAndExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.run(t, "", "import", "--dry-run", path).has(t, 0, "a dry run: 2 to add, 0 to change, 0 to delete, 0 unchanged")
-	h.run(t, "", "import", path).has(t, 0, "2 added, 0 changed", `customers.csv: column "email" is skipped`)
+	h.run(t, "", "import", path).has(t, 0, "2 added, 0 changed", `customers.csv: column 6 "email" is skipped`)
 	h.run(t, file, "import", "-").has(t, 0, "0 added, 0 changed, 0 deleted, 2 unchanged")
 	for format, want := range map[string]string{
 		"csv": "client,tier,anchor,api_key_hash,attr.region\n'=a,free,,,\nb/1%,pro,2026-01-31," + hashOf("secret-1") + ",eu\n",

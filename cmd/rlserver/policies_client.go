@@ -20,8 +20,8 @@ const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
 
 // resource is a set that the admin HTTP server can replace and export.
 type resource struct {
-	path  string
-	items string // what the set holds, for messages
+	path   string
+	items  string // what the set holds, for messages
 	rights string // the ACL categories that its commands need, for messages
 }
 

@@ -1,16 +1,20 @@
 package input
 
 import (
-	"regexp"
+	"slices"
 	"strconv"
+	"strings"
+	"unicode"
 )
 
-// secretLike matches a word that is longer than those of people, or a long one with a digit.
-var secretLike = regexp.MustCompile(`[[:alnum:]]{20}|\d[[:alnum:]]{7}|[[:alnum:]]{3}\d[[:alnum:]]{4}|[[:alnum:]]{7}\d|.{65}`)
-
-// QuoteLabel quotes the name of a column or field for a message, unless it may be a misplaced secret.
+// QuoteLabel quotes the name of a column or field for a message, unless it may be a misplaced secret:
+// a long text, or one with a very long word or a long word with a digit.
 func QuoteLabel(name string) string {
-	if secretLike.MatchString(name) {
+	words := strings.FieldsFunc(name, func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) })
+	random := func(word string) bool {
+		return len(word) >= 20 || len(word) >= 10 && strings.ContainsAny(word, "0123456789")
+	}
+	if len(name) > 64 || slices.ContainsFunc(words, random) {
 		return "(not shown: it may be a secret)"
 	}
 	return strconv.Quote(name)

@@ -22,14 +22,25 @@ func SpreadsheetCell(text string) string {
 	return text
 }
 
-// CellText returns the text of a CSV cell without the spaces around it. It removes a leading ' only where
-// SpreadsheetCell adds one. It refuses a number that a spreadsheet has rounded, and does not quote it.
+// CellText returns the text of a CSV cell without the spaces around it, and "" for a database's NULL. It
+// removes a leading ' only where SpreadsheetCell adds one. It refuses what a spreadsheet has damaged, and
+// does not quote it.
 func CellText(cell string) (string, error) {
 	if text, found := strings.CutPrefix(cell, "'"); found && needsApostrophe(text) {
 		return text, nil
 	}
+	return plainText(cell)
+}
+
+func plainText(cell string) (string, error) {
 	text := strings.TrimSpace(cell)
-	if isRounded(text) {
+	switch text {
+	case "NULL", `\N`:
+		return "", nil
+	case "#N/A", "#REF!", "#NAME?", "#VALUE!", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!":
+		return "", errors.New("is " + text + ", the error of a formula")
+	}
+	if strings.Contains(text, "+") && rounded.MatchString(text) {
 		return "", errors.New("is a number that a spreadsheet has rounded, like 1.23E+15; " +
 			"format the column as text and fill it again")
 	}
@@ -39,7 +50,6 @@ func CellText(cell string) (string, error) {
 // needsApostrophe reports whether a spreadsheet may run text, or CellText would not return it unchanged.
 func needsApostrophe(text string) bool {
 	first, _ := utf8.DecodeRuneInString(text)
-	return first == '\'' || strings.ContainsRune(formulaStarts, first) || text != strings.TrimSpace(text) || isRounded(text)
+	plain, _ := plainText(text)
+	return first == '\'' || strings.ContainsRune(formulaStarts, first) || plain != text
 }
-
-func isRounded(text string) bool { return strings.Contains(text, "+") && rounded.MatchString(text) }

@@ -19,7 +19,10 @@ func TestSpreadsheetCell(t *testing.T) {
 }
 
 func TestCellText(t *testing.T) {
-	for cell, want := range map[string]string{" acme\u00a0": "acme", "'=1": "=1", "'t Hooft": "'t Hooft", "=1": "=1", "'": "'"} {
+	for cell, want := range map[string]string{
+		" acme\u00a0": "acme", "'=1": "=1", "'t Hooft": "'t Hooft", "=1": "=1", "'": "'",
+		"NULL": "", `\N`: "", "'NULL": "NULL",
+	} {
 		if got, err := CellText(cell); got != want || err != nil {
 			t.Errorf("CellText(%q) = %q, %v, want %q", cell, got, err, want)
 		}
@@ -27,6 +30,17 @@ func TestCellText(t *testing.T) {
 	for _, cell := range []string{"4.56E+15", "4,56E+15", " 4e+63"} {
 		if _, err := CellText(cell); err == nil || strings.Contains(err.Error(), cell) {
 			t.Errorf("CellText(%q) fails with %v, want an error without the cell", cell, err)
+		}
+	}
+}
+
+func TestQuoteLabel(t *testing.T) {
+	for name, shown := range map[string]bool{
+		"Billing address 2": true, "subscriptionStatus": true, "sk_live_4eC39HqLyj": false, "QmFzZVNpeHRyRmbVcktleQ": false,
+		"f81d4fae-7dec-11d0-a765-00a0c91e6bf6": false,
+	} {
+		if got := QuoteLabel(name); strings.Contains(got, name) != shown {
+			t.Errorf("QuoteLabel(%q) = %s", name, got)
 		}
 	}
 }

@@ -29,6 +29,10 @@ func readAnchor(text string) (string, error) {
 	if text == "" {
 		return "", nil
 	}
+	whole, fraction, _ := strings.Cut(text, ".")
+	if len(whole) == len(time.DateTime) && strings.Trim(fraction, "0123456789") == "" {
+		text = whole // so that the timestamps of databases take the fast path
+	}
 	if t, ok := calendar.ParseAnchor(text); ok {
 		return calendar.FormatAnchor(t), nil
 	}

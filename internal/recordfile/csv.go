@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // maxHeaderLine is the last line in which the header is looked for.
@@ -19,7 +20,8 @@ const maxHeaderLine = 100
 type header struct {
 	cells     []string
 	separator rune
-	offset    int // of the row in the file
+	offset    int  // of the row in the file
+	guessed   bool // it names no other known column, so it may be a row of data
 }
 
 func newCSVReader(text []byte, separator rune) *csv.Reader {
@@ -43,9 +45,9 @@ func findHeader(text []byte) (best header) {
 			switch {
 			case err != nil || !slices.Contains(known, clientColumn):
 			case len(known) > 1:
-				return header{cells, separator, offset}
+				return header{cells: cells, separator: separator, offset: offset}
 			case len(cells) > len(best.cells):
-				best = header{cells, separator, offset}
+				best = header{cells: cells, separator: separator, offset: offset, guessed: true}
 			}
 		}
 		offset += len(line)
@@ -75,7 +77,7 @@ func (f *File) readCSV(text []byte) error {
 	t := table{header: findHeader(text)}
 	if t.cells == nil {
 		return fmt.Errorf("no header in the first %d lines: want a row with the column client, and any of tier, "+
-			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs", maxHeaderLine)
+			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {", maxHeaderLine)
 	}
 	above := input.LineAt(text, t.offset) - 1
 	r := newCSVReader(text[t.offset:], t.separator)
@@ -108,7 +110,13 @@ func (f *File) useHeaders(t *table) error {
 	for i, header := range t.cells {
 		column := ""
 		if !isBlank(header) {
-			column = f.useHeader(header)
+			column = f.useHeader(header, fmt.Sprint("column ", i+1))
+		}
+		if attr, ok := strings.CutPrefix(column, attrPrefix); ok {
+			probe := policy.RecordChange{Name: clientColumn, Attrs: map[string]string{attr: ""}}
+			if err := probe.Check(); err != nil {
+				return fmt.Errorf("column %d: %w", i+1, err)
+			}
 		}
 		if first := seen[column]; first > 0 && column != "" {
 			return fmt.Errorf("columns %d and %d are both %s; remove one", first, i+1, input.QuoteLabel(column))
@@ -151,6 +159,9 @@ func (f *File) readCells(t *table, cells []string, line int) error {
 		if err != nil {
 			return fmt.Errorf("%s %w", input.Visible(column), err)
 		}
+	}
+	if t.guessed && strings.EqualFold(row.Name, clientColumn) {
+		return errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
 	}
 	return f.add(row)
 }

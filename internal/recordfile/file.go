@@ -50,6 +50,7 @@ func Read(raw []byte) (*File, error) {
 	default:
 		err = f.readCSV(text)
 	}
+	f.noteOddNames()
 	return f, err
 }
 
@@ -80,7 +81,24 @@ func (f *File) decode(raw []byte) ([]byte, error) {
 }
 
 func (f *File) notef(format string, args ...any) {
-	f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+	const maxNotes = 200
+	if len(f.Notes) < maxNotes {
+		f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+	}
+}
+
+// noteOddNames notes the names that are valid, but more often a mistake.
+func (f *File) noteOddNames() {
+	for i, c := range f.clients {
+		plain := strings.ToLower(strings.TrimSpace(c.Name))
+		switch {
+		case plain != c.Name && f.byName[plain] != nil:
+			f.notef("the clients in lines %d and %d differ only in case or spaces, and get two records",
+				c.Line, f.byName[plain].Line)
+		case i == len(f.clients)-1 && (plain == "total" || plain == "grand total" || plain == "sum"):
+			f.notef("line %d looks like a total, and is read as a client", c.Line)
+		}
+	}
 }
 
 // maxReported is the number of errors that are reported in full.

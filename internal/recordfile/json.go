@@ -40,8 +40,11 @@ func (f *File) readJSON(text []byte) {
 		}
 		if err != nil {
 			f.problems.Add(r.line, err)
-			return
+			break
 		}
+	}
+	if len(f.clients) == 0 {
+		f.Notes = nil // the file has another form, in which the names of fields may be keys
 	}
 }
 
@@ -72,7 +75,7 @@ func (r *jsonRows) readField(field string) error {
 	}
 	column, known := r.columns[field]
 	if !known {
-		column = r.file.useHeader(field)
+		column = r.file.useHeader(field, "field")
 		r.columns[field] = column
 	}
 	if column == "" {
@@ -94,7 +97,7 @@ func (r *jsonRows) readCell(column string) (err error) {
 		return nil
 	}
 	if column == keyColumn || column == hashColumn {
-		err = r.Texts(set)
+		err = r.Texts(func(text string) error { return set(strings.TrimSpace(text)) })
 	} else {
 		err = r.OneText(set)
 	}

@@ -54,15 +54,16 @@ func withoutGaps(header string) string {
 }
 
 // useHeader returns columnOf(header), and notes if the column is skipped or an attribute is renamed.
-func (f *File) useHeader(header string) string {
+// place is the text before the header in a note.
+func (f *File) useHeader(header, place string) string {
 	header = strings.TrimSpace(header)
 	column := columnOf(header)
 	attr, isAttr := strings.CutPrefix(column, attrPrefix)
 	switch {
 	case isAttr && !strings.HasSuffix(header, attr):
-		f.notef("column %s is read as %s", input.QuoteLabel(header), input.QuoteLabel(column))
+		f.notef("%s %s is read as %s", place, input.QuoteLabel(header), input.QuoteLabel(column))
 	case column == "":
-		f.notef("column %s is skipped%s", input.QuoteLabel(header), suggestion(header))
+		f.notef("%s %s is skipped%s", place, input.QuoteLabel(header), suggestion(header))
 	}
 	return column
 }
