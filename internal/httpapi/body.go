@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -38,7 +39,7 @@ func (c *call) parseBody(fields decide.FieldSet) error {
 		return syntaxError(err)
 	}
 	if rest := bytes.Trim(c.decoder.UnreadBuffer(), " \t\r\n"); len(rest) > 0 {
-		return invalidf("the body must end after the object, got %s", decide.Quote(rest))
+		return invalidf("the body must end after the object, got %s", decide.Quote([]byte(show(rest))))
 	}
 	if missing := (fields &^ c.given).At(decide.Key, decide.Required); missing != 0 {
 		return invalidf("missing field: %s", missing)
@@ -100,8 +101,17 @@ func (c *call) readName() ([]byte, error) {
 	return text, nil
 }
 
-// show formats a JSON value for an error message, cut to 64 characters.
-func show(value jsontext.Value) string { return fmt.Sprintf("%.64s", []byte(value)) }
+// apiKeyField is the name of the field whose value no error may show.
+const apiKeyField = "api_key"
+
+// show formats a JSON value for an error message, cut to 64 characters. A misplaced brace can put the
+// field api_key inside it, so it also ends at that name.
+func show(value jsontext.Value) string {
+	if before, after, _ := bytes.Cut(value, []byte(apiKeyField)); len(after) > 0 {
+		return fmt.Sprintf("%.64s%s...", before, apiKeyField)
+	}
+	return fmt.Sprintf("%.64s", []byte(value))
+}
 
 // syntaxError describes an error of the decoder with the field in which it occurred. It returns nil
 // for nil.
@@ -112,13 +122,15 @@ func syntaxError(err error) error {
 	}
 	place := "the body"
 	if bad.JSONPointer != "" {
-		place = "field " + quote(string(bad.JSONPointer[1:]))
+		place = "field " + quote(show(jsontext.Value(bad.JSONPointer[1:])))
 	}
 	switch {
 	case errors.Is(err, jsontext.ErrDuplicateName):
 		return invalidf("%s is given twice", place)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return invalidf("%s is incomplete", place)
+	case strings.Contains(string(bad.JSONPointer), apiKeyField): // bad.Err quotes a part of the value
+		return invalidf("%s is not valid JSON at byte %d", place, bad.ByteOffset)
 	}
 	return invalidf("%s is not valid JSON at byte %d: %v", place, bad.ByteOffset, bad.Err)
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // checkQuery refuses a parameter that is named like a field of any JSON route, unless the parsed
-// body has the same value. Only the body counts, so ?peek=true would otherwise charge a unit.
+// body has the same value. Only the body counts, so ?peek=true would otherwise charge a unit. It
+// always refuses api_key.
 func (c *call) checkQuery(raw string) error {
 	if raw == "" {
 		return nil
@@ -22,6 +23,9 @@ func (c *call) checkQuery(raw string) error {
 		name, value, hasValue := strings.Cut(pair, "=")
 		name, value = unescape(name), unescape(value)
 		field, attr := parameterField(name)
+		if field != nil && field.Name == apiKeyField {
+			return invalidf("parameter %s is refused, because servers log URLs; put it only in the JSON body", quote(name))
+		}
 		if field != nil && (!hasValue || !c.hasValue(field, attr, value)) {
 			return invalidf("parameter %s has no effect in the query; put %s in the JSON body", quote(name), field.Name)
 		}

@@ -59,6 +59,8 @@ func set(req *decide.Request, field *decide.Field, text []byte, value jsontext.V
 		*field.Number(req), err = number(field, text, value)
 	case field.Flag != nil:
 		*field.Flag(req), err = boolean(field, text, value)
+	case kind != '"' && kind != '0' && field.Name == apiKeyField:
+		return invalidf("%s must be a string", field.Name)
 	case kind != '"' && kind != '0':
 		// A false is usually a failed lookup, and as a key it would put all such callers in one bucket.
 		return invalidf("%s must be a string, got %s", field.Name, show(value))

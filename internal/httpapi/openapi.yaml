@@ -12,7 +12,7 @@ info:
     number in place of a string, a string in place of an integer, a string, 1 or 0 in place of a
     boolean, and a boolean as the value of an attribute. A field that is null, "" or [] counts as
     absent, and so does an attribute that is null or []. A query parameter that is named like a field
-    gets 400, unless the body has the same value.
+    gets 400, unless the body has the same value. api_key in the query always gets 400.
 
     An unknown path gets 404, and a wrong method 405. Headers over 64 KiB get 431 in plain text.
 security:
@@ -342,6 +342,7 @@ components:
         endpoint: {$ref: "#/components/schemas/Endpoint"}
         uri: {$ref: "#/components/schemas/URI"}
         address: {$ref: "#/components/schemas/Address"}
+        api_key: {$ref: "#/components/schemas/APIKey"}
         attrs: {$ref: "#/components/schemas/Attrs"}
         cost: {$ref: "#/components/schemas/Cost"}
         at_most: {$ref: "#/components/schemas/AtMost"}
@@ -355,11 +356,12 @@ components:
       properties:
         key: {$ref: "#/components/schemas/Key"}
         units: {type: integer, format: int64, minimum: 1, maximum: 1000000000000}
-        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, address and attrs allowed."}
+        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, address, api_key and attrs allowed."}
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}
         uri: {$ref: "#/components/schemas/URI"}
         address: {$ref: "#/components/schemas/Address"}
+        api_key: {$ref: "#/components/schemas/APIKey"}
         attrs: {$ref: "#/components/schemas/Attrs"}
     Key: {type: string, minLength: 1, description: "At most --max-key bytes, 512 by default."}
     Tier: {type: string, nullable: true, description: At most --max-key bytes. Empty means none.}
@@ -376,6 +378,11 @@ components:
       description: |
         The visitor's IP address, with or without a port. It sets the attribute address, which is matched in
         full and counted by /64 for IPv6. So is a client that is the same address. Empty means none.
+    APIKey:
+      type: string
+      nullable: true
+      maxLength: 4096
+      description: If a client's record has this key, that client replaces the given one. Empty means none.
     Attrs:
       type: object
       nullable: true
