@@ -41,6 +41,7 @@ type reading struct {
 	Snapshot
 	ready    bool
 	policies int64 // number of policies
+	records  int64 // number of client records
 	byPolicy []PolicyCount
 	refused  []Count // refused HTTP requests by reason
 
@@ -364,6 +365,11 @@ func metrics() []metric {
 			name: "rlserver_policies", kind: gauge,
 			help: "Policies known to this node.",
 			read: scalar(func(r *reading) int64 { return r.policies }),
+		},
+		{
+			name: "rlserver_client_records", kind: gauge,
+			help: "Client records known to this node.",
+			read: scalar(func(r *reading) int64 { return r.records }),
 		},
 		{
 			name: "rlserver_policy_decisions_total", kind: counter,

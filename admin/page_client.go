@@ -40,6 +40,7 @@ type clientPanel struct {
 	Verdict  string
 	Denied   bool
 	Rows     []explainedRow
+	Record   []recordRow
 	KeyCount string // recent denials of the RL.ALLOW key with this name; empty if there are none
 
 	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may change this client
@@ -67,13 +68,14 @@ func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, 
 	if i := slices.IndexFunc(report.DeniedKeys, func(t activity.Top) bool { return t.Bucket == q.Client }); i >= 0 {
 		p.KeyCount = formatCount(report.DeniedKeys[i].Count)
 	}
+	view := s.cfg.Policies.View()
+	p.Record = recordRows(view.Records(), string(req.Client), s.cfg.Now())
 	all, err := s.cfg.Clients.Explain(ctx, req)
 	if err != nil {
 		p.Err = err.Error()
 		return p
 	}
 	all = withoutLifted(all)
-	view := s.cfg.Policies.View()
 	name, _ := blockName(view, string(req.Client))
 	block := view.Get(name)
 	for _, e := range all {

@@ -132,6 +132,9 @@ func describeLimit(r *policy.Rule) string {
 		fmt.Fprintf(&b, ", burst %s", formatCount(r.Spec.Burst))
 	}
 	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
+	if name := r.BucketName(); name != r.Name {
+		fmt.Fprintf(&b, ", bucket %s", name)
+	}
 	if r.Prefix4 != 0 {
 		fmt.Fprintf(&b, ", IPv4 by /%d", r.Prefix4)
 	}

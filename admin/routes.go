@@ -75,6 +75,7 @@ func (s *Server) read() reading {
 	if s.cfg.Policies != nil {
 		view := s.cfg.Policies.View()
 		r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
+		r.records = int64(view.Records().Len())
 	}
 	return r
 }

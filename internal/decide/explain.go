@@ -53,8 +53,11 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 	}
 	matched := len(x.peeks)
 	for _, other := range view.ClientRules(&c.about) {
-		if !other.Matches && other.Rule.Mode != policy.Off {
-			_ = x.Add(other.Rule, other.Request) // a request with this error cannot have used the bucket
+		if other.Matches {
+			continue
+		}
+		for _, rule := range otherRules(view, other) {
+			_ = x.Add(rule, other.Request) // a request with this error cannot have used the bucket
 		}
 	}
 	if err := c.runBatch(ctx, limit.Request{Peek: true}, x.Start); err != nil {
@@ -66,6 +69,24 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 	}
 	all = slices.DeleteFunc(all, func(r Explained) bool { return r.Unmatched && !r.Unknown && r.Decision.ResetMS == 0 })
 	return all[:min(len(all), matched+maxUnmatched)], nil
+}
+
+// otherRules returns the policies that can decide a client's other requests with the bucket of other. If
+// that is shared, other.Rule is any of its policies.
+func otherRules(view *policy.View, other policy.ClientRule) []*policy.Rule {
+	rules, about := []*policy.Rule{other.Rule}, other.Request
+	if !other.Rule.Blocks() {
+		if shared := newPlans(view, other.Rule.BucketName(), about.Now); shared.count > 1 {
+			if rules = shared.selected(about, other.Rule.Bucket(nil, about)); rules == nil {
+				rules = shared.general
+			}
+		}
+	}
+	record, _ := view.Records().Get(string(about.Client))
+	return slices.DeleteFunc(rules, func(rule *policy.Rule) bool {
+		tiers := rule.TierValues()
+		return rule.Mode == policy.Off || record.Tier != "" && tiers != nil && !slices.Contains(tiers, record.Tier)
+	})
 }
 
 // Explanation calculates what policies would do with a request, each on its own and without charging

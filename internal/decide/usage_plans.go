@@ -14,6 +14,7 @@ import (
 type plans struct {
 	view      *policy.View
 	now       int64
+	count     int
 	first     *policy.Rule
 	general   []*policy.Rule // the enforced ones without CLIENT
 	endpoints []string       // one value of each ENDPOINT; a pattern matches its own text
@@ -28,21 +29,28 @@ func (e *Engine) plansOf(name string) (*plans, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, bucket := &plans{view: view, now: e.cfg.Clock()}, name
-	named := view.Active(name, p.now)
+	now, bucket, quoted := e.cfg.Clock(), name, Quote([]byte(name))
+	named := view.Active(name, now)
 	if named != nil {
 		bucket = named.BucketName()
 	}
-	sharing := slices.DeleteFunc(view.Sharing(bucket), func(r *policy.Rule) bool { return r.Expired(p.now) })
-	switch {
-	case len(sharing) > 0:
-		p.first = sharing[0]
+	switch p := newPlans(view, bucket, now); {
+	case p.count > 0:
+		return p, nil
 	case named != nil:
-		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block or an exemption, so it has no buckets", Quote([]byte(name)))
-	default:
-		return nil, errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", Quote([]byte(name)))
+		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block or an exemption, so it has no buckets", quoted)
 	}
-	for _, rule := range sharing {
+	return nil, errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", quoted)
+}
+
+func newPlans(view *policy.View, bucket string, now int64) *plans {
+	p := &plans{view: view, now: now}
+	for _, rule := range view.Sharing(bucket) {
+		if rule.Expired(now) {
+			continue
+		}
+		p.count++
+		p.first = cmp.Or(p.first, rule)
 		if rule.ClientValues() == nil && rule.Mode == policy.Enforce {
 			p.general = append(p.general, rule)
 		}
@@ -50,7 +58,7 @@ func (e *Engine) plansOf(name string) (*plans, error) {
 			p.endpoints = append(p.endpoints, values[0])
 		}
 	}
-	return p, nil
+	return p
 }
 
 // peek returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
@@ -88,7 +96,7 @@ func (p *plans) selected(about *policy.Request, key []byte) (rules []*policy.Rul
 	add := func(req *policy.Request) {
 		for _, pick := range p.view.Resolve(req, nil) {
 			for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
-				if rule != nil && !rule.Blocks() && bytes.Equal(rule.Bucket(nil, req), key) {
+				if rule != nil && !rule.Blocks() && !slices.Contains(rules, rule) && bytes.Equal(rule.Bucket(nil, req), key) {
 					rules = append(rules, rule)
 				}
 			}
