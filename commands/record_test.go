@@ -77,6 +77,37 @@ func TestRecordCommandsWaitLikePolicyCommands(t *testing.T) {
 	}
 }
 
+// A node in redirect mode answers for a client of another node, and passes no key on.
+func TestRecordsAreNotRedirectedAndKeysNotForwarded(t *testing.T) {
+	pair, _ := newPairWithMap(t, func(uint16) string { return "192.0.2.9:7380" })
+	pair.BeforeExecute = func(request []byte) []byte {
+		if strings.Contains(string(request), "canary") {
+			t.Errorf("forwarded %q", request)
+		}
+		return request
+	}
+	client := memcluster.KeyOn(1, "client")
+	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 5 WINDOW 1d ALGO fixed-window", "RL.CLIENT.SET "+client+" APIKEY canary")
+	pair.Expect(0, "RL.GRANT "+client+" 2 POLICY p", "[0 ")
+	pair.Expect(0, "RL.CLIENT.GET "+client, `["name" `)
+	for _, step := range []struct{ command, want string }{
+		{"RL.CHECK visitor COST 3", "[1 7 4 "},
+		{"RL.EXPLAIN visitor", `[["scope" `},
+		{"RL.USAGE visitor", `[["policy" "p" "limit" 7 "used" 3 `},
+		{"RL.REFUND visitor 1 POLICY p", "[1 5]"},
+		{"RL.INSPECT visitor POLICY p", `["policy" "p" "version" 1 "key" "` + client},
+		{"RL.RESET visitor POLICY p", "1"},
+		{"RL.RESET visitor POLICY *", "0"},
+	} {
+		before := pair.Forwarded.Load()
+		pair.Expect(0, step.command+" APIKEY canary", step.want)
+		if pair.Forwarded.Load() == before {
+			t.Errorf("%s was not forwarded", step.command)
+		}
+	}
+	pair.Expect(0, "RL.CLIENT.DEL "+client, "1")
+}
+
 func TestServerWithoutRecordStore(t *testing.T) {
 	w := newTestNode(t)
 	cfg := w.config()

@@ -23,6 +23,7 @@ func TestDocumentedACL(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
+		"user billing on (password) ~customer:* +@clients",
 		"user gateway on (password) ~user:* ~ip:* +@decide",
 		"user grafana on (password) ~* +@read",
 		"user ops on (password) ~* +@decide +@read +@admin",
