@@ -52,6 +52,7 @@ const (
 type importer struct {
 	server          adminClient
 	tick            ticker
+	stderr          io.Writer
 	dryRun, replace bool
 
 	answered bool // the server has answered a request, so --url is right
@@ -60,7 +61,7 @@ type importer struct {
 
 // importClients runs `rlserver clients import`.
 func importClients(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) error {
-	im := importer{server: adminClient{resource: clientsResource()}, tick: tick}
+	im := importer{server: adminClient{resource: clientsResource()}, tick: tick, stderr: stderr}
 	fs := flag.NewFlagSet("rlserver clients import", flag.ContinueOnError)
 	im.server.flags(fs)
 	fs.Var((*config.Bool)(&im.dryRun), "dry-run", "check the file and count the changes, but change nothing")
@@ -76,7 +77,7 @@ func importClients(ctx context.Context, args []string, sh shell, tick ticker, st
 		return err
 	}
 	defer im.server.close()
-	plan, err := im.plan(ctx, files[0], sh.stdin, stderr)
+	plan, err := im.plan(ctx, files[0], sh.stdin)
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}
@@ -92,14 +93,14 @@ func importClients(ctx context.Context, args []string, sh shell, tick ticker, st
 }
 
 // plan reads the file at path and the server's records, and returns the changes if all can be made.
-func (im *importer) plan(ctx context.Context, path string, stdin io.Reader, stderr io.Writer) (recordfile.Plan, error) {
+func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (recordfile.Plan, error) {
 	name, raw, err := readLargeArgument(path, stdin)
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
 	file, err := recordfile.Read(raw)
 	for _, note := range file.Notes {
-		fmt.Fprintf(stderr, "warning: %s: %s\n", name, note)
+		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, note)
 	}
 	if err != nil {
 		return recordfile.Plan{}, fmt.Errorf("%s: %w", name, err)
@@ -208,13 +209,16 @@ func (im *importer) sendBatch(ctx context.Context, changes []*recordfile.Change,
 // do sends a request, and repeats it for retryTime while the cluster has no leader or the server is gone.
 func (im *importer) do(ctx context.Context, q request) ([]byte, error) {
 	giveUp := im.tick(retryTime)
-	for {
+	for first := true; ; first = false {
 		response, err := im.server.do(ctx, q)
 		status, hasStatus := errors.AsType[*responseError](err)
 		im.answered = im.answered || err == nil || hasStatus
 		im.unknown = im.unknown || errors.Is(err, policy.ErrOutcomeUnknown)
 		if err == nil || !im.answered || hasStatus && status.code < http.StatusInternalServerError {
 			return response, err
+		}
+		if first {
+			fmt.Fprintf(im.stderr, "a request failed; retrying for %s\n", retryTime)
 		}
 		select {
 		case <-im.tick(retryPause):
