@@ -153,6 +153,7 @@ func TestMetricsHaveAlerts(t *testing.T) {
 		"rlserver_slots_owned":                   "they move between nodes",
 		"rlserver_swept_total":                   "normal activity",
 		"rlserver_policies":                      "operators set them",
+		"rlserver_client_records":                "operators and applications set them",
 		"rlserver_policy_decisions_total":        "covered by the alert on all denials",
 		"rlserver_policy_shadow_decisions_total": "shadow policies deny nothing",
 		"rlserver_policy_answers_total":          "covered by the alert on all denials",
