@@ -30,7 +30,7 @@ func (v *View) Identify(req *Request) bool {
 
 func (r *Records) identify(req *Request) bool {
 	var found packedRecord
-	if len(req.APIKey) > 0 && r.byKey.Len() > 0 {
+	if len(req.APIKey) > 0 && r.Len() > 0 {
 		if key, err := HashKey(req.APIKey); err == nil {
 			found = r.withKey(&key)
 		}

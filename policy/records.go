@@ -17,8 +17,9 @@ import (
 type Records struct {
 	copying sync.Mutex // as in View
 
-	names *btree.BTreeG[packedRecord]
-	// Requests search these, because a comparison of hashes does not have to load a record.
+	names         *btree.BTreeG[packedRecord] // for listing
+	numbered      pagedArray[packedRecord]
+	free          *freeNumber // the numbers of deleted records
 	byName, byKey recordIndex
 	seed          maphash.Seed
 	anchored      int // number of records with an anchor
@@ -27,44 +28,19 @@ type Records struct {
 	grantsByEnd *btree.BTreeG[Grant]
 }
 
-// recordIndex finds records by a hash, which several may share.
-type recordIndex struct{ *btree.BTreeG[hashedRecord] }
-
-type hashedRecord struct {
-	hash   uint64
-	record packedRecord
+// freeNumber is an immutable list.
+type freeNumber struct {
+	number uint32
+	next   *freeNumber
 }
 
 func lessByName(a, b packedRecord) bool { return bytes.Compare(a.name(), b.name()) < 0 }
 
-func newRecordIndex() recordIndex {
-	less := func(a, b hashedRecord) bool {
-		if a.hash != b.hash {
-			return a.hash < b.hash
-		}
-		return lessByName(a.record, b.record)
-	}
-	// Small nodes make a change cheap, which copies one on each level.
-	return recordIndex{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: 16})}
-}
-
-// find returns the record with the hash that is wanted, or nil.
-func (x recordIndex) find(hash uint64, wanted func(packedRecord) bool) (found packedRecord) {
-	x.Ascend(hashedRecord{hash: hash}, func(h hashedRecord) bool {
-		if h.hash == hash && wanted(h.record) {
-			found = h.record
-		}
-		return h.hash == hash && found == nil
-	})
-	return found
-}
-
-// Copy returns a set with the same contents that may be changed. It takes constant time.
+// Copy returns a set with the same contents that may be changed. It copies no record.
 func (r *Records) Copy() *Records {
 	if r == nil {
 		return &Records{
-			names:  btree.NewBTreeGOptions(lessByName, btree.Options{NoLocks: true}),
-			byName: newRecordIndex(), byKey: newRecordIndex(), seed: maphash.MakeSeed(),
+			names: btree.NewBTreeGOptions(lessByName, btree.Options{NoLocks: true}), seed: maphash.MakeSeed(),
 			grants:      &btree.Map[string, Grant]{},
 			grantsByEnd: btree.NewBTreeGOptions(lessByEnd, btree.Options{NoLocks: true}),
 		}
@@ -72,7 +48,7 @@ func (r *Records) Copy() *Records {
 	r.copying.Lock()
 	defer r.copying.Unlock()
 	return &Records{
-		names: r.names.Copy(), byName: recordIndex{r.byName.Copy()}, byKey: recordIndex{r.byKey.Copy()},
+		names: r.names.Copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
 		seed: r.seed, anchored: r.anchored, grants: r.grants.Copy(), grantsByEnd: r.grantsByEnd.Copy(),
 	}
 }
@@ -106,18 +82,33 @@ func (r *Records) From(name string) iter.Seq[Record] {
 	}
 }
 
+// named returns the record with a name, or nil.
 func (r *Records) named(name []byte) packedRecord {
 	if r.Len() == 0 {
 		return nil
 	}
-	return r.byName.find(maphash.Bytes(r.seed, name), func(p packedRecord) bool { return bytes.Equal(p.name(), name) })
+	number, ok := r.numberOf(name)
+	return r.recordIf(ok, number)
 }
 
+func (r *Records) numberOf(name []byte) (number uint32, ok bool) {
+	return r.byName.find(maphash.Bytes(r.seed, name), func(n uint32) bool { return bytes.Equal(r.numbered.at(n).name(), name) })
+}
+
+// withKey returns the record that has a key, or nil.
 func (r *Records) withKey(key *KeyHash) packedRecord {
 	if r.Len() == 0 {
 		return nil
 	}
-	return r.byKey.find(maphash.Bytes(r.seed, key[:]), func(p packedRecord) bool { return p.hasKey(key) })
+	number, ok := r.byKey.find(maphash.Bytes(r.seed, key[:]), func(n uint32) bool { return r.numbered.at(n).hasKey(key) })
+	return r.recordIf(ok, number)
+}
+
+func (r *Records) recordIf(found bool, number uint32) packedRecord {
+	if !found {
+		return nil
+	}
+	return r.numbered.at(number)
 }
 
 // Apply makes a change at the time now, in Unix nanoseconds. If the record differs afterwards, it gets
@@ -132,7 +123,7 @@ func (r *Records) Apply(c *RecordChange, version uint64, now int64) (RecordResul
 	case c.IfVersion != nil && *c.IfVersion != before.Version:
 		return RecordResult{}, &VersionError{Want: *c.IfVersion, Have: before.Version, Record: true}
 	case c.Delete:
-		r.replace(old, nil)
+		r.delete([]byte(c.Name))
 		return RecordResult{Existed: existed}, nil
 	case !existed && r.Len() >= MaxRecords:
 		return RecordResult{}, invalidf("client", "%s cannot be added: at most %d records are allowed", quote(c.Name), MaxRecords)
@@ -150,34 +141,47 @@ func (r *Records) Apply(c *RecordChange, version uint64, now int64) (RecordResul
 	}
 	if !existed || !bytes.Equal(pack(&record), old) {
 		record.Version = version
-		r.replace(old, pack(&record))
+		r.Put(&record)
 	}
 	return RecordResult{Version: record.Version, Existed: existed}, nil
 }
 
 // Put stores a record that Get or From has returned, with its version, and without checking it.
-func (r *Records) Put(record *Record) { r.replace(r.named([]byte(record.Name)), pack(record)) }
-
-// replace exchanges two records with the same name, either of which may be nil.
-func (r *Records) replace(old, next packedRecord) {
-	if old != nil {
-		r.names.Delete(old)
-		r.index(old, -1, func(x recordIndex, h hashedRecord) { x.Delete(h) })
+func (r *Records) Put(record *Record) {
+	packed := pack(record)
+	number, existed := r.numberOf(packed.name())
+	if !existed {
+		number = uint32(r.Len()) // without free numbers, exactly those below are in use
+		if r.free != nil {
+			number, r.free = r.free.number, r.free.next
+		}
+		r.byName.add(maphash.String(r.seed, record.Name), number)
 	}
-	if next != nil {
-		r.names.Set(next)
-		r.index(next, 1, func(x recordIndex, h hashedRecord) { x.Set(h) })
+	r.names.Set(packed)
+	r.store(number, packed)
+}
+
+func (r *Records) delete(name []byte) {
+	if number, existed := r.numberOf(name); existed {
+		r.byName.remove(maphash.Bytes(r.seed, name), number)
+		r.names.Delete(r.numbered.at(number))
+		r.store(number, nil)
+		r.free = &freeNumber{number, r.free}
 	}
 }
 
-// index calls change for each item that the indexes need for p, which is added (sign 1) or removed (-1).
-func (r *Records) index(p packedRecord, sign int, change func(recordIndex, hashedRecord)) {
-	f := p.fields()
-	change(r.byName, hashedRecord{maphash.Bytes(r.seed, f.name), p})
-	for key := range slices.Chunk(f.keys, hashSize) {
-		change(r.byKey, hashedRecord{maphash.Bytes(r.seed, key), p})
+// store replaces the record that has a number, and indexes its keys. Either record may be nil.
+func (r *Records) store(number uint32, packed packedRecord) {
+	before, after := r.numbered.at(number).fields(), packed.fields()
+	r.numbered.set(number, packed)
+	r.anchored += min(len(after.anchor), 1) - min(len(before.anchor), 1)
+	if bytes.Equal(before.keys, after.keys) {
+		return
 	}
-	if len(f.anchor) > 0 {
-		r.anchored += sign
+	for key := range slices.Chunk(before.keys, hashSize) {
+		r.byKey.remove(maphash.Bytes(r.seed, key), number)
+	}
+	for key := range slices.Chunk(after.keys, hashSize) {
+		r.byKey.add(maphash.Bytes(r.seed, key), number)
 	}
 }

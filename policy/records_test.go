@@ -185,7 +185,7 @@ func TestRecordsAgainstModel(t *testing.T) {
 					t.Fatalf("got %+v, want %v", got, model[r.Name])
 				}
 			}
-			if !slices.Equal(listed, slices.Sorted(maps.Keys(model))) || records.byName.Len() != len(model) {
+			if !slices.Equal(listed, slices.Sorted(maps.Keys(model))) {
 				t.Fatalf("the records are %q, want %v", listed, model)
 			}
 			for _, secret := range secrets {
@@ -198,18 +198,58 @@ func TestRecordsAgainstModel(t *testing.T) {
 }
 
 func TestRecordIndexWithEqualHashes(t *testing.T) {
-	x := newRecordIndex()
-	for i := range 100 {
-		x.Set(hashedRecord{uint64(i % 3), probe(fmt.Sprint(i))})
+	var x recordIndex
+	for i := range uint32(100) {
+		x.add(uint64(i%3), i)
 	}
-	x.Delete(hashedRecord{1, probe("4")})
-	for i := range 100 {
+	x.add(2, 5)
+	earlier := x.copy()
+	x.remove(1, 4)
+	x.remove(2, 5)
+	for i := range uint32(100) {
 		for hash := range uint64(4) {
-			found := x.find(hash, func(p packedRecord) bool { return string(p.name()) == fmt.Sprint(i) })
-			if want := i != 4 && uint64(i%3) == hash; (found != nil) != want {
-				t.Errorf("record %d under the hash %d: %q", i, hash, found)
+			_, before := earlier.find(hash, func(n uint32) bool { return n == i })
+			_, after := x.find(hash, func(n uint32) bool { return n == i })
+			if want := uint64(i%3) == hash; before != want || after != (want && i != 4) {
+				t.Errorf("number %d under the hash %d: %t in the copy, and %t after the removal", i, hash, before, after)
 			}
 		}
+	}
+}
+
+// Thousands of records fill several pages, and take the numbers of deleted ones.
+func TestRecordsKeepEarlierCopies(t *testing.T) {
+	const names = 3000
+	random := rand.New(rand.NewPCG(1, 2))
+	sets, models := []*Records{nil}, []map[string]string{{}}
+	for round := range 10 {
+		records, model := sets[round].Copy(), maps.Clone(models[round])
+		for i := range 1000 {
+			name, secret := fmt.Sprint(random.IntN(names)), fmt.Sprint(round, "-", i)
+			c := RecordChange{Name: name, Replace: true, AddKeys: keysOf(secret)}
+			if model[name] = secret; random.IntN(3) == 0 {
+				c = RecordChange{Name: name, Delete: true}
+				delete(model, name)
+			}
+			if _, err := records.Apply(&c, 1, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sets, models = append(sets, records), append(models, model)
+	}
+	for round, records := range sets {
+		for i := range names {
+			name := fmt.Sprint(i)
+			secret, want := models[round][name]
+			got, found := records.Get(name)
+			owner, _ := records.Owner(keyOf(secret))
+			if found != want || records.Len() != len(models[round]) || want && (owner != name || !slices.Equal(got.Keys, keysOf(secret))) {
+				t.Fatalf("after round %d, %s is %+v, and its key belongs to %q", round, name, got, owner)
+			}
+		}
+	}
+	if last := sets[len(sets)-1]; len(last.numbered.pages) > names/pageItems+1 {
+		t.Errorf("%d records take %d pages", last.Len(), len(last.numbered.pages))
 	}
 }
 
@@ -269,6 +309,27 @@ func BenchmarkIdentify(b *testing.B) {
 				}
 				if !v.Identify(&req) {
 					b.Fatalf("%s has no record", text)
+				}
+			}
+		})
+	}
+}
+
+// BenchmarkImport applies sorted batches, each to a copy, as the Raft log does for an import.
+func BenchmarkImport(b *testing.B) {
+	for _, n := range []int{100_000, 1_000_000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				var records *Records
+				for i := range n {
+					if i%MaxRecordChanges == 0 {
+						records = records.Copy()
+					}
+					name := fmt.Sprintf("customer-%07d", i)
+					if _, err := records.Apply(&RecordChange{Name: name, Tier: new("pro"), AddKeys: keysOf(name)}, 1, 1); err != nil {
+						b.Fatal(err)
+					}
 				}
 			}
 		})
