@@ -24,7 +24,8 @@ const (
 func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 	var targets []*target
 	for _, r := range rows {
-		nodes, err := b.startCluster(ctx, r.software)
+		// The timeouts are four times the default, because the nodes compete for the cores.
+		nodes, _, err := b.startCluster(ctx, r.software, "--raft-multiplier", "4")
 		if err != nil {
 			return "", err
 		}
@@ -55,39 +56,45 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets, over(targets, rlserver, "direct")), nil
 }
 
-// startCluster starts three nodes and waits until each owns a third of the slots. Their timeouts
-// are four times the default, because they compete for the cores.
-func (b *bench) startCluster(ctx context.Context, s software) (nodes []*process, err error) {
+// startCluster starts three nodes and waits until each owns a third of the slots. It also returns
+// the flags with which another process finds them.
+func (b *bench) startCluster(ctx context.Context, s software, more ...string) (nodes []*process, join []string, err error) {
 	b.logf("starting a cluster of %s", s)
-	secret := filepath.Join(b.dir, "secret-"+string(s))
-	if err := os.WriteFile(secret, []byte(cryptorand.Text()+cryptorand.Text()), 0o600); err != nil {
-		return nil, err
+	secret, err := b.writeSecret("secret-" + string(s))
+	if err != nil {
+		return nil, nil, err
 	}
-	role := []string{"--bootstrap-expect", "1"}
+	join = []string{"--bootstrap-expect", "1"}
 	for n := range clusterNodes {
 		bus, err := freeAddr()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		flags := []string{"--node-name", fmt.Sprint("node", n+1), "--cluster-secret-file", secret, "--bus-addr", bus, "--raft-multiplier", "4"}
-		p, err := b.start(ctx, s, append(flags, role...)...)
+		flags := []string{"--node-name", fmt.Sprint("node", n+1), "--cluster-secret-file", secret, "--bus-addr", bus}
+		p, err := b.start(ctx, s, slices.Concat(flags, more, join)...)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if err := p.waitForStatus(ctx, "ready", "yes"); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if nodes = append(nodes, p); n == 0 {
-			role = []string{"--join", bus}
+			join = []string{"--join", bus}
 		}
 	}
 	const share = state.Slots / clusterNodes
 	for _, p := range nodes {
 		if err := p.waitForStatus(ctx, "slots_owned", strconv.Itoa(share), strconv.Itoa(share+1)); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return nodes, nil
+	return nodes, join, nil
+}
+
+// writeSecret writes a file with a new secret, and returns its path.
+func (b *bench) writeSecret(name string) (string, error) {
+	file := filepath.Join(b.dir, name)
+	return file, os.WriteFile(file, []byte(cryptorand.Text()+cryptorand.Text()), 0o600)
 }
 
 // waitForStatus waits until a field of the node's RL.CLUSTER.STATUS has one of the wanted values.

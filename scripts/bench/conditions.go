@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -96,11 +95,6 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 
 // startWithPolicies starts a server for r, and applies a file with its extra policies.
 func (b *bench) startWithPolicies(ctx context.Context, r row, list blocklist) (*target, error) {
-	adminAddr, err := freeAddr()
-	if err != nil {
-		return nil, err
-	}
-	r.flags = slices.Concat(r.flags, []string{"--admin-addr", adminAddr})
 	t, err := b.startRow(ctx, r)
 	if err != nil || r.extra.format == nil {
 		return t, err
@@ -117,7 +111,7 @@ func (b *bench) startWithPolicies(ctx context.Context, r row, list blocklist) (*
 		return nil, err
 	}
 	_, err = output(ctx, "", b.programs[rlserver], "policies", "apply", "--keep",
-		"--timeout", "2m", "--url", "http://"+adminAddr, file)
+		"--timeout", "2m", "--url", t.servers[0].adminURL, file)
 	return t, err
 }
 

@@ -59,8 +59,10 @@ func moduleRoot(ctx context.Context) (string, error) {
 
 // process is a server that this program started.
 type process struct {
-	addr string
-	pid  int
+	addr     string
+	pid      int
+	adminURL string   // only for rlserver
+	flags    []string // those that bench.start got
 
 	name   string
 	log    string // path of the file with the server's output
@@ -109,11 +111,9 @@ func start(ctx context.Context, dir, name string, args func(home, host, port str
 	return p, nil
 }
 
-// serverEnv removes all RLSERVER_ variables, so that rlserver uses its defaults. It selects a
-// random admin port, because several servers run at once.
+// serverEnv removes all RLSERVER_ variables, so that rlserver uses its defaults.
 func serverEnv(env []string) []string {
-	env = slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, "RLSERVER_") })
-	return append(env, "RLSERVER_ADMIN_ADDR=127.0.0.1:0")
+	return slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, "RLSERVER_") })
 }
 
 // stop kills the server and waits for it to exit.

@@ -92,7 +92,7 @@ func TestGCRA(t *testing.T) {
 
 func TestServerEnv(t *testing.T) {
 	got := serverEnv([]string{"HOME=/", "RLSERVER_MAX_MEMORY=1mb"})
-	if !slices.Equal(got, []string{"HOME=/", "RLSERVER_ADMIN_ADDR=127.0.0.1:0"}) {
+	if !slices.Equal(got, []string{"HOME=/"}) {
 		t.Errorf("got %q", got)
 	}
 }

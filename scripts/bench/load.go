@@ -20,6 +20,9 @@ const (
 	keyDigits = 12
 )
 
+// keyName returns the key with the given number.
+func keyName(key int) string { return fmt.Sprintf("key:%0*d", keyDigits, key) }
+
 // template is an encoded command that contains anyKey.
 type template struct {
 	text   []byte

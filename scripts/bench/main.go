@@ -51,6 +51,7 @@ func suites() []suite {
 		{"disk", "the --sync modes, and a restart after a crash", false, million, 1, diskRows(), (*bench).disk},
 		{"settle", "reservations and their settlements", false, million, 1, settleRows(), (*bench).settle},
 		{"conditions", "RL.CHECK with many address ranges or patterns", false, million, 1, conditionRows(), (*bench).conditions},
+		{"clients", "importing records, and RL.CHECK with them", false, million, 1, clientRows(), (*bench).clients},
 		{"proxies", "Envoy's gRPC calls, the JSON API and forward-auth", false, million, 0, nil, (*bench).proxies},
 	}
 }

@@ -35,12 +35,14 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.Usage = func() { usage(fs) }
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
-	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys (default: one million, two million for new, ten million for large)")
+	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, and of records in clients\n"+
+		"(default: one million, two million for new, ten million for large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)
 		return err
 	})
-	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64) and conditions (1,16)",
+	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16)\n"+
+		"and clients (1)",
 		o.setPipelines)
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces; the baseline does not get them")
 	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later")

@@ -50,17 +50,22 @@ func parseStat(stat string) (uint64, error) {
 }
 
 // residentBytes returns the resident memory (VmRSS) of a process.
-func residentBytes(pid int) (int64, error) {
+func residentBytes(pid int) (int64, error) { return statusBytes(pid, "VmRSS") }
+
+// peakBytes returns the largest resident memory that a process has had.
+func peakBytes(pid int) (int64, error) { return statusBytes(pid, "VmHWM") }
+
+func statusBytes(pid int, field string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
-	return parseResident(string(status))
+	return parseBytes(string(status), field)
 }
 
-func parseResident(status string) (int64, error) {
+func parseBytes(status, field string) (int64, error) {
 	for line := range strings.Lines(status) {
-		value, found := strings.CutPrefix(line, "VmRSS:")
+		value, found := strings.CutPrefix(line, field+":")
 		if !found {
 			continue
 		}
@@ -70,7 +75,7 @@ func parseResident(status string) (int64, error) {
 		}
 		return kb << 10, nil
 	}
-	return 0, errors.New("/proc status: no VmRSS")
+	return 0, errors.New("/proc status: no " + field)
 }
 
 // ticksPerSecond returns CLK_TCK, the unit of CPU times in /proc, from the auxiliary vector.

@@ -33,12 +33,12 @@ func TestParseStat(t *testing.T) {
 }
 
 func TestParseResident(t *testing.T) {
-	got, err := parseResident("Name:\tVmRSS:\nVmHWM:\t  999 kB\nVmRSS:\t  1024 kB\nThreads:\t1\n")
+	got, err := parseBytes("Name:\tVmRSS:\nVmHWM:\t  999 kB\nVmRSS:\t  1024 kB\nThreads:\t1\n", "VmRSS")
 	if got != 1<<20 || err != nil {
 		t.Errorf("got %d, %v", got, err)
 	}
 	for _, bad := range []string{"", "VmHWM:\t 1 kB\n", "VmRSS:\t x kB\n"} {
-		if got, err := parseResident(bad); err == nil {
+		if got, err := parseBytes(bad, "VmRSS"); err == nil {
 			t.Errorf("%q: got %d", bad, got)
 		}
 	}

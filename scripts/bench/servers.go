@@ -100,18 +100,25 @@ func (b *bench) checkPeer(ctx context.Context, s software) error {
 // start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override
 // these settings. The server runs until stop or stopAll is called.
 func (b *bench) start(ctx context.Context, s software, flags ...string) (*process, error) {
-	if s == rlserver {
-		flags = slices.Concat(flags, b.flags)
+	adminAddr, err := freeAddr()
+	if err != nil {
+		return nil, err
 	}
 	p, err := start(ctx, b.dir, b.programs[s], func(home, host, port string) []string {
-		if s == rlserver || s == baseline {
-			return append([]string{"--addr", host + ":" + port, "--dir", filepath.Join(home, "data")}, flags...)
+		own := []string{"--addr", host + ":" + port, "--admin-addr", adminAddr, "--dir", filepath.Join(home, "data")}
+		if s == rlserver {
+			return slices.Concat(own, flags, b.flags)
+		}
+		if s == baseline {
+			return slices.Concat(own, flags)
 		}
 		return append([]string{"--bind", host, "--port", port, "--save", "", "--appendonly", "no"}, flags...)
 	})
 	if err != nil {
 		return nil, err
 	}
+	p.adminURL = "http://" + adminAddr
+	p.flags = flags
 	b.running = append(b.running, p)
 	return p, nil
 }

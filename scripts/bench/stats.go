@@ -37,3 +37,10 @@ func ratios(xs, by []float64) []float64 {
 	}
 	return out
 }
+
+func sum(xs []float64) (total float64) {
+	for _, x := range xs {
+		total += x
+	}
+	return total
+}
