@@ -43,6 +43,16 @@ func TestTranscripts(t *testing.T) {
 
 func runPage(t *testing.T, page string) {
 	t.Helper()
+	steps := readPage(t, page)
+	r := newRunner(t)
+	for _, s := range steps {
+		r.runStep(t, page, s)
+	}
+}
+
+// readPage returns the steps of a page, and checks that the programs for them are installed.
+func readPage(t *testing.T, page string) []step {
+	t.Helper()
 	servertest.Need(t, "redis-cli", "--version")
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -55,13 +65,18 @@ func runPage(t *testing.T, page string) {
 	if filepath.Base(page) == "cluster.md" {
 		servertest.Long(t)
 	}
-	if slices.ContainsFunc(steps, func(s step) bool { return strings.Contains(s.command, "curl ") }) {
+	if firstWith(steps, "curl ") >= 0 {
 		servertest.Need(t, "curl", "--version")
 	}
-	r := newRunner(t)
-	for _, s := range steps {
-		r.runStep(t, page, s)
+	if firstWith(steps, "caddy ") >= 0 {
+		servertest.Need(t, "caddy", "version")
 	}
+	return steps
+}
+
+// firstWith returns the index of the first step whose command contains text, or -1.
+func firstWith(steps []step, text string) int {
+	return slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.command, text) })
 }
 
 // step is a tutorial's command with its expected output, or a file to create.
@@ -124,6 +139,8 @@ type runner struct {
 	folder   string
 	address  string // replaces 127.0.0.1, so that the page's ports are free
 	path     string
+	env      []string                // additional environment of the servers
+	node     *harness.Node           // if set, it gets what the page sends to the ports 7379 and 8379
 	jobs     map[int]*harness.Server // background servers by shell job number
 	starting []*harness.Server       // jobs that have not logged "ready" yet
 }
@@ -142,11 +159,13 @@ func newRunner(t *testing.T) *runner {
 	}
 	for name, script := range map[string]string{
 		"redis-cli": fmt.Sprintf(`exec '%s' -h %s --no-raw "$@"`, cli, r.address),
-		"rlserver": fmt.Sprintf(`if { [ "$1" = envoy ] || [ "$1" = policies ]; } && [ "$2" != check ]; then
+		"rlserver": fmt.Sprintf(`case "$1 $2" in
+*" check") ;;
+"envoy "* | "policies "* | "clients "* | "usage "*)
 	noun=$1 verb=$2; shift 2
-	set -- "$noun" "$verb" --url http://%s:8379 "$@"
-fi
-exec '%s' "$@"`, r.address, harness.Binary(t)),
+	set -- "$noun" "$verb" --url "$ADMIN_URL" "$@"
+esac
+exec '%s' "$@"`, harness.Binary(t)),
 	} {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
 			t.Fatal(err)
@@ -203,35 +222,48 @@ func isReadOnly(command string) bool {
 // run runs a shell command and returns its combined standard output and error.
 func (r *runner) run(t *testing.T, command string) string {
 	t.Helper()
+	admin := r.address + ":8379"
+	if r.node != nil {
+		admin = r.node.AdminAddr
+		command = strings.ReplaceAll(command, "-p 7379", "-h "+strings.Replace(r.node.Addr, ":", " -p ", 1))
+	}
 	var out bytes.Buffer
 	cmd := harness.ServerCommand(t)
 	cmd.Path, cmd.Args, cmd.Dir = "/bin/sh", []string{"sh", "-c", command}, r.folder
-	cmd.Env = append(cmd.Env, "PATH="+r.path)
+	cmd.Env = append(cmd.Env, "PATH="+r.path, "ADMIN_URL=http://"+admin)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, time.Second
 	p := servertest.Start(t, cmd)
 	_ = p.Wait(t) // only the output is compared
 	lines := strings.Split(strings.TrimRight(out.String(), "\n"), "\n")
 	for i, line := range lines {
-		lines[i] = strings.TrimRight(strings.ReplaceAll(line, r.address, "127.0.0.1"), " ")
+		lines[i] = strings.TrimRight(strings.ReplaceAll(line, r.address, "127.0.0.1"), " \r")
 	}
 	return strings.TrimPrefix(strings.Join(lines, "\n")+"\n", "\n")
 }
 
-// background starts an rlserver command as a background job, on the runner's loopback address.
+// background starts rlserver or Caddy as a background job, on the runner's loopback address.
 func (r *runner) background(t *testing.T, words []string) {
 	t.Helper()
-	if words[0] != "rlserver" {
-		t.Fatalf("%q is not an rlserver command", words)
+	args := slices.DeleteFunc(words[1:], func(word string) bool { return strings.HasPrefix(word, "2>") })
+	switch words[0] {
+	case "rlserver":
+		own := []string{"--addr", r.address + ":7379", "--admin-addr", r.address + ":8379"}
+		cmd := harness.ServerCommand(t, slices.Concat(own, args, []string{"--log-format", "json"})...)
+		cmd.Env = append(cmd.Env, r.env...)
+		r.starting = append(r.starting, r.startJob(t, cmd))
+	case "caddy":
+		cmd := exec.Command("caddy", args...)
+		cmd.Env = []string{"HOME=" + r.folder}
+		r.startJob(t, cmd).ExpectLog(t, "serving initial configuration")
+	default:
+		t.Fatalf("%q runs neither rlserver nor Caddy", words)
 	}
-	args := []string{"--addr", r.address + ":7379", "--admin-addr", r.address + ":8379"}
-	for _, word := range words[1:] {
-		if !strings.HasPrefix(word, "2>") {
-			args = append(args, word)
-		}
-	}
-	cmd := harness.ServerCommand(t, append(args, "--log-format", "json")...)
-	cmd.Dir = r.folder
+}
+
+func (r *runner) startJob(t *testing.T, cmd *exec.Cmd) *harness.Server {
+	t.Helper()
 	p := &harness.Server{Log: harness.NewServerLog()}
+	cmd.Dir = r.folder
 	cmd.Stderr = p.Log
 	p.Process = servertest.Start(t, cmd)
 	number := 1
@@ -239,7 +271,7 @@ func (r *runner) background(t *testing.T, words []string) {
 		number = max(number, other+1)
 	}
 	r.jobs[number] = p
-	r.starting = append(r.starting, p)
+	return p
 }
 
 func (r *runner) kill(t *testing.T, hard bool, job string) {
@@ -255,7 +287,7 @@ func (r *runner) kill(t *testing.T, hard bool, job string) {
 	}
 	p.Signal(t, signal)
 	if err := p.Wait(t); err != nil && !hard {
-		t.Errorf("rlserver: %v\n%s", err, p.Log)
+		t.Errorf("job %d: %v\n%s", number, err, p.Log)
 	}
 	delete(r.jobs, number)
 }
