@@ -121,7 +121,7 @@ func (c *Client) Allow(ctx context.Context, key string, limit Limit, options ...
 
 // Request holds the attributes that the server matches against its policies.
 type Request struct {
-	Client   string // identifies the sender, such as a user name or API key
+	Client   string // identifies the sender, such as a user name; it is stored and shown in clear
 	Tier     string // optional plan of the client, such as "gold"
 	Endpoint string // optional, such as "POST /login"
 	Attrs    []Attr // at most 16 custom attributes with distinct names
@@ -133,6 +133,9 @@ type Request struct {
 	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
 	// which is matched in full, but counted by /64 for IPv6. A Client that equals it is treated alike.
 	Address string
+	// APIKey is the secret that the sender presented, if any. If a Record has it, the record's name
+	// replaces Client. Otherwise the key has no effect, so it needs no check beforehand.
+	APIKey string
 }
 
 // Attr is a custom request attribute. In a Policy, Value is a pattern that the attribute must
@@ -145,7 +148,7 @@ func (c *Client) Check(ctx context.Context, request Request, options ...Option) 
 	if err != nil {
 		return Decision{}, err
 	}
-	return c.decide(ctx, q, newCallOptions(options))
+	return c.decide(ctx, q, callOptions{cost: 1, apiKey: request.apiKey()}.with(options))
 }
 
 // decisionKey holds all inputs of a decision except the cost. It is comparable, so the client's
@@ -159,11 +162,13 @@ type decisionKey struct {
 	tier     string
 	endpoint string
 	attrs    string // the address, if any (see cutAddress); then names and values, each as "length:text"
+	apiKey   keyHash
 }
 
 // requestKey returns ErrInvalid if the server would refuse the request's URI or Address.
 func requestKey(request Request) (decisionKey, error) {
 	q := decisionKey{subject: request.Client, policies: true, tier: request.Tier, endpoint: normalizeEndpoint(request.Endpoint)}
+	q.apiKey = hashOf(request.apiKey())
 	if len(request.Attrs) > 0 {
 		var packed []byte
 		for _, attr := range request.Attrs {
@@ -193,14 +198,20 @@ func appendPacked(packed []byte, word string) []byte {
 	return append(append(packed, ':'), word...)
 }
 
+// cutPacked splits the first word off a text that appendPacked wrote.
+func cutPacked(packed string) (word, rest string) {
+	digits, tail, _ := strings.Cut(packed, ":")
+	size, _ := strconv.Atoi(digits)
+	return tail[:size], tail[size:]
+}
+
 // unpackAttrs returns the attributes as alternating names and values.
 func (q *decisionKey) unpackAttrs() []string {
 	var words []string
 	for _, rest := q.cutAddress(); rest != ""; {
-		digits, tail, _ := strings.Cut(rest, ":")
-		size, _ := strconv.Atoi(digits) // appendPacked wrote a valid number
-		words = append(words, tail[:size])
-		rest = tail[size:]
+		var word string
+		word, rest = cutPacked(rest)
+		words = append(words, word)
 	}
 	return words
 }
@@ -209,7 +220,7 @@ func (q *decisionKey) unpackAttrs() []string {
 func (q *decisionKey) arguments(opts callOptions) []string {
 	args := make([]string, 0, 12)
 	if q.policies {
-		args = q.appendAttributes(args, opts.attrCosts)
+		args = q.appendAttributes(args, opts)
 	} else {
 		args = append(args, strconv.FormatInt(q.limit.Units, 10), formatWindow(q.limit.Window))
 		if q.limit.Burst != 0 && q.limit.Algorithm != Concurrency {
@@ -237,7 +248,10 @@ func (q *decisionKey) arguments(opts callOptions) []string {
 	return args
 }
 
-func (q *decisionKey) appendAttributes(args []string, costs *attrcost.List) []string {
+func (q *decisionKey) appendAttributes(args []string, opts callOptions) []string {
+	if opts.apiKey != "" {
+		args = append(args, "APIKEY", opts.apiKey)
+	}
 	if q.tier != "" {
 		args = append(args, "TIER", q.tier)
 	}
@@ -251,11 +265,11 @@ func (q *decisionKey) appendAttributes(args []string, costs *attrcost.List) []st
 	}
 	words := q.unpackAttrs()
 	for i := 0; i < len(words); i += 2 {
-		if costs.Find(words[i]) == nil {
+		if opts.attrCosts.Find(words[i]) == nil {
 			args = append(args, "ATTR", words[i], words[i+1])
 		}
 	}
-	for name, units := range costs.All {
+	for name, units := range opts.attrCosts.All {
 		args = append(args, "ATTR", name, strconv.FormatInt(units, 10))
 	}
 	return args

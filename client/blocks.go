@@ -23,23 +23,41 @@ func (b *blockCache) record(q *decisionKey, decision *Decision, sent time.Durati
 		for key := range q.filedUnder {
 			b.denials.put(&key, denial{sent: sent, decision: *decision})
 		}
-	case b.used.Load():
+	case !b.used.Load():
+	case q.hasAPIKey() && b.findWithoutKey(q) != nil:
+		// The client is blocked, but this key is not. An allowed decision stops the search.
+		for key := range q.filedUnder {
+			b.denials.put(&key, denial{decision: Decision{Allowed: true}})
+		}
+	default:
 		for key := range q.filedUnder {
 			b.denials.remove(&key)
 		}
 	}
 }
 
-// lookup returns the denial of q if a block made the last decision for q, or for another spelling of
-// its URI, and has not expired.
-func (b *blockCache) lookup(q *decisionKey, now time.Duration) (Decision, bool) {
-	var cached *denial
+func (b *blockCache) find(q *decisionKey) *denial {
 	for key := range q.foundUnder {
-		if cached = b.denials.get(&key); cached != nil {
-			break
+		if cached := b.denials.get(&key); cached != nil {
+			return cached
 		}
 	}
-	if cached == nil {
+	return nil
+}
+
+func (b *blockCache) findWithoutKey(q *decisionKey) *denial {
+	keyless := q.withoutAPIKey()
+	return b.find(&keyless)
+}
+
+// lookup returns the denial of q if a block made the last decision for q, or for another spelling of
+// its URI, and has not expired. A new API key does not lift the block of a request without one.
+func (b *blockCache) lookup(q *decisionKey, now time.Duration) (Decision, bool) {
+	cached := b.find(q)
+	if cached == nil && q.hasAPIKey() {
+		cached = b.findWithoutKey(q)
+	}
+	if cached == nil || cached.decision.Allowed {
 		return Decision{}, false
 	}
 	d := cached.decision

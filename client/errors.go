@@ -29,9 +29,9 @@ var (
 	// that wraps it also wraps ErrInvalid.
 	ErrNeedsReservation = errors.New("a concurrency limit requires Reserve or ReserveCheck")
 
-	// ErrConflict is returned by ReplacePolicy if the stored policy does not have the expected
-	// version.
-	ErrConflict = errors.New("rlserver client: the policy has another version")
+	// ErrConflict is returned by ReplacePolicy and SetRecord if the stored policy or record does not
+	// have the expected version.
+	ErrConflict = errors.New("rlserver client: the policy or record has another version")
 )
 
 // unavailable returns an error that wraps both ErrUnavailable and cause.

@@ -168,47 +168,41 @@ func roundUp(d time.Duration) time.Duration {
 
 // cachedPolicy holds the fields of a policy that a fallback needs.
 type cachedPolicy struct {
-	name     string
-	version  int64
-	limit    Limit // zero if the policy is unknown, or an exemption
-	exempt   bool
-	reach    reach
-	per      string
-	prefix4  int
-	prefix6  int
-	cost     string // name of the attribute that holds the cost; may be empty
-	fallback Fallback
-	expires  time.Duration // Client.now at which a temporary policy ends; 0 for a permanent one
+	name       string
+	version    int64
+	limit      Limit // zero if the policy is unknown, or an exemption
+	exempt     bool
+	reach      reach
+	conditions []condition // those that a record can make a request meet
+	scope      string
+	bucket     string // empty for the policy's name
+	per        string
+	prefix4    int
+	prefix6    int
+	cost       string // name of the attribute that holds the cost; may be empty
+	fallback   Fallback
+	expires    time.Duration // Client.now at which a temporary policy ends; 0 for a permanent one
 }
 
 func (r *cachedPolicy) expired(now time.Duration) bool { return r.expires != 0 && now >= r.expires }
 
 // bucketKey returns the key of the local bucket to charge for q. For a policy, the key consists of
-// the policy name and the values of its PER attributes.
+// the bucket's name and the values of its PER attributes. It never depends on the API key: the client
+// cannot be sure that a record has the key, and an invented one must not get a bucket.
 func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 	if !q.policies {
 		return *q
 	}
-	packed := appendPacked(nil, r.name)
-	words := q.unpackAttrs()
+	packed := appendPacked(nil, cmp.Or(r.bucket, r.name))
 	for name := range strings.SplitSeq(r.per, ",") {
-		value := ""
-		switch name {
-		case "", "client":
-			value = q.subject
-		case "tier":
-			value = q.tier
-		case "endpoint":
-			value = uri.Folded(q.endpoint)[0] // a visitor must not get a bucket for each spelling
-		case address.Attr:
-			value = q.network()
-			fallthrough // the address may be among Request.Attrs
-		default:
-			for i := 0; i < len(words); i += 2 {
-				if words[i] == name {
-					value = words[i+1]
-				}
-			}
+		value, found := q.value(name)
+		switch {
+		case !found:
+			value = q.subject // the client's record has the value
+		case name == "endpoint":
+			value = uri.Folded(value)[0] // a visitor must not get a bucket for each spelling
+		case name == address.Attr:
+			value = cmp.Or(q.network(), value) // the address may be among Request.Attrs
 		}
 		packed = appendPacked(packed, r.group(q, value))
 	}

@@ -36,11 +36,18 @@ func (c *Client) bucketCommand(
 	if bucket.Policy == "" {
 		return c.command(ctx, name, bucket.Key, args...)
 	}
-	q, err := requestKey(bucket.Request)
+	return c.requestCommand(ctx, name, bucket.Request, append(args, "POLICY", bucket.Policy)...)
+}
+
+// requestCommand sends a command about the client of request. The other fields of request follow args.
+func (c *Client) requestCommand(
+	ctx context.Context, name string, request Request, args ...string,
+) (rueidis.RedisMessage, error) {
+	q, err := requestKey(request)
 	if err != nil {
 		return rueidis.RedisMessage{}, err
 	}
-	return c.command(ctx, name, q.subject, q.appendAttributes(append(args, "POLICY", bucket.Policy), nil)...)
+	return c.command(ctx, name, q.subject, q.appendAttributes(args, callOptions{apiKey: request.apiKey()})...)
 }
 
 // Refund returns units to a bucket. The result is the number refunded, which is at most the number
@@ -97,23 +104,9 @@ func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error
 	if err != nil || reply.IsNil() {
 		return Usage{}, false, err
 	}
-	fields, err := reply.AsMap()
-	if err != nil {
-		return Usage{}, false, fmt.Errorf("%w: malformed RL.INSPECT reply: %w", ErrUnavailable, err)
-	}
-	var errs []error
-	integer := func(name string) int64 {
-		m := fields[name]
-		n, err := m.ToInt64()
-		errs = append(errs, err)
-		return n
-	}
-	text := func(name string) string {
-		m := fields[name]
-		s, err := m.ToString()
-		errs = append(errs, err)
-		return s
-	}
+	var r replyReader
+	fields := r.fields(reply)
+	text, integer := fields.text, fields.integer
 	usage := Usage{
 		Limit: Limit{
 			Units: integer("limit"), Window: milliseconds(integer("window_ms")),
@@ -121,12 +114,10 @@ func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error
 		},
 		Remaining: integer("remaining"), Reset: milliseconds(integer("reset_ms")), Idle: milliseconds(integer("idle_ms")),
 		Owner: text("owner"), Slot: integer("slot"), Bytes: integer("bytes"),
+		Penalty: milliseconds(integer("penalty_ms")),
 	}
-	if _, penalized := fields["penalty_ms"]; penalized {
-		usage.Penalty = milliseconds(integer("penalty_ms"))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return Usage{}, false, fmt.Errorf("%w: malformed RL.INSPECT reply: %w", ErrUnavailable, err)
+	if err := r.err("RL.INSPECT"); err != nil {
+		return Usage{}, false, err
 	}
 	return usage, true, nil
 }

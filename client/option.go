@@ -11,6 +11,7 @@ type callOptions struct {
 	fallback  Fallback
 	end       bool   // ends the reservation
 	id        string // request ID of a reservation; empty for Allow and Check
+	apiKey    string // the secret itself, which must reach no cache, error or event
 	attrCosts *attrcost.List
 }
 

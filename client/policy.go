@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -39,6 +38,10 @@ type Policy struct {
 	OnLoss   string   // state of buckets after a possible data loss: "keep" (default) or "empty"
 	Force    bool     // accept OnLoss "empty" even if a refill takes more than an hour
 	Mode     string   // "enforce" (default), "shadow" or "off"
+
+	// Bucket names the buckets that the policy charges; default Name. Policies with the same Bucket
+	// share their used units, so that a change of plan does not start the window again.
+	Bucket string
 
 	// Prefix4 and Prefix6 group the Per values that are IP addresses into networks of that many bits.
 	Prefix4 int64
@@ -93,8 +96,8 @@ func (c *Client) setPolicy(ctx context.Context, policy Policy, condition []strin
 		return 0, err
 	}
 	words = append(words, condition...)
-	if err := checkPolicySize(policy.Name, words); err != nil {
-		return 0, err
+	if err := checkSize("RL.POLICY.SET", policy.Name, words); err != nil {
+		return 0, fmt.Errorf(`%w: the policy %w; put long lists into a file for "rlserver policies apply"`, ErrInvalid, err)
 	}
 	reply, err := c.command(ctx, "RL.POLICY.SET", policy.Name, words...)
 	if err != nil {
@@ -103,10 +106,10 @@ func (c *Client) setPolicy(ctx context.Context, policy Policy, condition []strin
 	return reply.ToInt64()
 }
 
-// checkPolicySize refuses an RL.POLICY.SET for which the server would close the shared connection.
-func checkPolicySize(name string, words []string) error {
+// checkSize refuses a command for which the server would close the shared connection.
+func checkSize(name, key string, words []string) error {
 	const framing = len("$65536\r\n\r\n") // the most that RESP adds to an argument
-	command := append([]string{"RL.POLICY.SET", name}, words...)
+	command := append([]string{name, key}, words...)
 	size := framing
 	for _, word := range command {
 		size += len(word) + framing
@@ -114,9 +117,8 @@ func checkPolicySize(name string, words []string) error {
 	if len(command) <= maxArgs && size <= maxCommandBytes {
 		return nil
 	}
-	return fmt.Errorf("%w: the policy needs %d arguments and %d bytes, but a command may have at most %d and %d; "+
-		"put long lists into a file for \"rlserver policies apply\"",
-		ErrInvalid, len(command), size, maxArgs, maxCommandBytes)
+	return fmt.Errorf("needs %d arguments and %d bytes, but a command may have at most %d and %d",
+		len(command), size, maxArgs, maxCommandBytes)
 }
 
 // Policy returns the named policy, or false if it does not exist.
@@ -218,6 +220,7 @@ func (p *Policy) arguments() ([]string, error) {
 		{"BURST", formatNonZero(p.Limit.Burst)},
 		{"ALGO", string(p.Limit.Algorithm)},
 		{"PER", p.Per},
+		{"BUCKET", p.Bucket},
 		{"PREFIX4", formatNonZero(p.Prefix4)},
 		{"PREFIX6", formatNonZero(p.Prefix6)},
 		{"SCOPE", p.Scope},
@@ -300,79 +303,42 @@ func (f Fallback) keyword() string {
 }
 
 func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
-	var p Policy
-	fields, err := reply.AsMap()
-	if err != nil {
-		return p, fmt.Errorf("%w: malformed policy in reply: %w", ErrUnavailable, err)
-	}
-	var errs []error
-	text := func(name string) string {
-		m, ok := fields[name]
-		if !ok {
-			return ""
-		}
-		if m.IsInt64() {
-			n, err := m.ToInt64()
-			errs = append(errs, err)
-			return strconv.FormatInt(n, 10)
-		}
-		s, err := m.ToString()
-		errs = append(errs, err)
-		return s
-	}
-	integer := func(name string) int64 {
-		s := text(name)
-		if s == "" {
-			return 0
-		}
-		n, err := strconv.ParseInt(s, 10, 64)
-		errs = append(errs, err)
-		return n
-	}
-	p = Policy{
+	var r replyReader
+	fields := r.fields(reply)
+	text, integer := fields.text, fields.integer
+	p := Policy{
 		Name:   text("name"),
 		Limit:  Limit{Units: integer("limit"), Burst: integer("burst"), Algorithm: Algorithm(text("algo"))},
 		Exempt: text("exempt") == "1", Prefix4: integer("prefix4"), Prefix6: integer("prefix6"),
-		Per: text("per"), Scope: text("scope"), Priority: integer("priority"),
+		Per: text("per"), Bucket: text("bucket"), Scope: text("scope"), Priority: integer("priority"),
 		OnLoss: text("onloss"), Force: text("force") == "1", Mode: text("mode"),
 		Cost: text("cost"), Anchor: text("anchor"), Zone: text("zone"),
-		Version: integer("version"),
+		Attrs: fields.attrs(), Version: integer("version"),
 	}
 	for _, f := range p.listFields() {
 		name := strings.ToLower(f.name)
-		if m := fields[name]; m.IsArray() {
-			*f.list, err = m.AsStrSlice()
-			errs = append(errs, err)
+		if m := fields.values[name]; m.IsArray() {
+			*f.list = fields.texts(name)
 		} else {
 			*f.one = text(name)
 		}
 	}
+	var err error
 	p.Limit.Window, p.Months, err = parseWindow(text("window"))
-	errs = append(errs, err)
+	r.note(err)
 	p.Block = text("limit") == "0"
 	p.Penalty, _, err = parseWindow(text("penalty"))
-	errs = append(errs, err)
+	r.note(err)
 	if expires := text("expires"); expires != "" {
 		p.Expires, err = time.Parse(time.RFC3339, expires)
-		errs = append(errs, err)
+		r.note(err)
 	}
 	for f := Local; f <= Fail; f++ {
 		if text("onerror") == f.keyword() {
 			p.OnError = f
 		}
 	}
-	if attrs, ok := fields["attr"]; ok {
-		pairs, err := attrs.ToArray()
-		errs = append(errs, err)
-		for _, pair := range pairs {
-			nameAndValue, err := pair.AsStrSlice()
-			if err != nil || len(nameAndValue) != 2 {
-				return p, fmt.Errorf("%w: malformed policy attribute in reply", ErrUnavailable)
-			}
-			p.Attrs = append(p.Attrs, Attr{nameAndValue[0], nameAndValue[1]})
-		}
-	}
-	return p, errors.Join(errs...)
+	return p, r.err("policy")
 }
 
 // parseWindow parses a window in the server's format: an integer and a unit, such as "5m" or "3mo".

@@ -13,12 +13,14 @@ import (
 // during an outage. A decision names only the policy and its version, so the client fetches each
 // version once.
 type policyCache struct {
-	policies *lossyCache[*cachedPolicy] // keyed by policy name
-	matches  *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
-	blocks   blockCache
-	exempt   exemptCache
-	fetching atomic.Bool   // a decision has started a fetch in the background
-	gate     chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
+	policies    *lossyCache[*cachedPolicy] // keyed by policy name
+	matches     *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
+	personal    *lossyCache[policyMatch]   // keyed by the whole request, if a record may have chosen the policy
+	anyPersonal atomic.Bool                // saves a lookup per decision until personal has an entry
+	blocks      blockCache
+	exempt      exemptCache
+	fetching    atomic.Bool   // a decision has started a fetch in the background
+	gate        chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
 }
 
 // policyMatch records which policy decided a request, and when (Client.now).
@@ -33,16 +35,17 @@ type policyMatch struct {
 //
 // If several policies match a request, the server names the one closest to its limit. Without this
 // precedence, a lenient policy could replace a login policy in the cache and permit password
-// guessing during an outage.
+// guessing during an outage. A policy that a record may hide resists for as long.
 const closedPrecedence = time.Hour
 
 func newPolicyCache() policyCache {
-	const size = 1 << 12
+	const size, personalSize = 1 << 12, 1 << 14
 	return policyCache{
 		policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size),
-		blocks: blockCache{denials: newLossyCache[denial](size)},
-		exempt: exemptCache{requests: newLossyCache[policyVersion](size)},
-		gate:   make(chan struct{}, 1),
+		personal: newLossyCache[policyMatch](personalSize),
+		blocks:   blockCache{denials: newLossyCache[denial](size)},
+		exempt:   exemptCache{requests: newLossyCache[policyVersion](size)},
+		gate:     make(chan struct{}, 1),
 	}
 }
 
@@ -55,15 +58,45 @@ func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
 			return exemption
 		}
 	}
-	for reach := q.narrowestReach(); reach >= everybody; reach-- {
-		within := q.within(reach)
-		for key := range within.foundUnder {
-			if cached := r.matches.get(&key); cached != nil && !cached.policy.expired(now) {
-				return cached.policy
-			}
+	keyless := q.withoutAPIKey()
+	var general *cachedPolicy
+	for reach := q.narrowestReach(); reach >= everybody && general == nil; reach-- {
+		within := keyless.within(reach)
+		general = findMatch(r.matches, &within, now)
+	}
+	personal := r.findPersonal(q, now)
+	switch {
+	case personal == nil && general == nil:
+		return &cachedPolicy{}
+	case personal == nil:
+		return general
+	case general != nil && general.fallback == Closed && general.scope != personal.scope:
+		return general // a customer's plan must not hide a login policy; see closedPrecedence
+	}
+	return personal
+}
+
+// findPersonal returns the policy that a record may have chosen for q, or nil. A key that has no entry
+// may be invented, and then gets that of its client.
+func (r *policyCache) findPersonal(q *decisionKey, now time.Duration) *cachedPolicy {
+	if !r.anyPersonal.Load() {
+		return nil
+	}
+	if policy := findMatch(r.personal, q, now); policy != nil || !q.hasAPIKey() {
+		return policy
+	}
+	keyless := q.withoutAPIKey()
+	return findMatch(r.personal, &keyless, now)
+}
+
+// findMatch returns the policy for q or for another spelling of its URI, or nil.
+func findMatch(matches *lossyCache[policyMatch], q *decisionKey, now time.Duration) *cachedPolicy {
+	for key := range q.foundUnder {
+		if cached := matches.get(&key); cached != nil && !cached.policy.expired(now) {
+			return cached.policy
 		}
 	}
-	return &cachedPolicy{}
+	return nil
 }
 
 // policyVersion identifies one version of a policy.
@@ -106,20 +139,40 @@ func (c *Client) cachePolicy(q *decisionKey, id policyVersion) {
 }
 
 // record remembers that policy decided q, so that a fallback can apply the policy during an outage.
+// Other requests get the policy only if it did not depend on a record.
 func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Duration) {
 	if policy.exempt {
 		return // exemptCache holds it, for no other request
 	}
-	within := q.within(policy.reach)
-	for key := range within.filedUnder {
-		r.recordUnder(&key, policy, now)
+	general := policy.matchesAsSent(q) && r.recordGeneral(q, policy, now)
+	if general && r.findPersonal(q, now) == nil {
+		return
 	}
+	r.anyPersonal.Store(true)
+	for key := range q.filedUnder {
+		recordUnder(r.personal, &key, policy, now)
+	}
+}
+
+// recordGeneral stores a policy that matches q as sent for all requests within its reach. It returns
+// false if it leaves a recent policy in place that the record of q's client may have hidden.
+func (r *policyCache) recordGeneral(q *decisionKey, policy *cachedPolicy, now time.Duration) bool {
+	keyless := q.withoutAPIKey()
+	within := keyless.within(policy.reach)
+	for key := range within.filedUnder {
+		last := r.matches.get(&key)
+		if last != nil && !last.policy.expired(now) && now-last.at < closedPrecedence && policy.mayHide(last.policy, q) {
+			return false
+		}
+		recordUnder(r.matches, &key, policy, now)
+	}
+	return true
 }
 
 // recordUnder stores policy under key. If another policy with the Closed fallback was stored there
 // recently (closedPrecedence), only a policy that is also Closed replaces it.
-func (r *policyCache) recordUnder(key *decisionKey, policy *cachedPolicy, now time.Duration) {
-	if last := r.matches.get(key); last != nil && !last.policy.expired(now) {
+func recordUnder(matches *lossyCache[policyMatch], key *decisionKey, policy *cachedPolicy, now time.Duration) {
+	if last := matches.get(key); last != nil && !last.policy.expired(now) {
 		age := now - last.at
 		cached := last.policy == policy && age < closedPrecedence/2
 		closed := last.policy.name != policy.name && last.policy.fallback == Closed && policy.fallback != Closed && age < closedPrecedence
@@ -127,11 +180,11 @@ func (r *policyCache) recordUnder(key *decisionKey, policy *cachedPolicy, now ti
 			return
 		}
 	}
-	r.matches.put(key, policyMatch{policy, now})
+	matches.put(key, policyMatch{policy, now})
 }
 
 // fetchPolicy returns a version of a policy from the cache. If it is not there, fetchPolicy reads and
-// caches the server's current version, without its conditions.
+// caches the server's current version, without its long lists.
 func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPolicy, error) {
 	if cached := c.policyCache.version(id); cached != nil {
 		return cached, nil
@@ -156,6 +209,7 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	cached := &cachedPolicy{
 		name: name, version: policy.Version, limit: policy.Limit,
 		exempt: policy.Exempt, reach: reachOf(&policy), fallback: policy.OnError, cost: policy.Cost,
+		conditions: conditionsOf(&policy), scope: policy.Scope, bucket: policy.Bucket,
 		per: policy.Per, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
 	}
 	if policy.Exempt {

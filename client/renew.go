@@ -64,7 +64,7 @@ func (t *target) shortestLease(ctx context.Context, assumed time.Duration) (time
 	c, q := t.client, &t.key
 	ctx, cancel := context.WithTimeout(ctx, reservation.RenewPause(assumed))
 	defer cancel()
-	reply, err := c.command(ctx, "RL.EXPLAIN", q.subject, q.appendAttributes(nil, t.opts.attrCosts)...)
+	reply, err := c.command(ctx, "RL.EXPLAIN", q.subject, q.appendAttributes(nil, t.opts)...)
 	if err != nil {
 		return assumed, err
 	}

@@ -38,6 +38,9 @@ type Rule struct {
 	// Tier and the endpoint "POST /package.Service/Method".
 	Limit client.Limit
 	Tier  func(ctx context.Context) string
+	// APIKey, if set, returns the caller's API key, as Metadata("authorization") does. A leading "Bearer"
+	// is dropped. If a record has the key, its name replaces the result of Key. Limit must be zero.
+	APIKey func(ctx context.Context) string
 
 	Options []client.Option // passed to every decision
 
@@ -88,8 +91,8 @@ func Address(proxies Proxies) func(ctx context.Context) string {
 	}
 }
 
-// Metadata returns a key function that reads a metadata value, such as an API key. Authenticate the
-// value first, because every new value gets a full bucket.
+// Metadata returns a key function that reads a metadata value. For Rule.Key, authenticate the value
+// first, because every new value gets a full bucket. An API key belongs in Rule.APIKey.
 func Metadata(name string) func(ctx context.Context) string {
 	return func(ctx context.Context) string {
 		if values := metadata.ValueFromIncomingContext(ctx, name); len(values) > 0 {
@@ -137,6 +140,9 @@ func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 
 // serve calls handler if the rule allows the call.
 func (rule *Rule) serve(ctx context.Context, shared *admission.Rule, method string, request any, handler grpc.UnaryHandler) (any, error) {
+	if rule.APIKey != nil && rule.Limit != (client.Limit{}) {
+		return nil, status.Error(codes.Internal, "invalid rate limit: Rule.Limit must be zero if APIKey is set")
+	}
 	ctx, key := rule.key(ctx)
 	var cost *int64
 	if rule.Cost != nil {
@@ -205,6 +211,9 @@ func (rule *Rule) request(ctx context.Context, key, method string) client.Reques
 		return client.Request{Client: key}
 	}
 	request := client.Request{Client: key, Endpoint: "POST " + method}
+	if rule.APIKey != nil {
+		request.APIKey = httprate.APIKey(rule.APIKey(ctx))
+	}
 	if rule.Tier != nil {
 		request.Tier = httprate.Bounded(rule.Tier(ctx))
 	}

@@ -13,8 +13,8 @@ import (
 // is missing.
 type Key func(*http.Request) string
 
-// Header returns a Key that reads a request header, such as an API key. Authenticate the value
-// first, because every new value gets a full bucket.
+// Header returns a Key that reads a request header. For Rule.Key, authenticate the value first,
+// because every new value gets a full bucket. An API key belongs in Rule.APIKey.
 func Header(name string) Key {
 	return func(r *http.Request) string { return r.Header.Get(name) }
 }

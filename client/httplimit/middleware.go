@@ -43,6 +43,10 @@ type Rule struct {
 	// have the attribute "address", and ranges see all bits of an IPv6 address. The default Key uses
 	// the same proxies. Limit must be zero.
 	Address *Proxies
+	// APIKey, if set, returns the visitor's API key, as Header("X-Api-Key") or Header("Authorization")
+	// do. A leading "Bearer" is dropped. If a record has the key, its name replaces the result of Key.
+	// Limit must be zero.
+	APIKey Key
 
 	// Name identifies Limit in responses, which show "default" if Name is empty. Policies use their
 	// own names. Rules with a Limit and the same Name share the bucket of a Key. Rules without a Name
@@ -167,7 +171,7 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 		cost = new(rule.Cost(r))
 	}
 	if rule.Limit != (client.Limit{}) {
-		if rule.URI || rule.Address != nil {
+		if rule.URI || rule.Address != nil || rule.APIKey != nil {
 			return client.Decision{}, nil, errNeedsPolicies
 		}
 		return shared.Admit(r.Context(), client.Request{Client: key}, cost)
@@ -185,7 +189,7 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 	return decision, ticket, err
 }
 
-var errNeedsPolicies = fmt.Errorf("%w: Rule.Limit must be zero if URI or Address is set", client.ErrInvalid)
+var errNeedsPolicies = fmt.Errorf("%w: Rule.Limit must be zero if APIKey, URI or Address is set", client.ErrInvalid)
 
 // request returns what the policies see of r.
 func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
@@ -197,6 +201,9 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 		if addr := rule.Address.visitor(r); addr.IsValid() {
 			request.Address = addr.String()
 		}
+	}
+	if rule.APIKey != nil {
+		request.APIKey = httprate.APIKey(rule.APIKey(r))
 	}
 	if rule.Tier != nil {
 		request.Tier = httprate.Bounded(rule.Tier(r))
