@@ -44,7 +44,7 @@ func TestAPI(t *testing.T) {
 	items := "http://" + addr + "/items/7"
 	for _, tc := range []struct {
 		key, limit string
-	}{{"ada", "6000"}, {"bob", "60"}, {"", "60"}, {"invented", "60"}} {
+	}{{"ada-secret", "6000"}, {"bob-secret", "60"}, {"", "60"}, {"ada", "60"}} {
 		status, h := sendRequest(t, http.MethodGet, items, "X-Api-Key", tc.key)
 		if status != 200 || h.Get("X-Ratelimit-Limit") != tc.limit {
 			t.Errorf("%q: %d %v", tc.key, status, h)
@@ -79,7 +79,7 @@ func flood(t *testing.T, url string) {
 	// Look for wrk on the PATH, because "wrk --version" fails even if wrk is installed.
 	servertest.Need(t, "sh", "-c", "command -v wrk")
 	began := time.Now()
-	out, err := exec.CommandContext(t.Context(), "wrk", "-t2", "-c50", "-d2s", "-H", "X-Api-Key: ada", url).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "wrk", "-t2", "-c50", "-d2s", "-H", "X-Api-Key: ada-secret", url).CombinedOutput()
 	took := time.Since(began)
 	if err != nil {
 		t.Fatalf("wrk: %v\n%s", err, out)

@@ -33,7 +33,7 @@ func TestRecipesChargeOnce(t *testing.T) {
 				t.Cleanup(proxy.Close)
 				items := "http://" + r.start(t, proxy.Addrs[0]) + "/items"
 				decidesForBob := func() bool {
-					_, h := sendRequest(t, http.MethodGet, items, "X-Api-Key", "bob")
+					_, h := sendRequest(t, http.MethodGet, items, "X-Api-Key", "bob-secret")
 					remaining, err := strconv.Atoi(h.Get("X-RateLimit-Remaining"))
 					if err == nil && remaining <= 1000 {
 						t.Error("bob got the reply for ada")
@@ -47,7 +47,7 @@ func TestRecipesChargeOnce(t *testing.T) {
 				requests := 0
 				eventually(t, "a command for ada", func() bool {
 					requests++
-					passesInTime(t, items, "ada")
+					passesInTime(t, items, "ada-secret")
 					return proxy.Sent() > 0
 				})
 				proxy.Heal()

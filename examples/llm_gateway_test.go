@@ -163,7 +163,7 @@ func (g *llmGateway) post(ctx context.Context, key, prompt string) (*http.Respon
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("X-Api-Key", key)
+	r.Header.Set("X-Api-Key", key+"-secret")
 	return http.DefaultClient.Do(r)
 }
 

@@ -92,7 +92,7 @@ func TestRecipes(t *testing.T) {
 			addr := r.start(t, limiter.addr)
 
 			items := "http://" + addr + "/items"
-			for _, key := range []string{"ada", "bob"} {
+			for _, key := range []string{"ada-secret", "bob-secret"} {
 				var denial http.Header
 				passed := 0
 				// On a busy machine, a decision may time out and let an extra request through.
@@ -132,14 +132,14 @@ func TestRecipes(t *testing.T) {
 				"/admin/../items": http.StatusTooManyRequests,
 			} {
 				eventually(t, fmt.Sprint("status ", want, " for ", path), func() bool {
-					status, _ := sendRequest(t, http.MethodGet, "http://"+addr+path, "X-Api-Key", "ada")
+					status, _ := sendRequest(t, http.MethodGet, "http://"+addr+path, "X-Api-Key", "ada-secret")
 					return status == want
 				})
 			}
 			redis(t, limiter.addr, "RL.POLICY.DEL", "items")
 			limiter.kill()
 			eventually(t, "an allowed request while rlserver is down", func() bool {
-				status, _ := sendRequest(t, http.MethodGet, items, "X-Api-Key", "ada")
+				status, _ := sendRequest(t, http.MethodGet, items, "X-Api-Key", "ada-secret")
 				return status == http.StatusOK
 			})
 		})

@@ -3,7 +3,7 @@
 //
 //	rlserver &
 //	go run ./api
-//	curl -i -H 'X-Api-Key: ada' http://127.0.0.1:8080/items/7
+//	curl -i -H 'X-Api-Key: ada-secret' http://127.0.0.1:8080/items/7
 package main
 
 import (
@@ -46,6 +46,9 @@ func run(ctx context.Context, addr string, limiters []string, timeout time.Durat
 	if err := setPolicies(ctx, limiter); err != nil {
 		return err
 	}
+	if err := setRecords(ctx, limiter); err != nil {
+		return err
+	}
 	server := http.Server{Addr: addr, Handler: routes(limiter), ReadHeaderTimeout: 5 * time.Second}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.ListenAndServe(); ctx.Err() == nil {
@@ -75,21 +78,25 @@ func setPolicies(ctx context.Context, limiter *client.Client) error {
 	return nil
 }
 
-// tiers maps the valid API keys to their tiers. A real API would query its database.
-func tiers() map[string]string { return map[string]string{"ada": "gold", "bob": "free"} }
+// setRecords tells rlserver the customers' tiers and keys. A real API would do that when a customer
+// signs up or changes plans (docs/clients.md).
+func setRecords(ctx context.Context, limiter *client.Client) error {
+	for _, change := range []client.RecordChange{
+		{Name: "ada", Tier: new("gold"), AddKeys: []string{"ada-secret"}},
+		{Name: "bob", Tier: new("free"), AddKeys: []string{"bob-secret"}},
+	} {
+		if _, err := limiter.SetRecord(ctx, change); err != nil {
+			return fmt.Errorf("record %s: %w", change.Name, err)
+		}
+	}
+	return nil
+}
 
 func routes(limiter *client.Client) http.Handler {
 	address := httplimit.Address(httplimit.Proxies{})
-	tierByKey := tiers()
-	customer := func(r *http.Request) string {
-		if key := r.Header.Get("X-Api-Key"); tierByKey[key] != "" {
-			return key
-		}
-		return "" // an unknown key must not get its own bucket
-	}
 	limited := httplimit.Middleware(limiter, httplimit.Rule{
-		Key:    httplimit.First(customer, address),
-		Tier:   func(r *http.Request) string { return tierByKey[customer(r)] },
+		Key:    address, // for a request without a known key
+		APIKey: httplimit.Header("X-Api-Key"),
 		Failed: func(r *http.Request, err error) { slog.Error("no decision", "path", r.URL.Path, "error", err) },
 	})
 	// Set Closed on the call too, because the client may not have cached the login policy before an

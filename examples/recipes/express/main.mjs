@@ -12,11 +12,15 @@ const limiter = new Redis({
 });
 limiter.on("error", () => {}); // connection errors also fail each call, and are handled there
 
-const customers = new Set(["ada", "bob"]); // valid API keys; an unknown key must not get its own bucket
+// Names by API key. A key must not become a client, because clients are shown in clear.
+const customers = new Map([
+  ["ada-secret", "ada"],
+  ["bob-secret", "bob"],
+]);
 
 async function limit(request, response, next) {
   const key = request.get("X-Api-Key");
-  const client = customers.has(key) ? key : request.ip;
+  const client = customers.get(key) ?? request.ip;
   let decision;
   try {
     decision = await limiter.call("RL.CHECK", client, "URI", `${request.method} ${request.path}`);

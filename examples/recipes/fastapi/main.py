@@ -20,15 +20,16 @@ limiter = Redis(
     socket_connect_timeout=0.05,
     retry=Retry(NoBackoff(), 0),  # a retry would charge the request again
 )
-customers = {"ada", "bob"}  # valid API keys; an unknown key must not get its own bucket
+# Names by API key. A key must not become a client, because clients are shown in clear.
+customers = {"ada-secret": "ada", "bob-secret": "bob"}
 app = FastAPI()
 
 
 @app.middleware("http")
 async def limit(request: Request, call_next: Callable[[Request], Awaitable[Response]]) -> Response:
-    key = request.headers.get("x-api-key")
+    key = request.headers.get("x-api-key", "")
     address = request.client.host if request.client else "unknown"
-    client = key if key in customers else address
+    client = customers.get(key, address)
     path = request.scope["path"].replace("?", "%3F")  # the decoded path that the router uses
     if len(path.encode()) > 2000:  # RL.CHECK accepts endpoints of at most 2,048 bytes
         return JSONResponse({"title": "URI too long"}, 414)

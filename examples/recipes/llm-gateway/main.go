@@ -33,7 +33,10 @@ func main() {
 }
 
 func run() (err error) {
-	g := gateway{modelURL: os.Getenv("MODEL_URL"), model: os.Getenv("MODEL"), customers: map[string]bool{"ada": true, "bob": true}}
+	g := gateway{
+		modelURL: os.Getenv("MODEL_URL"), model: os.Getenv("MODEL"),
+		customers: map[string]string{"ada-secret": "ada", "bob-secret": "bob"},
+	}
 	if g.modelURL == "" || g.model == "" {
 		return errors.New("set MODEL_URL to a chat completions endpoint, and MODEL to the model's name")
 	}
@@ -59,12 +62,12 @@ func run() (err error) {
 type gateway struct {
 	limiter         *client.Client
 	modelURL, model string
-	customers       map[string]bool // valid API keys
+	customers       map[string]string // names by API key
 }
 
 func (g *gateway) chat(w http.ResponseWriter, r *http.Request) {
-	customer := r.Header.Get("X-Api-Key")
-	if !g.customers[customer] {
+	customer, known := g.customers[r.Header.Get("X-Api-Key")]
+	if !known {
 		http.Error(w, "unknown API key", http.StatusUnauthorized)
 		return
 	}

@@ -20,15 +20,15 @@ MODEL_URL = os.environ["MODEL_URL"]
 MODEL = os.environ["MODEL"]
 
 log = logging.getLogger(__name__)
-customers = {"ada", "bob"}  # valid API keys
+customers = {"ada-secret": "ada", "bob-secret": "bob"}  # names by API key
 model = httpx.AsyncClient(timeout=60, limits=httpx.Limits(max_connections=None))
 app = FastAPI()
 
 
 @app.post("/chat")
 async def chat(request: Request) -> Response:
-    customer = request.headers.get("x-api-key", "")
-    if customer not in customers:
+    customer = customers.get(request.headers.get("x-api-key", ""))
+    if customer is None:
         return PlainTextResponse("unknown API key", 401)
     prompt = b""
     async for part in request.stream():

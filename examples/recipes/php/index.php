@@ -19,9 +19,10 @@ function decide(string $client, string $endpoint): ?array
     }
 }
 
-$customers = ['ada', 'bob']; // valid API keys; an unknown key must not get its own bucket
+// Names by API key. A key must not become a client, because clients are shown in clear.
+$customers = ['ada-secret' => 'ada', 'bob-secret' => 'bob'];
 $key = $_SERVER['HTTP_X_API_KEY'] ?? '';
-$client = in_array($key, $customers, true) ? $key : $_SERVER['REMOTE_ADDR'];
+$client = $customers[$key] ?? $_SERVER['REMOTE_ADDR'];
 // Decode the path as routers do. Otherwise /%6Cogin would bypass a policy for /login.
 $path = str_replace('?', '%3F', rawurldecode(explode('?', $_SERVER['REQUEST_URI'])[0]));
 if (strlen($path) > 2000) { // RL.CHECK accepts endpoints of at most 2,048 bytes

@@ -4,14 +4,15 @@ require "action_controller/railtie"
 require "redis"
 
 class Limiter
-  CUSTOMERS = %w[ada bob].freeze # valid API keys; an unknown key must not get its own bucket
+  # Names by API key. A key must not become a client, because clients are shown in clear.
+  CUSTOMERS = { "ada-secret" => "ada", "bob-secret" => "bob" }.freeze
 
   def initialize(app) = @app = app
 
   def call(env)
     request = ActionDispatch::Request.new(env)
     key = request.get_header("HTTP_X_API_KEY")
-    client = CUSTOMERS.include?(key) ? key : request.remote_ip
+    client = CUSTOMERS[key] || request.remote_ip
     allowed, _limit, remaining, wait_ms = decide(client, "#{request.request_method} #{request.path}")
     return [400, {}, []] if allowed == :bad_uri
     if allowed == 0

@@ -14,7 +14,7 @@ import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
-import java.util.Set;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import org.springframework.stereotype.Component;
 import org.springframework.web.filter.OncePerRequestFilter;
@@ -32,8 +32,8 @@ public class LimitFilter extends OncePerRequestFilter {
         }
     }
 
-    // Valid API keys. An unknown key must not get its own bucket.
-    private static final Set<String> CUSTOMERS = Set.of("ada", "bob");
+    // Names by API key. A key must not become a client, because clients are shown in clear.
+    private static final Map<String, String> CUSTOMERS = Map.of("ada-secret", "ada", "bob-secret", "bob");
 
     // One connection serves all threads.
     private final StatefulRedisConnection<String, String> limiter = connect();
@@ -52,7 +52,7 @@ public class LimitFilter extends OncePerRequestFilter {
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
         String key = request.getHeader("X-Api-Key");
-        String client = key != null && CUSTOMERS.contains(key) ? key : request.getRemoteAddr();
+        String client = key != null && CUSTOMERS.containsKey(key) ? CUSTOMERS.get(key) : request.getRemoteAddr();
         // Send the path as the visitor wrote it. getServletPath would hide /../ from rlserver.
         List<Object> decision = decide(client, request.getMethod() + " " + request.getRequestURI());
         if (decision != null && decision.isEmpty()) {
