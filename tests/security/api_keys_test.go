@@ -1,6 +1,7 @@
 package security_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"os"
@@ -9,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -101,7 +101,7 @@ func TestNothingShowsAPIKeys(t *testing.T) {
 			_, surfaces[n.Name+path] = servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
 		}
 	}
-	hash, _ := policy.HashKey([]byte("canary-key-0"))
+	hash := sha256.Sum256([]byte("canary-key-0"))
 	for _, n := range nodes {
 		n.Kill(t)
 		surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), readAll(t, n.Dir)
