@@ -1,9 +1,6 @@
 package policy
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // checkExemption refuses the options that have no meaning with EXEMPT.
 func checkExemption(p *Policy) error {
@@ -66,8 +63,7 @@ func (v *View) exempt(p *lookup, picks []Pick, first int) []Pick {
 			picks[i].Shadow = nil
 		}
 	}
-	isEmpty := func(pick Pick) bool { return pick.Rule == nil && pick.Shadow == nil && pick.Exempt == nil }
-	return picks[:first+len(slices.DeleteFunc(picks[first:], isEmpty))]
+	return withoutEmpty(picks, first)
 }
 
 // exemptionWarnings returns the warnings about an exemption that do not depend on other policies.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"iter"
@@ -52,6 +53,32 @@ func (v *View) sharer(bucket, except string) *Rule {
 		}
 	}
 	return nil
+}
+
+// chargeOnce finds the exact and loose picks of req whose policies share a bucket. Of each pair it removes
+// the policy with the higher limit, so that another spelling of a path gains nothing.
+func chargeOnce(req *Request, exact, loose []Pick) {
+	for i := range loose {
+		j := slices.IndexFunc(exact, func(pick Pick) bool { return pick.Scope == loose[i].Scope })
+		if j < 0 || !sameBucket(req, exact[j].Rule, loose[i].Rule) {
+			continue
+		}
+		if loose[i].Rule.Limit < exact[j].Rule.Limit {
+			exact[j].Rule = nil
+		} else {
+			loose[i].Rule = nil
+		}
+	}
+}
+
+// sameBucket reports whether two policies, which may be nil, charge the same bucket for req.
+func sameBucket(req *Request, exact, loose *Rule) bool {
+	if exact == nil || loose == nil || exact.Block || loose.Block || exact.keyPrefix != loose.keyPrefix {
+		return false
+	}
+	respelled := *req
+	respelled.Endpoint = loose.AppendLooseEndpoint(nil, req)
+	return bytes.Equal(exact.Bucket(nil, req), loose.Bucket(nil, &respelled))
 }
 
 // checkSharing returns an *Error if r and other, which may be nil, cannot share their buckets.

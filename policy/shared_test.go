@@ -96,6 +96,19 @@ func TestSharedBucketsChangeTogether(t *testing.T) {
 	}
 }
 
+func TestSharedBucketAppliesOnce(t *testing.T) {
+	for _, c := range []struct{ all, login, want string }{
+		{"LIMIT 2", "LIMIT 5", "all"},
+		{"LIMIT 5", "LIMIT 2", "login"},
+		{"LIMIT 2 PER endpoint", "LIMIT 5 PER endpoint", "all login"}, // /LOGIN and /login
+	} {
+		v := policies(t, "all WINDOW 1m "+c.all, "login ENDPOINT /login BUCKET all WINDOW 1m "+c.login)
+		if got := applying(v, looseRequest("/LOGIN")); got != c.want || len(v.Resolve(looseRequest("/LOGIN"), nil)) != len(strings.Fields(got)) {
+			t.Errorf("%+v: %q apply", c, got)
+		}
+	}
+}
+
 func TestNewBucketWarns(t *testing.T) {
 	v := policies(t, "free TIER free", "pro TIER pro")
 	set := []*Rule{mustRead(t, "free TIER free"+rate), mustRead(t, "pro TIER pro BUCKET free"+rate), mustRead(t, "new TIER new BUCKET free"+rate)}

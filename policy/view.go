@@ -50,6 +50,12 @@ type Pick struct {
 	Exempt *Rule
 }
 
+// withoutEmpty removes the picks after first that have no policy left.
+func withoutEmpty(picks []Pick, first int) []Pick {
+	isEmpty := func(pick Pick) bool { return pick.Rule == nil && pick.Shadow == nil && pick.Exempt == nil }
+	return picks[:first+len(slices.DeleteFunc(picks[first:], isEmpty))]
+}
+
 // Len returns the number of policies.
 func (v *View) Len() int {
 	if v.names == nil {
@@ -243,15 +249,19 @@ func (v *View) scopes() []string {
 
 // Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
 // with a match, at most MaxScopes: the default scope first, then the others by name. With
-// req.LoosePath, at most one Loose pick for each scope follows. The picks of matching exemptions come
-// last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
+// req.LoosePath, at most one Loose pick for each scope follows; no two picks have the same bucket. The picks
+// of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	var p lookup
 	p.init(v, req)
 	first := len(picks)
 	picks = v.limits.resolve(&p, picks)
 	if req.LoosePath {
-		picks = v.resolveLoosely(p, picks, first)
+		end := len(picks)
+		if picks = v.resolveLoosely(p, picks, first); len(picks) > end {
+			chargeOnce(req, picks[first:end], picks[end:])
+			picks = withoutEmpty(picks, first)
+		}
 	}
 	if len(v.exemptions.shapes) > 0 {
 		picks = v.exempt(&p, picks, first)

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -110,9 +109,6 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 			if err := k.addBucket(p.e, view, pick.Rule, k.loose.of(pick, pick.Rule, about)); err != nil {
 				return nil, err
 			}
-			if pick.Loose {
-				k.mergeLast()
-			}
 		}
 		if pick.Shadow != nil {
 			about := k.loose.of(pick, pick.Shadow, about)
@@ -201,21 +197,6 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 		k.charges = k.charges || bucket.Request(k.req).Charges()
 	}
 	return err
-}
-
-// mergeLast removes the bucket that was added last if an earlier one has the same key, and keeps the
-// lower limit. That happens if a path matches one policy of a shared bucket exactly, and another loosely.
-func (k *check) mergeLast() {
-	last := len(k.buckets) - 1
-	for i := range last {
-		if bytes.Equal(k.buckets[i].Key, k.buckets[last].Key) {
-			if k.buckets[last].Spec.Limit < k.buckets[i].Spec.Limit {
-				k.rules[i], k.buckets[i] = k.rules[last], k.buckets[last]
-			}
-			k.rules, k.buckets = k.rules[:last], k.buckets[:last]
-			return
-		}
-	}
 }
 
 // Bucket returns the bucket that rule charges for a request, with the client's anchor and grant. It fails

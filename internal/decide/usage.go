@@ -1,10 +1,8 @@
 package decide
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -73,22 +71,10 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (Usag
 			if err != nil {
 				return q, err
 			}
-			q.addOnce(policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
+			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
 		}
 	}
 	return q, nil
-}
-
-// addOnce adds peek. Of two policies that share its bucket, it keeps the lower limit, as a check does.
-func (q UsageQuery) addOnce(peek policyPeek) {
-	peeks := q.x.peeks
-	i := slices.IndexFunc(peeks, func(other policyPeek) bool { return bytes.Equal(other.bucket.Key, peek.bucket.Key) })
-	switch {
-	case i < 0:
-		q.x.peeks = append(peeks, peek)
-	case peek.bucket.Spec.Limit < peeks[i].bucket.Spec.Limit:
-		peeks[i] = peek
-	}
 }
 
 // Start is like Explanation.Start.
