@@ -32,6 +32,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	t.Run("0.1.0/rollback", func(t *testing.T) { testRollbackEnds(t, first) })
 	t.Run("0.2.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
 	t.Run("0.2.0/conditions", func(t *testing.T) { testConditions(t, last) })
+	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, last) })
 	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": last} {
 		t.Run(version+"/rolling", func(t *testing.T) { testRolling(t, bin) })
 		t.Run(version+"/standalone/stop", func(t *testing.T) { testDirectories(t, bin, 1, false) })

@@ -1,0 +1,102 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// quotaWords returns the words of a quota whose window ends far from the test.
+func quotaWords() string {
+	return "LIMIT 10 WINDOW 1y ALGO fixed-window ANCHOR " + time.Now().AddDate(0, -6, 0).Format("2006-01") + "-15"
+}
+
+// recordChange is a command that needs feature level 6, and the one that undoes it.
+type recordChange struct{ do, undo string }
+
+func recordChanges() []recordChange {
+	return []recordChange{
+		{"RL.CLIENT.SET acme TIER free APIKEY secret", "RL.CLIENT.DEL acme"},
+		{"RL.GRANT acme 5 POLICY quota", "RL.GRANT acme 0 POLICY quota"},
+		{"RL.POLICY.SET shared TIER new BUCKET both " + quotaWords(), "RL.POLICY.DEL shared"},
+	}
+}
+
+// checkRecordsRefused checks that the nodes refuse records, grants and BUCKET, and name old as the reason.
+func checkRecordsRefused(t *testing.T, old string, nodes ...*node) {
+	t.Helper()
+	checkPolicies(t, nodes, changePolicy(t, nodes[0])) // they now know each member's feature level
+	for _, n := range nodes {
+		for _, c := range recordChanges() {
+			checkRefused(t, n, old, c.do)
+		}
+		must(t, matches(n.http(t, "PUT", "/v1/clients/acme", `{"tier": "free"}`), "^400 .*"+old+tooOld))
+		awaitStatus(t, n, "feature_level_used", "[45]")
+	}
+}
+
+// testRecords upgrades a cluster of 0.2.0, and tries records, grants and BUCKET at each stage.
+func testRecords(t *testing.T, bin binaries) {
+	t.Helper()
+	t.Parallel()
+	secret := gatewaySecret(t)
+	nodes := newNodes(t, 2, secret...)
+	n1, n2 := nodes[0], nodes[1]
+	oldGateway := gatewayOf(t, "old", nodes[:1], secret...)
+	newGateway := gatewayOf(t, "new", nodes[:1], secret...)
+
+	t.Log("an old member")
+	start(t, bin.released, n1)
+	start(t, bin.current, n2, newGateway)
+	eventually(t, func() error { return matches(n1.status(t)["slots_owned"], "^8192$") })
+	n1.retry(t, strings.Fields("RL.POLICY.SET quota TIER free "+quotaWords())...)
+	checkRecordsRefused(t, "node n1", n2)
+	checkPolicies(t, []*node{newGateway}, policies(t, n2))
+	checkUsage(t, n1, n2, newGateway)
+
+	t.Log("an old gateway")
+	restart(t, bin.current, n1)
+	start(t, bin.released, oldGateway)
+	checkRecordsRefused(t, "gateway old", nodes...)
+
+	for _, c := range recordChanges() {
+		t.Log("an old gateway is refused until", c.undo)
+		stop(t, syscall.SIGTERM, oldGateway)
+		n2.retry(t, strings.Fields(c.do)...)
+		checkPolicies(t, slices.Concat(nodes, []*node{newGateway}), changePolicy(t, n2))
+		launch(t, bin.released, oldGateway)
+		eventually(t, func() error { return matches(oldGateway.server.Log(), "upgrade this gateway") })
+		select {
+		case <-oldGateway.server.Ready:
+			t.Errorf("an old gateway is ready after %s", c.do)
+		default:
+		}
+		n2.retry(t, strings.Fields(c.undo)...)
+		awaitReady(t, oldGateway)
+		checkPolicies(t, []*node{oldGateway}, changePolicy(t, n2))
+		exchange{"RL.CHECK acme TIER free COST 0", "1 10 10"}.check(t, oldGateway)
+	}
+}
+
+// checkUsage checks that APIKEY and RL.USAGE work on the current processes, also for the buckets of the
+// old node.
+func checkUsage(t *testing.T, old *node, current ...*node) {
+	t.Helper()
+	for client := range 12 { // enough for every node to own some
+		request := fmt.Sprintf("client%d TIER free", client)
+		exchange{"RL.CHECK " + request + " COST 3", "1 10 7"}.check(t, old)
+		for i, n := range current {
+			remaining := 6 - i
+			exchange{"RL.CHECK " + request + " APIKEY unknown", fmt.Sprint("1 10 ", remaining)}.check(t, n)
+			usage, err := n.retry(t, strings.Fields("RL.USAGE "+request)...).ToAny()
+			must(t, err)
+			want := fmt.Sprintf(`^\[map\[granted:0 limit:10 policy:quota remaining:%d reset_ms:\d+ used:%d\]\]$`,
+				remaining, 10-remaining)
+			must(t, matches(fmt.Sprint(usage), want))
+		}
+	}
+	must(t, matches(old.http(t, "GET", "/metrics", ""), `\nrlserver_keys [1-9]`)) // it owns some of the buckets
+}
