@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -21,7 +22,7 @@ import (
 type File struct {
 	Notes []string // what was skipped or guessed
 
-	clients  []*Change // in the order of their first rows
+	clients  []*Change // in the order of their first rows, until Read sorts them by name
 	byName   map[string]*Change
 	anchors  map[string]string // results of readAnchor, because many clients share a date
 	problems Problems
@@ -51,6 +52,7 @@ func Read(raw []byte) (*File, error) {
 		err = f.readCSV(text)
 	}
 	f.noteOddNames()
+	slices.SortFunc(f.clients, func(a, b *Change) int { return strings.Compare(a.Name, b.Name) })
 	return f, err
 }
 
@@ -106,20 +108,30 @@ const maxReported = 20
 
 // Problems collects the errors of rows.
 type Problems struct {
-	first []string
+	first []problem // sorted by line
 	count int
+}
+
+type problem struct {
+	line int
+	err  error
 }
 
 // Add records an error in a line.
 func (p *Problems) Add(line int, err error) {
-	if p.count++; p.count <= maxReported {
-		p.first = append(p.first, fmt.Sprintf("line %d: %v", line, err))
-	}
+	p.count++
+	p.first = append(p.first, problem{line, err})
+	slices.SortStableFunc(p.first, func(a, b problem) int { return a.line - b.line })
+	p.first = p.first[:min(len(p.first), maxReported)]
 }
 
 // Err returns an error with the first problems and the number of the others, or nil if there is none.
 func (p *Problems) Err() error {
-	text := strings.Join(p.first, "\n")
+	var lines []string
+	for _, one := range p.first {
+		lines = append(lines, fmt.Sprintf("line %d: %v", one.line, one.err))
+	}
+	text := strings.Join(lines, "\n")
 	switch {
 	case p.count == 0:
 		return nil

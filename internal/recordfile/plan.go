@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -50,7 +49,6 @@ func (f *File) Plan(existing *policy.Records, replace bool) (p Plan, err error) 
 		}
 		p.Changes = append(p.Changes, c)
 	}
-	slices.SortFunc(p.Changes[p.Deleted:], func(a, b *Change) int { return strings.Compare(a.Name, b.Name) })
 	return p, conflicts.Err()
 }
 
@@ -74,8 +72,8 @@ func (f *File) locate(c *Change, records *policy.Records, err error) (line int, 
 			continue
 		}
 		if other := f.byName[name]; other != nil && slices.Contains(other.AddKeys, key) {
-			return c.keyLines[i], fmt.Errorf("another client has the same API key in line %d",
-				other.keyLines[slices.Index(other.AddKeys, key)])
+			a, b := c.keyLines[i], other.keyLines[slices.Index(other.AddKeys, key)]
+			return max(a, b), fmt.Errorf("another client has the same API key in line %d", min(a, b))
 		}
 		return c.keyLines[i], fmt.Errorf("the API key belongs to client %q; revoke it there first", name)
 	}
