@@ -31,7 +31,8 @@ Example:
 ` + policiesExits
 
 func clientsResource() resource {
-	return resource{"/v1/clients", "records", "import needs the ACL category @clients or @admin, export also works with @read"}
+	const rights = "import needs the ACL category @clients or @admin, export also works with @read"
+	return resource{"/v1/clients", "records", rights}
 }
 
 // clientsCommand runs `rlserver clients`. It returns one of the exit codes listed in policiesExits.

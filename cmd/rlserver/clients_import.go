@@ -183,7 +183,9 @@ type refusal struct {
 }
 
 // sendBatch sends the first n changes, which fit into one request.
-func (im *importer) sendBatch(ctx context.Context, changes []*recordfile.Change, dryRun bool) (n int, _ []refusal, _ error) {
+func (im *importer) sendBatch(
+	ctx context.Context, changes []*recordfile.Change, dryRun bool,
+) (n int, _ []refusal, _ error) {
 	body, before := make([]byte, 0, maxBatchSize), byte('[')
 	for ; n < min(len(changes), policy.MaxRecordChanges) && len(body) < maxBatchSize; n++ {
 		body = recordjson.AppendChange(append(body, before), &changes[n].RecordChange)

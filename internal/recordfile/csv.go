@@ -77,7 +77,8 @@ func (f *File) readCSV(text []byte) error {
 	t := table{header: findHeader(text)}
 	if t.cells == nil {
 		return fmt.Errorf("no header in the first %d lines: want a row with the column client, and any of tier, "+
-			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {", maxHeaderLine)
+			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {",
+			maxHeaderLine)
 	}
 	above := input.LineAt(text, t.offset) - 1
 	r := newCSVReader(text[t.offset:], t.separator)
@@ -141,7 +142,8 @@ func (f *File) readCells(t *table, cells []string, line int) error {
 	case len(cells) > 1 && slices.Equal(cells, t.cells): // files that were joined repeat the header
 		return nil
 	case slices.ContainsFunc(cells[width:], hasValue), len(cells) == 1 && len(t.columns) > 1:
-		return fmt.Errorf("want %d cells separated by %q, as in the header, got %d", len(t.columns), t.separator, len(cells))
+		return fmt.Errorf("want %d cells separated by %q, as in the header, got %d",
+			len(t.columns), t.separator, len(cells))
 	}
 	row := &Change{Line: line}
 	for i, column := range t.columns[:width] {

@@ -90,19 +90,24 @@ func (r *jsonRows) readCell(column string) (err error) {
 		return fmt.Errorf("%s is given twice", input.QuoteLabel(column))
 	}
 	r.seen[column] = true
-	set := func(text string) error {
-		if err := r.file.set(r.row, column, text); err != nil && r.invalid == nil {
-			r.invalid = fmt.Errorf("%s %w", input.Visible(column), err)
-		}
-		return nil
-	}
 	if column == keyColumn || column == hashColumn {
-		err = r.Texts(func(text string) error { return set(strings.TrimSpace(text)) })
+		err = r.Texts(func(text string) error {
+			r.set(column, strings.TrimSpace(text))
+			return nil
+		})
 	} else {
-		err = r.OneText(set)
+		var text string
+		text, err = r.Text()
+		r.set(column, text)
 	}
 	if err != nil {
 		return fmt.Errorf("field %s: %w", input.QuoteLabel(column), err)
 	}
 	return nil
+}
+
+func (r *jsonRows) set(column, text string) {
+	if err := r.file.set(r.row, column, text); err != nil && r.invalid == nil {
+		r.invalid = fmt.Errorf("%s %w", input.Visible(column), err)
+	}
 }

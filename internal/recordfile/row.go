@@ -70,7 +70,8 @@ func (f *File) useHeader(header, place string) string {
 
 func suggestion(header string) string {
 	near := input.Nearest(withoutGaps(header), fixedColumns[:]...)
-	if words := strings.FieldsFunc(header, func(c rune) bool { return !unicode.IsLetter(c) }); near == "" && len(words) > 1 {
+	words := strings.FieldsFunc(header, func(c rune) bool { return !unicode.IsLetter(c) })
+	if near == "" && len(words) > 1 {
 		switch input.Nearest(words[0], "attr", "attribute", clientColumn) {
 		case "attr", "attribute":
 			near = attrPrefix + "NAME"

@@ -73,21 +73,19 @@ func (r Reader) Text() (string, error) {
 	return "", errors.New("want a string")
 }
 
-// OneText passes the result of Text to use.
-func (r Reader) OneText(use func(text string) error) error {
-	text, err := r.Text()
-	if err != nil {
-		return err
-	}
-	return use(text)
-}
-
-// Texts is like OneText, but also reads a list of texts.
+// Texts reads a text or a list of texts.
 func (r Reader) Texts(use func(text string) error) error {
-	if r.PeekKind() == '[' {
-		return r.List(func() error { return r.OneText(use) })
+	one := func() error {
+		text, err := r.Text()
+		if err != nil {
+			return err
+		}
+		return use(text)
 	}
-	return r.OneText(use)
+	if r.PeekKind() == '[' {
+		return r.List(one)
+	}
+	return one()
 }
 
 // Skip reads any value.
