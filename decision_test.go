@@ -29,6 +29,8 @@ policies:
   - {name: region, scope: region, attr: {region: eu}, limit: 1, window: 1d}
   - {name: tokens, tier: llm, limit: 100, window: 365d, cost: tokens}
   - {name: streams, scope: streams, tier: llm, limit: 1, window: 1h, algo: concurrency}
+  - {name: free, bucket: quota, tier: free, limit: 10, window: 12mo, algo: fixed-window}
+  - {name: pro, bucket: quota, tier: pro, limit: 100, window: 12mo, algo: fixed-window}
 `
 
 // TestTransportsAgree runs one table through the Go API, the RESP listener, the JSON API and a
@@ -66,6 +68,11 @@ func TestTransportsAgree(t *testing.T) {
 	}
 	settle := func(id string, cost int64, options ...Option) call {
 		return func(*Server, string) (Decision, error) { return held[id].Settle(t.Context(), cost, options...) }
+	}
+	byKey := func(options ...Option) call {
+		return func(s *Server, key string) (Decision, error) {
+			return s.Check(t.Context(), Request{Client: "anonymous", Tier: "free", APIKey: "key-of-" + key}, options...)
+		}
 	}
 	long, inEU := strings.Repeat("x", 513), Request{Endpoint: "GET /page", Attrs: map[string]string{"region": "eu"}}
 	cases := []struct {
@@ -116,14 +123,36 @@ func TestTransportsAgree(t *testing.T) {
 		{"RL.CHECK %s TIER llm ATTR tokens 40 ID b", reserveTokens("b", 40), "0 1 0 3"},
 		{"RL.CHECK %s TIER llm ATTR tokens 15 ID a END", settle("a", 1, AttrCost("tokens", 15)), "1 100 85 0 "},
 		{"RL.CHECK %s TIER llm", check(Request{Tier: "llm"}), "ERR ID is required"},
+
+		// The client NAME:acme has the tier pro, an API key and a grant of 5.
+		{"RL.CHECK %s:acme", nil, "1 105 104 0 "},
+		{"RL.REFUND anonymous 1 POLICY pro APIKEY key-of-%s", nil, "1 105"},
+		{"RL.CHECK anonymous TIER free APIKEY key-of-%s COST 30", byKey(Cost(30)), "1 105 75 0 "},
+		{"RL.USAGE anonymous APIKEY key-of-%s COST 3", nil, "policy pro limit 105 used 30 remaining 75 reset_ms "},
+		{"RL.CHECK %s TIER pro APIKEY invented COST 30", check(Request{Tier: "pro", APIKey: "invented"}, Cost(30)), "1 100 70 0 "},
+		{"RL.CHECK %s TIER free", check(Request{Tier: "free"}), "0 10 0 "},
+		{"RL.USAGE %s TIER free", nil, "policy free limit 10 used 30 remaining 0 reset_ms "},
+		{"RL.USAGE %s:new TIER free", nil, "policy free limit 10 used 0 remaining 10 reset_ms 0 granted 0"},
+		{"RL.USAGE %s END", nil, "ERR END needs an ID"},
 	}
 
 	standalone, member := startServer(t, Options{Addr: anyPort, HTTPAddr: anyPort}), startMember(t, "a", "--bootstrap-expect=1")
 	for _, s := range []*Server{standalone, member} {
 		noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(testPolicies)))
+		for _, transport := range []string{"json", "listener", "redcon", "go"} {
+			key, err := policy.HashKey([]byte("key-of-" + transport))
+			noError(t, err)
+			_, err = s.SetRecord(t.Context(), policy.RecordChange{Name: transport + ":acme", Tier: new("pro"), AddKeys: []policy.KeyHash{key}})
+			noError(t, err)
+			_, _, err = s.Grant(t.Context(), transport+":acme", "pro", 5)
+			noError(t, err)
+		}
 	}
 	for mode, s := range map[string]*Server{"standalone": standalone, "gateway": startGateway(t, member)} {
-		servertest.Eventually(t, "the policies arrive", func() bool { return len(s.Policies()) == 4 })
+		servertest.Eventually(t, "the last grant arrives", func() bool {
+			usage, _ := s.Usage(t.Context(), Request{Client: "go:acme"})
+			return len(usage) == 1 && usage[0].Granted == 5
+		})
 		module := serveRedcon(t, s.Handler(AccessDecide, nil))
 		for _, c := range cases {
 			replies := map[string]string{
@@ -247,6 +276,7 @@ func postAsJSON(t *testing.T, addr, command string) string {
 		WaitMS                    int64 `json:"wait_ms"`
 		ResetMS                   int64 `json:"reset_ms"`
 		Refunded                  *int64
+		Usage                     json.RawMessage
 	}
 	noError(t, json.Unmarshal(text, &reply))
 	switch {
@@ -254,6 +284,8 @@ func postAsJSON(t *testing.T, addr, command string) string {
 		return "ERR " + reply.Detail
 	case response.StatusCode != http.StatusOK:
 		return fmt.Sprint(response.StatusCode, " ", reply.Detail)
+	case reply.Usage != nil:
+		return strings.Join(regexp.MustCompile(`\w+`).FindAllString(string(reply.Usage), -1), " ")
 	case reply.Refunded != nil:
 		return fmt.Sprint(*reply.Refunded, reply.Remaining)
 	}
@@ -273,7 +305,7 @@ func asJSON(t *testing.T, command string) (path, body string) {
 	switch name {
 	case "allow":
 		fields["key"], fields["limit"], fields["window"] = next(), json.Number(next()), next()
-	case "check":
+	case "check", "usage":
 		fields["client"] = next()
 	case "refund":
 		fields["key"], fields["units"] = next(), json.Number(next())
@@ -282,6 +314,8 @@ func asJSON(t *testing.T, command string) (path, body string) {
 		switch option := strings.ToLower(next()); option {
 		case "algo", "id", "tier", "endpoint", "uri", "address", "policy":
 			fields[option] = next()
+		case "apikey":
+			fields["api_key"] = next()
 		case "cost":
 			fields[option] = json.Number(next())
 		case "peek", "end":
@@ -302,6 +336,6 @@ func asJSON(t *testing.T, command string) (path, body string) {
 
 // inJSONWords returns the start of a RESP error with the names that the JSON API uses.
 func inJSONWords(reply string) string {
-	return strings.NewReplacer("ATMOST", "at_most", "COST", "cost", "TIER", "tier", "ID", "id",
+	return strings.NewReplacer("ATMOST", "at_most", "COST", "cost", "TIER", "tier", "ID", "id", "END ", "end ",
 		"URI", "uri", "ENDPOINT", "endpoint", "ADDRESS", "address", "and ATTR", "and attrs", "ATTR", "entry of attrs").Replace(reply)
 }

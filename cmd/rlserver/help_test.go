@@ -14,7 +14,7 @@ func TestHelpLayout(t *testing.T) {
 		"", "check", "health", "inspect", "cluster", "cluster watch", "cluster recover",
 		"policies", "policies check", "policies apply", "policies export",
 		"envoy", "envoy apply", "envoy export",
-		"clients", "clients import", "clients export",
+		"clients", "clients import", "clients export", "usage",
 	} {
 		var out strings.Builder
 		code := run(t.Context(), node.SystemPlatform(), strings.Fields(command+" --help"), noEnv, nil, &out, &out)

@@ -197,7 +197,11 @@ func (a *agreement) runSession(batch []request) {
 	}
 	a.history = append(a.history, lines...)
 	s := a.node().Session
-	s.Received(copy(s.Buffer(), strings.Join(lines, "\r\n")+"\r\n"))
+	for input := strings.Join(lines, "\r\n") + "\r\n"; input != ""; {
+		n := copy(s.Buffer(), input)
+		s.Received(n)
+		input = input[n:]
+	}
 	for s.Process(a.now) == resp.StatusWait {
 		woken := false
 		s.Start(func() { woken = true })
@@ -289,7 +293,7 @@ func (a *agreement) checkCachedDenial(r request, got, want outcome) {
 	case got.WaitMS == 0 || want.WaitMS >= 0 && (got.WaitMS < 0 || got.WaitMS > want.WaitMS+slackMS):
 		a.fail("the cache reports a wrong wait; want %+v", want)
 	case got.policy != want.policy:
-		if len(r.homes()) == 1 && r.endpoint == "" && r.uri == "" {
+		if len(r.homes()) == 1 && r.endpoint == "" && r.uri == "" && !r.hasRecord {
 			a.fail("the cache names another policy; want %+v", want)
 		}
 	case got.Limit != want.Limit || got.ResetMS > max(want.ResetMS, want.WaitMS)+slackMS:

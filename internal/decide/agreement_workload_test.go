@@ -25,7 +25,7 @@ func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN
 // that requests meet and many are denied.
 type workload struct {
 	random   *rand.Rand
-	policies []string // RL.POLICY.SET commands
+	policies []string // the commands that set policies, records and grants
 
 	keys                  []request // one for each algorithm
 	clients, tiers, teams []string
@@ -71,6 +71,14 @@ func newWorkload(random *rand.Rand, cached bool) *workload {
 	w.policies = append(w.policies,
 		"RL.POLICY.SET ban LIMIT 0 CLIENT banned",
 		"RL.POLICY.SET none LIMIT 0 CLIENT banned SCOPE trial MODE shadow")
+	// Two clients have records, which select plans with a shared bucket. One has a grant for the first window.
+	const plan = " SCOPE plan BUCKET plan WINDOW 5s ALGO fixed-window"
+	w.policies = append(w.policies,
+		"RL.POLICY.SET small ATTR plan small LIMIT 20"+plan,
+		"RL.POLICY.SET large ATTR plan large LIMIT 60"+plan,
+		"RL.CLIENT.SET "+w.clients[1]+" ATTR plan small APIKEY key-of-"+w.clients[1],
+		"RL.CLIENT.SET "+w.clients[2]+" ATTR plan large APIKEY key-of-"+w.clients[2],
+		"RL.GRANT "+w.clients[1]+" 15 POLICY small")
 	return w
 }
 
@@ -91,6 +99,7 @@ type request struct {
 	spec                         limit.Spec // for RL.ALLOW
 	tier, team, tokens, endpoint string
 	uri, address                 string
+	hasRecord, byKey             bool   // with byKey, only an API key names the client
 	policy                       string // for RL.REFUND and RL.RESET
 
 	cost              int64
@@ -140,6 +149,8 @@ func (w *workload) check() request {
 	if w.random.IntN(4) == 0 {
 		r.team, r.tokens = pick(w.random, w.teams...), pick(w.random, "0", "1", "2", "4")
 	}
+	r.hasRecord = slices.Contains(w.clients[1:3], r.key)
+	r.byKey = r.hasRecord && w.random.IntN(2) == 0
 	return r
 }
 
@@ -171,7 +182,7 @@ func (w *workload) refund() request {
 	return r
 }
 
-// command returns a decision, a refund or, if resets is set, a reset.
+// command returns a decision, a refund, a reading of usage or, if resets is set, a reset.
 func (w *workload) command(resets bool) request {
 	switch n := w.random.IntN(12); {
 	case n < 2:
@@ -179,6 +190,10 @@ func (w *workload) command(resets bool) request {
 	case n == 2 && resets:
 		r := w.refund()
 		r.verb = "RL.RESET"
+		return r
+	case n == 3:
+		r := w.check()
+		r.verb = "RL.USAGE"
 		return r
 	}
 	return w.decision()
@@ -189,9 +204,17 @@ func (r request) homes() []string {
 	return slices.DeleteFunc([]string{r.key, r.tier, r.team}, func(home string) bool { return home == "" })
 }
 
+// client returns the client as it is sent.
+func (r request) client() string {
+	if r.byKey {
+		return "anonymous"
+	}
+	return cmp.Or(r.address, r.key)
+}
+
 // String returns r as an inline RESP command.
 func (r request) String() string {
-	line := r.verb + " " + cmp.Or(r.address, r.key)
+	line := r.verb + " " + r.client()
 	add := func(given bool, format string, args ...any) {
 		if given {
 			line += " " + fmt.Sprintf(format, args...)
@@ -204,6 +227,7 @@ func (r request) String() string {
 	add(r.endpoint != "", "ENDPOINT %s", r.endpoint)
 	add(r.uri != "", "URI %s", r.uri)
 	add(r.address != "", "ADDRESS %s", r.address)
+	add(r.byKey, "APIKEY key-of-%s", r.key)
 	add(r.team != "", "ATTR team %s ATTR tokens %s", r.team, r.tokens)
 	add(r.verb == "RL.ALLOW" || r.verb == "RL.CHECK", "COST %d", r.cost)
 	add(r.atMost, "ATMOST")
@@ -216,7 +240,10 @@ func (r request) String() string {
 func (r request) about() *policy.Request {
 	read := &decide.Request{URI: []byte(r.uri), Address: []byte(r.address)}
 	about := &read.About
-	*about = policy.Request{Client: []byte(cmp.Or(r.address, r.key)), Tier: []byte(r.tier), Endpoint: []byte(r.endpoint)}
+	*about = policy.Request{Client: []byte(r.client()), Tier: []byte(r.tier), Endpoint: []byte(r.endpoint)}
+	if r.byKey {
+		about.APIKey = []byte("key-of-" + r.key)
+	}
 	if r.team != "" {
 		about.Attrs = []policy.RequestAttr{
 			{Name: []byte("team"), Value: []byte(r.team)},

@@ -49,6 +49,7 @@ func routeFields() map[string]decide.FieldSet {
 	return map[string]decide.FieldSet{
 		"/v1/allow":  decide.FieldsOf(decide.InAllow),
 		"/v1/check":  decide.FieldsOf(decide.InCheck),
+		"/v1/usage":  decide.FieldsOf(decide.InCheck),
 		"/v1/refund": decide.FieldsOf(decide.InRefund),
 	}
 }
@@ -285,4 +286,24 @@ func FuzzBody(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestErrorsShowNoAPIKey(t *testing.T) {
+	s := newTestServer(t)
+	for _, c := range []badBody{
+		{"check?api_key=SECRET", `{"client":"c","api_key":"SECRET"}`, `parameter "api_key" is refused`},
+		{"usage?API_KEY=SECRET", `{"client":"c"}`, `parameter "API_KEY" is refused`},
+		{"usage", `{"client":"c","api_key":["SECRET"]}`, "api_key must be a string"},
+		{"check", `{"client":"c","api_key":{"SECRET":1,"SECRET":1}}`, `field "api_key..." is given twice`},
+		{"check", `{"client":"c","api_key":"\uSECRET"}`, `field "api_key" is not valid JSON at byte 25`},
+		{"check", `{"client":"c","api_key":"` + strings.Repeat("SECRET", 700) + `"}`, "api_key must be 0 to 4096 bytes, got 4200"},
+		{"check", `{"client":"c"},"api_key":"SECRET"}`, "the body must end after the object"},
+		{"check", `{"client":{"api_key":"SECRET"}}`, `client must be a string, got {"api_key...`},
+		{"refund", `{"key":"k","units":1,"api_key":"SECRET"}`, "api_key: allowed only together with policy"},
+	} {
+		got := summary(s.do(newRequest("POST", "/v1/"+c.route, c.body)))
+		if !strings.HasPrefix(got, "400 "+c.want) || strings.Contains(got, "SEC") {
+			t.Errorf("%s %.80s:\n got %s\nwant 400 %s", c.route, c.body, got, c.want)
+		}
+	}
 }

@@ -158,6 +158,8 @@ func TestRoutes(t *testing.T) {
 		{newRequest("POST", "/v1/allow", body, "Authorization: team"), "allow", "403 permission denied: key:"},
 		{newRequest("POST", "/v1/check", `{"client":"c"}`, "Authorization: team"), "check", "403 permission denied: client:"},
 		{newRequest("POST", "/v1/check", `{"client":"team:c"}`, "Authorization: team"), "check", "200"},
+		{newRequest("POST", "/v1/usage", `{"client":"c"}`, "Authorization: team"), "usage", "403 permission denied: client:"},
+		{newRequest("POST", "/v1/usage", `{"client":"team:a"}`, "Authorization: team"), "usage", `200 {"usage":[]}`},
 		{newRequest("POST", "/v1/refund", `{"key":"c","units":1,"policy":"login"}`, "Authorization: team"), "refund", "403 permission denied: key:"},
 		{newRequest("POST", "/json", "over"), "envoy-json", "429"},
 		{newRequest("POST", "/v1/allow", body+strings.Repeat(" ", maxBody+1-len(body))), "allow", "413"},

@@ -129,3 +129,40 @@ func TestExemptRequestsAreCounted(t *testing.T) {
 	expectPage(t, n, "/", `2001:db8:1::/48</bdi></th><td class="number" data-label="decisions">2<`,
 		`2001:db8:1::/48</bdi></th><td class="number" data-label="requests/s">`)
 }
+
+func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {
+	n := startNode(t, Options{}, "--addr", anyPort, "--admin-addr", anyPort)
+	const quota = " SCOPE quota BUCKET yearly WINDOW 12mo ALGO fixed-window"
+	for _, command := range []string{
+		"RL.POLICY.SET free TIER free LIMIT 1 WINDOW 100d",
+		"RL.POLICY.SET free-year TIER free LIMIT 10" + quota,
+		"RL.POLICY.SET pro-year TIER pro LIMIT 100" + quota,
+		"RL.CLIENT.SET acme TIER free ATTR note <b> APIKEY secret ANCHOR 2024-01-05",
+	} {
+		expectReply(t, n, command, ":")
+	}
+	expectReply(t, n, "RL.CHECK 192.0.2.7 APIKEY secret", "*10\r\n:1")
+	expectReply(t, n, "RL.CLIENT.SET acme TIER pro", ":")
+	expectReply(t, n, "RL.GRANT acme 50 POLICY yearly", "*2")
+	expectReply(t, n, "RL.CHECK acme COST 29", "*10\r\n:1")
+	// The policy free is used up, but the record keeps it from applying.
+	expectPage(t, n, "/?client=acme&tier=free", "The next request passes.", "120 of 150", ">pro<", "note=<b>", "2024-01-05",
+		"1, with SHA-256 2bb80d53…", "50 more units of yearly until", "per client, bucket yearly; for TIER pro")
+	expectPage(t, n, "/metrics", "\nrlserver_client_records 1\n")
+
+	// Without a record, either plan may apply.
+	expectReply(t, n, "RL.CHECK bob TIER pro COST 30", "*10\r\n:1")
+	expectPage(t, n, "/?client=bob", "Denied for some requests", "0 of 10<", "70 of 100")
+	expectPage(t, n, "/", `href="/?client=bob&tier=pro"`)
+	expectPage(t, n, "/client/reset?client=bob", "Buckets reset: 1")
+}
+
+func TestPageSelectsThePlanOfOtherEndpoints(t *testing.T) {
+	n := startNode(t, Options{}, "--addr", anyPort, "--admin-addr", anyPort)
+	const search = " ENDPOINT /search/* BUCKET search WINDOW 100d"
+	expectReply(t, n, "RL.POLICY.SET anyone LIMIT 10"+search, ":")
+	expectReply(t, n, "RL.POLICY.SET pro TIER pro LIMIT 100"+search, ":")
+	expectReply(t, n, "RL.CLIENT.SET acme TIER pro", ":")
+	expectReply(t, n, "RL.CHECK acme ENDPOINT /search/a COST 30", "*10\r\n:1")
+	expectPage(t, n, "/?client=acme", "Not denied.", "70 of 100")
+}

@@ -35,6 +35,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, last) })
 	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": last} {
 		t.Run(version+"/rolling", func(t *testing.T) { testRolling(t, bin) })
+		t.Run(version+"/usage", func(t *testing.T) { testUsage(t, bin) })
 		t.Run(version+"/standalone/stop", func(t *testing.T) { testDirectories(t, bin, 1, false) })
 		t.Run(version+"/standalone/kill", func(t *testing.T) { testDirectories(t, bin, 1, true) })
 		t.Run(version+"/cluster/stop", func(t *testing.T) { testDirectories(t, bin, 3, false) })

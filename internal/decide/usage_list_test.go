@@ -1,0 +1,228 @@
+package decide_test
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/memcluster"
+)
+
+// listUsage reads all pages, and returns the sorted rows as "bucket: policy used/limit+granted".
+func listUsage(t *testing.T, n *memcluster.Node, name string) (rows []string, err error) {
+	t.Helper()
+	for page := (activity.UsagePage{}); ; {
+		if page, err = n.ListUsage(t.Context(), name, page.Next); err != nil {
+			return nil, err
+		}
+		if len(page.Usage) > 3500 {
+			t.Errorf("a page has %d rows", len(page.Usage))
+		}
+		for _, u := range page.Usage {
+			rows = append(rows, fmt.Sprintf("%s: %s %d/%d+%d", u.Bucket, u.Policy, u.Used, u.Limit-u.Granted, u.Granted))
+		}
+		if page.Next == "" {
+			slices.Sort(rows)
+			return rows, nil
+		}
+	}
+}
+
+func expectList(t *testing.T, n *memcluster.Node, name string, want ...string) {
+	t.Helper()
+	if got, err := listUsage(t, n, name); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%s: got %.200q, %v\nwant %.200q", name, got[:min(len(got), 20)], err, want[:min(len(want), 20)])
+	}
+}
+
+func TestListUsageSelectsTheLimit(t *testing.T) {
+	const record, charge = "RL.CLIENT.SET a ", "RL.CHECK a COST 50 "
+	for name, test := range map[string]struct {
+		lines []string
+		want  string
+	}{
+		"last charge":         {[]string{charge + "TIER free", charge + "TIER pro"}, "pro 100/1000+0"},
+		"upgrade":             {[]string{charge + "TIER free", record + "TIER pro"}, "pro 50/1000+0"},
+		"downgrade":           {[]string{"RL.CHECK a TIER pro COST 500", record + "TIER free"}, "free 500/100+0"},
+		"record without tier": {[]string{record + "APIKEY k", charge + "TIER pro"}, "pro 50/1000+0"},
+		"tier without policy": {[]string{charge + "TIER pro", record + "TIER gold"}, "pro 50/1000+0"},
+		"override":            {[]string{record + "TIER pro", charge, "RL.POLICY.SET own CLIENT a BUCKET monthly LIMIT 77" + monthly}, "own 50/77+0"},
+		"other's override":    {[]string{"RL.POLICY.SET b CLIENT b BUCKET monthly LIMIT 100" + monthly, charge + "TIER free"}, "free 50/100+0"},
+		"grant":               {[]string{"RL.GRANT a 900 POLICY free", charge + "TIER free"}, "free 50/100+900"},
+		"later grant":         {[]string{charge + "TIER pro", "RL.GRANT a 5 POLICY free"}, "pro 50/1000+5"},
+		"changed grant":       {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER pro", "RL.GRANT a 7 POLICY pro"}, "pro 50/1000+7"},
+		"removed grant":       {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER free", "RL.GRANT a 0 POLICY pro"}, "free 50/100+0"},
+		"grant and upgrade":   {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER free", record + "TIER pro"}, "pro 50/1000+5"},
+		"raised limit":        {[]string{charge + "TIER free", "RL.POLICY.SET free TIER free BUCKET monthly LIMIT 200" + monthly}, "free 50/100+0"},
+		"raised with record": {
+			[]string{record + "TIER free", charge, "RL.POLICY.SET free TIER free BUCKET monthly LIMIT 200" + monthly}, "free 50/200+0",
+		},
+		"endpoint": {[]string{
+			`RL.POLICY.SET search TIER gold ENDPOINT "GET /search/*" BUCKET monthly LIMIT 300` + monthly,
+			charge + "TIER free", record + "TIER gold",
+		}, "search 50/300+0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := standalone(t, nil).Nodes[0]
+			n.MustSend("RL.POLICY.SET free TIER free BUCKET monthly LIMIT 100"+monthly, "RL.POLICY.SET pro TIER pro BUCKET monthly LIMIT 1000"+monthly)
+			n.MustSend(test.lines...)
+			expectList(t, n, "monthly", "a: "+test.want)
+			expectList(t, n, "free", "a: "+test.want)
+		})
+	}
+}
+
+func TestListUsageLeavesOutWhatHasEnded(t *testing.T) {
+	c := standalone(t, nil)
+	n := c.Nodes[0]
+	n.MustSend("RL.POLICY.SET p LIMIT 10 PENALTY 30d"+monthly, "RL.POLICY.SET pp SCOPE other LIMIT 99"+monthly,
+		"RL.CLIENT.SET anchored ANCHOR 2024-01-05", "RL.CHECK anchored COST 2",
+		"RL.CHECK penalized COST 9", "RL.CHECK penalized COST 9",
+		"RL.CHECK refunded", "RL.REFUND refunded 1 POLICY p", "RL.ALLOW key 1 1h")
+	expectList(t, n, "p", "anchored: p 2/10+0", "penalized: p 9/10+0")
+	c.Advance(oneDay)
+	expectList(t, n, "p", "penalized: p 9/10+0")
+	c.Advance(28 * oneDay)
+	expectList(t, n, "p")
+}
+
+func TestListUsageOfOtherPolicies(t *testing.T) {
+	n := standalone(t, nil).Nodes[0]
+	n.MustSend("RL.POLICY.SET nets SCOPE a PER address PREFIX4 24 LIMIT 5 WINDOW 1h",
+		"RL.POLICY.SET all SCOPE b PER - LIMIT 6 WINDOW 1h",
+		"RL.POLICY.SET both SCOPE c PER client,tier LIMIT 7 WINDOW 1h",
+		"RL.POLICY.SET trial SCOPE d MODE shadow LIMIT 8 WINDOW 1h",
+		"RL.POLICY.SET ban CLIENT eve LIMIT 0",
+		"RL.CHECK a TIER t ADDRESS 192.0.2.7")
+	expectList(t, n, "nets", "address=192.0.2.0/24: nets 1/5+0")
+	expectList(t, n, "all", "(all): all 1/6+0")
+	expectList(t, n, "both", "client=a tier=t: both 1/7+0")
+	expectList(t, n, "trial", "a: trial 1/8+0")
+	for name, want := range map[string]string{"ban": "is a block", "none": `no policy or shared bucket is named "none"`} {
+		if _, err := listUsage(t, n, name); !errors.Is(err, activity.ErrNoBuckets) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", name, err, want)
+		}
+	}
+}
+
+// chargeMany charges 3,000 clients with the prefix, and returns their rows.
+func chargeMany(n *memcluster.Node, prefix string) (rows []string) {
+	for i := range 3000 {
+		n.MustSend(fmt.Sprint("RL.CHECK ", prefix, i))
+		rows = append(rows, fmt.Sprint(prefix, i, ": p 1/10+0"))
+	}
+	return rows
+}
+
+func TestListUsageOfACluster(t *testing.T) {
+	c := usageCluster(t, "RL.POLICY.SET p LIMIT 10 WINDOW 1h")
+	want := slices.Concat(chargeMany(c.Nodes[0], "spread"), chargeMany(c.Nodes[0], "{slot}"))
+	slices.Sort(want)
+	for _, n := range c.Nodes {
+		expectList(t, n, "p", want...)
+	}
+}
+
+// A position in a large slot means nothing to its next owner.
+func TestListUsageFailsIfALargeSlotMoves(t *testing.T) {
+	before, after := standalone(t, nil).Nodes[0], standalone(t, nil).Nodes[0]
+	for _, n := range []*memcluster.Node{before, after} {
+		n.MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1h")
+		chargeMany(n, "{slot}")
+	}
+	page, err := before.ListUsage(t.Context(), "p", "")
+	if err != nil || page.Next == "" {
+		t.Fatalf("got the cursor %q, %v", page.Next, err)
+	}
+	if _, err := after.ListUsage(t.Context(), "p", page.Next); err == nil || !strings.Contains(err.Error(), "while it was being listed") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestListUsageOmitsNoNode(t *testing.T) {
+	for want, damage := range map[string]func(*memcluster.Cluster){
+		"slot 1 of node node-1: the key's owner is unavailable: no answer": func(c *memcluster.Cluster) { c.Down[1] = memcluster.ErrTimedOut },
+		"slot 0 of node node-0: this node lost":                            func(c *memcluster.Cluster) { c.Nodes[0].Ownership.NoLease = true },
+		"slot 1 of node node-1: the key's owner is unavailable":            func(c *memcluster.Cluster) { c.Nodes[1].Ownership.NoLease = true },
+		"node-1: it runs a release that cannot list usage": func(c *memcluster.Cluster) {
+			c.BeforeExecute = func(request []byte) []byte { return append([]byte{99}, request[1:]...) }
+		},
+	} {
+		c := usageCluster(t, "RL.POLICY.SET p LIMIT 10 WINDOW 1h")
+		damage(c)
+		if _, err := listUsage(t, c.Nodes[0], "p"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	loading := memcluster.NewPair(t, policy.OnErrorOpen, func(node int, cfg *commands.Config) {
+		if node == 1 {
+			cfg.Loading = func() error { return errors.New("still loading") }
+		}
+	})
+	loading.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1h")
+	for _, n := range loading.Nodes {
+		if _, err := listUsage(t, n, "p"); err == nil || !strings.Contains(err.Error(), "still loading") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+// Nodes of different releases exchange these bytes.
+func TestScanBytes(t *testing.T) {
+	c := usageCluster(t, "RL.POLICY.SET p LIMIT 5 WINDOW 1h", "RL.CHECK k-0")
+	var found []string
+	c.Link = func(m *memcluster.Message) {
+		reply, err := m.Execute(c.Now())
+		if m.Request[0] == 7 && strings.Contains(string(reply), "k-0") {
+			found = append(found, hex.EncodeToString(m.Request), hex.EncodeToString(reply))
+		}
+		m.Answer(reply, err)
+	}
+	expectList(t, c.Nodes[0], "p", "k-0: p 1/5+0")
+	want := []string{"07f35a00000a01700106636c69656e74", "f45a0000f35a0e01700106636c69656e74036b2d3000000580c0e285e36805"}
+	if !slices.Equal(found, want) {
+		t.Errorf("got %s, want %s", found, want)
+	}
+}
+
+// FuzzScan passes any bytes as a cursor, as a request to an owner, and as its reply.
+func FuzzScan(f *testing.F) {
+	for _, seed := range []string{"f35a0000", "f35a00000a01700106636c69656e74", "f45a0000f35a0e01700106636c69656e74036b2d3000000580c0e285e36805"} {
+		b, _ := hex.DecodeString(seed)
+		f.Add(b)
+	}
+	c := memcluster.NewPair(f, policy.OnErrorError)
+	c.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 5 WINDOW 1h", "RL.CHECK k-0")
+	f.Fuzz(func(t *testing.T, b []byte) {
+		c.Link = nil
+		for _, cursor := range []string{string(b), hex.EncodeToString(b)} {
+			_, err := c.Nodes[0].ListUsage(t.Context(), "p", cursor)
+			if err != nil && !errors.Is(err, activity.ErrCursor) && !strings.Contains(err.Error(), "while it was being listed") {
+				t.Errorf("cursor %q: %v", cursor, err)
+			}
+		}
+		var call decide.ForwardedCall
+		c.Nodes[1].BeginForwarded(&call, 1, c.Now())
+		if reply, err := call.Execute(nil, append([]byte{7}, b...)); (err == nil) == (len(reply) == 0) {
+			t.Errorf("request %x: %x, %v", b, reply, err)
+		}
+		c.Link = func(m *memcluster.Message) {
+			if m.Request[0] == 7 {
+				m.Answer(b, nil)
+			} else {
+				m.Deliver()
+			}
+		}
+		page, _ := c.Nodes[0].ListUsage(t.Context(), "p", "")
+		if slices.ContainsFunc(page.Usage, func(u activity.Usage) bool { return u.Bucket != "k-0" }) {
+			t.Errorf("reply %x: %+v", b, page)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// testUsage checks that an owner of an older release answers RL.USAGE, and that a list fails and names it.
+func testUsage(t *testing.T, bin binaries) {
+	t.Helper()
+	t.Parallel()
+	nodes := newNodes(t, 3)
+	launch(t, bin.current, nodes[0])
+	launch(t, bin.released, nodes[1:]...)
+	awaitReady(t, nodes...)
+	settle(t, nodes)
+	n := nodes[0]
+	n.retry(t, strings.Fields("RL.POLICY.SET p LIMIT 10 WINDOW 366d")...)
+	for i := range 20 {
+		must(t, n.do("RL.CHECK", fmt.Sprint("c", i), "COST", "8").Error())
+	}
+	n.retry(t, strings.Fields("RL.POLICY.SET p LIMIT 5 WINDOW 366d")...)
+	for i := range 20 {
+		rows, err := n.retry(t, "RL.USAGE", fmt.Sprint("c", i)).ToArray()
+		must(t, err)
+		row, err := rows[0].ToAny()
+		must(t, err)
+		must(t, matches(fmt.Sprint(row), "limit:5 policy:p remaining:0 .* used:8"))
+	}
+	must(t, matches(n.http(t, http.MethodGet, "/v1/usage/p", ""), "^503 .* node n[23]: it runs a release that cannot list usage"))
+}
