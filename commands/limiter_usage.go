@@ -7,7 +7,7 @@ func usageCommand() Command {
 		Name: "rl.usage", Group: GroupDecision, Since: "0.3.0",
 		Summary:    "Shows how much a client has used of each policy that applies to a request.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
-		Flags:      FlagReadOnly | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
+		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
 		Args:  checkForm.declare(),
 		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
 		Help: []string{

@@ -197,11 +197,7 @@ func (a *agreement) runSession(batch []request) {
 	}
 	a.history = append(a.history, lines...)
 	s := a.node().Session
-	for input := strings.Join(lines, "\r\n") + "\r\n"; input != ""; {
-		n := copy(s.Buffer(), input)
-		s.Received(n)
-		input = input[n:]
-	}
+	s.Received(copy(s.Buffer(), strings.Join(lines, "\r\n")+"\r\n"))
 	for s.Process(a.now) == resp.StatusWait {
 		woken := false
 		s.Start(func() { woken = true })
