@@ -226,7 +226,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(indexedEntry{log.Index, log.Data, level}, false)
+	f.keepRecent(indexedEntry{index: log.Index, entry: log.Data, level: level}, false)
 	return result
 }
 
@@ -235,11 +235,18 @@ func (f *FSM) StoreConfiguration(index uint64, configuration raft.Configuration)
 	if f.err != nil {
 		return
 	}
+	isNew := index > f.state.index
 	f.state.index = max(f.state.index, index)
 	before, previous := f.state.votersIndex, f.state.voters
 	f.state.setVoters(index, configuration)
 	f.noteReplacement(previous)
-	f.keepRecent(indexedEntry{index: index}, f.state.votersIndex != before)
+	if changed := f.state.votersIndex != before; changed && isNew {
+		// The full state may have millions of records, and a gateway learns nothing else while it reads them.
+		voters := appendList(nil, f.state.voters, appendText)
+		f.keepRecent(indexedEntry{index: index, entry: voters, level: CallerLevel, voters: true}, false)
+	} else {
+		f.keepRecent(indexedEntry{index: index}, changed)
+	}
 	f.publish()
 	f.configurationIndex.Store(index)
 }

@@ -19,6 +19,7 @@ const (
 	msgState   byte = 1 // the state as a Raft snapshot, without the results kept for retries
 	msgEntry   byte = 2 // Raft log index, length, entry; an empty entry only advances the index
 	msgPayload byte = 3 // length, opaque payload passed to TellNews
+	msgVoters  byte = 4 // Raft log index, length, the list of voters; only for gateways of CallerLevel
 	// msgUpgrade ends the subscription of a gateway that is too old. Gateways deliberately do not
 	// handle this kind, because any unknown kind makes them log "upgrade this gateway".
 	msgUpgrade byte = 255
@@ -36,9 +37,10 @@ type recentEntries struct {
 }
 
 type indexedEntry struct {
-	index uint64
-	entry []byte // nil if the entry only advances the index
-	level uint64 // feature level that a gateway needs to apply the entry
+	index  uint64
+	entry  []byte // nil if the entry only advances the index
+	level  uint64 // feature level that a gateway needs to apply the entry
+	voters bool   // entry is the new list of voters, not a command
 }
 
 // Limits of the recentEntries buffer. A gateway that lags further behind receives the full state.
@@ -60,8 +62,8 @@ func (r *recentEntries) add(e indexedEntry) {
 	r.entries = r.entries[drop:]
 }
 
-// keepRecent buffers an entry for gateways. The caller sets reset if the state changed without a
-// command. The buffer is then cleared, so that gateways receive the full state.
+// keepRecent buffers an entry for gateways. The caller sets reset if the state changed without an
+// entry. The buffer is then cleared, so that gateways receive the full state.
 func (f *FSM) keepRecent(e indexedEntry, reset bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,7 +126,11 @@ func (f *FSM) sendUpdates(w *bufio.Writer, index, level uint64) (upTo uint64, er
 		return view.Index, s.write(w)
 	}
 	for _, e := range entries {
-		if _, err := w.Write(wire.AppendBytes(appendNumber([]byte{msgEntry}, e.index), e.entry)); err != nil {
+		kind := msgEntry
+		if e.voters {
+			kind = msgVoters
+		}
+		if _, err := w.Write(wire.AppendBytes(appendNumber([]byte{kind}, e.index), e.entry)); err != nil {
 			return 0, err
 		}
 		index = e.index
@@ -176,15 +182,15 @@ func (f *Follower) Hear(r *bufio.Reader) (payload []byte, err error) {
 		f.fsm.state = s
 		f.fsm.publish()
 		return nil, nil
-	case msgEntry:
-		return nil, f.readEntry(r)
+	case msgEntry, msgVoters:
+		return nil, f.readEntry(r, kind)
 	case msgPayload:
 		return readText(r, maxPayload)
 	}
 	return nil, fmt.Errorf("raftfsm: unknown message kind %d: upgrade this gateway", kind)
 }
 
-func (f *Follower) readEntry(r *bufio.Reader) error {
+func (f *Follower) readEntry(r *bufio.Reader, kind byte) error {
 	index, err := binary.ReadUvarint(r)
 	if err != nil {
 		return err
@@ -195,6 +201,8 @@ func (f *Follower) readEntry(r *bufio.Reader) error {
 		return err
 	case index <= f.View().Index:
 		return nil
+	case kind == msgVoters:
+		return f.setVoters(index, entry)
 	case len(entry) == 0:
 		f.fsm.state.index = index
 		f.fsm.publish()
@@ -205,6 +213,18 @@ func (f *Follower) readEntry(r *bufio.Reader) error {
 	// ignore the entry when a member resends it.
 	err, f.fsm.err = f.fsm.err, nil
 	return err
+}
+
+func (f *Follower) setVoters(index uint64, list []byte) error {
+	d := newDecoder(list)
+	voters := readList(d, (*decoder).text)
+	if err := d.End(); err != nil {
+		return fmt.Errorf("raftfsm: the list of voters cannot be read: %w", err)
+	}
+	s := f.fsm.state
+	s.index, s.voters, s.votersIndex = index, voters, index
+	f.fsm.publish()
+	return nil
 }
 
 // readText reads a length-prefixed byte string of at most maxLen bytes.

@@ -112,7 +112,7 @@ func TestFollowersSurviveBadMessages(t *testing.T) {
 	syncFollower(t, m, f)
 	index := f.View().Index
 	unknown := appendNumber(appendNumber([]byte{msgEntry}, index+1), 3)
-	for _, bad := range []string{"", "\x09", "\x02", string(unknown) + "\xff\xff\xff", string(unknown) + "\x01", "\x01RLFSM\x63", "\x01RLFS", "\x03\xff\xff\xff\xff\x7f"} {
+	for _, bad := range []string{"", "\x09", "\x02", "\x04\x09\x01\x05", string(unknown) + "\xff\xff\xff", string(unknown) + "\x01", "\x01RLFSM\x63", "\x01RLFS", "\x03\xff\xff\xff\xff\x7f"} {
 		if _, err := f.Hear(bufio.NewReader(strings.NewReader(bad))); err == nil {
 			t.Errorf("malformed message %q was accepted", bad)
 		}

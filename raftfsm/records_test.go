@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -69,8 +71,10 @@ func TestManyRecords(t *testing.T) {
 	m.must(recordsOf(policy.RecordChange{Name: "c7", Tier: new("pro")}))
 	m.must(golden(t)["grant-set-1"])
 	m.must(PolicyReplace{})
-	if sent := syncFollower(t, m, gateway); sent > 200 {
-		t.Errorf("three small changes took %d bytes", sent)
+	m.index++
+	m.StoreConfiguration(m.index, raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID(1))}}})
+	if sent := syncFollower(t, m, gateway); sent > 250 {
+		t.Errorf("four small changes took %d bytes", sent)
 	}
 	for _, v := range []*View{gateway.View(), restored(t, m.bytes(), m.index).View()} {
 		if v.Policies.Records().Len() != len(changes) || !bytes.Equal(stateBytes(t, v), stateBytes(t, m.View())) {
@@ -101,6 +105,14 @@ func TestOldGatewayWithRecords(t *testing.T) {
 	syncAtLevel(t, m, gateway, DomainLevel)
 	if v := gateway.View(); v.Index != m.index || v.Policies.Records() != nil {
 		t.Errorf("the old gateway is at %d, and has got records: %t", v.Index, v.Policies.Records() != nil)
+	}
+	// It knows no message for voters, so it gets the full state.
+	m.index++
+	m.StoreConfiguration(m.index, raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID(1))}}})
+	var sent bytes.Buffer
+	w := bufio.NewWriter(&sent)
+	if _, err := m.sendUpdates(w, gateway.View().Index, DomainLevel); err != nil || w.Flush() != nil || sent.Bytes()[0] != msgState {
+		t.Errorf("a change of voters was sent as %q: %v", sent.Bytes(), err)
 	}
 }
 
