@@ -18,6 +18,7 @@ import (
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/grpclimit"
 	"github.com/rlserver/rlserver/client/httplimit"
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // keyed returns the request of a visitor with an API key.
@@ -99,6 +100,26 @@ func TestAPIKeyInReservation(t *testing.T) {
 	if got := fmt.Sprint(used); got != "map[anonymous:0 pro:2 streams:0]" {
 		t.Errorf("the used units are %s", got)
 	}
+}
+
+// TestAPIKeyInUndo checks that the customer gets back the units of a reservation whose reply was lost.
+func TestAPIKeyInUndo(t *testing.T) {
+	t.Parallel()
+	s, direct := withPlans(t)
+	p, err := servertest.NewProxy(servertest.Drop, "2", s.addr) // the cost
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Close)
+	c := newClient(t, client.Options{Addrs: p.Addrs, Fallback: client.Fail})
+	request := keyed("192.0.2.1", "s3cret-1")
+	if _, err := c.ReserveCheck(t.Context(), request, 2); err == nil || strings.Contains(err.Error(), "s3cret") {
+		t.Fatalf("%v, want an error without the key", err)
+	}
+	eventually(t, "the units are back", func() bool {
+		usage, err := direct.Usage(t.Context(), request)
+		return p.Sent() > 0 && err == nil && usage[0].Used == 0
+	})
 }
 
 // TestAPIKeyInCluster checks that a key finds its bucket, although the client routes by the address.

@@ -147,7 +147,8 @@ func TestServerWithoutURI(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkCleanedPaths(t, c)
-	for _, rule := range []httplimit.Rule{{URI: true}, {Address: &httplimit.Proxies{}}} {
+	key := func(*http.Request) string { return "k" }
+	for _, rule := range []httplimit.Rule{{URI: true}, {Address: &httplimit.Proxies{}}, {APIKey: key}} {
 		if got := visit(c, rule, "", "GET", "/").StatusCode; got != http.StatusInternalServerError {
 			t.Errorf("%+v: %d", rule, got)
 		}
