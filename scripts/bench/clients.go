@@ -127,7 +127,7 @@ func expectBuckets(ctx context.Context, node *process, want int) error {
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	metrics, err := io.ReadAll(response.Body)
 	if err != nil {
 		return err

@@ -58,7 +58,9 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 
 // startCluster starts three nodes and waits until each owns a third of the slots. It also returns
 // the flags with which another process finds them.
-func (b *bench) startCluster(ctx context.Context, s software, more ...string) (nodes []*process, join []string, err error) {
+func (b *bench) startCluster(
+	ctx context.Context, s software, more ...string,
+) (nodes []*process, join []string, err error) {
 	b.logf("starting a cluster of %s", s)
 	secret, err := b.writeSecret("secret-" + string(s))
 	if err != nil {

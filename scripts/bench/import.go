@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -110,10 +109,14 @@ func (b *bench) importOnce(ctx context.Context, records int) (s importSample, er
 // underLoad calls f while the servers get a steady load. If a request fails, the context of f ends.
 func underLoad(ctx context.Context, servers []*process, f func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
-	l := load{source: randomKeys(check().command, importClients), pipeline: 1, requests: math.MaxInt32, rate: importRate}
+	// Each run lasts a minute, because its connections have a deadline.
+	l := load{source: randomKeys(check().command, importClients), pipeline: 1, requests: 60 * importRate, rate: importRate}
 	ended := make(chan error)
 	go func() {
-		_, err := l.run(ctx, servers, check().want)
+		var err error
+		for err == nil {
+			_, err = l.run(ctx, servers, check().want)
+		}
 		stop()
 		ended <- err
 	}()

@@ -54,8 +54,9 @@ func (b *bench) startImportCluster(ctx context.Context) (c importCluster, err er
 	if c.gateway, err = b.start(ctx, rlserver, slices.Concat(flags, join)...); err != nil {
 		return c, err
 	}
+	found := func(r reply) bool { return r.field("name") == "all" }
 	for _, p := range c.all() {
-		if err := p.waitFor(ctx, func(r reply) bool { return r.field("name") == "all" }, "RL.POLICY.GET", "all"); err != nil {
+		if err := p.waitFor(ctx, found, "RL.POLICY.GET", "all"); err != nil {
 			return c, err
 		}
 	}

@@ -55,7 +55,7 @@ func appliedIndex(t *testing.T, n *harness.Node) int64 {
 // expectUsage checks the client's only quota, as each node reports it.
 func expectUsage(t *testing.T, client, policy string, limit, used, granted int, nodes ...*harness.Node) {
 	t.Helper()
-	begin := fmt.Sprintf("[[policy %s limit :%d used :%d remaining :%d reset_ms :", policy, limit, used, max(0, limit-used))
+	begin := fmt.Sprintf("[[policy %s limit :%d used :%d remaining :%d reset_ms :", policy, limit, used, limit-used)
 	end := fmt.Sprintf(" granted :%d]]", granted)
 	for _, n := range nodes {
 		if reply := n.Do(t, "RL.USAGE "+client); !strings.HasPrefix(reply, begin) || !strings.HasSuffix(reply, end) {
