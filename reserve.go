@@ -51,15 +51,12 @@ func (s *Server) ReserveCheck(ctx context.Context, r Request, estimate int64, op
 
 // resolveKey replaces r.APIKey by the client that it selects. It leaves an invalid r for check to refuse.
 func (s *Server) resolveKey(r *Request) {
-	if r.APIKey == "" || r.Client == "" {
+	if r.APIKey == "" || len(r.APIKey) > policy.MaxAPIKey || r.Client == "" {
 		return
 	}
-	key, err := policy.HashKey([]byte(r.APIKey))
-	if err != nil {
-		return
-	}
-	if name, ok := s.node.Policies().View().Records().Owner(key); ok {
-		r.Client = name
+	about := policy.Request{APIKey: []byte(r.APIKey), UnverifiedClient: true}
+	if s.node.Policies().View().Identify(&about) {
+		r.Client = string(about.Client)
 	}
 	r.APIKey = ""
 }

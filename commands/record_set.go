@@ -2,7 +2,6 @@ package commands
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
@@ -73,8 +72,7 @@ func runRecordSet(c *Call) error {
 // recordAttr reads the name and the value after ATTR into attrs.
 func (r *reader) recordAttr(attrs map[string]string) {
 	r.allowRepeat()
-	// With ATTR APIKEY secret, the attribute is missing, and the record would store the secret.
-	if len(r.args)-r.next < 2 || strings.EqualFold(string(r.args[r.next]), "APIKEY") {
+	if len(r.args)-r.next < 2 {
 		r.fail("ATTR needs a name and a value")
 		return
 	}

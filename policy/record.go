@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/calendar"
 	"github.com/rlserver/rlserver/internal/urlpath"
 )
 
@@ -101,12 +102,19 @@ func (c *RecordChange) Check() error {
 			return err
 		}
 	}
-	if c.Anchor != nil {
-		if _, err := normalAnchor(*c.Anchor); err != nil {
-			return err
-		}
+	return cmp.Or(c.checkAnchor(), c.checkAttrs(), c.checkKeys())
+}
+
+// checkAnchor quotes an invalid anchor only if it looks like a date, because it may be a misplaced key.
+func (c *RecordChange) checkAnchor() error {
+	if c.Anchor == nil {
+		return nil
 	}
-	return cmp.Or(c.checkAttrs(), c.checkKeys())
+	_, err := normalAnchor(*c.Anchor)
+	if err != nil && strings.Trim(*c.Anchor, "0123456789 +-./:TZ") != "" {
+		return invalidf("ANCHOR", "must be %s, got %d bytes of other text", calendar.AnchorSyntax, len(*c.Anchor))
+	}
+	return err
 }
 
 func (c *RecordChange) checkAttrs() error {
@@ -116,6 +124,9 @@ func (c *RecordChange) checkAttrs() error {
 		}
 		if builtinName(name) != "" || strings.EqualFold(name, address.Attr) || strings.EqualFold(name, urlpath.HostAttr) {
 			return invalidf("ATTR", "of a record may have any name but client, tier, endpoint, address and host; got %s", quote(name))
+		}
+		if slices.Contains([]string{"apikey", "api_key", "api-key"}, strings.ToLower(name)) {
+			return invalidf("ATTR", "%s would store a secret in clear; add it as an API key instead", quote(name))
 		}
 	}
 	return nil

@@ -72,6 +72,8 @@ func TestInvalidRecordChanges(t *testing.T) {
 		`address and host; got "Host"`:                 {Name: "c", Attrs: map[string]string{"Host": "x"}},
 		`address and host; got "tier"`:                 {Name: "c", Attrs: map[string]string{"tier": "x"}},
 		`a letter or digit first; got "a b"`:           {Name: "c", Attrs: map[string]string{"a b": "x"}},
+		"got 9 bytes of other text":                    {Name: "c", Anchor: new("sk_secret")},
+		`"API_KEY" would store a secret in clear`:      {Name: "c", Attrs: map[string]string{"API_KEY": "x"}},
 		"cannot be both deleted and changed":           {Name: "c", Delete: true, Tier: new("")},
 		"which the same change adds":                   {Name: "c", AddKeys: keysOf("k"), DelKeys: keysOf("k")},
 		"at most 16 attributes, got 17":                {Name: "full", Attrs: map[string]string{"more": "x"}},
