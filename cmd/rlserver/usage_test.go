@@ -62,7 +62,8 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 
 func usageRow(client string, used int64) activity.Usage {
 	return activity.Usage{
-		Bucket: client, Client: client, Policy: "pro", Limit: 1000, Used: used, Remaining: max(1000-used, 0), ResetMS: 90_000_000, Granted: 5,
+		Bucket: client, Client: client, Policy: "pro",
+		Limit: 1000, Used: used, Remaining: max(1000-used, 0), ResetMS: 90_000_000, Granted: 5,
 	}
 }
 

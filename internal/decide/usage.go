@@ -71,7 +71,8 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (Usag
 			if err != nil {
 				return q, err
 			}
-			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
+			granted := bucket.Spec.Limit - rule.Spec.Limit
+			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: granted})
 		}
 	}
 	return q, nil

@@ -50,7 +50,7 @@ func parseCursor(text string) (at scanCursor, err error) {
 	raw, err := hex.DecodeString(text)
 	r := wire.NewReader(raw)
 	if at = readCursor(&r); err != nil || r.End() != nil || at.done() {
-		return at, errorf(activity.ErrCursor, "from must be the value of next in the last page, got %s", Quote([]byte(text)))
+		return at, errorf(activity.ErrCursor, "from must be the next of the previous page, got %s", Quote([]byte(text)))
 	}
 	return at, nil
 }

@@ -43,35 +43,40 @@ func expectList(t *testing.T, n *memcluster.Node, name string, want ...string) {
 }
 
 func TestListUsageSelectsTheLimit(t *testing.T) {
-	const record, charge = "RL.CLIENT.SET a ", "RL.CHECK a COST 50 "
+	const (
+		record, charge = "RL.CLIENT.SET a ", "RL.CHECK a COST 50 "
+		free, pro      = charge + "TIER free", charge + "TIER pro"
+	)
+	grant := func(units int) string { return fmt.Sprintf("RL.GRANT a %d POLICY pro", units) }
+	set := func(options string) string { return "RL.POLICY.SET " + options + " BUCKET monthly" + monthly }
 	for name, test := range map[string]struct {
 		lines []string
 		want  string
 	}{
-		"last charge":         {[]string{charge + "TIER free", charge + "TIER pro"}, "pro 100/1000+0"},
-		"upgrade":             {[]string{charge + "TIER free", record + "TIER pro"}, "pro 50/1000+0"},
+		"last charge":         {[]string{free, pro}, "pro 100/1000+0"},
+		"upgrade":             {[]string{free, record + "TIER pro"}, "pro 50/1000+0"},
 		"downgrade":           {[]string{"RL.CHECK a TIER pro COST 500", record + "TIER free"}, "free 500/100+0"},
-		"record without tier": {[]string{record + "APIKEY k", charge + "TIER pro"}, "pro 50/1000+0"},
-		"tier without policy": {[]string{charge + "TIER pro", record + "TIER gold"}, "pro 50/1000+0"},
-		"override":            {[]string{record + "TIER pro", charge, "RL.POLICY.SET own CLIENT a BUCKET monthly LIMIT 77" + monthly}, "own 50/77+0"},
-		"other's override":    {[]string{"RL.POLICY.SET b CLIENT b BUCKET monthly LIMIT 100" + monthly, charge + "TIER free"}, "free 50/100+0"},
-		"grant":               {[]string{"RL.GRANT a 900 POLICY free", charge + "TIER free"}, "free 50/100+900"},
-		"later grant":         {[]string{charge + "TIER pro", "RL.GRANT a 5 POLICY free"}, "pro 50/1000+5"},
-		"changed grant":       {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER pro", "RL.GRANT a 7 POLICY pro"}, "pro 50/1000+7"},
-		"removed grant":       {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER free", "RL.GRANT a 0 POLICY pro"}, "free 50/100+0"},
-		"grant and upgrade":   {[]string{"RL.GRANT a 5 POLICY pro", charge + "TIER free", record + "TIER pro"}, "pro 50/1000+5"},
-		"raised limit":        {[]string{charge + "TIER free", "RL.POLICY.SET free TIER free BUCKET monthly LIMIT 200" + monthly}, "free 50/100+0"},
+		"record without tier": {[]string{record + "APIKEY k", pro}, "pro 50/1000+0"},
+		"tier without policy": {[]string{pro, record + "TIER gold"}, "pro 50/1000+0"},
+		"override":            {[]string{record + "TIER pro", charge, set("own CLIENT a LIMIT 77")}, "own 50/77+0"},
+		"other's override":    {[]string{set("b CLIENT b LIMIT 100"), free}, "free 50/100+0"},
+		"grant":               {[]string{grant(900), free}, "free 50/100+900"},
+		"later grant":         {[]string{pro, grant(5)}, "pro 50/1000+5"},
+		"changed grant":       {[]string{grant(5), pro, grant(7)}, "pro 50/1000+7"},
+		"removed grant":       {[]string{grant(5), free, grant(0)}, "free 50/100+0"},
+		"grant and upgrade":   {[]string{grant(5), free, record + "TIER pro"}, "pro 50/1000+5"},
+		"raised limit":        {[]string{free, set("free TIER free LIMIT 200")}, "free 50/100+0"},
 		"raised with record": {
-			[]string{record + "TIER free", charge, "RL.POLICY.SET free TIER free BUCKET monthly LIMIT 200" + monthly}, "free 50/200+0",
+			[]string{record + "TIER free", charge, set("free TIER free LIMIT 200")}, "free 50/200+0",
 		},
 		"endpoint": {[]string{
-			`RL.POLICY.SET search TIER gold ENDPOINT "GET /search/*" BUCKET monthly LIMIT 300` + monthly,
-			charge + "TIER free", record + "TIER gold",
+			set(`search TIER gold ENDPOINT "GET /search/*" LIMIT 300`),
+			free, record + "TIER gold",
 		}, "search 50/300+0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := standalone(t, nil).Nodes[0]
-			n.MustSend("RL.POLICY.SET free TIER free BUCKET monthly LIMIT 100"+monthly, "RL.POLICY.SET pro TIER pro BUCKET monthly LIMIT 1000"+monthly)
+			n.MustSend(set("free TIER free LIMIT 100"), set("pro TIER pro LIMIT 1000"))
 			n.MustSend(test.lines...)
 			expectList(t, n, "monthly", "a: "+test.want)
 			expectList(t, n, "free", "a: "+test.want)

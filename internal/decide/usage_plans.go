@@ -96,7 +96,8 @@ func (p *plans) selected(about *policy.Request, key []byte) (rules []*policy.Rul
 	add := func(req *policy.Request) {
 		for _, pick := range p.view.Resolve(req, nil) {
 			for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
-				if rule != nil && !rule.Blocks() && !slices.Contains(rules, rule) && bytes.Equal(rule.Bucket(nil, req), key) {
+				charges := rule != nil && !rule.Blocks() && bytes.Equal(rule.Bucket(nil, req), key)
+				if charges && !slices.Contains(rules, rule) {
 					rules = append(rules, rule)
 				}
 			}

@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -46,11 +47,11 @@ func TestUsageAfterADowngrade(t *testing.T) {
 			if algorithm == limit.Concurrency {
 				charge += " ID a"
 			}
-			c := usageCluster(t, "RL.POLICY.SET free TIER free LIMIT 10"+options, "RL.POLICY.SET pro TIER pro LIMIT 1000"+options, charge)
-			reset := map[limit.Algorithm]string{limit.TokenBucket: "43200000", limit.LeakyBucket: "43200000", limit.SlidingWindow: "172800000"}[algorithm]
-			if reset == "" {
-				reset = "86400000"
-			}
+			c := usageCluster(t,
+				"RL.POLICY.SET free TIER free LIMIT 10"+options, "RL.POLICY.SET pro TIER pro LIMIT 1000"+options, charge)
+			reset := cmp.Or(map[limit.Algorithm]string{
+				limit.TokenBucket: "43200000", limit.LeakyBucket: "43200000", limit.SlidingWindow: "172800000",
+			}[algorithm], "86400000")
 			expectUsage(t, c, "alice TIER pro", "pro 1000 500 500 "+reset+" 0")
 			expectUsage(t, c, "alice TIER free", "free 10 500 0 "+reset+" 0")
 			expectUsage(t, c, "bob TIER free", "free 10 0 10 0 0")
