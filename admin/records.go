@@ -114,16 +114,17 @@ func (h recordHandlers) get(w http.ResponseWriter, _ *http.Request, name string)
 	if !ok {
 		return errNoSuchRecord
 	}
-	h.writeRecord(w, http.StatusOK, &record)
+	h.writeRecord(w, http.StatusOK, &record, nil)
 	return nil
 }
 
 // errNoSuchRecord does not quote the name, which may be an API key that someone tried to look up.
 var errNoSuchRecord = problemf(http.StatusNotFound, "this client has no record; GET %s lists them", recordsPath)
 
-func (h recordHandlers) writeRecord(w http.ResponseWriter, status int, record *policy.Record) {
+func (h recordHandlers) writeRecord(w http.ResponseWriter, status int, record *policy.Record, warnings []string) {
 	setETag(w, record.Version)
-	writeJSON(w, status, appendRecord(nil, record, h.policies.View(), h.policies.now()))
+	text := appendRecord(nil, record, h.policies.View(), h.policies.now())
+	writeJSON(w, status, withList(text, "warnings", warnings))
 }
 
 // change replaces a record (PUT), or changes the fields that the body names (PATCH). Both create a
@@ -156,7 +157,7 @@ func (h recordHandlers) change(w http.ResponseWriter, r *http.Request, name stri
 	if result.Existed {
 		status = http.StatusOK
 	}
-	h.writeRecord(w, status, &record)
+	h.writeRecord(w, status, &record, h.policies.View().TierWarnings([]policy.RecordChange{c}))
 	return nil
 }
 

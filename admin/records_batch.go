@@ -47,7 +47,8 @@ func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request) error
 		}
 	}
 	list, _ := json.Marshal(refused) // encoding strings and ints cannot fail
-	writeJSON(w, http.StatusOK, fmt.Appendf(nil, `{"refused": %s}`, list))
+	text := fmt.Appendf(nil, `{"refused": %s}`, list)
+	writeJSON(w, http.StatusOK, withList(text, "warnings", h.policies.View().TierWarnings(changes)))
 	return nil
 }
 

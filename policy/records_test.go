@@ -293,6 +293,18 @@ func TestIdentify(t *testing.T) {
 	}
 }
 
+func TestTierWarnings(t *testing.T) {
+	v := policies(t, "a TIER pro TIER enterprise", "b TIER pro", "c TIER free").Delete("b").Delete("c")
+	var changes []RecordChange
+	for _, tier := range []string{"pro", "Pro", "", "Pro", "entreprise", "Free", "internal"} {
+		changes = append(changes, RecordChange{Tier: &tier}, RecordChange{})
+	}
+	want := []string{`no policy has the tier "Pro"; did you mean "pro"?`, `no policy has the tier "entreprise"; did you mean "enterprise"?`}
+	if got := v.TierWarnings(changes); !slices.Equal(got, want) || new(View).TierWarnings(changes) != nil {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
 func BenchmarkIdentify(b *testing.B) {
 	const n = 1_000_000
 	records := new(View).Records().Copy()

@@ -25,6 +25,7 @@ type View struct {
 	byExpiry    *btree.BTreeG[*Rule]      // the temporary rules in the order of lessByExpiry
 	needAddress *btree.Map[string, *Rule] // by name; see NeedingAddress
 	sharers     *btree.Map[string, *Rule] // the rules with BUCKET, by sharerKey
+	tiers       *btree.Map[string, int]   // how many rules name each tier
 	records     *Records
 	uses        usedFields
 	folded      int // number of rules that have folded patterns
@@ -174,7 +175,7 @@ func (v *View) copy() *View {
 		return &View{
 			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
-			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{},
+			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
 		}
 	}
 	v.copying.Lock()
@@ -182,7 +183,7 @@ func (v *View) copy() *View {
 	return &View{
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
-		sharers: v.sharers.Copy(), records: v.records,
+		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
 }
@@ -228,6 +229,7 @@ func (v *View) remove(r *Rule) {
 // summarize updates the view's counts after r was added (sign 1) or removed (sign -1).
 func (v *View) summarize(r *Rule, sign int) {
 	v.listed += sign * r.listedCombinations()
+	v.countTiers(r, sign)
 	if r.hasFolded() {
 		v.folded += sign
 	}

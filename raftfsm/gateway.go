@@ -176,6 +176,9 @@ func (f *Follower) Hear(r *bufio.Reader) (payload []byte, err error) {
 	switch kind {
 	case msgState:
 		s, err := readState(r)
+		if errors.Is(err, wire.ErrShort) {
+			return nil, fmt.Errorf("raftfsm: the connection ended before the member had sent all of the state: %w", wire.ErrShort)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -57,6 +58,8 @@ type importer struct {
 
 	answered bool // the server has answered a request, so --url is right
 	unknown  bool // a change may have been made without a confirmation
+
+	warnings []string // of the server, without repeats
 }
 
 // importClients runs `rlserver clients import`.
@@ -113,6 +116,9 @@ func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (rec
 	if err == nil {
 		err = im.checkRights(ctx, plan.Changes)
 	}
+	for _, warning := range im.warnings {
+		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, input.Visible(warning))
+	}
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
@@ -137,7 +143,7 @@ func readLargeArgument(path string, stdin io.Reader) (name string, raw []byte, e
 	return name, raw, err
 }
 
-// checkRights asks the server about the clients that the user's key patterns hide.
+// checkRights asks the server about the clients that the user's key patterns hide, and for its warnings.
 func (im *importer) checkRights(ctx context.Context, changes []*recordfile.Change) error {
 	var problems recordfile.Problems
 	for len(changes) > 0 {
@@ -200,11 +206,17 @@ func (im *importer) sendBatch(
 	if err != nil {
 		return 0, nil, err
 	}
-	var result struct{ Refused []refusal }
+	var result struct {
+		Refused  []refusal
+		Warnings []string
+	}
 	if json.Unmarshal(response, &result) != nil || result.Refused == nil {
 		im.unknown = im.unknown || !dryRun
 		return 0, nil, im.server.unexpectedResponse(!dryRun)
 	}
+	im.warnings = append(im.warnings, result.Warnings...)
+	slices.Sort(im.warnings)
+	im.warnings = slices.Compact(im.warnings)
 	return n, result.Refused, nil
 }
 

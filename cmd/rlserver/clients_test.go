@@ -134,6 +134,17 @@ func (o outcome) has(t *testing.T, code int, texts ...string) {
 
 func hashOf(secret string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(secret))) }
 
+func TestImportWarnsOfMisspelledTiers(t *testing.T) {
+	h := hostRecords(t)
+	rule, err := policy.ReadOne([]byte(`{"tier": "pro", "limit": 1, "window": "1s"}`), "p", h.Bounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.view = h.view.Set(rule)
+	h.run(t, "client,tier\na,Pro\nb,Pro\n", "import", "--dry-run", "-").has(t, 0, "2 to add",
+		`warning: standard input: no policy has the tier "Pro"; did you mean "pro"?`)
+}
+
 func TestImportAndExport(t *testing.T) {
 	h := hostRecords(t)
 	const file = "client,tier,api_key,anchor,attr.region,email\n" +

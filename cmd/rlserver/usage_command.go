@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/input"
@@ -39,7 +40,8 @@ func runUsage(ctx context.Context, args []string, sh shell) error {
 		return err
 	}
 	if len(words) != 1 || words[0] == "" {
-		return fmt.Errorf("want the name of one policy or shared bucket, got %q; see rlserver usage --help", words)
+		return fmt.Errorf("want the name of one policy or shared bucket, got %q; see rlserver usage --help",
+			strings.Join(words, " "))
 	}
 	if _, err := input.Percent(*above); err != nil {
 		return fmt.Errorf("--above %w, got %q", err, *above)

@@ -113,8 +113,8 @@ func syntaxError(err error) error {
 	return errors.New("the JSON is incomplete")
 }
 
-// Change reads a change or a record, and hashes its API keys. It ignores version and grants, so that a
-// record can be sent back. The caller must check the result.
+// Change reads a change or a record, and hashes its API keys. It ignores version, grants and warnings, so
+// that a record can be sent back. The caller must check the result.
 func (r Reader) Change() (c policy.RecordChange, err error) {
 	err = r.Object(func(field string) error {
 		if err := r.changeField(&c, field); err != nil {
@@ -151,7 +151,7 @@ func (r Reader) changeField(c *policy.RecordChange, field string) (err error) {
 		c.Replace, err = r.boolean()
 	case "delete":
 		c.Delete, err = r.boolean()
-	case "version", "grants":
+	case "version", "grants", "warnings":
 		err = r.Skip()
 	default:
 		err = errors.New("want name, tier, anchor, attr, api_key, api_key_hash, del_key, replace or delete")
