@@ -18,6 +18,8 @@ const (
 	noRecord    = "no record"
 	// apiKeyPrefix and a client's name make up its API key of 40 bytes.
 	apiKeyPrefix = "the-secret-of-the-client"
+	// checksPerRound multiplies the rounds of RL.CHECK, which are far shorter than an import, and noisier.
+	checksPerRound = 7
 )
 
 // clientRows returns rows whose requests all end in the policy "paid", and in one bucket per client.
@@ -81,6 +83,9 @@ func (b *bench) checkRecords(ctx context.Context, rows []row) (text string, err 
 	if err := wait(ctx, 2*tailTime); err != nil { // as in startFilled
 		return "", err
 	}
+	defer func(rounds int) { b.rounds = rounds }(b.rounds)
+	b.rounds *= checksPerRound
+	text = fmt.Sprintf("\nRounds of RL.CHECK: %d.\n", b.rounds)
 	for _, pipeline := range b.pipelinesOr(1) {
 		for _, t := range targets {
 			t.load.pipeline = pipeline
