@@ -31,6 +31,11 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	}
 	set, notes := latest.Applicable(set, h.now())
 	changes := latest.Diff(set, put.keep)
+	if put.dryRun { // the policies that stay may share a bucket with those of the file, or use up its scopes
+		if _, err := latest.Apply(changes, 0); err != nil {
+			return problemf(http.StatusBadRequest, "%w", err)
+		}
+	}
 	found = append(found, latest.Conflicts(changes)...)
 	written, err := put.write(r.Context(), len(changes), func(done func(error)) { h.Replace(set, put.keep, done) })
 	if err != nil {

@@ -343,3 +343,14 @@ func TestSlowSetIsAnswered(t *testing.T) {
 		expectStopped(t, served)
 	})
 }
+
+func TestDryRunChecksThePoliciesThatStay(t *testing.T) {
+	s, _ := policyServer(t)
+	call(s, "PUT /v1/policies", `{"policies": [{"name": "a", "limit": 1, "window": "1s"}]}`)
+	const set = `{"policies": [{"name": "b", "bucket": "a", "limit": 1, "window": "1h"}]}`
+	for keep, want := range map[string]int{"true": 400, "false": 200} {
+		if got := call(s, "PUT /v1/policies?dry_run=true&keep="+keep, set); got.Code != want {
+			t.Errorf("keep=%s: %d %s", keep, got.Code, got.Body)
+		}
+	}
+}

@@ -94,7 +94,8 @@ func (r *Rule) checkSharing(other *Rule) error {
 		if own == others {
 			return nil
 		}
-		return invalidf(word, "must be as in policy %s, which shares the bucket %s and has %s; got %s. To change both, apply one file",
+		return invalidf(word, "must be as in policy %s, which shares the bucket %s and has %s; got %s. "+
+			"A file can change all permanent policies of a bucket at once",
 			quote(other.Name), quote(r.BucketName()), other.option(word), r.option(word))
 	}
 	return cmp.Or(
