@@ -130,7 +130,7 @@ func TestGatewayGetsRecordsAsChanges(t *testing.T) {
 	bytesRead := func() int64 {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", g.Cmd.Process.Pid))
 		if err != nil {
-			t.Skip("this system does not count the bytes that a process reads:", err)
+			servertest.Missing(t, "a count of the bytes that a process reads: %v", err)
 		}
 		return harness.NumberAfter(string(text), "rchar:")
 	}
