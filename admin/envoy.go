@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -47,6 +48,7 @@ func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
 	if err := latest.Replace(domains, put.keep, 0).CheckSize(); err != nil {
 		return problemf(http.StatusBadRequest, "%w", err)
 	}
+	warnings = append(warnings, restartWarnings(latest, domains)...)
 	c := latest.Diff(domains, put.keep)
 	changes := len(c.Added) + len(c.Changed) + len(c.Deleted)
 	written, err := put.write(r.Context(), changes, func(done func(error)) { h.domains.Replace(domains, put.keep, done) })
@@ -66,6 +68,17 @@ func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
 	}{notNull(c.Added), notNull(c.Changed), notNull(c.Deleted), notNull(warnings)})
 	writeJSON(w, http.StatusOK, text)
 	return nil
+}
+
+// restartWarnings names the domains that lose counts by the change; see Domain.AppendBucket.
+func restartWarnings(old *envoyconfig.Set, domains []*envoyconfig.Domain) (warnings []string) {
+	for _, d := range domains {
+		if before := old.Get(d.Name); before != nil && before.Policies != d.Policies && before.CountsSecrets && d.CountsSecrets {
+			warnings = append(warnings, fmt.Sprintf("domain %+.64q: its counts by API key or authorization start again, "+
+				"because only a domain with policies: true stores these values as hashes", d.Name))
+		}
+	}
+	return warnings
 }
 
 // notNull returns a copy of list that JSON encodes as [] instead of null if it is empty.

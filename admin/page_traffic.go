@@ -51,7 +51,7 @@ func newTraffic(report *activity.Report, policies *policy.View, visitor Visitor)
 	}
 	var denied, wouldDeny []activity.Top
 	for _, top := range report.MostDenied {
-		if rule := policies.Get(top.Policy); rule != nil && rule.Mode == policy.Shadow {
+		if rule := policies.Get(top.Policy); top.Shadow || rule != nil && rule.Mode == policy.Shadow {
 			wouldDeny = append(wouldDeny, top)
 		} else {
 			denied = append(denied, top)

@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -54,12 +54,15 @@ func (s search) request(visitor Visitor) (*policy.Request, error) {
 	case !visitor.sees(s.Client):
 		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
 	}
-	attrs, ok := parsePairs(s.Attrs)
+	pairs, ok := input.ParsePairs(s.Attrs)
 	if !ok {
 		return nil, problemf(http.StatusBadRequest, `attributes must be pairs such as region=eu city="New York"; got %q`, s.Attrs)
 	}
 	req := &policy.Request{
-		Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)), Attrs: attrs,
+		Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)),
+	}
+	for _, pair := range pairs {
+		req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(pair.Key), Value: []byte(pair.Value)})
 	}
 	if assumeAddress(req); !visitor.sees(string(req.Client)) {
 		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match the client %s", req.Client)
@@ -79,29 +82,6 @@ func assumeAddress(req *policy.Request) {
 		req.Client = []byte(address.Key(req.Address))
 	}
 	req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(address.Attr), Value: req.Client})
-}
-
-// parsePairs reads name=value pairs that are separated by spaces, as in activity.Top.Bucket. A value
-// may be quoted as in Go. After a mistake it returns the pairs before it, and false.
-func parsePairs(text string) (pairs []policy.RequestAttr, ok bool) {
-	for text = strings.TrimLeft(text, " "); text != ""; text = strings.TrimLeft(text, " ") {
-		name, rest, found := strings.Cut(text, "=")
-		if !found || name == "" || strings.Contains(name, " ") {
-			return pairs, false
-		}
-		var value string
-		value, text, _ = strings.Cut(rest, " ")
-		if strings.HasPrefix(rest, `"`) {
-			quoted, err := strconv.QuotedPrefix(rest)
-			if err != nil {
-				return pairs, false
-			}
-			value, _ = strconv.Unquote(quoted) // QuotedPrefix has checked the syntax
-			text = rest[len(quoted):]
-		}
-		pairs = append(pairs, policy.RequestAttr{Name: []byte(name), Value: []byte(value)})
-	}
-	return pairs, true
 }
 
 // searchFor returns a search that matches rule and selects the given bucket, so that a click on a
@@ -125,9 +105,9 @@ func searchFor(client string, rule *policy.Rule, bucket string) search {
 		}
 	}
 	if rule.Per != nil {
-		pairs, _ := parsePairs(bucket) // the end of a long bucket is cut off
+		pairs, _ := input.ParsePairs(bucket) // the end of a long bucket is cut off
 		for _, pair := range pairs {
-			switch name, value := string(pair.Name), string(pair.Value); name {
+			switch name, value := pair.Key, pair.Value; name {
 			case "client":
 			case "tier":
 				s.Tier = value
@@ -138,14 +118,11 @@ func searchFor(client string, rule *policy.Rule, bucket string) search {
 			}
 		}
 	}
+	var pairs []input.Pair
 	for _, name := range slices.Sorted(maps.Keys(attrs)) {
-		value := attrs[name]
-		if strings.ContainsAny(value, ` "`) {
-			value = strconv.Quote(value)
-		}
-		s.Attrs += " " + name + "=" + value
+		pairs = append(pairs, input.Pair{Key: name, Value: attrs[name]})
 	}
-	s.Attrs = strings.TrimPrefix(s.Attrs, " ")
+	s.Attrs = input.FormatPairs(pairs)
 	return s
 }
 

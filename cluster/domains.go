@@ -21,8 +21,8 @@ func (m memberDomains) Latest(done func(*envoyconfig.Set, error)) {
 	readLatest(m.n, func(v *raftfsm.View) *envoyconfig.Set { return v.Domains }, done)
 }
 
-// Replace implements envoyconfig.Store. It fails if a member is too old for domains. Old gateways
-// do not prevent it, because they never receive domains.
+// Replace implements envoyconfig.Store. It fails if a member is too old for the domains. A gateway
+// that is too old for all domains never receives them, so it prevents only those of a higher level.
 func (m memberDomains) Replace(domains []*envoyconfig.Domain, keep bool, done func(error)) {
 	m.n.change(done, func(ctx context.Context) error {
 		// Any entry for domains raises the feature level, and so prevents a rollback. Append none
@@ -36,7 +36,13 @@ func (m memberDomains) Replace(domains []*envoyconfig.Domain, keep bool, done fu
 				return err
 			}
 		}
-		return m.n.propose(ctx, raftfsm.DomainReplace{Domains: set.All(), Keep: keep})
+		replace := raftfsm.DomainReplace{Domains: set.All(), Keep: keep}
+		if level, _ := raftfsm.Requires(replace); level > raftfsm.DomainLevel {
+			if err := m.n.checkReaders(replace); err != nil {
+				return err
+			}
+		}
+		return m.n.propose(ctx, replace)
 	})
 }
 

@@ -98,7 +98,7 @@ func (n *Node) oldGateways() map[uint64]string {
 	return names
 }
 
-// checkReaders returns an error if the policy change c uses a feature for which a member or a
+// checkReaders returns an error if the change c uses a feature for which a member or a
 // connected gateway runs too old a release.
 func (n *Node) checkReaders(c raftfsm.Command) error {
 	level, feature := raftfsm.Requires(c)

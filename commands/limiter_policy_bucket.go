@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -14,6 +15,9 @@ func policyArgs() []Arg { return policyForm.declare() }
 
 const policyFormHelp = "With POLICY, key is a client of that policy. " +
 	"Add TIER, ENDPOINT, URI, ADDRESS or ATTR as in RL.CHECK if the policy counts by them, or APIKEY to select the client."
+
+const domainFormHelp = "With POLICY envoy:DOMAIN, key is a bucket of that domain's rules: as RL.TOP lists it, " +
+	"or a descriptor as key=value pairs. This needs the key pattern ~*."
 
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.
@@ -33,6 +37,9 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucke
 		return c.d.engine.KeyBucket(request.Client), nil
 	}
 	if c.forwarded == nil || len(c.forwarded.target.Bucket) == 0 {
+		if domain := c.d.engine.Domain(name); domain != nil {
+			return c.ruleBucket(domain, request)
+		}
 		return c.d.engine.PolicyBucket(name, request)
 	}
 	// Use the bucket that the forwarding node determined, because this node may not know the policy yet.
@@ -49,4 +56,16 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucke
 		}
 	}
 	return decide.NamedBucket{Name: request.Client, Rule: rule, Ref: bucket}, nil
+}
+
+// ruleBucket returns the bucket of a domain's rule that the client of request names.
+func (c *Call) ruleBucket(domain *envoyconfig.Domain, request *policy.Request) (decide.NamedBucket, error) {
+	switch {
+	case !c.user.anyKey: // such a bucket has no client that a pattern could match
+		return decide.NamedBucket{}, errorCode("NOPERM", "the buckets of an Envoy domain need the key pattern ~*")
+	case len(request.Tier)+len(request.Endpoint)+len(request.APIKey)+len(request.Attrs) > 0:
+		return decide.NamedBucket{}, errorf("TIER, ENDPOINT, URI, ADDRESS, APIKEY and ATTR cannot be used with an Envoy domain")
+	}
+	c.S.EndIsolation()
+	return c.d.engine.RuleBucket(domain, request.Client, c.Now)
 }

@@ -19,6 +19,7 @@ func refundCommand() Command {
 			"leaky-bucket returns an error, because later requests are already scheduled. So does concurrency: use END.",
 			"A late refund can return units that time has already returned. RL.ALLOW with ID and END avoids that.",
 			policyFormHelp,
+			domainFormHelp,
 		},
 		Run: runRefund,
 	}

@@ -14,6 +14,7 @@ func resetKeyCommand() Command {
 			"Without POLICY, it resets only a key of RL.ALLOW. To release a client that RL.CHECK denies, use RL.RESET client POLICY *.",
 			policyFormHelp + " The reset also ends the policy's PENALTY for this bucket.",
 			"POLICY * resets the client's buckets in all policies, also in those for other tiers, endpoints and attributes; at most 10000 of those are searched. It skips a bucket that clients share, and one whose PER needs a value that neither the command nor the policy gives. If a policy is named *, POLICY * means only that policy.",
+			domainFormHelp,
 			"A block (LIMIT 0) is a policy and has no bucket, so no reset lifts it. Delete it with RL.POLICY.DEL.",
 			"Other nodes may repeat a cached denial for up to one second.",
 		},

@@ -29,12 +29,15 @@ func topCommand() Command {
 				"A shadow policy shows whom it would deny.",
 			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. " +
 				"A value in a pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends in three dots.",
+			"POLICY envoy:DOMAIN lists the buckets of an Envoy domain's rules, as the key=value pairs of their descriptors, " +
+				"with hashes for API keys. POLICY * includes them.",
 			"Nodes that do not answer within 500 ms (times --raft-multiplier) are left out. " +
 				"With WITHNODES, the reply is [buckets, included nodes, missing nodes].",
 			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64. " +
 				"A sampled count can be too high or too low.",
 			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
-				"Further policies, and those with a single CLIENT value, are tracked and sampled together.",
+				"Further policies, and those with a single CLIENT value, are tracked and sampled together. " +
+				"So are all domains.",
 			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",
 		},
 		Run: runTop,
@@ -104,7 +107,7 @@ func (c *Call) topBuckets(q topRequest) error {
 	if err != nil {
 		return err
 	}
-	if q.policy != "*" && view.Get(q.policy) == nil {
+	if q.policy != "*" && view.Get(q.policy) == nil && c.d.engine.Domain([]byte(q.policy)) == nil {
 		return errorf("no policy is named %s; RL.POLICY.LIST lists them, and POLICY * means all", decide.Quote([]byte(q.policy)))
 	}
 	reply := func(report activity.Report) { c.writeTopBuckets(q, &report) }

@@ -15,7 +15,8 @@ const redactedArg = "(redacted)"
 
 // withoutAPIKeys returns a copy of args in which redactedArg replaces each argument that may hold an API
 // key. That is everything after a word such as APIKEY or api_key, because a missing or split value
-// shifts the rest, and an argument that contains such a word, as APIKEY=secret does.
+// shifts the rest, and an argument that contains such a word, as APIKEY=secret and the
+// descriptor authorization=secret do.
 func withoutAPIKeys(args [][]byte) [][]byte {
 	shown := slices.Clone(args)
 	separators := strings.NewReplacer("-", "", "_", "")
@@ -26,7 +27,7 @@ func withoutAPIKeys(args [][]byte) [][]byte {
 			shown[i] = []byte(redactedArg)
 		case slices.Contains([]string{"apikey", "apikeys", "xapikey", "apikeyhash", "delkey"}, word):
 			afterWord = true
-		case strings.Contains(word, "apikey"):
+		case strings.Contains(word, "apikey"), strings.Contains(word, "authorization="):
 			shown[i] = []byte(redactedArg)
 			afterWord = strings.HasSuffix(strings.TrimRight(word, ":= "), "apikey")
 		}

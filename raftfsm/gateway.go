@@ -101,7 +101,7 @@ func (n *Node) Tell(w *bufio.Writer, index uint64) (upTo uint64, err error) {
 // for a gateway without state. It returns the index that the gateway reaches with these updates.
 //
 // The gateway receives the full state instead of entries above its feature level. If it cannot read
-// a current policy, record or grant, TellLevel tells it to upgrade and returns a *RefusedError.
+// a current policy, record, grant or domain, TellLevel tells it to upgrade and returns a *RefusedError.
 func (n *Node) TellLevel(w *bufio.Writer, index, level uint64) (upTo uint64, err error) {
 	return n.fsm.sendUpdates(w, index, level)
 }

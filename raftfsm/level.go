@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -23,8 +24,8 @@ const (
 	// DomainLevel is the first feature level that supports Envoy domains, NodeExpire, and policies
 	// with LIMIT 0, EXPIRES or PENALTY.
 	DomainLevel = 5
-	// CallerLevel is the first feature level that supports client records, grants, and policies with lists,
-	// EXEMPT, PREFIX4, PREFIX6, BUCKET or a path segment such as login*.
+	// CallerLevel is the first feature level that supports client records, grants, domains with the word
+	// policies, and policies with lists, EXEMPT, PREFIX4, PREFIX6, BUCKET or a path segment such as login*.
 	CallerLevel = 6
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
@@ -81,7 +82,7 @@ func Requires(c Command) (level uint64, feature string) {
 	case UseLevel:
 		level, feature = c.Level, "new features"
 	case DomainReplace:
-		level, feature = DomainLevel, "Envoy domains"
+		level, feature = domainsRequire(c.Domains)
 	case NodeExpire:
 		level, feature = DomainLevel, "--auto-remove"
 	case RecordsChange:
@@ -121,6 +122,16 @@ func policyRequires(r *policy.Rule) (level uint64, word string) {
 	}
 }
 
+// domainsRequire returns the feature level that a node needs to compile domains, and the feature that needs it.
+func domainsRequire(domains []*envoyconfig.Domain) (level uint64, feature string) {
+	for _, d := range domains {
+		if d.NamesPolicies {
+			return CallerLevel, fmt.Sprintf("policies (Envoy domain %q)", d.Name)
+		}
+	}
+	return DomainLevel, "Envoy domains"
+}
+
 // policiesRequire returns the highest result of policyRequires. For error messages, feature names
 // the first policy with that level, and its option.
 func policiesRequire(rules iter.Seq[*policy.Rule]) (level uint64, feature string) {
@@ -154,8 +165,8 @@ func (v *View) CheckMembers(level uint64, feature string) error {
 		v.oldest.Name, feature, v.oldest.Level, level)}
 }
 
-// UnreadablePolicy describes a policy, record or grant that a gateway with the given feature level cannot
-// read. It returns "" if there is none.
+// UnreadablePolicy describes a policy, record, grant or domain that a gateway with the given feature level
+// cannot read. It returns "" if there is none. What one level cannot read, no lower level can.
 func (v *View) UnreadablePolicy(level uint64) string {
 	if level >= v.level {
 		return ""
@@ -165,6 +176,10 @@ func (v *View) UnreadablePolicy(level uint64) string {
 		return recordFeature
 	case level < CallerLevel && records.GrantCount() > 0:
 		return grantFeature
+	}
+	// A gateway below DomainLevel can do without the domains of that level.
+	if needed, feature := domainsRequire(v.Domains.All()); needed > max(level, DomainLevel) {
+		return feature
 	}
 	if needed, feature := v.policiesRequire(); needed > level {
 		return feature

@@ -9,10 +9,11 @@ import (
 
 // Top is a bucket and its number of requests in the last one to two minutes.
 type Top struct {
-	Policy string // empty for a key of RL.ALLOW
-	Bucket string // the client, the name=value pairs of the policy's PER, or the key of RL.ALLOW
+	Policy string // envoy:DOMAIN for the rules of a domain; empty for a key of RL.ALLOW
+	Bucket string // the client, the name=value pairs of the policy's PER or of a descriptor, or the key of RL.ALLOW
 	Client string // empty unless the policy counts by client
 	Count  int64  // an estimate
+	Shadow bool   // the bucket belongs to a domain's rule in shadow mode
 }
 
 // PolicyRate holds the requests per second of one policy, over about the last ten seconds.
@@ -38,7 +39,7 @@ type Report struct {
 	Policies        []PolicyRate
 	Rules           []RuleRate
 
-	MostDenied, MostAsked []Top // buckets of policies
+	MostDenied, MostAsked []Top // buckets of policies and of Envoy's rules
 	DeniedKeys, AskedKeys []Top // keys of RL.ALLOW
 }
 

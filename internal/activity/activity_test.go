@@ -12,16 +12,16 @@ import (
 func TestMergeAndEncode(t *testing.T) {
 	a := Report{
 		Nodes: []string{"b"}, Allowed: 1, Policies: []PolicyRate{{"p", 4, 1, 0, 0}}, Rules: []RuleRate{{"d", "r", 2, 1, false}},
-		MostDenied: []Top{{"p", "x", "x", 3}, {"p", "\xff", "\xff", 2}},
+		MostDenied: []Top{{"p", "x", "x", 3, false}, {"p", "\xff", "\xff", 2, false}},
 	}
 	b := Report{
 		Nodes: []string{"a"}, Missing: []string{"c"}, Allowed: 2, Policies: a.Policies, Rules: []RuleRate{a.Rules[0], {"d", "r", 1, 0, true}},
-		MostDenied: []Top{{"p", "\xff", "\xff", 2}, {"q", "x", "x", 1}},
+		MostDenied: []Top{{"p", "\xff", "\xff", 2, false}, {"q", "x", "x", 1, false}},
 	}
 	want := Report{
 		Nodes: []string{"a", "b"}, Missing: []string{"c"}, Allowed: 3, Policies: []PolicyRate{{"p", 8, 2, 0, 0}},
 		Rules:      []RuleRate{{"d", "r", 4, 2, false}, {"d", "r", 1, 0, true}},
-		MostDenied: []Top{{"p", "\xff", "\xff", 4}, {"p", "x", "x", 3}, {"q", "x", "x", 1}},
+		MostDenied: []Top{{"p", "\xff", "\xff", 4, false}, {"p", "x", "x", 3, false}, {"q", "x", "x", 1, false}},
 	}
 	if diff := cmp.Diff(want, Merge(roundTrip(t, Merge(a, b)))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -47,10 +47,10 @@ func roundTrip(t *testing.T, r Report) Report {
 }
 
 func TestEncodeKeepsQuietPolicies(t *testing.T) {
-	r := Report{MostDenied: []Top{{"quiet", "eve", "eve", 1}}}
+	r := Report{MostDenied: []Top{{"quiet", "eve", "eve", 1, false}}}
 	for i := range 2000 {
 		name := fmt.Sprint(strings.Repeat("x", 130), i)
-		top := Top{"busy", name, name, 1 << 40}
+		top := Top{"busy", name, name, 1 << 40, false}
 		r.MostDenied, r.MostAsked, r.DeniedKeys, r.AskedKeys = append(r.MostDenied, top), append(r.MostAsked, top), append(r.DeniedKeys, top), append(r.AskedKeys, top)
 		r.Nodes, r.Missing = append(r.Nodes, name), append(r.Missing, name)
 		r.Policies, r.Rules = append(r.Policies, PolicyRate{name, 0.1, 0.1, 0.1, 0.1}), append(r.Rules, RuleRate{name, name, 0.1, 0.1, true})

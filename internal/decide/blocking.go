@@ -80,10 +80,18 @@ func (c *blockingCall) end() {
 // run calls decide and waits for its result. If this node can no longer serve a slot that the
 // result depends on, run returns the result of calling lost instead.
 func (c *blockingCall) run(ctx context.Context, req limit.Request, decide func(now int64) (*Result, Pending, error), lost func(now int64) (*Result, error)) (Result, error) {
-	e := c.p.e
-	if err := e.admit(ctx); err != nil {
+	if err := c.p.e.admit(ctx); err != nil {
 		return Result{}, err
 	}
+	return c.runAdmitted(ctx, req, decide, lost)
+}
+
+// runAdmitted is run after admit. It fails because of ctx only while it waits for another node.
+func (c *blockingCall) runAdmitted(
+	ctx context.Context, req limit.Request,
+	decide func(now int64) (*Result, Pending, error), lost func(now int64) (*Result, error),
+) (Result, error) {
+	e := c.p.e
 	now := e.cfg.Clock()
 	result, pending, err := decide(now)
 	for pending != nil {

@@ -35,6 +35,8 @@ type checkOptions struct {
 	keyed    bool // the only bucket is a key of Allow
 	uncached bool // the denial cache neither answers nor keeps a denial
 	separate bool // the caller reads each decision from Pipeline.check; none is combined or counted
+
+	envoy envoyOptions
 }
 
 // noPolicy is the rule of a bucket that belongs to no policy.
@@ -49,6 +51,7 @@ type matcher struct {
 	loose      looseRequest
 	answers    []policy.Answer
 	one        [1]limit.Decision
+	skipped    *policy.Rule // see CheckCall
 }
 
 // Check decides req with the policies that match the request attributes in about. It charges the
@@ -92,7 +95,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	if err != nil {
 		return nil, err
 	}
-	k := p.beginCheck(checkOptions{req: req, charges: req.Charges(), newestPolicy: view.Newest()})
+	k := p.beginCheck(checkOptions{req: req, charges: req.Charges(), newestPolicy: view.Newest(), envoy: p.envoy})
 	about.IgnoreBlocks = req.End
 	view.Identify(about)
 	k.picks = view.Resolve(about, k.picks[:0])
@@ -102,7 +105,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 		if pick.Exempt != nil {
 			k.exemptions = append(k.exemptions, pick.Exempt)
 		}
-		if pick.Rule != nil && !blocked {
+		if pick.Rule != nil && !blocked && !k.skips(pick.Rule) {
 			if req.AtMost && len(k.rules) > 0 {
 				return nil, atMostError(k.rules[0], pick.Rule)
 			}
@@ -158,6 +161,7 @@ func (p *Pipeline) beginCheck(options checkOptions) *matcher {
 		p.check = &matcher{}
 	}
 	p.check.reset(options)
+	p.check.skipped = nil
 	return p.check
 }
 
@@ -185,7 +189,11 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 	if found := k.prefetched.take(rule, about.Client); found != nil {
 		fillBucket(bucket, rule, found.Slot, found.Key)
 	} else if err = e.setBucket(bucket, &k.keys, rule, about); err != nil {
-		return err
+		if !k.envoy.on {
+			return err
+		}
+		bucket.Key = hashedKey(rule, bucket.Key)
+		err = nil
 	}
 	if view.Records() != nil && view.Personalize(bucket, rule, about) > 0 {
 		raised := *rule // replies show the rule's limit
@@ -212,16 +220,16 @@ func (e *Engine) Bucket(rule *policy.Rule, about *policy.Request) (policy.Ask, e
 }
 
 // setBucket fills bucket with the rule's own spec, and stores its key at the end of *keys. It fails as
-// Bucket does.
+// Bucket does, but fills bucket even then.
 func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, about *policy.Request) error {
 	from := len(*keys)
 	slot := e.cfg.Ownership.Slot(rule.Home((*keys)[from:], about))
 	*keys = rule.Bucket(*keys, about)
 	key := slices.Clip((*keys)[from:])
+	fillBucket(bucket, rule, slot, key)
 	if len(key) > maxBucketKey {
 		return errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
 	}
-	fillBucket(bucket, rule, slot, key)
 	return nil
 }
 
@@ -288,7 +296,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 	for _, rule := range k.exemptions {
 		counts.countExempted(rule.Name)
 	}
-	if len(k.rules) > 0 {
+	if len(k.rules) > 0 && !k.envoy.on { // CountCall counts a call of Envoy
 		p.e.counters.countDecision(p.lane, result.Rule.Spec.Algorithm, result.Allowed > 0)
 	}
 	return result
@@ -304,6 +312,7 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 		*r = Result{Decision: limit.Decision{Allowed: unlimited(k.req)}}
 		if len(k.exemptions) > 0 {
 			r.Rule = k.exemptions[0]
+			r.Exempt = slices.ContainsFunc(k.exemptions, func(exemption *policy.Rule) bool { return exemption.Scope == "" })
 		}
 	case 1:
 		r.Decision, r.Rule, r.Source = k.decisions[0], k.rules[0], source

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -22,10 +23,11 @@ type Config struct {
 	// The remaining fields may be nil.
 
 	Policies      interface{ View() *policy.View }
-	PolicyBuckets PolicyStore            // required with Policies
-	Scanner       PolicyScanner          // lists PolicyBuckets, for ListUsage
-	Forwarding    *Forwarding            // nil on a standalone node
-	Disk          interface{ Durable() } // Durable waits for the disk if --sync is always
+	PolicyBuckets PolicyStore             // required with Policies
+	Scanner       PolicyScanner           // lists PolicyBuckets, for ListUsage
+	Domains       func() *envoyconfig.Set // Envoy's domains; needs Scanner
+	Forwarding    *Forwarding             // nil on a standalone node
+	Disk          interface{ Durable() }  // Durable waits for the disk if --sync is always
 
 	// Starting returns why the node cannot decide yet, and Loading why it has not
 	// loaded all keys yet. Neither is called again after it has returned nil.

@@ -22,6 +22,7 @@ type Result struct {
 
 	Rule   *policy.Rule // the most restrictive policy, or else an exemption; nil for Allow, or if none matched
 	Source Source
+	Exempt bool // an exemption without a scope has lifted all limits
 }
 
 // Source is the origin of a decision. If a request uses several buckets, the highest
@@ -58,6 +59,7 @@ func New(cfg Config) *Engine {
 	e := &Engine{cfg: cfg, id: maphash.String(seed, "engine") | 1}
 	e.policyCounts.seed = seed
 	e.tops.seed, e.tops.shared = seed, &topTable{Table: topk.New(topk.MaxShards, e.id)}
+	e.tops.rules = &topTable{Table: topk.New(topk.MaxShards, e.id)}
 	e.starting.pending, e.loading.pending = cfg.Starting, cfg.Loading
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}

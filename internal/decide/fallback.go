@@ -16,7 +16,7 @@ const closedWaitMS = 100
 // fallback mode (ONERROR) of its policy, or otherwise the server's. The first error is the client's.
 func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
 	for i, rule := range k.rules {
-		d, err := e.fallback(e.fallbackMode(rule), &k.buckets[i], k.req, now, cause)
+		d, err := e.fallback(e.fallbackMode(k, rule), &k.buckets[i], k.req, now, cause)
 		k.decisions[i], first = d, cmp.Or(first, err)
 	}
 	return first
@@ -29,8 +29,12 @@ func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 	return e.fallBack(k, now, cause)
 }
 
-func (e *Engine) fallbackMode(rule *policy.Rule) policy.OnError {
-	return cmp.Or(rule.OnError, e.cfg.Forwarding.OnError)
+func (e *Engine) fallbackMode(k *check, rule *policy.Rule) policy.OnError {
+	mode := cmp.Or(rule.OnError, k.envoy.onError, e.cfg.Forwarding.OnError)
+	if mode == policy.OnErrorError && k.envoy.on {
+		return policy.OnErrorClosed
+	}
+	return mode
 }
 
 // fallback decides a request for which the bucket's owner gave no decision. Depending on mode, it
@@ -99,7 +103,7 @@ func (e *Engine) countFallbacks(k *check, cause error) {
 		return
 	}
 	for _, rule := range k.rules {
-		mode := e.fallbackMode(rule)
+		mode := e.fallbackMode(k, rule)
 		if !errors.Is(cause, ErrNotExecuted) {
 			e.counters.unknownOutcomes.Add(1)
 		}

@@ -28,9 +28,7 @@ type Hit struct {
 	Source    Source
 }
 
-// bucket returns the bucket of h. Its slot ignores hash tags, because clients choose parts of the
-// key and could otherwise put all buckets into one slot. Owners are found by this slot, so the hash
-// must never change.
+// bucket returns the bucket of h.
 //
 // A spec needs a limit of at least 1. A limit of 0 therefore counts in a bucket of one unit, which
 // is over that limit as soon as nothing remains.
@@ -39,8 +37,13 @@ func (h *Hit) bucket() policy.Ask {
 	if spec.Limit == 0 {
 		spec = limit.Spec{Algorithm: limit.FixedWindow, Window: spec.Window, Limit: 1, Burst: 1}
 	}
-	return policy.Ask{Slot: uint16(xxhash.Sum64(h.Key) % (MaxSlot + 1)), Key: h.Key, Spec: spec}
+	return policy.Ask{Slot: hitSlot(h.Key), Key: h.Key, Spec: spec}
 }
+
+// hitSlot returns the slot of a hit's bucket. It ignores hash tags, because clients choose parts of the
+// key and could otherwise put all buckets into one slot. Owners are found by this slot, so the hash
+// must never change.
+func hitSlot(key []byte) uint16 { return uint16(xxhash.Sum64(key) % (MaxSlot + 1)) }
 
 // setOutcome fills in the outcome of h from the decision d of its bucket.
 func (h *Hit) setOutcome(d limit.Decision, source Source, now int64) {
@@ -180,21 +183,25 @@ func (c *blockingCall) hitFallback(h *Hit, req limit.Request, onError policy.OnE
 	if h.Subtract {
 		req.Cost = 0
 	}
+	k := c.p.beginCheck(checkOptions{req: req})
 	c.rule.OnError = onError
-	if h.Shadow && e.fallbackMode(&c.rule) == policy.OnErrorError {
+	if h.Shadow && e.fallbackMode(&k.check, &c.rule) == policy.OnErrorError {
 		c.rule.OnError = policy.OnErrorOpen // a shadow rule must not fail the call
 	}
-	k := c.p.beginCheck(checkOptions{req: req})
 	k.add(&c.rule, &bucket, 0)
 	err := e.replaceOwner(&k.check, now, cause)
 	h.setOutcome(k.decisions[0], SourceFallback, now)
 	return err
 }
 
-// CountCall adds an Envoy call to Stats as one decision, unless none of its hits charges. allowed is
-// the answer that Envoy gets, which also depends on the domain's shadow and quota modes.
-func (e *Engine) CountCall(hits []Hit, allowed bool) {
-	if i := slices.IndexFunc(hits, func(h Hit) bool { return h.Units > 0 && !h.Subtract }); i >= 0 {
-		e.counters.countDecision(uint64(hits[i].Remaining), hits[i].Spec.Algorithm, allowed) // any number selects a shard
+// CountCall adds an Envoy call to Stats as one decision, unless no policy applied and none of its hits
+// charges. checked is the result of CheckCall, or empty. allowed is the answer that Envoy gets, which also
+// depends on the domain's shadow and quota modes.
+func (e *Engine) CountCall(checked *Result, hits []Hit, allowed bool) {
+	// Any number selects a shard.
+	if checked.Rule != nil && !checked.Rule.Exempt {
+		e.counters.countDecision(uint64(checked.Remaining), checked.Rule.Spec.Algorithm, allowed)
+	} else if i := slices.IndexFunc(hits, func(h Hit) bool { return h.Units > 0 && !h.Subtract }); i >= 0 {
+		e.counters.countDecision(uint64(hits[i].Remaining), hits[i].Spec.Algorithm, allowed)
 	}
 }

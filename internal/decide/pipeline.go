@@ -55,6 +55,7 @@ type Pipeline struct {
 	caller Caller
 	lane   uint64
 	result Result
+	envoy  envoyOptions // set during CheckCall
 
 	keys        KeyOps
 	policies    PolicyOps

@@ -4,12 +4,11 @@ import (
 	"hash/maphash"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -29,10 +28,13 @@ const (
 	sampleWeight   = 64
 )
 
-// policyTops finds the buckets of policies with the most requests and denials.
+// policyTops finds the buckets of policies and of Envoy's rules with the most requests and denials.
 type policyTops struct {
 	seed   maphash.Seed
 	shared *topTable
+
+	rules *topTable     // of all domains; see CountHit
+	hits  atomic.Uint64 // the serial number of the last hit
 
 	mu     sync.Mutex
 	owners []*policyCounter // the policies that have their own table; guarded by mu
@@ -94,8 +96,11 @@ func (t *policyTops) record(counter *policyCounter, rule *policy.Rule, key []byt
 	if counter != nil && counter.top.Load() == nil && t.fullIn.Load() != now>>periodBits && rule.Client == "" {
 		t.assignTable(counter, now)
 	}
-	key = rule.NamedKey(key)
-	table, h := t.tableOf(counter), maphash.Bytes(t.seed, key)
+	t.add(t.tableOf(counter), rule.NamedKey(key), denied, n, now)
+}
+
+func (t *policyTops) add(table *topTable, key []byte, denied bool, n uint64, now int64) {
+	h := maphash.Bytes(t.seed, key)
 	key = key[:min(len(key), maxTopKey)]
 	if s := &table.samplers[topk.Asked]; !s.skips(n, now) {
 		table.Add(topk.Asked, h, key, s.weight(now), now)
@@ -131,8 +136,8 @@ func (t *policyTops) assignTable(counter *policyCounter, now int64) {
 	t.owners = append(t.owners, counter)
 }
 
-// TopBuckets returns a report with the buckets of policies for which this node answered the most
-// requests and denials in the last one to two minutes. The lists need activity.Merge to be sorted.
+// TopBuckets returns a report with the buckets of policies and rules for which this node answered the
+// most requests and denials in the last one to two minutes. The lists need activity.Merge to be sorted.
 func (e *Engine) TopBuckets(now int64) (r activity.Report) {
 	t := &e.tops
 	tables := []*topTable{t.shared}
@@ -142,29 +147,31 @@ func (e *Engine) TopBuckets(now int64) (r activity.Report) {
 	}
 	t.mu.Unlock()
 	for _, table := range tables {
-		for _, k := range table.List(topk.Denied, math.MaxInt, now) {
-			r.MostDenied = append(r.MostDenied, describeBucket(k))
-		}
-		for _, k := range table.List(topk.Asked, math.MaxInt, now) {
-			r.MostAsked = append(r.MostAsked, describeBucket(k))
-		}
+		table.addTo(&r, describeBucket, now)
 	}
+	t.rules.addTo(&r, describeRuleBucket, now)
 	return r
+}
+
+func (t *topTable) addTo(r *activity.Report, describe func(topk.Key) activity.Top, now int64) {
+	for _, k := range t.List(topk.Denied, math.MaxInt, now) {
+		r.MostDenied = append(r.MostDenied, describe(k))
+	}
+	for _, k := range t.List(topk.Asked, math.MaxInt, now) {
+		r.MostAsked = append(r.MostAsked, describe(k))
+	}
 }
 
 // describeBucket makes a bucket's key readable: as the client, as name=value pairs, or as "(all)" if
 // the policy has only one bucket. A key that was cut to maxTopKey bytes ends in "...".
 func describeBucket(k topk.Key) activity.Top {
 	name, per, values, complete := policy.ParseBucket([]byte(k.Key))
-	top, pairs := activity.Top{Policy: name, Count: k.Count}, make([]string, len(values))
+	top, pairs := activity.Top{Policy: name, Count: k.Count}, make([]input.Pair, len(values))
 	for i, value := range values {
 		if per[i] == "client" && (complete || i < len(values)-1) {
 			top.Client = value
 		}
-		if strings.ContainsAny(value, ` "`) { // otherwise a value could look like further pairs
-			value = strconv.Quote(value)
-		}
-		pairs[i] = per[i] + "=" + value
+		pairs[i] = input.Pair{Key: per[i], Value: value}
 	}
 	switch {
 	case len(per) == 0:
@@ -172,7 +179,7 @@ func describeBucket(k topk.Key) activity.Top {
 	case len(per) == 1 && len(values) == 1 && per[0] == "client":
 		top.Bucket = values[0]
 	default:
-		top.Bucket = strings.Join(pairs, " ")
+		top.Bucket = input.FormatPairs(pairs)
 	}
 	if !complete {
 		top.Bucket += "..."

@@ -63,21 +63,29 @@ func (r *Request) SetTarget(method, target string, loose bool) error {
 }
 
 func (r *Request) applyAddress() error {
-	about := &r.About
-	addr, ok := address.ParseBytes(r.Address)
-	switch {
-	case !ok:
-		return fieldErrorf(ErrInvalid, "ADDRESS", "must be one IP address, with or without a port, got %s", Quote(r.Address))
+	switch about := &r.About; {
 	case slices.ContainsFunc(about.Attrs, func(a policy.RequestAttr) bool { return string(a.Name) == address.Attr }):
 		return fieldErrorf(ErrInvalid, "ADDRESS", "and ATTR %q cannot both be given", address.Attr)
 	case len(about.Attrs) >= MaxAttrs:
 		return fieldErrorf(ErrInvalid, "ADDRESS", "is an attribute, so at most %d others may be given", MaxAttrs-1)
-	}
-	key := r.SetAddress(addr)
-	if bytes.Equal(about.Client, r.Address) || address.SpellsBytes(about.Client, addr) {
-		about.Client = key
+	case !r.ReadAddress():
+		return fieldErrorf(ErrInvalid, "ADDRESS", "must be one IP address, with or without a port, got %s", Quote(r.Address))
 	}
 	return nil
+}
+
+// ReadAddress reports whether r.Address is an IP address. If so, it calls SetAddress, and replaces a client
+// that is the same address by the result.
+func (r *Request) ReadAddress() bool {
+	addr, ok := address.ParseBytes(r.Address)
+	if !ok {
+		return false
+	}
+	key := r.SetAddress(addr)
+	if bytes.Equal(r.About.Client, r.Address) || address.SpellsBytes(r.About.Client, addr) {
+		r.About.Client = key
+	}
+	return true
 }
 
 // SetAddress sets the visitor's address and adds the attribute address, whose value it returns.

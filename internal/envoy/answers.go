@@ -41,8 +41,11 @@ type answerCounts struct {
 	pruned *envoyconfig.Set // the argument of the last prune
 }
 
-// count counts the descriptors of a decided call.
+// count counts the check and the descriptors of a decided call.
 func (a *answerCounts) count(c *call) {
+	if c.check.made {
+		a.add(ruleID{c.domain.Name, policiesLabel}, answerOf(c.check.denied(), c.domain.Shadow))
+	}
 	for i := range c.matches {
 		var id ruleID
 		m := &c.matches[i]
@@ -52,9 +55,15 @@ func (a *answerCounts) count(c *call) {
 		if m.rule != nil {
 			id.label = m.rule.Label
 		}
-		if counts := a.countsOf(id); counts != nil {
-			counts[m.answer(c.domain)].Add(1)
+		if !m.uncounted {
+			a.add(id, m.answer(c.domain))
 		}
+	}
+}
+
+func (a *answerCounts) add(id ruleID, kind answerKind) {
+	if counts := a.countsOf(id); counts != nil {
+		counts[kind].Add(1)
 	}
 }
 
@@ -67,12 +76,16 @@ func (m *match) answer(domain *envoyconfig.Domain) answerKind {
 	case m.hit == nil:
 		return answerReplaced
 	}
-	switch shadow := m.rule.Shadow || domain.Shadow; {
-	case shadow && m.hit.Over:
+	return answerOf(m.hit.Over, m.rule.Shadow || domain.Shadow)
+}
+
+func answerOf(over, shadow bool) answerKind {
+	switch {
+	case shadow && over:
 		return answerShadowDenied
 	case shadow:
 		return answerShadowAllowed
-	case m.hit.Over:
+	case over:
 		return answerDenied
 	default:
 		return answerAllowed
@@ -108,6 +121,7 @@ func (a *answerCounts) prune(set *envoyconfig.Set) {
 	for _, d := range set.All() {
 		labels[d.Name] = d.Labels()
 		labels[d.Name][""], labels[d.Name][overrideLabel] = true, true
+		labels[d.Name][policiesLabel] = d.Policies
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

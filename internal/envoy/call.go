@@ -12,18 +12,16 @@ import (
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 )
 
-// accessPrefix and the domain's name form the key that a user's patterns must match.
-const accessPrefix = "envoy:"
-
 // call is the state of one request. Its buffers are reused.
 type call struct {
 	domain   *envoyconfig.Domain // nil if the domain is unknown
 	matches  []match             // one for each descriptor
 	hits     []decide.Hit        // one for each descriptor that is counted
 	replaced map[string]bool     // the names in "replaces" of all matched rules
+	check    check
 
 	entries []envoyconfig.Entry // holds the entries of all matches
-	keys    []byte              // holds the keys of all hits
+	keys    []byte              // holds the keys of all hits, and the values of the check
 }
 
 // match is a descriptor with its rule.
@@ -31,6 +29,9 @@ type match struct {
 	rule    *envoyconfig.Rule   // nil if the descriptor has none
 	entries []envoyconfig.Entry // the entries that identify the bucket
 	hit     *decide.Hit         // nil if there is no rule, or if it is unlimited or replaced
+
+	// uncounted says that the metrics omit the descriptor: it was only for the check, or that has ended the call.
+	uncounted bool
 }
 
 // answer decides a request of either transport.
@@ -40,7 +41,7 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 	}
 	c, ok := s.calls.Get().(*call)
 	if !ok {
-		c = &call{replaced: map[string]bool{}}
+		c = &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}}
 	}
 	defer func() {
 		if c.reset() {
@@ -48,7 +49,7 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 		}
 	}()
 
-	c.keys = append(append(c.keys, accessPrefix...), request.GetDomain()...)
+	c.keys = append(append(c.keys, envoyconfig.NamePrefix...), request.GetDomain()...)
 	if err := access.CheckKey(user, "domain", c.keys); err != nil {
 		return nil, err
 	}
@@ -57,19 +58,48 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 		return nil, err
 	}
 	c.domain = s.cfg.Domains().Get(request.GetDomain())
-	for i, d := range request.GetDescriptors() {
-		if depth := c.match(d); c.matches[i].rule == nil && s.cfg.Log.Enabled(ctx, slog.LevelDebug) {
-			s.logUnmatched(ctx, request, i, depth, c.domain != nil)
+	if c.domain != nil && c.domain.Policies {
+		if err := s.checkPolicies(ctx, c, request); err != nil {
+			return nil, err
 		}
 	}
+	s.matchAll(ctx, c, request)
 	c.collectHits(request)
 	if err := s.charge(ctx, c); err != nil {
 		return nil, err
 	}
-	response := c.response()
-	s.answers.count(c)
-	s.cfg.Engine.CountCall(c.hits, response.GetOverallCode() == codeOK)
+	response := c.response(s.now)
+	s.count(c, response.GetOverallCode() == codeOK)
 	return response, nil
+}
+
+// matchAll fills c.matches.
+func (s *Server) matchAll(ctx context.Context, c *call, request *rls.RateLimitRequest) {
+	for i, d := range request.GetDescriptors() {
+		if c.check.denied() || c.check.result.Exempt {
+			c.matches = append(c.matches, match{uncounted: true})
+			continue
+		}
+		depth := c.match(d)
+		switch m := &c.matches[i]; {
+		case m.rule != nil:
+		case c.check.made && describesRequest(d):
+			m.uncounted = true
+		case s.cfg.Log.Enabled(ctx, slog.LevelDebug):
+			s.logUnmatched(ctx, request, i, depth, c.domain != nil)
+		}
+	}
+}
+
+// count adds a decided call to the metrics and to RL.TOP.
+func (s *Server) count(c *call, allowed bool) {
+	s.answers.count(c)
+	s.cfg.Engine.CountCall(&c.check.result, c.hits, allowed)
+	for _, m := range c.matches {
+		if m.hit != nil {
+			s.cfg.Engine.CountHit(c.domain, m.entries, m.hit)
+		}
+	}
 }
 
 // reset empties c, so that it no longer keeps a request or a domain alive. It reports whether c's
@@ -79,8 +109,13 @@ func (c *call) reset() bool {
 	clear(c.hits)
 	clear(c.entries)
 	clear(c.replaced)
-	*c = call{matches: c.matches[:0], hits: c.hits[:0], replaced: c.replaced, entries: c.entries[:0], keys: c.keys[:0]}
-	return cap(c.keys) <= smallMessage && cap(c.entries) <= maxDescriptors
+	small := cap(c.keys) <= smallMessage && cap(c.entries) <= maxDescriptors && len(c.check.seen) <= maxDescriptors
+	c.check.reset()
+	*c = call{
+		matches: c.matches[:0], hits: c.hits[:0], replaced: c.replaced, check: c.check,
+		entries: c.entries[:0], keys: c.keys[:0],
+	}
+	return small
 }
 
 // match finds the rule of a descriptor and appends it to c.matches. It returns how many of the
@@ -118,7 +153,7 @@ func (c *call) collectHits(request *rls.RateLimitRequest) {
 			continue
 		}
 		start := len(c.keys)
-		c.keys = envoyconfig.AppendBucket(c.keys, c.domain.Name, m.rule.Spec.Window, m.entries)
+		c.keys = c.domain.AppendBucket(c.keys, m.rule.Spec.Window, m.entries)
 		c.hits = append(c.hits, decide.Hit{
 			Key: c.keys[start:], Spec: m.rule.Spec, Units: unitsOf(request, d),
 			Subtract: d.GetIsNegativeHits(), Shadow: m.rule.Shadow,
@@ -156,7 +191,8 @@ func (s *Server) logUnmatched(ctx context.Context, request *rls.RateLimitRequest
 	}
 	if knownDomain && len(entries) > 0 {
 		entry := entries[depth]
-		attrs = append(attrs, "entry", depth, "key", shorten(entry.GetKey()), "value", shorten(entry.GetValue()))
+		value := envoyconfig.ShownValue(entry.GetKey(), entry.GetValue())
+		attrs = append(attrs, "entry", depth, "key", shorten(entry.GetKey()), "value", shorten(value))
 	}
 	s.cfg.Log.DebugContext(ctx, "an Envoy descriptor has no rule", append(attrs, "why", why)...)
 }

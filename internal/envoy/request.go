@@ -19,6 +19,8 @@ const (
 
 	// overrideLabel is the rule label in the metrics of a descriptor that has its own limit.
 	overrideLabel = "(override)"
+	// policiesLabel is the rule label in the metrics of a call's check.
+	policiesLabel = "(policies)"
 )
 
 // wireUnit is a unit of time in Envoy's messages.
@@ -98,5 +100,7 @@ func unitsOf(request *rls.RateLimitRequest, d *common.RateLimitDescriptor) int64
 	if own := d.GetHitsAddend(); own != nil {
 		return int64(min(own.GetValue(), limit.MaxUnits))
 	}
-	return int64(max(request.GetHitsAddend(), 1))
+	return costOf(request)
 }
+
+func costOf(request *rls.RateLimitRequest) int64 { return int64(max(request.GetHitsAddend(), 1)) }

@@ -3,9 +3,8 @@ package envoy
 import (
 	"errors"
 	"math"
-	"strconv"
+	"time"
 
-	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -34,20 +33,27 @@ type statusParts struct {
 }
 
 // response returns the response after the hits have been charged.
-func (c *call) response() *rls.RateLimitResponse {
+func (c *call) response(now func() time.Time) *rls.RateLimitResponse {
 	response := &rls.RateLimitResponse{OverallCode: codeOK, Statuses: make([]*descriptorStatus, len(c.matches))}
 	parts := make([]statusParts, len(c.matches))
 	for i := range c.matches {
 		response.Statuses[i] = c.matches[i].status(&parts[i])
+		if c.check.denied() {
+			response.Statuses[i].Code = codeOver
+		}
 	}
-	if len(c.hits) == 0 {
+	if len(c.hits) == 0 && !c.check.made {
 		return response
 	}
-	if c.over() && !c.domain.Shadow {
+	over := c.check.denied() || c.over()
+	if over && !c.domain.Shadow {
 		response.OverallCode = codeOver
 	}
-	if c.domain.Headers {
-		response.ResponseHeadersToAdd = headers(response.GetStatuses())
+	switch {
+	case c.domain.Policies:
+		response.ResponseHeadersToAdd = c.policyHeaders(over, now())
+	case c.domain.Headers:
+		response.ResponseHeadersToAdd = statusHeaders(response.GetStatuses())
 	}
 	return response
 }
@@ -91,28 +97,11 @@ func (m *match) status(p *statusParts) *descriptorStatus {
 	if m.rule.Multiplier != 0 {
 		p.limit.UnitMultiplier = wrapperspb.UInt32(m.rule.Multiplier)
 	}
-	// Envoy uses only the whole seconds, so a client would retry too early without rounding up.
-	p.reset.Seconds = (max(m.hit.ResetMS, 0) + 999) / 1000
+	p.reset.Seconds = seconds(m.hit.ResetMS)
 	status.CurrentLimit, status.DurationUntilReset = &p.limit, &p.reset
 	status.LimitRemaining = uint32(min(max(m.hit.Remaining, 0), math.MaxUint32))
 	return status
 }
 
-// headers returns the RateLimit headers of the last status that is over its limit. If there is none,
-// it uses the first status with the fewest remaining units. At least one status must have a limit.
-func headers(statuses []*descriptorStatus) []*core.HeaderValue {
-	var worst *descriptorStatus
-	for _, s := range statuses {
-		if s.GetCurrentLimit() == nil {
-			continue
-		}
-		if worst == nil || s.GetCode() == codeOver || worst.GetCode() != codeOver && s.GetLimitRemaining() < worst.GetLimitRemaining() {
-			worst = s
-		}
-	}
-	return []*core.HeaderValue{
-		{Key: "RateLimit-Limit", Value: strconv.FormatUint(uint64(worst.GetCurrentLimit().GetRequestsPerUnit()), 10)},
-		{Key: "RateLimit-Remaining", Value: strconv.FormatUint(uint64(worst.GetLimitRemaining()), 10)},
-		{Key: "RateLimit-Reset", Value: strconv.FormatInt(worst.GetDurationUntilReset().GetSeconds(), 10)},
-	}
-}
+// seconds rounds up. Envoy uses only the whole seconds, so a client would otherwise retry too early.
+func seconds(ms int64) int64 { return (max(ms, 0) + 999) / 1000 }

@@ -3,8 +3,8 @@
 //
 // A call names a domain and has descriptors, which are lists of keys and values. Package envoyconfig
 // finds the rule and the bucket of each descriptor, and package decide charges the buckets. This
-// package receives the request (message.go), checks it (request.go), combines the rules (call.go) and
-// builds the response (response.go).
+// package receives the request (message.go), checks it (request.go), asks the policies (policies.go),
+// combines the rules (call.go) and builds the response (response.go, headers.go).
 //
 // Envoy lets a visitor pass after an error. So nothing that a visitor can put into a request of up
 // to 4 MiB causes one.
@@ -71,6 +71,11 @@ type Server struct {
 	answers answerCounts
 	room    *room
 
+	now    func() time.Time // the engine's clock
+	maxKey int              // --max-key
+
+	warnings struct{ noClient, concurrency, failure warning }
+
 	messages sync.Pool // of *message
 	calls    sync.Pool // of *call
 
@@ -81,8 +86,11 @@ type Server struct {
 // New returns a Server. It starts goroutines, so call Shutdown even if you never call Serve.
 func New(cfg Config) *Server {
 	cfg.CommandTimeout, cfg.WriteTimeout = zeroIsNever(cfg.CommandTimeout), zeroIsNever(cfg.WriteTimeout)
+	engine := cfg.Engine.Config()
 	s := &Server{
 		cfg: cfg, room: newRoom(),
+		now:     func() time.Time { return time.Unix(0, engine.Clock()) },
+		maxKey:  engine.MaxKey,
 		conns:   connSet{open: map[*conn]struct{}{}},
 		answers: answerCounts{byRule: map[ruleID]*ruleCounts{}},
 	}

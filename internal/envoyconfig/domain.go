@@ -25,6 +25,10 @@ import (
 // MaxDepth is the largest number of levels in a domain. A descriptor with more entries matches no rule.
 const MaxDepth = 32
 
+// NamePrefix and a domain's name form the key that a user's patterns must match, and the name under which
+// RL.TOP lists the domain's buckets.
+const NamePrefix = "envoy:"
+
 // Unit is the time in which a rule allows its requests.
 type Unit uint8
 
@@ -60,6 +64,12 @@ type Domain struct {
 	Shadow        bool // the overall code of every call is OK
 	Headers       bool // replies carry RateLimit-* headers
 	OnError       policy.OnError
+	Policies      bool // each call is decided by the policies first
+
+	// NamesPolicies says that Text has the word policies, with any value. Release 0.2.0 cannot compile it.
+	NamesPolicies bool
+	// CountsSecrets says that a node has a key for which IsSecret is true.
+	CountsSecrets bool
 
 	root  level
 	nodes int // number of nodes in root and below it

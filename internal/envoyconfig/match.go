@@ -5,11 +5,12 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/wire"
 )
 
 // Entry is one element of a descriptor.
-type Entry struct{ Key, Value string }
+type Entry = input.Pair
 
 // level holds the children of a node, or the top nodes of a domain, by key.
 type level map[string]*siblings
@@ -101,10 +102,14 @@ const maxBucket = 512
 // The key does not depend on the limit, so changing a limit keeps its counts.
 //
 // The key begins with a zero byte, which no policy's bucket key does. A key of over 512 bytes
-// (maxBucket) is replaced by two zero bytes and its SHA-256. domain must not be empty.
-func AppendBucket(dst []byte, domain string, window int64, entries []Entry) []byte {
+// (maxBucket) is replaced by two zero bytes and its SHA-256.
+func (d *Domain) AppendBucket(dst []byte, window int64, entries []Entry) []byte {
+	// Keys reach the disk, where a record's API key must not. Other domains keep the keys of release 0.2.0.
+	if d.Policies {
+		entries = WithoutSecrets(entries)
+	}
 	start := len(dst)
-	dst = wire.AppendBytes(append(dst, 0), domain)
+	dst = wire.AppendBytes(append(dst, 0), d.Name)
 	dst = binary.AppendVarint(dst, window)
 	for _, e := range entries {
 		dst = wire.AppendBytes(wire.AppendBytes(dst, e.Key), e.Value)

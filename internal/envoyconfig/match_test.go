@@ -40,7 +40,7 @@ descriptors:
 func entries(descriptor string) (all []Entry) {
 	for pair := range strings.FieldsSeq(descriptor) {
 		key, value, _ := strings.Cut(pair, "=")
-		all = append(all, Entry{key, value})
+		all = append(all, Entry{Key: key, Value: value})
 	}
 	return all
 }
@@ -111,7 +111,7 @@ func TestBuckets(t *testing.T) {
 	bucket := func(domain string, window int64, descriptor string) string {
 		all := entries(descriptor)
 		domains[0].Match(all)
-		key, kept := strings.CutPrefix(string(AppendBucket([]byte("before"), domain, window, all)), "before")
+		key, kept := strings.CutPrefix(string((&Domain{Name: domain}).AppendBucket([]byte("before"), window, all)), "before")
 		if !kept || key[0] != 0 || len(key) > maxBucket {
 			t.Errorf("%s: got key %q", descriptor, key)
 		}
@@ -139,7 +139,7 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 	all, key := entries("org=test-1 job="+strings.Repeat("x", maxBucket)), make([]byte, 0, 2*maxBucket)
 	if n := testing.AllocsPerRun(10, func() {
 		domains[0].Match(all)
-		key = AppendBucket(key[:0], "d", 1, all)
+		key = (&Domain{Name: "d"}).AppendBucket(key[:0], 1, all)
 	}); n > 0 {
 		t.Errorf("got %v allocations", n)
 	}

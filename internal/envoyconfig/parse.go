@@ -103,6 +103,8 @@ func (p *parser) readDocument(doc yamldoc.Document) {
 	set(p, d, fields["shadow"], &d.Shadow, p.boolean)
 	set(p, d, fields["headers"], &d.Headers, p.boolean)
 	set(p, d, fields["on_error"], &d.OnError, p.onError)
+	set(p, d, fields["policies"], &d.Policies, p.policies)
+	d.NamesPolicies = d.NamesPolicies || fields["policies"].value != nil
 }
 
 // set reads a setting of the whole domain into target. Documents that give it must agree.
@@ -119,6 +121,13 @@ func set[T comparable](p *parser, d *draft, f field, target *T, read func(field)
 }
 
 func (p *parser) chargeAllowed(f field) bool { return p.choice(f, "always", "allowed") == 1 }
+
+func (p *parser) policies(f field) bool {
+	if f.value.Kind == yaml.SequenceNode {
+		p.failf(f.line, `policies must be true or false, got a list; "rlserver policies apply" reads a list of policies`)
+	}
+	return p.boolean(f)
+}
 
 // onError reads on_error with the values that a policy file allows.
 func (p *parser) onError(f field) policy.OnError {

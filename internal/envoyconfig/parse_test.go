@@ -72,7 +72,7 @@ func TestRules(t *testing.T) {
 		"rate_limit: &base {unit: day, requests_per_unit: 1}\n" + withLimit("<<: *base, requests_per_unit: 3"): fixed(3, Day, day),
 	} {
 		domains, _ := parse(t, text)
-		got, _ := domains[0].Match([]Entry{{"k", "v"}})
+		got, _ := domains[0].Match([]Entry{{Key: "k", Value: "v"}})
 		if diff := cmp.Diff(&want, got); diff != "" {
 			t.Errorf("%s(-want +got)\n%s", text, diff)
 		}

@@ -48,14 +48,15 @@ func (p *parser) readNode(d *Domain, item *yaml.Node, path string, depth int) (k
 	case key == "":
 		p.failf(item.Line, "key is missing or empty; every descriptor needs one")
 	case n.shared && !strings.Contains(n.value, "*"):
-		p.failf(fields["share_threshold"].line, "share_threshold needs a value with *, got %s", quote(n.value))
+		p.failf(fields["share_threshold"].line, "share_threshold needs a value with *, got %s", quote(n.shown(key)))
 	case quota && d.ChargeAllowed:
 		p.failf(fields["quota_mode"].line, "quota_mode cannot be used in a domain with charge: allowed")
 	case strings.Contains(key, "*"):
 		p.warnf(fields["key"].line, "key %s matches only itself: * is a wildcard only in a value", quote(key))
 	}
 	p.checkUnused(d, fields)
-	path = extendPath(path, key, n.value)
+	d.CountsSecrets = d.CountsSecrets || IsSecret(key)
+	path = extendPath(path, key, n.shown(key))
 	if f := fields["rate_limit"]; f.given() {
 		n.rule = p.readRule(d, f, path)
 		n.rule.Shadow, n.rule.Quota = shadow, quota
@@ -97,7 +98,7 @@ func (p *parser) insert(l level, key string, n *node) {
 	if first := s.byValue[n.value]; first != nil {
 		value := "no value"
 		if n.value != "" {
-			value = "value " + quote(n.value)
+			value = "value " + quote(n.shown(key))
 		}
 		p.failf(n.line, "key %s with %s is at this level twice; the first is in line %d", quote(key), value, first.line)
 	}

@@ -3,11 +3,11 @@ package httpapi
 import (
 	"errors"
 	"net/http"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/httpresult"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -38,8 +38,8 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 		return 0, s.checkError(err)
 	}
 
-	d := responseDecision(&result)
-	httprate.WriteFields(w.Header(), &d, resetStart(&result))
+	d, from := httpresult.Decision(&result, now())
+	httprate.WriteFields(w.Header(), &d, from)
 	if !d.Allowed {
 		problem := httprate.Denied(d.Policy, d.Units, d.Wait)
 		problem.Status = c.query.deny
@@ -53,31 +53,6 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 	}
 	w.WriteHeader(http.StatusOK)
 	return http.StatusOK, nil
-}
-
-func responseDecision(result *decide.Result) httprate.Decision {
-	d := httprate.Decision{
-		Allowed: result.Allowed > 0, Policy: "default", Remaining: result.Remaining,
-		Wait: time.Duration(result.WaitMS) * time.Millisecond, Reset: time.Duration(result.ResetMS) * time.Millisecond,
-	}
-	if rule := result.Rule; rule != nil {
-		d.Policy, d.Units, d.Window = rule.Name, rule.Limit, time.Duration(rule.Window)
-		d.Lease = rule.Algorithm == limit.Concurrency
-	}
-	return d
-}
-
-// resetStart returns the time from which the result's ResetMS counts.
-func resetStart(result *decide.Result) time.Time {
-	rule := result.Rule
-	if rule == nil || rule.Algorithm != limit.FixedWindow || result.Source == decide.SourceFallback {
-		return now()
-	}
-	// A penalty can outlast the window, and ends at any time. ResetMS is rounded up at most twice.
-	if result.Allowed == 0 && rule.Penalty > 0 && result.ResetMS <= time.Duration(rule.Penalty).Milliseconds()+2 {
-		return now()
-	}
-	return httprate.FixedWindowTime(now(), time.Duration(rule.Window))
 }
 
 // refuseProxy logs that the proxy lacks a password or a right, and returns an error with status 500.

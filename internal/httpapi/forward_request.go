@@ -89,7 +89,7 @@ func (c *call) setEndpoint(r *http.Request) error {
 	if err := cmp.Or(methodErr, uriErr); err != nil {
 		return err
 	}
-	if !isToken(method) {
+	if !urlpath.IsMethod(method) {
 		return invalidf("X-Forwarded-Method must hold the visitor's method, got %s", quote(method))
 	}
 	err := c.req.SetTarget(method, uri, c.query.loosePaths)

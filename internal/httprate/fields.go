@@ -42,8 +42,8 @@ func FieldNames() [5]string {
 // draft-ietf-httpapi-ratelimit-headers-12. A denial also gets Retry-After. Headers with unknown
 // values are omitted. d.Reset counts from now.
 func WriteFields(h http.Header, d *Decision, now time.Time) {
-	if !d.Allowed && d.Wait >= 0 {
-		h.Set("Retry-After", strconv.FormatInt(seconds(d.Wait), 10))
+	if wait := RetryAfter(d); wait != "" {
+		h.Set("Retry-After", wait)
 	}
 	if d.Units == 0 {
 		return
@@ -55,10 +55,24 @@ func WriteFields(h http.Header, d *Decision, now time.Time) {
 			return
 		}
 	}
+	values := FieldValues(d, now)
+	for i, name := range FieldNames() {
+		h[name] = values[i : i+1 : i+1]
+	}
+}
 
-	// All values share one string and one slice, which saves a dozen allocations per request.
-	names := FieldNames()
-	var ends [len(names)]int
+// RetryAfter returns the value of the header Retry-After, or "" if d is allowed or never will be.
+func RetryAfter(d *Decision) string {
+	if d.Allowed || d.Wait < 0 {
+		return ""
+	}
+	return strconv.FormatInt(seconds(d.Wait), 10)
+}
+
+// FieldValues returns the values of the headers in FieldNames. d.Units must not be 0.
+func FieldValues(d *Decision, now time.Time) (values [5]string) {
+	// All values share one string, which saves allocations.
+	var ends [len(values)]int
 	b := make([]byte, 0, 256)
 	for i, n := range [...]int64{d.Units, d.Remaining, now.Add(d.Reset + time.Second - 1).Unix()} {
 		b = strconv.AppendInt(b, n, 10)
@@ -76,11 +90,11 @@ func WriteFields(h http.Header, d *Decision, now time.Time) {
 	}
 	ends[4] = len(b)
 
-	text, values, start := string(b), make([]string, len(names)), 0
-	for i, name := range names {
-		values[i], start = text[start:ends[i]], ends[i]
-		h[name] = values[i : i+1 : i+1]
+	text, start := string(b), 0
+	for i, end := range ends {
+		values[i], start = text[start:end], end
 	}
+	return values
 }
 
 func appendParameter(b []byte, prefix string, n int64) []byte {

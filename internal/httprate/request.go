@@ -19,6 +19,11 @@ func Bounded(value string) string {
 	if len(value) <= maxValue {
 		return value
 	}
+	return Hash(value)
+}
+
+// Hash returns the SHA-256 of value in hexadecimal.
+func Hash(value string) string {
 	sum := sha256.Sum256([]byte(value))
 	return hex.EncodeToString(sum[:])
 }

@@ -1,4 +1,4 @@
-package httpapi
+package httpresult
 
 import (
 	"net/http"
@@ -34,8 +34,9 @@ func TestResetHeader(t *testing.T) {
 			{"a token bucket", policy.Policy{Limit: 1, Window: int64(time.Hour)}, decide.SourceOwner, next},
 		} {
 			result := decide.Result{Decision: limit.Decision{ResetMS: 60_001}, Rule: &policy.Rule{Policy: c.policy}, Source: c.source}
-			h, d := http.Header{}, responseDecision(&result)
-			httprate.WriteFields(h, &d, resetStart(&result))
+			h := http.Header{}
+			d, from := Decision(&result, time.Now())
+			httprate.WriteFields(h, &d, from)
 			if got := h.Get("X-RateLimit-Reset"); got != c.want {
 				t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 			}

@@ -100,6 +100,7 @@ func (n *Node) openEngine(c decide.Config) {
 	c.PolicyBuckets = n.buckets
 	c.Scanner = n.buckets
 	c.Policies = n.policies
+	c.Domains = n.domains.View
 	c.Clock = n.now
 	c.After = n.timers.after
 	c.Bounds = n.cfg.Bounds()

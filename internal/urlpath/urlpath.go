@@ -66,11 +66,14 @@ func Normalize(method, target string, loose bool) (endpoint string, unclean bool
 // the target.
 func CutMethod(text string) (method, target string) {
 	method, target, found := strings.Cut(text, " ")
-	if !found || method == "" || strings.ContainsFunc(method, outsideToken) {
+	if !found || !IsMethod(method) {
 		return "", text
 	}
 	return method, target
 }
+
+// IsMethod reports whether text has the form of an HTTP method.
+func IsMethod(text string) bool { return text != "" && !strings.ContainsFunc(text, outsideToken) }
 
 // NotInToken has the printable ASCII characters that an HTTP token (RFC 9110) cannot have.
 const NotInToken = ` "(),/:;<=>?@[\]{}`

@@ -1,0 +1,69 @@
+package decide
+
+import (
+	"context"
+	"errors"
+
+	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// envoyOptions is the zero value, except in a check of CheckCall.
+type envoyOptions struct {
+	on      bool
+	onError policy.OnError // for policies without ONERROR, in place of the server's
+}
+
+// CheckCall is Check for a call of Envoy, which lets a visitor pass after an error. So it differs:
+//
+//   - It leaves out concurrency policies, and returns one of them as skipped.
+//   - The fallback mode error acts as closed. onError is the mode of policies that have none.
+//   - It hashes a bucket key that is too long.
+//   - It waits and falls back like ChargeEach.
+//
+// The caller has bounded the values of about, which may have any number of attributes. It adds the call to
+// Stats with CountCall. CheckCall applies the client's record to about.
+func (e *Engine) CheckCall(
+	ctx context.Context, about *policy.Request, cost int64, onError policy.OnError,
+) (_ Result, skipped *policy.Rule, _ error) {
+	if err := e.admit(ctx); err != nil {
+		return Result{}, nil, err
+	}
+	ctx, cancel := e.shortenWait(ctx)
+	defer cancel()
+	c := e.beginCall()
+	defer c.end()
+	p, req := c.p, limit.Request{Cost: cost}
+	p.envoy = envoyOptions{on: true, onError: onError}
+	defer func() { p.envoy = envoyOptions{} }()
+
+	result, err := c.runAdmitted(ctx, req,
+		func(now int64) (*Result, Pending, error) { return p.Check(about, req, now) },
+		func(now int64) (*Result, error) { return p.CheckLost(about, req, now) })
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		// The request in flight has a copy of the check.
+		k, now := &p.check.check, e.cfg.Clock()
+		err = e.replaceOwner(k, now, err)
+		result = *p.finishCheck(k, SourceFallback, now)
+	}
+	if err != nil {
+		return Result{}, nil, err
+	}
+	return result, p.check.skipped, nil
+}
+
+// skips reports whether the check leaves out rule, because Envoy does not tell when a request ends.
+func (k *matcher) skips(rule *policy.Rule) bool {
+	if !k.envoy.on || rule.Spec.Algorithm != limit.Concurrency {
+		return false
+	}
+	k.skipped = rule
+	return true
+}
+
+// hashedKey returns a short key for a bucket of rule.
+func hashedKey(rule *policy.Rule, key []byte) []byte {
+	return wire.AppendBytes([]byte(rule.KeyPrefix()), httprate.Hash(string(key)))
+}
