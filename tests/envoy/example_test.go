@@ -2,7 +2,6 @@ package envoy_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,7 +9,6 @@ import (
 
 	bootstrap "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
 	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
-	route "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	filter "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -99,8 +97,7 @@ func TestExampleConfigIsValid(t *testing.T) {
 	}
 }
 
-// testExampleDomain applies the example's domain, and checks that it has a limit for each descriptor
-// that the example's Envoy configuration generates.
+// testExampleDomain checks that the example's domain causes no warning. tests/proxies runs it with Envoy.
 func testExampleDomain(t *testing.T, s *harness.Server) {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(exampleDir, "domains"))
@@ -109,26 +106,5 @@ func testExampleDomain(t *testing.T, s *harness.Server) {
 	}
 	if result := apply(t, s, path); result.Stderr != "" {
 		t.Errorf("unexpected warnings: %s", result.Stderr)
-	}
-	_, messages := readExample(t)
-	domain, limits := ofType[*filter.RateLimit](messages)[0].GetDomain(), ofType[*route.RateLimit](messages)
-	if len(limits) == 0 {
-		t.Fatal("the example has no rate_limits")
-	}
-	for _, l := range limits {
-		var entries []string
-		for _, action := range l.GetActions() {
-			key, value := action.GetRequestHeaders().GetDescriptorKey(), "any"
-			if generic := action.GetGenericKey(); generic != nil {
-				key, value = generic.GetDescriptorKey(), generic.GetDescriptorValue()
-			} else if action.GetRemoteAddress() != nil {
-				key = "remote_address"
-			}
-			entries = append(entries, fmt.Sprintf(`{"key": %q, "value": %q}`, key, value))
-		}
-		request := fmt.Appendf(nil, `{"domain": %q, "descriptors": [{"entries": [%s]}]}`, domain, strings.Join(entries, ","))
-		if status, response := overGRPC(t, s)(t, request); status != 200 || !strings.Contains(string(response), "currentLimit") {
-			t.Errorf("%s: got %d %s, want 200 with a limit", request, status, response)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package envoy_test calls real servers as Envoy does, over gRPC and /json. proxy_test.go runs
+// Package envoy_test calls real servers as Envoy does, over gRPC and /json. tests/proxies runs
 // Envoy itself.
 package envoy_test
 

@@ -1,7 +1,6 @@
 package proxies_test
 
 import (
-	"fmt"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -20,6 +19,8 @@ policies:
   - {name: free, tier: free, limit: 600, window: 1m}
   - {name: pro, tier: [pro, enterprise], limit: 6000, window: 1m}
   - {name: logins, scope: logins, endpoint: "POST /login*", per: address, prefix4: 24, prefix6: 48, limit: 20, window: 15m}
+  - {name: free-month, scope: quota, bucket: monthly, tier: free, limit: 10000, window: 1mo, algo: fixed-window}
+  - {name: pro-month, scope: quota, bucket: monthly, tier: pro, limit: 1000000, window: 1mo, algo: fixed-window}
 `
 
 // balancer is the address from which the tests play a load balancer in front of the proxy.
@@ -27,13 +28,18 @@ const balancer = "127.0.0.2"
 
 func startSmallService(t *testing.T) *harness.Server {
 	t.Helper()
-	node := harness.StartServer(t, "--http-addr", servertest.FreeAddr(t))
-	file := servertest.WriteFile(t, "policies.yaml", smallService)
-	apply := harness.ServerCommand(t, "policies", "apply", "--url", "http://"+node.AdminAddr, file)
-	if out, err := apply.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	node := harness.StartServer(t, harness.ProxyFlags()...)
+	apply(t, node, "policies", servertest.WriteFile(t, "policies.yaml", smallService))
 	return node
+}
+
+// apply runs "rlserver policies apply" or "rlserver envoy apply" with more arguments.
+func apply(t *testing.T, node *harness.Server, kind string, args ...string) {
+	t.Helper()
+	cmd := harness.ServerCommand(t, append([]string{kind, "apply", "--url", "http://" + node.AdminAddr}, args...)...)
+	if result := servertest.Run(t, cmd); result.Exit != 0 {
+		t.Fatalf("rlserver %s apply: %+v", kind, result)
+	}
 }
 
 // nginxWith returns the edits that replace the parameter client=address, and make nginx pass more headers on.
@@ -74,7 +80,8 @@ func expectCounted(t *testing.T, s *site, r request, policy, limit string) {
 	expectLimits(t, s, got, policy, limit)
 }
 
-func TestSmallServiceBehindNginx(t *testing.T) {
+// TestHeadersOfBalancer checks the parameters of forward-auth that read a balancer's headers.
+func TestHeadersOfBalancer(t *testing.T) {
 	t.Parallel()
 	servertest.Need(t, nginx().probe...)
 	for header, parameter := range map[string]string{
@@ -85,63 +92,11 @@ func TestSmallServiceBehindNginx(t *testing.T) {
 			node := startSmallService(t)
 			edits := nginxWith("client=address&tier=header:X-Tier&trusted=10.0.0.0/8," + balancer + parameter)
 			b := balanced{nginx().start(t, node.HTTPAddr, edits...), header}
-			t.Run("exemptions", b.checkExemptions)
-			t.Run("tiers", b.checkTiers)
-			t.Run("logins", b.checkLogins)
-			t.Run("forgeries", b.checkForgeries)
-			t.Run("blocks", func(t *testing.T) { b.checkBlocks(t, node) })
+			expectExempt(t, b.site, b.from("2001:db8:1:ffff::7", "GET /"))
+			expectCounted(t, b.site, b.from("192.0.2.1", "GET /", "X-Tier: unknown"), "anonymous", "60")
+			expectCounted(t, b.site, b.from("192.0.2.1", "GET /", "X-Tier: enterprise"), "pro", "6000")
+			b.checkForgeries(t)
 		})
-	}
-}
-
-func (b balanced) checkExemptions(t *testing.T) {
-	for _, office := range []string{"198.51.100.7", "::ffff:198.51.100.255", "2001:db8:1:ffff::7"} {
-		for range 21 {
-			expectExempt(t, b.site, b.from(office, "POST /login"))
-		}
-	}
-	for _, neighbor := range []string{"198.51.101.7", "2001:db8:2::7"} {
-		expectCounted(t, b.site, b.from(neighbor, "GET /"), "anonymous", "60")
-	}
-	for _, line := range []string{"GET /health", "GET /ready", "GET /health?from=//a/../b"} {
-		expectExempt(t, b.site, b.from("192.0.2.1", line))
-	}
-	for _, line := range []string{
-		"GET /HEALTH", "GET //health", "GET /x/../health", "GET /./health", "GET /health/", "GET /health;x",
-		"GET /health#/../a", "POST /health",
-	} {
-		expectCounted(t, b.site, b.from("192.0.2.1", line), "anonymous", "60")
-	}
-}
-
-func (b balanced) checkTiers(t *testing.T) {
-	const visitor = "192.0.2.2"
-	expectCounted(t, b.site, b.from(visitor, "GET /", "X-Tier: unknown"), "anonymous", "60")
-	servertest.Eventually(t, "the anonymous limit is used up", func() bool {
-		for range 60 {
-			if b.send(t, b.from(visitor, "GET /")).status == http.StatusTooManyRequests {
-				return true
-			}
-		}
-		return false
-	})
-	expectExempt(t, b.site, b.from(visitor, "GET /health"))
-	expectCounted(t, b.site, b.from(visitor, "GET /", "X-Tier: free"), "free", "600")
-	expectCounted(t, b.site, b.from(visitor, "GET /", "X-Tier: pro"), "pro", "6000")
-	expectCounted(t, b.site, b.from(visitor, "GET /", "X-Tier: enterprise"), "pro", "6000")
-}
-
-func (b balanced) checkLogins(t *testing.T) {
-	for network, neighbor := range map[string]string{"100.64.1.%d": "100.64.2.1", "2001:db8:5:%d::1": "2001:db8:6::1"} {
-		for i := range 20 {
-			expectCounted(t, b.site, b.from(fmt.Sprintf(network, i), "POST /login"), "logins", "20")
-		}
-		visitor := fmt.Sprintf(network, 99)
-		for _, path := range []string{"/login", "/login.json", "/LOGIN/", "//a/../%6Cogin2?x", "/Login.php;x"} {
-			expectLimits(t, b.site, b.expect(t, b.from(visitor, "POST "+path), http.StatusTooManyRequests), "logins", "20")
-		}
-		expectCounted(t, b.site, b.from(visitor, "GET /login"), "anonymous", "60")
-		expectCounted(t, b.site, b.from(neighbor, "POST /login"), "logins", "20")
 	}
 }
 
@@ -156,23 +111,6 @@ func (b balanced) checkForgeries(t *testing.T) {
 	through.headers = []string{forged[0] + ", 203.0.113.9, 10.0.0.1", "CF-Connecting-IP: 203.0.113.9"}
 	b.expect(t, through, http.StatusTooManyRequests)
 	b.expect(t, b.from(office+", unknown", "GET /"), http.StatusBadRequest)
-}
-
-func (b balanced) checkBlocks(t *testing.T, node *harness.Server) {
-	t.Helper()
-	for _, line := range []string{"GET /", "GET /health"} {
-		b.expect(t, b.from("203.0.113.9", line, "X-Tier: pro"), http.StatusTooManyRequests)
-	}
-	b.expect(t, b.from("64:ff9b::203.0.113.9", "GET /"), http.StatusTooManyRequests)
-
-	c := harness.Dial(t, node.Addr, nil)
-	c.Expect(t, "RL.POLICY.SET laptops LIMIT 0 SCOPE blocks ATTR address 198.51.100.66 ATTR address 2001:DB8:1::66", ":")
-	c.Expect(t, "RL.POLICY.SET bot LIMIT 0 CLIENT 2001:db8:7::66", ":")
-	for _, blocked := range []string{"198.51.100.66", "2001:db8:1::66", "2001:db8:7::66"} {
-		b.expect(t, b.from(blocked, "GET /"), http.StatusTooManyRequests)
-	}
-	expectExempt(t, b.site, b.from("2001:db8:1::67", "GET /"))
-	expectCounted(t, b.site, b.from("2001:db8:7::67", "GET /"), "anonymous", "60")
 }
 
 // TestTrustedBalancer makes the changes that docs/forward-auth.md lists for Caddy and Traefik.

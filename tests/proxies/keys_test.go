@@ -51,7 +51,7 @@ func TestAPIKeys(t *testing.T) {
 // startWithCustomer starts a node on which acme has two keys and 10 units, and any address 3.
 func startWithCustomer(t *testing.T) *harness.Server {
 	t.Helper()
-	node := harness.StartServer(t, "--http-addr", servertest.FreeAddr(t))
+	node := harness.StartServer(t, harness.ProxyFlags()...)
 	c := harness.Dial(t, node.Addr, nil)
 	c.Expect(t, "RL.POLICY.SET anonymous LIMIT 3 WINDOW 366d ENDPOINT /api", ":")
 	c.Expect(t, "RL.POLICY.SET pro LIMIT 10 WINDOW 366d ENDPOINT /api TIER pro", ":")

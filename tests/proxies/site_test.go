@@ -53,24 +53,36 @@ func traefik() proxy {
 	return proxy{name: "traefik", probe: []string{"../../.cache/traefik/bin/traefik", "version"}, args: []string{"--configFile=traefik.yml"}}
 }
 
+func envoy() proxy {
+	return proxy{
+		name: "envoy", probe: []string{"../../.cache/envoy/envoy/_bin/envoy", "--version"}, failsOpen: true,
+		args: []string{"-c", "envoy.yaml", "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"},
+	}
+}
+
 // site is a running proxy with an application behind it.
 type site struct {
 	proxy
 
 	addr    string
 	crashes atomic.Int64 // the requests for /pages/crash that the application has received
+	waiting atomic.Int64 // the requests for /pages/slow that it is working on
 }
 
-// start runs the proxy until the test ends. limiter is the address of rlserver's HTTP listener.
-// edits are pairs of old and new text, for a test of a change to the configuration.
+// start runs the proxy until the test ends. limiter is the address of rlserver's HTTP listener, or for
+// Envoy of its gRPC listener. edits are pairs of old and new text, for a test of a change to the
+// configuration.
 func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
 	t.Helper()
 	s, dir := &site{proxy: p, addr: servertest.FreeAddr(t)}, t.TempDir()
 	app := httptest.NewServer(http.HandlerFunc(s.application))
 	t.Cleanup(app.Close)
 	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }
+	portValue := func(addr string) string { return "port_value: " + strings.TrimPrefix(port(addr), ":") }
 	p.copyFiles(t, dir, strings.NewReplacer(append(edits,
 		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()), ":9379", port(limiter),
+		portValue(":8080"), portValue(s.addr), portValue(":10379"), portValue(limiter),
+		portValue(":9000"), portValue(app.Listener.Addr().String()),
 		"/var/log/nginx", dir, "/etc/traefik", dir,
 	)...))
 
@@ -104,6 +116,9 @@ func (p proxy) copyFiles(t *testing.T, dir string, replacer *strings.Replacer) {
 		t.Fatal(err)
 	}
 	for _, file := range files {
+		if filepath.Base(file) == "domains" { // these files are for rlserver
+			continue
+		}
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -125,17 +140,27 @@ func hash(body string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(bo
 
 // application answers with the request that it received. The status is 403 for the path /private.
 // /pages/crash gets no answer, and /pages/socket accepts any upgrade and echoes five bytes.
+// /pages/slow lasts until the visitor leaves. The parameter tokens becomes the header X-Tokens-Used.
 func (s *site) application(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
+	w.Header()["X-Tokens-Used"] = r.URL.Query()["tokens"]
 	switch protocol := r.Header.Get("Upgrade"); {
 	case r.URL.Path == "/private":
 		w.WriteHeader(http.StatusForbidden)
 	case r.URL.Path == "/pages/crash":
 		s.crashes.Add(1)
 		panic(http.ErrAbortHandler)
+	case r.URL.Path == "/pages/slow":
+		if r.URL.Query().Has("stream") {
+			_ = http.NewResponseController(w).Flush()
+		}
+		s.waiting.Add(1)
+		<-r.Context().Done()
+		s.waiting.Add(-1)
+		return
 	case r.URL.Path == "/pages/socket" && protocol != "" && r.ProtoAtLeast(1, 1):
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 			fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", protocol)

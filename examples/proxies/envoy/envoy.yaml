@@ -3,9 +3,10 @@
 #
 #   rlserver --grpc-addr 127.0.0.1:10379 &
 #   rlserver envoy apply domains
+#   rlserver policies apply policies.yaml   # your own
 #   envoy -c envoy.yaml
 #
-# A test runs this file with Envoy 1.40.
+# The tests run this file with Envoy 1.40, and also each block that is commented out.
 static_resources:
   listeners:
     - name: public
@@ -19,28 +20,20 @@ static_resources:
                 stat_prefix: public
                 # Take remote_address from the connection, because visitors can forge X-Forwarded-For.
                 use_remote_address: true
-                # Otherwise /a/../login and //login would avoid the limit of /login.
-                normalize_path: true
-                merge_slashes: true
+                # Behind a load balancer that appends to that header. Nobody else may then reach this port.
+                #xff_num_trusted_hops: 1
+                # Do not add normalize_path or merge_slashes: an exemption of /health would then match
+                # /a/../health. rlserver normalizes the path itself.
                 route_config:
+                  # If the header is repeated, the application gets only what rlserver got.
+                  request_headers_to_add:
+                    - header: {key: x-api-key, value: "%REQ(x-api-key)%"}
+                      append_action: OVERWRITE_IF_EXISTS
+                      keep_empty_value: true
                   virtual_hosts:
                     - name: shop
                       domains: ["*"]
-                      # Each list of actions generates one descriptor.
-                      rate_limits:
-                        - actions:
-                            - remote_address: {}
-                        - actions: # Envoy omits this descriptor if the header is missing
-                            - request_headers: {header_name: x-api-key, descriptor_key: api_key}
                       routes:
-                        - match: {prefix: /login}
-                          route:
-                            cluster: application
-                            # On this route, these replace the rate_limits of the virtual host.
-                            rate_limits:
-                              - actions:
-                                  - generic_key: {descriptor_key: route, descriptor_value: login}
-                                  - remote_address: {}
                         - match: {prefix: /}
                           route: {cluster: application}
                 http_filters:
@@ -48,16 +41,39 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: shop
-                      timeout: 0.05s
-                      failure_mode_deny: false # requests pass while rlserver is down
-                      enable_x_ratelimit_headers: DRAFT_VERSION_03
+                      timeout: 0.2s
+                      # Requests pass while rlserver is unavailable or refuses the password. With true, they get 500.
+                      failure_mode_deny: false
+                      # Each list of actions is a descriptor, which Envoy drops if one of its values is missing.
+                      # Add client or tier only from a header that your own authentication overwrites.
+                      rate_limits:
+                        - actions:
+                            - request_headers: {header_name: ":method", descriptor_key: method}
+                            - request_headers: {header_name: ":path", descriptor_key: path}
+                        - actions:
+                            - request_headers: {header_name: ":authority", descriptor_key: host}
+                        - actions:
+                            - remote_address: {}
+                        - actions:
+                            - request_headers: {header_name: x-api-key, descriptor_key: api_key}
+                        # A budget of tokens for each key. The first descriptor checks it, and the second
+                        # charges what the application reports in X-Tokens-Used.
+                        #- hits_addend: {number: 0}
+                        #  actions:
+                        #    - generic_key: {descriptor_key: budget, descriptor_value: tokens}
+                        #    - request_headers: {header_name: x-api-key, descriptor_key: api_key}
+                        #- hits_addend: {format: "%RESP(x-tokens-used)%"}
+                        #  apply_on_stream_done: true
+                        #  actions:
+                        #    - generic_key: {descriptor_key: budget, descriptor_value: tokens}
+                        #    - request_headers: {header_name: x-api-key, descriptor_key: api_key}
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: rlserver}
-                          # If rlserver requires a password, send the Base64 of USER:PASSWORD:
-                          # initial_metadata:
-                          #   - {key: authorization, value: "Basic ..."}
+                          initial_metadata:
+                            # printf %s proxy:change-me | base64
+                            - {key: authorization, value: Basic cHJveHk6Y2hhbmdlLW1l}
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -65,11 +81,26 @@ static_resources:
   clusters:
     - name: rlserver
       connect_timeout: 1s
+      # By default, requests pass unchecked while 1,024 others wait for an answer.
+      circuit_breakers:
+        thresholds:
+          - {max_requests: 1000000, max_pending_requests: 1000000}
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
           explicit_http_config:
             http2_protocol_options: {}
+      # For rlserver --grpc-tls. Replace localhost with the name in its certificate.
+      #transport_socket:
+      #  name: envoy.transport_sockets.tls
+      #  typed_config:
+      #    "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+      #    common_tls_context:
+      #      alpn_protocols: [h2]
+      #      validation_context:
+      #        trusted_ca: {filename: /etc/envoy/rlserver-ca.crt}
+      #        match_typed_subject_alt_names:
+      #          - {san_type: DNS, matcher: {exact: localhost}}
       health_checks:
         - grpc_health_check: {service_name: ratelimit}
           timeout: 1s

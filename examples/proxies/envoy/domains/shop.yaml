@@ -1,15 +1,11 @@
-# The limits for the descriptors that ../envoy.yaml sends.
+# The domain that ../envoy.yaml names. Its calls are decided by the cluster's policies.
 domain: shop
+policies: true
+
+# Only the budget of tokens in envoy.yaml needs this rule. Without a value, each key has its own count.
 descriptors:
-  # Without a value, each address has its own count.
-  - key: remote_address
-    rate_limit: {name: per-address, unit: minute, requests_per_unit: 600}
-
-  - key: api_key
-    rate_limit: {name: per-key, unit: hour, requests_per_unit: 10000}
-
-  - key: route
-    value: login
+  - key: budget
+    value: tokens
     descriptors:
-      - key: remote_address
-        rate_limit: {name: login, unit: minute, requests_per_unit: 5}
+      - key: api_key
+        rate_limit: {name: tokens, unit: day, requests_per_unit: 100000}
