@@ -52,6 +52,7 @@ type testNode struct {
 	*Server
 
 	domains  atomic.Pointer[envoyconfig.Set]
+	policies atomic.Pointer[policy.View]
 	starting atomic.Bool
 	remote   atomic.Bool // all slots belong to an owner that never answers
 	noLease  atomic.Bool // the lease has expired when a decision is confirmed
@@ -71,7 +72,7 @@ func (n *testNode) MayAnswer() bool             { return !n.noLease.Load() }
 func (*testNode) Holds(uint16, uint64) bool     { return true }
 func (*testNode) Owner(uint16) string           { return "other" }
 func (*testNode) Ask(decide.Questions)          {}
-func (*testNode) View() *policy.View            { return &policy.View{} }
+func (n *testNode) View() *policy.View          { return n.policies.Load() }
 func (o ownership) Serve(uint16) (uint64, bool) { return 1, !o.remote.Load() }
 
 // ownership is needed because a testNode has the method Serve of Server.
@@ -109,9 +110,10 @@ func newTestNode(tb testing.TB, domains string) *testNode {
 	}
 	n := &testNode{replies: map[int]int{}}
 	n.apply(tb, domains)
+	n.policies.Store(&policy.View{})
 	n.Server = New(Config{
 		Engine: decide.New(decide.Config{
-			Keys: store, PolicyBuckets: store, Ownership: ownership{n}, Policies: n, Bounds: limit.DefaultBounds(), MaxKey: 32,
+			Keys: store, PolicyBuckets: store, Ownership: ownership{n}, Policies: n, Bounds: limit.DefaultBounds(), MaxKey: 512,
 			Clock:      func() int64 { return time.Now().UnixNano() },
 			After:      func(delay int64, do func()) { time.AfterFunc(time.Duration(delay), do) },
 			Starting:   n.ready,

@@ -17,6 +17,9 @@ func quotaWords() string {
 // recordChange is a command that needs feature level 6, and the one that undoes it.
 type recordChange struct{ do, undo string }
 
+// checkedDomain needs feature level 6.
+const checkedDomain = "domain: checked\npolicies: true\n"
+
 func recordChanges() []recordChange {
 	return []recordChange{
 		{"RL.CLIENT.SET acme TIER free APIKEY secret", "RL.CLIENT.DEL acme"},
@@ -25,7 +28,8 @@ func recordChanges() []recordChange {
 	}
 }
 
-// checkRecordsRefused checks that the nodes refuse records, grants and BUCKET, and name old as the reason.
+// checkRecordsRefused checks that the nodes refuse records, grants, BUCKET and domains with policies, and name
+// old as the reason.
 func checkRecordsRefused(t *testing.T, old string, nodes ...*node) {
 	t.Helper()
 	checkPolicies(t, nodes, changePolicy(t, nodes[0])) // they now know each member's feature level
@@ -34,16 +38,19 @@ func checkRecordsRefused(t *testing.T, old string, nodes ...*node) {
 			checkRefused(t, n, old, c.do)
 		}
 		must(t, matches(n.http(t, "PUT", "/v1/clients/acme", `{"tier": "free"}`), "^400 .*"+old+tooOld))
+		for _, domain := range []string{checkedDomain, "domain: d\npolicies: false", "domain: d\npolicies:"} {
+			must(t, matches(n.http(t, "PUT", "/v1/envoy", domain), "^400 .*"+old+" is too old for policies .Envoy domain"))
+		}
 		awaitStatus(t, n, "feature_level_used", "[45]")
 	}
 }
 
-// testRecords upgrades a cluster of 0.2.0, and tries records, grants and BUCKET at each stage.
+// testRecords upgrades a cluster of 0.2.0, and tries the features of checkRecordsRefused at each stage.
 func testRecords(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
 	secret := gatewaySecret(t)
-	nodes := newNodes(t, 2, secret...)
+	nodes := newNodes(t, 2, slices.Concat(secret, bin.flags())...)
 	n1, n2 := nodes[0], nodes[1]
 	oldGateway := gatewayOf(t, "old", nodes[:1], secret...)
 	newGateway := gatewayOf(t, "new", nodes[:1], secret...)
@@ -56,16 +63,24 @@ func testRecords(t *testing.T, bin binaries) {
 	checkRecordsRefused(t, "node n1", n2)
 	checkPolicies(t, []*node{newGateway}, policies(t, n2))
 	checkUsage(t, n1, n2, newGateway)
+	checkRuleBuckets(t, n1, n2)
 
 	t.Log("an old gateway")
 	restart(t, bin.current, n1)
 	start(t, bin.released, oldGateway)
 	checkRecordsRefused(t, "gateway old", nodes...)
 
-	for _, c := range recordChanges() {
+	change := func(command string) {
+		if domains, ok := strings.CutPrefix(command, "apply "); ok {
+			eventually(t, func() error { return matches(n2.http(t, "PUT", "/v1/envoy", domains), "^200 ") })
+		} else {
+			n2.retry(t, strings.Fields(command)...)
+		}
+	}
+	for _, c := range append(recordChanges(), recordChange{"apply " + checkedDomain, "apply " + someDomain}) {
 		t.Log("an old gateway is refused until", c.undo)
 		stop(t, syscall.SIGTERM, oldGateway)
-		n2.retry(t, strings.Fields(c.do)...)
+		change(c.do)
 		checkPolicies(t, slices.Concat(nodes, []*node{newGateway}), changePolicy(t, n2))
 		launch(t, bin.released, oldGateway)
 		eventually(t, func() error { return matches(oldGateway.server.Log(), "upgrade this gateway") })
@@ -74,10 +89,32 @@ func testRecords(t *testing.T, bin binaries) {
 			t.Errorf("an old gateway is ready after %s", c.do)
 		default:
 		}
-		n2.retry(t, strings.Fields(c.undo)...)
+		change(c.undo)
 		awaitReady(t, oldGateway)
 		checkPolicies(t, []*node{oldGateway}, changePolicy(t, n2))
 		exchange{"RL.CHECK acme TIER free COST 0", "1 10 10"}.check(t, oldGateway)
+	}
+}
+
+// checkRuleBuckets checks that both releases count an API key in the same bucket of a domain, and that the
+// current node resets it, also if the old one owns it.
+func checkRuleBuckets(t *testing.T, old, current *node) {
+	t.Helper()
+	const domain = "domain: keys\ncharge: allowed\n" +
+		"descriptors: [{key: api_key, rate_limit: {unit: year, requests_per_unit: 5, algo: token-bucket}}]"
+	eventually(t, func() error { return matches(old.http(t, "PUT", "/v1/envoy", domain), "^200 ") })
+	checkPolicies(t, []*node{old, current}, changePolicy(t, old))
+	for key := range 12 { // enough for every node to own some
+		call := fmt.Sprintf(`{"domain": "keys", "descriptors": [{"entries": [{"key": "api_key", "value": "k%d"}]}]}`, key)
+		expect := func(n *node, remaining int64) {
+			if d, err := n.askEnvoy(call); err != nil || d.remaining != remaining {
+				t.Errorf("key %d on %s: %d remain (%v), want %d", key, n.name, d.remaining, err, remaining)
+			}
+		}
+		expect(old, 4)
+		expect(current, 3)
+		current.retry(t, "RL.RESET", fmt.Sprint("api_key=k", key), "POLICY", "envoy:keys")
+		expect(old, 4)
 	}
 }
 
