@@ -51,7 +51,7 @@ type matcher struct {
 	loose      looseRequest
 	answers    []policy.Answer
 	one        [1]limit.Decision
-	skipped    *policy.Rule // see CheckCall
+	skipped    *policy.Rule // see CallResult
 }
 
 // Check decides req with the policies that match the request attributes in about. It charges the
@@ -312,7 +312,6 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 		*r = Result{Decision: limit.Decision{Allowed: unlimited(k.req)}}
 		if len(k.exemptions) > 0 {
 			r.Rule = k.exemptions[0]
-			r.Exempt = slices.ContainsFunc(k.exemptions, func(exemption *policy.Rule) bool { return exemption.Scope == "" })
 		}
 	case 1:
 		r.Decision, r.Rule, r.Source = k.decisions[0], k.rules[0], source

@@ -3,6 +3,7 @@ package decide
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/wire"
@@ -16,20 +17,26 @@ type envoyOptions struct {
 	onError policy.OnError // for policies without ONERROR, in place of the server's
 }
 
+// CallResult is the result of CheckCall.
+type CallResult struct {
+	Result
+
+	Exempt  bool         // an exemption without a scope matches, so only a block can have denied the request
+	Skipped *policy.Rule // a concurrency policy that was left out, or nil
+}
+
 // CheckCall is Check for a call of Envoy, which lets a visitor pass after an error. So it differs:
 //
-//   - It leaves out concurrency policies, and returns one of them as skipped.
+//   - It leaves out concurrency policies.
 //   - The fallback mode error acts as closed. onError is the mode of policies that have none.
 //   - It hashes a bucket key that is too long.
 //   - It waits and falls back like ChargeEach.
 //
 // The caller has bounded the values of about, which may have any number of attributes. It adds the call to
 // Stats with CountCall. CheckCall applies the client's record to about.
-func (e *Engine) CheckCall(
-	ctx context.Context, about *policy.Request, cost int64, onError policy.OnError,
-) (_ Result, skipped *policy.Rule, _ error) {
+func (e *Engine) CheckCall(ctx context.Context, about *policy.Request, cost int64, onError policy.OnError) (CallResult, error) {
 	if err := e.admit(ctx); err != nil {
-		return Result{}, nil, err
+		return CallResult{}, err
 	}
 	ctx, cancel := e.shortenWait(ctx)
 	defer cancel()
@@ -49,9 +56,10 @@ func (e *Engine) CheckCall(
 		result = *p.finishCheck(k, SourceFallback, now)
 	}
 	if err != nil {
-		return Result{}, nil, err
+		return CallResult{}, err
 	}
-	return result, p.check.skipped, nil
+	exempt := slices.ContainsFunc(p.check.exemptions, func(exemption *policy.Rule) bool { return exemption.Scope == "" })
+	return CallResult{Result: result, Exempt: exempt, Skipped: p.check.skipped}, nil
 }
 
 // skips reports whether the check leaves out rule, because Envoy does not tell when a request ends.

@@ -22,7 +22,6 @@ type Result struct {
 
 	Rule   *policy.Rule // the most restrictive policy, or else an exemption; nil for Allow, or if none matched
 	Source Source
-	Exempt bool // an exemption without a scope has lifted all limits
 }
 
 // Source is the origin of a decision. If a request uses several buckets, the highest

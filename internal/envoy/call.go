@@ -94,7 +94,7 @@ func (s *Server) matchAll(ctx context.Context, c *call, request *rls.RateLimitRe
 // count adds a decided call to the metrics and to RL.TOP.
 func (s *Server) count(c *call, allowed bool) {
 	s.answers.count(c)
-	s.cfg.Engine.CountCall(&c.check.result, c.hits, allowed)
+	s.cfg.Engine.CountCall(&c.check.result.Result, c.hits, allowed)
 	for _, m := range c.matches {
 		if m.hit != nil {
 			s.cfg.Engine.CountHit(c.domain, m.entries, m.hit)

@@ -68,7 +68,7 @@ func (c *call) policyHeaders(over bool, now time.Time) (headers []*core.HeaderVa
 // tightest returns the most restrictive among the result of the check and those of the enforced rules.
 // Its Rule is nil if there is none.
 func (c *call) tightest(over bool) decide.Result {
-	best := c.check.result
+	best := c.check.result.Result
 	for i := range c.matches {
 		m := &c.matches[i]
 		if m.hit == nil || m.rule.Shadow {

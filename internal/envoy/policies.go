@@ -21,7 +21,7 @@ import (
 // check is the RL.CHECK of a call in a domain with policies.
 type check struct {
 	made   bool
-	result decide.Result // stays empty, which is a denial, if the request is refused
+	result decide.CallResult // stays empty, which is a denial, if the request is refused
 
 	request decide.Request
 	seen    map[string]bool // the keys of the entries so far
@@ -55,16 +55,16 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its method or path", "domain", c.domain.Name, "err", err)
 		return nil
 	}
-	result, skipped, err := s.cfg.Engine.CheckCall(ctx, &k.request.About, costOf(request), c.domain.OnError)
+	result, err := s.cfg.Engine.CheckCall(ctx, &k.request.About, costOf(request), c.domain.OnError)
 	switch {
 	case err != nil && (errors.Is(err, decide.ErrStarting) || ctx.Err() != nil):
 		return err
 	case err != nil:
 		s.warn(&s.warnings.failure, "an Envoy call is denied, because the policies cannot decide it",
 			"domain", c.domain.Name, "err", err)
-	case skipped != nil:
+	case result.Skipped != nil:
 		s.warn(&s.warnings.concurrency, "a concurrency policy is skipped, because Envoy does not tell when a request ends",
-			"domain", c.domain.Name, "policy", skipped.Name)
+			"domain", c.domain.Name, "policy", result.Skipped.Name)
 	}
 	k.result = result
 	return nil

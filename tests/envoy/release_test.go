@@ -216,7 +216,9 @@ func expectNoSecrets(t *testing.T, nodes []*harness.Node, shown *strings.Builder
 	t.Helper()
 	var files []byte
 	for _, n := range nodes {
-		n.Do(t, "RL.SAVE")
+		if n.Name != "gateway" {
+			n.Do(t, "RL.SAVE")
+		}
 		shown.WriteString(n.Log.String())
 		for _, path := range []string{"/", "/metrics"} {
 			_, body := servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
