@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -29,7 +30,9 @@ const (
 	proxyTurn  = 250 * time.Millisecond
 )
 
-const benchDomain = "{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}"
+const benchDomains = `{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}
+---
+{domain: checked, policies: true}`
 
 // proxyServer is rlserver or the empty server, with the addresses that proxies use.
 type proxyServer struct {
@@ -54,7 +57,8 @@ func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 		name string
 		dial dialer
 	}{
-		{"gRPC ShouldRateLimit, one descriptor", dialGRPC},
+		{"gRPC ShouldRateLimit, one descriptor", dialGRPC(ruleCall)},
+		{"gRPC ShouldRateLimit, `policies: true`, the example's four descriptors, one policy", dialGRPC(policyCall)},
 		{"POST /v1/allow", dialHTTP(post("/v1/allow", `{"key":"user:%d","limit":100000,"window":"300d"}`))},
 		{"POST /v1/check, one policy", dialHTTP(post("/v1/check", `{"client":"user:%d"}`))},
 		{"GET /v1/forward-auth, one policy", dialHTTP(forwardAuth)},
@@ -74,7 +78,7 @@ func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 	return b.keysLine("possible") + "\n" + table([]string{"call", "empty server, CPU s per million", "rlserver", "ratio"}, lines), nil
 }
 
-// startProxyServers starts the empty server, and then rlserver with one policy and one Envoy domain.
+// startProxyServers starts the empty server, and then rlserver with one policy and two Envoy domains.
 func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer, err error) {
 	var addrs [5]string
 	for i := range addrs {
@@ -100,7 +104,7 @@ func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer,
 	if _, err := query(ctx, ours.addr, "RL.POLICY.SET", "all", "LIMIT", "100000", "WINDOW", "300d"); err != nil {
 		return servers, err
 	}
-	if err := os.WriteFile(domain, []byte(benchDomain), 0o600); err != nil {
+	if err := os.WriteFile(domain, []byte(benchDomains), 0o600); err != nil {
 		return servers, err
 	}
 	_, err = output(ctx, "", b.programs[rlserver], "envoy", "apply", "--url", "http://"+adminAddr, domain)
@@ -162,30 +166,51 @@ func (b *bench) callForOneTurn(ctx context.Context, callers []caller) (int64, er
 	return calls.Load(), errors.Join(errs...)
 }
 
-func dialGRPC(ctx context.Context, s *proxyServer) (callers []caller, err error) {
-	conn, err := grpc.NewClient(s.grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return nil, err
-	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	service := rls.NewRateLimitServiceClient(conn)
-	for range connections {
-		entry := &descriptor.RateLimitDescriptor_Entry{Key: "user"}
-		request := &rls.RateLimitRequest{
-			Domain: "bench", Descriptors: []*descriptor.RateLimitDescriptor{{Entries: []*descriptor.RateLimitDescriptor_Entry{entry}}},
+// dialGRPC returns a dialer for the requests that build returns.
+func dialGRPC(build func(client int) *rls.RateLimitRequest) dialer {
+	return func(ctx context.Context, s *proxyServer) ([]caller, error) {
+		conn, err := grpc.NewClient(s.grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			return nil, err
 		}
-		callers = append(callers, func(client int) error {
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		service := rls.NewRateLimitServiceClient(conn)
+		call := func(client int) error {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // Envoy sends a deadline too
 			defer cancel()
-			entry.Value = strconv.Itoa(client)
-			reply, err := service.ShouldRateLimit(ctx, request)
+			reply, err := service.ShouldRateLimit(ctx, build(client))
 			if err == nil && reply.GetOverallCode() != rls.RateLimitResponse_OK {
 				err = fmt.Errorf("the reply is %v", reply)
 			}
 			return err
-		})
+		}
+		return slices.Repeat([]caller{call}, connections), nil
 	}
-	return callers, nil
+}
+
+func ruleCall(client int) *rls.RateLimitRequest {
+	return &rls.RateLimitRequest{
+		Domain: "bench", Descriptors: []*descriptor.RateLimitDescriptor{entries("user", strconv.Itoa(client))},
+	}
+}
+
+// policyCall returns what Envoy sends with the example configuration.
+func policyCall(client int) *rls.RateLimitRequest {
+	return &rls.RateLimitRequest{Domain: "checked", Descriptors: []*descriptor.RateLimitDescriptor{
+		entries("method", "GET", "path", "/orders?page=2"),
+		entries("host", "example.com"),
+		entries("remote_address", fmt.Sprintf("10.%d.%d.%d", byte(client>>16), byte(client>>8), byte(client))),
+		entries("api_key", fmt.Sprintf("key-%028d", client)),
+	}}
+}
+
+// entries returns a descriptor with the given keys and values, which alternate.
+func entries(texts ...string) *descriptor.RateLimitDescriptor {
+	d := new(descriptor.RateLimitDescriptor)
+	for pair := range slices.Chunk(texts, 2) {
+		d.Entries = append(d.Entries, &descriptor.RateLimitDescriptor_Entry{Key: pair[0], Value: pair[1]})
+	}
+	return d
 }
 
 // dialHTTP returns a dialer for the requests that format appends to a buffer.
