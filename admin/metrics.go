@@ -224,10 +224,10 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy, one per descriptor.",
+			help: "Answers to Envoy, one per descriptor, and one per call that policies decide.",
 			labels: []label{
 				{"domain", "a configured domain, or empty"},
-				{"rule", fmt.Sprintf("its name, otherwise its path in the file; first %d used rules by domain and name", maxLabelled)},
+				{"rule", fmt.Sprintf("its name, otherwise its path in the file, or `(policies)`; first %d used rules by domain and name", maxLabelled)},
 				{"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `replaced`, `unmatched` (no rule)"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {

@@ -30,8 +30,18 @@ func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 }
 
 func (e *Engine) fallbackMode(k *check, rule *policy.Rule) policy.OnError {
-	mode := cmp.Or(rule.OnError, k.envoy.onError, e.cfg.Forwarding.OnError)
-	if mode == policy.OnErrorError && k.envoy.on {
+	if k.envoy.on {
+		return e.WithoutError(cmp.Or(rule.OnError, k.envoy.onError))
+	}
+	return cmp.Or(rule.OnError, e.cfg.Forwarding.OnError)
+}
+
+// WithoutError returns the fallback mode, or by default the server's, but closed in place of error.
+func (e *Engine) WithoutError(mode policy.OnError) policy.OnError {
+	if e.cfg.Forwarding != nil {
+		mode = cmp.Or(mode, e.cfg.Forwarding.OnError)
+	}
+	if mode == policy.OnErrorError {
 		return policy.OnErrorClosed
 	}
 	return mode

@@ -163,14 +163,17 @@ func (c *call) collectHits(request *rls.RateLimitRequest) {
 }
 
 func (s *Server) charge(ctx context.Context, c *call) error {
-	switch {
-	case len(c.hits) == 0:
+	if len(c.hits) == 0 {
 		return nil
-	case c.domain.ChargeAllowed:
-		return s.cfg.Engine.ChargeAll(ctx, c.hits, c.domain.OnError)
-	default:
-		return s.cfg.Engine.ChargeEach(ctx, c.hits, c.domain.OnError)
 	}
+	onError := c.domain.OnError
+	if c.domain.Policies {
+		onError = s.cfg.Engine.WithoutError(onError)
+	}
+	if c.domain.ChargeAllowed {
+		return s.cfg.Engine.ChargeAll(ctx, c.hits, onError)
+	}
+	return s.cfg.Engine.ChargeEach(ctx, c.hits, onError)
 }
 
 // logUnmatched logs why the descriptor with the given index has no rule. depth is the number of its

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/httprate"
@@ -162,13 +161,9 @@ func (c *call) keep(text string) []byte {
 	return slices.Clip(c.keys[start:])
 }
 
-// warning is the earliest time at which a message is logged again, in Unix nanoseconds.
-type warning struct{ atomic.Int64 }
-
-// warn logs a message at most once a minute.
-func (s *Server) warn(w *warning, message string, args ...any) {
-	now, next := s.now(), w.Load()
-	if now.UnixNano() >= next && w.CompareAndSwap(next, now.Add(time.Minute).UnixNano()) {
+// warn logs a message if r is due.
+func (s *Server) warn(r *background.Reminder, message string, args ...any) {
+	if r.Due(s.now()) {
 		s.cfg.Log.Warn(message, args...)
 	}
 }

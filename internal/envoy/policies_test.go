@@ -232,6 +232,20 @@ func TestShadowCoversPolicies(t *testing.T) {
 	})
 }
 
+// TestPenalty also shows that a shadow domain charges the same buckets as any other.
+func TestPenalty(t *testing.T) {
+	forTransports(t, checked+"---\ndomain: trial\npolicies: true\nshadow: true", func(t *testing.T, n *testNode, ask askFunc) {
+		n.setPolicies(t, "- {name: all, limit: 1, window: 1s, penalty: 1h}")
+		for range 2 {
+			ask(t.Context(), t, n, strings.Replace(requestOf("client=ada"), "shop", "trial", 1))
+		}
+		<-time.After(time.Minute)
+		if r := ask(t.Context(), t, n, requestOf("client=ada")); r.status != 429 || r.headers()["Retry-After"] != "3540" {
+			t.Errorf("got %+v, want a denial for the rest of the hour", r)
+		}
+	})
+}
+
 func TestPoliciesAndVisitorsCauseNoError(t *testing.T) {
 	long := strings.Repeat("x", 5000)
 	var many []string
@@ -294,7 +308,7 @@ func TestPoliciesWithoutTheirOwner(t *testing.T) {
 		{"", "on_error: error", 429},
 		{"", "shadow: true", 200},
 	} {
-		forTransports(t, checked+c.domain, func(t *testing.T, n *testNode, ask askFunc) {
+		forTransports(t, checkedWithRules+c.domain, func(t *testing.T, n *testNode, ask askFunc) {
 			n.setPolicies(t, "- {name: b, client: b, limit: 0}\n- {name: all, limit: 10, window: 1h"+c.policy+"}")
 			n.noLease.Store(true)
 			if r := ask(t.Context(), t, n, requestOf("client=ada")); r.status != c.want {
@@ -306,6 +320,9 @@ func TestPoliciesWithoutTheirOwner(t *testing.T) {
 			start := time.Now()
 			if r := ask(ctx, t, n, requestOf("client=ada")); r.status != c.want || time.Since(start) != 15*time.Millisecond {
 				t.Errorf("%+v with a silent owner: %+v after %v", c, r, time.Since(start))
+			}
+			if r := ask(ctx, t, n, step{call: "tokens=ada,@hitsAddend=70"}.request()); r.err != nil {
+				t.Errorf("%+v: a rule causes the error %v", c, r.err)
 			}
 			if r := ask(ctx, t, n, requestOf("client=b")); r.GetStatuses()[0].GetCode() != codeOver {
 				t.Errorf("%+v: a block needs no owner, got %+v", c, r)

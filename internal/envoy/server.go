@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 )
@@ -74,7 +75,7 @@ type Server struct {
 	now    func() time.Time // the engine's clock
 	maxKey int              // --max-key
 
-	warnings struct{ noClient, concurrency, failure warning }
+	warnings struct{ noClient, concurrency, failure background.Reminder }
 
 	messages sync.Pool // of *message
 	calls    sync.Pool // of *call

@@ -39,6 +39,9 @@ func Parse(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []stri
 	}
 	for _, d := range p.order {
 		d.Text = strings.Join(d.texts, yamldoc.Separator)
+		if d.Policies && d.OnError == policy.OnErrorError {
+			p.warnf(d.settings["on_error"].line, "on_error: error acts as closed in a domain with policies: true")
+		}
 		for _, list := range d.lists {
 			d.root = p.readLevel(d.Domain, d.root, list, "", 1)
 		}

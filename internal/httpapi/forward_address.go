@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/address"
 )
@@ -82,8 +81,7 @@ func (s *Server) warnWithoutAddress(r *http.Request) {
 	if rule == nil {
 		return
 	}
-	at, last := now(), s.addressWarned.Load()
-	if (last == nil || at.Sub(*last) >= time.Minute) && s.addressWarned.CompareAndSwap(last, new(at)) {
+	if s.addressWarning.Due(now()) {
 		s.cfg.Log.Warn("forward-auth got no visitor's address, so policies that need one do not apply",
 			"policy", rule.Name, "addr", r.RemoteAddr, "hint", "does the proxy listen on a Unix socket?")
 	}

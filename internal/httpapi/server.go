@@ -15,10 +15,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/decide"
 )
 
@@ -53,7 +53,7 @@ type Server struct {
 	routes map[string]route // by path
 	calls  sync.Pool        // of *call
 
-	addressWarned atomic.Pointer[time.Time] // when warnWithoutAddress last logged
+	addressWarning background.Reminder // of warnWithoutAddress
 
 	// Decisions use ctx, which ends with the server. A request's own context would also end when a
 	// client closes only its sending side and still waits for the reply.

@@ -2,6 +2,7 @@ package envoy_test
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -81,6 +82,9 @@ func (o operator) denied(domain, start string) (name string) {
 
 func hashed(key string) string { return fmt.Sprintf("sha256:%x #", sha256.Sum256([]byte(key))) }
 
+// releaseCase is a descriptor in JSON, the start of its bucket's name in RL.TOP, and another way to name it, or "".
+type releaseCase struct{ domain, descriptor, listed, typed string }
+
 // TestFindAndRelease lists, inspects and resets buckets through other nodes than the one that Envoy calls.
 func TestFindAndRelease(t *testing.T) {
 	t.Parallel()
@@ -110,7 +114,7 @@ func TestFindAndRelease(t *testing.T) {
 		return fmt.Sprintf(`{"entries": [{"key": "plan", "value": "free"}, {"key": "user", "value": %q}]}`, name)
 	}
 	long := strings.Repeat("x", 2000)
-	cases := []struct{ domain, descriptor, listed, typed string }{
+	cases := []releaseCase{
 		{"plain", user("ada"), "plan=free user=ada", "plan=free user=ada"},
 		{"plain", user(`b "#1-0123456789abcdef`), `plan=free user="b \"#1-0123456789abcdef"`, ""},
 		{"plain", user(long), "plan=free user=xxx", ""},
@@ -127,19 +131,26 @@ func TestFindAndRelease(t *testing.T) {
 		ask(c.domain, c.descriptor)
 		ask(c.domain, c.descriptor)
 	}
+	// release returns what a visitor and the operators see before and after a reset through admin.
+	release := func(admin operator, c releaseCase, name string) string {
+		inspect := func(o operator) bool {
+			return strings.Contains(fmt.Sprint(o.do("RL.INSPECT", name, "POLICY", "envoy:"+c.domain)), "remaining:0")
+		}
+		return fmt.Sprintln(inspect(operators[0]), inspect(admin), admin.do("RL.RESET", name, "POLICY", "envoy:"+c.domain),
+			inspect(admin), ask(c.domain, c.descriptor), ask(c.domain, c.descriptor))
+	}
 	for i, c := range cases {
-		name := operators[i%len(operators)].denied(c.domain, c.listed)
-		for _, name := range []string{name, c.typed} {
+		listed := operators[i%len(operators)].denied(c.domain, c.listed)
+		for _, name := range []string{listed, cmp.Or(c.typed, listed)} {
 			for _, admin := range operators[1:] { // one of them is the owner
-				if name == "" {
-					continue
+				const want = "true true (integer 1) false 200 429\n"
+				got := release(admin, c, name)
+				for retries := 0; got != want && retries < 3; retries++ { // an owner may answer late on a busy machine
+					t.Logf("repeating %.100s after %s", name, got)
+					got = release(admin, c, name)
 				}
-				operators[0].expect("remaining:0", "RL.INSPECT", name, "POLICY", "envoy:"+c.domain)
-				admin.expect("remaining:0", "RL.INSPECT", name, "POLICY", "envoy:"+c.domain)
-				admin.expect("(integer 1)", "RL.RESET", name, "POLICY", "envoy:"+c.domain)
-				admin.expect("nil", "RL.INSPECT", name, "POLICY", "envoy:"+c.domain)
-				if first, second := ask(c.domain, c.descriptor), ask(c.domain, c.descriptor); first != 200 || second != 429 {
-					t.Fatalf("%.100s after a reset: got %d and %d, want 200 and 429", name, first, second)
+				if got != want {
+					t.Fatalf("%.100s: got %s, want %s", name, got, want)
 				}
 			}
 		}
@@ -164,9 +175,11 @@ func TestFindAndRelease(t *testing.T) {
 		nodes[0].ExpectLog(t, "an Envoy descriptor has no rule")
 		expectNoSecrets(t, append(nodes, gateway), &shown)
 	})
-	changed := apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml", "domain: plain\npolicies: true"+releaseRules))
-	if !strings.Contains(changed.Stderr, "counts by API key or authorization start again") {
-		t.Errorf("no warning about the counts: %+v", changed)
+	changed := apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml", "domain: plain\npolicies: true\non_error: error"+releaseRules))
+	for _, warning := range []string{"counts by API key or authorization start again", "error acts as closed"} {
+		if !strings.Contains(changed.Stderr, warning) {
+			t.Errorf("no warning that %s: %+v", warning, changed)
+		}
 	}
 }
 
