@@ -29,7 +29,7 @@ type CallResult struct {
 //
 //   - It leaves out concurrency policies.
 //   - The fallback mode error acts as closed. onError is the mode of policies that have none.
-//   - It hashes a bucket key that is too long.
+//   - It hashes the values of a bucket key that is too long.
 //   - It waits and falls back like ChargeEach.
 //
 // The caller has bounded the values of about, which may have any number of attributes. It adds the call to
@@ -71,7 +71,12 @@ func (k *matcher) skips(rule *policy.Rule) bool {
 	return true
 }
 
-// hashedKey returns a short key for a bucket of rule.
+// hashedKey returns the key of a bucket of rule with hashes in place of its values.
 func hashedKey(rule *policy.Rule, key []byte) []byte {
-	return wire.AppendBytes([]byte(rule.KeyPrefix()), httprate.Hash(string(key)))
+	_, _, values, _ := policy.ParseBucket(key)
+	hashed := []byte(rule.KeyPrefix())
+	for _, value := range values {
+		hashed = wire.AppendBytes(hashed, httprate.Hash(value))
+	}
+	return hashed
 }

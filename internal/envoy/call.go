@@ -83,7 +83,7 @@ func (s *Server) matchAll(ctx context.Context, c *call, request *rls.RateLimitRe
 		depth := c.match(d)
 		switch m := &c.matches[i]; {
 		case m.rule != nil:
-		case c.check.made && describesRequest(d):
+		case c.check.made && describesRequest(d) && depth == 0:
 			m.uncounted = true
 		case s.cfg.Log.Enabled(ctx, slog.LevelDebug):
 			s.logUnmatched(ctx, request, i, depth, c.domain != nil)

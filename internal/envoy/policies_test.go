@@ -141,7 +141,7 @@ func TestPoliciesComeBeforeRules(t *testing.T) {
 - {name: partner, exempt: true, scope: default, client: partner}
 `, []step{
 		{"client=ada|user=u|trial=x", "200 all 1"},
-		{"client=ada|user=u", "200 all 0"},
+		{"client=ada|user=u|user=u,mistake=x", "200 all 0"},
 		{"client=ada|user=u", "429 all 0"},
 		{"client=mallory|user=u|remote_address=198.51.100.1", "429"},
 		{"client=ada|user=u|remote_address=198.51.100.1", "200"},
@@ -151,6 +151,7 @@ func TestPoliciesComeBeforeRules(t *testing.T) {
 		{"client=ada|user=u|remote_address=198.51.100.1", "200"},
 	}, func(t *testing.T, n *testNode) {
 		want := []envoyconfig.AnswerCount{
+			{Domain: "shop", Answer: "unmatched", N: 1},
 			{Domain: "shop", Rule: "(policies)", Answer: "allowed", N: 7},
 			{Domain: "shop", Rule: "(policies)", Answer: "denied", N: 2},
 			{Domain: "shop", Rule: "per-user", Answer: "allowed", N: 3},
@@ -372,6 +373,9 @@ func FuzzCheck(f *testing.F) {
 	// The key of the bucket of wide has over 4,096 bytes.
 	if got := ask("a", strings.Repeat("x", n.maxKey)); got != http.StatusOK {
 		f.Fatalf("the first call got %d", got)
+	}
+	if want := " h=" + httprate.Hash(strings.Repeat("x", n.maxKey)); !strings.Contains(strings.Join(n.top(), "\n"), want) {
+		f.Fatalf("got the buckets %q, want one with%s", n.top(), want)
 	}
 	f.Fuzz(func(t *testing.T, key, value string, repeats uint16) {
 		if got := ask(key, strings.Repeat(value, int(repeats%1024))); got != http.StatusTooManyRequests {
