@@ -37,7 +37,7 @@ func topCommand() Command {
 				"A sampled count can be too high or too low.",
 			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
 				"Further policies, and those with a single CLIENT value, are tracked and sampled together. " +
-				"So are all domains.",
+				"The rules of all Envoy domains are tracked and sampled together too.",
 			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",
 		},
 		Run: runTop,

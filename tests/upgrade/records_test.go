@@ -116,6 +116,11 @@ func checkRuleBuckets(t *testing.T, old, current *node) {
 		current.retry(t, "RL.RESET", fmt.Sprint("api_key=k", key), "POLICY", "envoy:keys")
 		expect(old, 4)
 	}
+	var replies string
+	for _, slot := range []string{"0", "16383"} { // one of each node
+		replies += fmt.Sprint(current.do("RL.RESET", "#"+slot+"-0123456789abcdef", "POLICY", "envoy:keys").Error())
+	}
+	must(t, matches(replies, "no policy is named")) // the old owner knows no tags
 }
 
 // checkUsage checks that APIKEY and RL.USAGE work on the current processes, also for the buckets of the
