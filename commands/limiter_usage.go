@@ -38,6 +38,7 @@ func runUsage(c *Call) error {
 		return err
 	}
 	req.About.Now = c.Now
+	view.Identify(&req.About)
 	query, err := c.pipeline.NewUsageQuery(view, &req.About)
 	if err != nil {
 		return err

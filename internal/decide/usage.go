@@ -56,11 +56,10 @@ func (p *Pipeline) emptyUsageQuery() UsageQuery {
 	return UsageQuery{x}
 }
 
-// NewUsageQuery finds the buckets that Engine.Usage reads. about.Now must be set. It applies the
-// client's record to about.
+// NewUsageQuery finds the buckets that Engine.Usage reads. about must have Now and the client's
+// record; see View.Identify.
 func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (UsageQuery, error) {
 	q := p.emptyUsageQuery()
-	view.Identify(about)
 	for _, pick := range view.Resolve(about, nil) {
 		switch rule := pick.Rule; {
 		case rule == nil:
