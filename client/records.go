@@ -2,11 +2,11 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/httprate"
 )
 
 // Record is what the server knows about a client. See docs/clients.md.
@@ -44,10 +44,7 @@ type RecordChange struct {
 }
 
 // KeyHash returns the hash by which a record refers to an API key: its SHA-256 in hexadecimal.
-func KeyHash(apiKey string) string {
-	sum := sha256.Sum256([]byte(apiKey))
-	return hex.EncodeToString(sum[:])
-}
+func KeyHash(apiKey string) string { return httprate.Hash(apiKey) }
 
 // SetRecord applies a change and returns the record's version. It returns ErrConflict if IfVersion is
 // not met. Like DeleteRecord and SetGrant, it requires the right @clients or @admin.
