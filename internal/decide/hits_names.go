@@ -41,8 +41,8 @@ func (e *Engine) nameOf(domain *envoyconfig.Domain, entries []envoyconfig.Entry,
 	name := input.FormatPairs(envoyconfig.WithoutSecrets(entries))
 	if room := max(min(maxName, e.cfg.MaxKey)-maxTag, 0); len(name) > room {
 		name = strings.ToValidUTF8(name[:room], "") + "..."
-	} else if _, found, _ := keyOfName(domain, name); bytes.Equal(found, key) && !tagAtEnd.MatchString(name) {
-		return name
+	} else if _, found, _ := keyOfName(domain, name); bytes.Equal(found, key) {
+		return name // it cannot end like a tag, because each pair has a = and spaces are quoted
 	}
 	return name + " " + tagOf(key)
 }

@@ -64,7 +64,7 @@ func (p *Pipeline) NewClientReset(view *policy.View, about *policy.Request) *Cli
 		if own.Rule.Blocks() {
 			continue
 		}
-		// If the key is too long, no request can have used the bucket.
+		// If the key is too long, only CheckCall can have used the bucket, under another key.
 		if bucket, err := p.e.Bucket(own.Rule, own.Request); err == nil {
 			r.buckets = append(r.buckets, NamedBucket{Name: about.Client, Rule: own.Rule, Ref: bucket})
 		}

@@ -47,20 +47,28 @@ func (c *call) policyHeaders(over bool, now time.Time) (headers []*core.HeaderVa
 		return nil
 	}
 	d, from := httpresult.Decision(&result, now)
-	if d.Units > 0 && !c.domain.Shadow {
+	if !c.domain.Shadow {
+		headers = forwardAuthHeaders(&d, from)
+	}
+	if d.Units > 0 && c.domain.Headers {
+		headers = append(headers, optionalHeaders(d.Units, d.Remaining, seconds(result.ResetMS))...)
+	}
+	return headers
+}
+
+// forwardAuthHeaders returns the headers that httprate.WriteFields sets.
+func forwardAuthHeaders(d *httprate.Decision, from time.Time) (headers []*core.HeaderValue) {
+	if d.Units > 0 {
 		names := httprate.FieldNames()
 		headers = make([]*core.HeaderValue, len(names))
 		fields := make([]core.HeaderValue, len(names)) // one allocation for all
-		for i, value := range httprate.FieldValues(&d, from) {
+		for i, value := range httprate.FieldValues(d, from) {
 			fields[i].Key, fields[i].Value = names[i], value
 			headers[i] = &fields[i]
 		}
 	}
-	if wait := httprate.RetryAfter(&d); wait != "" && !c.domain.Shadow {
+	if wait := httprate.RetryAfter(d); wait != "" {
 		headers = append(headers, &core.HeaderValue{Key: "Retry-After", Value: wait})
-	}
-	if d.Units > 0 && c.domain.Headers {
-		headers = append(headers, optionalHeaders(d.Units, d.Remaining, seconds(result.ResetMS))...)
 	}
 	return headers
 }
