@@ -52,11 +52,27 @@ func (h *recordHost) ChangeRecords(changes []policy.RecordChange, done func(poli
 
 func (h *recordHost) SetGrant(policy.Grant, func(int64, error)) { panic("an import sets no grant") }
 
+// serveAdmin runs an admin server until the test ends, and returns its address.
+func serveAdmin(t *testing.T, cfg admin.Config) string {
+	t.Helper()
+	server, err := admin.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.Serve(ln) }()
+	t.Cleanup(func() { _ = server.Shutdown(t.Context()) })
+	return ln.Addr().String()
+}
+
 func hostRecords(t *testing.T) *recordHost {
 	t.Helper()
 	h := &recordHost{memoryPolicies: &memoryPolicies{view: &policy.View{}}, patience: 3}
 	h.fault = func(int) (bool, error) { return true, nil }
-	server, err := admin.New(admin.Config{
+	addr := serveAdmin(t, admin.Config{
 		Node: quietNode{}, Now: func() int64 { return time.Now().UnixNano() }, Log: slog.New(slog.DiscardHandler),
 		Policies: h.memoryPolicies, Records: h,
 		Access: func(user, _ string) admin.Visitor {
@@ -67,15 +83,7 @@ func hostRecords(t *testing.T) *recordHost {
 			}[user]
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = server.Serve(ln) }()
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: ln.Addr().String()})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
 	proxy.Transport = &http.Transport{DisableKeepAlives: true}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -86,10 +94,7 @@ func hostRecords(t *testing.T) *recordHost {
 		r.Header.Del("Expect")
 		proxy.ServeHTTP(w, r)
 	}))
-	t.Cleanup(func() {
-		front.Close()
-		_ = server.Shutdown(t.Context())
-	})
+	t.Cleanup(front.Close)
 	h.url = front.URL
 	return h
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 
@@ -18,7 +17,7 @@ import (
 // It returns a function that runs `rlserver usage`.
 func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...string) outcome {
 	t.Helper()
-	server, err := admin.New(admin.Config{
+	addr := serveAdmin(t, admin.Config{
 		Node: quietNode{}, Now: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler),
 		Usage: func(_ context.Context, name, from string) (page activity.UsagePage, err error) {
 			switch {
@@ -38,15 +37,6 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 			}[user]
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = server.Serve(ln) }()
-	t.Cleanup(func() { _ = server.Shutdown(t.Context()) })
 	return func(words ...string) outcome {
 		getenv := func(string) string {
 			if strings.Contains(strings.Join(words, " "), "--user") {
@@ -55,7 +45,7 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 			return ""
 		}
 		var stdout, stderr strings.Builder
-		err := runUsage(t.Context(), append(words, "--url", "http://"+ln.Addr().String()), shell{getenv, nil, &stdout})
+		err := runUsage(t.Context(), append(words, "--url", "http://"+addr), shell{getenv, nil, &stdout})
 		return outcome{exitCode("usage", err, &stderr), stdout.String(), stderr.String()}
 	}
 }
