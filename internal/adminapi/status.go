@@ -1,0 +1,106 @@
+package adminapi
+
+import "time"
+
+// Status is the response of GET /v1/status: the whole cluster, as the node that was asked sees it.
+type Status struct {
+	NeedsAttention bool      `json:"needs_attention"` // a finding is not a note
+	Findings       []Finding `json:"findings"`        // the most serious first
+
+	Node    string `json:"node"`    // the node that answered
+	Mode    string `json:"mode"`    // of that node: standalone, cluster or gateway
+	Cluster string `json:"cluster"` // the cluster's ID; empty until the node has joined
+	Leader  string `json:"leader"`  // empty if there is none
+
+	Nodes   []Node  `json:"nodes"` // members, then gateways
+	Moves   []Move  `json:"moves"`
+	Rates   Rates   `json:"rates"`
+	History []Point `json:"history"` // the last 15 minutes, oldest first
+}
+
+// The topics of findings.
+const (
+	TopicLeader    = "leader"
+	TopicMembers   = "members"
+	TopicFallbacks = "fallbacks"
+	TopicDisk      = "disk"
+	TopicMemory    = "memory"
+	TopicServer    = "server" // bugs, connections and everything else
+)
+
+// Finding is something that is wrong now, or was within the last minute.
+type Finding struct {
+	Topic   string `json:"topic"`
+	Node    string `json:"node,omitempty"` // empty if it concerns the cluster
+	Problem string `json:"problem"`        // a sentence, which names the node
+	Action  string `json:"action"`         // what to do, in whole sentences
+	Note    bool   `json:"note,omitempty"` // it needs no attention, as an older version during an upgrade
+}
+
+// Node is a member or a gateway.
+type Node struct {
+	Name     string `json:"name"`
+	Addr     string `json:"addr,omitempty"` // for Redis clients
+	Role     string `json:"role"`           // leader, voter, nonvoter or gateway
+	Alive    bool   `json:"alive"`
+	Votes    bool   `json:"votes"`
+	Draining bool   `json:"draining"`
+	Slots    int64  `json:"slots"`
+
+	Figures *Figures `json:"figures,omitempty"` // nil if the node did not report, or is too old to
+}
+
+// Figures is what a node reports about itself.
+type Figures struct {
+	Version       string `json:"version"`
+	UptimeSeconds int64  `json:"uptime_seconds"`
+	Keys          int64  `json:"keys"`
+	MemoryBytes   int64  `json:"memory_bytes"` // of buckets
+	MemoryLimit   int64  `json:"memory_limit"` // --max-memory
+	Connections   int64  `json:"connections"`
+	Disk          string `json:"disk"`      // DiskOK, DiskFailing or DiskNone
+	Fallbacks     uint64 `json:"fallbacks"` // decisions in the last minute
+}
+
+// The values of Figures.Disk.
+const (
+	DiskOK      = "ok"
+	DiskFailing = "failing" // or full
+	DiskNone    = "none"    // the node stores no buckets
+)
+
+// Move is a pending handover of slots.
+type Move struct {
+	From  string `json:"from"`
+	To    string `json:"to"`
+	Slots int64  `json:"slots"`
+}
+
+// Rates holds decisions per second of all nodes that reported, over about the last ten seconds.
+type Rates struct {
+	Allowed   float64 `json:"allowed"`
+	Denied    float64 `json:"denied"`
+	Fallbacks float64 `json:"fallbacks"`
+}
+
+// Point holds the decisions per second of the ten seconds that begin at At.
+type Point struct {
+	At      time.Time `json:"at"`
+	Allowed float64   `json:"allowed"`
+	Denied  float64   `json:"denied"`
+}
+
+// Top is the response of GET /v1/top?by=denied|asked&policy=NAME&count=N. It covers the last one to two minutes.
+type Top struct {
+	Rows    []TopRow `json:"rows"`    // the highest count first
+	Missing []string `json:"missing"` // the nodes that did not report, so that counts are too low
+}
+
+// TopRow is a bucket of a policy, a caller of Envoy, or a key of RL.ALLOW.
+type TopRow struct {
+	Name   string `json:"name"`             // for display: unprintable bytes and backslashes are escaped
+	Policy string `json:"policy,omitempty"` // envoy:DOMAIN for a caller of Envoy; empty for a key
+	Count  int64  `json:"count"`            // an estimate
+	Shadow bool   `json:"shadow,omitempty"` // the policy or rule only counts what it would deny
+	Query  string `json:"query"`            // the URL query, without "?", that finds it at /v1/explain and at /
+}
