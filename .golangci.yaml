@@ -103,7 +103,7 @@ linters:
     warn-unused: false
     rules:
       # Programs and tests may read the clock and print, but must not sleep.
-      - path: ^(cmd/rlserver|scripts)/|_test\.go$
+      - path: ^(cmd/rlserver|internal/cli|scripts)/|_test\.go$
         linters: [forbidigo]
         text: time\.(Now|Since|Until)|fmt\.Print
       # The node's clock, socket deadlines and the validity of certificates need the real time.
@@ -111,7 +111,7 @@ linters:
         linters: [forbidigo]
         text: time\.(Now|Since)
       # A program has no place to report a failed print.
-      - path: ^(cmd/rlserver|internal/config|scripts)/
+      - path: ^(cmd/rlserver|internal/cli|internal/config|scripts)/
         linters: [errcheck]
         source: fmt\.Fprint
       # Go has no constant arrays or structs, so read-only tables may be global

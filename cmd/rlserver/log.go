@@ -6,6 +6,8 @@ import (
 	"io"
 	"log/slog"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/cli"
 )
 
 // serverLog is the logger of the process. It summarizes repeated messages, and drops lines instead
@@ -65,7 +67,7 @@ func (l *serverLog) close(why error) int {
 	l.stop()
 	<-l.stopped
 	var last bytes.Buffer
-	code := report(&last, why)
+	code := cli.Report(&last, why)
 	ctx, cancel := context.WithTimeout(context.Background(), logFlushTime)
 	defer cancel()
 	l.writer.close(ctx, last.Bytes())

@@ -1,7 +1,8 @@
 // Command rlserver is a rate limiter that speaks the Redis protocol.
 //
-// The server itself is in internal/node, and its flags are in internal/config. This package adds
-// the subcommands and all process-wide concerns: signals, logging and Go runtime settings.
+// The server itself is in internal/node, its flags are in internal/config, and the subcommands are
+// in internal/cli. This package adds all process-wide concerns: signals, logging and Go runtime
+// settings.
 package main
 
 import (
@@ -13,8 +14,8 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
+	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/node"
 )
@@ -35,9 +36,9 @@ func runOn(platform node.Platform) int {
 // run executes a subcommand or the server, and returns the exit code. Canceling ctx stops the
 // server, and a signal on hangup reloads its users and certificates.
 func run(ctx context.Context, platform node.Platform, args []string, lookupEnv func(string) (string, bool), hangup <-chan os.Signal, stdout, stderr io.Writer) int {
-	getenv := func(name string) string {
-		value, _ := lookupEnv(name)
-		return value
+	process := cli.Process{LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
+	if code, found := cli.Run(ctx, args, process); found {
+		return code
 	}
 	first, rest := "", args
 	if len(args) > 0 {
@@ -45,21 +46,7 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	}
 	switch first {
 	case "docs":
-		return report(stderr, writeDocs(rest))
-	case "inspect":
-		return report(stderr, inspect(rest, stdout))
-	case "health":
-		return report(stderr, checkHealth(ctx, rest, lookupEnv, stdout))
-	case "cluster":
-		return report(stderr, clusterCommand(ctx, rest, getenv, stdout, stderr))
-	case "policies":
-		return policiesCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, stderr)
-	case "envoy":
-		return envoyCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
-	case "clients":
-		return clientsCommand(ctx, rest, shell{getenv, os.Stdin, stdout}, time.Tick, stderr)
-	case "usage":
-		return exitCode("usage", runUsage(ctx, rest, shell{getenv, os.Stdin, stdout}), stderr)
+		return cli.Report(stderr, writeDocs(rest))
 	case "check":
 		args = rest
 	}
@@ -68,7 +55,7 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	case errors.Is(err, flag.ErrHelp):
 		return 0
 	case err != nil:
-		return report(stderr, err)
+		return cli.Report(stderr, err)
 	case cfg.PrintVersion:
 		fmt.Fprintf(stdout, "rlserver %s\n", fullVersion())
 		return 0
@@ -78,12 +65,4 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	}
 	log := openLog(stderr, cfg.LogFormat, &cfg.LogLevel)
 	return log.close(serve(ctx, cfg, platform, hangup, log.Logger))
-}
-
-func report(stderr io.Writer, err error) int {
-	if err == nil {
-		return 0
-	}
-	fmt.Fprintf(stderr, "rlserver: %v\n", err)
-	return 1
 }

@@ -1,0 +1,245 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/recordfile"
+	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const importUsage = `rlserver clients import: add and change client records from a file
+
+Usage: rlserver clients import [flags] FILE
+
+FILE is CSV or JSON Lines; use - for standard input. It has this form:
+
+  client,tier,api_key,anchor,attr.region
+  acme,pro,first-secret,2026-01-31,eu
+  acme,pro,second-secret,2026-01-31,eu
+
+Only client is required. api_key_hash takes a key's SHA-256 in hex; only hashes
+are sent. Keys are added, never revoked. An empty cell removes its value, and
+an absent column keeps it. The whole file is checked before the first change.
+An import that stops halfway exits with 2, and can be repeated.
+
+Examples:
+  rlserver clients import --dry-run customers.csv
+  rlserver clients import --replace --password-file admin.secret customers.csv
+`
+
+const (
+	maxImportFile = 1 << 30 // bytes
+	maxBatchSize  = 1 << 20 // bytes of a request after which no further change is added
+
+	retryPause = 500 * time.Millisecond
+	retryTime  = 30 * time.Second // for each request
+)
+
+// importer runs one import.
+type importer struct {
+	server          adminClient
+	tick            ticker
+	stderr          io.Writer
+	dryRun, replace bool
+
+	answered bool // the server has answered a request, so --url is right
+	unknown  bool // a change may have been made without a confirmation
+
+	warnings []string // of the server, without repeats
+}
+
+// importClients runs `rlserver clients import`.
+func importClients(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) error {
+	im := importer{server: adminClient{resource: clientsResource()}, tick: tick, stderr: stderr}
+	fs := flag.NewFlagSet("rlserver clients import", flag.ContinueOnError)
+	im.server.flags(fs)
+	fs.Var((*config.Bool)(&im.dryRun), "dry-run", "check the file and count the changes, but change nothing")
+	fs.Var((*config.Bool)(&im.replace), "replace", "delete the records of the clients that the file does not name")
+	files, err := parsePoliciesFlags(fs, args, importUsage, sh.stdout)
+	if err != nil {
+		return err
+	}
+	if len(files) != 1 {
+		return fmt.Errorf("want one FILE, or - for standard input, got %d", len(files))
+	}
+	if err := im.server.open(fs, sh.getenv); err != nil {
+		return err
+	}
+	defer im.server.close()
+	plan, err := im.plan(ctx, files[0], sh.stdin)
+	if err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
+	format := "a dry run: %d to add, %d to change, %d to delete, %d unchanged\n"
+	if !im.dryRun {
+		format = "%d added, %d changed, %d deleted, %d unchanged\n"
+		if err := im.write(ctx, plan.Changes); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(sh.stdout, format, plan.Added, plan.Changed, plan.Deleted, plan.Unchanged)
+	return nil
+}
+
+// plan reads the file at path and the server's records, and returns the changes if all can be made.
+func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (recordfile.Plan, error) {
+	name, raw, err := readLargeArgument(path, stdin)
+	if err != nil {
+		return recordfile.Plan{}, err
+	}
+	file, err := recordfile.Read(raw)
+	for _, note := range file.Notes {
+		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, note)
+	}
+	if err != nil {
+		return recordfile.Plan{}, fmt.Errorf("%s: %w", name, err)
+	}
+	existing := (*policy.Records)(nil).Copy()
+	if err := im.server.eachRecord(ctx, im.do, true, existing.Put); err != nil {
+		return recordfile.Plan{}, err
+	}
+	plan, err := file.Plan(existing, im.replace)
+	if err == nil {
+		err = im.checkRights(ctx, plan.Changes)
+	}
+	for _, warning := range im.warnings {
+		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, input.Visible(warning))
+	}
+	if err != nil {
+		return plan, fmt.Errorf("%s: %w", name, err)
+	}
+	return plan, nil
+}
+
+// readLargeArgument is like readArgument, but takes up to maxImportFile bytes and does not decode them.
+func readLargeArgument(path string, stdin io.Reader) (name string, raw []byte, err error) {
+	name, source := "standard input", stdin
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", nil, err
+		}
+		defer f.Close() //nolint:errcheck // it was only read
+		name, source = path, f
+	}
+	raw, err = io.ReadAll(io.LimitReader(source, maxImportFile+1))
+	if len(raw) > maxImportFile {
+		err = fmt.Errorf("%s is longer than 1 GiB; import it in parts", name)
+	}
+	return name, raw, err
+}
+
+// checkRights asks the server about the clients that the user's key patterns hide, and for its warnings.
+func (im *importer) checkRights(ctx context.Context, changes []*recordfile.Change) error {
+	var problems recordfile.Problems
+	for len(changes) > 0 {
+		n, refused, err := im.sendBatch(ctx, changes, true)
+		if err != nil {
+			return err
+		}
+		for _, r := range refused {
+			problems.Add(changes[min(r.Index, uint(n-1))].Line, errors.New(input.Visible(r.Detail)))
+		}
+		changes = changes[n:]
+	}
+	return problems.Err()
+}
+
+// write makes the changes. Its error says how far it came.
+func (im *importer) write(ctx context.Context, changes []*recordfile.Change) error {
+	for done := 0; done < len(changes); {
+		n, _, err := im.sendBatch(ctx, changes[done:], false)
+		if err != nil && done == 0 && !im.unknown {
+			return fmt.Errorf("%w\nNothing was changed", err)
+		}
+		if err != nil {
+			return unfinishedError{fmt.Errorf("%w\nThe import stopped after %d of %d changes. Run it again to finish it",
+				err, done, len(changes))}
+		}
+		done += n
+	}
+	return nil
+}
+
+// unfinishedError is the error of a command that made some of its changes. It has the exit code of
+// an unknown outcome.
+type unfinishedError struct{ error }
+
+// Is implements the interface of errors.Is.
+func (unfinishedError) Is(target error) bool { return target == policy.ErrOutcomeUnknown }
+
+// refusal is a change that the user may not make.
+type refusal struct {
+	Index  uint
+	Detail string
+}
+
+// sendBatch sends the first n changes, which fit into one request.
+func (im *importer) sendBatch(
+	ctx context.Context, changes []*recordfile.Change, dryRun bool,
+) (n int, _ []refusal, _ error) {
+	body, before := make([]byte, 0, maxBatchSize), byte('[')
+	for ; n < min(len(changes), policy.MaxRecordChanges) && len(body) < maxBatchSize; n++ {
+		body = recordjson.AppendChange(append(body, before), &changes[n].RecordChange)
+		before = ','
+	}
+	response, err := im.do(ctx, request{
+		method:  http.MethodPatch,
+		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}},
+		body:    append(body, ']'),
+		changes: !dryRun,
+	})
+	if err != nil {
+		return 0, nil, err
+	}
+	var result struct {
+		Refused  []refusal
+		Warnings []string
+	}
+	if json.Unmarshal(response, &result) != nil || result.Refused == nil {
+		im.unknown = im.unknown || !dryRun
+		return 0, nil, im.server.unexpectedResponse(!dryRun)
+	}
+	im.warnings = append(im.warnings, result.Warnings...)
+	slices.Sort(im.warnings)
+	im.warnings = slices.Compact(im.warnings)
+	return n, result.Refused, nil
+}
+
+// do sends a request, and repeats it for retryTime while the cluster has no leader or the server is gone.
+func (im *importer) do(ctx context.Context, q request) ([]byte, error) {
+	giveUp := im.tick(retryTime)
+	for first := true; ; first = false {
+		response, err := im.server.do(ctx, q)
+		status, hasStatus := errors.AsType[*responseError](err)
+		im.answered = im.answered || err == nil || hasStatus
+		im.unknown = im.unknown || errors.Is(err, policy.ErrOutcomeUnknown)
+		if err == nil || !im.answered || hasStatus && status.code < http.StatusInternalServerError {
+			return response, err
+		}
+		if first {
+			fmt.Fprintf(im.stderr, "a request failed; retrying for %s\n", retryTime)
+		}
+		select {
+		case <-im.tick(retryPause):
+		case <-giveUp:
+			return nil, err
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+const healthUsage = `rlserver health: check the server on this machine
+
+Usage: rlserver health [--ready] [flags of the server]
+
+It asks the admin HTTP server, and exits with 0 if the server is healthy and
+with 1 otherwise. It reads --admin-addr and the TLS settings as the server
+does: from flags, the environment and --config. It needs no password, and does
+not verify the server's certificate.
+
+  --ready        check that the server takes requests (/readyz); without it,
+                 only check that the server does not hang (/healthz)
+  --timeout      maximum time to wait for the response (default 2s)
+  --cert, --key  client certificate and key, for a server with --tls-ca
+                 (default: --tls-cert and --tls-key)
+
+These flags have variables too, such as RLSERVER_CERT.
+
+Examples:
+  rlserver health
+  rlserver health --ready --config rlserver.conf
+`
+
+// checkHealth runs `rlserver health`.
+func checkHealth(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout io.Writer) error {
+	h, err := config.ParseHealth(args, lookupEnv)
+	if errors.Is(err, flag.ErrHelp) {
+		fmt.Fprint(stdout, healthUsage)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.URL, http.NoBody)
+	if err != nil {
+		return err
+	}
+	req.Host = "localhost" // the server accepts this name without --admin-host
+	client := http.Client{
+		Timeout:       h.Timeout,
+		Transport:     &http.Transport{TLSClientConfig: h.TLS, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	response, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close() //nolint:errcheck // it was only read
+	const maxText = 1000        // bytes to quote
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxText))
+	if err != nil {
+		return fmt.Errorf("%s: %w", h.URL, err)
+	}
+	if text := strings.TrimSpace(string(body)); response.StatusCode != http.StatusOK || text != "ok" {
+		return fmt.Errorf("%s answers %d: %s", h.URL, response.StatusCode, input.Visible(text))
+	}
+	fmt.Fprintln(stdout, "ok")
+	return nil
+}

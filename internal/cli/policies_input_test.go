@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+const misspelled = "policies:\n- name: p\n  limit: 1\n  window: 1m\n  endpoint: ANY /login\n  client: 'acme '\n"
+
+func TestPoliciesCheck(t *testing.T) {
+	const long = "policies: [{name: a, limit: 200000, window: 1s, algo: sliding-log}]"
+	runPolicyWords(t, nil, "", "check", servertest.WriteFile(t, "p.yaml", misspelled)).expect(t, 0, "is ok (policies: 1)", "p.yaml: policy p (line 5): ENDPOINT")
+	runPolicyWords(t, nil, document("a 1", "b -1"), "check", "-").expect(t, 1, "", "standard input: policies[1] (line 3): limit must be")
+	runPolicyWords(t, nil, document("a 1", "b 1"), "check", "-").expect(t, 0, "is ok", "policy b: policy a matches the same requests")
+	runPolicyWords(t, nil, long, "check", "-").expect(t, 1, "", "must be at most 100000")
+	runPolicyWords(t, nil, long, "check", "--max-log", "200000", "-").expect(t, 0, "is ok", "")
+}
+
+func TestMistakesDeleteNoPolicy(t *testing.T) {
+	h := hostPolicies(t, nil, nil)
+	h.run(t, document("a 1"), "apply", "-").expect(t, 0, "1 added", "")
+	const commented = "policies:\n#  - name: a\n"
+	h.run(t, commented, "apply", "-").expect(t, 1, "", "`policies: []` deletes all")
+	servertest.ExpectPut(t, h.url+"/v1/policies", commented, 400, "has no value")
+	for query, status := range map[string]int{"dry_run": 400, "keep=": 400, "dry-run=true": 400, "keep=1;dry_run=1": 400, "dry_run=yes": 200} {
+		servertest.ExpectPut(t, h.url+"/v1/policies?"+query, "policies: []", status, "")
+	}
+	if got := h.policies.names(); got != "a" {
+		t.Errorf("the policies are %q", got)
+	}
+}
+
+func TestPolicyFileAsSaved(t *testing.T) {
+	for form, text := range servertest.SavedForms(`{"policies": [{"name": "ä\/", "limit": 1, "window": "1s"}]}`) {
+		t.Run(form, func(t *testing.T) {
+			hostPolicies(t, nil, nil).run(t, "", "apply", servertest.WriteFile(t, "file", text)).expect(t, 0, "+ ä/  LIMIT 1", "")
+		})
+	}
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+	"unicode/utf16"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// usageWriter writes a list in bounded memory, and keeps control characters out of it. It ignores the
+// errors of its io.Writer.
+type usageWriter interface {
+	begin()
+	add(u *activity.Usage)
+	end(complete bool)
+}
+
+func newUsageWriter(format string, w io.Writer) (usageWriter, error) {
+	switch strings.ToLower(format) {
+	case "table":
+		return &usageTable{w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}, nil
+	case "csv":
+		return usageCSV{csv.NewWriter(w)}, nil
+	case "json":
+		return &usageJSON{w: w}, nil
+	}
+	return nil, fmt.Errorf("--format must be table, csv or json, got %q", format)
+}
+
+type usageTable struct {
+	w    *tabwriter.Writer
+	rows int
+}
+
+// alignedRows is how many rows a table keeps in memory to align their columns.
+const alignedRows = 10_000
+
+func (t *usageTable) begin() {
+	fmt.Fprintln(t.w, "CLIENT\tPOLICY\tLIMIT\tUSED\tSHARE\tREMAINING\tRESET\tGRANTED")
+}
+
+func (t *usageTable) add(u *activity.Usage) {
+	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%d\t%s\t%d\n", input.Visible(u.Bucket), input.Visible(u.Policy),
+		u.Limit, u.Used, u.Used*100/max(u.Limit, 1), u.Remaining, formatReset(u.ResetMS), u.Granted)
+	if t.rows++; t.rows%alignedRows == 0 {
+		_ = t.w.Flush()
+	}
+}
+
+func (t *usageTable) end(bool) { _ = t.w.Flush() }
+
+// formatReset formats milliseconds as in 12d4h or 1h5m30s. It rounds up to seconds.
+func formatReset(ms int64) string {
+	const hour, day = 3600, 24 * 3600
+	seconds := (ms + 999) / 1000
+	if seconds >= day {
+		return fmt.Sprintf("%dd%dh", seconds/day, seconds%day/hour)
+	}
+	return (time.Duration(seconds) * time.Second).String()
+}
+
+type usageCSV struct{ w *csv.Writer }
+
+func (c usageCSV) begin() {
+	_ = c.w.Write([]string{"client", "policy", "limit", "used", "remaining", "reset_ms", "granted"})
+}
+
+func (c usageCSV) add(u *activity.Usage) {
+	cells := []string{input.SpreadsheetCell(input.Visible(u.Bucket)), input.SpreadsheetCell(input.Visible(u.Policy))}
+	for _, n := range []int64{u.Limit, u.Used, u.Remaining, u.ResetMS, u.Granted} {
+		cells = append(cells, strconv.FormatInt(n, 10))
+	}
+	_ = c.w.Write(cells)
+}
+
+func (c usageCSV) end(bool) { c.w.Flush() }
+
+type usageJSON struct {
+	w     io.Writer
+	comma string
+}
+
+func (j *usageJSON) begin() { fmt.Fprint(j.w, `{"usage": [`) }
+
+func (j *usageJSON) add(u *activity.Usage) {
+	text, _ := json.Marshal(u) // strings and integers cannot fail
+	fmt.Fprintf(j.w, "%s\n  %s", j.comma, escapeUnprintable(string(text)))
+	j.comma = ","
+}
+
+// end leaves an incomplete list open, so that no parser accepts it.
+func (j *usageJSON) end(complete bool) {
+	fmt.Fprintln(j.w)
+	if complete {
+		fmt.Fprintln(j.w, "]}")
+	}
+}
+
+// escapeUnprintable escapes the characters that encoding/json leaves in a string, but that can control a terminal.
+func escapeUnprintable(text string) string {
+	var b strings.Builder
+	for _, c := range text {
+		if unicode.IsPrint(c) {
+			b.WriteRune(c)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, c) {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
+}
