@@ -7,10 +7,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
+
+// topSubject returns the subject that finds exactly the bucket of a row of RL.TOP.
+func topSubject(top activity.Top) adminapi.Subject {
+	if top.Policy == "" {
+		return adminapi.Subject{Key: top.Bucket}
+	}
+	return adminapi.Subject{Client: top.Client, Policy: top.Policy, Bucket: top.Bucket}
+}
 
 // search is the content of the status page's search box: a client, and what else its requests
 // carry. It is always sent in the URL's query, where percent-encoding preserves any bytes.
