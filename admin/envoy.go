@@ -31,8 +31,9 @@ func (h envoyHandlers) export(w http.ResponseWriter, r *http.Request) error {
 
 // apply replaces all domains, and responds with the names of those that were added, changed and
 // deleted, and with warnings. It has the query parameters of policyHandlers.replace.
-func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
+func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
 	put, err := h.policies.readReplacement(w, r, envoyconfig.MaxBytes)
+	entry.dryRun = put.dryRun
 	if err != nil {
 		return err
 	}
@@ -51,6 +52,7 @@ func (h envoyHandlers) apply(w http.ResponseWriter, r *http.Request) error {
 	warnings = append(warnings, restartWarnings(latest, domains)...)
 	c := latest.Diff(domains, put.keep)
 	changes := len(c.Added) + len(c.Changed) + len(c.Deleted)
+	entry.addDiff(c.Added, c.Changed, c.Deleted)
 	written, err := put.write(r.Context(), changes, func(done func(error)) { h.domains.Replace(domains, put.keep, done) })
 	if err != nil {
 		return err

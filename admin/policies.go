@@ -56,18 +56,29 @@ func (s *Server) policyRoutes(mux *http.ServeMux) {
 	}
 	rejectOtherMethods(mux, "/v1/policies", "GET, HEAD, PUT")
 	route("GET /v1/policies", RoleReader, h.list)
-	route("PUT /v1/policies", RoleAdmin, h.replace)
+	route("PUT /v1/policies", RoleAdmin, s.audited("apply policies", h.replace))
 	if s.cfg.Domains != nil {
 		envoy := envoyHandlers{h, s.cfg.Domains}
 		rejectOtherMethods(mux, envoyPath, "GET, HEAD, PUT")
 		route("GET "+envoyPath, RoleReader, envoy.export)
-		route("PUT "+envoyPath, RoleAdmin, envoy.apply)
+		route("PUT "+envoyPath, RoleAdmin, s.audited("apply domains", envoy.apply))
 	}
 	for path, parseRef := range map[string]func(*http.Request) policyRef{"/v1/policies/{name}": refByName, "/admin/policies/{client}": refByClient} {
 		rejectOtherMethods(mux, path, "GET, HEAD, PUT, DELETE")
 		route("GET "+path, RoleReader, func(w http.ResponseWriter, r *http.Request) error { return h.get(w, parseRef(r)) })
-		route("PUT "+path, RoleAdmin, func(w http.ResponseWriter, r *http.Request) error { return h.put(w, r, parseRef(r)) })
-		route("DELETE "+path, RoleAdmin, func(w http.ResponseWriter, r *http.Request) error { return h.delete(w, r, parseRef(r)) })
+		route("PUT "+path, RoleAdmin, s.audited("set policy", withRef(parseRef, h.put)))
+		route("DELETE "+path, RoleAdmin, s.audited("delete policy", withRef(parseRef, h.delete)))
+	}
+}
+
+// withRef passes the policy that the path refers to to change, and names it in the log.
+func withRef(
+	parseRef func(*http.Request) policyRef, change func(http.ResponseWriter, *http.Request, policyRef) error,
+) changeHandler {
+	return func(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
+		ref := parseRef(r)
+		entry.add("policy", readable(ref.name))
+		return change(w, r, ref)
 	}
 }
 
@@ -77,7 +88,7 @@ func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.cfg.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
 			s.cfg.Domains != nil && r.URL.Path == envoyPath ||
-			s.cfg.Records != nil && strings.HasPrefix(r.URL.Path, recordsPath))
+			s.cfg.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
 }
 
 // policyRef identifies the policy that a URL path refers to.

@@ -16,8 +16,9 @@ import (
 // ["+ ...", ...]}. With ?dry_run=true it only reports what would change. With ?keep=true it keeps
 // the existing policies that the request does not list. Temporary policies stay as they are, and the
 // field "temporary" says so.
-func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
+func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
 	put, err := h.readReplacement(w, r, maxSetBody)
+	entry.dryRun = put.dryRun
 	if err != nil {
 		return err
 	}
@@ -37,6 +38,7 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	found = append(found, latest.Conflicts(changes)...)
+	logChanges(entry, changes)
 	written, err := put.write(r.Context(), len(changes), func(done func(error)) { h.Replace(set, put.keep, done) })
 	if err != nil {
 		return err
@@ -58,6 +60,22 @@ func (h policyHandlers) replace(w http.ResponseWriter, r *http.Request) error {
 	text = withList(append(text, "\n]}"...), "temporary", notes)
 	writeJSON(w, http.StatusOK, withList(text, "warnings", warnings))
 	return nil
+}
+
+// logChanges adds the names of the policies to entry. Their conditions may hold API keys.
+func logChanges(entry *auditEntry, changes []policy.Change) {
+	var added, changed, deleted []string
+	for _, c := range changes {
+		switch {
+		case c.Old == nil:
+			added = append(added, c.Name)
+		case c.New == nil:
+			deleted = append(deleted, c.Name)
+		default:
+			changed = append(changed, c.Name)
+		}
+	}
+	entry.addDiff(added, changed, deleted)
 }
 
 // replacement is a request that replaces all policies, or all of Envoy's domains.

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/recordjson"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/policy"
@@ -25,24 +24,28 @@ const (
 func (v Visitor) writesRecords() bool { return v.ManagesRecords || v.Role >= RoleAdmin }
 func (v Visitor) readsRecords() bool  { return v.ManagesRecords || v.Role >= RoleReader }
 
-// recordRoutes registers the API for records and grants. None uses POST, which a form on another site
-// could send.
+// recordRoutes registers the API for records and grants. Only grantPath uses POST, which a form on
+// another site could send.
 func (s *Server) recordRoutes(mux *http.ServeMux) {
 	h := recordHandlers{policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}, s.cfg.Records}
 	const one, grant = recordsPath + "/{name}", recordsPath + "/{name}/grants/{policy}"
 	read := func(pattern string, h apiHandler) { mux.Handle(pattern, s.require(Visitor.readsRecords, h)) }
-	write := func(pattern string, h apiHandler) { mux.Handle(pattern, s.require(Visitor.writesRecords, h)) }
+	write := func(pattern, action string, h changeHandler) {
+		mux.Handle(pattern, s.require(Visitor.writesRecords, s.audited(action, h)))
+	}
 
 	rejectOtherMethods(mux, recordsPath, "GET, HEAD, PATCH")
 	read("GET "+recordsPath, h.list)
-	write("PATCH "+recordsPath, h.changeMany)
+	write("PATCH "+recordsPath, "change clients", h.changeMany)
 	rejectOtherMethods(mux, one, "GET, HEAD, PUT, PATCH, DELETE")
 	read("GET "+one, named(h.get))
-	write("PUT "+one, named(h.change))
-	write("PATCH "+one, named(h.change))
-	write("DELETE "+one, named(h.delete))
+	write("PUT "+one, "set client", h.logName(named(h.change)))
+	write("PATCH "+one, "change client", h.logName(named(h.change)))
+	write("DELETE "+one, "delete client", h.logName(named(h.delete)))
 	rejectOtherMethods(mux, grant, "PUT")
-	write("PUT "+grant, named(h.grant))
+	write("PUT "+grant, "grant", h.putGrant)
+	rejectOtherMethods(mux, grantPath, "POST")
+	write("POST "+grantPath, "grant", h.postGrant)
 }
 
 // named passes the client's name in the path to handle, if the user's key patterns allow it.
@@ -52,10 +55,30 @@ func named(handle func(w http.ResponseWriter, r *http.Request, name string) erro
 		if !visitorOf(r).sees(name) {
 			return errUnseenClient
 		}
-		if r.URL.Query().Has("dry_run") {
-			return problemf(http.StatusBadRequest, "only PATCH %s takes dry_run", recordsPath)
+		if err := refuseDryRun(r); err != nil {
+			return err
 		}
 		return handle(w, r, name)
+	}
+}
+
+func refuseDryRun(r *http.Request) error {
+	if r.URL.Query().Has("dry_run") {
+		return problemf(http.StatusBadRequest, "only PATCH %s takes dry_run", recordsPath)
+	}
+	return nil
+}
+
+// logName names the client of the path in the log. After a failure it does so only if the client has a
+// record, because the name may be a misplaced API key.
+func (h recordHandlers) logName(change apiHandler) changeHandler {
+	return func(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
+		err := change(w, r)
+		name := r.PathValue("name")
+		if _, exists := h.policies.View().Records().Get(name); exists || err == nil {
+			entry.add("client", readable(name))
+		}
+		return err
 	}
 }
 
@@ -207,43 +230,4 @@ func (h recordHandlers) readJSON(w http.ResponseWriter, r *http.Request, read fu
 		return err
 	}
 	return body.End()
-}
-
-// grant sets the units that a client is granted: {"units": 5000}. The response has the previous amount,
-// and the end in Unix milliseconds.
-func (h recordHandlers) grant(w http.ResponseWriter, r *http.Request, name string) error {
-	if err := refuseConditions(r); err != nil {
-		return err
-	}
-	errWantUnits := errors.New(`the body must be like {"units": 5000}, with a whole number`)
-	var text string
-	err := h.readJSON(w, r, func(body recordjson.Reader) error {
-		return body.Object(func(field string) (err error) {
-			if text, err = body.Text(); err != nil || field != "units" {
-				return errWantUnits
-			}
-			return nil
-		})
-	})
-	if err != nil {
-		return err
-	}
-	units, err := input.Int(text)
-	if err != nil {
-		return errWantUnits
-	}
-	view, err := wait(r.Context(), h.policies.Latest) // the client's anchor or the policy may be new
-	if err != nil {
-		return err
-	}
-	g, err := view.NewGrant(name, r.PathValue("policy"), units, h.policies.now())
-	if err != nil {
-		return err
-	}
-	previous, err := wait(r.Context(), func(done func(int64, error)) { h.store.SetGrant(g, done) })
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, fmt.Appendf(nil, `{"previous": %d, "end_ms": %d}`, previous, g.End/1e6))
-	return nil
 }

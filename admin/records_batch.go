@@ -19,8 +19,9 @@ type refusal struct {
 // changeMany makes a list of changes in order, all or none, and responds with {"refused": []}. With
 // ?dry_run=true it changes nothing, and lists the changes that need a client that the user does not see.
 // The caller can find all other conflicts itself, from the records that it sees.
-func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request) error {
+func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
 	dryRun, err := boolParameter(r, "dry_run")
+	entry.dryRun = dryRun
 	if err != nil {
 		return err
 	}
@@ -31,6 +32,7 @@ func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
+	entry.add("changes", len(changes))
 	refused := []refusal{}
 	visitor, records := visitorOf(r), h.policies.View().Records()
 	for i := range changes {
@@ -45,11 +47,25 @@ func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request) error
 		if _, err := h.write(r.Context(), changes); err != nil {
 			return err
 		}
+		logRecordChanges(entry, changes)
 	}
 	list, _ := json.Marshal(refused) // encoding strings and ints cannot fail
 	text := fmt.Appendf(nil, `{"refused": %s}`, list)
 	writeJSON(w, http.StatusOK, withList(text, "warnings", h.policies.View().TierWarnings(changes)))
 	return nil
+}
+
+func logRecordChanges(entry *auditEntry, changes []policy.RecordChange) {
+	var changed, deleted []string
+	for i := range changes {
+		if c := &changes[i]; c.Delete {
+			deleted = append(deleted, c.Name)
+		} else {
+			changed = append(changed, c.Name)
+		}
+	}
+	entry.addNames("changed", changed)
+	entry.addNames("deleted", deleted)
 }
 
 func (h recordHandlers) readChanges(w http.ResponseWriter, r *http.Request) (all []policy.RecordChange, err error) {

@@ -12,7 +12,7 @@ import (
 const maxScrapes = 4
 
 // routes returns the handler for all paths of the admin server.
-func (s *Server) routes() http.Handler {
+func (s *Server) routes() *http.ServeMux {
 	page := &page{s, template.Must(template.ParseFS(web, "web/*.html"))}
 	mux := http.NewServeMux()
 	public := func(path string, h http.HandlerFunc) { mux.Handle(path, h) }
@@ -26,6 +26,8 @@ func (s *Server) routes() http.Handler {
 		ErrorHandling:       promhttp.ContinueOnError, // an invalid metric does not fail the scrape
 		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),
 	}))
+	rejectOtherMethods(mux, "/v1/openapi.yaml", "GET, HEAD")
+	public("GET /v1/openapi.yaml", serveOpenAPI)
 	if s.cfg.Usage != nil {
 		rejectOtherMethods(mux, "/v1/usage/{name}", "GET, HEAD")
 		reader("GET /v1/usage/{name}", apiHandler(s.listUsage))
@@ -47,9 +49,9 @@ func (s *Server) routes() http.Handler {
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/clients, "+
-			"/v1/usage/NAME, /v1/envoy or /debug/pprof/")
+			"/v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
 	})
-	return s.guard(mux)
+	return mux
 }
 
 // healthHandler responds with 200 if check succeeds, and otherwise with 503 and the error text.

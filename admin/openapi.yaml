@@ -1,0 +1,448 @@
+openapi: 3.0.3
+info:
+  title: rlserver administration
+  version: "1"
+  description: |
+    The routes below /v1 of `--admin-addr`. The status page and the subcommands of rlserver use them.
+
+    Reading needs a user with @read, and changing one with @admin, unless a route says otherwise. Without
+    a password, only this machine may change something. The server logs each change with its user.
+
+    The errors of a route are problem details (RFC 9457). A request that does not reach its route gets
+    plain text: 401 or 403 for the user, 403 for a foreign Host or Origin, 404 for an unknown path, 405
+    for a wrong method, and 413 for a GET with a body. An error changes nothing, except for 504.
+security:
+  - {}
+  - basic: []
+paths:
+  /v1/openapi.yaml:
+    get:
+      operationId: describe
+      summary: Return this description. It needs no password.
+      responses:
+        "200":
+          description: The description.
+          content: {application/yaml: {}}
+  /v1/policies:
+    get:
+      operationId: listPolicies
+      summary: List the policies by name, up to about 4 MiB.
+      parameters:
+        - $ref: "#/components/parameters/From"
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [policies]
+                properties:
+                  policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
+                  next: {$ref: "#/components/schemas/Next"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: applyPolicies
+      summary: Replace all policies except temporary ones, as rlserver policies apply does.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Keep"
+      requestBody:
+        required: true
+        description: A policy file in JSON or YAML, of up to 16 MiB.
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
+          application/yaml: {}
+      responses:
+        "200":
+          description: What was changed, or would be.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [changes]
+                properties:
+                  changes: {$ref: "#/components/schemas/Texts"}
+                  temporary: {$ref: "#/components/schemas/Texts"}
+                  warnings: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/policies/{name}:
+    parameters:
+      - $ref: "#/components/parameters/Name"
+    get:
+      operationId: getPolicy
+      summary: Return one policy.
+      responses:
+        "200": {$ref: "#/components/responses/Policy"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: setPolicy
+      summary: Create or replace one policy, as RL.POLICY.SET does.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Policy"}
+            example: {limit: 5, window: 1m, endpoint: POST /login}
+      responses:
+        "200": {$ref: "#/components/responses/Policy"}
+        "201": {$ref: "#/components/responses/Policy"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deletePolicy
+      summary: Delete one policy.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "204": {description: It was deleted.}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/envoy:
+    get:
+      operationId: exportDomains
+      summary: Return the domains for Envoy as they were applied.
+      responses:
+        "200":
+          description: One YAML document for each domain.
+          content: {application/yaml: {}}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: applyDomains
+      summary: Replace all domains, as rlserver envoy apply does.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Keep"
+      requestBody:
+        required: true
+        description: The files of envoyproxy/ratelimit, one YAML document for each domain.
+        content: {application/yaml: {}}
+      responses:
+        "200":
+          description: The names of the domains that were changed, or would be.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [added, changed, deleted, warnings]
+                properties:
+                  added: {$ref: "#/components/schemas/Texts"}
+                  changed: {$ref: "#/components/schemas/Texts"}
+                  deleted: {$ref: "#/components/schemas/Texts"}
+                  warnings: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/clients:
+    description: A user with @clients may read and change records and grants. Key patterns restrict the names.
+    get:
+      operationId: listClients
+      summary: List the client records by name, up to about 4 MiB.
+      parameters:
+        - $ref: "#/components/parameters/From"
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: latest, in: query, description: Catch up with the leader first., schema: {type: boolean}}
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [clients]
+                properties:
+                  clients: {type: array, items: {$ref: "#/components/schemas/Record"}}
+                  next: {$ref: "#/components/schemas/Next"}
+        default: {$ref: "#/components/responses/Error"}
+    patch:
+      operationId: changeClients
+      summary: Make a list of changes in order, all or none.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: array, maxItems: 5000, items: {$ref: "#/components/schemas/RecordChange"}}
+            example: [{name: acme, tier: pro}, {name: globex, delete: true}]
+      responses:
+        "200":
+          description: The changes were made. A dry run checks only the syntax and the user's rights.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [refused]
+                properties:
+                  refused:
+                    type: array
+                    description: In a dry run, the changes that concern a client outside the user's key patterns.
+                    items:
+                      type: object
+                      additionalProperties: false
+                      properties:
+                        index: {type: integer, description: From 0.}
+                        detail: {type: string}
+                  warnings: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/clients/{name}:
+    parameters:
+      - $ref: "#/components/parameters/Name"
+    get:
+      operationId: getClient
+      summary: Return one record with its current grants.
+      responses:
+        "200": {$ref: "#/components/responses/Record"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: setClient
+      summary: Create or replace one record, including its API keys.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody: {$ref: "#/components/requestBodies/RecordChange"}
+      responses:
+        "200": {$ref: "#/components/responses/Record"}
+        "201": {$ref: "#/components/responses/Record"}
+        default: {$ref: "#/components/responses/Error"}
+    patch:
+      operationId: changeClient
+      summary: Change the fields in the body, or create the record.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody: {$ref: "#/components/requestBodies/RecordChange"}
+      responses:
+        "200": {$ref: "#/components/responses/Record"}
+        "201": {$ref: "#/components/responses/Record"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteClient
+      summary: Delete one record.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "204": {description: It was deleted.}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/clients/{name}/grants/{policy}:
+    put:
+      operationId: setGrant
+      summary: The same as POST /v1/grant, with the client and the policy in the path.
+      parameters:
+        - $ref: "#/components/parameters/Name"
+        - {name: policy, in: path, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [units]
+              properties:
+                units: {$ref: "#/components/schemas/GrantedUnits"}
+      responses:
+        "200": {$ref: "#/components/responses/Granted"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/grant:
+    post:
+      operationId: grant
+      summary: Raise a client's limit until its current window ends, as RL.GRANT does.
+      description: It needs @clients or @admin. Another Content-Type gets 415.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [client, policy, units]
+              properties:
+                client: {type: string}
+                policy: {type: string, description: "A fixed-window policy with PER client, or the BUCKET of such policies."}
+                units: {$ref: "#/components/schemas/GrantedUnits"}
+            example: {client: acme, policy: monthly, units: 5000}
+      responses:
+        "200": {$ref: "#/components/responses/Granted"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/usage/{name}:
+    get:
+      operationId: listUsage
+      summary: List what each client has used of a policy or a shared bucket, in the whole cluster.
+      parameters:
+        - $ref: "#/components/parameters/Name"
+        - $ref: "#/components/parameters/From"
+        - {name: above, in: query, description: A percentage of the limit., schema: {type: string}, example: 80%}
+      responses:
+        "200":
+          description: One page, unsorted. It may be empty although it has a next.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [usage]
+                properties:
+                  usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
+                  next: {$ref: "#/components/schemas/Next"}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic, description: Needed if the server requires a password.}
+  parameters:
+    Name: {name: name, in: path, required: true, description: Write / as %2F., schema: {type: string}}
+    From: {name: from, in: query, description: The next of the previous page., schema: {type: string}}
+    DryRun: {name: dry_run, in: query, description: Change nothing., schema: {type: boolean}}
+    Keep: {name: keep, in: query, description: Do not delete what the body lacks., schema: {type: boolean}}
+    IfMatch: {name: If-Match, in: header, description: The ETag that it must have., schema: {type: string}}
+    IfNoneMatch: {name: If-None-Match, in: header, description: It must not exist., schema: {type: string, enum: ["*"]}}
+  headers:
+    ETag: {required: true, description: The version in quotes., schema: {type: string}}
+  requestBodies:
+    RecordChange:
+      required: true
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/RecordChange"}
+          example: {tier: pro, anchor: "2026-01-31", attr: {region: eu}, api_key: first-secret}
+  responses:
+    Error:
+      description: |
+        400: the request is invalid. 401: the password is missing or wrong. 403: the user lacks a right or
+        a key pattern. 404: nothing has this name. 412: the version differs. 413: the body is too long.
+        503: nothing was changed, so try again. 504: the outcome is unknown.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+        text/plain:
+          schema: {type: string}
+    Policy:
+      description: The policy. The status is 201 if it is new.
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Policy"}
+    Record:
+      description: The record. The status is 201 if it is new.
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Record"}
+    Granted:
+      description: The grant was stored.
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            required: [previous, end_ms]
+            properties:
+              previous: {type: integer, format: int64, description: The units of the grant that it replaced.}
+              end_ms: {type: integer, format: int64, description: "The end of the window, in Unix milliseconds."}
+  schemas:
+    Problem:
+      type: object
+      additionalProperties: false
+      required: [title, status, detail]
+      properties:
+        title: {type: string}
+        status: {type: integer}
+        detail: {type: string}
+    Texts: {type: array, items: {type: string}}
+    TextOrTexts:
+      oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]
+    Next: {type: string, description: The from of the next page. The last page has none.}
+    GrantedUnits:
+      type: integer
+      format: int64
+      minimum: 0
+      description: It replaces an earlier grant, so a retry is safe. 0 removes the grant.
+    Policy:
+      type: object
+      description: The options of RL.POLICY.SET, as in a policy file. Responses leave out those that have their default.
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        limit: {type: integer, format: int64, description: Units per window. 0 blocks.}
+        window: {type: string, example: 1m}
+        burst: {type: integer, format: int64}
+        algo: {type: string, example: fixed-window}
+        client: {$ref: "#/components/schemas/TextOrTexts"}
+        tier: {$ref: "#/components/schemas/TextOrTexts"}
+        endpoint: {$ref: "#/components/schemas/TextOrTexts"}
+        attr: {type: object, additionalProperties: {$ref: "#/components/schemas/TextOrTexts"}}
+        per: {$ref: "#/components/schemas/TextOrTexts"}
+        scope: {type: string}
+        priority: {type: integer, format: int64}
+        on_error: {type: string, enum: [open, closed, local, error]}
+        on_loss: {type: string, enum: [keep, empty]}
+        force: {type: boolean}
+        mode: {type: string, enum: [enforce, shadow, "off"]}
+        cost: {type: string, description: The attribute that holds the cost.}
+        anchor: {type: string, example: "2026-01-31"}
+        zone: {type: string, example: Europe/Berlin}
+        expires: {type: string, description: "A time, or in a request also a duration."}
+        penalty: {type: string, example: 15m}
+        exempt: {type: boolean}
+        prefix4: {type: integer}
+        prefix6: {type: integer}
+        bucket: {type: string}
+        version: {type: integer, format: int64}
+        warnings: {$ref: "#/components/schemas/Texts"}
+    Record:
+      type: object
+      additionalProperties: false
+      required: [name, version]
+      properties:
+        name: {type: string}
+        tier: {type: string}
+        anchor: {type: string}
+        attr: {type: object, additionalProperties: {type: string}}
+        api_key_hash: {$ref: "#/components/schemas/Texts"}
+        version: {type: integer, format: int64}
+        grants:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            properties:
+              bucket: {type: string}
+              units: {type: integer, format: int64}
+              end_ms: {type: integer, format: int64}
+        warnings: {$ref: "#/components/schemas/Texts"}
+    RecordChange:
+      type: object
+      description: null or "" removes a tier, an anchor or an attribute. A record can be sent back as it is.
+      properties:
+        name: {type: string, description: Required in a list of changes.}
+        tier: {type: string, nullable: true}
+        anchor: {type: string, nullable: true}
+        attr: {type: object, additionalProperties: {type: string, nullable: true}}
+        api_key: {$ref: "#/components/schemas/TextOrTexts"}
+        api_key_hash: {$ref: "#/components/schemas/TextOrTexts"}
+        del_key: {$ref: "#/components/schemas/TextOrTexts"}
+        replace: {type: boolean, description: Remove the fields and keys that the change does not name.}
+        delete: {type: boolean, description: Only in a list of changes.}
+    Usage:
+      type: object
+      additionalProperties: false
+      required: [client, policy, limit, used, remaining, reset_ms, granted]
+      properties:
+        client: {type: string, description: "The client, or else the values that select the bucket."}
+        policy: {type: string}
+        limit: {type: integer, format: int64}
+        used: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        reset_ms: {type: integer, format: int64}
+        granted: {type: integer, format: int64, description: The part of the limit that comes from a grant.}

@@ -1,0 +1,200 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers/legacy"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// describedServer returns a server that has every route, and the description that it serves.
+func describedServer(t *testing.T) (*Server, *openapi3.T) {
+	t.Helper()
+	_, cfg := newFakeCluster(newFakeNode())
+	cfg.Access = nil
+	cfg.Records = cfg.Policies.(policy.RecordStore)
+	cfg.Domains = &fakeDomains{}
+	cfg.Usage = func(context.Context, string, string) (activity.UsagePage, error) {
+		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}, nil
+	}
+	s := newServer(t, cfg)
+	doc, err := openapi3.NewLoader().LoadFromData(call(s, "GET /v1/openapi.yaml", "").Body.Bytes())
+	if err == nil {
+		err = doc.Validate(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, doc
+}
+
+// probe is a request as for call, and the status that it must get. A body that begins with { or [ is
+// sent as JSON, and any other as YAML.
+type probe struct {
+	request, body string
+	status        int
+}
+
+// probes are sent in order. Together they must get every described status except the default.
+func probes() []probe {
+	const (
+		monthly = `{"limit": 9, "window": "1mo", "algo": "fixed-window", "anchor": "2026-01-31", "zone": "Europe/Berlin"}`
+		login   = `{"limit": 5, "window": "1m", "burst": 9, "client": ["a", "b"], "attr": {"x": "1"}, "per": ["address"],
+			"expires": "1h", "penalty": "1m", "prefix4": 24, "on_error": "open", "mode": "shadow", "priority": 3}`
+	)
+	return []probe{
+		{"GET /v1/openapi.yaml", "", 200},
+
+		{"PUT /v1/policies?dry_run=false&keep=true", `{"policies": [{"name": "a", "limit": 0}]}`, 200},
+		{"PUT /v1/policies", "policies: 1", 400},
+		{"PUT /v1/policies/monthly | If-None-Match: *", monthly, 201},
+		{"PUT /v1/policies/monthly | If-None-Match: *", monthly, 412},
+		{"PUT /v1/policies/monthly", monthly, 200},
+		{"PUT /v1/policies/login", login, 201},
+		{"GET /v1/policies?count=2&from=a", "", 200},
+		{"GET /v1/policies/monthly", "", 200},
+		{"GET /v1/policies/monthly | Origin: http://example.com", "", 403},
+		{"DELETE /v1/policies/a", "", 204},
+		{"DELETE /v1/policies/a", "", 404},
+
+		{"PUT /v1/envoy", "domain: edge", 200},
+		{"GET /v1/envoy", "", 200},
+
+		{"PUT /v1/clients/acme", `{"tier": "pro"}`, 201},
+		{"PUT /v1/clients/acme", `{"tier": "pro", "api_key": "k", "anchor": "2026-01-31", "attr": {"a": "1"}}`, 200},
+		{"PATCH /v1/clients/globex", `{}`, 201},
+		{"PATCH /v1/clients/globex", `{"tier": null}`, 200},
+		{"PATCH /v1/clients", `[{"name": "initech", "replace": true}]`, 200},
+		{"PUT /v1/clients/acme/grants/monthly", `{"units": 5}`, 200},
+		{"POST /v1/grant", `{"client": "acme", "policy": "monthly", "units": 7}`, 200},
+		{"POST /v1/grant", "client: acme", 415},
+		{"GET /v1/clients?count=1&latest=true", "", 200},
+		{"GET /v1/clients/acme", "", 200},
+		{"DELETE /v1/clients/globex", "", 204},
+
+		{"GET /v1/usage/monthly?above=1", "", 200},
+	}
+}
+
+func (p probe) newRequest() *http.Request {
+	parts := strings.Split(p.request, " | ")
+	method, path, _ := strings.Cut(parts[0], " ")
+	r := httptest.NewRequest(method, "http://localhost"+path, strings.NewReader(p.body))
+	switch {
+	case strings.HasPrefix(p.body, "{"), strings.HasPrefix(p.body, "["):
+		r.Header.Set("Content-Type", "application/json")
+	case p.body != "":
+		r.Header.Set("Content-Type", "application/yaml")
+	}
+	for _, header := range parts[1:] {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Set(name, value)
+	}
+	return r
+}
+
+// Every response and every accepted request is valid, and each described status can occur.
+func TestOpenAPIResponses(t *testing.T) {
+	s, doc := describedServer(t)
+	router, err := legacy.NewRouter(doc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[*openapi3.Operation][]string{}
+	for _, p := range probes() {
+		w := serveRequest(s, p.newRequest(), "127.0.0.1:5000", "127.0.0.1:8379")
+		request := &openapi3filter.RequestValidationInput{
+			Request: p.newRequest(),
+			Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
+		}
+		request.Route, request.PathParams, err = router.FindRoute(request.Request)
+		if err != nil || w.Code != p.status {
+			t.Fatalf("%s: %v: %d %s", p.request, err, w.Code, w.Body)
+		}
+		if err := openapi3filter.ValidateRequest(t.Context(), request); err != nil && w.Code < http.StatusBadRequest {
+			t.Errorf("%s: %v", p.request, err)
+		}
+		err = openapi3filter.ValidateResponse(t.Context(), &openapi3filter.ResponseValidationInput{
+			RequestValidationInput: request, Status: w.Code, Header: w.Header(), Body: w.Result().Body,
+			Options: &openapi3filter.Options{IncludeResponseStatus: true},
+		})
+		if err != nil {
+			t.Errorf("%s: %s: %v", p.request, w.Body, err)
+		}
+		seen[request.Route.Operation] = append(seen[request.Route.Operation], strconv.Itoa(w.Code))
+	}
+	for path, item := range doc.Paths.Map() {
+		for method, op := range item.Operations() {
+			for status := range op.Responses.Map() {
+				if status != "default" && !slices.Contains(seen[op], status) {
+					t.Errorf("%s %s: no probe gets status %s", method, path, status)
+				}
+			}
+		}
+	}
+}
+
+// The description has exactly the routes below /v1 that the server registers.
+func TestOpenAPIRoutes(t *testing.T) {
+	s, doc := describedServer(t)
+	described, served := map[string]bool{}, map[string]bool{}
+	for path, item := range doc.Paths.Map() {
+		described[path] = true
+		for method := range item.Operations() {
+			described[method+" "+path] = true
+		}
+	}
+	for _, pattern := range patternsOf(reflect.ValueOf(s.routes()).Elem().FieldByName("tree")) {
+		if at := strings.Index(pattern, "/v1/"); at >= 0 {
+			served[pattern] = true
+			served[pattern[at:]] = true
+		}
+	}
+	if diff := cmp.Diff(described, served); diff != "" {
+		t.Errorf("-described +served:\n%s", diff)
+	}
+}
+
+// patternsOf returns the patterns in the tree of an http.ServeMux, which has no method to list them.
+func patternsOf(v reflect.Value) (all []string) {
+	switch kind := v.Kind(); {
+	case kind == reflect.Pointer && !v.IsNil():
+		return patternsOf(v.Elem())
+	case kind == reflect.Struct && v.Type().Name() == "pattern":
+		return []string{v.FieldByName("str").String()}
+	case kind == reflect.Struct:
+		for i := range v.NumField() {
+			all = append(all, patternsOf(v.Field(i))...)
+		}
+	case kind == reflect.Slice, kind == reflect.Map:
+		for _, item := range v.Seq2() {
+			all = append(all, patternsOf(item)...)
+		}
+	}
+	return all
+}
+
+func TestOpenAPIPolicyFields(t *testing.T) {
+	_, doc := describedServer(t)
+	want := []string{"name", "version", "warnings"}
+	for _, word := range policy.Words() {
+		want = append(want, word.Field)
+	}
+	slices.Sort(want)
+	if diff := cmp.Diff(slices.Sorted(maps.Keys(doc.Components.Schemas["Policy"].Value.Properties)), want); diff != "" {
+		t.Errorf("-described +served:\n%s", diff)
+	}
+}
