@@ -15,6 +15,7 @@ func TestHelpLayout(t *testing.T) {
 		"policies", "policies check", "policies apply", "policies export",
 		"envoy", "envoy apply", "envoy export",
 		"clients", "clients import", "clients export", "usage",
+		"status", "top", "explain", "block", "unblock", "reset", "grant",
 	} {
 		var out strings.Builder
 		code := run(t.Context(), node.SystemPlatform(), strings.Fields(command+" --help"), noEnv, nil, &out, &out)

@@ -29,6 +29,13 @@ type subcommand func(ctx context.Context, args []string, p Process) int
 // subcommands returns all subcommands by name. internal/config lists them for rlserver --help.
 func subcommands() map[string]subcommand {
 	return map[string]subcommand{
+		"status":  remoteCommand("status", "@read", (*remote).status),
+		"top":     remoteCommand("top", "@read", (*remote).top),
+		"explain": remoteCommand("explain", "@read", (*remote).explain),
+		"block":   remoteCommand("block", "@admin", (*remote).block),
+		"unblock": remoteCommand("unblock", "@admin", (*remote).unblock),
+		"reset":   remoteCommand("reset", "@admin", (*remote).reset),
+		"grant":   remoteCommand("grant", "@clients or @admin", (*remote).grant),
 		"inspect": func(_ context.Context, args []string, p Process) int {
 			return Report(p.Stderr, inspect(args, p.Stdout))
 		},

@@ -78,7 +78,7 @@ func exportClients(ctx context.Context, args []string, sh shell) error {
 	fs := flag.NewFlagSet("rlserver clients export", flag.ContinueOnError)
 	server.flags(fs)
 	format := fs.String("format", "csv", "`format` of the output: csv or jsonl")
-	words, err := parsePoliciesFlags(fs, args, clientsExportUsage, sh.stdout)
+	words, err := parseFlags(fs, args, clientsExportUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

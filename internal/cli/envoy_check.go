@@ -30,7 +30,7 @@ func checkDomains(args []string, sh shell, stderr io.Writer) error {
 	var bounds limit.Bounds
 	config.IntVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog,
 		"the server's --max-log: the largest limit of a sliding-log, in `units`")
-	paths, err := parsePoliciesFlags(fs, args, envoyCheckUsage, sh.stdout)
+	paths, err := parseFlags(fs, args, envoyCheckUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func exportDomains(ctx context.Context, args []string, sh shell) error {
 	server := adminClient{resource: envoyResource()}
 	fs := flag.NewFlagSet("rlserver envoy export", flag.ContinueOnError)
 	server.flags(fs)
-	words, err := parsePoliciesFlags(fs, args, envoyExportUsage, sh.stdout)
+	words, err := parseFlags(fs, args, envoyExportUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func checkPolicies(args []string, sh shell, stderr io.Writer) error {
 	fs := flag.NewFlagSet("rlserver policies check", flag.ContinueOnError)
 	var bounds limit.Bounds
 	config.IntVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog, "the server's --max-log: the largest limit of a sliding-log, in `units`")
-	files, err := parsePoliciesFlags(fs, args, checkUsage, sh.stdout)
+	files, err := parseFlags(fs, args, checkUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

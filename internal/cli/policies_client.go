@@ -32,7 +32,8 @@ func envoyResource() resource    { return resource{"/v1/envoy", "domains", apply
 
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {
-	resource resource
+	resource  resource
+	ifUnknown string // the advice after an unknown outcome; by default, that for an apply command
 
 	url          string
 	user         string

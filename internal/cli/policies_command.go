@@ -43,6 +43,13 @@ Exit codes:
   2  the outcome is unknown: the request was sent but not confirmed
 `
 
+// readExits lists the exit codes of a command that changes nothing.
+const readExits = `
+Exit codes:
+  0  done
+  1  refused or failed
+`
+
 const policiesUsage = `rlserver policies: check, apply or export a policy file
 
 Usage:
@@ -77,9 +84,14 @@ func runPolicies(ctx context.Context, args []string, sh shell, stderr io.Writer)
 	return fmt.Errorf("want check, apply or export, got %q; see rlserver policies --help", args[0])
 }
 
-// parsePoliciesFlags parses flags in any position and returns the other arguments. For --help, it
-// prints about and the flags, and returns flag.ErrHelp.
+// parsePoliciesFlags is parseFlags for a command that changes something on a server.
 func parsePoliciesFlags(fs *flag.FlagSet, args []string, about string, stdout io.Writer) (words []string, err error) {
+	return parseFlags(fs, args, about, policiesExits, stdout)
+}
+
+// parseFlags parses flags in any position and returns the other arguments. For --help, it prints
+// about, the flags and exits, and returns flag.ErrHelp.
+func parseFlags(fs *flag.FlagSet, args []string, about, exits string, stdout io.Writer) (words []string, err error) {
 	if err := config.MissingValue(fs, args); err != nil {
 		return nil, err
 	}
@@ -89,7 +101,7 @@ func parsePoliciesFlags(fs *flag.FlagSet, args []string, about string, stdout io
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprintf(stdout, "%s\nFlags:\n", about)
 			fs.VisitAll(func(f *flag.Flag) { config.PrintFlag(stdout, f) })
-			fmt.Fprint(stdout, policiesExits)
+			fmt.Fprint(stdout, exits)
 			return nil, err
 		}
 		if err != nil {

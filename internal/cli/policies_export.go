@@ -36,7 +36,7 @@ func exportPolicies(ctx context.Context, args []string, sh shell, stderr io.Writ
 	fs := flag.NewFlagSet("rlserver policies export", flag.ContinueOnError)
 	server.flags(fs)
 	format := fs.String("format", "yaml", "`format` of the output: yaml or json")
-	words, err := parsePoliciesFlags(fs, args, exportUsage, sh.stdout)
+	words, err := parseFlags(fs, args, exportUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

@@ -24,11 +24,12 @@ const maxResponse = 256 << 20
 
 // request is an HTTP request for the resource of an adminClient.
 type request struct {
-	method  string
-	path    string // if not empty, the route to call instead of the resource
-	query   url.Values
-	body    []byte
-	changes bool // the request may change the resource
+	method   string
+	path     string // if not empty, the route to call instead of the resource
+	query    url.Values
+	body     []byte
+	bodyType string // if not empty, the Content-Type of body
+	changes  bool   // the request may change the resource
 
 	wantType string // if not empty, the Content-Type that a 200 response must have
 }
@@ -50,12 +51,15 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 		req.Body, req.ContentLength = sent, int64(len(q.body))
 		req.Header.Set("Expect", "100-continue")
 	}
+	if q.bodyType != "" {
+		req.Header.Set("Content-Type", q.bodyType)
+	}
 	if len(r.passwords) > 0 {
 		req.SetBasicAuth(r.user, r.passwords[0])
 	}
 	response, err := r.http.Do(req)
 	if err != nil {
-		return nil, r.unknownIf(q.changes && sent.complete.Load(), r.transportError(err))
+		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(err)})
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
@@ -106,6 +110,9 @@ func (u *upload) Close() error { return nil }
 func (r *adminClient) unknownIf(sent bool, err error) error {
 	if !sent {
 		return err
+	}
+	if r.ifUnknown != "" {
+		return fmt.Errorf("%w: %w\n%s", policy.ErrOutcomeUnknown, err, r.ifUnknown)
 	}
 	return fmt.Errorf("%w: %w\nThe %s were sent and may have taken effect, or may still do so. Check with "+
 		"--dry-run, or apply them again, which is safe", policy.ErrOutcomeUnknown, err, r.resource.items)
@@ -178,6 +185,11 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	}
 	return &responseError{response.StatusCode, fmt.Sprintf("%s answers %d: %s%s", r.endpoint, response.StatusCode, detail, hint)}
 }
+
+// noResponseError is a request that got no response.
+type noResponseError struct{ error }
+
+func (e noResponseError) Unwrap() error { return e.error }
 
 // responseError is a response other than 200.
 type responseError struct {

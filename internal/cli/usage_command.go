@@ -35,7 +35,7 @@ func runUsage(ctx context.Context, args []string, sh shell) error {
 	server.flags(fs)
 	above := fs.String("above", "0%", "list only clients that have used more than this `percentage` of their limit")
 	format := fs.String("format", "table", "`format` of the output: table, csv or json")
-	words, err := parsePoliciesFlags(fs, args, usageHelp, sh.stdout)
+	words, err := parseFlags(fs, args, usageHelp, readExits, sh.stdout)
 	if err != nil {
 		return err
 	}

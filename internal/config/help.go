@@ -53,6 +53,13 @@ Usage:
   rlserver [flags]          run the server
   rlserver check [flags]    validate the configuration and its files, then exit
   rlserver health [flags]   exit with 0 if the running server is healthy
+  rlserver status           show whether the cluster is healthy, and what to do
+  rlserver top              list who is denied most, or who asks most
+  rlserver explain WHO      show what limits or blocks a client, address or key
+  rlserver block WHO        deny a client, an address, a range or a blocklist
+  rlserver unblock WHO      remove a block
+  rlserver reset WHO        refill someone's buckets, and end their penalties
+  rlserver grant ...        raise a client's limit until its window ends
   rlserver policies ...     check, apply or export a policy file
   rlserver clients ...      import or export client records and API keys
   rlserver envoy ...        check, apply or export envoyproxy/ratelimit files

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+const blockHelp = `rlserver block: deny a client, an address, a range or a whole blocklist
+
+Usage:
+  rlserver block [flags] WHO
+  rlserver block [flags] --from FILE
+
+WHO is a client, an address or a CIDR range. A script that does not control the
+name must use --client, because a client can be named like a range.
+
+FILE has an address or a range at the start of each line, as the lists of
+FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
+file. It replaces the earlier list of the same name.
+
+Examples:
+  rlserver block mallory --for 1h
+  rlserver block 203.0.113.0/24
+  rlserver block --from drop.txt
+`
+
+// block runs `rlserver block`.
+func (c *remote) block(ctx context.Context, args []string) error {
+	var who subjectFlags
+	var body adminapi.BlockRequest
+	who.register(c.flags)
+	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed", notEmpty(&body.For))
+	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
+	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
+	words, err := parseFlags(c.flags, args, blockHelp, policiesExits, c.Stdout)
+	if err != nil {
+		return err
+	}
+	if who.List, err = listName(*from, *name); err != nil {
+		return err
+	}
+	about, ok := who.subject(words)
+	if !ok {
+		return c.wrongArguments("one client, address or range, or else --from FILE", words)
+	}
+	if len(words) == 1 && isHuge(about.Range) {
+		return fmt.Errorf("%[1]s is a large part of all addresses; write --range %[1]s, or --client %[1]s", about.Range)
+	}
+	if *from != "" {
+		if body.Addresses, err = c.loadBlocklist(*from); err != nil {
+			return fmt.Errorf("%w\nNothing was changed", err)
+		}
+	}
+	return c.act(ctx, postRequest(adminapi.BlockPath, about.Query(), body))
+}
+
+// notEmpty stores a flag's value. It refuses an empty one, as from a shell variable that is not set.
+func notEmpty(value *string) func(string) error {
+	return func(text string) error {
+		if text == "" {
+			return errors.New("it must not be empty")
+		}
+		*value = text
+		return nil
+	}
+}
+
+// isHuge reports whether text is a range that is more likely a visitor's trap than an operator's wish.
+func isHuge(text string) bool {
+	network, ok := address.ParseRange(text)
+	return ok && network.Bits() < 8
+}
+
+const unblockHelp = `rlserver unblock: remove a block, and name whatever still blocks
+
+Usage:
+  rlserver unblock [flags] WHO
+  rlserver unblock [flags] --list NAME
+
+WHO is a client, an address or a CIDR range. A block that also applies to
+others stays. To end a penalty or refill a bucket, use rlserver reset.
+
+Examples:
+  rlserver unblock mallory
+  rlserver unblock --list drop
+`
+
+// unblock runs `rlserver unblock`.
+func (c *remote) unblock(ctx context.Context, args []string) error {
+	var who subjectFlags
+	who.register(c.flags)
+	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
+	about, err := c.parseSubject(&who, args, unblockHelp, policiesExits)
+	if err != nil {
+		return err
+	}
+	return c.act(ctx, postRequest(adminapi.UnblockPath, about.Query(), struct{}{}))
+}
+
+const resetHelp = `rlserver reset: refill someone's buckets, and end their penalties
+
+Usage: rlserver reset [flags] WHO
+
+WHO is as for rlserver explain. A bucket that others use too is refilled only
+if --policy and --bucket name it. A reset does not end a block.
+
+Examples:
+  rlserver reset 192.0.2.7
+  rlserver reset --policy envoy:edge --bucket 'plan=free user=ada'
+`
+
+// reset runs `rlserver reset`.
+func (c *remote) reset(ctx context.Context, args []string) error {
+	var who subjectFlags
+	who.register(c.flags)
+	who.registerRequest(c.flags)
+	about, err := c.parseSubject(&who, args, resetHelp, policiesExits)
+	if err != nil {
+		return err
+	}
+	return c.act(ctx, postRequest(adminapi.ResetPath, about.Query(), struct{}{}))
+}
+
+// act sends a block, an unblock or a reset, and prints the result.
+func (c *remote) act(ctx context.Context, q request) error {
+	var result adminapi.ActionResult
+	return c.call(ctx, q, "changed", &result, func() {
+		for _, message := range result.Messages {
+			printWrapped(c.Stdout, "", message)
+		}
+	})
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+const explainHelp = `rlserver explain: show what limits or blocks someone, and until when
+
+Usage: rlserver explain [flags] WHO
+
+WHO is a client, an address, a range, another value of a policy's PER, a key of
+RL.ALLOW, a value in Envoy's descriptors, or what rlserver top lists. Nothing
+is charged.
+
+Examples:
+  rlserver explain mallory
+  rlserver explain 192.0.2.7 --endpoint 'POST /login'
+  rlserver explain --policy envoy:edge --bucket 'plan=free user=ada'
+`
+
+const listFlagUsage = "in place of WHO: the `name` of a blocklist"
+
+// explain runs `rlserver explain`.
+func (c *remote) explain(ctx context.Context, args []string) error {
+	var who subjectFlags
+	who.register(c.flags)
+	who.registerRequest(c.flags)
+	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
+	about, err := c.parseSubject(&who, args, explainHelp, readExits)
+	if err != nil {
+		return err
+	}
+	var e adminapi.Explanation
+	q := getRequest(adminapi.ExplainPath, about.Query())
+	return c.call(ctx, q, "verdict", &e, func() { printExplanation(c.Stdout, &e) })
+}
+
+// parseSubject parses the arguments of a command that is about one subject.
+func (c *remote) parseSubject(who *subjectFlags, args []string, help, exits string) (adminapi.Subject, error) {
+	words, err := parseFlags(c.flags, args, help, exits, c.Stdout)
+	if err != nil {
+		return adminapi.Subject{}, err
+	}
+	about, ok := who.subject(words)
+	if !ok {
+		return about, c.wrongArguments("one WHO, such as a client or an address, or one flag in its place", words)
+	}
+	return about, nil
+}
+
+func printExplanation(w io.Writer, e *adminapi.Explanation) {
+	printWrapped(w, "", e.Verdict)
+	for _, note := range e.Notes {
+		printWrapped(w, "", note)
+	}
+	if len(e.Rows) > 0 {
+		fmt.Fprintln(w)
+		printRows(w, e.Rows)
+	}
+	if len(e.Record) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, fact := range e.Record {
+		printWrapped(w, "", fact.Name+": "+fact.Value)
+	}
+}
+
+// printRows prints a table. Each rule is below its row, because it can be long.
+func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
+	cells := [][]string{{"POLICY", "STATE", "LEFT", "PASSES", "BUCKET"}}
+	for i := range rows {
+		row := &rows[i]
+		cells = append(cells, []string{row.Policy, row.State, row.Left, row.Again, row.Bucket})
+	}
+	lines := alignColumns(cells)
+	fmt.Fprintln(w, lines[0])
+	for i := range rows {
+		fmt.Fprintln(w, lines[i+1])
+		printWrapped(w, "  ", rows[i].Rule)
+		if rows[i].Shared && rows[i].Denies && rows[i].Query != "" {
+			fmt.Fprintln(w, "  Others share this bucket. To refill it: rlserver reset", argumentsFor(rows[i].Query))
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+const statusHelp = `rlserver status: show whether the cluster is healthy, and what to do if not
+
+Usage: rlserver status [flags]
+
+Any node or gateway answers for the whole cluster.
+
+Example:
+  rlserver status --url https://10.0.0.1:8379 --password-file admin.secret
+`
+
+const statusExits = `
+Exit codes:
+  0  healthy
+  1  the cluster needs attention, or the node cannot be asked
+`
+
+const statusPath = "/v1/status"
+
+// status runs `rlserver status`.
+func (c *remote) status(ctx context.Context, args []string) error {
+	words, err := parseFlags(c.flags, args, statusHelp, statusExits, c.Stdout)
+	if err != nil {
+		return err
+	}
+	if len(words) > 0 {
+		return c.wrongArguments("only flags, such as --url", words)
+	}
+	var s adminapi.Status
+	err = c.call(ctx, getRequest(statusPath, nil), "needs_attention", &s, func() { printStatus(c.Stdout, &s) })
+	if _, silent := errors.AsType[noResponseError](err); silent {
+		return fmt.Errorf("%w\nIf this node is down, start it, or ask another one with --url", err)
+	}
+	if err == nil && s.NeedsAttention {
+		return errPrinted
+	}
+	return err
+}
+
+func printStatus(w io.Writer, s *adminapi.Status) {
+	verdict := "Healthy."
+	if s.NeedsAttention {
+		verdict = "NEEDS ATTENTION."
+	}
+	rates := fmt.Sprintf("Per second: %.1f allowed, %.1f denied", s.Rates.Allowed, s.Rates.Denied)
+	if s.Rates.Fallbacks > 0 {
+		rates += fmt.Sprintf(", %.1f fallbacks", s.Rates.Fallbacks)
+	}
+	fmt.Fprintf(w, "%s %s.\n\n", verdict, rates)
+	for _, f := range s.Findings {
+		label := "Problem: "
+		if f.Note {
+			label = "Note:    "
+		}
+		printWrapped(w, label, f.Problem)
+		if f.Action != "" {
+			printWrapped(w, "Do:      ", f.Action)
+		}
+		fmt.Fprintln(w)
+	}
+	rows := [][]string{{"NODE", "ROLE", "STATE", "SLOTS", "KEYS", "MEMORY", "DISK", "UPTIME", "VERSION"}}
+	for i := range s.Nodes {
+		rows = append(rows, nodeRow(&s.Nodes[i]))
+	}
+	printTable(w, rows)
+	if moving := slotsToMove(s); moving > 0 {
+		fmt.Fprintf(w, "\n%d slots have yet to move; rlserver cluster watch shows the progress.\n", moving)
+	}
+}
+
+func nodeRow(n *adminapi.Node) []string {
+	state := "up"
+	switch {
+	case !n.Alive:
+		state = "DOWN"
+	case n.Draining:
+		state = "draining"
+	}
+	row := []string{n.Name, n.Role, state, strconv.FormatInt(n.Slots, 10)}
+	f := n.Figures
+	if f == nil {
+		return append(row, "", "", "", "", "")
+	}
+	memory := ""
+	if f.MemoryLimit > 0 {
+		memory = fmt.Sprintf("%d%%", f.MemoryBytes*100/f.MemoryLimit)
+	}
+	return append(row, strconv.FormatInt(f.Keys, 10), memory, f.Disk, formatReset(f.UptimeSeconds*1000), f.Version)
+}
+
+func slotsToMove(s *adminapi.Status) (slots int64) {
+	for _, move := range s.Moves {
+		slots += move.Slots
+	}
+	return slots
+}
