@@ -295,6 +295,50 @@ paths:
                   usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
                   next: {$ref: "#/components/schemas/Next"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/backup:
+    get:
+      operationId: backup
+      summary: Return a backup of the whole cluster, as rlserver backup writes it. It needs @admin and ~*.
+      description: A gateway, or a cluster with a member before 0.3.0, answers 409.
+      responses:
+        "200":
+          description: |
+            The file. If a slot cannot be read, the file ends with the reason, and cannot be restored.
+            rlserver backup checks that.
+          content: {application/vnd.rlserver.backup: {}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/restore:
+    put:
+      operationId: restore
+      summary: Load a backup. It needs @admin and ~*.
+      description: |
+        The whole body is checked first. After a 504, some of it may have been restored, and the request can be
+        repeated. A gateway, or a cluster with a member before 0.3.0, answers 409.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - {name: force, in: query, description: The backup's version wins., schema: {type: boolean}}
+      requestBody:
+        required: true
+        description: A backup of up to 64 MiB. rlserver restore sends each part of a file as a backup of its own.
+        content: {"*/*": {}}
+      responses:
+        "200":
+          description: What was restored, or would be.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [policies, domains, clients, grants, buckets, emptied]
+                properties:
+                  policies: {$ref: "#/components/schemas/Restored"}
+                  domains: {$ref: "#/components/schemas/Restored"}
+                  clients: {$ref: "#/components/schemas/Restored"}
+                  grants: {$ref: "#/components/schemas/Restored"}
+                  buckets: {$ref: "#/components/schemas/Restored"}
+                  emptied: {type: integer, description: The strict buckets among those added and replaced.}
+                  notes: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     basic: {type: http, scheme: basic, description: Needed if the server requires a password.}
@@ -359,6 +403,16 @@ components:
         title: {type: string}
         status: {type: integer}
         detail: {type: string}
+    Restored:
+      type: object
+      additionalProperties: false
+      properties:
+        added: {type: integer}
+        replaced: {type: integer}
+        same: {type: integer}
+        kept: {type: integer, description: The server's version differs and stays.}
+        ended: {type: integer, description: Expired or refilled since the backup.}
+        refused: {type: integer, description: Does not fit the server's settings or other policies.}
     Texts: {type: array, items: {type: string}}
     TextOrTexts:
       oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]

@@ -30,6 +30,7 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	cfg.Usage = func(context.Context, string, string) (activity.UsagePage, error) {
 		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}, nil
 	}
+	cfg.Backups = noBuckets{}
 	s := newServer(t, cfg)
 	doc, err := openapi3.NewLoader().LoadFromData(call(s, "GET /v1/openapi.yaml", "").Body.Bytes())
 	if err == nil {
@@ -84,6 +85,10 @@ func probes() []probe {
 		{"GET /v1/clients?count=1&latest=true", "", 200},
 		{"GET /v1/clients/acme", "", 200},
 		{"DELETE /v1/clients/globex", "", 204},
+
+		{"GET /v1/backup", "", 200},
+		{"PUT /v1/restore?force=true&dry_run=false", emptyBackup(), 200},
+		{"PUT /v1/restore", emptyBackup()[1:], 400},
 
 		{"GET /v1/usage/monthly?above=1", "", 200},
 	}

@@ -88,6 +88,7 @@ func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.cfg.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
 			s.cfg.Domains != nil && r.URL.Path == envoyPath ||
+			s.cfg.Backups != nil && r.URL.Path == restorePath ||
 			s.cfg.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
 }
 

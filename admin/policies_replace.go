@@ -101,7 +101,14 @@ func (put replacement) write(ctx context.Context, changes int, begin func(done f
 	if put.dryRun || changes == 0 {
 		return false, nil
 	}
-	return wait(ctx, func(done func(bool, error)) { begin(func(err error) { done(err == nil, err) }) })
+	err := finish(ctx, begin)
+	return err == nil, err
+}
+
+// finish is wait for an operation without a result.
+func finish(ctx context.Context, begin func(done func(error))) error {
+	_, err := wait(ctx, func(done func(struct{}, error)) { begin(func(err error) { done(struct{}{}, err) }) })
+	return err
 }
 
 // boolParameter reads a query parameter that defaults to false. It refuses a parameter with an empty

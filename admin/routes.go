@@ -44,6 +44,9 @@ func (s *Server) routes() *http.ServeMux {
 	if s.cfg.Policies != nil && s.cfg.Records != nil {
 		s.recordRoutes(mux)
 	}
+	if s.cfg.Backups != nil {
+		s.backupRoutes(mux)
+	}
 	if s.managesClients() {
 		page.actionRoutes(mux)
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -38,6 +39,9 @@ type Config struct {
 	// Usage returns a page of the buckets of a policy or a shared bucket, from all nodes. from is "" or
 	// the Next of a page. If it is nil, /v1/usage is not served.
 	Usage func(ctx context.Context, name, from string) (activity.UsagePage, error)
+	// Backups reaches the buckets of all nodes. It needs Policies, Records and Domains. If it is nil,
+	// /v1/backup and /v1/restore are not served.
+	Backups backup.Cluster
 
 	// Access checks a user's password and returns the user's permissions. Anonymous requests have
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback
@@ -111,6 +115,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Log == nil {
 		errs = append(errs, errors.New("admin: no logger"))
+	}
+	if cfg.Backups != nil && (cfg.Policies == nil || cfg.Records == nil || cfg.Domains == nil) {
+		errs = append(errs, errors.New("admin: backups need policies, records and domains"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

@@ -13,11 +13,12 @@ import (
 )
 
 // Call kinds on the control lane, the connection between members for cluster management. These
-// calls are rare, so all except callWrite use JSON, which is easy to extend.
+// calls are rare, so all except callWrite and callBackup use JSON, which is easy to extend.
 const (
 	callWrite  byte = 1 // a Raft write for the leader, encoded by raftfsm
 	callStatus byte = 2 // a statusRequest, answered with a statusReply
 	callMove   byte = 3 // a moveRequest, answered with a Raft log index
+	callBackup byte = 4 // a request for Backups.Serve; nodes before 0.3.0 refuse it
 )
 
 // callLease is the only call kind on the lease lane. Request and reply are each a lease.Message.
@@ -148,7 +149,7 @@ func (n *Node) logPanic(from bus.Hello, kind byte, value any, stack []byte) {
 	n.cfg.Log.Error("panic while handling a call from another node", "from", from.Name, "kind", kind, "panic", value, "stack", string(stack))
 }
 
-// handleControl answers another node's Raft write, status request or request to move slots.
+// handleControl answers another node's Raft write, status request, request to move slots, or step of a backup.
 func (n *Node) handleControl(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
 	peer, payload := from.Peer(), bytes.Clone(payload)
 	n.handleAsync(from, kind, reply, func() {
@@ -162,6 +163,9 @@ func (n *Node) handleControl(from *bus.Conn, kind byte, payload []byte, reply bu
 			sendOrRefuse(reply, text, err)
 		case callMove:
 			text, err := n.handleMove(payload)
+			sendOrRefuse(reply, text, err)
+		case callBackup:
+			text, err := n.handleBackup(payload)
 			sendOrRefuse(reply, text, err)
 		default:
 			reply.Refuse(fmt.Sprintf("unknown call kind %d: upgrade this node", kind))

@@ -34,9 +34,10 @@ type Node struct {
 
 	levelNoted chan struct{} // wakes recordLevels after enableLevel has noted a feature level
 
-	handler    atomic.Pointer[forwardHandler] // nil until ServeDecisions is called
-	bufferPool sync.Pool                      // unused *callBuffers values
-	leases     atomic.Pointer[leaseLoop]      // nil until the node has registered
+	backups    atomic.Pointer[func([]byte) ([]byte, error)] // nil until Backups.Serve is called
+	handler    atomic.Pointer[forwardHandler]               // nil until ServeDecisions is called
+	bufferPool sync.Pool                                    // unused *callBuffers values
+	leases     atomic.Pointer[leaseLoop]                    // nil until the node has registered
 	losses     lossTracker
 	replicas   atomic.Pointer[replicator] // nil until the node has registered, and without Config.Counts
 

@@ -33,23 +33,30 @@ type Visit func(lossAt int64, records []Record)
 // Records calls visit with all buckets of a slot, except full ones that have no IDs and are not
 // strict. It may miss buckets created during the call; Changed reports those later.
 func (s *Store) Records(slot uint16, now int64, visit Visit) {
+	for pos, more := uint64(0), true; more; {
+		pos, more = s.RecordsAt(slot, pos, now, visit)
+	}
+}
+
+// RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
+// It returns the next position, and whether entries remain. A position has no meaning in another Store.
+func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
 	sl := &s.slots[slot%Slots]
 	b := s.getBatch()
 	defer s.putBatch(b)
-	for pos, more := uint64(0), true; more; {
-		sl.mu.Lock()
-		b.reset(sl)
-		pos, more = sl.gather(pos, b, func(e *entry) {
-			if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
-				b.add(s, sl, e, now, 0)
-			}
-		})
-		sl.mu.Unlock()
-		if len(b.records) > 0 || b.lossAt != 0 {
-			visit(b.lossAt, b.records)
+	sl.mu.Lock()
+	b.reset(sl)
+	next, more = sl.gather(pos, b, func(e *entry) {
+		if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
+			b.add(s, sl, e, now, 0)
 		}
-		b.slice.yieldIfDue()
+	})
+	sl.mu.Unlock()
+	if len(b.records) > 0 || b.lossAt != 0 {
+		visit(b.lossAt, b.records)
 	}
+	b.slice.yieldIfDue()
+	return next, more
 }
 
 // Changed calls visit with the slot's buckets that were created, changed or deleted since the
@@ -203,7 +210,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		case r.All:
 			s.deleteIf(&s.slots[slot%Slots], &SweepResult{}, new(timeSlice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
-		case r.Gone || !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now):
+		case r.Gone || r.unused(now):
 			// Delete the local entry if the record is a deletion or a full bucket that need not be
 			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
@@ -221,6 +228,11 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		s.Lose(slot, now)
 	}
 	return dropped, units
+}
+
+// unused reports whether r is a full bucket that need not be stored.
+func (r *Record) unused(now int64) bool {
+	return !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now)
 }
 
 // locateRecord returns the address of a record's bucket. For an RL.ALLOW key it computes the slot
@@ -244,17 +256,33 @@ func (s *Store) uninstall(at address, collectors Collector) {
 // install stores one record, calling lock to lock its slot. It returns the number by which the
 // bucket's available units fell, or false if the record does not fit in memory.
 func (s *Store) install(at address, r *Record, now int64, collectors Collector, lock func()) (reduction int64, ok bool) {
-	b := r.Bucket
-	if b.Reservations != nil {
-		b.Reservations, _ = b.Reservations.Copy(r.Spec, now, 0)
-	}
-	size := newBytes(len(r.Key), &b)
-	reserved := size + specBytes
+	own := r.withOwnIDs(now)
+	reserved := own.mostBytes()
 	if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash}) {
 		return 0, false
 	}
 	lock()
 	defer at.slot.mu.Unlock()
+	return s.installLocked(at, &own, now, collectors)
+}
+
+// withOwnIDs returns r with a copy of its request IDs, which the store may keep.
+func (r *Record) withOwnIDs(now int64) Record {
+	own := *r
+	if ids := r.Bucket.Reservations; ids != nil {
+		own.Bucket.Reservations, _ = ids.Copy(r.Spec, now, 0)
+	}
+	return own
+}
+
+// mostBytes returns the memory that r takes if its key and its spec are new.
+func (r *Record) mostBytes() int64 { return newBytes(len(r.Key), &r.Bucket) + specBytes }
+
+// installLocked is install for a result of withOwnIDs. The caller has locked the slot, and has reserved
+// r.mostBytes.
+func (s *Store) installLocked(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
+	b, reserved := r.Bucket, r.mostBytes()
+	size := reserved - specBytes
 	q := decideArgs{address: at, now: now, strict: r.Strict}
 	e := at.slot.find(&at)
 	id, added, ok := s.specs.acquire(r.Spec)

@@ -54,6 +54,12 @@ func subcommands() map[string]subcommand {
 		"clients": func(ctx context.Context, args []string, p Process) int {
 			return clientsCommand(ctx, args, p.shell(), time.Tick, p.Stderr)
 		},
+		"backup": func(ctx context.Context, args []string, p Process) int {
+			return exitCode("backup", runBackup(ctx, args, p), p.Stderr)
+		},
+		"restore": func(ctx context.Context, args []string, p Process) int {
+			return exitCode("restore", runRestore(ctx, args, p, time.Now), p.Stderr)
+		},
 		"usage": func(ctx context.Context, args []string, p Process) int {
 			return exitCode("usage", runUsage(ctx, args, p.shell()), p.Stderr)
 		},

@@ -43,7 +43,7 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	sent := &upload{rest: bytes.NewReader(q.body)}
-	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint+"?"+q.query.Encode(), http.NoBody)
+	req, err := r.newRequest(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -53,9 +53,6 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	}
 	if q.bodyType != "" {
 		req.Header.Set("Content-Type", q.bodyType)
-	}
-	if len(r.passwords) > 0 {
-		req.SetBasicAuth(r.user, r.passwords[0])
 	}
 	response, err := r.http.Do(req)
 	if err != nil {
@@ -79,6 +76,15 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 		return nil, r.unexpectedResponse(q.changes)
 	}
 	return text, nil
+}
+
+// newRequest returns q with the user's credentials, and without its body.
+func (r *adminClient) newRequest(ctx context.Context, q request) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint+"?"+q.query.Encode(), http.NoBody)
+	if err == nil && len(r.passwords) > 0 {
+		req.SetBasicAuth(r.user, r.passwords[0])
+	}
+	return req, err
 }
 
 // unexpectedResponse returns the error for a 200 response whose body is not in rlserver's format.

@@ -65,6 +65,8 @@ Usage:
   rlserver envoy ...        check, apply or export envoyproxy/ratelimit files
   rlserver cluster ...      watch slots move, or recover from a lost majority
   rlserver usage NAME       list how much each client has used of a limit
+  rlserver backup FILE      save a whole cluster in one file
+  rlserver restore FILE     load a backup into a running node or cluster
   rlserver inspect FILE     print a snapshot or journal as text
 
 Each command from health on has its own --help.

@@ -38,6 +38,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Activity: n.activity,
 		Clients:  clientsAdapter{n.engine},
 		Usage:    n.engine.ListUsage,
+		Backups:  n.backups,
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/commandstore"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
@@ -34,6 +35,7 @@ type components struct {
 	policies   admin.Policies
 	records    policy.RecordStore
 	domains    envoyconfig.Store
+	backups    backup.Cluster
 	activity   *activity.Batcher // gathers the reports of the whole cluster
 	meter      *activity.Meter
 
@@ -79,6 +81,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.reloader = newReloader(n.cfg, n.users, n.server.Kill, n.log)
 	n.openEngine(r.engine)
 	n.openActivity()
+	n.openBackups(r.engine.Ownership)
 	if err := n.openDispatcher(r.commands); err != nil {
 		return err
 	}

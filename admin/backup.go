@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/backup"
+)
+
+const (
+	backupPath  = "/v1/backup"
+	restorePath = "/v1/restore"
+)
+
+// backupRoutes registers the routes that read and write everything, and so need all keys.
+func (s *Server) backupRoutes(mux *http.ServeMux) {
+	route := func(pattern string, h apiHandler) {
+		mux.Handle(pattern, s.requireRole(RoleAdmin, apiHandler(func(w http.ResponseWriter, r *http.Request) error {
+			if err := s.checkBackups(r); err != nil {
+				return err
+			}
+			return h(w, r)
+		})))
+	}
+	rejectOtherMethods(mux, backupPath, "GET, HEAD")
+	route("GET "+backupPath, s.backup)
+	rejectOtherMethods(mux, restorePath, "PUT")
+	route("PUT "+restorePath, s.restore)
+}
+
+func (s *Server) checkBackups(r *http.Request) error {
+	if !visitorOf(r).sees("") {
+		return problemf(http.StatusForbidden, "backup and restore need the key pattern ~*")
+	}
+	if err := s.cfg.Backups.Check(); err != nil {
+		return &problem{http.StatusConflict, err}
+	}
+	if err := s.cfg.Node.Ready(); err != nil {
+		return problemf(http.StatusServiceUnavailable, "this node is not ready: %w", err)
+	}
+	return nil
+}
+
+// backup responds with a backup file. If it fails after the status is sent, the file ends with the reason.
+func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
+	view, err1 := wait(r.Context(), s.cfg.Policies.Latest)
+	domains, err2 := wait(r.Context(), s.cfg.Domains.Latest)
+	if err := errors.Join(err1, err2); err != nil {
+		return problemf(http.StatusServiceUnavailable, "the latest policies cannot be read: %w", err)
+	}
+	w.Header().Set("Content-Type", backup.MediaType)
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	header := backup.Header{Written: s.cfg.Now(), Node: s.cfg.Node.Snapshot().Node}
+	file := backup.NewWriter(streamWriter{w, s.cfg.Now}, header)
+	file.Replicated(view, domains)
+	err := s.cfg.Backups.Read(r.Context(), file.Buckets)
+	if err == nil {
+		err = file.End()
+	}
+	log := s.cfg.Log.With("user", s.userName(r), "addr", r.RemoteAddr)
+	if err != nil {
+		file.Fail(err)
+		log.Warn("a backup failed", "err", err, "audit", true)
+		return nil
+	}
+	log.Info("a backup was sent", "audit", true)
+	return nil
+}
+
+// streamWriter sends a response that may take longer than writeTimeout, as long as the client reads.
+type streamWriter struct {
+	w   http.ResponseWriter
+	now func() int64
+}
+
+// Write implements io.Writer.
+func (s streamWriter) Write(b []byte) (int, error) {
+	control := http.NewResponseController(s.w)
+	_ = control.SetWriteDeadline(time.Unix(0, s.now()).Add(setTimeout)) // otherwise writeTimeout applies
+	n, err := s.w.Write(b)
+	if err != nil {
+		return n, fmt.Errorf("the client stopped reading: %w", err)
+	}
+	return n, control.Flush()
+}

@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rlserver/rlserver/raftfsm"
+)
+
+// Backups carries the steps of a backup or restore to the members that own the slots. They use the
+// control lane, so that no forwarded request waits behind them.
+type Backups struct{ n *Node }
+
+// Backups returns this node's way to the other members.
+func (n *Node) Backups() Backups { return Backups{n} }
+
+// Serve sets the function that answers the requests of Call, also those of this node. It may block.
+func (b Backups) Serve(answer func(request []byte) ([]byte, error)) { b.n.backups.Store(&answer) }
+
+// Check returns an error if a member's release is too old to answer, or to hold what a backup may have.
+func (b Backups) Check() error {
+	return b.n.raft.View().CheckMembers(raftfsm.CallerLevel, "backup and restore")
+}
+
+// Owner returns the ID of the node that owns a slot, or "" if it has no owner.
+func (b Backups) Owner(slot uint16) string {
+	if !b.n.cfg.Shared {
+		return b.n.ID()
+	}
+	return b.n.raft.View().Slot(slot).Owner
+}
+
+// Call sends a request to the node with an ID, and returns its reply. After an error, the node may
+// have executed the request.
+func (b Backups) Call(ctx context.Context, id string, request []byte) (reply []byte, err error) {
+	n := b.n
+	switch id {
+	case "":
+		return nil, errors.New("it has no owner")
+	case n.ID():
+		reply, err = n.handleBackup(request)
+	default:
+		reply, err = n.callBackup(ctx, id, request)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("node %s: %w", n.nameOf(id), err)
+	}
+	return reply, nil
+}
+
+func (n *Node) callBackup(ctx context.Context, id string, request []byte) ([]byte, error) {
+	p, err := n.peer(id)
+	if err != nil {
+		return nil, err
+	}
+	if !n.alive(p) { // Call would wait for a connection, although another node may take the slot over
+		return nil, errors.New("it does not answer")
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.scaled(serveTimeout))
+	defer cancel()
+	return p.control.Call(ctx, callBackup, request)
+}
+
+func (n *Node) handleBackup(request []byte) ([]byte, error) {
+	answer := n.backups.Load()
+	if answer == nil {
+		return nil, errors.New("it is starting")
+	}
+	return (*answer)(request)
+}

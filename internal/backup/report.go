@@ -1,0 +1,84 @@
+package backup
+
+import (
+	"fmt"
+
+	"github.com/rlserver/rlserver/state"
+)
+
+// Options are the choices of a restore. Policies, domains, clients and grants follow them as buckets do.
+type Options = state.RestoreOptions
+
+// Counts says what a restore did, or would do, with the things of one kind.
+type Counts struct {
+	Added    int64 `json:"added"`
+	Replaced int64 `json:"replaced"`
+	Same     int64 `json:"same"`
+	Kept     int64 `json:"kept"`    // the server's version differs, and stays
+	Ended    int64 `json:"ended"`   // expired or refilled since the backup
+	Refused  int64 `json:"refused"` // does not fit the server's settings or other policies
+}
+
+// Add adds other to c.
+func (c *Counts) Add(other Counts) {
+	c.Added += other.Added
+	c.Replaced += other.Replaced
+	c.Same += other.Same
+	c.Kept += other.Kept
+	c.Ended += other.Ended
+	c.Refused += other.Refused
+}
+
+// Report is the outcome of a restore, and the response of its route.
+type Report struct {
+	Policies Counts `json:"policies"`
+	Domains  Counts `json:"domains"`
+	Clients  Counts `json:"clients"`
+	Grants   Counts `json:"grants"`
+	Buckets  Counts `json:"buckets"`
+	Emptied  int64  `json:"emptied"` // the added and replaced buckets that are strict, and so start empty
+
+	// Notes has a sentence for each policy, domain, client and grant that differs or is refused.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// Add adds the counts of other to r, but not its notes.
+func (r *Report) Add(other *Report) {
+	r.Policies.Add(other.Policies)
+	r.Domains.Add(other.Domains)
+	r.Clients.Add(other.Clients)
+	r.Grants.Add(other.Grants)
+	r.Buckets.Add(other.Buckets)
+	r.Emptied += other.Emptied
+}
+
+// Total returns the sum of all kinds.
+func (r *Report) Total() (sum Counts) {
+	for _, c := range []Counts{r.Policies, r.Domains, r.Clients, r.Grants, r.Buckets} {
+		sum.Add(c)
+	}
+	return sum
+}
+
+func (r *Report) notef(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// CountBucket counts an outcome of state.Store.Restore.
+func (r *Report) CountBucket(outcome state.RestoreOutcome, strict bool) {
+	switch outcome {
+	case state.RestoreAdded:
+		r.Buckets.Added++
+	case state.RestoreReplaced:
+		r.Buckets.Replaced++
+	case state.RestoreSame:
+		r.Buckets.Same++
+	case state.RestoreKept:
+		r.Buckets.Kept++
+	case state.RestoreRefilled:
+		r.Buckets.Ended++
+	}
+	if strict && (outcome == state.RestoreAdded || outcome == state.RestoreReplaced) {
+		r.Emptied++
+	}
+}

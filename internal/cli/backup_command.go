@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/snapshot"
+)
+
+const backupUsage = `rlserver backup: save everything that a node or cluster knows in one file
+
+Usage: rlserver backup [flags] FILE
+
+Asks any node for the policies, Envoy domains, clients, grants and buckets of
+its whole cluster. Decisions go on. Only its owner can read FILE. It replaces
+an earlier backup only once it is complete. If a slot cannot be read, the
+command fails and leaves no file.
+
+Example:
+  rlserver backup limits.backup
+`
+
+const backupRights = "backup and restore need the ACL category @admin and the key pattern ~*"
+
+// runBackup runs `rlserver backup`.
+func runBackup(ctx context.Context, args []string, p Process) error {
+	server := adminClient{resource: resource{"/v1/backup", "backup", backupRights}}
+	flags := flag.NewFlagSet("rlserver backup", flag.ContinueOnError)
+	server.flags(flags)
+	files, err := parseFlags(flags, args, backupUsage, readExits, p.Stdout)
+	if err != nil {
+		return err
+	}
+	if len(files) != 1 || files[0] == "" || files[0] == "-" {
+		return fmt.Errorf("want the name of one file, got %q; see rlserver backup --help", strings.Join(files, " "))
+	}
+	if err := server.open(flags, p.getenv); err != nil {
+		return err
+	}
+	defer server.close()
+	var saved tally
+	progress := newProgress(p.Stderr)
+	err = replaceBackup(files[0], func(file io.Writer) error {
+		return server.download(ctx, backup.MediaType, func(body io.Reader) error {
+			return saved.copy(file, body, progress)
+		})
+	})
+	progress.clear()
+	if err != nil {
+		return fmt.Errorf("%w\n%s was not written", err, files[0])
+	}
+	fmt.Fprintf(p.Stdout, "%s: %s\n", files[0], &saved)
+	return nil
+}
+
+// replaceBackup writes a temporary file, and gives it the name path once it is complete and on disk.
+func replaceBackup(path string, write func(io.Writer) error) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	if err := checkReplaceable(path); err != nil {
+		return err
+	}
+	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp") // only its owner can read it
+	if err != nil {
+		return err
+	}
+	defer os.Remove(file.Name()) //nolint:errcheck // it is gone after the rename
+	if err = write(file); err == nil {
+		err = file.Sync()
+	}
+	if err := cmp.Or(err, file.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(file.Name(), path); err != nil {
+		return err
+	}
+	return snapshot.Dir(filepath.Dir(path)).Sync()
+}
+
+// checkReplaceable refuses to replace anything but an empty file or a backup.
+func checkReplaceable(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is a directory or a device; want the name of a file", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // it was only read
+	if _, err := backup.NewReader(file); errors.Is(err, backup.ErrNotBackup) {
+		return fmt.Errorf("%s exists and is not a backup; delete it, or choose another name", path)
+	}
+	return nil
+}
+
+// download passes the body of the resource to use. --timeout limits each wait for data, not the whole.
+func (r *adminClient) download(ctx context.Context, mediaType string, use func(io.Reader) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer silence.Stop()
+	req, err := r.newRequest(ctx, request{method: http.MethodGet})
+	if err != nil {
+		return err
+	}
+	response, err := r.http.Do(req)
+	if err != nil {
+		return r.transportError(err)
+	}
+	defer response.Body.Close() //nolint:errcheck // it was only read
+	switch {
+	case response.StatusCode != http.StatusOK:
+		text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status says enough without it
+		return r.statusError(response, text)
+	case response.Header.Get("Content-Type") != mediaType:
+		return r.unexpectedResponse(false)
+	}
+	return use(readerFunc(func(b []byte) (int, error) {
+		silence.Reset(r.timeout)
+		defer silence.Stop()
+		n, err := response.Body.Read(b)
+		if err != nil && !errors.Is(err, io.EOF) {
+			err = r.transportError(err)
+		}
+		return n, err
+	}))
+}
+
+type readerFunc func([]byte) (int, error)
+
+// Read implements io.Reader.
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// tally counts the contents of a backup.
+type tally struct {
+	policies, domains, clients, grants int
+	buckets                            int64
+	percent                            int // of the slots
+}
+
+// add checks a part, and counts its items.
+func (t *tally) add(p backup.Part) error {
+	c, err := p.Decode()
+	if err != nil {
+		return err
+	}
+	t.policies += len(c.Policies)
+	t.domains += len(c.Domains)
+	t.clients += len(c.Clients)
+	t.grants += len(c.Grants)
+	t.buckets += c.Buckets
+	t.percent = max(t.percent, c.Percent)
+	return nil
+}
+
+// copy copies a backup, and checks it as a restore would.
+func (t *tally) copy(file io.Writer, body io.Reader, progress progress) error {
+	r, err := backup.NewReader(io.TeeReader(body, file))
+	if err == nil {
+		err = r.Each(func(p backup.Part) error {
+			defer progress.show("saving", t)
+			return t.add(p)
+		})
+	}
+	if err != nil {
+		return errors.New(input.Visible(err.Error()))
+	}
+	return nil
+}
+
+func (t *tally) String() string {
+	return strings.Join([]string{
+		amount(int64(t.policies), "policy", "policies"), amount(int64(t.domains), "domain", "domains"),
+		amount(int64(t.clients), "client", "clients"), amount(int64(t.grants), "grant", "grants"),
+		amount(t.buckets, "bucket", "buckets"),
+	}, ", ")
+}
+
+func amount(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
+}

@@ -1,0 +1,30 @@
+package node
+
+import (
+	"errors"
+	"math/rand/v2"
+
+	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/slotstore"
+)
+
+// openBackups sets n.backups, and lets the members read and restore this node's slots.
+func (n *Node) openBackups(ownership slotstore.Ownership) {
+	if n.gateway != nil {
+		n.backups = gatewayBackups{}
+		return
+	}
+	owner := &slotstore.BackupOwner{
+		Persister: n.persister, Ownership: ownership, EnableIDs: n.member.EnableIDs, ID: rand.Uint64(),
+	}
+	n.member.Backups().Serve(owner.Answer)
+	n.backups = slotstore.Backup{Backups: n.member.Backups()}
+}
+
+// gatewayBackups refuses backups, because a gateway may only forward requests to the members.
+type gatewayBackups struct{ backup.Cluster }
+
+// Check implements backup.Cluster.
+func (gatewayBackups) Check() error {
+	return errors.New("a gateway can neither back up nor restore: send this to any member of the cluster")
+}

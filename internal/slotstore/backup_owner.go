@@ -1,0 +1,157 @@
+package slotstore
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/snapshot"
+	"github.com/rlserver/rlserver/state"
+)
+
+// Ownership reports which slots this node may use; see decide.Ownership.
+type Ownership interface {
+	Serve(slot uint16) (version uint64, ok bool)
+	MayAnswer() bool
+	Holds(slot uint16, version uint64) bool
+}
+
+// BackupOwner answers the requests of Backup for the slots that this node owns.
+type BackupOwner struct {
+	Persister *Persister
+	Ownership Ownership
+	EnableIDs func() error // see cluster.Node.EnableIDs
+	ID        uint64       // differs between processes
+}
+
+var (
+	errNotServed     = errors.New("it has no lease, or the slot is moving")
+	errMalformedStep = errors.New("it cannot decode the request")
+)
+
+// Answer executes a request. As with a decision, it replies only if it still owns the slots afterwards.
+func (o *BackupOwner) Answer(request []byte) (reply []byte, err error) {
+	r, used := wire.NewReader(request), usedSlots{}
+	switch r.Byte() {
+	case stepRead:
+		reply, err = o.read(&r, used)
+	case stepRestore:
+		reply, err = o.restore(&r, used)
+	default:
+		err = errMalformedStep
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !used.stillOwned(o.Ownership) {
+		return nil, errNotServed
+	}
+	return reply, nil
+}
+
+// usedSlots holds the versions of the slots that a reply depends on.
+type usedSlots map[uint16]uint64
+
+// add reports whether this node serves the slot, with the same version as at its first use.
+func (u usedSlots) add(o Ownership, slot uint16) bool {
+	version, ok := o.Serve(slot)
+	if first, known := u[slot]; known {
+		return ok && version == first
+	}
+	if ok {
+		u[slot] = version
+	}
+	return ok
+}
+
+func (u usedSlots) stillOwned(o Ownership) bool {
+	owned := o.MayAnswer()
+	for slot, version := range u {
+		owned = owned && o.Holds(slot, version)
+	}
+	return owned
+}
+
+// read encodes buckets from a cursor on, until they fill a chunk or it reaches a slot of another node.
+func (o *BackupOwner) read(r *wire.Reader, used usedSlots) ([]byte, error) {
+	at := readCursor(r)
+	if r.End() != nil || at.slot == state.Slots {
+		return nil, errMalformedStep
+	}
+	if at.store != o.ID {
+		at.pos, at.store = 0, o.ID
+	}
+	s := o.Persister.slots
+	w := chunkWriter{now: s.now, size: math.MaxInt, buf: new(bytes.Buffer), send: func([]byte) error { return nil }}
+	add := func(_ int64, records []state.Record) {
+		if len(records) > 0 {
+			w.slot(&snapshot.Slot{Slot: at.slot, Records: records})
+		}
+	}
+	for at.slot < state.Slots && w.buf.Len() < chunkBytes && used.add(o.Ownership, at.slot) {
+		var more bool
+		if at.pos, more = s.buckets.RecordsAt(at.slot, at.pos, s.now(), add); !more {
+			at.slot, at.pos = at.slot+1, 0
+		}
+	}
+	if len(used) == 0 {
+		return nil, errNotServed
+	}
+	w.end()
+	return append(at.append(nil), w.buf.Bytes()...), w.err
+}
+
+// restore merges the listed slots of a chunk into the store, and writes them to disk.
+func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
+	var step restoreStep
+	if json.Unmarshal(r.Bytes(), &step) != nil {
+		return nil, errMalformedStep
+	}
+	for _, slot := range step.Slots {
+		if slot >= state.Slots || !used.add(o.Ownership, slot) {
+			return nil, errNotServed
+		}
+	}
+	var report backup.Report
+	err := backup.ReadChunk(r.Rest(), snapshot.Since(o.Persister.now()), func(section *snapshot.Slot) error {
+		if _, listed := used[section.Slot]; !listed {
+			return nil
+		}
+		if !used.add(o.Ownership, section.Slot) { // a handover has begun
+			return errNotServed
+		}
+		return o.restoreSection(section, step.Options, &report)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !step.DryRun {
+		if err := o.Persister.flush(); err != nil {
+			return nil, fmt.Errorf("it cannot write the buckets to disk: %w", err)
+		}
+	}
+	return json.Marshal(report)
+}
+
+func (o *BackupOwner) restoreSection(section *snapshot.Slot, options backup.Options, report *backup.Report) error {
+	s := o.Persister.slots
+	now := s.now()
+	for _, record := range section.Records {
+		if !options.DryRun && (record.Bucket.Reservations != nil || record.Spec.Algorithm == limit.Concurrency) {
+			if err := o.EnableIDs(); err != nil {
+				return err
+			}
+		}
+		outcome, err := s.buckets.Restore(section.Slot, record, now, options)
+		if err != nil {
+			return errors.New("its memory for buckets is full: raise --max-memory")
+		}
+		report.CountBucket(outcome, record.Strict)
+	}
+	return nil
+}

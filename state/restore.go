@@ -1,0 +1,76 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// RestoreOptions says how Restore treats a bucket of a backup.
+type RestoreOptions struct {
+	Force  bool // the backup's copy also replaces a bucket that has less left
+	DryRun bool // only report the outcome
+}
+
+// RestoreOutcome is what Restore did with a bucket.
+type RestoreOutcome uint8
+
+// The outcomes of Restore.
+const (
+	RestoreAdded    RestoreOutcome = iota // the store had no used bucket with the key
+	RestoreReplaced                       // the backup's copy replaced the stored one
+	RestoreSame                           // both copies have the same left
+	RestoreKept                           // the stored copy has less left, and stays
+	RestoreRefilled                       // the backup's copy is full by now, and is ignored
+)
+
+// Restore merges a bucket of a backup into a slot that is in use: of two copies, the one with less left
+// stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
+// deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log and IDs.
+func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (RestoreOutcome, error) {
+	if r.unused(now) {
+		return RestoreRefilled, nil
+	}
+	if r.Strict {
+		limit.Exhaust(r.Spec, &r.Bucket, now)
+	}
+	at := s.locateRecord(slot, &r)
+	at.slot.lockFor(nil)
+	defer at.slot.mu.Unlock()
+	outcome := RestoreAdded
+	if e := at.slot.find(&at); e != nil && (s.fullIn(at.slot, e, now) > 0 || s.hasIDs(at.slot, e, now)) {
+		stored := at.slot.bucket(e)
+		switch order := r.compareLeft(*s.specs.at(e.bits), &stored, now); {
+		case order == 0:
+			return RestoreSame, nil
+		case order > 0 && !o.Force:
+			return RestoreKept, nil
+		}
+		outcome = RestoreReplaced
+	}
+	if o.DryRun {
+		return outcome, nil
+	}
+	if !s.memory.reserve(r.mostBytes()) {
+		return outcome, ErrNoRoom
+	}
+	if _, ok := s.installLocked(at, &r, now, s.collect); !ok {
+		return outcome, ErrNoRoom
+	}
+	return outcome, nil
+}
+
+// compareLeft returns a negative number if r has less left than the bucket b of spec, and a positive one
+// if it has more. With as many whole units, the bucket that takes longer to fill has less left.
+func (r *Record) compareLeft(spec limit.Spec, b *limit.Bucket, now int64) int {
+	// The limit may have changed since the backup, so r is read as the next request would read it. The spec
+	// of a penalty only encodes its length.
+	common := spec
+	if r.Policy && bytes.HasPrefix(r.Key, []byte(penaltyPrefix)) {
+		common = r.Spec
+	}
+	backup, _ := limit.DecideSince(r.Spec, common, &r.Bucket, now, now, limit.Request{})
+	stored, _ := limit.Decide(spec, spec, b, now, limit.Request{})
+	return cmp.Or(cmp.Compare(backup.Remaining, stored.Remaining), cmp.Compare(stored.ResetMS, backup.ResetMS))
+}
