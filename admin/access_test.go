@@ -126,9 +126,9 @@ func TestPageShowsOnlyPermittedKeys(t *testing.T) {
 	s := newServer(t, cfg)
 	for user, want := range map[string][]string{
 		"some": {"mine:00", "mine:01", "mine:09"},
-		"all":  {"other:00", "mine:00", "other:04", "mine:04"},
+		"all":  {"other:00", "other:09"},
 	} {
-		r := newRequest("/live", "localhost")
+		r := newRequest("/live?view=clients", "localhost")
 		r.SetBasicAuth(user, "x")
 		page := serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379").Body.String()
 		for _, key := range want {
@@ -136,7 +136,7 @@ func TestPageShowsOnlyPermittedKeys(t *testing.T) {
 				t.Errorf("%s is not shown %s", user, key)
 			}
 		}
-		if n := strings.Count(page, `<td><bdi class="name"`); n != topShown {
+		if n := len(namesIn(page)); n != topShown {
 			t.Errorf("%s is shown %d keys", user, n)
 		}
 		if user == "some" && strings.Contains(page, "other:") {

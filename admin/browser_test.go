@@ -40,90 +40,68 @@ func TestPageInBrowser(t *testing.T) {
 	b := chromium.Start(t)
 	node := busyNode()
 	cfg := busyConfig(t, node)
-	calls := int64(0)
-	// Each reading of this fake clock advances it by one second and adds about 1,500 decisions to
-	// the node's counters.
-	cfg.Now = func() (now int64) {
-		node.set(func(n *fakeNode) {
-			calls++
-			now = start + calls*1e9
-			d := &n.snapshot.Decisions[limit.TokenBucket]
-			d.Allowed += uint64(1000 + 10*(calls%40))
-			d.Denied += uint64(500 - 10*(calls%30))
-		})
-		return now
-	}
 	s := newServer(t, cfg)
-	for range samplesKept {
-		now := cfg.Now()
-		snapshot := node.Snapshot()
-		s.history.add(sampleOf(&snapshot, now))
-	}
+	s.own = nil // no marks, so that the rates stay those since the start
 	url := serveServer(t, s)
-	var want []string
-	for _, k := range append(strangeKeys(), strangeKeys()...) {
-		want = append(want, readable(k.Key))
-	}
 	for _, width := range []int{1280, 390} {
 		for _, scheme := range []string{"light", "dark"} {
 			t.Run(fmt.Sprintf("%s %d", scheme, width), func(t *testing.T) {
 				p := b.NewTab(t, width, scheme)
-				p.Open(url + "/")
-				var got []string
-				p.Eval(&got, `[...document.querySelectorAll(".keys .name")].map(e => e.textContent)`)
-				if !slices.Equal(got, want) {
-					t.Errorf("keys\n%q, want\n%q", got, want)
+				for _, view := range []struct {
+					name, selector string
+					want           []string
+				}{
+					{"", ".keys .name", strangeNames()},
+					{"policies", "[aria-labelledby=h-policies] .name", strangeOrder()},
+					{"clients", ".keys .name", strangeNames()},
+					{"nodes", ".members .node", []string{"node-1", "node-2", "<script>node</script>"}},
+				} {
+					p.Open(url + "/" + view.name)
+					var got []string
+					p.Eval(&got, `[...document.querySelectorAll("`+view.selector+`")].map(e => e.textContent)`)
+					if !slices.Equal(got, view.want) {
+						t.Errorf("/%s shows\n%q, want\n%q", view.name, got, view.want)
+					}
+					p.Until(`document.title === "node-1 – rlserver"`)
+					p.ExpectLegible(width)
+					p.Screenshot(fmt.Sprintf("page-%s-%s-%d.png", view.name, scheme, width), width)
 				}
-				p.Eval(&got, `[...document.querySelectorAll("[aria-labelledby=h-policies] .name")].map(e => e.textContent)`)
-				if want := strangeOrder(); !slices.Equal(got, want) {
-					t.Errorf("policies\n%q, want\n%q", got, want)
-				}
-				p.Eval(&got, `[...document.querySelectorAll(".members .node")].map(e => e.textContent)`)
-				if want := []string{"node-1", "node-2", "<script>node</script>"}; !slices.Equal(got, want) {
-					t.Errorf("members %q, want %q", got, want)
-				}
-				var title string
-				if p.Eval(&title, `document.title`); title != "node-1 – rlserver" {
-					t.Errorf("title %q", title)
-				}
-				p.ExpectLegible(width)
-				p.Screenshot(fmt.Sprintf("page-%s-%d.png", scheme, width), width)
 				p.ExpectCleanConsole()
 			})
 		}
 	}
 }
 
-// The status page updates without a reload, and shows a warning after the server has stopped.
+// The status page updates without a reload. It is not green after a failure or without its server, even
+// while the user has selected text.
 func TestPageStaysLive(t *testing.T) {
-	b := chromium.Start(t)
-	node := busyNode()
+	node := healthyNode()
 	ln := listen(t)
-	s := newServer(t, busyConfig(t, node))
+	s := newServer(t, config(node))
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
-	p := b.NewTab(t, 1280, "light")
+	p := chromium.Start(t).NewTab(t, 1280, "light")
 	p.Open("http://" + ln.Addr().String() + "/")
 	var ok bool
 	p.Eval(&ok, `window.mark = true`)
-	node.set(func(n *fakeNode) {
-		n.snapshot.Keys = 987_654
-		n.denied = []TopKey{{"<i>new</i>", 5}}
-		n.policies = append(n.policies, PolicyCount{Name: "zz-idle-0", Decisions: 7_777_777, Denied: 7_777_776})
-		n.snapshot.Cluster.Members[1].Alive = false
-	})
-	p.Until(`document.body.textContent.includes("987,654") && document.querySelector(".name").textContent === "<i>new</i>"`)
-	p.Until(`document.querySelector(".policies tbody tr").textContent.includes("7,777,776")`)
-	p.Until(`[...document.querySelectorAll(".members td.bad")].filter(e => e.textContent.startsWith("unreachable")).length === 2`)
-	if p.Eval(&ok, `window.mark === true && document.getElementById("stale").hidden`); !ok {
-		t.Error("the page reloaded or shows the stale warning")
+	node.set(func(n *fakeNode) { n.denied = []TopKey{{"<i>new</i>", 5}} })
+	p.Until(`document.querySelector(".name")?.textContent === "<i>new</i>"`)
+	p.Eval(&ok, `getSelection().selectAllChildren(document.querySelector(".name")), true`)
+	for _, stopped := range []bool{true, false} {
+		node.set(func(n *fakeNode) { n.snapshot.Disk.Stopped = stopped })
+		p.Eval(&ok, `refresh().then(() => true)`)
+		p.Until(fmt.Sprintf(`document.querySelector("#health").matches(".bad") === %t`, stopped))
+	}
+	if p.Eval(&ok, `window.mark && document.getElementById("stale").hidden && !getSelection().isCollapsed`); !ok {
+		t.Error("the page reloaded, shows the stale warning, or lost the selection")
 	}
 	p.ExpectCleanConsole()
 	if err := s.Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}
 	expectStopped(t, served)
-	p.Until(`!document.getElementById("stale").hidden && document.getElementById("stale").textContent.startsWith("Not up to date since")`)
+	p.Until(`document.getElementById("stale").innerText.startsWith("Not up to date since")`)
+	p.Until(`document.querySelector("#health.bad") && getComputedStyle(document.querySelector("main")).filter !== "none"`)
 }
 
 // With JavaScript disabled, the status page reloads itself.
@@ -168,7 +146,7 @@ func TestRefreshDisturbsNoInput(t *testing.T) {
 	p.Open(serve(t, cfg) + "/?client=" + long)
 	p.ExpectLegible(phone)
 	p.Type("[name=client]", "mal")
-	node.set(func(n *fakeNode) { n.snapshot.Keys = 987_654 })
+	node.set(func(n *fakeNode) { n.snapshot.Cluster.Leader = "987,654" })
 	var ok bool
 	p.Eval(&ok, `refresh().then(() => document.body.textContent.includes("987,654") && document.activeElement.value === "mal")`)
 	if !ok {

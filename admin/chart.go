@@ -1,51 +1,62 @@
 package admin
 
 import (
+	"fmt"
+	"math"
 	"strconv"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
-// The size of the chart in SVG units. The browser scales the chart to fit the page.
+// The size of the chart in SVG units, as in overview.html. The browser scales it to fit the page.
 const (
-	chartWidth  = 600
-	chartHeight = 120
+	chartWidth  = 900
+	chartHeight = 100
 )
 
-// chart plots the decision rate of the last minute as two overlapping areas: all decisions and
-// denied decisions. The newest second is at the right edge.
+// chart plots allowed and denied decisions per second. The newest point is at the right edge.
 type chart struct {
-	Width, Height int
-	All, Denied   string // SVG polygon points; empty if there were no decisions
-	Peak          string // highest number of decisions per second
+	Allowed, Denied string   // points of SVG polylines
+	Ticks           []string // labels of the vertical axis, from the top down to 0
 }
 
-func newChart(seconds []perSecond) chart {
-	c := chart{Width: chartWidth, Height: chartHeight, Peak: "0"}
+func newChart(history []adminapi.Point) chart {
+	const intervals = 4
 	peak := 0.0
-	for _, s := range seconds {
-		peak = max(peak, s.allowed+s.denied)
+	for _, p := range history {
+		peak = max(peak, p.Allowed, p.Denied)
 	}
-	if peak == 0 {
-		return c
+	tick := roundUp(peak / intervals)
+	line := func(value func(adminapi.Point) float64) string {
+		points := make([]string, len(history))
+		for i, p := range history {
+			x := chartWidth * float64(i) / float64(len(history)-1)
+			points[i] = fmt.Sprintf("%.1f,%.1f", x, chartHeight*(1-value(p)/(tick*intervals)))
+		}
+		return strings.Join(points, " ")
 	}
-	c.Peak = formatRate(peak)
-	c.All = area(seconds, peak, func(s perSecond) float64 { return s.allowed + s.denied })
-	c.Denied = area(seconds, peak, func(s perSecond) float64 { return s.denied })
+	c := chart{
+		Allowed: line(func(p adminapi.Point) float64 { return p.Allowed }),
+		Denied:  line(func(p adminapi.Point) float64 { return p.Denied }),
+	}
+	for i := intervals; i >= 0; i-- {
+		label := formatCount(int64(tick) * int64(i))
+		if tick < 1 {
+			label = strconv.FormatFloat(tick*float64(i), 'g', 2, 64)
+		}
+		c.Ticks = append(c.Ticks, label)
+	}
 	return c
 }
 
-// area returns the points of the SVG polygon below the curve of value. The value peak maps to the
-// top of the chart.
-func area(seconds []perSecond, peak float64, value func(perSecond) float64) string {
-	const step = chartWidth / float64(samplesKept-2) // horizontal distance per second
-	first := chartWidth - step*float64(len(seconds)-1)
-	points := []string{point(first, chartHeight)}
-	for i, s := range seconds {
-		points = append(points, point(first+step*float64(i), chartHeight*(1-value(s)/peak)))
+// roundUp returns the smallest number of at least x and 0.1 that is 1, 2, 3 or 5 times a power of ten.
+func roundUp(x float64) float64 {
+	power := math.Pow10(int(math.Floor(math.Log10(max(x, 0.1)))))
+	for _, factor := range []float64{1, 2, 3, 5} {
+		if factor*power >= x {
+			return factor * power
+		}
 	}
-	return strings.Join(append(points, point(chartWidth, chartHeight)), " ")
-}
-
-func point(x, y float64) string {
-	return strconv.FormatFloat(x, 'f', 1, 64) + "," + strconv.FormatFloat(y, 'f', 1, 64)
+	return 10 * power
 }

@@ -26,9 +26,11 @@ func TestListsShowNoOtherClients(t *testing.T) {
 	c.explained = []Explained{{Rule: c.View().Get("mixed")}}
 	s := newServer(t, cfg)
 	expectPage(t, browse(s, "", "/?client=team:a", ""), http.StatusOK, "secret")
+	blocks := browse(s, "reader", "/policies", "")
+	expectPage(t, blocks, http.StatusOK, "team:b or team:c")
 	w := browse(s, "reader", "/?client=team:a", "")
-	expectPage(t, w, http.StatusOK, "team:b or team:c", "block; for this and other clients")
-	if strings.Contains(w.Body.String(), "secret") {
+	expectPage(t, w, http.StatusOK, "block; for this and other clients")
+	if strings.Contains(w.Body.String()+blocks.Body.String(), "secret") {
 		t.Error("the page shows a client that the user may not see")
 	}
 }

@@ -16,14 +16,21 @@ type listing struct {
 
 // newListing begins a page. The query parameter count is its size, which may be up to most.
 func newListing(r *http.Request, field string, most int64) (*listing, error) {
-	l := &listing{text: []byte(`{"` + field + `": [`), count: defaultListed}
-	if text := r.FormValue("count"); text != "" {
-		var err error
-		if l.count, err = input.Int(text); err != nil || l.count < 1 || l.count > most {
-			return nil, problemf(http.StatusBadRequest, "count must be 1 to %d, got %q", most, text)
-		}
+	count, err := countParameter(r, defaultListed, most)
+	return &listing{text: []byte(`{"` + field + `": [`), count: count}, err
+}
+
+// countParameter returns the query parameter count, or usual if there is none.
+func countParameter(r *http.Request, usual, most int64) (int64, error) {
+	text := r.FormValue("count")
+	if text == "" {
+		return usual, nil
 	}
-	return l, nil
+	count, err := input.Int(text)
+	if err != nil || count < 1 || count > most {
+		return 0, problemf(http.StatusBadRequest, "count must be 1 to %d, got %q", most, text)
+	}
+	return count, nil
 }
 
 // add adds an item, or reports false if the page is full.

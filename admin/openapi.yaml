@@ -23,6 +23,32 @@ paths:
         "200":
           description: The description.
           content: {application/yaml: {}}
+  /v1/status:
+    get:
+      operationId: getStatus
+      summary: Judge the health of the whole cluster, as rlserver status and the status page do.
+      responses:
+        "200":
+          description: The status, also of a cluster that needs attention.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Status"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/top:
+    get:
+      operationId: getTop
+      summary: List the buckets, Envoy's callers and keys with the most denials or requests in 1 to 2 minutes.
+      parameters:
+        - {name: by, in: query, schema: {type: string, enum: [denied, asked], default: denied}}
+        - {name: policy, in: query, description: "Only this policy, or envoy:DOMAIN.", schema: {type: string}}
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 10}}
+      responses:
+        "200":
+          description: The rows that the user's key patterns allow, the highest count first.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Top"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/policies:
     get:
       operationId: listPolicies
@@ -413,6 +439,91 @@ components:
         kept: {type: integer, description: The server's version differs and stays.}
         ended: {type: integer, description: Expired or refilled since the backup.}
         refused: {type: integer, description: Does not fit the server's settings or other policies.}
+    Status:
+      type: object
+      additionalProperties: false
+      required: [needs_attention, findings, node, mode, cluster, leader, nodes, moves, rates, history]
+      properties:
+        needs_attention: {type: boolean, description: A finding is not a note.}
+        findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+        node: {type: string, description: The node that answered.}
+        mode: {type: string, enum: [standalone, cluster, gateway]}
+        cluster: {type: string, description: The cluster's ID; empty until the node has joined.}
+        leader: {type: string, description: Empty if there is none.}
+        nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+        moves:
+          type: array
+          description: Pending handovers. A gateway knows none.
+          items:
+            type: object
+            additionalProperties: false
+            properties: {from: {type: string}, to: {type: string}, slots: {type: integer}}
+        rates:
+          type: object
+          description: Decisions per second, over the last 5 to 10 seconds.
+          additionalProperties: false
+          properties: {allowed: {type: number}, denied: {type: number}, fallbacks: {type: number}}
+        history:
+          type: array
+          description: Decisions per second of the nodes with figures, in 90 steps of 10 seconds, oldest first.
+          items:
+            type: object
+            additionalProperties: false
+            properties: {at: {type: string, format: date-time}, allowed: {type: number}, denied: {type: number}}
+    Finding:
+      type: object
+      additionalProperties: false
+      required: [topic, problem, action]
+      properties:
+        topic: {type: string, enum: [leader, members, fallbacks, disk, memory, server]}
+        node: {type: string, description: Absent if it concerns the cluster.}
+        problem: {type: string}
+        action: {type: string, description: What to do.}
+        note: {type: boolean, description: It needs no attention.}
+    Node:
+      type: object
+      additionalProperties: false
+      required: [name, role, alive, votes, draining, slots, serves]
+      properties:
+        name: {type: string}
+        addr: {type: string, description: A member's address for Redis clients.}
+        role: {type: string, enum: [leader, voter, nonvoter, gateway]}
+        alive: {type: boolean}
+        votes: {type: boolean}
+        draining: {type: boolean}
+        slots: {type: integer}
+        serves: {type: boolean, description: It is a member that is alive and holds a lease.}
+        figures:
+          type: object
+          description: Absent if the node did not report, or is too old to.
+          additionalProperties: false
+          properties:
+            version: {type: string}
+            uptime_seconds: {type: integer}
+            keys: {type: integer}
+            memory_bytes: {type: integer, description: Of buckets.}
+            memory_limit: {type: integer}
+            connections: {type: integer}
+            disk: {type: string, enum: [ok, failing, none]}
+            fallbacks: {type: integer, description: In about the last minute.}
+    Top:
+      type: object
+      additionalProperties: false
+      required: [rows, missing]
+      properties:
+        missing: {type: array, items: {type: string}, description: The nodes that did not report.}
+        rows:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, count, query]
+            properties:
+              name: {type: string, description: Unprintable bytes and backslashes are escaped.}
+              policy: {type: string, description: Absent for a key of RL.ALLOW.}
+              count: {type: integer, description: An estimate.}
+              shadow: {type: boolean, description: The policy or rule is in shadow mode.}
+              query: {type: string, description: The query that finds it at /v1/explain and on the status page.}
     Texts: {type: array, items: {type: string}}
     TextOrTexts:
       oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]

@@ -23,7 +23,8 @@ import (
 // describedServer returns a server that has every route, and the description that it serves.
 func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	t.Helper()
-	_, cfg := newFakeCluster(newFakeNode())
+	c, cfg := newFakeCluster(busyNode())
+	c.report = activity.Report{Health: []activity.Health{{Node: "node-1"}}, AskedKeys: []activity.Top{{Bucket: "k"}}}
 	cfg.Access = nil
 	cfg.Records = cfg.Policies.(policy.RecordStore)
 	cfg.Domains = &fakeDomains{}
@@ -58,6 +59,8 @@ func probes() []probe {
 	)
 	return []probe{
 		{"GET /v1/openapi.yaml", "", 200},
+		{"GET /v1/status", "", 200},
+		{"GET /v1/top?by=asked&count=5", "", 200},
 
 		{"PUT /v1/policies?dry_run=false&keep=true", `{"policies": [{"name": "a", "limit": 0}]}`, 200},
 		{"PUT /v1/policies", "policies: 1", 400},

@@ -27,7 +27,9 @@ type fakeCluster struct {
 	log       syncBuffer
 }
 
-func (c *fakeCluster) Gather(context.Context, string) activity.Report { return c.report }
+func (c *fakeCluster) Gather(_ context.Context, name string) activity.Report {
+	return c.report.Filter(name)
+}
 
 func (c *fakeCluster) Explain(context.Context, *policy.Request) ([]Explained, error) {
 	return c.explained, nil
@@ -166,7 +168,7 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 			if got := c.View().Len(); got != len(test.existing)+1 {
 				t.Errorf("%d policies, want %d", got, len(test.existing)+1)
 			}
-			expectPage(t, browse(s, "", "/", ""), http.StatusOK, "in 2m 0s", "2023-11-14 22:16:20 UTC")
+			expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "in 2m 0s", "2023-11-14 22:16:20 UTC")
 		})
 	}
 }
@@ -223,7 +225,7 @@ func TestClientNamesStayText(t *testing.T) {
 		if !slices.Equal(c.reset, []string{k.Key}) {
 			t.Errorf("reset %q, want %q", c.reset, k.Key)
 		}
-		for _, bad := range []string{"<script>d", "<img", "\x00", "\xff", "\u202e", "\u200b"} {
+		for _, bad := range []string{"<script>d", "<img src=x", "\x00", "\xff", "\u202e", "\u200b"} {
 			if strings.Contains(w.Body.String(), bad) {
 				t.Errorf("the page of %q has %q", k.Key, bad)
 			}
@@ -245,6 +247,11 @@ func TestReadersSeeOnlyTheirClients(t *testing.T) {
 			t.Errorf("%s shows a client that the user may not see", url)
 		}
 	}
+	for _, url := range []string{"/policies", "/clients", "/nodes", "/v1/status", "/v1/top", "/v1/top?by=asked"} {
+		if w := browse(s, "reader", url, ""); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "secret") {
+			t.Errorf("%s: status %d, or a client that the user may not see", url, w.Code)
+		}
+	}
 }
 
 func TestTrafficOnThePage(t *testing.T) {
@@ -261,8 +268,9 @@ func TestTrafficOnThePage(t *testing.T) {
 		DeniedKeys: []activity.Top{{Bucket: "k", Count: 9}},
 	}
 	s := newServer(t, cfg)
-	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "n1, n2", "No figures from <bdi>n3", "<dd>1,000</dd>", "<dd>44 %</dd>",
-		"would be 200", ">777<", ">111<", "Shadow policies would deny", "this name 9 times", "RL.RESET key", "A gateway cannot block")
+	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "<dd>560</dd>", "<dd>44 %</dd>",
+		"this name 9 times", "RL.RESET key", "A gateway cannot block")
+	expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "would be 200", ">777<", ">111<", "Shadow policies would deny")
 	if strings.Contains(browse(s, "", "/?client=k", "").Body.String(), `method="post"`) {
 		t.Error("a gateway offers a form")
 	}

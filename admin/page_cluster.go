@@ -5,29 +5,32 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/limit"
 )
 
-// clusterTable is the cluster section of the status page. On a gateway it shows the cluster that
-// the gateway forwards to.
-type clusterTable struct {
-	Leader  string // empty if no leader is known
-	Members []memberRow
+// nodesView lists the members and gateways, and has the details of the node that serves the page.
+type nodesView struct {
+	Rows    []nodeRow
 	SlotBar *slotBar // nil if no slots are assigned
-	Moves   []moveRow
+
+	This       *Snapshot
+	P99        string // 99th percentile of the last minute's decision times
+	Algorithms []algorithmRow
+	Routes     []routeRow
 }
 
-// memberRow is a row in the status page's table of cluster members.
-type memberRow struct {
-	Name, Addr, Role, State string
-	Behind                  string // replication lag; empty if the member is not a replica of this node
-	Slots                   string
-	Lease                   string // lease status; empty if unknown
-	Color                   int    // index of the member's color in the slot bar
-	This, Bad, BadLease     bool
+type nodeRow struct {
+	adminapi.Node
+
+	Behind   string // replication lag; empty if the member is not a replica of this node
+	Lease    string // lease status; empty if unknown
+	Color    int    // index of the member's color in the slot bar
+	BadLease bool
 }
 
-// moveRow shows how many slots await a handover from one member to another.
-type moveRow struct{ From, To, Slots string }
+type algorithmRow struct{ Name, Allowed, Denied, DeniedPercent string }
 
 // slotBar draws the hash slots as a horizontal bar with one color per owner.
 type slotBar struct {
@@ -50,38 +53,51 @@ const (
 // would then make the lease expire.
 const shortLease = 0.3
 
-// newClusterTable builds the cluster section of the status page. It returns nil for a single node
-// that is not a gateway.
-func newClusterTable(c *Cluster) *clusterTable {
-	if len(c.Members) < 2 && c.Mode != "gateway" {
-		return nil
+// newNodesView builds the view for nodes, which must begin with the snapshot's members.
+func (s *Server) newNodesView(snapshot *Snapshot, nodes []adminapi.Node) *nodesView {
+	c, latency := &snapshot.Cluster, s.history.lastMinute(&snapshot.Latency)
+	v := &nodesView{
+		SlotBar: newSlotBar(c), This: snapshot, P99: formatP99(&latency),
+		Algorithms: algorithmRows(snapshot), Routes: routeRows(snapshot.Proxies.Replies),
 	}
-	t := &clusterTable{Leader: readable(c.Leader)}
-	for i := range c.Members {
-		m := &c.Members[i]
-		row := memberRow{
-			Name: readable(m.Name), Addr: readable(m.Addr), Role: m.role(), State: "alive",
-			Slots: formatCount(m.Slots), Color: i % slotBarColors, This: m.This, Bad: !m.Alive,
-		}
-		row.Lease, row.BadLease = m.Lease.describe(m.Alive && m.Slots > 0)
-		switch {
-		case !m.Alive:
-			row.State = "unreachable"
-		case m.Drains:
-			row.State = "draining"
+	for i, n := range nodes {
+		row := nodeRow{Node: n, Color: i % slotBarColors}
+		if i < len(c.Members) {
+			row.Lease, row.BadLease = c.Members[i].Lease.describe(n.Alive && n.Slots > 0)
 		}
 		for _, f := range c.Followers {
-			if f.Node == m.Name {
+			if readable(f.Node) == n.Name {
 				row.Behind = time.Duration(f.Lag * float64(time.Second)).Round(time.Millisecond).String()
 			}
 		}
-		t.Members = append(t.Members, row)
+		v.Rows = append(v.Rows, row)
 	}
-	t.SlotBar = newSlotBar(c)
-	for _, m := range c.Moves {
-		t.Moves = append(t.Moves, moveRow{readable(m.From), readable(m.To), formatCount(m.Slots)})
+	return v
+}
+
+// formatP99 formats the 99th percentile of h, or returns a dash if h is empty.
+func formatP99(h *Histogram) string {
+	const permille = 990
+	bound, ok := h.quantile(permille)
+	switch {
+	case ok:
+		return formatBound(bound)
+	case h.count() > 0:
+		return "> 1 s"
 	}
-	return t
+	return "–"
+}
+
+func algorithmRows(s *Snapshot) (rows []algorithmRow) {
+	for _, a := range limit.AllAlgorithms() {
+		o := s.decisionsOf(a)
+		if total := o.Allowed + o.Denied; total > 0 {
+			rows = append(rows, algorithmRow{
+				a.String(), formatCount(o.Allowed), formatCount(o.Denied), formatPercent(float64(o.Denied) / float64(total)),
+			})
+		}
+	}
+	return rows
 }
 
 // describe returns the lease status for the status page, and whether to highlight it as a problem.

@@ -23,35 +23,21 @@ func threeNodes() Cluster {
 
 func TestClusterOnThePage(t *testing.T) {
 	node := newFakeNode()
-	s := newServer(t, config(node))
-	page := render(t, s, "/live")
-	if strings.Contains(page, "h-cluster") || !strings.Contains(page, "<span>standalone</span>") {
-		t.Error("a single node must show its mode and no member table")
-	}
 	node.set(func(n *fakeNode) { n.snapshot.Cluster = threeNodes() })
-	page = render(t, s, "/live")
+	page := strings.ReplaceAll(render(t, newServer(t, config(node)), "/live?view=nodes"), "\n", "")
 	for _, want := range []string{
-		"<span>cluster</span>", "leader: <bdi>node-2</bdi>",
-		`<bdi class="node">node-1</bdi> <span class="bytes">this node</span> <span class="addr">10.0.0.1:7379</span></th><td>voter</td><td class="good">alive</td><td class="number" data-label="slots">6,384</td><td data-label="lease">held, 0.78 s margin</td>`,
-		`<bdi class="node">node-2</bdi> <span class="addr">10.0.0.2:7379</span></th><td>leader</td><td class="good">draining <span class="addr">replica, 52ms behind</span></td><td class="number" data-label="slots">9,900</td><td class="bad" data-label="lease">held, 0.12 s margin</td>`,
-		`<bdi class="node">&lt;script&gt;node&lt;/script&gt;</bdi></th><td>voter</td><td class="bad">unreachable</td><td class="number" data-label="slots">0</td><td class="nothing">–</td>`,
+		`node-1</bdi> <span class="addr">10.0.0.1:7379</span></th><td>voter</td><td class="good">alive</td>`,
+		`"slots">6,384</td><td data-label="lease">held, 0.78 s margin</td><td data-label="version">1.2.3`,
+		`<td>leader</td><td class="good">draining <span class="addr">replica, 52ms behind</span></td>`,
+		`<td class="bad" data-label="lease">held, 0.12 s margin</td><td colspan="6" class="none">no figures: an older`,
+		`&lt;script&gt;node&lt;/script&gt;</bdi></th><td>voter</td><td class="bad">unreachable</td>`,
 		`<strong>1,200</strong> slots to hand over from <bdi>node-2</bdi> to <bdi>node-1</bdi>`,
 		`viewBox="0 0 512 1"`, `aria-label="Hash slots by owner; 100 have no owner"`,
-		`<rect class="o0" x="0" width="157" height="1"/><rect class="o1" x="157" width="309" height="1"/><rect class="o8" x="466" width="3" height="1"/><rect class="o0" x="469" width="43" height="1"/>`,
-		"<strong>1</strong> of 3 voters are unreachable from this node",
+		`<rect class="o0" x="0" width="157" height="1"/><rect class="o1" x="157" width="309" height="1"/>`,
+		`<rect class="o8" x="466" width="3" height="1"/><rect class="o0" x="469" width="43" height="1"/>`,
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page does not say %s", want)
-		}
-	}
-	node.set(func(n *fakeNode) {
-		c := &n.snapshot.Cluster
-		c.Leader, c.Members = "", []Member{{Name: "a", This: true, Votes: true, Alive: true}, {Name: "b", Alive: true}}
-	})
-	page = render(t, s, "/live")
-	for _, want := range []string{"no leader is known", "<strong>No leader</strong> is known:", "<td>nonvoter</td>"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("without a leader the page does not say %s", want)
 		}
 	}
 }

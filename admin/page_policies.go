@@ -3,82 +3,93 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// policiesShown is the maximum number of policies on the status page.
-const policiesShown = 20
+// policiesShown is the maximum number of policies, and of Envoy's rules, on the status page.
+const policiesShown = 100
 
-// policyList is the policy section of the status page.
-type policyList struct {
-	Rows []policyRow
-	More string // number of policies not listed; empty if all are listed
+// policiesView lists the policies, Envoy's rules and the blocks.
+type policiesView struct {
+	Policies, Rules rateList
+	Blocks          blockList
+	WouldDeny       []keyRow // by shadow policies and rules
 }
 
-// policyRow is a row in the status page's table of policies.
-type policyRow struct {
-	Name, Rule        string
-	Mode              string // "shadow", "off", or empty for an enforced policy
-	Decisions, Denied string
-	Shadow            string // "N of M" requests that shadow mode would deny; empty if M is 0
-	Long              bool   // the text may need scrolling, so it can take keyboard focus
+// rateList is a table of policies or Envoy rules, with their requests in the whole cluster.
+type rateList struct {
+	Rows []rateRow
+	More int64 // rows that are not shown
 }
 
-// newPolicyList selects the policies for the status page. It orders them by most denials, then by
-// most requests, then by name.
-func newPolicyList(view *policy.View, counts []PolicyCount, visitor Visitor) *policyList {
-	counts = slices.DeleteFunc(counts, func(c PolicyCount) bool {
-		rule := view.Get(c.Name)
-		return rule == nil || !visitor.seesPolicy(rule)
-	})
-	slices.SortFunc(counts, func(a, b PolicyCount) int {
-		return cmp.Or(
-			cmp.Compare(b.Denied, a.Denied),
-			cmp.Compare(b.Decisions+b.Shadowed+b.Exempted, a.Decisions+a.Shadowed+a.Exempted),
-			cmp.Compare(a.Name, b.Name),
-		)
-	})
-	l := &policyList{}
-	asked := make(map[string]bool)
-	for _, c := range counts[:min(len(counts), policiesShown)] {
-		asked[c.Name] = true
-		l.Rows = append(l.Rows, newPolicyRow(view.Get(c.Name), c))
+type rateRow struct {
+	Name, About   string
+	Link          string  // URL of the policy's usage; may be empty
+	Mode          string  // "off", "shadow" or ""; in shadow mode, Denied is what would be denied
+	Asked, Denied float64 // per second
+
+	rule *policy.Rule // nil for a rule of Envoy
+}
+
+func newPoliciesView(report *activity.Report, policies *policy.View, now int64, visitor Visitor) *policiesView {
+	rates := make(map[string]activity.PolicyRate, len(report.Policies))
+	for _, r := range report.Policies {
+		rates[r.Name] = r
 	}
-	for rule := range view.From("") {
-		if len(l.Rows) >= policiesShown {
-			break
+	var rows, rules []rateRow
+	for rule := range policies.From("") {
+		if isBlock(rule, now) || !visitor.seesPolicy(rule) {
+			continue
 		}
-		if !asked[rule.Name] && visitor.seesPolicy(rule) {
-			l.Rows = append(l.Rows, newPolicyRow(rule, PolicyCount{}))
+		r := rates[rule.Name]
+		row := rateRow{Name: rule.Name, Asked: r.Asked, Denied: r.Denied, rule: rule}
+		switch rule.Mode {
+		case policy.Shadow:
+			row.Mode = "shadow"
+			row.Asked, row.Denied = r.ShadowAsked, r.ShadowDenied
+		case policy.Off:
+			row.Mode = "off"
+		case policy.Enforce:
 		}
+		rows = append(rows, row)
 	}
-	if more := view.Len() - len(l.Rows); more > 0 {
-		l.More = formatCount(int64(more))
+	for _, r := range report.Rules {
+		row := rateRow{Name: r.Rule, About: "domain " + readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
+		if r.Shadow {
+			row.Mode = "shadow"
+		}
+		rules = append(rules, row)
 	}
-	return l
+	return &policiesView{
+		Policies: newRateList(rows), Rules: newRateList(rules), Blocks: newBlockList(policies, now, visitor),
+		WouldDeny: keyRows(topRows(report, byDenied, policies, visitor), func(r adminapi.TopRow) bool { return r.Shadow }),
+	}
 }
 
-func newPolicyRow(rule *policy.Rule, c PolicyCount) policyRow {
-	row := policyRow{
-		Name: readable(rule.Name), Rule: readable(describeRule(rule)),
-		Decisions: formatCount(c.Decisions + c.Exempted), Denied: formatCount(c.Denied),
+// newRateList keeps and describes the policiesShown rows with the most denials, then with the most requests.
+func newRateList(rows []rateRow) rateList {
+	slices.SortFunc(rows, func(a, b rateRow) int {
+		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Asked, a.Asked), cmp.Compare(a.Name, b.Name))
+	})
+	shown := rows[:min(len(rows), policiesShown)]
+	for i := range shown {
+		row := &shown[i]
+		if row.rule != nil {
+			row.About = readable(describeRule(row.rule))
+			if !row.rule.Exempt && !row.rule.Blocks() {
+				row.Link = "/clients?usage=" + url.QueryEscape(row.Name)
+			}
+		}
+		row.Name = readable(row.Name)
 	}
-	switch rule.Mode {
-	case policy.Shadow:
-		row.Mode = "shadow"
-	case policy.Off:
-		row.Mode = "off"
-	case policy.Enforce:
-	}
-	if c.Shadowed > 0 {
-		row.Shadow = formatCount(c.ShadowDenied) + " of " + formatCount(c.Shadowed)
-	}
-	row.Long = len(row.Name) > maxShortKey || len(row.Rule) > 2*maxShortKey
-	return row
+	return rateList{shown, int64(len(rows) - len(shown))}
 }
 
 // describeRule returns a one-line summary of a policy: its limit, how it assigns buckets, and which

@@ -2,8 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"html"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -79,19 +77,16 @@ func TestPoliciesOnThePage(t *testing.T) {
 	node.set(func(n *fakeNode) { n.policies = strangeCounts() })
 	cfg := config(node)
 	cfg.Policies = strangePolicies(t)
-	page := render(t, newServer(t, cfg), "/live")
-	_, section, _ := strings.Cut(page, `<h3 id="h-policies">`)
+	page := render(t, newServer(t, cfg), "/live?view=policies")
+	_, section, _ := strings.Cut(page, `<h2 id="h-policies">`)
 	section, _, _ = strings.Cut(section, "</section>")
-	var names []string
-	for _, m := range regexp.MustCompile(`<bdi class="name"[^>]*>([^<]*)</bdi>`).FindAllStringSubmatch(section, -1) {
-		names = append(names, html.UnescapeString(m[1]))
-	}
+	names := namesIn(section)
 	if want := strangeOrder(); !slices.Equal(names, want) {
 		t.Errorf("policies\n%q, want\n%q", names, want)
 	}
 	for _, want := range []string{
-		`">12,345,678,901</td>`, `">1,234,567</td>`, `">1,200 of 3,000</td>`, `<span class="mode">shadow</span>`,
-		`<span class="mode">off</span>`, "and 1,005 more",
+		`">205,761,315</td>`, `">20,576</td>`, `">would be 20.0</td>`, `<span class="mode">shadow</span>`,
+		`<span class="mode">off</span>`, "and 925 more",
 	} {
 		if !strings.Contains(section, want) {
 			t.Errorf("the page does not say %s", want)
@@ -101,17 +96,6 @@ func TestPoliciesOnThePage(t *testing.T) {
 		if strings.Contains(section, bad) {
 			t.Errorf("the page has %s", bad)
 		}
-	}
-}
-
-func TestNoPoliciesOnThePage(t *testing.T) {
-	cfg := config(newFakeNode())
-	if page := render(t, newServer(t, cfg), "/live"); strings.Contains(page, "h-policies") {
-		t.Error("policies that are not served are listed")
-	}
-	cfg.Policies = newFakePolicies()
-	if page := render(t, newServer(t, cfg), "/live"); !strings.Contains(page, "No policies.") || strings.Contains(page, " more</p>") {
-		t.Error("the page does not say that there are none")
 	}
 }
 

@@ -11,26 +11,17 @@ func TestPageShowsProxies(t *testing.T) {
 	url := serve(t, config(node))
 	expect := func(present bool, parts ...string) {
 		t.Helper()
-		body, _ := get(t, url+"/")
+		body, _ := get(t, url+"/nodes")
 		for _, part := range parts {
 			if strings.Contains(body, part) != present {
 				t.Errorf("the page contains %q: %v", part, !present)
 			}
 		}
 	}
-	expect(true, `envoy-grpc</th><td class="number">`+formatCount(uint64(1230)), `"status">429: 30<`, `"status bad">500: 2<`,
-		`"descriptors">`+formatCount(uint64(1225))+`</td><td class="number" data-label="denied">30<`, "(no rule)")
-
-	node.set(func(n *fakeNode) {
-		for i := range topShown {
-			n.snapshot.Proxies.Envoy = append(n.snapshot.Proxies.Envoy, EnvoyCount{"edge", fmt.Sprint("<b>", i), "allowed", 10})
-		}
-	})
-	expect(true, "&lt;b&gt;0", "and 2 more")
-	expect(false, "(no rule)")
+	expect(true, `envoy-grpc</th><td class="number">`+formatCount(uint64(1230)), `"status">429: 30<`, `"status bad">500: 2<`)
 
 	node.set(func(n *fakeNode) { n.snapshot.Proxies = Proxies{} })
-	expect(false, "HTTP and gRPC", "Envoy rules")
+	expect(false, "HTTP and gRPC")
 }
 
 func TestEnvoyRulesAsLabels(t *testing.T) {

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"html/template"
 	"log/slog"
 	"net/http"
 
@@ -13,7 +12,7 @@ const maxScrapes = 4
 
 // routes returns the handler for all paths of the admin server.
 func (s *Server) routes() *http.ServeMux {
-	page := &page{s, template.Must(template.ParseFS(web, "web/*.html"))}
+	page := &page{s, parseTemplates()}
 	mux := http.NewServeMux()
 	public := func(path string, h http.HandlerFunc) { mux.Handle(path, h) }
 	reader := func(path string, h http.Handler) { mux.Handle(path, s.requireRole(RoleReader, h)) }
@@ -32,7 +31,13 @@ func (s *Server) routes() *http.ServeMux {
 		rejectOtherMethods(mux, "/v1/usage/{name}", "GET, HEAD")
 		reader("GET /v1/usage/{name}", apiHandler(s.listUsage))
 	}
-	reader("/{$}", http.HandlerFunc(page.full))
+	for path, h := range map[string]apiHandler{"/v1/status": s.getStatus, "/v1/top": s.getTop} {
+		rejectOtherMethods(mux, path, "GET, HEAD")
+		reader("GET "+path, h)
+	}
+	for _, path := range []string{"/{$}", "/policies", "/clients", "/nodes"} {
+		reader(path, http.HandlerFunc(page.full))
+	}
 	reader("/live", http.HandlerFunc(page.live))
 	public("/page.css", page.file("page.css", "text/css; charset=utf-8"))
 	public("/page.js", page.file("page.js", "text/javascript; charset=utf-8"))
@@ -51,8 +56,8 @@ func (s *Server) routes() *http.ServeMux {
 		page.actionRoutes(mux)
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/policies, /v1/clients, "+
-			"/v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
+		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/status, /v1/policies, "+
+			"/v1/clients, /v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
 	})
 	return mux
 }

@@ -42,6 +42,9 @@ type Config struct {
 	// Backups reaches the buckets of all nodes. It needs Policies, Records and Domains. If it is nil,
 	// /v1/backup and /v1/restore are not served.
 	Backups backup.Cluster
+	// ClientUsage returns what RL.USAGE does for a client. If it is nil, the status page lists clients
+	// without their usage.
+	ClientUsage func(ctx context.Context, client string) ([]activity.Usage, error)
 
 	// Access checks a user's password and returns the user's permissions. Anonymous requests have
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback
@@ -97,6 +100,7 @@ type Server struct {
 	cfg     Config
 	http    *http.Server
 	history history
+	own     *ownActivity // nil if the caller has set Config.Activity
 	refused refusals
 
 	ctx     context.Context // ends when Shutdown is called
@@ -123,6 +127,10 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg}
+	if cfg.Activity == nil {
+		s.own = newOwnActivity(cfg.Node, cfg.Now)
+		s.cfg.Activity = s.own
+	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.http = &http.Server{
 		Handler:           s.guard(s.routes()),

@@ -23,14 +23,14 @@ function busy() {
 
 /** @returns {Promise<void>} */
 async function refresh() {
-  if (document.hidden || busy()) return;
+  if (document.hidden) return;
   try {
     // location.origin leaves out a password in the page's URL, which fetch would refuse.
     const answer = await fetch(location.origin + source, { cache: "no-store", signal: AbortSignal.timeout(5000) });
     if (!answer.ok) throw new Error("HTTP status " + answer.status);
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-    if (busy()) return;
-    for (const part of fresh.querySelectorAll("[data-live]")) {
+    // The verdict on health is always replaced, so that a selection cannot keep the page green.
+    for (const part of fresh.querySelectorAll(busy() ? "#health" : "[data-live]")) {
       document.getElementById(part.id)?.replaceWith(part);
     }
     updatedAt = new Date();
@@ -39,6 +39,9 @@ async function refresh() {
     const reason = err instanceof Error ? err.message : String(err);
     stale.textContent = "Not up to date since " + updatedAt.toLocaleTimeString() + ": " + reason;
     stale.hidden = false;
+    const health = /** @type {HTMLElement} */ (document.getElementById("health"));
+    health.className = "pill bad";
+    health.textContent = "No answer";
   }
 }
 

@@ -1,5 +1,5 @@
-// Package activity describes the recent traffic of a cluster: the rates of its policies, and the
-// buckets with the most requests and denials. It gathers and merges the reports of all nodes.
+// Package activity describes the recent traffic of a cluster: the rates of its policies, the buckets
+// with the most requests and denials, and each node's health. It gathers and merges the reports of all nodes.
 package activity
 
 import (
@@ -34,8 +34,10 @@ type RuleRate struct {
 type Report struct {
 	Nodes   []string // the members and gateways whose traffic is included
 	Missing []string // the members and gateways that did not report in time, or are too old to report
+	Health  []Health // of those Nodes that send it, members first
 
 	Allowed, Denied float64 // all decisions per second
+	Fallbacks       float64 // per second
 	Policies        []PolicyRate
 	Rules           []RuleRate
 

@@ -11,6 +11,8 @@ func Merge(reports ...Report) (sum Report) {
 		r := &reports[i]
 		sum.Allowed += r.Allowed
 		sum.Denied += r.Denied
+		sum.Fallbacks += r.Fallbacks
+		sum.Health = append(sum.Health, r.Health...)
 		sum.Nodes, sum.Missing = append(sum.Nodes, r.Nodes...), append(sum.Missing, r.Missing...)
 		sum.Policies, sum.Rules = append(sum.Policies, r.Policies...), append(sum.Rules, r.Rules...)
 		sum.MostDenied, sum.MostAsked = append(sum.MostDenied, r.MostDenied...), append(sum.MostAsked, r.MostAsked...)
@@ -18,6 +20,7 @@ func Merge(reports ...Report) (sum Report) {
 	}
 	slices.Sort(sum.Nodes)
 	slices.Sort(sum.Missing)
+	sum.Health = mergeHealth(sum.Health)
 	sum.Policies, sum.Rules = mergePolicies(sum.Policies), mergeRules(sum.Rules)
 	for _, list := range sum.tops() {
 		*list = mergeTops(*list)
@@ -27,6 +30,29 @@ func Merge(reports ...Report) (sum Report) {
 
 func (r *Report) tops() []*[]Top {
 	return []*[]Top{&r.MostDenied, &r.MostAsked, &r.DeniedKeys, &r.AskedKeys}
+}
+
+// mergeHealth keeps the newest report of each process. A gateway that changes its member can appear twice.
+func mergeHealth(all []Health) []Health {
+	type process struct {
+		node      string
+		startedAt int64
+	}
+	all = combine(all, func(h Health) process { return process{h.Node, h.StartedAt} }, func(kept *Health, h Health) {
+		if h.Now > kept.Now {
+			*kept = h
+		}
+	})
+	slices.SortFunc(all, func(a, b Health) int {
+		switch {
+		case a.Gateway == b.Gateway:
+			return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.StartedAt, b.StartedAt))
+		case a.Gateway:
+			return 1
+		}
+		return -1
+	})
+	return all
 }
 
 func mergeTops(all []Top) []Top {

@@ -48,6 +48,7 @@ func (m *Meter) Rates(now int64) Report {
 		return (after - before) / seconds
 	}
 	r := Report{Allowed: rate(from.totals.Allowed, to.Allowed), Denied: rate(from.totals.Denied, to.Denied)}
+	r.Fallbacks = rate(from.totals.Fallbacks, to.Fallbacks)
 
 	policies := make(map[string]PolicyRate, len(from.totals.Policies))
 	for _, p := range from.totals.Policies {

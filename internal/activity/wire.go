@@ -13,13 +13,18 @@ const (
 	nameOverhead = 3
 	topOverhead  = 20
 	rateOverhead = 48
+
+	healthOverhead = 200 + 2*5*(HistorySteps+2)
 )
 
 // Encode returns a merged report in at most size bytes, which must be at least 32 KB. It omits the
 // ends of lists that are too long. The encoding is gob, because keys need not be valid UTF-8, and
 // because versions with different fields can read each other's reports.
 func (r Report) Encode(size int) ([]byte, error) {
-	part := size / 16 // the lists get 15 parts; the last is for gob's description of the types
+	part := size / 20 // the lists get 19 parts; the last is for gob's description of the types
+	r.Health = fit(r.Health, 4*part, func(h Health) int {
+		return len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+	})
 	name := func(s string) int { return len(s) + nameOverhead }
 	r.Nodes, r.Missing = fit(r.Nodes, part, name), fit(r.Missing, part, name)
 	r.Policies = fit(r.Policies, 2*part, func(p PolicyRate) int { return len(p.Name) + rateOverhead })

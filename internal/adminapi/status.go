@@ -46,6 +46,7 @@ type Node struct {
 	Votes    bool   `json:"votes"`
 	Draining bool   `json:"draining"`
 	Slots    int64  `json:"slots"`
+	Serves   bool   `json:"serves"` // it is a member that is alive and holds a lease
 
 	Figures *Figures `json:"figures,omitempty"` // nil if the node did not report, or is too old to
 }

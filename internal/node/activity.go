@@ -1,19 +1,24 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
 
 const (
 	reportedKeys   = 100         // keys of RL.ALLOW in each list of a node's report
-	reportInterval = time.Second // how often a gateway sends its report to a member
+	reportInterval = time.Second // how often a node records its health, and a gateway sends its report
+	leastFree      = 1 << 20     // bytes below which a disk is full even without --disk-reserve
 )
 
 // openActivity sets n.activity, and lets other nodes ask a member for its report.
@@ -44,13 +49,13 @@ func (n *Node) gatherOnGateway() activity.Report {
 		all.Missing = slices.DeleteFunc(all.Missing, func(name string) bool { return name == n.cfg.NodeName })
 		all = activity.Merge(all, own)
 	}
-	return all
+	return activity.Merge(all, activity.Report{Health: own.Health}) // an older member drops the health
 }
 
 // ownActivity returns the report for the requests that this node answered.
 func (n *Node) ownActivity() activity.Report {
 	now := n.now()
-	keys := activity.Report{Nodes: []string{n.cfg.NodeName}}
+	keys := activity.Report{Nodes: []string{n.cfg.NodeName}, Health: []activity.Health{n.recorder.Record(n.health)}}
 	for kind, list := range map[state.TopKind]*[]activity.Top{state.TopDenied: &keys.DeniedKeys, state.TopAsked: &keys.AskedKeys} {
 		for _, k := range n.buckets.Top(kind, reportedKeys, now) {
 			*list = append(*list, activity.Top{Bucket: k.Key, Count: k.Count})
@@ -59,16 +64,33 @@ func (n *Node) ownActivity() activity.Report {
 	return activity.Merge(keys, n.meter.Rates(now), n.engine.TopBuckets(now))
 }
 
+// health reads the node's state and counters.
+func (n *Node) health() activity.Health {
+	h := admin.TotalsOf(n.stats, n.now()).Health[0]
+	if n.persister == nil {
+		return h
+	}
+	disk := n.persister.Stats()
+	if err := cmp.Or(disk.JournalErr, disk.SaveErr); err != nil {
+		h.Disk = err.Error()
+	} else if n.stats.diskLow.Load() {
+		h.Disk = "the disk is full"
+	}
+	return h
+}
+
+// checkDiskSpace notices a full disk even while the node has nothing to write.
+func (n *Node) checkDiskSpace() {
+	low := func(dir string) bool {
+		free, err := snapshot.Dir(dir).Free()
+		return err == nil && free < max(int64(n.cfg.DiskReserve), leastFree)
+	}
+	n.stats.diskLow.Store(low(n.cfg.Cluster.Dir) || low(filepath.Join(n.cfg.Cluster.Dir, "buckets")))
+}
+
 // activityTotals returns the counters from which n.meter calculates rates.
 func (n *Node) activityTotals() activity.Report {
-	allowed, denied := n.engine.Stats().Decisions()
-	r := activity.Report{Allowed: float64(allowed), Denied: float64(denied)}
-	for _, c := range n.engine.PolicyCounts() {
-		r.Policies = append(r.Policies, activity.PolicyRate{
-			Name: c.Name, Asked: float64(c.Decisions + c.Exempted), Denied: float64(c.Denied),
-			ShadowAsked: float64(c.Shadowed), ShadowDenied: float64(c.ShadowDenied),
-		})
-	}
+	r := admin.TotalsOf(n.stats, n.now())
 	if n.proxies.envoy != nil {
 		r.Rules = ruleTotals(n.proxies.envoy.Answers())
 	}
@@ -91,22 +113,23 @@ func ruleTotals(answers []envoyconfig.AnswerCount) []activity.RuleRate {
 	return activity.Merge(r).Rules
 }
 
-// trackActivity keeps the rates current, and sends a gateway's reports, until ctx ends.
+// trackActivity keeps the rates and the history current, and sends a gateway's reports, until ctx ends.
 func (n *Node) trackActivity(ctx context.Context) {
 	marks := time.NewTicker(activity.MarkInterval)
 	defer marks.Stop()
-	var reports <-chan time.Time // nil on a member
-	if n.gateway != nil {
-		tick := time.NewTicker(reportInterval)
-		defer tick.Stop()
-		reports = tick.C
-	}
+	reports := time.NewTicker(reportInterval)
+	defer reports.Stop()
 	for {
 		select {
 		case <-marks.C:
 			n.meter.Mark(n.now())
-		case <-reports:
-			n.gateway.SendActivity(n.ownActivity())
+		case <-reports.C:
+			if n.gateway != nil {
+				n.gateway.SendActivity(n.ownActivity())
+				continue
+			}
+			n.checkDiskSpace()
+			n.recorder.Record(n.health)
 		case <-ctx.Done():
 			return
 		}

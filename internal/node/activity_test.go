@@ -20,6 +20,10 @@ func TestActivityOfAStandaloneNode(t *testing.T) {
 	if len(r.Policies) != 1 || r.Policies[0].Denied <= 0 || r.Policies[0].Asked <= r.Policies[0].Denied || r.Denied <= 0 || r.Allowed != r.Denied {
 		t.Errorf("wrong rates: %+v", r)
 	}
+	if len(r.Health) != 1 || r.Health[0].Recent != (activity.Counters{Allowed: 3, Denied: 3}) || r.Health[0].NoLease {
+		t.Errorf("wrong health: %+v", r.Health)
+	}
+	r.Health = nil
 	r.Allowed, r.Denied, r.Policies = 0, 0, nil
 	want := activity.Report{
 		Nodes:      []string{"n1"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
@@ -41,6 +42,8 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Backups:  n.backups,
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
+
+		ClientUsage: n.clientUsage,
 	})
 	if err != nil {
 		return nil, err
@@ -86,6 +89,15 @@ func (c clientsAdapter) Explain(ctx context.Context, about *policy.Request) ([]a
 	all := make([]admin.Explained, len(explained))
 	for i, e := range explained {
 		all[i] = admin.Explained{Rule: e.Rule, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown, Unmatched: e.Unmatched}
+	}
+	return all, err
+}
+
+// clientUsage implements admin.Config.ClientUsage.
+func (n *Node) clientUsage(ctx context.Context, client string) (all []activity.Usage, err error) {
+	usage, err := n.engine.Usage(ctx, &policy.Request{Client: []byte(client)})
+	for _, u := range usage {
+		all = append(all, activity.Usage{Policy: u.Rule.Name, Limit: u.Limit, Used: u.Used, ResetMS: u.ResetMS})
 	}
 	return all, err
 }

@@ -38,6 +38,7 @@ type components struct {
 	backups    backup.Cluster
 	activity   *activity.Batcher // gathers the reports of the whole cluster
 	meter      *activity.Meter
+	recorder   activity.Recorder
 
 	buckets  *state.Store
 	fallback *state.Store // decides when a key's owner is unavailable; only on cluster members

@@ -33,6 +33,7 @@ type nodeStats struct {
 	redisHandshakes, httpHandshakes atomic.Uint64 // failed TLS handshakes
 
 	serving atomic.Bool  // the node accepts clients and is not stopping
+	diskLow atomic.Bool  // the data directory has less free space than --disk-reserve
 	sweptAt atomic.Int64 // start of the last sweep, in Unix nanoseconds
 	evicted atomic.Int64 // buckets evicted up to the last sweep
 }

@@ -1,0 +1,131 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+// fullMemory is the share of --max-memory from which a node needs attention, as in the alert
+// RlserverMemoryFillsUp.
+const fullMemory = 0.9
+
+// findings collects what is wrong with a cluster. No other code judges its health.
+type findings []adminapi.Finding
+
+// add adds a finding. The problem of a node continues a sentence that begins with its name.
+func (f *findings) add(topic, node, problem, action string) {
+	problem = strings.TrimPrefix(node+" "+problem, " ") + "."
+	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action})
+}
+
+// judge returns the findings, the most serious first. slots is the number of all slots.
+func judge(status *adminapi.Status, report *activity.Report, slots int64) []adminapi.Finding {
+	f := findings{}
+	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
+	if status.Mode != "standalone" && status.Cluster != "" {
+		f.judgeFallbacks(status, slots)
+		f.judgeMembers(status, report)
+	}
+	for i := range report.Health {
+		f.judgeNode(&report.Health[i], status.Leader != "")
+	}
+	var unknown []string
+	for _, n := range status.Nodes {
+		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {
+			unknown = append(unknown, n.Name)
+		}
+	}
+	if len(unknown) > 0 {
+		f = append(f, adminapi.Finding{
+			Topic: adminapi.TopicMembers, Note: true,
+			Problem: "Disk, memory, fallbacks and history are unknown for " + strings.Join(unknown, ", ") + ".",
+			Action:  "Finish the upgrade: versions up to 0.2.0 neither report them nor relay those of gateways.",
+		})
+	}
+	return f
+}
+
+func (f *findings) judgeFallbacks(status *adminapi.Status, slots int64) {
+	unserved := slots
+	for _, n := range status.Nodes {
+		if n.Serves {
+			unserved -= n.Slots
+		}
+	}
+	const action = "Limits are not exact. Start or reconnect the members, or undrain one."
+	switch {
+	case unserved == slots:
+		f.add(adminapi.TopicFallbacks, "", "Every decision is a fallback: "+status.Node+
+			" reaches no owner that can serve its slots", action)
+	case unserved > 0:
+		f.add(adminapi.TopicFallbacks, "", fmt.Sprintf("Decisions for %s of %s slots are fallbacks: no owner can serve them",
+			formatCount(unserved), formatCount(slots)), action)
+	case status.Rates.Fallbacks > 0:
+		f.add(adminapi.TopicFallbacks, "", "Some decisions of the last 10 seconds were fallbacks",
+			"If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause.")
+	}
+}
+
+func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report) {
+	if status.Leader == "" {
+		f.add(adminapi.TopicLeader, "", "There is no leader, so slots, policies and members cannot change",
+			"Start a majority of the voters, or repair their network.")
+	}
+	for _, n := range status.Nodes {
+		silent := slices.ContainsFunc(report.Missing, func(name string) bool { return readable(name) == n.Name })
+		switch {
+		case n.Role == roleGateway:
+		case !n.Alive:
+			f.add(adminapi.TopicMembers, n.Name, "is down or unreachable",
+				"Start it, repair its network, or remove it with RL.NODE.REMOVE.")
+		case silent:
+			f.add(adminapi.TopicMembers, n.Name, "did not report in time",
+				"Check its load and its network, or upgrade it if it runs 0.1.0.")
+		case !n.Serves && n.Slots > 0 && status.Leader != "": // without a leader, no member has a lease for long
+			f.add(adminapi.TopicMembers, n.Name, "has no lease, so it cannot serve its slots",
+				"Check its load and its network to the voters.")
+		}
+	}
+}
+
+func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
+	name := readable(h.Node)
+	state := func(topic, why, problem, action string) {
+		if why != "" {
+			f.add(topic, name, problem+": "+readable(why), action)
+		}
+	}
+	recent := func(topic string, n uint64, problem, action string) {
+		if n > 0 {
+			f.add(topic, name, problem+" ("+formatCount(n)+" in the last minute)", action)
+		}
+	}
+	state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
+	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")
+	if h.NoLeader && hasLeader && h.NotReady == "" {
+		f.add(adminapi.TopicLeader, name, "knows no leader", "Check its network to the other members.")
+	}
+	state(adminapi.TopicDisk, h.Disk, "cannot save its buckets",
+		"Free space or repair the disk. Until then, a crash loses its latest counts.")
+	recent(adminapi.TopicDisk, h.Recent.Damaged, "found damaged parts in its files", "Check the disk. Its log names the files.")
+
+	const moreMemory = "Raise --max-memory, or find the source of the keys."
+	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
+	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)
+	if share := shareOf(h.Memory, h.MemoryLimit); share >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
+		f.add(adminapi.TopicMemory, name, "uses "+formatPercent(share)+" % of its memory for keys", moreMemory)
+	}
+	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
+	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
+		"Look for leaks with CLIENT LIST, or raise --max-clients.")
+	recent(adminapi.TopicServer, h.Recent.Strangers, "refused unauthenticated connections from one address",
+		"Find the address in its log, or raise --max-clients-per-addr.")
+	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
+		"Read its log, and raise the limit of file descriptors.")
+}
+
+func shareOf(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }

@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+const (
+	clientsShown = 25              // records on a page
+	bucketsShown = 100             // buckets of a policy on a page
+	usageTimeout = 5 * time.Second // for reading the usage of one page
+)
+
+// clientsView lists a page of client records or of one policy's buckets, and the busiest clients.
+type clientsView struct {
+	Policy  string // empty for records
+	Rows    []clientRow
+	More    int64  // buckets of this page that are not shown, because they are used less
+	Next    string // URL of the next page; empty on the last
+	Err     string
+	Busiest []keyRow
+}
+
+type clientRow struct {
+	Name, Link, Tier string
+	Usage            []activity.Usage
+	Unknown          bool // an owner did not answer
+}
+
+// listClients fills in the page that the parameters usage (a policy) and from select.
+func (s *Server) listClients(r *http.Request, v *clientsView) {
+	ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
+	defer cancel()
+	name, from := r.URL.Query().Get("usage"), r.URL.Query().Get("from")
+	if name != "" && s.cfg.Usage != nil {
+		s.listBuckets(ctx, v, name, from, visitorOf(r))
+		return
+	}
+	for record := range s.policyView().Records().From(from) {
+		if !visitorOf(r).sees(record.Name) {
+			continue
+		}
+		if len(v.Rows) == clientsShown {
+			v.Next = "/clients?from=" + url.QueryEscape(record.Name)
+			break
+		}
+		row := clientRow{
+			Name: readable(record.Name), Link: adminapi.Subject{Client: record.Name}.URL("/"), Tier: readable(record.Tier),
+		}
+		if s.cfg.ClientUsage != nil {
+			usage, err := s.cfg.ClientUsage(ctx, record.Name)
+			row.Usage, row.Unknown = usage, err != nil
+		}
+		v.Rows = append(v.Rows, row)
+	}
+}
+
+func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, visitor Visitor) {
+	page, err := s.cfg.Usage(ctx, name, from)
+	if v.Policy = readable(name); err != nil {
+		v.Err = err.Error()
+		return
+	}
+	if page.Next != "" {
+		v.Next = "/clients?" + url.Values{"usage": {name}, "from": {page.Next}}.Encode()
+	}
+	all := slices.DeleteFunc(page.Usage, func(u activity.Usage) bool { return !visitor.sees(u.Client) })
+	slices.SortFunc(all, func(a, b activity.Usage) int {
+		return cmp.Or(cmp.Compare(shareOf(b.Used, b.Limit), shareOf(a.Used, a.Limit)), cmp.Compare(a.Bucket, b.Bucket))
+	})
+	for _, u := range all[:min(len(all), bucketsShown)] {
+		link := topSubject(activity.Top{Policy: u.Policy, Bucket: u.Bucket, Client: u.Client}).URL("/")
+		v.Rows = append(v.Rows, clientRow{Name: readable(u.Bucket), Link: link, Usage: []activity.Usage{u}})
+	}
+	v.More = int64(len(all) - len(v.Rows))
+}

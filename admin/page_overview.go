@@ -1,0 +1,140 @@
+package admin
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+// overview is the first view of the status page: is it healthy, what is happening, and who is denied.
+type overview struct {
+	Tiles         []tile
+	Chart         chart
+	DeniedPercent string
+	Unknown       string // the nodes whose history is not in the chart
+	Denied        []keyRow
+}
+
+// tile sums up one topic of the findings.
+type tile struct {
+	Topic, Value, About string
+	State               string // good, bad, or unknown if the figures of a node are missing
+}
+
+func newOverview(status *adminapi.Status, denied iter.Seq[adminapi.TopRow]) *overview {
+	o := &overview{
+		Chart: newChart(status.History), DeniedPercent: "0",
+		Denied: keyRows(denied, func(r adminapi.TopRow) bool { return !r.Shadow }),
+	}
+	if r := status.Rates; r.Denied > 0 {
+		o.DeniedPercent = formatPercent(r.Denied / (r.Allowed + r.Denied))
+	}
+	var unknown []string
+	for _, n := range status.Nodes {
+		if n.Figures == nil {
+			unknown = append(unknown, n.Name)
+		}
+	}
+	o.Unknown = strings.Join(unknown, ", ")
+	o.Tiles = slices.Concat(clusterTiles(status), resourceTiles(status.Nodes))
+	for i := range o.Tiles {
+		t := &o.Tiles[i]
+		switch {
+		case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == t.Topic && !f.Note }):
+			t.State = "bad"
+		case len(unknown) > 0 && t.Topic != adminapi.TopicLeader && t.Topic != adminapi.TopicMembers:
+			t.State, t.About = "unknown", fmt.Sprintf("unknown on %d of %d nodes", len(unknown), len(status.Nodes))
+		default:
+			t.State = "good"
+		}
+	}
+	return o
+}
+
+func clusterTiles(status *adminapi.Status) []tile {
+	var members, alive, voters, serving int
+	for _, n := range status.Nodes {
+		if n.Role == roleGateway {
+			continue
+		}
+		members++
+		alive += oneIf(n.Alive)
+		voters += oneIf(n.Votes)
+		serving += oneIf(n.Serves && n.Slots > 0)
+	}
+	leader := tile{Topic: adminapi.TopicLeader, Value: status.Leader, About: plural(voters, "voter")}
+	if status.Leader == "" {
+		leader.Value = "none"
+	}
+	fallbacks := tile{Topic: adminapi.TopicFallbacks, Value: "none", About: "last 10 seconds"}
+	switch {
+	case serving == 0 && status.Mode != "standalone" && status.Cluster != "":
+		fallbacks.Value, fallbacks.About = "all", "no owner can serve"
+	case status.Rates.Fallbacks > 0:
+		fallbacks.Value = formatRate(status.Rates.Fallbacks) + "/s"
+	}
+	return []tile{leader, {
+		Topic: adminapi.TopicMembers, Value: fmt.Sprintf("%d of %d up", alive, members),
+		About: plural(len(status.Nodes)-members, "gateway"),
+	}, fallbacks}
+}
+
+func resourceTiles(nodes []adminapi.Node) []tile {
+	disk := tile{Topic: adminapi.TopicDisk, Value: "ok", About: "buckets are saved"}
+	memory := tile{Topic: adminapi.TopicMemory, Value: "–"}
+	failing, fullest := 0, -1.0
+	for _, n := range nodes {
+		if n.Figures == nil {
+			continue
+		}
+		if n.Figures.Disk == adminapi.DiskFailing {
+			failing++
+			disk.Value, disk.About = "full or failing", "on "+plural(failing, "node")
+		}
+		if share := shareOf(n.Figures.MemoryBytes, n.Figures.MemoryLimit); share > fullest {
+			fullest = share
+			memory.Value, memory.About = formatPercent(share)+" %", "on the fullest node"
+		}
+	}
+	return []tile{disk, memory}
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// keyRow is a row in a list of the most denied or most requested buckets and keys.
+type keyRow struct {
+	adminapi.TopRow
+
+	Link  string
+	Share int64 // bar width in percent of the highest count, 1 to 100
+}
+
+// keyRows returns the first topShown rows that pass keep, which may be nil.
+func keyRows(all iter.Seq[adminapi.TopRow], keep func(adminapi.TopRow) bool) (rows []keyRow) {
+	highest := int64(1)
+	for row := range all {
+		if keep != nil && !keep(row) {
+			continue
+		}
+		highest = max(highest, row.Count)
+		if rows = append(rows, keyRow{row, "/?" + row.Query, max(row.Count*100/highest, 1)}); len(rows) == topShown {
+			break
+		}
+	}
+	return rows
+}

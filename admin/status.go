@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
+	snapshot, report := s.gather(r.Context())
+	text, err := json.Marshal(newStatus(&snapshot, &report, s.cfg.Now()))
+	if err == nil {
+		writeJSON(w, http.StatusOK, text)
+	}
+	return err
+}
+
+// gather returns this node's statistics, and the report of the whole cluster.
+func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
+	report := s.cfg.Activity.Gather(ctx, "")
+	return s.cfg.Node.Snapshot(), report
+}
+
+// newStatus describes and judges the cluster, for /v1/status and the status page.
+func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.Status {
+	c := &snapshot.Cluster
+	status := adminapi.Status{
+		Node: readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: readable(c.Leader),
+		Nodes: listNodes(c, report), Moves: []adminapi.Move{},
+		Rates: adminapi.Rates{Allowed: report.Allowed, Denied: report.Denied, Fallbacks: report.Fallbacks},
+	}
+	for _, m := range c.Moves {
+		status.Moves = append(status.Moves, adminapi.Move{From: readable(m.From), To: readable(m.To), Slots: m.Slots})
+	}
+	at, steps := report.History(now)
+	for _, step := range steps {
+		status.History = append(status.History, adminapi.Point{
+			At:      at,
+			Allowed: float64(step.Allowed) / activity.Step.Seconds(),
+			Denied:  float64(step.Denied) / activity.Step.Seconds(),
+		})
+		at = at.Add(activity.Step)
+	}
+	status.Findings = judge(&status, report, snapshot.Slots)
+	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
+	return status
+}
+
+// listNodes returns c's members in their order, and then all other nodes that the report knows of.
+func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
+	nodes, rest, listed := []adminapi.Node{}, slices.Clone(report.Health), map[string]bool{}
+	for i := range c.Members {
+		m := &c.Members[i]
+		n := adminapi.Node{
+			Name: readable(m.Name), Addr: readable(m.Addr), Role: m.role(),
+			Alive: m.Alive, Votes: m.Votes, Draining: m.Drains, Slots: m.Slots,
+			Serves: m.Lease.Held || !m.Lease.Known && c.Leader != "", // a gateway does not know the leases
+		}
+		if at := slices.IndexFunc(rest, func(h activity.Health) bool { return h.Node == m.Name && !h.Gateway }); at >= 0 {
+			n.Figures, n.Serves = figuresOf(&rest[at]), !rest[at].NoLease
+			rest = slices.Delete(rest, at, at+1)
+		}
+		n.Serves = n.Serves && n.Alive
+		nodes, listed[m.Name] = append(nodes, n), true
+	}
+	for i := range rest {
+		n := adminapi.Node{Name: readable(rest[i].Node), Role: roleGateway, Alive: true, Figures: figuresOf(&rest[i])}
+		if !rest[i].Gateway {
+			n.Role = "nonvoter" // it is still joining
+		}
+		nodes, listed[rest[i].Node] = append(nodes, n), true
+	}
+	for _, name := range slices.Concat(report.Nodes, report.Missing) {
+		if !listed[name] {
+			nodes, listed[name] = append(nodes, adminapi.Node{Name: readable(name), Role: roleGateway, Alive: true}), true
+		}
+	}
+	return nodes
+}
+
+const roleGateway = "gateway"
+
+func figuresOf(h *activity.Health) *adminapi.Figures {
+	f := &adminapi.Figures{
+		Version: readable(h.Version), UptimeSeconds: (h.Now - h.StartedAt) / int64(time.Second),
+		Keys: h.Keys, MemoryBytes: h.Memory, MemoryLimit: h.MemoryLimit, Connections: h.Connections,
+		Disk: adminapi.DiskOK, Fallbacks: h.Recent.Fallbacks,
+	}
+	switch {
+	case h.Gateway:
+		f.Disk = adminapi.DiskNone
+	case h.Disk != "":
+		f.Disk = adminapi.DiskFailing
+	}
+	return f
+}

@@ -1,0 +1,99 @@
+package activity
+
+import (
+	"sync"
+	"time"
+)
+
+// A node's history has one count for each Step of the last HistorySteps. Steps begin at multiples of
+// Step in Unix time.
+const (
+	Step         = 10 * time.Second
+	HistorySteps = 90
+
+	recentSteps = 6               // complete steps in Health.Recent, which also has the current one
+	settleTime  = 2 * time.Second // until the reports of gateways cover the end of a step
+)
+
+// Health is what one member or gateway reports about itself. Release 0.2.0 neither sends nor relays it.
+type Health struct {
+	Node, Version  string
+	StartedAt, Now int64 // Unix nanoseconds by the node's clock
+	Gateway        bool
+
+	NotReady, Stuck   string // why /readyz and /healthz fail, or ""
+	Disk              string // why the node cannot write to its disk, or ""
+	NoLeader, NoLease bool
+
+	Keys, Memory, MemoryLimit, Connections int64
+
+	Recent          Counters // of about the last minute
+	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
+}
+
+// Counters holds the events that a node's health depends on.
+type Counters struct {
+	Allowed, Denied, Fallbacks            uint64
+	NoRoom, Evicted, Damaged              uint64
+	Panics, Refused, Strangers, NoAccepts uint64 // Strangers were refused by --max-clients-per-addr
+}
+
+func (c Counters) since(old Counters) Counters {
+	return Counters{
+		Allowed: c.Allowed - old.Allowed, Denied: c.Denied - old.Denied, Fallbacks: c.Fallbacks - old.Fallbacks,
+		NoRoom: c.NoRoom - old.NoRoom, Evicted: c.Evicted - old.Evicted, Damaged: c.Damaged - old.Damaged,
+		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused, Strangers: c.Strangers - old.Strangers,
+		NoAccepts: c.NoAccepts - old.NoAccepts,
+	}
+}
+
+// Recorder keeps the history of one node. The zero value is ready, and safe for concurrent use.
+type Recorder struct {
+	mu     sync.Mutex
+	step   int64      // number of the current step
+	starts []Counters // the counters when each step began, oldest first
+}
+
+// Record returns the node's health with its history. Call it every second. read must set Now, and
+// put the counters since the node's start into Recent.
+func (r *Recorder) Record(read func() Health) Health {
+	r.mu.Lock()
+	defer r.mu.Unlock() // held during read, so that no counter goes backwards
+	h := read()
+	totals, step := h.Recent, h.Now/int64(Step)
+	if r.starts == nil {
+		r.step, r.starts = step, []Counters{{}}
+	}
+	const kept = HistorySteps + 2 // with the current step, and one that has not settled
+	for range min(step-r.step, kept) {
+		r.starts = append(r.starts, totals)
+	}
+	r.step = max(r.step, step)
+	r.starts = r.starts[max(len(r.starts)-kept, 0):]
+
+	h.Recent = totals.since(r.starts[max(len(r.starts)-1-recentSteps, 0)])
+	bounds := append(r.starts, totals) //nolint:gocritic // the spare element is not kept
+	for i := range r.starts {
+		during := bounds[i+1].since(bounds[i])
+		h.Allowed = append(h.Allowed, uint32(during.Allowed))
+		h.Denied = append(h.Denied, uint32(during.Denied))
+	}
+	return h
+}
+
+// History adds up the nodes' decisions in the HistorySteps complete steps before now. first is when the
+// oldest begins. A node whose clock is wrong by several steps is shifted into place.
+func (r Report) History(now int64) (first time.Time, steps [HistorySteps]Counters) {
+	begin := (now-int64(settleTime))/int64(Step) - HistorySteps
+	for i := range r.Health {
+		h := &r.Health[i]
+		last := h.Now/int64(Step) + (now-h.Now)/int64(Step) - begin
+		for j := range min(len(h.Allowed), len(h.Denied)) {
+			if at := last - int64(len(h.Allowed)-1-j); at >= 0 && at < HistorySteps {
+				steps[at].Allowed += uint64(h.Allowed[j])
+				steps[at].Denied += uint64(h.Denied[j])
+			}
+		}
+	}
+	return time.Unix(0, begin*int64(Step)).UTC(), steps
+}
