@@ -196,3 +196,23 @@ func TestRecordRights(t *testing.T) {
 		t.Errorf("a change from another machine without a password gets %d", w.Code)
 	}
 }
+
+func TestPostGrant(t *testing.T) {
+	s, _, _ := recordServer(t)
+	const post, body = "POST /v1/grant | Content-Type: application/json", `{"client": "acme", "policy": "q", "units": 5}`
+	runRecordSteps(t, s, "", []recordStep{{"PUT /v1/policies/q", `{"limit": 9, "window": "1d", "algo": "fixed-window"}`, 201, ""}})
+	runRecordSteps(t, s, "billing", []recordStep{
+		{post, body, 200, `{"previous": 0, "end_ms": 1700006400000}`},
+		{post, body, 200, `{"previous": 5,`},
+		{post, `{"client": "acme", "policy": "q"}`, 400, "with a whole number"},
+		{post, `{"client": "acme", "policy": "q", "units": 1, "for": "1h"}`, 400, "the body must be like"},
+		{post, `{"policy": "q", "units": 1}`, 400, "client must be"},
+		{post, `{"client": "acme", "policy": "none", "units": 1}`, 400, "must be the name of a policy"},
+		{"POST /v1/grant?dry_run=true | Content-Type: application/json", body, 400, "takes dry_run"},
+		{"POST /v1/grant | Content-Type: text/plain", body, 415, "must be application/json"},
+		{post + " | Origin: http://example.com", body, 403, "cross-origin"},
+		{"GET /v1/grant", "", 405, "only POST"},
+	})
+	runRecordSteps(t, s, "reader", []recordStep{{post, body, 403, "permission"}})
+	runRecordSteps(t, s, "team", []recordStep{{post, body, 403, "key patterns"}})
+}

@@ -1,0 +1,114 @@
+package cli
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+// load reads a blocklist from standard input, and returns its addresses or the error as text.
+func load(text string) (got, stderr string) {
+	var warnings strings.Builder
+	c := remote{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
+	all, err := c.loadBlocklist("-")
+	if err != nil {
+		return err.Error(), warnings.String()
+	}
+	return strings.Join(all, " "), warnings.String()
+}
+
+// blocklists returns files that all mean the same, by their origin.
+func blocklists() map[string]string {
+	var utf16 strings.Builder
+	for _, c := range []byte("192.0.2.7\r\n198.51.100.0/24\r\n2001:db8::/32\r\n") {
+		utf16.Write([]byte{c, 0})
+	}
+	return map[string]string{
+		"FireHOL":  "#\n# firehol_level1\n#\n# Entries : 3\n192.0.2.7\n198.51.100.0/24\n2001:db8::/32\n",
+		"Spamhaus": "; Spamhaus DROP List\n192.0.2.7/32 ; SBL1\n198.51.100.0/24 ; SBL2\n2001:db8::/32 ; 192.0.2.9 too\n",
+		"Spamhaus JSON": `{"cidr":"192.0.2.7/32","sblid":"SBL1","rir":"ripencc"}` + "\n" + `{"cidr":"198.51.100.0/24"}` + "\n" +
+			`{"cidr":"2001:db8::/32"}` + "\n" + `{"type":"metadata","timestamp":1700000000,"records":3}` + "\n",
+		"ipsum": "# IPsum Threat Intelligence Feed\n# IP\tnumber of (black)lists\n192.0.2.7\t9\n198.51.100.0/24\t3\n2001:db8::/32\t1",
+		"Tor": "ExitNode 0011BD2485AD45D984EC4159C88FC066E5E3300E\nPublished 2026-01-01 10:00:00\n" +
+			"LastStatus 2026-01-01 11:00:00\nExitAddress 192.0.2.7 2026-01-01 11:05:00\n198.51.100.0/24\n2001:db8::/32\n",
+		"CSV":         "IP Address,Reason\n\"192.0.2.7\",\"spam, twice\"\n198.51.100.0/24,\n,\n2001:db8::/32,x\n",
+		"spreadsheet": "\ufeffsep=;\r\nipAddress;count\r\n192.0.2.7;1\r\n198.51.100.0/24;2\r\n2001:db8::/32;3\r\n;\r\n",
+		"UTF-16":      "\xff\xfe" + utf16.String(),
+		"spellings":   " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n198.51.100.9/24 - spam\n2001:DB8:0::/32#b\n192.0.2.7\u00a0\n",
+	}
+}
+
+func TestBlocklistFormats(t *testing.T) {
+	for origin, text := range blocklists() {
+		if got, stderr := load(text); got != "192.0.2.7 198.51.100.0/24 2001:db8::/32" || stderr != "" {
+			t.Errorf("%s: %s %s", origin, got, stderr)
+		}
+	}
+	if _, stderr := load("192.0.2.7\n10.0.0.0/8\n"); !strings.Contains(stderr, "private addresses") || !strings.Contains(stderr, "10.0.0.0/8") {
+		t.Errorf("no warning of a private range: %q", stderr)
+	}
+}
+
+func TestBlocklistErrors(t *testing.T) {
+	var tooLong strings.Builder
+	for i := range adminapi.MaxBlockList + 1 {
+		fmt.Fprintf(&tooLong, "2001:db8::%x:%x\n", i>>16, i&0xffff)
+	}
+	for text, want := range map[string]string{
+		"192.0.2.7\n192.0.2.300\n":    `standard input: line 2: want an IP address or a CIDR range such as 192.0.2.0/24, got "192.0.2.300"`,
+		"mallory\n192.0.2.7\n":        `line 1: want an IP address`,
+		"192.0.2.0/33":                `got "192.0.2.0/33"`,
+		"192.000.002.007":             `got "192.000.002.007"`,
+		"192.0.2.1-192.0.2.9":         `got "192.0.2.1-192.0.2.9"`,
+		"192.0.2.1 - 192.0.2.9":       "want one address or CIDR range in a line",
+		"192.0.2.1,192.0.2.9":         "want one address or CIDR range in a line",
+		"192.0.2.0 255.255.255.0":     "want one address or CIDR range in a line",
+		"192.0.2.0 /24":               "want one address or CIDR range in a line",
+		"192.0.2.7\n,192.0.2.8\n::/0": "line 3: ::/0 would block every address",
+		`{"cidr":"192.0.2.0/2`:        "line 1: want JSON",
+		"<html>\x1b[2J":               `got "<html>\x1b[2J"`,
+		"":                            "it has no address",
+		"# nothing\n":                 "it has no address",
+		tooLong.String():              "split the file",
+	} {
+		if got, _ := load(text); !strings.Contains(got, want) {
+			t.Errorf("%.40q: got %.200s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestListName(t *testing.T) {
+	for from, want := range map[string]string{
+		"lists/drop.txt": "drop", "drop (1).txt": "drop", "drop.txt.1": "drop", "drop": "drop", "drop_v6.json": "drop_v6",
+		"blocklist.de.ipset": "blocklist.de", "3.txt": "3", ".netset": ".netset", "-": "", "/dev/fd/63": "",
+	} {
+		if got, err := listName(from, ""); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got %q, %v", from, got, err)
+		}
+	}
+}
+
+// An accepted list has only valid ranges, and means the same when it is written out.
+func FuzzBlocklist(f *testing.F) {
+	for _, text := range blocklists() {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		networks, err := readBlocklist(text)
+		if err != nil {
+			return
+		}
+		var written strings.Builder
+		for _, network := range networks {
+			fmt.Fprintln(&written, network)
+		}
+		again, err := readBlocklist(written.String())
+		if !slices.Equal(again, networks) || slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Bits() < 1 }) {
+			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)
+		}
+	})
+}
