@@ -18,18 +18,21 @@ import (
 const clusterUsage = `rlserver cluster: watch or recover a cluster
 
 Usage:
-  rlserver cluster watch [--addr HOST:PORT] [--user NAME] [--password-file FILE]
-                         [--tls] [--ca FILE] [--cert FILE --key FILE]
+  rlserver cluster watch [--url URL | --addr HOST:PORT [--tls]] [flags]
   rlserver cluster recover --dir DIRECTORY
 
 watch shows the progress of slot moves, and exits when none are left.
 
-  --addr           Redis address of any member (default "127.0.0.1:7379")
-  --user           user name; without it, the default user
-  --password-file  file with the user's password (default: $RLSERVER_PASSWORD)
+  --url            URL of any member's --admin-addr, as for rlserver status
+  --addr           without --url: Redis address of any member
+                   (default "127.0.0.1:7379")
   --tls            connect with TLS; --addr must be the member's --tls-addr
+  --user           user name (default: admin with --url, else the default user)
+  --password-file  file with the user's password (default with --url:
+                   $RLSERVER_ADMIN_PASSWORD, else $RLSERVER_PASSWORD)
   --ca             PEM file with the CAs that verify the member's certificate
   --cert, --key    client certificate and key, for a member with --tls-ca
+  --timeout        maximum time to wait for each response
 
 recover repairs a cluster that has permanently lost a majority of its voters.
 It makes one node the only voter of a new cluster, with that node's policies
@@ -42,6 +45,7 @@ and Envoy domains.
   5. Start the other nodes with empty data directories and --join.
 
 Examples:
+  rlserver cluster watch --url http://127.0.0.1:8379
   rlserver cluster watch --addr 10.0.0.1:7379 --password-file app.secret
   rlserver cluster recover --dir rlserver-data
 `

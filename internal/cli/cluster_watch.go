@@ -8,13 +8,16 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redis/rueidis"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // passwordVariable is the environment variable with the default user's password. The server reads
@@ -32,13 +35,11 @@ const (
 func watchCluster(ctx context.Context, args []string, getenv func(string) string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("rlserver cluster watch", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
+	var server adminClient
+	server.flags(fs)
 	addr := fs.String("addr", "127.0.0.1:7379", "Redis `address` of any member")
-	user := fs.String("user", "", "user `name`; without it, the default user")
-	passwordFile := fs.String("password-file", "", "`file` whose first line is the user's password (default: $RLSERVER_PASSWORD)")
 	var secure bool
 	fs.Var((*config.Bool)(&secure), "tls", "connect with TLS; --addr must then be the member's --tls-addr")
-	var t config.TLSFlags
-	t.Register(fs)
 	err := cmp.Or(config.MissingValue(fs, args), fs.Parse(args))
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -49,17 +50,65 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 	case fs.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
+	given := map[string]bool{}
+	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	switch {
+	case given["url"] && (given["addr"] || given["tls"]):
+		return errors.New("--url excludes --addr and --tls: use either the admin server or the Redis address")
+	case given["url"]:
+		if err := server.open(fs, getenv); err != nil {
+			return err
+		}
+		defer server.close()
+		server.resource.rights = "watch needs the ACL category @read"
+		return watchMoves(ctx, server.moves, stdout)
+	}
+	if !given["user"] {
+		server.user = "" // the default user
+	}
+	if !given["timeout"] {
+		server.timeout = watchTimeout
+	}
+	return watchOverRedis(ctx, &server, *addr, secure, getenv, stdout)
+}
+
+// moves returns the fields of RL.CLUSTER.STATUS that watchMoves reads.
+func (r *adminClient) moves(ctx context.Context) (map[string]string, error) {
+	var s adminapi.Status
+	if _, err := r.decode(ctx, getRequest(statusPath, nil), "slots_to_move", &s); err != nil {
+		return nil, err
+	}
+	if s.Mode == "gateway" {
+		return nil, errors.New("a gateway does not know how many slots have to move: set --url to a member")
+	}
+	fields := map[string]string{
+		"slots_to_move": strconv.FormatInt(s.SlotsToMove, 10), "rebalance": input.Visible(s.Rebalance),
+		"leader": s.Leader, "slots_owned": "0",
+	}
+	if at := slices.IndexFunc(s.Nodes, func(n adminapi.Node) bool { return n.Name == s.Node }); at >= 0 {
+		fields["slots_owned"] = strconv.FormatInt(s.Nodes[at].Slots, 10)
+	}
+	return fields, nil
+}
+
+// watchOverRedis watches through a member's Redis address. It takes the login and the timeout from flags.
+func watchOverRedis(
+	ctx context.Context, flags *adminClient, addr string, secure bool, getenv func(string) string, stdout io.Writer,
+) (err error) {
 	passwords := config.PasswordForms(getenv(passwordVariable))
-	if *passwordFile != "" {
-		password, err := config.ReadSecret(*passwordFile)
+	if flags.passwordFile != "" {
+		password, err := config.ReadSecret(flags.passwordFile)
 		if err != nil {
 			return err
 		}
 		passwords = []string{password}
 	}
-	option := rueidis.ClientOption{InitAddress: []string{*addr}, Username: *user, Password: passwords[0], ForceSingleClient: true, DisableCache: true}
-	if secure || t.IsSet() {
-		if option.TLSConfig, err = t.ClientConfig(); err != nil {
+	option := rueidis.ClientOption{
+		InitAddress: []string{addr}, Username: flags.user, Password: passwords[0],
+		ForceSingleClient: true, DisableCache: true,
+	}
+	if secure || flags.tls.IsSet() {
+		if option.TLSConfig, err = flags.tls.ClientConfig(); err != nil {
 			return err
 		}
 	}
@@ -69,11 +118,11 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 		node, err = rueidis.NewClient(option)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w%s", *addr, err, watchHint(err))
+		return fmt.Errorf("%s: %w%s", addr, err, watchHint(err))
 	}
 	defer node.Close()
 	return watchMoves(ctx, func(ctx context.Context) (map[string]string, error) {
-		ctx, cancel := context.WithTimeout(ctx, watchTimeout)
+		ctx, cancel := context.WithTimeout(ctx, flags.timeout)
 		defer cancel()
 		return node.Do(ctx, node.B().Arbitrary("RL.CLUSTER.STATUS").Build()).AsStrMap()
 	}, stdout)

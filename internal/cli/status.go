@@ -74,8 +74,8 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 		rows = append(rows, nodeRow(&s.Nodes[i]))
 	}
 	printTable(w, rows)
-	if moving := slotsToMove(s); moving > 0 {
-		fmt.Fprintf(w, "\n%d slots have yet to move; rlserver cluster watch shows the progress.\n", moving)
+	if s.SlotsToMove > 0 && s.Rebalance == "on" {
+		fmt.Fprintf(w, "\n%d slots have yet to move; rlserver cluster watch shows the progress.\n", s.SlotsToMove)
 	}
 }
 
@@ -97,11 +97,4 @@ func nodeRow(n *adminapi.Node) []string {
 		memory = fmt.Sprintf("%d%%", f.MemoryBytes*100/f.MemoryLimit)
 	}
 	return append(row, strconv.FormatInt(f.Keys, 10), memory, f.Disk, formatReset(f.UptimeSeconds*1000), f.Version)
-}
-
-func slotsToMove(s *adminapi.Status) (slots int64) {
-	for _, move := range s.Moves {
-		slots += move.Slots
-	}
-	return slots
 }
