@@ -458,6 +458,8 @@ components:
             type: object
             additionalProperties: false
             properties: {from: {type: string}, to: {type: string}, slots: {type: integer}}
+        slots_to_move: {type: integer, description: The slots of moves and of this node's RL.SLOT.MOVE commands.}
+        rebalance: {type: string, description: As in RL.CLUSTER.STATUS., example: "on"}
         rates:
           type: object
           description: Decisions per second, over the last 5 to 10 seconds.

@@ -159,10 +159,12 @@ type Cluster struct {
 	Copies     int64      // replica keys stored for other nodes
 	Sent       uint64     // bytes sent to replicas
 
-	Slots  []SlotRange // slot owners in ascending slot order; nil for a single node
-	Moves  []Move      // pending slot handovers
-	Lapses uint64      // times that this node's lease (its right to serve its slots) expired
-	Drift  float64     // largest relative difference between this node's clock rate and a member's
+	Slots     []SlotRange // slot owners in ascending slot order; nil for a single node
+	Moves     []Move      // pending slot handovers
+	ToMove    int64       // the slots of Moves and of running RL.SLOT.MOVE commands
+	Rebalance string      // as in RL.CLUSTER.STATUS
+	Lapses    uint64      // times that this node's lease (its right to serve its slots) expired
+	Drift     float64     // largest relative difference between this node's clock rate and a member's
 }
 
 // SlotRange is a range of consecutive hash slots with the same owner.

@@ -31,7 +31,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 	c := &snapshot.Cluster
 	status := adminapi.Status{
 		Node: readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: readable(c.Leader),
-		Nodes: listNodes(c, report), Moves: []adminapi.Move{},
+		Nodes: listNodes(c, report), Moves: []adminapi.Move{}, SlotsToMove: c.ToMove, Rebalance: c.Rebalance,
 		Rates: adminapi.Rates{Allowed: report.Allowed, Denied: report.Denied, Fallbacks: report.Fallbacks},
 	}
 	for _, m := range c.Moves {

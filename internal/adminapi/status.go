@@ -16,6 +16,10 @@ type Status struct {
 	Moves   []Move  `json:"moves"`
 	Rates   Rates   `json:"rates"`
 	History []Point `json:"history"` // the last 15 minutes, oldest first
+
+	// These are as in RL.CLUSTER.STATUS. SlotsToMove counts Moves and the RL.SLOT.MOVE commands that the node runs.
+	SlotsToMove int64  `json:"slots_to_move"`
+	Rebalance   string `json:"rebalance,omitempty"`
 }
 
 // The topics of findings.

@@ -86,6 +86,8 @@ func nodeRow(n *adminapi.Node) []string {
 		state = "DOWN"
 	case n.Draining:
 		state = "draining"
+	case !n.Serves && n.Role != "gateway":
+		state = "NO LEASE"
 	}
 	row := []string{n.Name, n.Role, state, strconv.FormatInt(n.Slots, 10)}
 	f := n.Figures

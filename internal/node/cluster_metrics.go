@@ -18,6 +18,10 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 			c.ID = f.Value
 		case "leader":
 			c.Leader = f.Value
+		case "rebalance":
+			c.Rebalance = f.Value
+		case "slots_to_move":
+			c.ToMove, _ = strconv.ParseInt(f.Value, 10, 64) // cannot fail: Status formatted a number
 		case "applied":
 			c.Applied, _ = strconv.ParseUint(f.Value, 10, 64) // cannot fail: Status formatted a number
 		}

@@ -15,6 +15,10 @@ func TestClusterWatch(t *testing.T) {
 	if got.Exit != 0 || !strings.Contains(got.Stdout, "0 of 0 slots moved\nrebalance is on, this node has 16384 slots\n") {
 		t.Errorf("%+v", got)
 	}
+	viaURL := servertest.Run(t, harness.ServerCommand(t, "cluster", "watch", "--url", "http://"+s.AdminAddr))
+	if viaURL.Exit != 0 || viaURL.Stdout != got.Stdout {
+		t.Errorf("with --url: %+v", viaURL)
+	}
 	dir, secret := harness.MakeCerts(t), servertest.WriteFile(t, "secret", "watch-password\n")
 	file := func(name string) string { return filepath.Join(dir, name) }
 	s = harness.StartServer(t, "--tls-addr", "127.0.0.1:0", "--tls-cert", file("server.crt"), "--tls-key", file("server.key"),
@@ -25,6 +29,7 @@ func TestClusterWatch(t *testing.T) {
 		t.Errorf("over TLS: %+v", got)
 	}
 	for want, flags := range map[string][]string{
+		"--url excludes --addr":                                {"--addr", s.Addr, "--url", "http://" + s.AdminAddr},
 		": check --user and --password-file":                   {"--addr", s.Addr},
 		": if this is a TLS address, add --tls":                {"--addr", s.TLSAddr},
 		": set --ca to the CA file for the node's certificate": {"--addr", s.TLSAddr, "--tls"},
