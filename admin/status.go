@@ -34,6 +34,9 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 		Nodes: listNodes(c, report), Moves: []adminapi.Move{}, SlotsToMove: c.ToMove, Rebalance: c.Rebalance,
 		Rates: adminapi.Rates{Allowed: report.Allowed, Denied: report.Denied, Fallbacks: report.Fallbacks},
 	}
+	if c.Mode == "standalone" && len(status.Nodes) == 1 {
+		status.Nodes[0].Slots = snapshot.SlotsOwned // it has them all, although its Raft log assigns none
+	}
 	for _, m := range c.Moves {
 		status.Moves = append(status.Moves, adminapi.Move{From: readable(m.From), To: readable(m.To), Slots: m.Slots})
 	}
