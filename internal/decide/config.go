@@ -25,6 +25,7 @@ type Config struct {
 	Policies      interface{ View() *policy.View }
 	PolicyBuckets PolicyStore             // required with Policies
 	Scanner       PolicyScanner           // lists PolicyBuckets, for ListUsage
+	Inspector     Inspector               // for InspectBucket
 	Domains       func() *envoyconfig.Set // Envoy's domains; needs Scanner
 	Forwarding    *Forwarding             // nil on a standalone node
 	Disk          interface{ Durable() }  // Durable waits for the disk if --sync is always

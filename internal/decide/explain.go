@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -14,6 +15,7 @@ const maxUnmatched = 100
 // Explained is what one policy would do with a request now.
 type Explained struct {
 	Rule      *policy.Rule
+	Bucket    bucketname.Name // set by Engine.Explain, except for a block or an exemption
 	Decision  limit.Decision
 	Penalized bool  // the bucket's penalty is running
 	PenaltyMS int64 // the time until the penalty ends
@@ -229,6 +231,9 @@ func (x *Explanation) Results() []Explained {
 	for i := range x.peeks {
 		peek, r := &x.peeks[i], &all[i]
 		r.Rule = peek.rule
+		if x.readState && peek.bucket.Key != nil {
+			r.Bucket, _ = bucketname.OfKey(peek.rule.NamedKey(peek.bucket.Key))
+		}
 		if r.Unknown = peek.readReplies() != nil; r.Unknown {
 			continue
 		}

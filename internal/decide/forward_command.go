@@ -27,15 +27,9 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, 
 	if err != nil {
 		return NamedBucket{}, err
 	}
-	rule := view.Active(string(name), about.Now)
-	if rule == nil {
-		return NamedBucket{}, errorf(ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", Quote(name))
-	}
-	if rule.Blocks() {
-		return NamedBucket{}, errorf(ErrInvalid, "policy %s has LIMIT 0 and therefore no buckets; RL.POLICY.DEL lifts the block", Quote(name))
-	}
-	if rule.Exempt {
-		return NamedBucket{}, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
+	rule, err := ruleWithBuckets(view, name, about.Now)
+	if err != nil {
+		return NamedBucket{}, err
 	}
 	view.Identify(about)
 	if attr := rule.Lacks(about); attr != "" {
@@ -50,6 +44,20 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, 
 	}
 	bucket, err := e.Bucket(rule, about)
 	return NamedBucket{Name: about.Client, Rule: rule, Ref: bucket}, err
+}
+
+func ruleWithBuckets(view *policy.View, name []byte, now int64) (*policy.Rule, error) {
+	rule := view.Active(string(name), now)
+	if rule == nil {
+		return nil, errorf(ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", Quote(name))
+	}
+	if rule.Blocks() {
+		return nil, errorf(ErrInvalid, "policy %s has LIMIT 0 and therefore no buckets; RL.POLICY.DEL lifts the block", Quote(name))
+	}
+	if rule.Exempt {
+		return nil, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
+	}
+	return rule, nil
 }
 
 // Target returns the target of a Command for b.
@@ -72,10 +80,15 @@ func (p *Pipeline) locateNamed(b *NamedBucket) (local bool, err error) {
 // forwardChange queues the RESP command args, which changes b, for the bucket's owner. Every release
 // executes RL.REFUND and RL.RESET for other nodes, so this works during a rolling upgrade.
 func (p *Pipeline) forwardChange(b *NamedBucket, category string, args ...[]byte) *CommandReply {
+	return p.ForwardCommand(b.command(category, args...), b.Ref.Key)
+}
+
+// command returns the RESP command args for b.
+func (b *NamedBucket) command(category string, args ...[]byte) *Command {
 	if b.Rule != nil {
 		args = append(args, []byte("POLICY"), []byte(b.Rule.Name))
 	}
-	return p.ForwardCommand(&Command{Proto: 2, Category: category, Args: args, Target: b.Target()}, b.Ref.Key)
+	return &Command{Proto: 2, Category: category, Args: args, Target: b.Target()}
 }
 
 // CommandReply is the reply to a forwarded Command. It can be read after Pipeline.Send has completed, and

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -17,8 +17,7 @@ const (
 	// maxTopTables is the number of policies that have their own table of frequent buckets, so that
 	// no other policy can displace those. All other policies share one table.
 	maxTopTables = 64
-	topShards    = 4    // shards of a policy's table, which so lists 128 buckets
-	maxTopKey    = 1024 // bytes of a bucket's key that a table stores
+	topShards    = 4 // shards of a policy's table, which so lists 128 buckets
 
 	// In each period of 2^periodBits ns (about a second), a table counts its first exactPerPeriod
 	// requests and denials exactly. Of further ones it counts one in sampleWeight, which keeps the
@@ -101,7 +100,7 @@ func (t *policyTops) record(counter *policyCounter, rule *policy.Rule, key []byt
 
 func (t *policyTops) add(table *topTable, key []byte, denied bool, n uint64, now int64) {
 	h := maphash.Bytes(t.seed, key)
-	key = key[:min(len(key), maxTopKey)]
+	key = key[:min(len(key), bucketname.MaxListedKey)]
 	if s := &table.samplers[topk.Asked]; !s.skips(n, now) {
 		table.Add(topk.Asked, h, key, s.weight(now), now)
 	}
@@ -162,27 +161,7 @@ func (t *topTable) addTo(r *activity.Report, describe func(topk.Key) activity.To
 	}
 }
 
-// describeBucket makes a bucket's key readable: as the client, as name=value pairs, or as "(all)" if
-// the policy has only one bucket. A key that was cut to maxTopKey bytes ends in "...".
 func describeBucket(k topk.Key) activity.Top {
-	name, per, values, complete := policy.ParseBucket([]byte(k.Key))
-	top, pairs := activity.Top{Policy: name, Count: k.Count}, make([]input.Pair, len(values))
-	for i, value := range values {
-		if per[i] == "client" && (complete || i < len(values)-1) {
-			top.Client = value
-		}
-		pairs[i] = input.Pair{Key: per[i], Value: value}
-	}
-	switch {
-	case len(per) == 0:
-		top.Bucket = "(all)"
-	case len(per) == 1 && len(values) == 1 && per[0] == "client":
-		top.Bucket = values[0]
-	default:
-		top.Bucket = input.FormatPairs(pairs)
-	}
-	if !complete {
-		top.Bucket += "..."
-	}
-	return top
+	name, client := bucketname.OfKey([]byte(k.Key))
+	return activity.Top{Policy: name.Policy, Bucket: name.Bucket, Client: client, Count: k.Count}
 }

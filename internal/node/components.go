@@ -103,6 +103,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 func (n *Node) openEngine(c decide.Config) {
 	c.PolicyBuckets = n.buckets
 	c.Scanner = n.buckets
+	c.Inspector = n.buckets
 	c.Policies = n.policies
 	c.Domains = n.domains.View
 	c.Clock = n.now
