@@ -19,6 +19,14 @@ func (s *Server) audit(r *http.Request, action string, err error, attrs ...any) 
 	log.Warn("a change was made through the admin server", "audit", true)
 }
 
+// userName returns the name of the authenticated user of r.
+func (s *Server) userName(r *http.Request) string {
+	if user, _, ok := r.BasicAuth(); ok && s.cfg.Access != nil {
+		return readable(user)
+	}
+	return "default"
+}
+
 // auditEntry is what the handler of a change tells the log about it.
 type auditEntry struct {
 	dryRun bool // nothing is logged

@@ -6,109 +6,234 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// blockScope is the scope of the blocks that the status page makes. In a scope of its own, a block
+// blockScope is the scope of the blocks that the admin routes make. In a scope of its own, a block
 // hides no other policy from the search and from a reset.
 const blockScope = "blocks"
+
+// The prefixes of the names of these blocks. All conditions of a policy must match, so addresses need
+// one policy for CLIENT and one for ATTR address.
+const (
+	clientBlock      = "block:"
+	addressBlock     = "block-address:"
+	clientListBlock  = "blocklist:"
+	addressListBlock = "blocklist-address:"
+)
 
 // isBlock reports whether rule denies all its requests at the time now.
 func isBlock(rule *policy.Rule, now int64) bool {
 	return rule.Blocks() && rule.Mode == policy.Enforce && !rule.Expired(now)
 }
 
-// block denies all requests of a client until the time end. It replaces the client's earlier block
-// from the status page, and no other policy.
-func (s *Server) block(ctx context.Context, client string, end int64) error {
-	if isRange(client) { // a visitor may have chosen the name 0.0.0.0/0
-		return problemf(http.StatusBadRequest, "%q is a range, so a block would deny every address in it; "+
-			"RL.POLICY.SET with LIMIT 0 blocks a range", client)
-	}
-	policies := s.cfg.Policies
+// block denies all requests of the subject until the time end, or for good if that is 0. list holds the
+// addresses of a list. It replaces the subject's earlier block from these routes, and no other policy. It
+// returns the names of the stored policies, even after an error.
+func (q *inquiry) block(ctx context.Context, list []string, end int64) (stored []string, _ error) {
+	policies := q.server.cfg.Policies
 	view, err := wait(ctx, policies.Latest)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	p := policy.Policy{Name: blockScope, Block: true, Client: client, Priority: policy.MaxPriority, Expires: end}
-	if _, err := policy.Compile(p, policies.Bounds()); err != nil {
-		return problemf(http.StatusBadRequest, "a policy cannot name this client: %w", err)
-	}
-	name, version := blockName(view, client)
-	scope, ok := scopeForBlock(view, name, client)
-	if !ok {
-		return problemf(http.StatusConflict, "all %d scopes are in use, and each has a policy for this client with the highest priority; delete one of them", policy.MaxScopes)
-	}
-	p.Name, p.Scope = name, scope
-	rule, err := policy.Compile(p, policies.Bounds())
+	blocks, err := q.newBlocks(view, list, end)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	_, err = wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
-	return err
+	for _, rule := range blocks {
+		var version uint64
+		if old := view.Get(rule.Name); old != nil {
+			version = old.Version
+		}
+		_, err := wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
+		if err != nil && stored != nil {
+			return stored, fmt.Errorf("only the policy %s was stored, so repeat the block: %w", stored[0], err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		stored = append(stored, rule.Name)
+	}
+	return stored, nil
 }
 
-// blockName returns the name for a client's block, and the version of the earlier block with that
-// name, or 0. The name is "block:" and the client, or a digest if that is too long. If another
-// policy has the name, a number is added.
-func blockName(view *policy.View, client string) (name string, version uint64) {
+// newBlocks returns the policies that block stores.
+func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks []*policy.Rule, _ error) {
+	values, err := q.blockValues(list)
+	if err != nil {
+		return nil, err
+	}
+	byClient := policy.Policy{Name: clientBlock, Block: true, Priority: policy.MaxPriority, Expires: end}
+	byAddress := byClient
+	byAddress.Name = addressBlock
+	if q.kind == kindList {
+		byClient.Name, byAddress.Name = clientListBlock, addressListBlock
+	}
+	byClient.Clients = values
+	for _, value := range values {
+		byAddress.Attrs = append(byAddress.Attrs, policy.Attr{Name: address.Attr, Pattern: value})
+	}
+	all := []policy.Policy{byClient}
+	if isNetwork(values[0]) && q.visitor.sees("") { // the attribute also blocks other clients
+		all = append(all, byAddress)
+	}
+	scope, err := scopeForBlock(view, values[0])
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range all {
+		p.Scope = scope
+		rule, err := policy.Compile(p, q.server.cfg.Policies.Bounds())
+		if err != nil {
+			return nil, problemf(http.StatusBadRequest, "a policy cannot name this client: %w", err)
+		}
+		if q.kind != kindList {
+			rule.Name = blockName(view, rule.Policy, values[0])
+		} else if rule.Name += q.name; view.Get(rule.Name) != nil && !view.Get(rule.Name).Blocks() {
+			return nil, problemf(http.StatusConflict, "the policy %s is no block; choose another name for the list", rule.Name)
+		}
+		blocks = append(blocks, rule)
+	}
+	return blocks, nil
+}
+
+// blockValues returns the clients, addresses or ranges that a block of the subject names.
+func (q *inquiry) blockValues(list []string) (values []string, _ error) {
+	switch client := q.client(); {
+	case q.kind == kindList:
+	case len(list) > 0:
+		return nil, problemf(http.StatusBadRequest, "addresses need the name of a list")
+	case client == "":
+		return nil, problemf(http.StatusBadRequest, "%s", q.whyNoBlock(q.bucket.Policy))
+	case isRange(client) && q.kind != kindRange: // a visitor may have chosen the name 0.0.0.0/0
+		return nil, problemf(http.StatusBadRequest, "%q is a range, so a block would deny every address in it; "+
+			"if you mean that, use rlserver block --range", client)
+	default:
+		return []string{client}, nil
+	}
+	if len(list) == 0 || len(list) > adminapi.MaxBlockList {
+		return nil, problemf(http.StatusBadRequest, "a list must have 1 to %d addresses and ranges, got %d",
+			adminapi.MaxBlockList, len(list))
+	}
+	for i, text := range list {
+		network, ok := blockedNetwork(text)
+		if !ok {
+			return nil, problemf(http.StatusBadRequest, "item %d of the list must be an IP address or a CIDR range, got %.100q",
+				i+1, text)
+		}
+		values = append(values, network)
+	}
+	return values, nil
+}
+
+// blockName returns the name for the block p of one value: the prefix in p.Name, and the value or its
+// digest if that is too long. If a policy other than an earlier such block has the name, a number is added.
+func blockName(view *policy.View, p policy.Policy, value string) string {
 	const roomForNumber = 8 // bytes
-	base := "block:" + client
+	base := p.Name + value
 	if len(base) > policy.MaxName-roomForNumber {
-		base = fmt.Sprintf("block:%.8x", sha256.Sum256([]byte(client)))
+		base = fmt.Sprintf("%s%.8x", p.Name, sha256.Sum256([]byte(value)))
 	}
-	name = base
-	for n := 2; ; n++ {
-		old := view.Get(name)
-		if old == nil {
-			return name, 0
+	p.Name = base
+	for n := 2; view.Get(p.Name) != nil; n++ {
+		old := view.Get(p.Name)
+		if p.Scope, p.Expires = old.Scope, old.Expires; old.Equal(&p) {
+			break
 		}
-		if old.Temporary() && old.Equal(&policy.Policy{Name: name, Block: true, Client: client, Priority: policy.MaxPriority, Scope: old.Scope, Expires: old.Expires}) {
-			return name, old.Version
-		}
-		name = fmt.Sprintf("%s:%d", base, n)
+		p.Name = fmt.Sprintf("%s:%d", base, n)
 	}
+	return p.Name
 }
 
-// scopeForBlock returns a scope in which the block with the given name wins. It prefers blockScope,
-// and otherwise takes a scope that is in use. A block has the highest priority and names a client,
-// so only a policy that does the same can override it. It does not avoid an exemption: the operator
-// wants that to lift blocks.
-func scopeForBlock(view *policy.View, name, client string) (scope string, ok bool) {
+// scopeForBlock returns a scope in which a block of value wins. It prefers blockScope, and otherwise takes
+// a scope that is in use. A block has the highest priority, so only a limit with that priority can override
+// it, and for a client that is no address only one that names the client. It does not avoid an exemption:
+// the operator wants that to lift blocks.
+func scopeForBlock(view *policy.View, value string) (string, error) {
 	scopes, contested := []string{blockScope, policy.DefaultScope}, map[string]bool{}
 	for rule := range view.From("") {
 		if !slices.Contains(scopes, rule.ScopeName()) {
 			scopes = append(scopes, rule.ScopeName())
 		}
-		if rule.Priority == policy.MaxPriority && rule.Name != name && namesClient(rule, client) {
+		if rule.Priority == policy.MaxPriority && !rule.Blocks() && !rule.Exempt &&
+			(isNetwork(value) || slices.Contains(rule.ClientValues(), value)) {
 			contested[rule.ScopeName()] = true
 		}
 	}
 	for _, scope := range scopes {
-		probe := &policy.Rule{Policy: policy.Policy{Name: name}}
+		probe := &policy.Rule{}
 		if scope != policy.DefaultScope {
 			probe.Scope = scope
 		}
 		if !contested[scope] && view.Check(probe) == nil {
-			return scope, true
+			return scope, nil
 		}
 	}
-	return "", false
+	return "", problemf(http.StatusConflict, "all %d scopes are in use, and each has a limit with the highest priority "+
+		"that could override the block; delete one of them", policy.MaxScopes)
 }
 
-// unblock deletes all blocks that name only the client, however they were made. It returns the names
-// of the deleted policies, even after an error.
-func (s *Server) unblock(ctx context.Context, about *policy.Request) (deleted []string, err error) {
-	view, err := wait(ctx, s.cfg.Policies.Latest)
+// ownBlocks returns the blocks that name only the subject, however they were made.
+func (q *inquiry) ownBlocks(view *policy.View) (own []*policy.Rule) {
+	if isRange(q.client()) && q.kind != kindRange {
+		return nil
+	}
+	for rule := range view.From("") {
+		if !isBlock(rule, q.now) {
+			continue
+		}
+		if list := listOf(rule); list != "" {
+			if q.kind == kindList && list == q.name {
+				own = append(own, rule)
+			}
+		} else if values := blockedValues(rule); len(values) == 1 && q.names(values[0]) &&
+			(rule.Client != "" || isNetwork(values[0]) && q.visitor.sees("")) {
+			own = append(own, rule)
+		}
+	}
+	return own
+}
+
+// listOf returns the name of the list that a block belongs to, or "".
+func listOf(rule *policy.Rule) string {
+	for _, prefix := range []string{clientListBlock, addressListBlock} {
+		if name, ok := strings.CutPrefix(rule.Name, prefix); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+// subjectOfBlock returns the subject whose unblock removes a block. It is empty if there is none.
+func subjectOfBlock(rule *policy.Rule) search {
+	if list := listOf(rule); list != "" {
+		return search{List: list}
+	}
+	switch values := blockedValues(rule); {
+	case len(values) != 1:
+		return search{}
+	case isRange(values[0]):
+		return search{Range: values[0]}
+	case rule.Client != "" || isNetwork(values[0]):
+		return searchFor(values[0], rule, nil)
+	}
+	return search{}
+}
+
+// unblock deletes the blocks that name only the subject. It returns the names of the deleted policies,
+// even after an error.
+func (q *inquiry) unblock(ctx context.Context) (deleted []string, _ error) {
+	policies := q.server.cfg.Policies
+	view, err := wait(ctx, policies.Latest)
 	if err != nil {
 		return nil, err
 	}
-	for rule := range view.From("") {
-		if !isBlock(rule, s.cfg.Now()) || !forClient(rule, about) {
-			continue
-		}
-		if _, err := wait(ctx, func(done func(bool, error)) { s.cfg.Policies.Delete(rule.Name, &rule.Version, done) }); err != nil {
+	for _, rule := range q.ownBlocks(view) {
+		if _, err := wait(ctx, func(done func(bool, error)) { policies.Delete(rule.Name, &rule.Version, done) }); err != nil {
 			return deleted, err
 		}
 		deleted = append(deleted, rule.Name)

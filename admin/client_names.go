@@ -2,7 +2,7 @@ package admin
 
 import (
 	"net/netip"
-	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/policy"
@@ -24,27 +24,36 @@ func isRange(client string) bool {
 // forOneClient reports whether the CLIENT of rule is a single client, and not a list or a range.
 func forOneClient(rule *policy.Rule) bool { return rule.Client != "" && !isRange(rule.Client) }
 
-// forClient reports whether rule is for the client of about alone, however its address is spelled.
-func forClient(rule *policy.Rule, about *policy.Request) bool {
-	if !forOneClient(rule) {
-		return false
+// blockedValues returns the values of a block's CLIENT, or else those of its ATTR address.
+func blockedValues(rule *policy.Rule) []string {
+	if clients := rule.ClientValues(); clients != nil {
+		return clients
 	}
-	named, ok := address.ParseRange(rule.Client)
+	var addresses []string
+	for _, attr := range rule.Attrs {
+		if attr.Name == address.Attr {
+			addresses = append(addresses, attr.Pattern)
+		}
+	}
+	return addresses
+}
+
+// isClient reports whether a value names the client of about, however its address is spelled.
+func isClient(value string, about *policy.Request) bool {
+	named, ok := address.ParseRange(value)
 	if !ok {
-		return rule.Client == string(about.Client)
+		return value == string(about.Client)
 	}
 	own, _ := address.ParseRange(string(about.Client))
 	return named == own || named == netip.PrefixFrom(about.Address, about.Address.BitLen())
 }
 
-// namesClient reports whether a CLIENT value of rule can match a request of the client.
-func namesClient(rule *policy.Rule, client string) bool {
-	own, isAddress := address.ParseRange(client)
-	if !isAddress {
-		return slices.Contains(rule.ClientValues(), client)
+// blockedNetwork returns what a block of an address or a range names. An IPv6 address without a
+// prefix length stands for its visitor, which is its /64.
+func blockedNetwork(text string) (string, bool) {
+	network, ok := address.ParseRange(text)
+	if ok && network.IsSingleIP() && (network.Addr().Is4() || !strings.Contains(text, "/")) {
+		return address.Key(network.Addr()), true
 	}
-	return slices.ContainsFunc(rule.ClientValues(), func(value string) bool {
-		named, ok := address.ParseRange(value)
-		return ok && named.Overlaps(own)
-	})
+	return network.String(), ok
 }

@@ -37,7 +37,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !sameOrigin(r), s.postsForm(r) && !fromOwnPage(r):
 			s.refused.origin.Add(1)
 			writeText(w, http.StatusForbidden, "cross-origin requests are not allowed")
-		case s.changesPolicies(r), s.postsForm(r):
+		case s.changesPolicies(r), s.postsAction(r):
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")

@@ -49,6 +49,89 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Top"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/explain:
+    parameters: &subject
+      - name: client
+        in: query
+        description: |
+          A client or an address, and never a range. Without policy, it is also looked up as a value of PER, as a
+          key of RL.ALLOW and as a value in Envoy's descriptors.
+        schema: {type: string}
+      - {name: tier, in: query, description: Of the client's request., schema: {type: string}}
+      - {name: endpoint, in: query, description: Of the client's request., schema: {type: string}}
+      - {name: attrs, in: query, description: 'Of the request, as in region=eu city="New York".', schema: {type: string}}
+      - {name: policy, in: query, description: "The policy of bucket, or envoy:DOMAIN.", schema: {type: string}}
+      - {name: bucket, in: query, description: One bucket as RL.TOP lists it., schema: {type: string}}
+      - {name: key, in: query, description: A key of RL.ALLOW. It stands alone., schema: {type: string}}
+      - {name: range, in: query, description: An address or a CIDR range. It stands alone., schema: {type: string}}
+      - {name: list, in: query, description: The name of a blocklist. It stands alone., schema: {type: string}}
+    get:
+      operationId: explain
+      summary: Show what limits or blocks a subject, and which actions would have an effect. It charges nothing.
+      responses:
+        "200":
+          description: The explanation. In its texts, bytes that are not printable are escaped.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Explanation"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/block:
+    parameters: *subject
+    post:
+      operationId: block
+      summary: Deny a client, an address, a range or a list on all nodes.
+      description: |
+        It replaces the subject's earlier block. Addresses need two policies, for CLIENT and for ATTR address; an
+        error says if only the first was stored. The status page posts a form to this route, to /v1/unblock and
+        to /v1/reset, which is accepted only from that page and answered with a redirect.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                for: {type: string, description: "1s to 365d. Without it, the block lasts until it is deleted."}
+                addresses:
+                  type: array
+                  maxItems: 100000
+                  items: {type: string}
+                  description: The addresses and ranges of list.
+            example: {for: 1h}
+      responses:
+        "200": {$ref: "#/components/responses/Action"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/unblock:
+    parameters: *subject
+    post:
+      operationId: unblock
+      summary: Delete the blocks that name only the subject.
+      description: |
+        The messages name whatever still denies it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false}
+      responses:
+        "200": {$ref: "#/components/responses/Action"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/reset:
+    parameters: *subject
+    post:
+      operationId: reset
+      summary: Refill the subject's buckets, and end their penalties.
+      description: |
+        A bucket that others share is refilled only if policy and bucket name it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false}
+      responses:
+        "200": {$ref: "#/components/responses/Action"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/policies:
     get:
       operationId: listPolicies
@@ -409,6 +492,18 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Record"}
+    Action:
+      description: The action was done.
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            required: [changed, messages]
+            properties:
+              changed: {type: integer, description: "The policies that were stored or deleted, or the refilled buckets."}
+              messages: {$ref: "#/components/schemas/Texts"}
+              after: {$ref: "#/components/schemas/Explanation"}
     Granted:
       description: The grant was stored.
       content:
@@ -530,6 +625,54 @@ components:
     TextOrTexts:
       oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]
     Next: {type: string, description: The from of the next page. The last page has none.}
+    Explanation:
+      type: object
+      additionalProperties: false
+      required: [kind, name, outcome, verdict, block, unblock, reset]
+      properties:
+        kind: {type: string, enum: [client, address, key, bucket, range, list]}
+        name: {type: string}
+        outcome: {type: string, enum: [passes, denied, blocked, unknown, not_found]}
+        verdict: {type: string, description: "What happens to the next request, and what was checked."}
+        notes: {$ref: "#/components/schemas/Texts"}
+        rows: {type: array, items: {$ref: "#/components/schemas/ExplainedRow"}}
+        record:
+          type: array
+          description: The client's record and grants.
+          items:
+            type: object
+            additionalProperties: false
+            properties: {name: {type: string}, value: {type: string}}
+        block: {$ref: "#/components/schemas/Offer"}
+        unblock: {$ref: "#/components/schemas/Offer"}
+        reset: {$ref: "#/components/schemas/Offer"}
+    ExplainedRow:
+      type: object
+      additionalProperties: false
+      required: [policy, rule, state, denies, limit, remaining, wait_ms, left, again]
+      properties:
+        policy: {type: string, description: "The policy, envoy:DOMAIN or RL.ALLOW."}
+        bucket: {type: string}
+        query: {type: string, description: "The query that names only this bucket, range or list."}
+        rule: {type: string, description: The limit and its conditions in words.}
+        state: {type: string, enum: [allows, denies, penalty, blocks, exempt, would deny, owner did not answer]}
+        denies: {type: boolean}
+        limit: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        wait_ms: {type: integer, format: int64, description: "At most this long until a request passes; -1 for never."}
+        left: {type: string, example: 0 of 5}
+        again: {type: string, example: in 12m 0s}
+        shadow: {type: boolean}
+        other: {type: boolean, description: It applies only to some of the subject's requests.}
+        shared: {type: boolean, description: "Others use the bucket too, so only a reset of query refills it."}
+    Offer:
+      type: object
+      description: Whether an action would have an effect.
+      additionalProperties: false
+      required: [possible]
+      properties:
+        possible: {type: boolean}
+        why: {type: string, description: "Why not, and what would work."}
     GrantedUnits:
       type: integer
       format: int64

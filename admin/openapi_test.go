@@ -74,6 +74,13 @@ func probes() []probe {
 		{"DELETE /v1/policies/a", "", 204},
 		{"DELETE /v1/policies/a", "", 404},
 
+		{"POST /v1/block?client=192.0.2.7", `{"for": "1h"}`, 200},
+		{"POST /v1/block?list=drop", `{"addresses": ["192.0.2.0/24"]}`, 200},
+		{"GET /v1/explain?client=192.0.2.7&tier=pro", "", 200},
+		{"GET /v1/explain", "", 400},
+		{"POST /v1/unblock?list=drop", `{}`, 200},
+		{"POST /v1/reset?client=a", `{}`, 200},
+
 		{"PUT /v1/envoy", "domain: edge", 200},
 		{"GET /v1/envoy", "", 200},
 

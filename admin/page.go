@@ -127,8 +127,8 @@ func (s *Server) addIncident(v *view, r *http.Request, report *activity.Report) 
 	if !s.managesClients() {
 		return
 	}
-	v.Search, v.Searching = q.editable(), r.URL.Query().Has("client")
-	if q.Client != "" {
+	v.Search, v.Searching = q.editable(), r.URL.Query().Has("client") || !q.empty()
+	if !q.empty() {
 		v.Client = s.newClientPanel(r.Context(), q, visitor, report)
 		v.Result = resultOf(r, v.Client)
 	}

@@ -1,32 +1,46 @@
 package admin
 
 import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
+	"mime"
 	"net/http"
-	"strconv"
+	"path"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/policy"
 )
 
-// clientPath is the prefix of the routes to which the status page posts its forms.
+// clientPath is the prefix of the routes to which the forms of release 0.2.0 post.
 const clientPath = "/client/"
 
 const (
 	maxFormBody = 1 << 10              // bytes
-	maxBlock    = 365 * 24 * time.Hour // longest block that the status page makes
+	maxBlock    = 365 * 24 * time.Hour // longest block with a duration
 )
 
-// action changes a client. It returns the number of changed policies or buckets, and attributes for
-// the server log.
-type action func(r *http.Request, about *policy.Request) (changed int64, logged []any, err error)
+// action changes a subject. It returns the number of changed policies or buckets, even after an error.
+type action func(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error)
 
-// actionRoutes registers the status page's forms, and the route that asks for an admin's password.
+// actionRoutes registers the routes that take a subject, and the one that asks for an admin's password.
 func (p *page) actionRoutes(mux *http.ServeMux) {
 	s := p.server
-	for name, do := range map[string]action{"block": s.blockAction, "unblock": s.unblockAction, "reset": s.resetAction} {
+	rejectOtherMethods(mux, adminapi.ExplainPath, "GET, HEAD")
+	mux.Handle("GET "+adminapi.ExplainPath, s.requireRole(RoleReader, apiHandler(s.explain)))
+	for route, do := range map[string]action{
+		adminapi.BlockPath: blockAction, adminapi.UnblockPath: unblockAction, adminapi.ResetPath: resetAction,
+	} {
+		name := path.Base(route)
+		rejectOtherMethods(mux, route, "POST")
+		mux.Handle("POST "+route, s.requireRole(RoleAdmin, p.post(name, do)))
 		mux.Handle("POST "+clientPath+name, s.requireRole(RoleAdmin, p.post(name, do)))
 	}
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
@@ -42,88 +56,189 @@ func (p *page) actionRoutes(mux *http.ServeMux) {
 // managesClients reports whether the status page can explain, block and reset clients.
 func (s *Server) managesClients() bool { return s.cfg.Policies != nil && s.cfg.Clients != nil }
 
-// postsForm reports whether r is a POST to one of the status page's forms.
+// postsAction reports whether r is a POST that asks for a block, an unblock or a reset.
+func (s *Server) postsAction(r *http.Request) bool {
+	routes := []string{adminapi.BlockPath, adminapi.UnblockPath, adminapi.ResetPath}
+	return s.managesClients() && r.Method == http.MethodPost &&
+		(strings.HasPrefix(r.URL.Path, clientPath) || slices.Contains(routes, r.URL.Path))
+}
+
+// postsForm is like postsAction, but false for JSON, which a page of another site cannot send.
 func (s *Server) postsForm(r *http.Request) bool {
-	return s.managesClients() && r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, clientPath)
+	if !s.postsAction(r) {
+		return false
+	}
+	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	return mediaType != "application/json" || strings.HasPrefix(r.URL.Path, clientPath)
 }
 
-// post returns a handler that runs and logs an action. After a success it redirects to the client's
-// page, so that a reload does not repeat the action.
-func (p *page) post(name string, do action) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxFormBody)
-		q := searchOf(r)
-		var (
-			changed int64
-			logged  []any
-		)
-		about, err := q.request(visitorOf(r))
-		client := q.Client
-		if err == nil {
-			client = string(about.Client)
-			changed, logged, err = do(r, about)
-		}
-		// The attribute audit exempts a message from the limit on repeated messages.
-		log := p.server.cfg.Log.With("action", name, "client", readable(client), "user", p.server.userName(r), "addr", r.RemoteAddr).With(logged...)
-		if err != nil {
-			log.Warn("a change on the status page failed", "err", err, "audit", true)
+func (s *Server) explain(w http.ResponseWriter, r *http.Request) error {
+	q, err := s.newInquiry(searchOf(r), visitorOf(r))
+	if err != nil {
+		return err
+	}
+	if err := q.findNow(r.Context()); err != nil {
+		return err
+	}
+	text, _ := json.Marshal(q.explanation()) // strings and integers cannot fail
+	writeJSON(w, http.StatusOK, text)
+	return nil
+}
+
+// findNow is find with the current policies and a report of its own.
+func (q *inquiry) findNow(ctx context.Context) error {
+	cfg := &q.server.cfg
+	var report activity.Report
+	if cfg.Activity != nil {
+		report = cfg.Activity.Gather(ctx, "")
+	}
+	q.view, q.now = cfg.Policies.View(), cfg.Now()
+	return q.find(ctx, &report)
+}
+
+// post returns a handler that runs and logs an action. After a form's success it redirects to the
+// subject's page, so that a reload does not repeat the action.
+func (p *page) post(name string, do action) apiHandler {
+	s := p.server
+	return func(w http.ResponseWriter, r *http.Request) error {
+		var entry auditEntry
+		q, changed, err := s.act(w, r, do, &entry)
+		s.audit(r, name, err, entry.attrs...)
+		switch form := s.postsForm(r); {
+		case form && err != nil:
 			p.render(w, r, "page.html", fmt.Errorf("%s failed: %w", name, err))
-			return
+		case form:
+			http.Redirect(w, r, fmt.Sprintf("%s&done=%s&n=%d", searchOf(r).url("/"), name, changed), http.StatusSeeOther)
+		case err != nil:
+			return err
+		default:
+			result := adminapi.ActionResult{Changed: changed}
+			if q.findNow(r.Context()) == nil {
+				result.After = new(q.explanation())
+			}
+			result.Messages = q.result(name, changed)
+			text, _ := json.Marshal(result) // strings and integers cannot fail
+			writeJSON(w, http.StatusOK, text)
 		}
-		log.Warn("a client was changed on the status page", "audit", true)
-		http.Redirect(w, r, q.url("/", "done", name, "n", strconv.FormatInt(changed, 10)), http.StatusSeeOther)
+		return nil
 	}
 }
 
-// userName returns the name of the authenticated user of r.
-func (s *Server) userName(r *http.Request) string {
-	if user, _, ok := r.BasicAuth(); ok && s.cfg.Access != nil {
-		return readable(user)
+// act reads the subject and the body of r, and runs an action.
+func (s *Server) act(w http.ResponseWriter, r *http.Request, do action, entry *auditEntry) (*inquiry, int64, error) {
+	q, err := s.newInquiry(searchOf(r), visitorOf(r))
+	if err != nil {
+		return nil, 0, err
 	}
-	return "default"
-}
-
-func (s *Server) blockAction(r *http.Request, about *policy.Request) (changed int64, logged []any, err error) {
-	text := r.PostFormValue("for")
-	length, err := input.Duration(text)
-	if err != nil || length < time.Second || length > maxBlock {
-		return 0, nil, problemf(http.StatusBadRequest, "the duration must be 1s to 365d, such as 15m or 2h; got %q", text)
+	defer func() { entry.attrs = append(q.logged(), entry.attrs...) }()
+	if err := cmp.Or(s.refuseOnGateway(), refuseDryRun(r)); err != nil {
+		return nil, 0, err
 	}
-	end := time.Unix(0, s.cfg.Now()).Add(length).Truncate(time.Millisecond).UnixNano()
-	return 1, []any{"until", formatTime(end)}, s.block(r.Context(), string(about.Client), end)
-}
-
-func (s *Server) unblockAction(r *http.Request, about *policy.Request) (changed int64, logged []any, err error) {
-	deleted, err := s.unblock(r.Context(), about)
-	return int64(len(deleted)), []any{"deleted", deleted}, err
-}
-
-func (s *Server) resetAction(r *http.Request, about *policy.Request) (changed int64, logged []any, err error) {
-	changed, err = s.cfg.Clients.ResetClient(r.Context(), about)
-	return changed, []any{"buckets", changed}, err
-}
-
-// resultOf describes the action that redirected to r, or returns "". Anyone can write a link, so the
-// query only selects among fixed texts.
-func resultOf(r *http.Request, panel *clientPanel) string {
-	q := r.URL.Query()
-	n, _ := strconv.ParseUint(q.Get("n"), 10, 32) // 0 if it is not a number
-	switch done := q.Get("done"); {
-	case done == "block" && panel.liftedBy != "":
-		return fmt.Sprintf("The block was stored, but has no effect here: the exemption %s lifts its scope.", panel.liftedBy)
-	case done == "block":
-		return "The block was stored."
-	case done == "unblock" && panel.sharedBlock != "":
-		return fmt.Sprintf("Blocks removed: %d. The policy %s still blocks this client. "+
-			"It also applies to others, so it was not removed.", n, panel.sharedBlock)
-	case done == "unblock" && n == 0:
-		return "No block names only this client, so nothing was removed."
-	case done == "unblock":
-		return fmt.Sprintf("Blocks removed: %d. If a limit or a penalty still denies the client, reset it.", n)
-	case done == "reset" && n == 0:
-		return "The client's own buckets were full already. A reset does not end a block."
-	case done == "reset":
-		return fmt.Sprintf("Buckets reset: %d. A reset does not end a block.", n)
+	body, err := s.readAction(w, r)
+	if err != nil {
+		return nil, 0, err
 	}
-	return ""
+	changed, err := do(r.Context(), q, body, entry)
+	return q, changed, err
+}
+
+// logged returns the subject's attributes for the log.
+func (q *inquiry) logged() []any {
+	name := readable(cmp.Or(q.client(), q.name))
+	for i := range q.rows {
+		if hash := envoyconfig.ShownValue("api_key", q.word); strings.Contains(q.rows[i].Name.Bucket, hash) {
+			name = hash // the word has turned out to be a secret
+		}
+	}
+	if q.kind == kindClient || q.kind == kindAddress {
+		return []any{"client", name}
+	}
+	return []any{q.kind, name}
+}
+
+func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.BlockRequest, error) {
+	var body adminapi.BlockRequest
+	if s.postsForm(r) {
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormBody)
+		body.For = cmp.Or(r.PostFormValue("for"), " ") // a form cannot block for good
+		return &body, nil
+	}
+	text, err := policyHandlers{now: s.cfg.Now}.readBody(w, r, maxSetBody)
+	if err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&body); err != nil || decoder.More() {
+		return nil, problemf(http.StatusBadRequest, `the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
+	}
+	return &body, nil
+}
+
+// refuseOnGateway fails on a gateway, from which members accept no changes.
+func (s *Server) refuseOnGateway() error {
+	cluster := s.cfg.Node.Snapshot().Cluster
+	if cluster.Mode != "gateway" {
+		return nil
+	}
+	var members []string
+	for _, m := range cluster.Members {
+		members = append(members, readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
+	}
+	return problemf(http.StatusBadRequest, "a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
+		strings.Join(members, ", "))
+}
+
+func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+	var end int64
+	if body.For != "" {
+		length, err := input.Duration(body.For)
+		if err != nil || length < time.Second || length > maxBlock {
+			return 0, problemf(http.StatusBadRequest, "the duration must be 1s to 365d, such as 15m or 2h; got %q",
+				strings.TrimSpace(body.For))
+		}
+		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
+		entry.add("until", formatTime(end))
+	}
+	stored, err := q.block(ctx, body.Addresses, end)
+	entry.addNames("stored", stored)
+	return int64(len(stored)), err
+}
+
+func unblockAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+	deleted, err := q.unblock(ctx)
+	entry.addNames("deleted", deleted)
+	return int64(len(deleted)), err
+}
+
+// resetAction refills the subject's buckets. If an owner does not answer, it still refills the others.
+func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (changed int64, err error) {
+	if q.kind == kindRange || q.kind == kindList {
+		return 0, problemf(http.StatusBadRequest, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
+	}
+	if err := q.findNow(ctx); err != nil {
+		return 0, err
+	}
+	cfg := &q.server.cfg
+	if q.client() != "" {
+		changed, err = cfg.Clients.ResetClient(ctx, q.about)
+	}
+	var names []string
+	for _, row := range q.refillable() {
+		if cfg.Buckets == nil {
+			break
+		}
+		filled, failed := cfg.Buckets.ResetBucket(ctx, row.Name)
+		if filled {
+			changed++
+			names = append(names, cmp.Or(row.Name.Policy, "RL.ALLOW")+" "+row.Name.Bucket)
+		}
+		err = cmp.Or(err, failed)
+	}
+	entry.add("buckets", changed)
+	entry.addNames("named", names)
+	if err != nil {
+		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset, but not all: %w", changed, err)
+	}
+	return changed, err
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -131,7 +132,7 @@ func TestFormsNeedAnAdmin(t *testing.T) {
 
 	w = browse(s, "team", "/client/reset?client=team:a", "-")
 	expectPage(t, browse(s, "team", w.Header().Get("Location"), ""), http.StatusOK, "Buckets reset: 2")
-	if want := "action=reset client=team:a user=team addr=127.0.0.1:5000 buckets=2 audit=true"; !strings.Contains(c.log.String(), want) {
+	if want := "action=reset user=team addr=127.0.0.1:5000 client=team:a buckets=2 audit=true"; !strings.Contains(c.log.String(), want) {
 		t.Errorf("the log lacks %q:\n%s", want, c.log.String())
 	}
 }
@@ -165,8 +166,12 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Now()+120e9 }) {
 				t.Errorf("no block of two minutes decides: %+v", picks)
 			}
-			if got := c.View().Len(); got != len(test.existing)+1 {
-				t.Errorf("%d policies, want %d", got, len(test.existing)+1)
+			want := len(test.existing) + 1
+			if isNetwork(test.client) {
+				want++ // for ATTR address
+			}
+			if got := c.View().Len(); got != want {
+				t.Errorf("%d policies, want %d", got, want)
 			}
 			expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "in 2m 0s", "2023-11-14 22:16:20 UTC")
 		})
@@ -219,9 +224,11 @@ func TestClientNamesStayText(t *testing.T) {
 	for _, k := range append(strangeKeys(), TopKey{Key: ".."}, TopKey{Key: "/"}, TopKey{Key: "%2F%"}, TopKey{Key: " a+b&tier=c#;"}) {
 		c, cfg := newFakeCluster(newFakeNode())
 		c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: k.Key, Client: k.Key, Count: 1}}
+		c.addPolicy(t, policy.Policy{Name: "api"})
+		c.explained = []Explained{{Rule: c.View().Get("api"), Decision: limit.Decision{ResetMS: 1}}}
 		s := newServer(t, cfg)
 		w := browse(s, "", follow(browse(s, "", "/", ""), `<td><a href="([^"]*)"`), "")
-		browse(s, "", follow(w, `action="(/client/reset[^"]*)"`), "-")
+		browse(s, "", follow(w, `action="(/v1/reset[^"]*)"`), "-")
 		if !slices.Equal(c.reset, []string{k.Key}) {
 			t.Errorf("reset %q, want %q", c.reset, k.Key)
 		}
@@ -269,7 +276,7 @@ func TestTrafficOnThePage(t *testing.T) {
 	}
 	s := newServer(t, cfg)
 	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "<dd>560</dd>", "<dd>44 %</dd>",
-		"this name 9 times", "RL.RESET key", "A gateway cannot block")
+		"a gateway cannot block")
 	expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "would be 200", ">777<", ">111<", "Shadow policies would deny")
 	if strings.Contains(browse(s, "", "/?client=k", "").Body.String(), `method="post"`) {
 		t.Error("a gateway offers a form")
@@ -278,22 +285,23 @@ func TestTrafficOnThePage(t *testing.T) {
 }
 
 func TestVerdict(t *testing.T) {
-	rule := func(p policy.Policy, allowed, waitMS int64) Explained {
-		return Explained{Rule: &policy.Rule{Policy: p}, Decision: limit.Decision{Allowed: allowed, WaitMS: waitMS}}
+	row := func(name string, allowed, waitMS int64) foundRow {
+		r := foundRow{rule: &policy.Rule{Policy: policy.Policy{Block: name == "block"}}, other: name == "other"}
+		r.Name.Policy, r.Decision = name, limit.Decision{Allowed: allowed, WaitMS: waitMS}
+		r.Shadow, r.Unknown = name == "shadow", name == "silent"
+		return r
 	}
-	plain, block := policy.Policy{Limit: 1}, policy.Policy{Block: true}
-	for want, all := range map[string][]Explained{
-		"No policy matches.":                  nil,
-		"The next request passes.":            {rule(plain, 1, 0), rule(policy.Policy{Mode: policy.Shadow}, 0, 5)},
-		"Denied. Passes again in 2s.":         {rule(plain, 0, 1001), rule(plain, 0, 5)},
-		"Denied. Waiting does not help.":      {rule(plain, 0, -1)},
-		"Blocked. Passes again in 1m 30s.":    {rule(plain, 0, 90_000), rule(block, 0, 1000)},
-		"Blocked until the block is removed.": {rule(block, 0, -1), rule(plain, 0, 5)},
-		"Denied for some requests":            {rule(plain, 1, 0), {Rule: &policy.Rule{}, Unmatched: true}},
-		"Not denied.":                         {{Rule: &policy.Rule{}, Unmatched: true, Decision: limit.Decision{Allowed: 1}}},
-		"Unknown":                             {rule(plain, 1, 0), {Rule: &policy.Rule{}, Unknown: true}},
+	for want, rows := range map[string][]foundRow{
+		"No policy matches,": {row("shadow", 1, 0)},
+		"The next request passes what was checked: a, other.":       {row("a", 1, 0), row("shadow", 0, 5), row("other", 1, 0)},
+		"Denied. Passes again in 2s.":                               {row("a", 0, 1001), row("b", 0, 5)},
+		"Denied. Waiting does not help.":                            {row("a", 0, -1)},
+		"Blocked. Passes again in 1m 30s.":                          {row("a", 0, 90_000), row("block", 0, 1000)},
+		"Blocked until the block is removed.":                       {row("block", 0, -1), row("a", 0, 5)},
+		"Denied for some requests, by other.":                       {row("a", 1, 0), row("other", 0, 5)},
+		"Unknown: the owner of a bucket did not answer for silent.": {row("a", 1, 0), row("silent", 0, 0)},
 	} {
-		if got, _ := verdict(all); !strings.HasPrefix(got, want) {
+		if _, got := verdict(kindClient, rows); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -308,11 +316,13 @@ func TestLinkSelectsTheDeniedBucket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := searchFor("ann", rule, `client=ann endpoint="POST /api/x" city="New York, NY"`)
-	if want := (search{"ann", "free", "POST /api/x", `city="New York, NY" plan=a*`}); got != want {
+	values, _ := bucketname.Name{Bucket: `client=ann endpoint="POST /api/x" city="New York, NY"`}.Values(rule)
+	got := searchFor("ann", rule, values)
+	want := search{Client: "ann", Tier: "free", Endpoint: "POST /api/x", Attrs: `city="New York, NY" plan=a*`}
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	req, err := got.request(Visitor{})
+	req, err := got.request()
 	if err != nil || len((&policy.View{}).Set(rule).Resolve(req, nil)) != 1 {
 		t.Errorf("the search does not match the policy: %v", err)
 	}

@@ -3,12 +3,15 @@ package admin
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -25,177 +28,64 @@ type Clients interface {
 // Explained is what one policy would do with a request.
 type Explained struct {
 	Rule      *policy.Rule
+	Bucket    bucketname.Name // optional; its type is internal and may change
 	Decision  limit.Decision
 	Penalized bool // the client exceeded the limit, and the policy's penalty has not ended
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
 	Unmatched bool // the policy applies only to other requests of the client
 }
 
-// clientPanel is the section of the status page that explains one client.
+// clientPanel is the section of the status page that explains a subject.
 type clientPanel struct {
-	Name     string
-	Padded   bool   // the name starts or ends with a space, which is easy to overlook
-	Note     string // how a name that is an address was read
-	Err      string // why the client cannot be explained
-	Verdict  string
-	Denied   bool
-	Rows     []explainedRow
-	Record   []recordRow
-	KeyCount string // recent denials of the RL.ALLOW key with this name; empty if there are none
+	adminapi.Explanation
 
-	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may change this client
+	Err     string // why the subject cannot be explained
+	inquiry *inquiry
 
-	liftedBy    string // an exemption that lifts the client's block from the status page
-	sharedBlock string // a block that denies the client and others
-}
-
-type explainedRow struct {
-	Name, Rule, State, Left, Again string
-	Shadow, Denied, Unmatched      bool
+	BlockURL, UnblockURL, ResetURL string // empty unless the visitor is an admin
 }
 
 func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, report *activity.Report) *clientPanel {
-	p := &clientPanel{Name: readable(q.Client), Padded: strings.TrimSpace(q.Client) != q.Client}
-	req, err := q.request(visitor)
-	if err != nil {
-		p.Err = err.Error()
-		return p
+	found, err := s.newInquiry(q, visitor)
+	if err == nil {
+		err = found.find(ctx, report)
 	}
-	p.Note = addressNote(q.Client, req)
+	if err != nil {
+		name := readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
+		return &clientPanel{Explanation: adminapi.Explanation{Name: name}, Err: err.Error()}
+	}
+	p := &clientPanel{Explanation: found.explanation(), inquiry: found}
 	if visitor.Role >= RoleAdmin {
-		p.BlockURL, p.UnblockURL, p.ResetURL = q.url(clientPath+"block"), q.url(clientPath+"unblock"), q.url(clientPath+"reset")
+		p.BlockURL = q.url(adminapi.BlockPath)
+		p.UnblockURL = q.url(adminapi.UnblockPath)
+		p.ResetURL = q.url(adminapi.ResetPath)
 	}
-	if i := slices.IndexFunc(report.DeniedKeys, func(t activity.Top) bool { return t.Bucket == q.Client }); i >= 0 {
-		p.KeyCount = formatCount(report.DeniedKeys[i].Count)
-	}
-	view := s.cfg.Policies.View()
-	p.Record = recordRows(view.Records(), string(req.Client), s.cfg.Now())
-	all, err := s.cfg.Clients.Explain(ctx, req)
-	if err != nil {
-		p.Err = err.Error()
-		return p
-	}
-	all = withoutLifted(all)
-	name, _ := blockName(view, string(req.Client))
-	block := view.Get(name)
-	for _, e := range all {
-		p.Rows = append(p.Rows, newExplainedRow(e, visitor))
-		switch {
-		case block != nil && e.Rule.Lifts(block):
-			p.liftedBy = readable(e.Rule.Name)
-		case isBlock(e.Rule, s.cfg.Now()) && !forClient(e.Rule, req):
-			p.sharedBlock = readable(e.Rule.Name)
-		}
-	}
-	p.Verdict, p.Denied = verdict(all)
 	return p
 }
 
-// withoutLifted leaves out the policies for other requests that an exemption lifts on all endpoints.
-func withoutLifted(all []Explained) []Explained {
-	return slices.DeleteFunc(slices.Clone(all), func(other Explained) bool {
-		return other.Unmatched && slices.ContainsFunc(all, func(e Explained) bool {
-			return e.Rule.Lifts(other.Rule) && e.Rule.EndpointValues() == nil
-		})
-	})
+// Heading returns the kind of the subject with a capital letter.
+func (p *clientPanel) Heading() string {
+	kind := cmp.Or(p.Kind, "search")
+	return strings.ToUpper(kind[:1]) + kind[1:]
 }
 
-// addressNote says how the search for name became req, or returns "" if that needs no words.
-func addressNote(name string, req *policy.Request) string {
-	if name != string(req.Client) {
-		return "As in forward-auth, this address counts as the client " + string(req.Client) +
-			". For a client with exactly this name, add the attribute address=" + name + "."
-	}
-	if network, ok := address.ParseRange(name); ok && !network.IsSingleIP() {
-		return "This name is a network. To see the policies for only a part of it, search for a full address."
-	}
-	return ""
+// Reasons says why actions are not offered.
+func (p *clientPanel) Reasons() []string {
+	all := []string{p.Unblock.Why, p.Reset.Why, p.Block.Why}
+	return slices.Compact(slices.DeleteFunc(all, func(why string) bool { return why == "" }))
 }
 
-// verdict sums up what would happen to the client's next request.
-func verdict(all []Explained) (text string, denied bool) {
-	var (
-		waitMS                    int64
-		blocked, unknown, forever bool
-		matched, deniesOthers     bool
-		limited                   bool // a matching policy is enforced, and is no exemption
-		exempt                    bool
-	)
-	for _, e := range all {
-		matched = matched || !e.Unmatched
-		limited = limited || !e.Unmatched && !e.Rule.Exempt && e.Rule.Mode != policy.Shadow
-		switch {
-		case e.Rule.Exempt:
-			exempt = true
-		case e.Rule.Mode == policy.Shadow:
-		case e.Unknown:
-			unknown = true
-		case e.Unmatched:
-			deniesOthers = deniesOthers || e.Decision.Allowed == 0
-		case e.Decision.Allowed == 0:
-			denied, blocked = true, blocked || e.Rule.Blocks()
-			waitMS, forever = max(waitMS, e.Decision.WaitMS), forever || e.Decision.WaitMS < 0
-		}
-	}
-	switch {
-	case len(all) == 0:
-		return "No policy matches. If a policy needs a tier, an endpoint or attributes, add them to the search.", false
-	case blocked && forever:
-		return "Blocked until the block is removed.", true
-	case blocked:
-		return "Blocked. Passes again in " + formatWait(waitMS) + ".", true
-	case forever:
-		return "Denied. Waiting does not help.", true
-	case denied:
-		return "Denied. Passes again in " + formatWait(waitMS) + ".", true
-	case deniesOthers:
-		return "Denied for some requests, depending on their tier, endpoint or attributes.", true
-	case unknown:
-		return "Unknown: the owner of a bucket did not answer.", false
-	case exempt && !limited:
-		return "Exempt. The next request passes.", false
-	case !matched:
-		return "Not denied. These policies need a tier, an endpoint or attributes.", false
-	}
-	return "The next request passes.", false
-}
+// Link returns the URL of the page for a row's Query.
+func (*clientPanel) Link(query string) string { return "/?" + query }
 
-func newExplainedRow(e Explained, visitor Visitor) explainedRow {
-	d := e.Decision
-	row := explainedRow{
-		Name: readable(e.Rule.Name), Rule: readable(describeRule(e.Rule)),
-		Shadow: e.Rule.Mode == policy.Shadow, Unmatched: e.Unmatched,
-		State: "allows", Left: formatCount(d.Remaining) + " of " + formatCount(d.Limit), Again: "now",
+// resultOf describes the action that redirected to r, or returns "". Anyone can write a link, so the
+// query only selects among fixed texts.
+func resultOf(r *http.Request, panel *clientPanel) string {
+	if panel.inquiry == nil {
+		return ""
 	}
-	if !visitor.seesPolicy(e.Rule) {
-		row.Rule = readable(describeLimit(e.Rule)) + "; for this and other clients"
-	}
-	if e.Rule.Exempt {
-		row.State, row.Left = "exempt", "–"
-		return row
-	}
-	if e.Unknown {
-		row.State, row.Left, row.Again = "owner did not answer", "–", "–"
-		return row
-	}
-	if d.Allowed != 0 {
-		return row
-	}
-	row.Denied, row.Again = !row.Shadow, "in "+formatWait(d.WaitMS)
-	if d.WaitMS < 0 {
-		row.Again = "never"
-	}
-	switch {
-	case row.Shadow:
-		row.State = "would deny"
-	case e.Rule.Blocks():
-		row.State, row.Left = "blocks", "–"
-	case e.Penalized:
-		row.State = "penalty"
-	default:
-		row.State = "denies"
-	}
-	return row
+	n, _ := strconv.ParseUint(r.URL.Query().Get("n"), 10, 32) // 0 if it is not a number
+	return strings.Join(panel.inquiry.result(r.URL.Query().Get("done"), int64(n)), " ")
 }
 
 // formatWait formats a wait in milliseconds, rounded up to whole seconds.
@@ -208,7 +98,7 @@ type blockList struct {
 }
 
 type blockRow struct {
-	Who, Link, Policy string // Link is empty unless the block is for one client
+	Who, Link, Policy string // Link is empty unless the block is a list, or for one client or range
 	Left, End         string // empty for a permanent block
 }
 
@@ -223,8 +113,8 @@ func newBlockList(policies *policy.View, now int64, visitor Visitor) (list block
 	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
 	for _, rule := range blocks[:min(len(blocks), topShown)] {
 		row := blockRow{Who: readable(cmp.Or(describeMatch(rule), "all requests")), Policy: readable(rule.Name)}
-		if forOneClient(rule) {
-			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), searchFor(rule.Client, rule, "").url("/")
+		if subject := subjectOfBlock(rule); !subject.empty() {
+			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), subject.url("/")
 		}
 		if rule.Expires != 0 {
 			row.Left, row.End = formatWait((rule.Expires-now)/1e6), formatTime(rule.Expires)

@@ -6,20 +6,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // The status page shows the first hashDigits of each of a record's first topShown key hashes.
 const hashDigits = 8
 
-// recordRow is a line in the status page's table of a client's record and grants.
-type recordRow struct{ Name, Value string }
-
 // recordRows describes the record of a client, and its grants that have not ended at now.
-func recordRows(records *policy.Records, client string, now int64) (rows []recordRow) {
+func recordRows(records *policy.Records, client string, now int64) (rows []adminapi.RecordRow) {
 	add := func(name, value string) {
 		if value != "" {
-			rows = append(rows, recordRow{name, readable(value)})
+			rows = append(rows, adminapi.RecordRow{Name: name, Value: readable(value)})
 		}
 	}
 	if record, ok := records.Get(client); ok {

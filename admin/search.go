@@ -3,7 +3,6 @@ package admin
 import (
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -22,28 +21,18 @@ func topSubject(top activity.Top) adminapi.Subject {
 	return adminapi.Subject{Client: top.Client, Policy: top.Policy, Bucket: top.Bucket}
 }
 
-// search is the content of the status page's search box: a client, and what else its requests
-// carry. It is always sent in the URL's query, where percent-encoding preserves any bytes.
-type search struct {
-	Client, Tier, Endpoint string
-	Attrs                  string // name=value pairs separated by spaces
-}
+// search is what the status page's search box, a link or a command asks for.
+type search adminapi.Subject
 
 func searchOf(r *http.Request) search {
-	q := r.URL.Query()
-	return search{q.Get("client"), q.Get("tier"), strings.TrimSpace(q.Get("endpoint")), q.Get("attrs")}
+	s := search(adminapi.SubjectOf(r.URL.Query()))
+	s.Endpoint = strings.TrimSpace(s.Endpoint)
+	return s
 }
 
-// url returns path with the search as its query. more holds further names and values, alternating.
-func (s search) url(path string, more ...string) string {
-	q := url.Values{}
-	for pair := range slices.Chunk(append(more, "client", s.Client, "tier", s.Tier, "endpoint", s.Endpoint, "attrs", s.Attrs), 2) {
-		if pair[1] != "" {
-			q.Set(pair[0], pair[1])
-		}
-	}
-	return (&url.URL{Path: path, RawQuery: q.Encode()}).String()
-}
+func (s search) url(path string) string { return adminapi.Subject(s).URL(path) }
+func (s search) query() string          { return adminapi.Subject(s).Query().Encode() }
+func (s search) empty() bool            { return adminapi.Subject(s).Empty() }
 
 // editable returns the search without the values that a text field cannot hold. A browser would
 // change them, and the next search would explain another client.
@@ -56,14 +45,8 @@ func (s search) editable() *search {
 	return &s
 }
 
-// request returns the request that the search describes, if the visitor may see its client.
-func (s search) request(visitor Visitor) (*policy.Request, error) {
-	switch {
-	case s.Client == "":
-		return nil, problemf(http.StatusBadRequest, "enter a client")
-	case !visitor.sees(s.Client):
-		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
-	}
+// request returns the request that the search describes.
+func (s search) request() (*policy.Request, error) {
 	pairs, ok := input.ParsePairs(s.Attrs)
 	if !ok {
 		return nil, problemf(http.StatusBadRequest, `attributes must be pairs such as region=eu city="New York"; got %q`, s.Attrs)
@@ -74,9 +57,7 @@ func (s search) request(visitor Visitor) (*policy.Request, error) {
 	for _, pair := range pairs {
 		req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(pair.Key), Value: []byte(pair.Value)})
 	}
-	if assumeAddress(req); !visitor.sees(string(req.Client)) {
-		return nil, problemf(http.StatusForbidden, "the key patterns of your user do not match the client %s", req.Client)
-	}
+	assumeAddress(req)
 	return req, nil
 }
 
@@ -94,12 +75,9 @@ func assumeAddress(req *policy.Request) {
 	req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(address.Attr), Value: req.Client})
 }
 
-// searchFor returns a search that matches rule and selects the given bucket, so that a click on a
-// denied client explains the policy that denied it. rule may be nil.
-func searchFor(client string, rule *policy.Rule, bucket string) search {
-	if rule == nil {
-		rule = &policy.Rule{}
-	}
+// searchFor returns a search that matches rule and has the given values of its PER, so that a click on
+// a denied client explains the policy that denied it.
+func searchFor(client string, rule *policy.Rule, values []input.Pair) search {
 	// A pattern or a range matches its own text, so the first one serves as the value if the bucket has none.
 	s := search{Client: client, Tier: first(rule.TierValues()), Endpoint: first(rule.EndpointValues())}
 	attrs := map[string]string{}
@@ -114,18 +92,15 @@ func searchFor(client string, rule *policy.Rule, bucket string) search {
 			attrs[address.Attr] = client // keeps assumeAddress from selecting another client
 		}
 	}
-	if rule.Per != nil {
-		pairs, _ := input.ParsePairs(bucket) // the end of a long bucket is cut off
-		for _, pair := range pairs {
-			switch name, value := pair.Key, pair.Value; name {
-			case "client":
-			case "tier":
-				s.Tier = value
-			case "endpoint":
-				s.Endpoint = value
-			default:
-				attrs[name] = value
-			}
+	for _, pair := range values {
+		switch name, value := pair.Key, pair.Value; name {
+		case "client":
+		case "tier":
+			s.Tier = value
+		case "endpoint":
+			s.Endpoint = value
+		default:
+			attrs[name] = value
 		}
 	}
 	var pairs []input.Pair

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -36,6 +37,9 @@ type Config struct {
 	// Clients answers the status page's search. If it or Policies is nil, the page has no search box
 	// and changes nothing.
 	Clients Clients
+	// Buckets lets the search find keys of RL.ALLOW, Envoy's callers and buckets without a client. It may
+	// be nil. Its type is internal and may change.
+	Buckets bucketname.Store
 	// Usage returns a page of the buckets of a policy or a shared bucket, from all nodes. from is "" or
 	// the Next of a page. If it is nil, /v1/usage is not served.
 	Usage func(ctx context.Context, name, from string) (activity.UsagePage, error)

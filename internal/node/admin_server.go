@@ -38,6 +38,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Domains:  n.domains,
 		Activity: n.activity,
 		Clients:  clientsAdapter{n.engine},
+		Buckets:  n.engine,
 		Usage:    n.engine.ListUsage,
 		Backups:  n.backups,
 		Access:   httpAccess(n.users.Current),
@@ -88,7 +89,10 @@ func (c clientsAdapter) Explain(ctx context.Context, about *policy.Request) ([]a
 	explained, err := c.Engine.Explain(ctx, about)
 	all := make([]admin.Explained, len(explained))
 	for i, e := range explained {
-		all[i] = admin.Explained{Rule: e.Rule, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown, Unmatched: e.Unmatched}
+		all[i] = admin.Explained{
+			Rule: e.Rule, Bucket: e.Bucket, Decision: e.Decision,
+			Penalized: e.Penalized, Unknown: e.Unknown, Unmatched: e.Unmatched,
+		}
 	}
 	return all, err
 }

@@ -54,16 +54,17 @@ func expectPage(t *testing.T, n *Node, path string, texts ...string) {
 
 func TestPageExplainsAddresses(t *testing.T) {
 	n := startPageNode(t)
-	expectPage(t, n, "/?client=198.51.100.7", "Exempt. The next request passes.", `exempt</td><td class="number" data-label="left">–<`)
+	expectPage(t, n, "/?client=198.51.100.7", "Exempt. The next request passes what was checked", `exempt</td><td class="number" data-label="left">–<`)
 	expectPage(t, n, "/?client=203.0.113.7", "Blocked until")
 	expectPage(t, n, "/?client=2001:DB8:2::7", "Blocked until", "counts as the client 2001:db8:2::/64")
-	expectPage(t, n, "/?client=2001:db8:2::/64", "The next request passes.", "search for a full address")
+	expectPage(t, n, "/?client=2001:db8:2::/64", "The next request passes what was checked", "search for a full address")
 
 	expectReply(t, n, "RL.CHECK 2001:db8:3::/64", "*")
 	expectReply(t, n, "RL.CHECK 2001:db8:3::1 COST 5", "*")
 	expectPage(t, n, "/?client=2001:db8:3::1", "59 of 60")
 	const exactName = "/?attrs=address%3D2001%3Adb8%3A3%3A%3A1&client=2001%3Adb8%3A3%3A%3A1"
-	expectPage(t, n, "/", exactName)
+	const link = "/?bucket=2001%3Adb8%3A3%3A%3A1&client=2001%3Adb8%3A3%3A%3A1&policy=anonymous"
+	expectPage(t, n, link, "55 of 60")
 	expectPage(t, n, exactName, "55 of 60")
 }
 
@@ -71,7 +72,7 @@ func TestPageFindsAGroupOfAddresses(t *testing.T) {
 	n := startPageNode(t)
 	expectReply(t, n, "RL.CHECK 10.0.0.1 ENDPOINT 'POST /login'", "*10\r\n:1")
 	expectReply(t, n, "RL.CHECK 10.0.0.2 ENDPOINT 'POST /login'", "*10\r\n:0")
-	const group = "?client=10.0.0.0%2F24&endpoint=POST+%2Flogin%2A"
+	const group = "?bucket=10.0.0.0%2F24&client=10.0.0.0%2F24&policy=logins"
 	expectPage(t, n, "/", `href="/`+group)
 	expectPage(t, n, "/"+group, "Denied.", "0 of 1")
 	expectPage(t, n, "/client/block"+group, "would deny every address in it")
@@ -83,11 +84,11 @@ func TestPageLinksABucketOfPerAddress(t *testing.T) {
 	n := startPageNode(t)
 	expectReply(t, n, "RL.POLICY.SET nets SCOPE nets PER address PREFIX6 48 LIMIT 1 WINDOW 100d", ":")
 	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:5::1", "*10\r\n:1")
-	const link = "/?attrs=address%3D2001%3Adb8%3A5%3A%3A%2F48&client=2001%3Adb8%3A5%3A%3A%2F48"
-	expectPage(t, n, "/", `href="`+link)
+	const link = "/?bucket=address%3D2001%3Adb8%3A5%3A%3A%2F48&policy=nets"
+	expectPage(t, n, "/clients", `href="`+link)
 	expectPage(t, n, link, "Denied.", "0 of 1")
 	expectReply(t, n, "RL.RESET carl POLICY nets ATTR address 2001:db8:5::1", ":1")
-	expectPage(t, n, link, "The next request passes.")
+	expectPage(t, n, link, "The next request passes what was checked")
 }
 
 func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
@@ -96,24 +97,24 @@ func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
 	expectReply(t, n, "RL.POLICY.SET probes EXEMPT ENDPOINT /health", ":")
 	expectPage(t, n, "/?client=carl&endpoint=/health", "Denied for some requests")
 	expectReply(t, n, "RL.POLICY.SET pause EXEMPT EXPIRES 1h", ":")
-	expectPage(t, n, "/?client=carl", "Exempt. The next request passes.")
+	expectPage(t, n, "/?client=carl", "Exempt. The next request passes what was checked")
 	expectReply(t, n, "RL.POLICY.SET ban LIMIT 0 CLIENT carl ENDPOINT /shop", ":")
 	expectPage(t, n, "/?client=carl", "Denied for some requests")
 }
 
 func TestPageSaysWhatBlockAndUnblockLeave(t *testing.T) {
 	n := startPageNode(t)
-	expectPage(t, n, "/client/block?client=ann", "the exemption partners lifts its scope", "The next request passes.")
+	expectPage(t, n, "/client/block?client=ann", "the exemption partners lifts its scope", "The next request passes what was checked")
 	expectPage(t, n, "/client/block?client=198.51.100.7", "The block was stored.", "Blocked.")
 	for client, policy := range map[string]string{"eve": "banned", "192.0.2.7": "network", "203.0.113.7": "abuse"} {
 		expectPage(t, n, "/client/block?client="+client, "The block was stored.")
-		expectPage(t, n, "/client/unblock?client="+client, "Blocks removed: 1. The policy "+policy+" still blocks", "Blocked until")
+		expectPage(t, n, "/client/unblock?client="+client, "The policy "+policy+" still blocks", "Blocked until")
 	}
-	expectPage(t, n, "/client/unblock?client=192.0.2.0/24", "Blocks removed: 0. The policy network still blocks")
+	expectPage(t, n, "/client/unblock?client=192.0.2.0/24", "nothing was removed. The policy network still blocks")
 
 	expectPage(t, n, "/client/block?client=2001:db8:3::1", "Blocked.", "block:2001:db8:3::/64")
 	expectReply(t, n, "RL.POLICY.SET one LIMIT 0 CLIENT 2001:DB8:3:0::2", ":")
-	expectPage(t, n, "/client/unblock?client=2001:db8:3::2", "Blocks removed: 2.", "The next request passes.")
+	expectPage(t, n, "/client/unblock?client=2001:db8:3::2", "Blocks removed: 3.", "The next request passes what was checked")
 }
 
 func TestExemptRequestsAreCounted(t *testing.T) {
@@ -145,14 +146,14 @@ func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {
 	expectReply(t, n, "RL.GRANT acme 50 POLICY yearly", "*2")
 	expectReply(t, n, "RL.CHECK acme COST 29", "*10\r\n:1")
 	// The policy free is used up, but the record keeps it from applying.
-	expectPage(t, n, "/?client=acme&tier=free", "The next request passes.", "120 of 150", ">pro<", "note=<b>", "2024-01-05",
+	expectPage(t, n, "/?client=acme&tier=free", "The next request passes what was checked", "120 of 150", ">pro<", "note=<b>", "2024-01-05",
 		"1, with SHA-256 2bb80d53…", "50 more units of yearly until", "per client, bucket yearly; for TIER pro")
 	expectPage(t, n, "/metrics", "\nrlserver_client_records 1\n")
 
 	// Without a record, either plan may apply.
 	expectReply(t, n, "RL.CHECK bob TIER pro COST 30", "*10\r\n:1")
 	expectPage(t, n, "/?client=bob", "Denied for some requests", "0 of 10<", "70 of 100")
-	expectPage(t, n, "/", `href="/?client=bob&tier=pro"`)
+	expectPage(t, n, "/clients", `href="/?bucket=bob&client=bob&policy=pro-year"`)
 	expectPage(t, n, "/client/reset?client=bob", "Buckets reset: 1")
 }
 
@@ -163,5 +164,5 @@ func TestPageSelectsThePlanOfOtherEndpoints(t *testing.T) {
 	expectReply(t, n, "RL.POLICY.SET pro TIER pro LIMIT 100"+search, ":")
 	expectReply(t, n, "RL.CLIENT.SET acme TIER pro", ":")
 	expectReply(t, n, "RL.CHECK acme ENDPOINT /search/a COST 30", "*10\r\n:1")
-	expectPage(t, n, "/?client=acme", "Not denied.", "70 of 100")
+	expectPage(t, n, "/?client=acme", "passes what was checked: pro.", "70 of 100")
 }

@@ -1,0 +1,209 @@
+package admin
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// The values of adminapi.Explanation.Kind.
+const (
+	kindClient  = "client"
+	kindAddress = "address"
+	kindKey     = "key"
+	kindBucket  = "bucket"
+	kindRange   = "range"
+	kindList    = "list"
+)
+
+var listName = regexp.MustCompile(`^[\pL\pN_.-]+$`)
+
+const maxListName = 100 // bytes
+
+// inquiry is a subject that a visitor may see. Its method find adds what limits the subject.
+type inquiry struct {
+	server  *Server
+	visitor Visitor
+	view    *policy.View
+	now     int64
+
+	kind, name string
+	word       string          // a typed word, which may also be a key, or a value of PER or of a descriptor
+	bucket     bucketname.Name // the bucket that the subject names, if any
+	// about is a request of the subject. Its Client is the client, address or range that a block would
+	// name, and is empty if there is none.
+	about *policy.Request
+
+	rows  []foundRow
+	notes []string
+}
+
+// newInquiry reads a subject. It asks no other node.
+func (s *Server) newInquiry(subject search, visitor Visitor) (*inquiry, error) {
+	q := &inquiry{server: s, visitor: visitor, view: s.cfg.Policies.View(), now: s.cfg.Now()}
+	var err error
+	switch alone := subject.Key + subject.Range + subject.List; {
+	case subject.empty():
+		err = problemf(http.StatusBadRequest, "enter a client")
+	case alone != "" && subject != (search{Key: alone}) && subject != (search{Range: alone}) && subject != (search{List: alone}):
+		err = problemf(http.StatusBadRequest, "key, range and list cannot be combined with another parameter")
+	case subject.Key != "":
+		q.kind, q.name = kindKey, subject.Key
+		q.bucket.Bucket = subject.Key
+	case subject.List != "":
+		q.kind, q.name = kindList, subject.List
+		if !listName.MatchString(q.name) || len(q.name) > maxListName {
+			err = problemf(http.StatusBadRequest, "the name of a list must be at most %d bytes of letters, digits, "+
+				"dots, hyphens and underscores; got %q", maxListName, q.name)
+		}
+	case subject.Range != "":
+		subject, err = q.readRange(subject.Range)
+	case subject.Policy+subject.Bucket != "":
+		subject, err = q.readBucket(subject)
+	default:
+		q.readWord(subject.Client)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if q.about, err = subject.request(); err != nil {
+		return nil, err
+	}
+	return q, q.checkVisitor(subject.Client)
+}
+
+func (q *inquiry) readWord(word string) {
+	q.kind, q.name = kindClient, word
+	q.word = word
+	if isNetwork(word) && !isRange(word) {
+		q.kind = kindAddress
+	}
+}
+
+// readRange returns the search for a range's requests. A range of one visitor is an address.
+func (q *inquiry) readRange(text string) (search, error) {
+	network, ok := blockedNetwork(text)
+	if !ok {
+		return search{}, problemf(http.StatusBadRequest,
+			"the range must be an IP address or a CIDR range, such as 203.0.113.0/24; got %q", text)
+	}
+	if parsed, _ := address.ParseRange(network); network == address.Key(parsed.Addr()) {
+		if !strings.Contains(text, "/") {
+			network = text // policies see the whole of an IPv6 address
+		}
+		q.readWord(network)
+		return search{Client: network}, nil
+	}
+	q.kind, q.name = kindRange, network
+	return search{Client: network, Attrs: address.Attr + "=" + network}, nil
+}
+
+// readBucket returns a search for the requests that use a bucket. It has a client if a block can reach them.
+func (q *inquiry) readBucket(subject search) (search, error) {
+	q.kind, q.name = kindBucket, subject.Bucket
+	q.bucket = bucketname.Name{Policy: subject.Policy, Bucket: subject.Bucket}
+	rule, domain := q.view.Active(subject.Policy, q.now), q.domain(subject.Policy)
+	switch {
+	case subject.Policy == "":
+		return subject, problemf(http.StatusBadRequest, "a bucket needs its policy")
+	case domain != nil:
+		q.bucket.Bucket = cmp.Or(subject.Bucket, subject.Client)
+		q.name = subject.Policy // find replaces it; the descriptor may have a secret
+		return search{Client: callerOfDescriptor(domain, q.bucket.Bucket)}, nil
+	case rule == nil && subject.Client == "":
+		return subject, problemf(http.StatusNotFound, "no policy or Envoy domain is named %q", subject.Policy)
+	case rule == nil:
+		rule = &policy.Rule{}
+	}
+	if subject.Bucket == "" { // the request selects the bucket
+		about, err := subject.request()
+		if err != nil {
+			return subject, err
+		}
+		q.view.Identify(about)
+		q.bucket = bucketname.Of(rule, about)
+		subject.Client = string(about.Client)
+	}
+	values, ok := q.bucket.Values(rule)
+	if !ok {
+		values = nil
+	}
+	if rule.Name == "" || rule.Blocks() || rule.Exempt {
+		q.bucket = bucketname.Name{}
+	}
+	client := cmp.Or(bucketname.Value(values, "client"), subject.Client)
+	if from := bucketname.Value(values, address.Attr); client == "" && isNetwork(from) {
+		client = from
+	}
+	if client != "" {
+		q.readWord(client)
+		q.word = ""
+	}
+	if subject.Tier+subject.Endpoint+subject.Attrs != "" {
+		subject.Client = client
+		return subject, nil
+	}
+	return searchFor(client, rule, values), nil
+}
+
+// callerOfDescriptor returns the client or the address in the name of a domain's bucket, or "" if it has
+// none or the domain ignores policies.
+func callerOfDescriptor(domain *envoyconfig.Domain, name string) string {
+	if !domain.Policies {
+		return ""
+	}
+	entries, _ := input.ParsePairs(name) // a tag ends them
+	if client := bucketname.Value(entries, "client"); client != "" {
+		return client
+	}
+	if from := bucketname.Value(entries, "remote_address"); isNetwork(from) {
+		return from
+	}
+	return ""
+}
+
+// domain returns the Envoy domain that a name such as envoy:shop stands for, or nil.
+func (q *inquiry) domain(name string) *envoyconfig.Domain {
+	domain, ok := strings.CutPrefix(name, envoyconfig.NamePrefix)
+	if !ok || q.server.cfg.Domains == nil || q.view.Get(name) != nil {
+		return nil
+	}
+	return q.server.cfg.Domains.View().Get(domain)
+}
+
+// checkVisitor fails unless the visitor's key patterns match the subject. client is its name as given.
+func (q *inquiry) checkVisitor(client string) error {
+	switch {
+	case q.kind == kindKey && !q.visitor.sees(q.name):
+		return problemf(http.StatusForbidden, "the key patterns of your user do not match this key")
+	case q.kind == kindKey:
+	case (q.kind == kindRange || client == "" || q.bucket.Policy != "" && !q.sees(q.bucket)) && !q.visitor.sees(""):
+		return problemf(http.StatusForbidden, "the key patterns of your user must be ~* for this %s", q.kind)
+	case !q.visitor.sees(client):
+		return problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
+	case !q.visitor.sees(q.client()):
+		return problemf(http.StatusForbidden, "the key patterns of your user do not match the client %s", q.client())
+	}
+	return nil
+}
+
+// sees reports whether the visitor may see a bucket. One without a client needs patterns that match every key.
+func (q *inquiry) sees(name bucketname.Name) bool {
+	if name.Policy == "" {
+		return q.visitor.sees(name.Bucket)
+	}
+	if rule := q.view.Get(name.Policy); rule != nil {
+		values, _ := name.Values(rule)
+		return q.visitor.sees(bucketname.Value(values, "client"))
+	}
+	return q.visitor.sees("")
+}
+
+func (q *inquiry) client() string { return string(q.about.Client) }

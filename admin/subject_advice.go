@@ -1,0 +1,139 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file says which actions would have an effect on a subject, and what an action has left.
+
+func (q *inquiry) offerBlock() adminapi.Offer {
+	if q.kind == kindList {
+		return adminapi.Offer{}
+	}
+	blocks, err := q.newBlocks(q.view, nil, 0)
+	if err != nil {
+		return adminapi.Offer{Why: "No block is possible: " + err.Error() + "."}
+	}
+	if e := q.exemption(blocks[0], q.identified(nil)); e != nil {
+		return adminapi.Offer{Why: "A block would have no effect: the exemption " + readable(e.Name) +
+			" lifts its scope. Change or delete that policy first."}
+	}
+	// Any word matches a policy for all clients, so only its buckets in use tell what it is.
+	inUse := filter(q.rows, func(r *foundRow) bool { return (r.used() || r.recent) && !r.shared || r.blocks() })
+	if len(inUse) > 0 && !slices.ContainsFunc(inUse, func(r foundRow) bool { return !r.stray }) {
+		return adminapi.Offer{Why: "A block would have no effect: " + q.whyNoBlock(inUse[0].Name.Policy) + "."}
+	}
+	return adminapi.Offer{Possible: true}
+}
+
+// whyNoBlock says why a block does not reach the callers of a policy, a domain or RL.ALLOW, and what does.
+func (q *inquiry) whyNoBlock(name string) string {
+	domain := q.domain(name)
+	switch {
+	case name == "":
+		return "RL.ALLOW ignores policies, so only the application can refuse a key"
+	case domain != nil && !domain.Policies:
+		return readable(name) + " ignores policies; give the domain policies: true, or a rule for this value " +
+			"with requests_per_unit: 0"
+	}
+	return readable(name) + " counts by other values than a client or an address; a policy with LIMIT 0 " +
+		"and a condition such as ATTR user ada blocks those"
+}
+
+func (q *inquiry) offerUnblock() adminapi.Offer {
+	if len(q.ownBlocks(q.view)) > 0 {
+		return adminapi.Offer{Possible: true}
+	}
+	if blocks := q.blocking(); len(blocks) > 0 {
+		return adminapi.Offer{Why: fmt.Sprintf("No block names only this %s. To lift %s, unblock that range or list, "+
+			"or change the policy.", q.kind, namesOf(blocks))}
+	}
+	return adminapi.Offer{}
+}
+
+func (q *inquiry) blocking() []foundRow {
+	return filter(q.rows, func(r *foundRow) bool { return r.blocks() && r.denies() })
+}
+
+// refillable returns the rows that a reset changes, or may change if their owner answers.
+func (q *inquiry) refillable() []foundRow {
+	return filter(q.rows, func(r *foundRow) bool { return !r.blocks() && !r.shared && (r.used() || r.Unknown) })
+}
+
+func (q *inquiry) offerReset() adminapi.Offer {
+	offer := adminapi.Offer{Possible: len(filter(q.refillable(), (*foundRow).used)) > 0}
+	if !offer.Possible {
+		offer.Why = q.beyondReset()
+	}
+	return offer
+}
+
+// beyondReset names the limits that deny the subject even after a reset, or returns "".
+func (q *inquiry) beyondReset() string {
+	denying := filter(q.rows, func(r *foundRow) bool { return r.denies() && !r.blocks() })
+	if shared := filter(denying, func(r *foundRow) bool { return r.shared }); len(shared) > 0 {
+		return "Others share the empty bucket of " + namesOf(shared) + ", so it is refilled only if you reset it by its name."
+	}
+	if never := filter(denying, func(r *foundRow) bool { return r.Decision.WaitMS < 0 }); len(never) > 0 {
+		return "Even a full bucket of " + namesOf(never) + " denies this request, so only a higher limit helps."
+	}
+	return ""
+}
+
+// result returns the sentences about an action that has changed n policies or buckets. The rows of q must
+// be from after it.
+func (q *inquiry) result(action string, n int64) []string {
+	var all []string
+	switch {
+	case action == "block":
+		return q.blockResult()
+	case action == "unblock" && n == 0:
+		all = []string{"No block names only this " + q.kind + ", so nothing was removed."}
+	case action == "unblock":
+		all = []string{fmt.Sprintf("Blocks removed: %d.", n)}
+	case action == "reset" && n == 0:
+		all = []string{"Nothing was reset, because no bucket of this " + q.kind + " was in use."}
+	case action == "reset":
+		all = []string{fmt.Sprintf("Buckets reset: %d.", n)}
+	default:
+		return nil
+	}
+	for _, block := range q.blocking() {
+		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), readable(q.describeRule(&block))))
+	}
+	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {
+		all = append(all, "A limit or a penalty of "+namesOf(empty)+" still denies it; a reset ends that.")
+	}
+	if why := q.beyondReset(); why != "" {
+		all = append(all, why)
+	}
+	return all
+}
+
+func (q *inquiry) blockResult() []string {
+	own := q.ownBlocks(q.view)
+	if len(own) == 0 { // this node's policies are behind, or the block has ended
+		return []string{"The block was stored."}
+	}
+	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
+	who := readable(describeMatch(newest))
+	if newest.Attrs != nil {
+		who += ", and the same as CLIENT"
+	}
+	all := []string{"The block was stored. It names " + who + "."}
+	if newest.Temporary() {
+		all = append(all, "It ends at "+formatTime(newest.Expires)+".")
+	} else {
+		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
+			"add it to your file, apply with --keep, or block for a time.")
+	}
+	if why := q.offerBlock().Why; why != "" {
+		all = append(all, why)
+	}
+	return append(all, q.notes...)
+}

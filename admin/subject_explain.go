@@ -1,0 +1,188 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// explanation describes what find has found.
+func (q *inquiry) explanation() adminapi.Explanation {
+	e := adminapi.Explanation{
+		Kind: q.kind, Name: readable(q.name), Notes: append(q.wordNotes(), q.notes...),
+		Block: q.offerBlock(), Unblock: q.offerUnblock(), Reset: q.offerReset(),
+	}
+	e.Outcome, e.Verdict = verdict(q.kind, q.rows)
+	for i := range q.rows {
+		e.Rows = append(e.Rows, q.describe(&q.rows[i]))
+	}
+	if q.kind != kindRange {
+		e.Record = recordRows(q.view.Records(), q.client(), q.now)
+	}
+	if err := q.server.refuseOnGateway(); err != nil {
+		refused := adminapi.Offer{Why: "Nothing can be changed here: " + err.Error() + "."}
+		e.Block = refused
+		e.Unblock = refused
+		e.Reset = refused
+	}
+	return e
+}
+
+// wordNotes says how the subject's name was read, if that needs words.
+func (q *inquiry) wordNotes() (notes []string) {
+	if strings.TrimSpace(q.name) != q.name {
+		notes = append(notes, "This name starts or ends with a space.")
+	}
+	switch network, ok := address.ParseRange(q.word); {
+	case ok && q.word != q.client():
+		notes = append(notes, "As in forward-auth, this address counts as the client "+q.client()+
+			". For a client with exactly this name, add the attribute address="+q.word+".")
+	case ok && !network.IsSingleIP():
+		notes = append(notes, "This name is a network. To see the policies for only a part of it, search for a full address.")
+	}
+	return notes
+}
+
+// verdict sums up what would happen to the next request of a subject.
+func verdict(kind string, rows []foundRow) (adminapi.Outcome, string) {
+	denying := filter(rows, func(r *foundRow) bool { return r.denies() && !r.other })
+	enforced := filter(rows, func(r *foundRow) bool { return !r.Shadow && !r.lifted && !r.exempt() })
+	switch {
+	case len(filter(denying, (*foundRow).blocks)) > 0:
+		if text, ends := passesAgain(denying); ends {
+			return adminapi.OutcomeBlocked, "Blocked. " + text
+		}
+		return adminapi.OutcomeBlocked, "Blocked until the block is removed."
+	case len(denying) > 0:
+		text, _ := passesAgain(denying)
+		return adminapi.OutcomeDenied, "Denied. " + text
+	}
+	if some := filter(rows, (*foundRow).denies); len(some) > 0 {
+		text, _ := passesAgain(some)
+		return adminapi.OutcomeDenied, "Denied for some requests, by " + namesOf(some) + ". " + text
+	}
+	if unknown := filter(enforced, func(r *foundRow) bool { return r.Unknown }); len(unknown) > 0 {
+		return adminapi.OutcomeUnknown, "Unknown: the owner of a bucket did not answer for " + namesOf(unknown) + "."
+	}
+	exempt := filter(rows, func(r *foundRow) bool { return r.exempt() || r.lifted })
+	switch {
+	case len(enforced) > 0:
+		return adminapi.OutcomePasses, "The next request passes what was checked: " + namesOf(enforced) + "."
+	case len(exempt) > 0:
+		return adminapi.OutcomePasses, "Exempt. The next request passes what was checked: " + namesOf(exempt) + "."
+	}
+	return adminapi.OutcomeNotFound, cmp.Or(map[string]string{
+		kindKey:    "RL.ALLOW has no bucket for this key: it is full, or was never used.",
+		kindBucket: "No enforced limit was found: the bucket is full or only counts, or its name is wrong.",
+		kindRange:  "No block covers this whole range. To see its limits, search for an address.",
+		kindList:   "No list has this name.",
+	}[kind], "No policy matches, and no key of RL.ALLOW or Envoy descriptor with this value is in use. "+
+		"If a policy needs a tier, an endpoint or attributes, add them to the search.")
+}
+
+// passesAgain says when all of the denying rows allow a request, and reports whether they ever do.
+func passesAgain(denying []foundRow) (text string, ends bool) {
+	if slices.ContainsFunc(denying, func(r foundRow) bool { return r.Decision.WaitMS < 0 }) {
+		return "Waiting does not help.", false
+	}
+	last := slices.MaxFunc(denying, func(a, b foundRow) int { return cmp.Compare(a.Decision.WaitMS, b.Decision.WaitMS) })
+	return "Passes again " + last.again() + ".", true
+}
+
+func filter(rows []foundRow, keep func(*foundRow) bool) []foundRow {
+	return slices.DeleteFunc(slices.Clone(rows), func(r foundRow) bool { return !keep(&r) })
+}
+
+// namesOf lists the first few different policies of rows.
+func namesOf(rows []foundRow) string {
+	var names []string
+	for i := range rows {
+		if name := rows[i].policyName(); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) > topShown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:topShown], ", "), len(names)-topShown)
+	}
+	return strings.Join(names, ", ")
+}
+
+func (r *foundRow) policyName() string { return readable(cmp.Or(r.Name.Policy, "RL.ALLOW")) }
+
+// again says when a row that denies allows a request again.
+func (r *foundRow) again() string {
+	switch {
+	case r.Decision.WaitMS < 0:
+		return "never"
+	case r.AtMost:
+		return "within " + formatWait(r.Decision.WaitMS)
+	}
+	return "in " + formatWait(r.Decision.WaitMS)
+}
+
+func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
+	d := r.Decision
+	row := adminapi.ExplainedRow{
+		Policy: r.policyName(), Bucket: readable(r.Name.Bucket), Query: q.queryOf(r), Rule: readable(q.describeRule(r)),
+		State: "allows", Denies: r.denies(), Limit: d.Limit, Remaining: d.Remaining,
+		Left: formatCount(d.Remaining) + " of " + formatCount(d.Limit), Again: "now",
+		Shadow: r.Shadow, Other: r.other, Shared: r.shared,
+	}
+	if d.Limit == 0 {
+		row.Left = "–"
+	}
+	if !r.Unknown && d.Allowed == 0 {
+		row.WaitMS, row.Again = d.WaitMS, r.again()
+	}
+	switch {
+	case r.Unknown:
+		row.State, row.Again = "owner did not answer", "–"
+	case r.exempt():
+		row.State = "exempt"
+	case d.Allowed != 0:
+	case !row.Denies:
+		row.State = "would deny"
+	case r.blocks():
+		row.State = "blocks"
+	case r.Penalized:
+		row.State = "penalty"
+	default:
+		row.State = "denies"
+	}
+	return row
+}
+
+func (q *inquiry) describeRule(r *foundRow) (text string) {
+	switch {
+	case r.rule != nil && q.visitor.seesPolicy(r.rule):
+		text = describeRule(r.rule)
+	case r.rule != nil:
+		text = describeLimit(r.rule) + "; for this and other clients"
+	case r.Spec == limit.Spec{}:
+		text = "each request brings its limit"
+	default:
+		text = fmt.Sprintf("%s per %s, %s", formatCount(r.Spec.Limit), limit.FormatWindow(r.Spec.Window), r.Spec.Algorithm)
+	}
+	if r.lifted {
+		text += "; lifted by an exemption"
+	}
+	return text
+}
+
+// queryOf returns the subject that is only the bucket or the block of a row, or "".
+func (q *inquiry) queryOf(r *foundRow) string {
+	switch {
+	case r.blocks() && q.visitor.seesPolicy(r.rule):
+		return subjectOfBlock(r.rule).query()
+	case r.Name.Bucket == "", !q.sees(r.Name):
+		return ""
+	case r.rule == nil && r.Name.Policy == "":
+		return search{Key: r.Name.Bucket}.query()
+	}
+	return search{Policy: r.Name.Policy, Bucket: r.Name.Bucket}.query()
+}

@@ -1,0 +1,282 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// maxGuesses is the most buckets that a search reads because they might belong to a typed word.
+const maxGuesses = 100
+
+// foundRow is a policy, a key of RL.ALLOW or a domain's rule that concerns a subject.
+type foundRow struct {
+	bucketname.State
+
+	rule   *policy.Rule // nil for a key or a domain's rule
+	other  bool         // it applies only to some of the subject's requests
+	lifted bool         // an exemption keeps it from applying
+	recent bool         // it has denied a request in the last one to two minutes
+	shared bool         // the bucket is not the subject's, so a reset leaves it alone
+	stray  bool         // a block of the subject does not reach the requests that use the bucket
+}
+
+func (r *foundRow) used() bool   { return !r.Unknown && (r.Decision.ResetMS > 0 || r.Penalized) }
+func (r *foundRow) blocks() bool { return r.rule != nil && r.rule.Blocks() }
+func (r *foundRow) exempt() bool { return r.rule != nil && r.rule.Exempt }
+func (r *foundRow) denies() bool {
+	return !r.Unknown && !r.Shadow && !r.lifted && r.Decision.Allowed == 0
+}
+
+// find fills q.rows. report has the recent denials, which reveal buckets with several values.
+func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
+	q.rows, q.notes = nil, nil
+	if q.client() != "" && q.kind != kindRange {
+		all, err := q.server.cfg.Clients.Explain(ctx, q.about)
+		if err != nil {
+			return err
+		}
+		for _, e := range withoutLifted(all) {
+			q.add(foundRow{rule: e.Rule, other: e.Unmatched, State: bucketname.State{
+				Name: e.Bucket, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown,
+			}})
+		}
+	}
+	q.findBlocks()
+	if q.kind == kindRange && len(report.Health) < len(report.Nodes) { // older releases report no health
+		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. They ignore a block of a range until they are upgraded.")
+	}
+	var recent []bucketname.Name
+	for _, top := range slices.Concat(report.MostDenied, report.DeniedKeys) {
+		recent = append(recent, bucketname.Name{Policy: top.Policy, Bucket: top.Bucket})
+	}
+	err := q.findBuckets(ctx, recent)
+	for i := range q.rows {
+		q.rows[i].recent = slices.Contains(recent, q.rows[i].Name)
+	}
+	return err
+}
+
+// withoutLifted leaves out the policies for other requests that an exemption lifts on all endpoints.
+func withoutLifted(all []Explained) []Explained {
+	return slices.DeleteFunc(slices.Clone(all), func(other Explained) bool {
+		return other.Unmatched && slices.ContainsFunc(all, func(e Explained) bool {
+			return e.Rule.Lifts(other.Rule) && e.Rule.EndpointValues() == nil
+		})
+	})
+}
+
+// add adds a row unless q has it, and says how its bucket relates to the subject.
+func (q *inquiry) add(row foundRow) {
+	if row.rule != nil {
+		row.Name.Policy = row.rule.Name
+		row.Shadow = row.rule.Mode == policy.Shadow
+	}
+	if q.has(row.Name) {
+		return
+	}
+	switch domain := q.domain(row.Name.Policy); {
+	case domain != nil:
+		row.stray = !q.names(callerOfDescriptor(domain, row.Name.Bucket))
+		row.shared = q.word != "" && !isNetwork(q.word) && !countsEach(domain, row.Name.Bucket, q.word)
+	case row.rule == nil:
+		row.stray = true
+	case row.Name.Bucket != "" && row.Name != q.bucket:
+		values, _ := row.Name.Values(row.rule)
+		client, from := bucketname.Value(values, "client"), bucketname.Value(values, address.Attr)
+		hasAddress := from != "" && (!row.other || q.inGroup(row.rule, from))
+		row.stray = !hasAddress && !q.inGroup(row.rule, client) && !q.isWord(input.Pair{Value: client})
+		hasWord := client == "" && slices.ContainsFunc(values, func(value input.Pair) bool {
+			return q.isWord(value) && value.Key != "tier" && value.Key != "endpoint"
+		})
+		row.shared = row.stray && !hasWord || !q.sees(row.Name)
+	}
+	q.rows = append(q.rows, row)
+}
+
+func (q *inquiry) has(name bucketname.Name) bool {
+	return slices.ContainsFunc(q.rows, func(r foundRow) bool { return r.Name == name })
+}
+
+// names reports whether a value is the subject's client or address.
+func (q *inquiry) names(value string) bool { return value != "" && isClient(value, q.about) }
+
+// inGroup is like names for a value of rule's PER, which may be the network of the subject's address.
+func (q *inquiry) inGroup(rule *policy.Rule, value string) bool {
+	own, isAddress := address.ParseRange(cmp.Or(q.word, q.client()))
+	group, grouped := address.Group(own, int(rule.Prefix4), int(rule.Prefix6))
+	return q.names(value) || isAddress && grouped && group.String() == value
+}
+
+// isWord reports whether an entry has the typed word as its value, or as its hash if it is a secret.
+func (q *inquiry) isWord(entry input.Pair) bool {
+	return q.word != "" && (entry.Value == q.word || entry.Value == envoyconfig.ShownValue(entry.Key, q.word))
+}
+
+// countsEach reports whether a descriptor's rule has a bucket for each value in the place of word. If the
+// domain's file spells the word out, as in plan=free, it is a class of callers.
+func countsEach(domain *envoyconfig.Domain, name, word string) bool {
+	entries, _ := input.ParsePairs(name) // a tag ends them
+	changed := slices.Clone(entries)
+	for i := range changed {
+		if changed[i].Value == word && (i < len(changed)-1 || i == 0) {
+			changed[i].Value += "\x00"
+		}
+	}
+	rule, _ := domain.Match(entries)
+	other, _ := domain.Match(changed)
+	return rule == other
+}
+
+// findBlocks adds the blocks that match the subject but lose to another, and those that name only the subject.
+func (q *inquiry) findBlocks() {
+	add := func(rule *policy.Rule, row foundRow) {
+		row.rule, row.Decision = rule, rule.BlockDecision(q.now)
+		q.add(row)
+	}
+	if q.client() != "" {
+		for _, scope := range q.view.Explain(q.identified(nil)) {
+			for _, c := range scope.Candidates {
+				if scope.Rule != nil && scope.Rule.Blocks() && isBlock(c.Rule, q.now) {
+					add(c.Rule, foundRow{})
+				}
+			}
+		}
+	}
+	for _, rule := range q.ownBlocks(q.view) {
+		add(rule, foundRow{other: q.kind != kindList, lifted: q.exemption(rule, q.identified(nil)) != nil})
+	}
+}
+
+// identified returns the subject's request with further values and the client's record.
+func (q *inquiry) identified(values []input.Pair) *policy.Request {
+	about := bucketname.With(*q.about, values)
+	about.Now = q.now
+	q.view.Identify(about)
+	return about
+}
+
+// exemption returns an exemption that lifts rule for a request, whatever its endpoint, or nil.
+func (q *inquiry) exemption(rule *policy.Rule, about *policy.Request) *policy.Rule {
+	for _, pick := range q.view.Resolve(about, nil) {
+		if e := pick.Exempt; e != nil && e.Lifts(rule) && e.EndpointValues() == nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// findBuckets adds the bucket that the subject names, or else the buckets of its word that are in use.
+func (q *inquiry) findBuckets(ctx context.Context, recent []bucketname.Name) error {
+	store, named := q.server.cfg.Buckets, q.bucket != bucketname.Name{}
+	names := []bucketname.Name{q.bucket}
+	switch {
+	case store == nil && named && q.client() == "":
+		return problemf(http.StatusNotImplemented, "this server finds only clients")
+	case store == nil, q.has(q.bucket), !named && q.word == "":
+		return nil
+	case !named:
+		names = q.guesses(recent)
+	}
+	states, errs := make([]bucketname.State, len(names)), make([]error, len(names))
+	var readers sync.WaitGroup
+	for i, name := range names {
+		readers.Go(func() { states[i], errs[i] = store.InspectBucket(ctx, name) })
+	}
+	readers.Wait()
+	for i, state := range states {
+		rule := q.view.Get(state.Name.Policy)
+		known := named && (rule != nil || state.Spec != limit.Spec{})
+		switch row := (foundRow{State: state, rule: rule, other: rule != nil && !named}); {
+		case errs[i] != nil && named && q.client() == "":
+			return errs[i]
+		case errs[i] != nil && named:
+			q.notes = append(q.notes, "The bucket was not checked: "+errs[i].Error()+".")
+		case errs[i] != nil: // a guess that cannot be a bucket, such as a key that is too long
+		case known, row.used(), row.Unknown, slices.Contains(recent, state.Name):
+			row.lifted = q.liftsBucket(state.Name, rule)
+			q.add(row)
+		}
+	}
+	if q.kind == kindBucket {
+		q.name = cmp.Or(states[0].Name.Bucket, q.name)
+	}
+	return nil
+}
+
+// liftsBucket reports whether an exemption keeps the requests of a bucket from using it. rule may be nil.
+func (q *inquiry) liftsBucket(name bucketname.Name, rule *policy.Rule) bool {
+	if rule != nil {
+		values, _ := name.Values(rule)
+		return q.exemption(rule, q.identified(values)) != nil
+	}
+	domain := q.domain(name.Policy)
+	if domain == nil || !domain.Policies {
+		return false
+	}
+	about := q.identified([]input.Pair{{Key: "client", Value: callerOfDescriptor(domain, name.Bucket)}})
+	return q.exemption(&policy.Rule{Policy: policy.Policy{Scope: name.Policy}}, about) != nil
+}
+
+// guesses returns the buckets that the typed word may select, and that are not among the rows yet.
+func (q *inquiry) guesses(recent []bucketname.Name) []bucketname.Name {
+	var all []bucketname.Name
+	add := func(name bucketname.Name) {
+		if len(all) <= maxGuesses && q.sees(name) && !q.has(name) && !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+	}
+	add(bucketname.Name{Bucket: q.word})
+	for _, name := range recent {
+		if q.mentions(name) {
+			add(name)
+		}
+	}
+	if domains := q.server.cfg.Domains; domains != nil {
+		for _, domain := range domains.View().All() {
+			for _, entries := range domain.Descriptors(q.word, maxGuesses) {
+				add(bucketname.Name{Policy: envoyconfig.NamePrefix + domain.Name, Bucket: input.FormatPairs(entries)})
+			}
+		}
+	}
+	for rule := range q.view.From("") {
+		byOneValue := len(rule.Per) == 1 || rule.Per == nil && rule.Groups()
+		if !byOneValue || rule.Blocks() || rule.Mode == policy.Off || rule.Expired(q.now) {
+			continue
+		}
+		about := q.about
+		if per := first(rule.Per); per != "" && per != "client" && per != address.Attr {
+			about = bucketname.With(*q.about, []input.Pair{{Key: per, Value: q.word}})
+		}
+		if rule.Lacks(about) == "" {
+			add(bucketname.Of(rule, about))
+		}
+	}
+	if len(all) > maxGuesses {
+		q.notes = append(q.notes, "Too many buckets may have this value, so some were not checked.")
+	}
+	return all
+}
+
+// mentions reports whether a bucket of a policy or a domain has the typed word among its values.
+func (q *inquiry) mentions(name bucketname.Name) bool {
+	rule := q.view.Get(name.Policy)
+	if rule == nil {
+		entries, _ := input.ParsePairs(name.Bucket) // a tag ends them
+		return name.Policy != "" && slices.ContainsFunc(entries, func(e input.Pair) bool {
+			return q.isWord(e) || q.names(e.Value)
+		})
+	}
+	values, _ := name.Values(rule)
+	return slices.ContainsFunc(values, func(v input.Pair) bool { return q.isWord(v) || q.inGroup(rule, v.Value) })
+}
