@@ -14,7 +14,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/backup"
@@ -190,17 +189,14 @@ func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
 
 func (x *restoreRun) printReport() {
 	r := &x.report
-	table := tabwriter.NewWriter(x.stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(table, "\tadded\treplaced\tsame\tkept\tended\trefused\t")
-	row := func(name string, c backup.Counts) {
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t\n", name, c.Added, c.Replaced, c.Same, c.Kept, c.Ended, c.Refused)
+	row := func(kind string, c backup.Counts) []string {
+		return strings.Fields(fmt.Sprintln(kind, c.Added, c.Replaced, c.Same, c.Kept, c.Ended, c.Refused))
 	}
-	row("policies", r.Policies)
-	row("domains", r.Domains)
-	row("clients", r.Clients)
-	row("grants", r.Grants)
-	row("buckets", r.Buckets)
-	_ = table.Flush() // like every other write to the terminal
+	printTable(x.stdout, [][]string{
+		{"KIND", "ADDED", "REPLACED", "SAME", "KEPT", "ENDED", "REFUSED"},
+		row("policies", r.Policies), row("domains", r.Domains), row("clients", r.Clients),
+		row("grants", r.Grants), row("buckets", r.Buckets),
+	})
 	if r.Emptied > 0 {
 		fmt.Fprintf(x.stdout, "%s empty.\n", amount(r.Emptied, "strict bucket starts", "strict buckets start"))
 	}

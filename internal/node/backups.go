@@ -14,11 +14,9 @@ func (n *Node) openBackups(ownership slotstore.Ownership) {
 		n.backups = gatewayBackups{}
 		return
 	}
-	owner := &slotstore.BackupOwner{
-		Persister: n.persister, Ownership: ownership, EnableIDs: n.member.EnableIDs, ID: rand.Uint64(),
-	}
+	owner := slotstore.NewBackupOwner(n.persister, ownership, n.member.EnableIDs, rand.Uint64())
 	n.member.Backups().Serve(owner.Answer)
-	n.backups = slotstore.Backup{Backups: n.member.Backups()}
+	n.backups = slotstore.Backup{Members: n.member.Backups()}
 }
 
 // gatewayBackups refuses backups, because a gateway may only forward requests to the members.

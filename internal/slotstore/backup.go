@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/wire"
@@ -24,7 +23,14 @@ const (
 )
 
 // Backup reads and restores the buckets of all slots, on whichever members own them.
-type Backup struct{ cluster.Backups }
+type Backup struct{ Members }
+
+// Members reaches the owners of slots; see cluster.Backups.
+type Members interface {
+	Check() error
+	Owner(slot uint16) (id string)
+	Call(ctx context.Context, id string, request []byte) (reply []byte, err error)
+}
 
 // Read passes all buckets to use, in chunks and by ascending slot. It fails if a slot cannot be read.
 // A bucket that exists throughout is passed once, or twice if its slot moves while it is being read.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/wire"
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
@@ -23,10 +22,17 @@ type Ownership interface {
 
 // BackupOwner answers the requests of Backup for the slots that this node owns.
 type BackupOwner struct {
-	Persister *Persister
-	Ownership Ownership
-	EnableIDs func() error // see cluster.Node.EnableIDs
-	ID        uint64       // differs between processes
+	*Store
+
+	flush     func() error // writes all changed buckets to disk
+	ownership Ownership
+	enableIDs func() error // see cluster.Node.EnableIDs
+	id        uint64       // differs between processes
+}
+
+// NewBackupOwner returns a BackupOwner for the slots that p writes to disk. id must be random.
+func NewBackupOwner(p *Persister, ownership Ownership, enableIDs func() error, id uint64) *BackupOwner {
+	return &BackupOwner{Store: p.slots, flush: p.flush, ownership: ownership, enableIDs: enableIDs, id: id}
 }
 
 var (
@@ -48,7 +54,7 @@ func (o *BackupOwner) Answer(request []byte) (reply []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !used.stillOwned(o.Ownership) {
+	if !used.stillOwned(o.ownership) {
 		return nil, errNotServed
 	}
 	return reply, nil
@@ -83,19 +89,18 @@ func (o *BackupOwner) read(r *wire.Reader, used usedSlots) ([]byte, error) {
 	if r.End() != nil || at.slot == state.Slots {
 		return nil, errMalformedStep
 	}
-	if at.store != o.ID {
-		at.pos, at.store = 0, o.ID
+	if at.store != o.id {
+		at.pos, at.store = 0, o.id
 	}
-	s := o.Persister.slots
-	w := chunkWriter{now: s.now, size: math.MaxInt, buf: new(bytes.Buffer), send: func([]byte) error { return nil }}
+	w := chunkWriter{now: o.now, size: math.MaxInt, buf: new(bytes.Buffer), send: func([]byte) error { return nil }}
 	add := func(_ int64, records []state.Record) {
 		if len(records) > 0 {
 			w.slot(&snapshot.Slot{Slot: at.slot, Records: records})
 		}
 	}
-	for at.slot < state.Slots && w.buf.Len() < chunkBytes && used.add(o.Ownership, at.slot) {
+	for at.slot < state.Slots && w.buf.Len() < chunkBytes && used.add(o.ownership, at.slot) {
 		var more bool
-		if at.pos, more = s.buckets.RecordsAt(at.slot, at.pos, s.now(), add); !more {
+		if at.pos, more = o.buckets.RecordsAt(at.slot, at.pos, o.now(), add); !more {
 			at.slot, at.pos = at.slot+1, 0
 		}
 	}
@@ -113,16 +118,16 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 		return nil, errMalformedStep
 	}
 	for _, slot := range step.Slots {
-		if slot >= state.Slots || !used.add(o.Ownership, slot) {
+		if slot >= state.Slots || !used.add(o.ownership, slot) {
 			return nil, errNotServed
 		}
 	}
 	var report backup.Report
-	err := backup.ReadChunk(r.Rest(), snapshot.Since(o.Persister.now()), func(section *snapshot.Slot) error {
+	err := backup.ReadChunk(r.Rest(), snapshot.Since(o.now()), func(section *snapshot.Slot) error {
 		if _, listed := used[section.Slot]; !listed {
 			return nil
 		}
-		if !used.add(o.Ownership, section.Slot) { // a handover has begun
+		if !used.add(o.ownership, section.Slot) { // a handover has begun
 			return errNotServed
 		}
 		return o.restoreSection(section, step.Options, &report)
@@ -131,7 +136,7 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 		return nil, err
 	}
 	if !step.DryRun {
-		if err := o.Persister.flush(); err != nil {
+		if err := o.flush(); err != nil {
 			return nil, fmt.Errorf("it cannot write the buckets to disk: %w", err)
 		}
 	}
@@ -139,15 +144,14 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 }
 
 func (o *BackupOwner) restoreSection(section *snapshot.Slot, options backup.Options, report *backup.Report) error {
-	s := o.Persister.slots
-	now := s.now()
+	now := o.now()
 	for _, record := range section.Records {
-		if !options.DryRun && (record.Bucket.Reservations != nil || record.Spec.Algorithm == limit.Concurrency) {
-			if err := o.EnableIDs(); err != nil {
+		if !options.DryRun && record.Bucket.Reservations != nil {
+			if err := o.enableIDs(); err != nil {
 				return err
 			}
 		}
-		outcome, err := s.buckets.Restore(section.Slot, record, now, options)
+		outcome, err := o.buckets.Restore(section.Slot, record, now, options)
 		if err != nil {
 			return errors.New("its memory for buckets is full: raise --max-memory")
 		}

@@ -62,9 +62,16 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 		}
 	}
 
+	buckets := slices.Concat(saved, changed, added)
+	restore := []string{"restore", "--buckets"}
+	for _, n := range nodes {
+		copied := filepath.Join(t.TempDir(), "copy")
+		must(t, os.CopyFS(copied, os.DirFS(filepath.Join(n.dir, "data", "buckets"))))
+		restore = append(restore, copied)
+	}
+
 	start(t, bin.current, nodes...)
 	checkPolicies(t, nodes, wantPolicies)
-	buckets := slices.Concat(saved, changed, added)
 	checkBuckets(t, nodes, buckets)
 	early.checkAndEnd(t, nodes)
 	late.checkAndEnd(t, nodes)
@@ -81,8 +88,19 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 	}
 	chargeAll(t, first, buckets)
 	checkBuckets(t, nodes, buckets)
+	checkRestore(t, bin, first, restore, changed)
 	first.retry(t, "RL.POLICY.SET", "upgraded", "LIMIT", "1", "WINDOW", "1s")
 	checkPolicies(t, nodes, policies(t, first))
+}
+
+// checkRestore checks that a forced restore of the release's files undoes the last charge of buckets.
+func checkRestore(t *testing.T, bin binaries, n *node, restore []string, buckets []*bucket) {
+	t.Helper()
+	run(t, bin.current, append(restore, "--force", "--url", n.adminURL(t))...)
+	for _, b := range buckets {
+		b.allowed.Add(-1)
+	}
+	checkBuckets(t, []*node{n}, buckets)
 }
 
 // applyFile adds a policy with "policies apply", which has its own type of Raft log entry.

@@ -64,6 +64,7 @@ func testRecords(t *testing.T, bin binaries) {
 	checkPolicies(t, []*node{newGateway}, policies(t, n2))
 	checkUsage(t, n1, n2, newGateway)
 	checkRuleBuckets(t, n1, n2)
+	must(t, matches(n2.http(t, "GET", "/v1/backup", ""), "^409 .*node n1 is too old for backup and restore"))
 
 	t.Log("an old gateway")
 	restart(t, bin.current, n1)

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// fakeTerminal is a standard error that is a character device.
+type fakeTerminal struct{ strings.Builder }
+
+func (*fakeTerminal) Stat() (fs.FileInfo, error) {
+	return fstest.MapFS{"tty": {Mode: fs.ModeDevice | fs.ModeCharDevice}}.Stat("tty")
+}
+
+// runAgainst runs a subcommand on a terminal, against a server that answers with handle.
+func runAgainst(t *testing.T, handle http.HandlerFunc, args ...string) outcome {
+	t.Helper()
+	server := httptest.NewServer(handle)
+	defer server.Close()
+	var stdout strings.Builder
+	var stderr fakeTerminal
+	noEnv := func(string) (string, bool) { return "", false }
+	code, _ := Run(t.Context(), append(args, "--url", server.URL), Process{noEnv, nil, &stdout, &stderr})
+	return outcome{code, stdout.String(), stderr.String()}
+}
+
+// sendDomain responds with the beginning of a backup, and then calls end.
+func sendDomain(end func(*backup.Writer, *http.Request)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", backup.MediaType)
+		file := backup.NewWriter(w, backup.Header{})
+		file.Replicated(&policy.View{}, envoyconfig.NewSet([]*envoyconfig.Domain{{Name: "edge", Text: "domain: edge\n"}}))
+		_ = http.NewResponseController(w).Flush()
+		end(file, r)
+	}
+}
+
+func TestFailedBackupLeavesNoFile(t *testing.T) {
+	for _, c := range []struct {
+		want, timeout string
+		end           func(*backup.Writer, *http.Request)
+	}{
+		{`slot 7 cannot be read\x1b`, "1m", func(w *backup.Writer, _ *http.Request) { w.Fail(errors.New("slot 7 cannot be read\x1b")) }},
+		{"it is incomplete", "1m", func(*backup.Writer, *http.Request) {}},
+		{"unexpected EOF", "1m", func(*backup.Writer, *http.Request) { panic(http.ErrAbortHandler) }},
+		{"no answer within 50ms", "50ms", func(_ *backup.Writer, r *http.Request) { <-r.Context().Done() }},
+	} {
+		dir := t.TempDir()
+		runAgainst(t, sendDomain(c.end), "backup", filepath.Join(dir, "file"), "--timeout", c.timeout).expect(t, 1, "", c.want)
+		if left, _ := os.ReadDir(dir); len(left) > 0 {
+			t.Errorf("%s: the directory has %v", c.want, left)
+		}
+	}
+}
+
+func TestProgressAndInterruptedRestore(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	complete := sendDomain(func(w *backup.Writer, _ *http.Request) { _ = w.End() })
+	for range 2 { // the second replaces the first
+		runAgainst(t, complete, "backup", file).expect(t, 0, "1 domain, 0 clients", "\r\x1b[Ksaving: 0 clients, 0 buckets")
+	}
+	for failing, want := range map[int]outcome{1: {1, "", "Nothing was changed"}, 2: {2, "", "stopped halfway"}} {
+		requests := 0
+		got := runAgainst(t, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.Header().Set("Content-Type", "application/json")
+			if requests++; requests == failing {
+				w.WriteHeader(http.StatusGatewayTimeout)
+			}
+			_, _ = io.WriteString(w, "{}")
+		}, "restore", file)
+		if got.code != want.code || !strings.Contains(got.stderr, want.stderr) || !strings.Contains(got.stderr, "checking: ") {
+			t.Errorf("request %d fails: %+v, want %+v", failing, got, want)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// restoreSlot restores all buckets of a slot of from into s, and returns the outcomes.
+func restoreSlot(t *testing.T, s, from *Store, slot uint16, now int64, o RestoreOptions) (all []RestoreOutcome) {
+	t.Helper()
+	from.Records(slot, start, func(_ int64, records []Record) {
+		for _, r := range records {
+			outcome, err := s.Restore(slot, r, now, o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, outcome)
+		}
+	})
+	checkStore(t, s)
+	return all
+}
+
+func TestRestoreKeepsTheCopyWithLessLeft(t *testing.T) {
+	for algorithm := range limit.Concurrency {
+		spec := limit.Spec{Algorithm: algorithm, Limit: 100, Window: 300 * day, Burst: 100}
+		larger := limit.Spec{Algorithm: algorithm, Limit: 1000, Window: 300 * day, Burst: 1000}
+		for _, c := range []struct {
+			live     limit.Spec
+			used     int64 // on the server; the backup has 50
+			options  RestoreOptions
+			want     RestoreOutcome
+			wantUsed int64
+		}{
+			{spec, 0, RestoreOptions{}, RestoreAdded, 50},
+			{spec, 0, RestoreOptions{DryRun: true}, RestoreAdded, 0},
+			{spec, 49, RestoreOptions{}, RestoreReplaced, 50},
+			{spec, 50, RestoreOptions{Force: true}, RestoreSame, 50},
+			{spec, 51, RestoreOptions{}, RestoreKept, 51},
+			{spec, 51, RestoreOptions{Force: true}, RestoreReplaced, 50},
+			{spec, 51, RestoreOptions{Force: true, DryRun: true}, RestoreReplaced, 51},
+			{larger, 200, RestoreOptions{}, RestoreKept, 200}, // 800 are left, and the backup would leave 950
+			{larger, 20, RestoreOptions{}, RestoreReplaced, 50},
+		} {
+			backup, s, a := newStore(t), newStore(t, collect(ForDisk)), ask("k", c.live)
+			decideAll(t, backup, take(50), start, ask("k", spec))
+			decideAll(t, s, take(c.used), start, a)
+			got := restoreSlot(t, s, backup, a.Slot, start, c.options)
+			_, after := decideAll(t, s, take(0), start, a)
+			if used := c.live.Limit - after[0].Remaining; got[0] != c.want || used != c.wantUsed {
+				t.Errorf("%v, %+v: outcome %d, and %d are used", algorithm, c, got[0], used)
+			}
+			mirror := newStore(t)
+			replicate(s, mirror, ForDisk, start)
+			sameContent(t, "the journal", mirror, s, []uint16{a.Slot}, start)
+		}
+	}
+}
+
+func TestRestoreIgnoresARefilledBucket(t *testing.T) {
+	backup, s, a := newStore(t), newStore(t), ask("k", perMinute)
+	decideAll(t, backup, take(100), start, a)
+	decideAll(t, s, take(1), start+day, a)
+	got := restoreSlot(t, s, backup, a.Slot, start+day, RestoreOptions{Force: true})
+	if left := remaining(s, a, start+day); got[0] != RestoreRefilled || left != 99 {
+		t.Errorf("outcome %d, and %d are left", got[0], left)
+	}
+}
+
+func TestRestoreEmptiesOnlyItsStrictBuckets(t *testing.T) {
+	backup, s := newStore(t), newStore(t)
+	restored, neighbor := strict(ask("{a}1", perYear)), strict(ask("{a}2", perYear))
+	decideAll(t, backup, take(1), start, restored)
+	for _, want := range []RestoreOutcome{RestoreAdded, RestoreSame} {
+		got := restoreSlot(t, s, backup, restored.Slot, start+day, RestoreOptions{})
+		if got[0] != want || remaining(s, restored, start+day) != 0 || remaining(s, neighbor, start+day) != 1000 {
+			t.Errorf("outcome %d, want %d, and only the restored bucket empty", got[0], want)
+		}
+	}
+}
+
+// A penalty that has ended stays stored until its bucket would allow again, here for a year.
+func TestRestoreEndsNoPenalty(t *testing.T) {
+	backup, s, now := newStore(t), newStore(t), start+day
+	exceed(t, backup, withPenalty(ask("k", limit.Spec{Limit: 1, Window: 366 * day, Burst: 1})), start)
+	a := withPenalty(ask("k", perMinute))
+	exceed(t, s, a, now)
+	backup.Records(a.Slot, now, func(_ int64, records []Record) {
+		for _, r := range records {
+			if !bytes.HasPrefix(r.Key, []byte(penaltyPrefix)) {
+				continue
+			}
+			if outcome, err := s.Restore(a.Slot, r, now, RestoreOptions{}); outcome != RestoreKept || err != nil {
+				t.Errorf("outcome %d, %v", outcome, err)
+			}
+		}
+	})
+	if allowed, _ := decideAll(t, s, take(1), now+120*second, a); allowed {
+		t.Error("the running penalty has ended")
+	}
+}
+
+func TestRestoreEvictsNothing(t *testing.T) {
+	s := newStore(t, maxMemory(memoryFor(10, 2)))
+	restored := int64(0)
+	for ; restored < 100; restored++ {
+		r := Record{Key: fmt.Append(nil, "k", restored), Spec: perYear, Bucket: limit.Spent(perYear, start)}
+		if _, err := s.Restore(Slot(r.Key), r, start, RestoreOptions{}); errors.Is(err, ErrNoRoom) {
+			break
+		}
+	}
+	if stats := s.Stats(); restored == 0 || restored == 100 || stats.Keys != restored || stats.EvictedNotFull != 0 {
+		t.Errorf("%d were restored: %+v", restored, stats)
+	}
+	checkStore(t, s)
+}
