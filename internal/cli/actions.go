@@ -48,7 +48,7 @@ func (c *remote) block(ctx context.Context, args []string) error {
 		return c.wrongArguments("one client, address or range, or else --from FILE", words)
 	}
 	if len(words) == 1 && isHuge(about.Range) {
-		return fmt.Errorf("%[1]s is a large part of all addresses; write --range %[1]s, or --client %[1]s", about.Range)
+		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
 	}
 	if *from != "" {
 		if body.Addresses, err = c.loadBlocklist(*from); err != nil {
@@ -79,7 +79,7 @@ const unblockHelp = `rlserver unblock: remove a block, and name whatever still b
 
 Usage:
   rlserver unblock [flags] WHO
-  rlserver unblock [flags] --list NAME
+  rlserver unblock [flags] --list NAME | --from FILE
 
 WHO is a client, an address or a CIDR range. A block that also applies to
 others stays. To end a penalty or refill a bucket, use rlserver reset.
@@ -94,6 +94,10 @@ func (c *remote) unblock(ctx context.Context, args []string) error {
 	var who subjectFlags
 	who.register(c.flags)
 	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
+	c.flags.Func("from", "in place of WHO: the `file` after which a blocklist is named", func(path string) (err error) {
+		who.List, err = listName(path, "")
+		return err
+	})
 	about, err := c.parseSubject(&who, args, unblockHelp, policiesExits)
 	if err != nil {
 		return err
@@ -131,6 +135,9 @@ func (c *remote) act(ctx context.Context, q request) error {
 	return c.call(ctx, q, "changed", &result, func() {
 		for _, message := range result.Messages {
 			printWrapped(c.Stdout, "", message)
+		}
+		if q.path != adminapi.BlockPath && result.After != nil {
+			printRemedies(c.Stdout, result.After.Rows)
 		}
 	})
 }

@@ -20,6 +20,8 @@ import (
 // fileSuffix matches an extension, with what a browser or wget adds to the name of a second download.
 var fileSuffix = regexp.MustCompile(`( ?\(\d+\))?(\.[a-zA-Z]+)?(\.\d)?$`)
 
+var notInListName = regexp.MustCompile(`[^\pL\pN_.-]+`)
+
 // listName returns the name of the blocklist for the flags --from and --name, or "" without them.
 func listName(from, name string) (string, error) {
 	switch {
@@ -31,7 +33,7 @@ func listName(from, name string) (string, error) {
 		return "", errors.New("a list from a pipe needs --name NAME, by which a newer copy replaces it")
 	}
 	base := filepath.Base(from)
-	return cmp.Or(fileSuffix.ReplaceAllString(base, ""), base), nil
+	return notInListName.ReplaceAllString(cmp.Or(fileSuffix.ReplaceAllString(base, ""), base), "-"), nil
 }
 
 // loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.

@@ -47,7 +47,7 @@ func (c *remote) parseSubject(who *subjectFlags, args []string, help, exits stri
 	}
 	about, ok := who.subject(words)
 	if !ok {
-		return about, c.wrongArguments("one WHO, such as a client or an address, or one flag in its place", words)
+		return about, c.wrongArguments("one WHO, such as a client, an address or a key, or one flag in its place", words)
 	}
 	return about, nil
 }
@@ -57,6 +57,7 @@ func printExplanation(w io.Writer, e *adminapi.Explanation) {
 	for _, note := range e.Notes {
 		printWrapped(w, "", note)
 	}
+	printRemedies(w, e.Rows)
 	if len(e.Rows) > 0 {
 		fmt.Fprintln(w)
 		printRows(w, e.Rows)
@@ -81,8 +82,23 @@ func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
 	for i := range rows {
 		fmt.Fprintln(w, lines[i+1])
 		printWrapped(w, "  ", rows[i].Rule)
-		if rows[i].Shared && rows[i].Denies && rows[i].Query != "" {
-			fmt.Fprintln(w, "  Others share this bucket. To refill it: rlserver reset", argumentsFor(rows[i].Query))
+	}
+}
+
+// printRemedies prints the commands that lift the blocks and refill the shared buckets among rows.
+func printRemedies(w io.Writer, rows []adminapi.ExplainedRow) {
+	printed := map[string]bool{}
+	for i := range rows {
+		row := &rows[i]
+		if !row.Denies || row.Query == "" || printed[row.Query] {
+			continue
+		}
+		printed[row.Query] = true
+		switch {
+		case row.State == "blocks":
+			fmt.Fprintln(w, "To lift the block: rlserver unblock", argumentsFor(row.Query))
+		case row.Shared:
+			fmt.Fprintln(w, "To refill the shared bucket: rlserver reset", argumentsFor(row.Query))
 		}
 	}
 }

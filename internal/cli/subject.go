@@ -47,14 +47,14 @@ func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
 // subject combines the flags with the argument WHO. It reports false unless they name exactly one subject.
 func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	given := len(words)
-	for _, value := range []string{s.Client, s.Range, s.List, s.Bucket, s.query} {
+	for _, value := range []string{s.Client, s.Range, s.List, s.query} {
 		if value != "" {
 			given++
 		}
 	}
 	about := s.Subject
 	switch {
-	case given != 1:
+	case given > 1:
 		return about, false
 	case s.query != "":
 		query, err := url.ParseQuery(s.query)
@@ -62,7 +62,7 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 			return about, false
 		}
 		about = adminapi.SubjectOf(query)
-	case s.Bucket != "" && s.Policy == "":
+	case s.Bucket != "" && s.Policy == "" && given == 0:
 		about.Key = about.Bucket
 		about.Bucket = ""
 	case len(words) == 0:
@@ -71,27 +71,36 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	default:
 		about.Client = words[0]
 	}
-	return about, !about.Empty()
+	return about, given > 0 && !about.Empty() || s.Bucket != ""
 }
 
-// isRange reports whether WHO means a range. That includes a range with a mistake after the slash, which
-// the server should refuse and not take for a client.
+// likeIPv4 also matches what is wrongly written, such as 192.0.2.300, 192.0.2.* or 192.0.2.1-192.0.2.9.
+var likeIPv4 = regexp.MustCompile(`^\d{1,3}\.\d{1,3}\.[\d*]{1,3}\.[-\d.*/]+$`)
+
+// isRange reports whether WHO means a range. That includes an address or a range with a mistake, which the
+// server should refuse and not take for a client.
 func isRange(who string) bool {
-	first, _, found := strings.Cut(who, "/")
-	_, isAddress := address.ParseRange(first)
-	return found && isAddress
+	first, _, hasSlash := strings.Cut(who, "/")
+	if _, isAddress := address.ParseRange(first); isAddress {
+		return hasSlash
+	}
+	return likeIPv4.MatchString(who)
 }
 
 // argumentsFor returns the arguments, quoted for a shell, that name the same subject as a query.
 func argumentsFor(query string) string {
 	values, _ := url.ParseQuery(query) // it is from the server
 	s := adminapi.SubjectOf(values)
-	if all := s.Client + " " + s.Policy + " " + s.Bucket + " " + s.Key; !utf8.ValidString(all) || input.Visible(all) != all {
+	all := strings.Join([]string{s.Client, s.Policy, s.Bucket, s.Key}, " ")
+	if !utf8.ValidString(all) || input.Visible(all) != all || s.Tier+s.Endpoint+s.Attrs != "" {
 		return "--query " + shellQuote(query)
+	}
+	if s.Client != "" && s.Client == s.Bucket {
+		s = adminapi.Subject{Client: s.Client} // it finds this bucket, among the client's others
 	}
 	var words []string
 	for _, f := range []struct{ name, value string }{
-		{"policy", s.Policy}, {"bucket", s.Bucket + s.Key}, {"client", s.Client}, {"range", s.Range}, {"list", s.List},
+		{"client", s.Client}, {"policy", s.Policy}, {"bucket", s.Bucket + s.Key}, {"range", s.Range}, {"list", s.List},
 	} {
 		switch {
 		case f.value == "":
@@ -102,9 +111,6 @@ func argumentsFor(query string) string {
 		default:
 			words = append(words, "--"+f.name, shellQuote(f.value))
 		}
-	}
-	if s.Tier+s.Endpoint+s.Attrs != "" {
-		return "--query " + shellQuote(query)
 	}
 	return strings.Join(words, " ")
 }
