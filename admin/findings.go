@@ -43,7 +43,7 @@ func judge(status *adminapi.Status, report *activity.Report, slots int64) []admi
 		f = append(f, adminapi.Finding{
 			Topic: adminapi.TopicMembers, Note: true,
 			Problem: "Disk, memory, fallbacks and history are unknown for " + strings.Join(unknown, ", ") + ".",
-			Action:  "Finish the upgrade: versions up to 0.2.0 neither report them nor relay those of gateways.",
+			Action:  "Upgrade nodes that run 0.2.0 or older. If a gateway stays unknown, check its network.",
 		})
 	}
 	return f

@@ -107,7 +107,7 @@ func (s *Server) view(r *http.Request) *view {
 	case "policies":
 		v.Policies = newPoliciesView(&report, policies, s.cfg.Now(), visitor)
 	case "clients":
-		v.Clients = &clientsView{Busiest: keyRows(topRows(&report, byAsked, policies, visitor), nil)}
+		v.Clients = newClientsView(topRows(&report, byAsked, policies, visitor))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone
 			s.listClients(r, v.Clients)
 		}

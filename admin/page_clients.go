@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"iter"
 	"net/http"
 	"net/url"
 	"slices"
@@ -32,6 +33,15 @@ type clientRow struct {
 	Name, Link, Tier string
 	Usage            []activity.Usage
 	Unknown          bool // an owner did not answer
+}
+
+// newClientsView lists each of the busiest clients once, although several policies may count its requests.
+func newClientsView(asked iter.Seq[adminapi.TopRow]) *clientsView {
+	seen := map[string]int{}
+	return &clientsView{Busiest: keyRows(asked, func(r adminapi.TopRow) bool {
+		seen[r.Name]++
+		return seen[r.Name] == 1
+	})}
 }
 
 // listClients fills in the page that the parameters usage (a policy) and from select.

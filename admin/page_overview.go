@@ -75,6 +75,8 @@ func clusterTiles(status *adminapi.Status) []tile {
 		fallbacks.Value, fallbacks.About = "all", "no owner can serve"
 	case status.Rates.Fallbacks > 0:
 		fallbacks.Value = formatRate(status.Rates.Fallbacks) + "/s"
+	case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == fallbacks.Topic }):
+		fallbacks.Value, fallbacks.About = "some", "not all slots are served"
 	}
 	return []tile{leader, {
 		Topic: adminapi.TopicMembers, Value: fmt.Sprintf("%d of %d up", alive, members),
@@ -124,11 +126,11 @@ type keyRow struct {
 	Share int64 // bar width in percent of the highest count, 1 to 100
 }
 
-// keyRows returns the first topShown rows that pass keep, which may be nil.
+// keyRows returns the first topShown rows that pass keep.
 func keyRows(all iter.Seq[adminapi.TopRow], keep func(adminapi.TopRow) bool) (rows []keyRow) {
 	highest := int64(1)
 	for row := range all {
-		if keep != nil && !keep(row) {
+		if !keep(row) {
 			continue
 		}
 		highest = max(highest, row.Count)

@@ -55,7 +55,8 @@ func TestNothingShowsSecrets(t *testing.T) {
 				surfaces[command[:min(len(command), 14)]+"..."] += c.Do(t, command) + "\n"
 			}
 			for _, path := range []string{
-				"/", "/live", "/metrics", "/healthz", "/readyz", "/nosuch", "/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/goroutine?debug=2",
+				"/", "/live", "/policies", "/clients", "/nodes", "/v1/status", "/v1/top",
+				"/metrics", "/healthz", "/readyz", "/nosuch", "/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/goroutine?debug=2",
 			} {
 				for _, password := range []string{adminCanary, wrongCanary} {
 					status, body := servertest.HTTPGet(t, "http://"+s.AdminAddr+path, "admin", password)

@@ -33,6 +33,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	t.Run("0.2.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
 	t.Run("0.2.0/conditions", func(t *testing.T) { testConditions(t, last) })
 	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, last) })
+	t.Run("0.2.0/status", func(t *testing.T) { testStatus(t, last) })
 	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": last} {
 		t.Run(version+"/rolling", func(t *testing.T) { testRolling(t, bin) })
 		t.Run(version+"/usage", func(t *testing.T) { testUsage(t, bin) })
