@@ -71,7 +71,9 @@ func (f *findings) judgeFallbacks(status *adminapi.Status, slots int64) {
 }
 
 func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report) {
+	revive := "Start it, repair its network, or remove it with RL.NODE.REMOVE."
 	if status.Leader == "" {
+		revive = "Start it, or repair its network." // only a leader can remove a member
 		f.add(adminapi.TopicLeader, "", "There is no leader, so slots, policies and members cannot change",
 			"Start a majority of the voters, or repair their network.")
 	}
@@ -80,8 +82,7 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 		switch {
 		case n.Role == roleGateway:
 		case !n.Alive:
-			f.add(adminapi.TopicMembers, n.Name, "is down or unreachable",
-				"Start it, repair its network, or remove it with RL.NODE.REMOVE.")
+			f.add(adminapi.TopicMembers, n.Name, "is down or unreachable", revive)
 		case silent:
 			f.add(adminapi.TopicMembers, n.Name, "did not report in time",
 				"Check its load and its network, or upgrade it if it runs 0.1.0.")
