@@ -28,7 +28,7 @@ func TestIncidentInBrowser(t *testing.T) {
 	stopAbuse := sendChecks(t, all[1:], func(int) string { return "mallory" })
 	sendChecks(t, all, func(i int) string { return "customer-" + strconv.Itoa(i%500) })
 
-	const abuser = "[aria-labelledby=h-clients] tbody a"
+	const abuser = ".denials tbody a"
 	page := "http://" + all[0].AdminAddr + "/"
 	p := browser.NewTab(t, 1280, "light")
 	says := func(selector, text string) {
@@ -48,11 +48,12 @@ func TestIncidentInBrowser(t *testing.T) {
 		}
 		p.Call("Page.bringToFront", nil, nil)
 	}
-	p.Open(page)
-	says(abuser, "mallory")
-	says(".group", "n1, n2, n3")
+	p.Open(page + "policies")
 	says("[aria-labelledby=h-shadow]", "mallory")
-	says("[aria-labelledby=h-policy-rates]", "api")
+	says("[aria-labelledby=h-policies]", "api")
+	p.Click("nav a")
+	says(abuser, "mallory")
+	says("#h-traffic", "whole cluster")
 	inspect("found", page, abuser)
 
 	p.Click(abuser)
@@ -61,7 +62,6 @@ func TestIncidentInBrowser(t *testing.T) {
 	p.Type("[name=for]", "2h")
 	p.Click("#block")
 	says(".verdict", "Blocked. Passes again in")
-	says("[aria-labelledby=h-blocks]", "mallory")
 	if line := all[0].ExpectLog(t, "a client was changed on the status page"); line["user"] != "default" || line["client"] != "mallory" {
 		t.Errorf("the block was logged as %v", line)
 	}
