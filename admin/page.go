@@ -72,8 +72,6 @@ func (*page) file(name, contentType string) http.HandlerFunc {
 
 // view holds the values of one of the status page's views.
 type view struct {
-	Name   string // overview, policies, clients or nodes
-	Mode   string
 	Status adminapi.Status
 
 	// Only those of the view are set.
@@ -81,8 +79,6 @@ type view struct {
 	Policies *policiesView
 	Clients  *clientsView
 	Nodes    *nodesView
-
-	Cluster *Cluster // this node's view of the members
 
 	Search         *search      // values of the search box; nil if the page has none
 	Client         *clientPanel // nil unless the user has searched for a client
@@ -96,14 +92,14 @@ type view struct {
 func (s *Server) view(r *http.Request) *view {
 	visitor, policies := visitorOf(r), s.policyView()
 	snapshot, report := s.gather(r.Context())
-	v := &view{Mode: snapshot.Cluster.Mode, Cluster: &snapshot.Cluster, Status: newStatus(&snapshot, &report, s.cfg.Now())}
+	v := &view{Status: newStatus(&snapshot, &report, s.cfg.Now())}
 	live := r.URL.Path == "/live"
-	v.Name = strings.TrimPrefix(r.URL.Path, "/")
+	name := strings.TrimPrefix(r.URL.Path, "/")
 	if live {
-		v.Name = r.URL.Query().Get("view")
+		name = r.URL.Query().Get("view")
 	}
-	v.LiveURL = "/live?view=" + v.Name
-	switch v.Name {
+	v.LiveURL = "/live?view=" + name
+	switch name {
 	case "policies":
 		v.Policies = newPoliciesView(&report, policies, s.cfg.Now(), visitor)
 	case "clients":
@@ -114,7 +110,7 @@ func (s *Server) view(r *http.Request) *view {
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
-		v.Name, v.LiveURL = "overview", searchOf(r).url("/live")
+		v.LiveURL = searchOf(r).url("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, visitor))
 	}
 	s.addIncident(v, r, &report)

@@ -62,7 +62,8 @@ func TestIncidentInBrowser(t *testing.T) {
 	p.Type("[name=for]", "2h")
 	p.Click("#block")
 	says(".verdict", "Blocked. Passes again in")
-	if line := all[0].ExpectLog(t, "a client was changed on the status page"); line["user"] != "default" || line["client"] != "mallory" {
+	line := all[0].ExpectLog(t, "a change was made through the admin server")
+	if line["user"] != "default" || line["client"] != "mallory" {
 		t.Errorf("the block was logged as %v", line)
 	}
 	harness.WaitPolicy(t, all, "block:mallory")
