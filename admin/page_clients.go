@@ -25,6 +25,7 @@ type clientsView struct {
 	Rows    []clientRow
 	More    int64  // buckets of this page that are not shown, because they are used less
 	Next    string // URL of the next page; empty on the last
+	Partial bool   // the policy has buckets on other pages
 	Err     string
 	Busiest []keyRow
 }
@@ -78,6 +79,7 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from str
 		v.Err = err.Error()
 		return
 	}
+	v.Partial = page.Next != "" || from != ""
 	if page.Next != "" {
 		v.Next = "/clients?" + url.Values{"usage": {name}, "from": {page.Next}}.Encode()
 	}

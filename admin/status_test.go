@@ -231,6 +231,7 @@ func TestClientsView(t *testing.T) {
 	if reads != clientsShown || strings.Contains(w.Body.String(), "secret") {
 		t.Errorf("%d reads for %q", reads, namesIn(w.Body.String()))
 	}
+	expectPage(t, browse(s, "", "/clients?usage=quota", ""), http.StatusOK, "only a part", "/clients?from=ab&usage=quota")
 	for query, want := range map[string][]string{"from=team:25": {"team:25"}, "usage=quota": {"team:high", "team:low"}} {
 		if got := namesIn(browse(s, "reader", "/clients?"+query, "").Body.String()); !slices.Equal(got, want) {
 			t.Errorf("%s lists %q, want %q", query, got, want)
