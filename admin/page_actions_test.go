@@ -98,8 +98,8 @@ func TestFormsRefuseOtherSites(t *testing.T) {
 		{"Sec-Fetch-Site": {"cross-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 		{"Sec-Fetch-Site": {"same-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 	} {
-		for _, action := range []string{"block", "unblock", "reset"} {
-			r := newPost(clientPath+action+"?client=a", "for=1h")
+		for _, path := range []string{"/client/block", "/client/unblock", "/client/reset", "/v1/block", "/v1/unblock", "/v1/reset"} {
+			r := newPost(path+"?client=a", "for=1h")
 			maps.Copy(r.Header, header)
 			expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusForbidden, "cross-origin")
 		}
@@ -258,6 +258,31 @@ func TestReadersSeeOnlyTheirClients(t *testing.T) {
 		if w := browse(s, "reader", url, ""); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "secret") {
 			t.Errorf("%s: status %d, or a client that the user may not see", url, w.Code)
 		}
+	}
+}
+
+// A user with key patterns reaches only its clients and keys, and cannot block others by their address.
+func TestSubjectsFollowKeyPatterns(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	c.addPolicy(t, policy.Policy{Name: "api"})
+	c.addPolicy(t, policy.Policy{Name: "logins", Per: []string{"address"}})
+	cfg.Access = func(string, string) Visitor {
+		return Visitor{Role: RoleAdmin, Sees: func(key string) bool { return strings.HasPrefix(key, "10.") }}
+	}
+	s := newServer(t, cfg)
+	for _, query := range []string{
+		"key=other", "range=10.0.0.0/8", "range=11.0.0.1", "list=drop", "policy=api&bucket=other",
+		"policy=api&bucket=other&client=10.0.0.1", "policy=logins&bucket=address%3D10.0.0.1&client=10.0.0.1",
+	} {
+		expectPage(t, browse(s, "u", "/v1/explain?"+query, ""), http.StatusForbidden, "key patterns")
+		for _, action := range []string{"block", "unblock", "reset"} {
+			expectPage(t, browse(s, "u", "/v1/"+action+"?"+query, "for=1h"), http.StatusForbidden, "key patterns")
+		}
+	}
+	expectPage(t, browse(s, "u", "/v1/explain?policy=api&bucket=10.0.0.1", ""), http.StatusOK)
+	expectPage(t, browse(s, "u", "/v1/block?client=10.0.0.1", "for=1h"), http.StatusSeeOther)
+	if view := c.View(); view.Len() != 3 || view.Get("block:10.0.0.1") == nil {
+		t.Errorf("%d policies, want one new block for the client", view.Len())
 	}
 }
 

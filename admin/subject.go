@@ -39,7 +39,8 @@ type inquiry struct {
 	bucket     bucketname.Name // the bucket that the subject names, if any
 	// about is a request of the subject. Its Client is the client, address or range that a block would
 	// name, and is empty if there is none.
-	about *policy.Request
+	about   *policy.Request
+	assumed string // what about has only so that it matches the policy of the bucket
 
 	rows  []foundRow
 	notes []string
@@ -150,7 +151,11 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		subject.Client = client
 		return subject, nil
 	}
-	return searchFor(client, rule, values), nil
+	subject = searchFor(client, rule, values)
+	if client != "" && subject != (search{Client: client}) {
+		q.assumed = strings.Join(strings.Fields(subject.Tier+" "+subject.Endpoint+" "+subject.Attrs), " ")
+	}
+	return subject, nil
 }
 
 // callerOfDescriptor returns the client or the address in the name of a domain's bucket, or "" if it has
@@ -184,8 +189,9 @@ func (q *inquiry) checkVisitor(client string) error {
 	case q.kind == kindKey && !q.visitor.sees(q.name):
 		return problemf(http.StatusForbidden, "the key patterns of your user do not match this key")
 	case q.kind == kindKey:
-	case (q.kind == kindRange || client == "" || q.bucket.Policy != "" && !q.sees(q.bucket)) && !q.visitor.sees(""):
-		return problemf(http.StatusForbidden, "the key patterns of your user must be ~* for this %s", q.kind)
+	case (q.kind == kindRange || client == "") && !q.visitor.sees(""), q.bucket.Policy != "" && !q.sees(q.bucket):
+		return problemf(http.StatusForbidden, "the key patterns of your user must be ~* for a range, a list, "+
+			"or a bucket without one of your clients")
 	case !q.visitor.sees(client):
 		return problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
 	case !q.visitor.sees(q.client()):

@@ -24,7 +24,9 @@ func (q *inquiry) offerBlock() adminapi.Offer {
 			" lifts its scope. Change or delete that policy first."}
 	}
 	// Any word matches a policy for all clients, so only its buckets in use tell what it is.
-	inUse := filter(q.rows, func(r *foundRow) bool { return (r.used() || r.recent) && !r.shared || r.blocks() })
+	inUse := filter(q.rows, func(r *foundRow) bool {
+		return !r.shared && !r.blocks() && (r.used() || r.recent || r.denies())
+	})
 	if len(inUse) > 0 && !slices.ContainsFunc(inUse, func(r foundRow) bool { return !r.stray }) {
 		return adminapi.Offer{Why: "A block would have no effect: " + q.whyNoBlock(inUse[0].Name.Policy) + "."}
 	}

@@ -38,6 +38,9 @@ func (q *inquiry) wordNotes() (notes []string) {
 	if strings.TrimSpace(q.name) != q.name {
 		notes = append(notes, "This name starts or ends with a space.")
 	}
+	if q.assumed != "" {
+		notes = append(notes, "This explains a request with "+readable(q.assumed)+".")
+	}
 	switch network, ok := address.ParseRange(q.word); {
 	case ok && q.word != q.client():
 		notes = append(notes, "As in forward-auth, this address counts as the client "+q.client()+

@@ -88,7 +88,7 @@ func (q *inquiry) add(row foundRow) {
 	switch domain := q.domain(row.Name.Policy); {
 	case domain != nil:
 		row.stray = !q.names(callerOfDescriptor(domain, row.Name.Bucket))
-		row.shared = q.word != "" && !isNetwork(q.word) && !countsEach(domain, row.Name.Bucket, q.word)
+		row.shared = row.Decision.WaitMS >= 0 && !isNetwork(q.word) && q.spelledOut(row.Name)
 	case row.rule == nil:
 		row.stray = true
 	case row.Name.Bucket != "" && row.Name != q.bucket:
@@ -123,19 +123,23 @@ func (q *inquiry) isWord(entry input.Pair) bool {
 	return q.word != "" && (entry.Value == q.word || entry.Value == envoyconfig.ShownValue(entry.Key, q.word))
 }
 
-// countsEach reports whether a descriptor's rule has a bucket for each value in the place of word. If the
-// domain's file spells the word out, as in plan=free, it is a class of callers.
-func countsEach(domain *envoyconfig.Domain, name, word string) bool {
-	entries, _ := input.ParsePairs(name) // a tag ends them
+// spelledOut reports whether the rule of a domain's bucket is only for the typed word. The word may then
+// be a class of callers, as in plan=free.
+func (q *inquiry) spelledOut(name bucketname.Name) bool {
+	domain := q.domain(name.Policy)
+	if domain == nil || q.word == "" {
+		return false
+	}
+	entries, _ := input.ParsePairs(name.Bucket) // a tag ends them
 	changed := slices.Clone(entries)
 	for i := range changed {
-		if changed[i].Value == word && (i < len(changed)-1 || i == 0) {
+		if changed[i].Value == q.word {
 			changed[i].Value += "\x00"
 		}
 	}
 	rule, _ := domain.Match(entries)
 	other, _ := domain.Match(changed)
-	return rule == other
+	return rule != other
 }
 
 // findBlocks adds the blocks that match the subject but lose to another, and those that name only the subject.
@@ -203,7 +207,8 @@ func (q *inquiry) findBuckets(ctx context.Context, recent []bucketname.Name) err
 		case errs[i] != nil && named:
 			q.notes = append(q.notes, "The bucket was not checked: "+errs[i].Error()+".")
 		case errs[i] != nil: // a guess that cannot be a bucket, such as a key that is too long
-		case known, row.used(), row.Unknown, slices.Contains(recent, state.Name):
+		case known, row.used(), row.Unknown, slices.Contains(recent, state.Name),
+			state.Decision.WaitMS < 0 && q.spelledOut(state.Name): // a rule that allows this value nothing
 			row.lifted = q.liftsBucket(state.Name, rule)
 			q.add(row)
 		}

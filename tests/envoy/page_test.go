@@ -1,0 +1,235 @@
+package envoy_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/servertest/chromium"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+// Each limit allows a bucket one request, and never another while the test runs.
+const (
+	pagePolicies = `policies:
+  - {name: anyone, limit: 1000000, window: 100d}
+  - {name: orders, scope: orders, endpoint: /orders, limit: 1, window: 100d}
+  - {name: logins, scope: logins, endpoint: /login, per: address, limit: 1, window: 100d, penalty: 15m}
+  - {name: networks, scope: networks, endpoint: /signup, per: address, prefix4: 24, prefix6: 48, limit: 1, window: 100d}
+  - {name: teams, scope: teams, per: team, limit: 1, window: 100d}
+  - {name: rooms, scope: rooms, per: [hotel, room], limit: 1, window: 100d}
+  - {name: trials, scope: trials, tier: trial, per: tier, limit: 1, window: 100d}
+  - {name: exports, scope: exports, endpoint: /export, per: [], limit: 1, window: 100d}
+`
+	pageRules = `
+charge: allowed
+descriptors:
+  - {key: plan, value: free, descriptors: [{key: user, rate_limit: &once {unit: year, requests_per_unit: 1, algo: token-bucket}}]}
+  - {key: org, descriptors: [{key: user, rate_limit: *once}]}
+  - {key: remote_address, rate_limit: *once}
+  - {key: api_key, rate_limit: *once}
+`
+)
+
+// limitedCaller is a caller that an operator looks for on the status page.
+type limitedCaller struct {
+	request string // a command, or a domain and the key=value entries of a descriptor
+	word    string // what the operator types; empty if only the link finds the bucket
+	listed  string // how its row of "most denied" begins
+	verdict string
+	noBlock string // why the page offers no Block; empty if it does
+}
+
+func limitedCallers() []limitedCaller {
+	const other = "counts by other values"
+	return []limitedCaller{
+		{"RL.CHECK ann ENDPOINT /orders", "ann", "ann", "Denied for some requests, by orders.", ""},
+		{"RL.CHECK bob URI /login ADDRESS 192.0.2.7", "192.0.2.7", "address=192.0.2.7", "by logins. Passes again in", ""},
+		{"RL.CHECK bob URI /login ADDRESS 2001:db8:7::1", "2001:db8:7::1", "address=2001:db8:7::/64", "by logins.", ""},
+		{"RL.CHECK bob URI /signup ADDRESS 198.51.100.9", "198.51.100.9", "address=198.51.100.0/24", "by networks.", ""},
+		{"RL.CHECK bob ATTR team red", "red", "team=red", "by teams.", other},
+		{"RL.CHECK bob ATTR hotel ritz ATTR room \"7\"", `"7"`, "hotel=ritz", "by rooms.", other},
+		{"RL.CHECK bob TIER trial", "", "tier=trial", "", other},
+		{"RL.CHECK bob ENDPOINT /export", "", "(all)", "", other},
+		{"RL.ALLOW job:7 1 100d", "job:7", "job:7", "Denied. Passes again within", "RL.ALLOW ignores policies"},
+		{"RL.ALLOW \xff<b>&x=%41 1 100d", "", `\xff<b>&x=%41`, "", "RL.ALLOW ignores policies"},
+		{"plain plan=free user=ada", "ada", "plan=free user=ada", "Denied. Passes again in", "policies: true"},
+		{"plain org=acme user=eve", "eve", "org=acme user=eve", "Denied.", "policies: true"},
+		{"plain remote_address=203.0.113.5", "203.0.113.5", "remote_address=203.0.113.5", "Denied.", "policies: true"},
+		{"plain api_key=canary-key", "canary-key", "api_key=sha256:", "Denied.", "policies: true"},
+		{"checked remote_address=203.0.113.6", "203.0.113.6", "remote_address=203.0.113.6", "Denied.", ""},
+		{"checked plan=free user=joe", "joe", "plan=free user=joe", "Denied.", other},
+	}
+}
+
+// passes sends the caller's request to a node, and reports whether the bucket's owner has allowed it.
+func (c limitedCaller) passes(t *testing.T, n *harness.Node) (allowed bool) {
+	t.Helper()
+	servertest.Eventually(t, "an answer of the owner to "+c.request, func() bool {
+		if strings.HasPrefix(c.request, "RL.") {
+			reply, _ := n.Try(c.request)
+			allowed = strings.HasPrefix(reply, "[:1 ")
+			return strings.HasPrefix(reply, "[:")
+		}
+		words := strings.Fields(c.request)
+		var entries []string
+		for _, word := range words[1:] {
+			key, value, _ := strings.Cut(word, "=")
+			entries = append(entries, fmt.Sprintf(`{"key": %q, "value": %q}`, key, value))
+		}
+		call := fmt.Appendf(nil, `{"domain": %q, "descriptors": [{"entries": [%s]}]}`, words[0], strings.Join(entries, ","))
+		status, _ := overJSON(t, n.Server)(t, call)
+		allowed = status == http.StatusOK
+		return status != http.StatusServiceUnavailable
+	})
+	return allowed
+}
+
+// statusPage is the status page of a node in a browser.
+type statusPage struct {
+	*chromium.Tab
+
+	t *testing.T
+}
+
+func (p statusPage) says(selector, text string) {
+	p.t.Helper()
+	p.Until(fmt.Sprintf(`document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
+}
+
+func (p statusPage) offers(want string) {
+	p.t.Helper()
+	p.Until(fmt.Sprintf(`[...document.querySelectorAll(".client button")].map(b => b.id).sort().join(" ") === %q`, want))
+}
+
+func (p statusPage) search(word string) {
+	p.t.Helper()
+	p.Type("[name=client]", word)
+	p.Click(".search button")
+}
+
+// link waits until "most denied" has a row whose name begins with start, and returns its link.
+func (p statusPage) link(start string) (link string) {
+	p.t.Helper()
+	find := fmt.Sprintf(`[...document.querySelectorAll(".denials a")].find(a => a.text.startsWith(%q))`, start)
+	p.Until(find + " !== undefined")
+	p.Eval(&link, find+".href")
+	return link
+}
+
+// TestFindAndReleaseInBrowser finds each kind of caller by a word and by its link, presses the buttons,
+// and sends the caller's request to another node. The -artifacts flag keeps a screenshot.
+func TestFindAndReleaseInBrowser(t *testing.T) {
+	servertest.Long(t)
+	t.Parallel()
+	browser := chromium.Start(t)
+	nodes := harness.BalancedNodes(t, clusterFlags(t)...)
+	servertest.ExpectPut(t, "http://"+nodes[0].AdminAddr+"/v1/policies", pagePolicies, http.StatusOK, "+ anyone")
+	apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml",
+		"domain: plain"+pageRules+"---\ndomain: checked\npolicies: true"+pageRules))
+	for _, n := range nodes {
+		waitForDomain(t, n.Server, "checked")
+	}
+	p := statusPage{browser.NewTab(t, 1280, "light"), t}
+	denials := 1
+	for callers := range slices.Chunk(limitedCallers(), 8) { // the page lists ten
+		for _, c := range callers {
+			c.expectRelease(t, nodes[2])
+			for range denials {
+				c.expectDenial(t, nodes[2])
+			}
+		}
+		denials = 50 // more than those of the earlier callers
+		p.Open("http://" + nodes[0].AdminAddr)
+		var links []string
+		for _, c := range callers {
+			links = append(links, p.link(c.listed))
+		}
+		for i, c := range callers {
+			t.Log(c.request)
+			c.findAndRelease(p, nodes[2], links[i])
+		}
+	}
+	nodes[1].Kill(t)
+	nodes[2].Kill(t)
+	p.search("ann")
+	p.Until(`/^(Unknown|Cannot explain): /.test(document.querySelector(".verdict").textContent)`)
+	p.ExpectCleanConsole()
+	nodes[0].Kill(t) // an orderly stop would wait for the others
+	for _, n := range nodes {
+		if strings.Contains(n.Log.String(), "canary-key") {
+			t.Errorf("the log of %s has an API key", n.Name)
+		}
+	}
+}
+
+func (c limitedCaller) expectDenial(t *testing.T, n *harness.Node) {
+	t.Helper()
+	if c.passes(t, n) {
+		t.Fatalf("%s passes, want a denial", c.request)
+	}
+}
+
+// expectRelease waits, because a node may repeat a denial from its cache, or learn of an unblock late.
+func (c limitedCaller) expectRelease(t *testing.T, n *harness.Node) {
+	t.Helper()
+	servertest.Eventually(t, c.request+" passes", func() bool { return c.passes(t, n) })
+}
+
+// findAndRelease releases a denied caller by its link. Then it does so by its word, and blocks it if it can.
+func (c limitedCaller) findAndRelease(p statusPage, entrance *harness.Node, link string) {
+	t := p.t
+	reset := func() {
+		p.Click("#reset")
+		p.says("#result", "Buckets reset: ")
+		p.Until(`!document.querySelector(".verdict.bad, #reset")`)
+	}
+	p.Open(link)
+	p.says(".verdict", "Denied.")
+	reset()
+	c.expectRelease(t, entrance)
+	if c.word == "" {
+		p.says(".client", c.noBlock)
+		return
+	}
+
+	c.expectDenial(t, entrance)
+	p.search(c.word)
+	p.says(".verdict", c.verdict)
+	if c.word == "192.0.2.7" {
+		p.ExpectLegible(1280)
+		p.Screenshot("found.png", 1280)
+	}
+	if c.noBlock != "" {
+		p.offers("reset")
+		p.says(".client", c.noBlock)
+		reset()
+		c.expectRelease(t, entrance)
+		return
+	}
+	p.offers("block reset")
+	reset()
+	p.Click("#block")
+	p.says(".verdict", "Blocked. Passes again in")
+	p.offers("block unblock")
+	harness.WaitPolicy(t, []*harness.Node{entrance}, c.lastBlock())
+	c.expectDenial(t, entrance)
+	p.Click("#unblock")
+	p.says(".verdict", "The next request passes what was checked: anyone")
+	p.offers("block")
+	c.expectRelease(t, entrance)
+}
+
+// lastBlock returns the name of the last policy that a block of the caller stores.
+func (c limitedCaller) lastBlock() string {
+	switch {
+	case strings.Contains(c.word, ":"):
+		return "block-address:" + strings.TrimPrefix(c.listed, "address=")
+	case strings.Contains(c.word, "."):
+		return "block-address:" + c.word
+	}
+	return "block:" + c.word
+}
