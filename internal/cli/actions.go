@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 const blockHelp = `rlserver block: deny a client, an address, a range or a whole blocklist
@@ -20,7 +22,8 @@ name must use --client, because a client can be named like a range.
 
 FILE has an address or a range at the start of each line, as the lists of
 FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
-file. It replaces the earlier list of the same name.
+file. It replaces the earlier list of the same name. With FILE, the default
+--timeout is 1m.
 
 Examples:
   rlserver block mallory --for 1h
@@ -53,6 +56,12 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	if *from != "" {
 		if body.Addresses, err = c.loadBlocklist(*from); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
+		}
+		if !c.json {
+			fmt.Fprintf(c.Stdout, "Addresses and ranges for the list %s: %d.\n", input.Visible(about.List), len(body.Addresses))
+		}
+		if !isSet(c.flags, "timeout") {
+			c.server.timeout = time.Minute // every node compiles the list before the response
 		}
 	}
 	return c.act(ctx, postRequest(adminapi.BlockPath, about.Query(), body))

@@ -151,7 +151,7 @@ func readNetwork(text string) (netip.Prefix, error) {
 	network, ok := address.ParseRange(text)
 	switch {
 	case !ok:
-		return network, fmt.Errorf("want an IP address or a CIDR range such as 192.0.2.0/24, got %.80q", text)
+		return network, fmt.Errorf("want an IP address or a CIDR range in the first column, got %.80q", text)
 	case network.Bits() == 0:
 		return network, fmt.Errorf("%s would block every address", text)
 	}

@@ -59,7 +59,7 @@ func TestBlocklistErrors(t *testing.T) {
 		fmt.Fprintf(&tooLong, "2001:db8::%x:%x\n", i>>16, i&0xffff)
 	}
 	for text, want := range map[string]string{
-		"192.0.2.7\n192.0.2.300\n":    `standard input: line 2: want an IP address or a CIDR range such as 192.0.2.0/24, got "192.0.2.300"`,
+		"192.0.2.7\n192.0.2.300\n":    `standard input: line 2: want an IP address or a CIDR range in the first column, got "192.0.2.300"`,
 		"mallory\n192.0.2.7\n":        `line 1: want an IP address`,
 		"192.0.2.0/33":                `got "192.0.2.0/33"`,
 		"192.000.002.007":             `got "192.000.002.007"`,

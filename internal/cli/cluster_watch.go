@@ -50,12 +50,10 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 	case fs.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
-	given := map[string]bool{}
-	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	switch {
-	case given["url"] && (given["addr"] || given["tls"]):
+	case isSet(fs, "url") && (isSet(fs, "addr") || isSet(fs, "tls")):
 		return errors.New("--url excludes --addr and --tls: use either the admin server or the Redis address")
-	case given["url"]:
+	case isSet(fs, "url"):
 		if err := server.open(fs, getenv); err != nil {
 			return err
 		}
@@ -63,10 +61,10 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 		server.resource.rights = "watch needs the ACL category @read"
 		return watchMoves(ctx, server.moves, stdout)
 	}
-	if !given["user"] {
+	if !isSet(fs, "user") {
 		server.user = "" // the default user
 	}
-	if !given["timeout"] {
+	if !isSet(fs, "timeout") {
 		server.timeout = watchTimeout
 	}
 	return watchOverRedis(ctx, &server, *addr, secure, getenv, stdout)

@@ -135,10 +135,14 @@ func (r *adminClient) readPassword(fs *flag.FlagSet, getenv func(string) string)
 	if r.user == "" || strings.Contains(r.user, ":") {
 		return fmt.Errorf("--user must be a name without a colon, got %q", r.user)
 	}
-	named := false
-	fs.Visit(func(f *flag.Flag) { named = named || f.Name == "user" })
-	if named && len(r.passwords) == 0 {
+	if isSet(fs, "user") && len(r.passwords) == 0 {
 		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", adminPasswordVariable)
 	}
 	return nil
+}
+
+// isSet reports whether a flag was on the command line.
+func isSet(fs *flag.FlagSet, name string) (set bool) {
+	fs.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
