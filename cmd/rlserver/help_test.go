@@ -1,13 +1,14 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/node"
 )
 
-// The help of every command has an example and fits into 80 columns.
+// The help of every command has an example, lists only its own exit codes, and fits into 80 columns.
 func TestHelpLayout(t *testing.T) {
 	noEnv := func(string) (string, bool) { return "", false }
 	for _, command := range []string{
@@ -21,6 +22,10 @@ func TestHelpLayout(t *testing.T) {
 		code := run(t.Context(), node.SystemPlatform(), strings.Fields(command+" --help"), noEnv, nil, &out, &out)
 		if code != 0 || !strings.Contains(out.String(), "\nExample") {
 			t.Errorf("%s --help: exit %d, want 0 and an example:\n%s", command, code, &out)
+		}
+		changes := regexp.MustCompile(`^(policies|envoy|clients)( apply| import)?$|block|reset|grant|restore`).MatchString(command)
+		if strings.Contains(out.String(), "\n  2  ") != changes {
+			t.Errorf("%s --help: exit code 2 is only for commands that change something", command)
 		}
 		for line := range strings.SplitSeq(out.String(), "\n") {
 			if len(line) > 80 {

@@ -50,6 +50,9 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	if !ok {
 		return c.wrongArguments("one client, address or range, or else --from FILE", words)
 	}
+	if who.Policy != "" && who.Bucket == "" {
+		return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
+	}
 	if len(words) == 1 && isHuge(about.Range) {
 		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
 	}

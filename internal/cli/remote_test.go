@@ -213,6 +213,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 		"reset --policy p":                   "want one WHO",
 		"unblock a --list b":                 "want one WHO",
 		"block a --from drop.txt":            "want one client, address or range",
+		"block a --policy p": "--policy needs --bucket",
 		"block a --name b":                   "--name needs --from",
 		"block a --for ''":                   "must not be empty",
 		"block a --for soon":                 `got "soon"`,

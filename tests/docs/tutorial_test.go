@@ -28,7 +28,7 @@ import (
 //	~    starts a comment too, and lets the line's numbers vary
 //	...  matches any text within a line, or any number of lines
 func TestTutorials(t *testing.T) {
-	for _, page := range []string{"getting-started.md", "policies.md", "incident.md", "reservations.md", "http-api.md", "cluster.md", "gateways.md", "persistence.md", "forward-auth.md", "envoy.md", "recipes/redis-cell.md", "recipes/lua.md", "recipes/logins.md"} {
+	for _, page := range []string{"getting-started.md", "policies.md", "incident.md", "reservations.md", "http-api.md", "command-line.md", "cluster.md", "gateways.md", "persistence.md", "forward-auth.md", "envoy.md", "recipes/redis-cell.md", "recipes/lua.md", "recipes/logins.md"} {
 		t.Run(page, func(t *testing.T) { runPage(t, filepath.Join("..", "..", "docs", page)) })
 	}
 }
@@ -161,6 +161,9 @@ func newRunner(t *testing.T) *runner {
 		"redis-cli": fmt.Sprintf(`exec '%s' -h %s --no-raw "$@"`, cli, r.address),
 		"rlserver": fmt.Sprintf(`case "$1 $2" in
 *" check") ;;
+"status "* | "top "* | "explain "* | "block "* | "unblock "* | "reset "* | "grant "*)
+	verb=$1; shift
+	set -- "$verb" --url "$ADMIN_URL" "$@" ;;
 "envoy "* | "policies "* | "clients "* | "usage "*)
 	noun=$1 verb=$2; shift 2
 	set -- "$noun" "$verb" --url "$ADMIN_URL" "$@"
