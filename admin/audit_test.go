@@ -30,13 +30,15 @@ func TestEveryChangeIsLogged(t *testing.T) {
 		login := " | Authorization: Basic YWRhOng= | Content-Type: application/json" // ada:x
 		call(s, strings.ReplaceAll(request, "KEY", secret)+login, strings.ReplaceAll(body, "KEY", secret))
 		got := log.String()[before:]
-		if want == "" && got != "" || want != "" && (strings.Count(got, "\n") != 1 || !strings.HasSuffix(got, want+" audit=true\n")) {
+		once := strings.Count(got, "\n") == 1 && strings.HasSuffix(got, want+" audit=true\n")
+		if want == "" && got != "" || want != "" && !once {
 			t.Errorf("%s\n got %s\nwant %s", request, got, want)
 		}
 	}
 	for _, step := range [][3]string{
 		{"PUT /v1/policies/a", `{"limit": 0, "attr": {"token": "KEY"}}`, made + `"set policy"` + ada + "policy=a"},
-		{"PUT /v1/policies/a?dry_run=true", `{"limit": 0, "tier": "t"}`, made + `"set policy"` + ada + "policy=a"}, // it has no dry run
+		// This route has no dry run.
+		{"PUT /v1/policies/a?dry_run=true", `{"limit": 0, "tier": "t"}`, made + `"set policy"` + ada + "policy=a"},
 		{"PUT /v1/policies/a", `{"limit": "KEY"}`, failed + `"set policy"` + ada + `policy=a err="the request is invalid"`},
 		{"PUT /admin/policies/b", `{"limit": 0}`, made + `"set policy"` + ada + "policy=client:b"},
 		{"DELETE /admin/policies/b", "", made + `"delete policy"` + ada + "policy=client:b"},
@@ -52,8 +54,10 @@ func TestEveryChangeIsLogged(t *testing.T) {
 		{"DELETE /v1/clients/KEY", "", failed + `"delete client"` + ada + `err="` + errNoSuchRecord.Error() + `"`},
 		{"DELETE /v1/clients/acme", "", made + `"delete client"` + ada + "client=acme"},
 		{"PATCH /v1/clients?dry_run=true", `[{"name": "x"}]`, ""},
-		{"PATCH /v1/clients", `[{"name": "y", "delete": true}` + strings.Repeat(`, {"name": "x"}`, 22) + "]",
-			made + `"change clients"` + ada + `changes=23 changed="` + strings.Repeat("x, ", 19) + `x and 2 more" deleted=y`},
+		{
+			"PATCH /v1/clients", `[{"name": "y", "delete": true}` + strings.Repeat(`, {"name": "x"}`, 22) + "]",
+			made + `"change clients"` + ada + `changes=23 changed="` + strings.Repeat("x, ", 19) + `x and 2 more" deleted=y`,
+		},
 		{"PUT /v1/clients/x/grants/q", `{"units": 5}`, made + "grant" + ada + "client=x bucket=q units=5"},
 		{"POST /v1/grant", `{"client": "x", "policy": "q", "units": 7}`, made + "grant" + ada + "client=x bucket=q units=7"},
 	} {

@@ -36,7 +36,8 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	var who subjectFlags
 	var body adminapi.BlockRequest
 	who.register(c.flags)
-	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed", notEmpty(&body.For))
+	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed",
+		notEmpty(&body.For))
 	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
 	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
 	words, err := parseFlags(c.flags, args, blockHelp, policiesExits, c.Stdout)
@@ -61,7 +62,8 @@ func (c *remote) block(ctx context.Context, args []string) error {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
-			fmt.Fprintf(c.Stdout, "Addresses and ranges for the list %s: %d.\n", input.Visible(about.List), len(body.Addresses))
+			fmt.Fprintf(c.Stdout, "Addresses and ranges for the list %s: %d.\n",
+				input.Visible(about.List), len(body.Addresses))
 		}
 		if !isSet(c.flags, "timeout") {
 			c.server.timeout = time.Minute // every node compiles the list before the response

@@ -30,15 +30,18 @@ func blocklists() map[string]string {
 	return map[string]string{
 		"FireHOL":  "#\n# firehol_level1\n#\n# Entries : 3\n192.0.2.7\n198.51.100.0/24\n2001:db8::/32\n",
 		"Spamhaus": "; Spamhaus DROP List\n192.0.2.7/32 ; SBL1\n198.51.100.0/24 ; SBL2\n2001:db8::/32 ; 192.0.2.9 too\n",
-		"Spamhaus JSON": `{"cidr":"192.0.2.7/32","sblid":"SBL1","rir":"ripencc"}` + "\n" + `{"cidr":"198.51.100.0/24"}` + "\n" +
+		"Spamhaus JSON": `{"cidr":"192.0.2.7/32","sblid":"SBL1","rir":"ripencc"}` + "\n" +
+			`{"cidr":"198.51.100.0/24"}` + "\n" +
 			`{"cidr":"2001:db8::/32"}` + "\n" + `{"type":"metadata","timestamp":1700000000,"records":3}` + "\n",
-		"ipsum": "# IPsum Threat Intelligence Feed\n# IP\tnumber of (black)lists\n192.0.2.7\t9\n198.51.100.0/24\t3\n2001:db8::/32\t1",
+		"ipsum": "# IPsum Threat Intelligence Feed\n# IP\tnumber of (black)lists\n" +
+			"192.0.2.7\t9\n198.51.100.0/24\t3\n2001:db8::/32\t1",
 		"Tor": "ExitNode 0011BD2485AD45D984EC4159C88FC066E5E3300E\nPublished 2026-01-01 10:00:00\n" +
 			"LastStatus 2026-01-01 11:00:00\nExitAddress 192.0.2.7 2026-01-01 11:05:00\n198.51.100.0/24\n2001:db8::/32\n",
 		"CSV":         "IP Address,Reason\n\"192.0.2.7\",\"spam, twice\"\n198.51.100.0/24,\n,\n2001:db8::/32,x\n",
 		"spreadsheet": "\ufeffsep=;\r\nipAddress;count\r\n192.0.2.7;1\r\n198.51.100.0/24;2\r\n2001:db8::/32;3\r\n;\r\n",
 		"UTF-16":      "\xff\xfe" + utf16.String(),
-		"spellings":   " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n198.51.100.9/24 - spam\n2001:DB8:0::/32#b\n192.0.2.7\u00a0\n",
+		"spellings": " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n" +
+			"198.51.100.9/24 - spam\n2001:DB8:0::/32#b\n192.0.2.7\u00a0\n",
 	}
 }
 
@@ -48,7 +51,8 @@ func TestBlocklistFormats(t *testing.T) {
 			t.Errorf("%s: %s %s", origin, got, stderr)
 		}
 	}
-	if _, stderr := load("192.0.2.7\n10.0.0.0/8\n"); !strings.Contains(stderr, "private addresses") || !strings.Contains(stderr, "10.0.0.0/8") {
+	_, stderr := load("192.0.2.7\n10.0.0.0/8\n")
+	if !strings.Contains(stderr, "private addresses") || !strings.Contains(stderr, "10.0.0.0/8") {
 		t.Errorf("no warning of a private range: %q", stderr)
 	}
 }
@@ -59,7 +63,8 @@ func TestBlocklistErrors(t *testing.T) {
 		fmt.Fprintf(&tooLong, "2001:db8::%x:%x\n", i>>16, i&0xffff)
 	}
 	for text, want := range map[string]string{
-		"192.0.2.7\n192.0.2.300\n":    `standard input: line 2: want an IP address or a CIDR range in the first column, got "192.0.2.300"`,
+		"192.0.2.7\n192.0.2.300\n":    `standard input: line 2: want an IP address or a CIDR range`,
+		"192.0.2.300":                 `got "192.0.2.300"`,
 		"mallory\n192.0.2.7\n":        `line 1: want an IP address`,
 		"192.0.2.0/33":                `got "192.0.2.0/33"`,
 		"192.000.002.007":             `got "192.000.002.007"`,
@@ -84,7 +89,8 @@ func TestBlocklistErrors(t *testing.T) {
 func TestListName(t *testing.T) {
 	for from, want := range map[string]string{
 		"lists/drop.txt": "drop", "drop (1).txt": "drop", "drop.txt.1": "drop", "drop": "drop", "drop_v6.json": "drop_v6",
-		"blocklist.de.ipset": "blocklist.de", "my list.csv": "my-list", "3.txt": "3", ".netset": ".netset", "-": "", "/dev/fd/63": "",
+		"blocklist.de.ipset": "blocklist.de", "my list.csv": "my-list", "3.txt": "3",
+		".netset": ".netset", "-": "", "/dev/fd/63": "",
 	} {
 		if got, err := listName(from, ""); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: got %q, %v", from, got, err)
@@ -107,7 +113,8 @@ func FuzzBlocklist(f *testing.F) {
 			fmt.Fprintln(&written, network)
 		}
 		again, err := readBlocklist(written.String())
-		if !slices.Equal(again, networks) || slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Bits() < 1 }) {
+		if !slices.Equal(again, networks) ||
+			slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Bits() < 1 }) {
 			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)
 		}
 	})

@@ -23,7 +23,7 @@ Example:
 
 // grant runs `rlserver grant`.
 func (c *remote) grant(ctx context.Context, args []string) error {
-	policy := c.flags.String("policy", "", "`name` of a fixed-window policy with PER client, or the BUCKET of such policies")
+	policy := c.flags.String("policy", "", "`name` of a fixed-window policy with PER client, or of its BUCKET")
 	words, err := parseFlags(c.flags, args, grantHelp, policiesExits, c.Stdout)
 	if err != nil {
 		return err

@@ -46,7 +46,9 @@ func newOperator(t *testing.T, policies ...string) *operator {
 		t.Fatal(err)
 	}
 	o := &operator{t: t, url: "http://" + n.AdminAddr()}
-	o.redis, err = rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{n.Addr()}, ForceSingleClient: true, DisableCache: true})
+	o.redis, err = rueidis.NewClient(rueidis.ClientOption{
+		InitAddress: []string{n.Addr()}, ForceSingleClient: true, DisableCache: true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,6 +80,7 @@ func (o *operator) expectDecision(allowed bool, words ...string) {
 func (o *operator) run(words ...string) outcome { return runAt(o.t, o.url, words...) }
 
 func runAt(t *testing.T, server string, words ...string) outcome {
+	t.Helper()
 	var stdout, stderr strings.Builder
 	noEnv := func(string) (string, bool) { return "", false }
 	p := Process{LookupEnv: noEnv, Stdin: strings.NewReader("192.0.2.200\n"), Stdout: &stdout, Stderr: &stderr}
@@ -132,7 +135,8 @@ func TestEachRowOfTopCanBeReleased(t *testing.T) {
 		o.expectDecision(true, r...)
 	}
 	o.run("top", "--by", "asked", "--policy", "pair").has(t, 0, "ASKED", "carl --policy pair --bucket")
-	if text := o.run("top", "--count", "100", "--json").stdout; !json.Valid([]byte(text)) || strings.ContainsAny(text, "\x1b\u202e") {
+	text := o.run("top", "--count", "100", "--json").stdout
+	if !json.Valid([]byte(text)) || strings.ContainsAny(text, "\x1b\u202e") {
 		t.Errorf("--json prints %q", text)
 	}
 }
@@ -174,7 +178,8 @@ func TestBlockFromAFile(t *testing.T) {
 	}
 	o.run("block", "--from", file("198.51.100.0/24 ; SBL1\n2001:db8::/32 ; SBL2\n")).has(t, 0, "")
 	expectBlocked(true, true, false)
-	o.run("block", "--from", file("203.0.113.5\n203.0.113\n")).has(t, 1, `drop.txt: line 2:`, `"203.0.113"`, "Nothing was changed")
+	o.run("block", "--from", file("203.0.113.5\n203.0.113\n")).
+		has(t, 1, `drop.txt: line 2:`, `"203.0.113"`, "Nothing was changed")
 	o.run("block", "--from", file("")).has(t, 1, "it has no address")
 	expectBlocked(true, true, false)
 	o.run("block", "--from", file("203.0.113.5\n2001:db8::/32\n"), "--for", "1d").has(t, 0, "It ends at")
@@ -213,7 +218,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 		"reset --policy p":                   "want one WHO",
 		"unblock a --list b":                 "want one WHO",
 		"block a --from drop.txt":            "want one client, address or range",
-		"block a --policy p": "--policy needs --bucket",
+		"block a --policy p":                 "--policy needs --bucket",
 		"block a --name b":                   "--name needs --from",
 		"block a --for ''":                   "must not be empty",
 		"block a --for soon":                 `got "soon"`,

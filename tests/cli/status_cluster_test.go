@@ -51,7 +51,8 @@ func TestStatusOfThreeNodes(t *testing.T) {
 
 	all[1].Kill(t)
 	all[2].Kill(t)
-	await(1, "NEEDS ATTENTION", "Every decision is a fallback", "There is no leader", "Do: ", "n2 voter DOWN", "n3 voter DOWN")
+	await(1, "NEEDS ATTENTION", "Every decision is a fallback", "There is no leader", "Do: ",
+		"n2 voter DOWN", "n3 voter DOWN")
 	var status struct {
 		NeedsAttention bool `json:"needs_attention"`
 	}
