@@ -557,7 +557,7 @@ components:
         rebalance: {type: string, description: As in RL.CLUSTER.STATUS., example: "on"}
         rates:
           type: object
-          description: Decisions per second, over the last 5 to 10 seconds.
+          description: Decisions per second, over the last 5 to 10 seconds. A fallback counts once for each bucket.
           additionalProperties: false
           properties: {allowed: {type: number}, denied: {type: number}, fallbacks: {type: number}}
         history:

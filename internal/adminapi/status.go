@@ -85,7 +85,7 @@ type Move struct {
 type Rates struct {
 	Allowed   float64 `json:"allowed"`
 	Denied    float64 `json:"denied"`
-	Fallbacks float64 `json:"fallbacks"`
+	Fallbacks float64 `json:"fallbacks"` // one for each bucket, so a decision can count several times
 }
 
 // Point holds the decisions per second of the ten seconds that begin at At.
