@@ -93,7 +93,11 @@ func (q *inquiry) findNow(ctx context.Context) error {
 		report = cfg.Activity.Gather(ctx, "")
 	}
 	q.view, q.now = cfg.Policies.View(), cfg.Now()
-	return q.find(ctx, &report)
+	err := q.find(ctx, &report)
+	if err != nil && cfg.Node.Ready() != nil {
+		return &problem{http.StatusServiceUnavailable, err}
+	}
+	return err
 }
 
 // post returns a handler that runs and logs an action. After a form's success it redirects to the
@@ -186,7 +190,7 @@ func (s *Server) refuseOnGateway() error {
 		members = append(members, readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
 	}
 	return problemf(http.StatusBadRequest, "a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
-		strings.Join(members, ", "))
+		cmp.Or(strings.Join(members, ", "), "none is known yet"))
 }
 
 func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
