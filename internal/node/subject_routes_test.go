@@ -80,6 +80,11 @@ func TestBlockOfARange(t *testing.T) {
 	expectJSON(t, n, "/v1/unblock?range=10.2.0.0/16", "{}", `"changed":2`, "block:10.0.0.0/8 still blocks")
 	expectJSON(t, n, "/v1/unblock?range=10.0.0.0/8", "{}", `"changed":2`, `"outcome":"not_found"`)
 	expectReply(t, n, "RL.CHECK carl ADDRESS 10.2.0.1", allowed)
+
+	expectJSON(t, n, "/v1/block?range=2001:db8:9::1/128", "{}", `"outcome":"blocked"`)
+	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:9::1", denied)
+	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:9::2", allowed)
+	servertest.ExpectPut(t, "http://"+n.AdminAddr()+"/v1/policies", pagePolicies, http.StatusOK, "- block:2001:db8:9::1/128")
 }
 
 func TestBlockOfAList(t *testing.T) {

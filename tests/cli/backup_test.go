@@ -244,8 +244,10 @@ func TestRestoreMergesOrForces(t *testing.T) {
 			t.Errorf("the client is %s, want the tier %s", got, tier)
 		}
 	}
-	careful := []string{`policy "api" differs, and stays as it is: LIMIT 6 -> 5`, `client "acme" differs, and stays`,
-		"policies 1 0 0 2 0 0", "buckets 0 1 0 1 0 0"}
+	careful := []string{
+		`policy "api" differs, and stays as it is: LIMIT 6 -> 5`, `client "acme" differs, and stays`,
+		"policies 1 0 0 2 0 0", "buckets 0 1 0 1 0 0",
+	}
 	expectRun(t, n, "restore --dry-run "+file, 0, append(careful, "Nothing was changed")...)
 	expectRun(t, n, "restore --dry-run --force "+file, 0, "policies 1 2 0 0 0 0", "buckets 0 2 0 0 0 0")
 	expect(15, 1, map[string]int{"api": 6, "ban": 0, "newer": 0}, "pro")
