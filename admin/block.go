@@ -94,7 +94,8 @@ func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks
 		if q.kind != kindList {
 			rule.Name = blockName(view, rule.Policy, values[0])
 		} else if rule.Name += q.name; view.Get(rule.Name) != nil && !view.Get(rule.Name).Blocks() {
-			return nil, problemf(http.StatusConflict, "the policy %s is no block; choose another name for the list", rule.Name)
+			return nil, problemf(http.StatusConflict,
+				"the policy %s is no block; choose another name for the list", rule.Name)
 		}
 		blocks = append(blocks, rule)
 	}
@@ -122,8 +123,8 @@ func (q *inquiry) blockValues(list []string) (values []string, _ error) {
 	for i, text := range list {
 		network, ok := blockedNetwork(text)
 		if !ok {
-			return nil, problemf(http.StatusBadRequest, "item %d of the list must be an IP address or a CIDR range, got %.100q",
-				i+1, text)
+			return nil, problemf(http.StatusBadRequest,
+				"item %d of the list must be an IP address or a CIDR range, got %.100q", i+1, text)
 		}
 		values = append(values, network)
 	}
@@ -233,7 +234,8 @@ func (q *inquiry) unblock(ctx context.Context) (deleted []string, _ error) {
 		return nil, err
 	}
 	for _, rule := range q.ownBlocks(view) {
-		if _, err := wait(ctx, func(done func(bool, error)) { policies.Delete(rule.Name, &rule.Version, done) }); err != nil {
+		_, err := wait(ctx, func(done func(bool, error)) { policies.Delete(rule.Name, &rule.Version, done) })
+		if err != nil {
 			return deleted, err
 		}
 		deleted = append(deleted, rule.Name)

@@ -174,7 +174,8 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&body); err != nil || decoder.More() {
-		return nil, problemf(http.StatusBadRequest, `the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
+		return nil, problemf(http.StatusBadRequest,
+			`the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
 	}
 	return &body, nil
 }
@@ -189,7 +190,8 @@ func (s *Server) refuseOnGateway() error {
 	for _, m := range cluster.Members {
 		members = append(members, readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
 	}
-	return problemf(http.StatusBadRequest, "a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
+	return problemf(http.StatusBadRequest,
+		"a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
 		cmp.Or(strings.Join(members, ", "), "none is known yet"))
 }
 
@@ -216,14 +218,16 @@ func unblockAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, en
 }
 
 // resetAction refills the subject's buckets. If an owner does not answer, it still refills the others.
-func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (changed int64, err error) {
+func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
 	if q.kind == kindRange || q.kind == kindList {
 		return 0, problemf(http.StatusBadRequest, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
 	}
-	if err := q.findNow(ctx); err != nil {
+	err := q.findNow(ctx)
+	if err != nil {
 		return 0, err
 	}
 	cfg := &q.server.cfg
+	var changed int64
 	if q.client() != "" {
 		changed, err = cfg.Clients.ResetClient(ctx, q.about)
 	}

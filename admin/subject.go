@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
@@ -37,6 +38,7 @@ type inquiry struct {
 	kind, name string
 	word       string          // a typed word, which may also be a key, or a value of PER or of a descriptor
 	bucket     bucketname.Name // the bucket that the subject names, if any
+	bucketless *policy.Rule    // the policy that the subject names, if it has no buckets
 	// about is a request of the subject. Its Client is the client, address or range that a block would
 	// name, and is empty if there is none.
 	about   *policy.Request
@@ -53,7 +55,7 @@ func (s *Server) newInquiry(subject search, visitor Visitor) (*inquiry, error) {
 	switch alone := subject.Key + subject.Range + subject.List; {
 	case subject.empty():
 		err = problemf(http.StatusBadRequest, "enter a client")
-	case alone != "" && subject != (search{Key: alone}) && subject != (search{Range: alone}) && subject != (search{List: alone}):
+	case alone != "" && !slices.Contains([]search{{Key: alone}, {Range: alone}, {List: alone}}, subject):
 		err = problemf(http.StatusBadRequest, "key, range and list cannot be combined with another parameter")
 	case subject.Key != "":
 		q.kind, q.name = kindKey, subject.Key
@@ -130,14 +132,17 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		}
 		q.view.Identify(about)
 		q.bucket = bucketname.Of(rule, about)
-		subject.Client = string(about.Client)
+		if rule.Lacks(about) != "" || q.bucket.Bucket == "" {
+			return subject, problemf(http.StatusBadRequest, "policy %q needs a bucket as RL.TOP lists it", subject.Policy)
+		}
+		q.name = q.bucket.Bucket
 	}
 	values, ok := q.bucket.Values(rule)
 	if !ok {
 		values = nil
 	}
 	if rule.Name == "" || rule.Blocks() || rule.Exempt {
-		q.bucket = bucketname.Name{}
+		q.bucket, q.bucketless = bucketname.Name{}, rule
 	}
 	client := cmp.Or(bucketname.Value(values, "client"), subject.Client)
 	if from := bucketname.Value(values, address.Attr); client == "" && isNetwork(from) {

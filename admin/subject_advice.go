@@ -79,7 +79,8 @@ func (q *inquiry) offerReset() adminapi.Offer {
 func (q *inquiry) beyondReset() string {
 	denying := filter(q.rows, func(r *foundRow) bool { return r.denies() && !r.blocks() })
 	if shared := filter(denying, func(r *foundRow) bool { return r.shared }); len(shared) > 0 {
-		return "Others share the empty bucket of " + namesOf(shared) + ", so it is refilled only if you reset it by its name."
+		return "Others share the empty bucket of " + namesOf(shared) +
+			", so it is refilled only if you reset it by its name."
 	}
 	if never := filter(denying, func(r *foundRow) bool { return r.Decision.WaitMS < 0 }); len(never) > 0 {
 		return "Even a full bucket of " + namesOf(never) + " denies this request, so only a higher limit helps."
@@ -106,7 +107,8 @@ func (q *inquiry) result(action string, n int64) []string {
 		return nil
 	}
 	for _, block := range q.blocking() {
-		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), readable(q.describeRule(&block))))
+		rule := readable(q.describeRule(&block))
+		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), rule))
 	}
 	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {
 		all = append(all, "A limit or a penalty of "+namesOf(empty)+" still denies it; a reset ends that.")

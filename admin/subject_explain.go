@@ -46,7 +46,8 @@ func (q *inquiry) wordNotes() (notes []string) {
 		notes = append(notes, "As in forward-auth, this address counts as the client "+q.client()+
 			". For a client with exactly this name, add the attribute address="+q.word+".")
 	case ok && !network.IsSingleIP():
-		notes = append(notes, "This name is a network. To see the policies for only a part of it, search for a full address.")
+		notes = append(notes, "This name is a network. "+
+			"To see the policies for only a part of it, search for a full address.")
 	}
 	return notes
 }

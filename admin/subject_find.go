@@ -54,7 +54,8 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 	}
 	q.findBlocks()
 	if q.kind == kindRange && len(report.Health) < len(report.Nodes) { // older releases report no health
-		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. They ignore a block of a range until they are upgraded.")
+		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. "+
+			"They ignore a block of a range until they are upgraded.")
 	}
 	var recent []bucketname.Name
 	for _, top := range slices.Concat(report.MostDenied, report.DeniedKeys) {
@@ -156,6 +157,9 @@ func (q *inquiry) findBlocks() {
 				}
 			}
 		}
+	}
+	if q.bucketless != nil && isBlock(q.bucketless, q.now) && q.client() == "" {
+		add(q.bucketless, foundRow{})
 	}
 	for _, rule := range q.ownBlocks(q.view) {
 		add(rule, foundRow{other: q.kind != kindList, lifted: q.exemption(rule, q.identified(nil)) != nil})

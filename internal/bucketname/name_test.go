@@ -35,7 +35,7 @@ func FuzzNameFindsItsBucket(f *testing.F) {
 		f.Add(value, value)
 	}
 	f.Fuzz(func(t *testing.T, client, from string) {
-		about := With(policy.Request{Tier: []byte("t")}, []input.Pair{{Key: "client", Value: client}, {Key: "address", Value: from}})
+		about := With(policy.Request{Client: []byte(client), Tier: []byte("t")}, []input.Pair{{Key: "address", Value: from}})
 		for _, rule := range rules {
 			key := rule.NamedKey(rule.Bucket(nil, about))
 			name, _ := OfKey(key[:min(len(key), MaxListedKey)])

@@ -122,6 +122,7 @@ func TestSubjectErrors(t *testing.T) {
 		{"/v1/explain?bucket=a", "", "needs its policy"},
 		{"/v1/explain?policy=envoy:none&bucket=a=b", "", "404 "},
 		{"/v1/explain?policy=rooms&bucket=hotel=ritz", "", "a whole value for each name"},
+		{"/v1/explain?policy=rooms", "", "needs a bucket"},
 		{"/v1/block?key=a", "{}", "RL.ALLOW ignores policies"},
 		{"/v1/block?list=a:b", `{"addresses": ["10.0.0.1"]}`, "the name of a list"},
 		{"/v1/block?list=a", "{}", "1 to 100000 addresses"},
@@ -163,6 +164,9 @@ func TestOffersOnlyWhatHasAnEffect(t *testing.T) {
 	expectJSON(t, n, "/v1/explain?client=ann", "", "the exemption partners lifts its scope", none)
 	expectJSON(t, n, "/v1/explain?client=eve", "", "No block names only this client. To lift banned")
 	expectJSON(t, n, "/v1/explain?key=typo", "", `"outcome":"not_found"`, "RL.ALLOW ignores policies", none)
+
+	expectReply(t, n, "RL.POLICY.SET closed LIMIT 0 PER - ENDPOINT /closed", ":")
+	expectJSON(t, n, "/v1/explain?policy=closed&bucket=(all)", "", `"outcome":"blocked"`, `"unblock":{"possible":false`)
 
 	expectReply(t, n, "RL.ALLOW dora 1 100d", "*")
 	expectJSON(t, n, "/v1/block?client=dora", `{"for": "1h"}`, "RL.ALLOW ignores policies")
