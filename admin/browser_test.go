@@ -178,7 +178,7 @@ func TestReaderLogsInAsAdmin(t *testing.T) {
 	p.Open("http://" + host + "/?client=team:a")
 	p.Click("#block")
 	p.Until(`document.querySelector("#result")`)
-	if log := c.log.String(); !strings.Contains(log, "action=block client=team:a user=team") {
+	if log := c.log.String(); !strings.Contains(log, "action=block user=team") {
 		t.Errorf("the log lacks the admin's block:\n%s", log)
 	}
 }

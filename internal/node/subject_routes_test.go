@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
@@ -89,15 +88,15 @@ func TestBlockOfARange(t *testing.T) {
 
 func TestBlockOfAList(t *testing.T) {
 	n := startPageNode(t)
-	size := adminapi.MaxBlockList
+	size := 100_000
 	if testing.Short() {
 		size = 300
 	}
-	list := adminapi.BlockRequest{Addresses: []string{"2001:db8:9::1"}}
+	list := []string{"2001:db8:9::1"}
 	for i := 1; i < size; i++ {
-		list.Addresses = append(list.Addresses, fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255))
+		list = append(list, fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255))
 	}
-	body, err := json.Marshal(list)
+	body, err := json.Marshal(map[string]any{"addresses": list})
 	noError(t, err)
 	expectJSON(t, n, "/v1/block?list=drop", string(body), `"changed":2`, `"outcome":"blocked"`)
 	expectReply(t, n, "RL.CHECK 10.0.1.1", denied)
