@@ -52,7 +52,7 @@ func TestFailedBackupLeavesNoFile(t *testing.T) {
 		want, timeout string
 		end           func(*backup.Writer, *http.Request)
 	}{
-		{`slot 7 cannot be read\x1b`, "1m", func(w *backup.Writer, _ *http.Request) { w.Fail(errors.New("slot 7 cannot be read\x1b")) }},
+		{"slot 7 cannot be read \n", "1m", func(w *backup.Writer, _ *http.Request) { w.Fail(errors.New("slot 7 cannot be read\x1b")) }},
 		{"it is incomplete", "1m", func(*backup.Writer, *http.Request) {}},
 		{"unexpected EOF", "1m", func(*backup.Writer, *http.Request) { panic(http.ErrAbortHandler) }},
 		{"no answer within 50ms", "50ms", func(_ *backup.Writer, r *http.Request) { <-r.Context().Done() }},
@@ -71,18 +71,25 @@ func TestProgressAndInterruptedRestore(t *testing.T) {
 	for range 2 { // the second replaces the first
 		runAgainst(t, complete, "backup", file).expect(t, 0, "1 domain, 0 clients", "\r\x1b[Ksaving: 0 clients, 0 buckets")
 	}
-	for failing, want := range map[int]outcome{1: {1, "", "Nothing was changed"}, 2: {2, "", "stopped halfway"}} {
-		requests := 0
+	// The first request has no part. A change whose outcome is unknown is repeated.
+	for _, c := range []struct {
+		statuses []int
+		code     int
+		stderr   string
+	}{
+		{[]int{409}, 1, "Nothing was changed"},
+		{[]int{200, 504, 400}, 2, "stopped halfway"},
+		{[]int{200, 504, 200}, 0, "retrying"},
+	} {
 		got := runAgainst(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			w.Header().Set("Content-Type", "application/json")
-			if requests++; requests == failing {
-				w.WriteHeader(http.StatusGatewayTimeout)
-			}
+			w.WriteHeader(c.statuses[0])
+			c.statuses = c.statuses[1:]
 			_, _ = io.WriteString(w, "{}")
 		}, "restore", file)
-		if got.code != want.code || !strings.Contains(got.stderr, want.stderr) || !strings.Contains(got.stderr, "checking: ") {
-			t.Errorf("request %d fails: %+v, want %+v", failing, got, want)
+		if got.code != c.code || !strings.Contains(got.stderr, c.stderr) || !strings.Contains(got.stderr, "checking: ") {
+			t.Errorf("got %+v, want %d and %q", got, c.code, c.stderr)
 		}
 	}
 }

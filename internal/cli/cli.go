@@ -58,7 +58,7 @@ func subcommands() map[string]subcommand {
 			return exitCode("backup", runBackup(ctx, args, p), p.Stderr)
 		},
 		"restore": func(ctx context.Context, args []string, p Process) int {
-			return exitCode("restore", runRestore(ctx, args, p, time.Now), p.Stderr)
+			return exitCode("restore", runRestore(ctx, args, p, time.Now, time.Tick), p.Stderr)
 		},
 		"usage": func(ctx context.Context, args []string, p Process) int {
 			return exitCode("usage", runUsage(ctx, args, p.shell()), p.Stderr)

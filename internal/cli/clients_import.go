@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
@@ -44,27 +43,19 @@ Examples:
 const (
 	maxImportFile = 1 << 30 // bytes
 	maxBatchSize  = 1 << 20 // bytes of a request after which no further change is added
-
-	retryPause = 500 * time.Millisecond
-	retryTime  = 30 * time.Second // for each request
 )
 
 // importer runs one import.
 type importer struct {
-	server          adminClient
-	tick            ticker
-	stderr          io.Writer
+	retrier
+
 	dryRun, replace bool
-
-	answered bool // the server has answered a request, so --url is right
-	unknown  bool // a change may have been made without a confirmation
-
-	warnings []string // of the server, without repeats
+	warnings        []string // of the server, without repeats
 }
 
 // importClients runs `rlserver clients import`.
 func importClients(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) error {
-	im := importer{server: adminClient{resource: clientsResource()}, tick: tick, stderr: stderr}
+	im := importer{retrier: retrier{server: adminClient{resource: clientsResource()}, tick: tick, stderr: stderr}}
 	fs := flag.NewFlagSet("rlserver clients import", flag.ContinueOnError)
 	im.server.flags(fs)
 	fs.Var((*config.Bool)(&im.dryRun), "dry-run", "check the file and count the changes, but change nothing")
@@ -218,28 +209,4 @@ func (im *importer) sendBatch(
 	slices.Sort(im.warnings)
 	im.warnings = slices.Compact(im.warnings)
 	return n, result.Refused, nil
-}
-
-// do sends a request, and repeats it for retryTime while the cluster has no leader or the server is gone.
-func (im *importer) do(ctx context.Context, q request) ([]byte, error) {
-	giveUp := im.tick(retryTime)
-	for first := true; ; first = false {
-		response, err := im.server.do(ctx, q)
-		status, hasStatus := errors.AsType[*responseError](err)
-		im.answered = im.answered || err == nil || hasStatus
-		im.unknown = im.unknown || errors.Is(err, policy.ErrOutcomeUnknown)
-		if err == nil || !im.answered || hasStatus && status.code < http.StatusInternalServerError {
-			return response, err
-		}
-		if first {
-			fmt.Fprintf(im.stderr, "a request failed; retrying for %s\n", retryTime)
-		}
-		select {
-		case <-im.tick(retryPause):
-		case <-giveUp:
-			return nil, err
-		case <-ctx.Done():
-			return nil, err
-		}
-	}
 }

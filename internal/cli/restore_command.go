@@ -19,6 +19,7 @@ import (
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const restoreUsage = `rlserver restore: load a backup into a running node or cluster
@@ -45,24 +46,26 @@ Exit codes:
   2  incomplete: it stopped halfway, or something cannot be restored
 `
 
+const stoppedHalfway = "The restore stopped halfway. Run it again to finish it"
+
 // partSource passes all parts of a backup to use. It can be called again.
 type partSource func(use func(backup.Part) error) error
 
 // restoreRun is one run of `rlserver restore`.
 type restoreRun struct {
-	server   adminClient
+	retrier
+
 	options  backup.Options
 	stdout   io.Writer
 	progress progress
-
-	report  backup.Report
-	unknown bool // a request may have made changes that report lacks
+	report   backup.Report
 }
 
 // runRestore runs `rlserver restore`.
-func runRestore(ctx context.Context, args []string, p Process, now func() time.Time) error {
-	x := restoreRun{stdout: p.Stdout, progress: newProgress(p.Stderr)}
+func runRestore(ctx context.Context, args []string, p Process, now func() time.Time, tick ticker) error {
+	x := restoreRun{retrier: retrier{tick: tick, stderr: p.Stderr}, stdout: p.Stdout, progress: newProgress(p.Stderr)}
 	x.server.resource = resource{"/v1/restore", "backup", backupRights}
+	x.server.ifUnknown = stoppedHalfway
 	flags := flag.NewFlagSet("rlserver restore", flag.ContinueOnError)
 	x.server.flags(flags)
 	var fromDirs bool
@@ -139,10 +142,12 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 	}
 	x.progress.clear()
 	total := x.report.Total()
-	changed := !x.options.DryRun && (x.unknown || total.Added+total.Replaced > 0)
+	changed := x.unknown || !x.options.DryRun && total.Added+total.Replaced > 0
 	switch {
+	case errors.Is(err, policy.ErrOutcomeUnknown): // it says what to do
+		return err
 	case err != nil && changed:
-		return unfinishedError{fmt.Errorf("%w\nThe restore stopped halfway. Run it again to finish it", err)}
+		return unfinishedError{fmt.Errorf("%w\n%s", err, stoppedHalfway)}
 	case err != nil:
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}
@@ -166,19 +171,22 @@ func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
 	if err := w.End(); err != nil {
 		return err
 	}
-	query := url.Values{"force": {strconv.FormatBool(x.options.Force)}, "dry_run": {strconv.FormatBool(x.options.DryRun)}}
-	response, err := x.server.do(ctx, request{
-		method: http.MethodPut, query: query, body: body.Bytes(), bodyType: backup.MediaType, wantType: "application/json",
-	})
-	status, answered := errors.AsType[*responseError](err)
+	q := request{method: http.MethodPut, body: body.Bytes(), bodyType: backup.MediaType, wantType: "application/json"}
+	q.query = url.Values{"force": {strconv.FormatBool(x.options.Force)}, "dry_run": {strconv.FormatBool(x.options.DryRun)}}
+	q.changes = p != nil && !x.options.DryRun
+	do := x.do
+	if p == nil || p.Kind == backup.KindBuckets { // the node itself waits for the owners of slots
+		do = x.server.do
+	}
+	response, err := do(ctx, q)
 	var report backup.Report
 	if err == nil && json.Unmarshal(response, &report) != nil {
-		err = x.server.unexpectedResponse(false)
+		err = x.server.unexpectedResponse(q.changes)
 	}
 	if err != nil {
-		x.unknown = p != nil && (!answered || status.code >= http.StatusInternalServerError)
 		return err
 	}
+	x.answered = true
 	x.report.Add(&report)
 	x.progress.clear()
 	for _, note := range report.Notes {

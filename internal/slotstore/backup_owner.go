@@ -122,6 +122,11 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 			return nil, errNotServed
 		}
 	}
+	if !step.DryRun { // buckets may have IDs, debt or a calendar, which a node without IDs cannot read
+		if err := o.enableIDs(); err != nil {
+			return nil, err
+		}
+	}
 	var report backup.Report
 	err := backup.ReadChunk(r.Rest(), snapshot.Since(o.now()), func(section *snapshot.Slot) error {
 		if _, listed := used[section.Slot]; !listed {
@@ -146,11 +151,6 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 func (o *BackupOwner) restoreSection(section *snapshot.Slot, options backup.Options, report *backup.Report) error {
 	now := o.now()
 	for _, record := range section.Records {
-		if !options.DryRun && record.Bucket.Reservations != nil {
-			if err := o.enableIDs(); err != nil {
-				return err
-			}
-		}
 		outcome, err := o.buckets.Restore(section.Slot, record, now, options)
 		if err != nil {
 			return errors.New("its memory for buckets is full: raise --max-memory")
