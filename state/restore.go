@@ -27,11 +27,12 @@ const (
 
 // Restore merges a bucket of a backup into a slot that is in use: of two copies, the one with less left
 // stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
-// deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log and IDs.
+// deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
 func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (RestoreOutcome, error) {
 	if r.unused(now) {
 		return RestoreRefilled, nil
 	}
+	r = r.withOwnIDs(now)
 	if r.Strict {
 		limit.Exhaust(r.Spec, &r.Bucket, now)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -115,21 +114,6 @@ func (c *dirCopy) mergeSlot(slot uint16, loaded, merged *state.Store, now int64)
 		return nil
 	})
 }
-
-// readOnly is a directory that ignores all writes.
-type readOnly struct{ snapshot.Dir }
-
-func (readOnly) Create(string) (snapshot.File, error) { return discard{io.Discard}, nil }
-func (readOnly) Truncate(string, int64) error         { return nil }
-func (readOnly) Rename(_, _ string) error             { return nil }
-func (readOnly) Remove(string) error                  { return nil }
-func (readOnly) Sync() error                          { return nil }
-func (readOnly) Free() (int64, error)                 { return math.MaxInt64, nil }
-
-type discard struct{ io.Writer }
-
-func (discard) Sync() error  { return nil }
-func (discard) Close() error { return nil }
 
 // partBuilder collects buckets into parts of one chunk each.
 type partBuilder struct {
