@@ -52,8 +52,10 @@ func TestAllProtocolsCount(t *testing.T) {
 		`rlserver_replies_total{route="allow",status="200"} 1`,
 		`rlserver_replies_total{route="envoy-grpc",status="200"} 1`,
 		`rlserver_envoy_answers_total{answer="allowed",domain="edge",rule="all"} 1`)
-	if _, page := servertest.HTTPGet(t, "http://"+s.AdminAddr+"/", "", ""); !strings.Contains(page, "envoy-grpc") || !strings.Contains(page, "domain edge") {
-		t.Errorf("the status page lacks Envoy's call:\n%s", page)
+	for view, want := range map[string]string{"/nodes": "envoy-grpc", "/clients": `"addr">envoy:edge`} {
+		if _, page := servertest.HTTPGet(t, "http://"+s.AdminAddr+view, "", ""); !strings.Contains(page, want) {
+			t.Errorf("%s lacks Envoy's call:\n%s", view, page)
+		}
 	}
 
 	envoy.Close()
