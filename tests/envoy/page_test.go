@@ -3,7 +3,6 @@ package envoy_test
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 
@@ -111,17 +110,25 @@ func (p statusPage) search(word string) {
 	p.Click(".search button")
 }
 
-// link waits until "most denied" has a row whose name begins with start, and returns its link.
-func (p statusPage) link(start string) (link string) {
+// link has a node deny the caller until its "most denied" lists it, and returns the link of that row.
+func (p statusPage) link(c limitedCaller, n *harness.Node) (link string) {
 	p.t.Helper()
-	find := fmt.Sprintf(`[...document.querySelectorAll(".denials a")].find(a => a.text.startsWith(%q))`, start)
-	p.Until(find + " !== undefined")
-	p.Eval(&link, find+".href")
+	find := fmt.Sprintf(`[...document.querySelectorAll(".denials a")].find(a => a.text.startsWith(%q))`, c.listed)
+	denials := 10
+	servertest.Eventually(p.t, "most denied lists "+c.listed, func() bool {
+		denials *= 2
+		for range denials {
+			c.expectDenial(p.t, n)
+		}
+		p.Open("http://" + n.AdminAddr)
+		p.Eval(&link, find+`?.href ?? ""`)
+		return link != ""
+	})
 	return link
 }
 
 // TestFindAndReleaseInBrowser finds each kind of caller by a word and by its link, presses the buttons,
-// and sends the caller's request to another node. The -artifacts flag keeps a screenshot.
+// and sends the caller's request. The buckets are spread over three nodes. The -artifacts flag keeps a screenshot.
 func TestFindAndReleaseInBrowser(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
@@ -134,24 +141,10 @@ func TestFindAndReleaseInBrowser(t *testing.T) {
 		waitForDomain(t, n.Server, "checked")
 	}
 	p := statusPage{browser.NewTab(t, 1280, "light"), t}
-	denials := 1
-	for callers := range slices.Chunk(limitedCallers(), 8) { // the page lists ten
-		for _, c := range callers {
-			c.expectRelease(t, nodes[2])
-			for range denials {
-				c.expectDenial(t, nodes[2])
-			}
-		}
-		denials = 50 // more than those of the earlier callers
-		p.Open("http://" + nodes[0].AdminAddr)
-		var links []string
-		for _, c := range callers {
-			links = append(links, p.link(c.listed))
-		}
-		for i, c := range callers {
-			t.Log(c.request)
-			c.findAndRelease(p, nodes[2], links[i])
-		}
+	for _, c := range limitedCallers() {
+		t.Logf("%q", c.request)
+		c.expectRelease(t, nodes[0])
+		c.findAndRelease(p, nodes[0], p.link(c, nodes[0]))
 	}
 	nodes[1].Kill(t)
 	nodes[2].Kill(t)
