@@ -75,12 +75,13 @@ func TestPageInBrowser(t *testing.T) {
 // The status page updates without a reload. It is not green after a failure or without its server, even
 // while the user has selected text.
 func TestPageStaysLive(t *testing.T) {
+	b := chromium.Start(t) // it may skip the test, so it precedes the server
 	node := healthyNode()
 	ln := listen(t)
 	s := newServer(t, config(node))
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
-	p := chromium.Start(t).NewTab(t, 1280, "light")
+	p := b.NewTab(t, 1280, "light")
 	p.Open("http://" + ln.Addr().String() + "/")
 	var ok bool
 	p.Eval(&ok, `window.mark = true`)
