@@ -1,12 +1,14 @@
 package admin
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const (
@@ -43,12 +45,21 @@ func (s *Server) checkBackups(r *http.Request) error {
 	return nil
 }
 
+// latestSets returns the policies and domains, with every change made through any node.
+func latestSets(ctx context.Context, cfg *Config) (*policy.View, *envoyconfig.Set, error) {
+	view, err := wait(ctx, cfg.Policies.Latest)
+	if err != nil {
+		return nil, nil, err
+	}
+	domains, err := wait(ctx, cfg.Domains.Latest)
+	return view, domains, err
+}
+
 // backup responds with a backup file. If it fails after the status is sent, the file ends with the reason.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
-	view, err1 := wait(r.Context(), s.cfg.Policies.Latest)
-	domains, err2 := wait(r.Context(), s.cfg.Domains.Latest)
-	if err := errors.Join(err1, err2); err != nil {
-		return problemf(http.StatusServiceUnavailable, "the latest policies cannot be read: %w", err)
+	view, domains, err := latestSets(r.Context(), &s.cfg)
+	if err != nil {
+		return err
 	}
 	w.Header().Set("Content-Type", backup.MediaType)
 	if r.Method == http.MethodHead {
@@ -57,7 +68,7 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	header := backup.Header{Written: s.cfg.Now(), Node: s.cfg.Node.Snapshot().Node}
 	file := backup.NewWriter(streamWriter{w, s.cfg.Now}, header)
 	file.Replicated(view, domains)
-	err := s.cfg.Backups.Read(r.Context(), file.Buckets)
+	err = s.cfg.Backups.Read(r.Context(), file.Buckets)
 	if err == nil {
 		err = file.End()
 	}

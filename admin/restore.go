@@ -76,9 +76,8 @@ func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	if len(c.Chunks) > 0 { // a part has one kind of items
 		return nil
 	}
-	view, err1 := wait(ctx, x.cfg.Policies.Latest)
-	set, err2 := wait(ctx, x.cfg.Domains.Latest)
-	if err := cmp.Or(err1, err2); err != nil {
+	view, set, err := latestSets(ctx, x.cfg)
+	if err != nil {
 		return err
 	}
 	plan := backup.Planner{Force: x.options.Force, Now: x.cfg.Now(), Bounds: x.cfg.Policies.Bounds(), Report: &x.report}

@@ -75,7 +75,7 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 	}
 	printTable(w, rows)
 	if s.SlotsToMove > 0 && s.Rebalance == "on" {
-		fmt.Fprintf(w, "\n%d slots have yet to move; rlserver cluster watch shows the progress.\n", s.SlotsToMove)
+		fmt.Fprintf(w, "\nSlots that have yet to move: %d. rlserver cluster watch shows the progress.\n", s.SlotsToMove)
 	}
 }
 
