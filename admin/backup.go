@@ -34,7 +34,7 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 
 func (s *Server) checkBackups(r *http.Request) error {
 	if !visitorOf(r).sees("") {
-		return problemf(http.StatusForbidden, "backup and restore need the key pattern ~*")
+		return problemf(http.StatusForbidden, "the key patterns of your user must be ~*")
 	}
 	if err := s.cfg.Backups.Check(); err != nil {
 		return &problem{http.StatusConflict, err}

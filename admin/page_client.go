@@ -102,11 +102,23 @@ type blockRow struct {
 	Left, End         string // empty for a permanent block
 }
 
+// isSecondHalf reports whether rule is the ATTR half of a block whose CLIENT half is listed.
+func isSecondHalf(rule *policy.Rule, policies *policy.View, visitor Visitor) bool {
+	for second, first := range map[string]string{addressBlock: clientBlock, addressListBlock: clientListBlock} {
+		if name, ok := strings.CutPrefix(rule.Name, second); ok {
+			other := policies.Get(first + name)
+			return other != nil && other.Blocks() && other.Mode == rule.Mode && other.Expires == rule.Expires &&
+				visitor.seesPolicy(other)
+		}
+	}
+	return false
+}
+
 // newBlockList lists the topShown newest blocks that the visitor may see.
 func newBlockList(policies *policy.View, now int64, visitor Visitor) (list blockList) {
 	var blocks []*policy.Rule
 	for rule := range policies.From("") {
-		if isBlock(rule, now) && visitor.seesPolicy(rule) {
+		if isBlock(rule, now) && visitor.seesPolicy(rule) && !isSecondHalf(rule, policies, visitor) {
 			blocks = append(blocks, rule)
 		}
 	}

@@ -72,6 +72,10 @@ func TestBlockOfARange(t *testing.T) {
 	servertest.ExpectPut(t, "http://"+n.AdminAddr()+"/v1/policies", pagePolicies, http.StatusOK, "block:10.0.0.0/8 stays")
 	expectReply(t, n, "RL.CHECK 10.1.2.3", denied)
 	expectReply(t, n, "RL.CHECK carl ADDRESS 10.1.2.3", denied)
+	_, page := servertest.HTTPGet(t, "http://"+n.AdminAddr()+"/policies", "", "")
+	if !strings.Contains(page, "block:10.2.0.0/16") || strings.Contains(page, "block-address:") {
+		t.Errorf("the page does not list each block once:\n%s", page)
+	}
 
 	expectJSON(t, n, "/v1/unblock?client=10.2.0.1", "{}", `"changed":0`,
 		"The policy block:10.2.0.0/16 still blocks", "The policy block-address:10.0.0.0/8 still blocks")
