@@ -194,8 +194,10 @@ func TestReleaseNeedsAllKeys(t *testing.T) {
 	}
 	c := harness.Dial(t, s.Addr, nil)
 	c.Expect(t, "RL.TOP POLICY envoy:plain", "[[envoy:plain file=/a/* :1]]")
-	_, page := servertest.HTTPGet(t, "http://"+s.AdminAddr, "", "")
-	if _, shadows, _ := strings.Cut(page, "would deny"); !strings.Contains(shadows, "file=/a/*") || !strings.Contains(page, "No client was denied") {
+	_, overview := servertest.HTTPGet(t, "http://"+s.AdminAddr, "", "")
+	_, page := servertest.HTTPGet(t, "http://"+s.AdminAddr+"/policies", "", "")
+	_, shadows, _ := strings.Cut(page, "would deny")
+	if !strings.Contains(shadows, "file=/a/*") || !strings.Contains(overview, "Nobody was denied") {
 		t.Errorf("the status page does not list the bucket as one that would be denied:\n%s", page)
 	}
 	c.Expect(t, "AUTH tenant secret", "+OK")

@@ -86,10 +86,12 @@ func TestAdminServer(t *testing.T) {
 			t.Errorf("the metrics have no line %s", want)
 		}
 	}
-	_, page := servertest.HTTPGet(t, url+"/", "", "")
-	for key, want := range strangeKeys() {
-		if strings.Count(page, ">"+want+"</bdi>") != 2 {
-			t.Errorf("the page does not show %q as %s, once in each list", key, want)
+	for _, view := range []string{"/", "/clients"} { // the most denied, and the busiest
+		_, page := servertest.HTTPGet(t, url+view, "", "")
+		for key, want := range strangeKeys() {
+			if strings.Count(page, ">"+want+"</bdi>") != 1 {
+				t.Errorf("%s does not show %q once as %s", view, key, want)
+			}
 		}
 	}
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusOK, "/debug/pprof/heap": http.StatusOK} {
