@@ -158,7 +158,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case start[len(Magic)] != version:
-		return nil, fmt.Errorf("it has backup format %d, and this release reads format %d", start[len(Magic)], version)
+		return nil, fmt.Errorf("the backup has format %d, and this release reads format %d", start[len(Magic)], version)
 	}
 	p, err := b.part()
 	if err != nil {
@@ -167,7 +167,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	fields := wire.NewReader(p.items)
 	b.Header = Header{Written: fields.Varint(), Node: string(fields.Bytes())}
 	if p.Kind != kindHeader || fields.Err() != nil {
-		return nil, errors.New("its header is invalid")
+		return nil, errors.New("the backup has an invalid header")
 	}
 	return b, nil
 }
@@ -200,7 +200,7 @@ func (r *Reader) end() error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case err == nil:
-		return fmt.Errorf("it is damaged: other data follows its end at byte %d", r.offset)
+		return fmt.Errorf("the backup is damaged: other data follows its end at byte %d", r.offset)
 	}
 	return err
 }
@@ -213,7 +213,7 @@ func (r *Reader) part() (Part, error) {
 	}
 	length := binary.BigEndian.Uint32(r.buf.Bytes()[1:])
 	if length > MaxPart {
-		return Part{}, fmt.Errorf("it is damaged: the part at byte %d has an invalid length", start)
+		return Part{}, fmt.Errorf("the backup is damaged: the part at byte %d has an invalid length", start)
 	}
 	if err := r.read(int(length)); err != nil {
 		return Part{}, err
@@ -224,7 +224,7 @@ func (r *Reader) part() (Part, error) {
 	}
 	data, intact := bytes.CutSuffix(r.buf.Bytes(), want)
 	if !intact {
-		return Part{}, fmt.Errorf("it is damaged: the part at byte %d has a wrong checksum", start)
+		return Part{}, fmt.Errorf("the backup is damaged: the part at byte %d has a wrong checksum", start)
 	}
 	return Part{Kind(data[0]), data[headSize:]}, nil
 }
@@ -234,7 +234,7 @@ func (r *Reader) read(n int) error {
 	got, err := io.CopyN(io.MultiWriter(&r.buf, r.sum), r.r, int64(n))
 	r.offset += got
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("it is incomplete: it stops after %d bytes", r.offset)
+		return fmt.Errorf("the backup is incomplete: it stops after %d bytes", r.offset)
 	}
 	return err
 }

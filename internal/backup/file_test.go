@@ -157,7 +157,7 @@ func TestReadErrors(t *testing.T) {
 	for want, file := range map[string][]byte{
 		"it is not a backup":          []byte("policies: []\n"),
 		"stops after 0 bytes":         nil,
-		"backup format 2, and this":   []byte(Magic + "\x02"),
+		"has format 2, and this":      []byte(Magic + "\x02"),
 		"other data follows its end":  append(sample(), '\n'),
 		"could not finish the backup": with(func(w *Writer) { w.Fail(errors.New("slot 5")) }),
 		"unknown kind 99":             item(99, "x"),

@@ -90,10 +90,10 @@ func (p *Part) Decode() (*Contents, error) {
 		KindBuckets:  c.addChunk,
 	}[p.Kind]
 	if !known {
-		return nil, fmt.Errorf("it has a part of the unknown kind %d", p.Kind)
+		return nil, fmt.Errorf("the backup has a part of the unknown kind %d", p.Kind)
 	}
 	if err := p.each(add); err != nil {
-		return nil, fmt.Errorf("it has an item that this release cannot read: %w", err)
+		return nil, fmt.Errorf("the backup has an item that this release cannot read: %w", err)
 	}
 	return c, nil
 }

@@ -53,7 +53,7 @@ func TestFailedBackupLeavesNoFile(t *testing.T) {
 		end           func(*backup.Writer, *http.Request)
 	}{
 		{"slot 7 cannot be read \n", "1m", func(w *backup.Writer, _ *http.Request) { w.Fail(errors.New("slot 7 cannot be read\x1b")) }},
-		{"it is incomplete", "1m", func(*backup.Writer, *http.Request) {}},
+		{"the backup is incomplete", "1m", func(*backup.Writer, *http.Request) {}},
 		{"unexpected EOF", "1m", func(*backup.Writer, *http.Request) { panic(http.ErrAbortHandler) }},
 		{"no answer within 50ms", "50ms", func(_ *backup.Writer, r *http.Request) { <-r.Context().Done() }},
 	} {
