@@ -154,6 +154,11 @@ func Remaining(spec Spec, b *Bucket, now int64) int64 {
 	return unused(spec.Burst, whole, part)
 }
 
+// Used returns the units in use at now, rounded up. With debt, they exceed the capacity.
+func Used(spec Spec, b *Bucket, now int64) int64 {
+	return roundUp(spec.used(b, now))
+}
+
 // FullIn returns the nanoseconds until the bucket is full, rounded up and capped at math.MaxInt64.
 // If the result is 0 and all IDs have expired, deleting the bucket changes no decision.
 func FullIn(spec Spec, b *Bucket, now int64) int64 {

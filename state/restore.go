@@ -68,10 +68,15 @@ func (r *Record) compareLeft(spec limit.Spec, b *limit.Bucket, now int64) int {
 	// The limit may have changed since the backup, so r is read as the next request would read it. The spec
 	// of a penalty only encodes its length.
 	common := spec
-	if r.Policy && bytes.HasPrefix(r.Key, []byte(penaltyPrefix)) {
+	penalty := r.Policy && bytes.HasPrefix(r.Key, []byte(penaltyPrefix))
+	if penalty {
 		common = r.Spec
 	}
 	backup, _ := limit.DecideSince(r.Spec, common, &r.Bucket, now, now, limit.Request{})
 	stored, _ := limit.Decide(spec, spec, b, now, limit.Request{})
-	return cmp.Or(cmp.Compare(backup.Remaining, stored.Remaining), cmp.Compare(stored.ResetMS, backup.ResetMS))
+	order := cmp.Compare(backup.Remaining, stored.Remaining)
+	if order == 0 && stored.Remaining == 0 && !penalty { // Remaining hides a debt, and the units of a grant
+		order = cmp.Compare(limit.Used(spec, b, now), limit.Used(r.Spec, &r.Bucket, now))
+	}
+	return cmp.Or(order, cmp.Compare(stored.ResetMS, backup.ResetMS))
 }

@@ -61,6 +61,38 @@ func TestRestoreKeepsTheCopyWithLessLeft(t *testing.T) {
 	}
 }
 
+// Under the stored limit, neither copy has anything left. The other one was charged with a grant.
+func TestRestoreComparesUnitsBeyondTheLimit(t *testing.T) {
+	for algorithm := range limit.Concurrency {
+		plain := ask("k", limit.Spec{Algorithm: algorithm, Limit: 100, Window: 300 * day, Burst: 100})
+		granted := ask("k", limit.Spec{Algorithm: algorithm, Limit: 200, Window: 300 * day, Burst: 200})
+		backup, s := newStore(t), newStore(t)
+		decideAll(t, backup, take(180), start, granted)
+		decideAll(t, s, take(100), start, plain)
+		got := restoreSlot(t, s, backup, plain.Slot, start, RestoreOptions{})
+		if _, after := decideAll(t, s, take(0), start, granted); got[0] != RestoreReplaced || after[0].Remaining != 20 {
+			t.Errorf("%v: outcome %d, and %d are left, want 20", algorithm, got[0], after[0].Remaining)
+		}
+	}
+}
+
+func TestRestoreComparesDebts(t *testing.T) {
+	for _, algorithm := range []limit.Algorithm{limit.TokenBucket, limit.SlidingLog, limit.SlidingWindow, limit.FixedWindow} {
+		a := ask("k", limit.Spec{Algorithm: algorithm, Limit: 100, Window: 300 * day, Burst: 100})
+		settled := func(cost int64) *Store {
+			s := newStore(t)
+			decideAll(t, s, limit.Request{ID: 1, Cost: 1}, start, a)
+			decideAll(t, s, limit.Request{ID: 1, Cost: cost}, start, a)
+			return s
+		}
+		for used, want := range map[int64]RestoreOutcome{149: RestoreReplaced, 150: RestoreSame, 151: RestoreKept} {
+			if got := restoreSlot(t, settled(used), settled(150), a.Slot, start, RestoreOptions{}); got[0] != want {
+				t.Errorf("%v with %d used units, and 150 in the backup: outcome %d, want %d", algorithm, used, got[0], want)
+			}
+		}
+	}
+}
+
 func TestRestoreIgnoresARefilledBucket(t *testing.T) {
 	backup, s, a := newStore(t), newStore(t), ask("k", perMinute)
 	decideAll(t, backup, take(100), start, a)
