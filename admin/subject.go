@@ -159,6 +159,9 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	subject = searchFor(client, rule, values)
 	if client != "" && subject != (search{Client: client}) {
 		q.assumed = strings.Join(strings.Fields(subject.Tier+" "+subject.Endpoint+" "+subject.Attrs), " ")
+		if subject.Tier != "" {
+			q.assumed = "the tier " + q.assumed
+		}
 	}
 	return subject, nil
 }

@@ -52,14 +52,14 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 			}})
 		}
 	}
-	q.findBlocks()
-	if q.kind == kindRange && len(report.Health) < len(report.Nodes) { // older releases report no health
-		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. "+
-			"They ignore a block of a range until they are upgraded.")
-	}
 	var recent []bucketname.Name
 	for _, top := range slices.Concat(report.MostDenied, report.DeniedKeys) {
 		recent = append(recent, bucketname.Name{Policy: top.Policy, Bucket: top.Bucket})
+	}
+	q.findBlocks(recent)
+	if q.kind == kindRange && len(report.Health) < len(report.Nodes) { // older releases report no health
+		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. "+
+			"They ignore a block of a range until they are upgraded.")
 	}
 	err := q.findBuckets(ctx, recent)
 	for i := range q.rows {
@@ -143,19 +143,16 @@ func (q *inquiry) spelledOut(name bucketname.Name) bool {
 	return rule != other
 }
 
-// findBlocks adds the blocks that match the subject but lose to another, and those that name only the subject.
-func (q *inquiry) findBlocks() {
+// findBlocks adds the blocks that match the subject but lose to another, those that name only the subject,
+// and those that have recently denied it.
+func (q *inquiry) findBlocks(recent []bucketname.Name) {
 	add := func(rule *policy.Rule, row foundRow) {
 		row.rule, row.Decision = rule, rule.BlockDecision(q.now)
 		q.add(row)
 	}
 	if q.client() != "" {
-		for _, scope := range q.view.Explain(q.identified(nil)) {
-			for _, c := range scope.Candidates {
-				if scope.Rule != nil && scope.Rule.Blocks() && isBlock(c.Rule, q.now) {
-					add(c.Rule, foundRow{})
-				}
-			}
+		for _, rule := range q.blocksOf(q.identified(nil)) {
+			add(rule, foundRow{})
 		}
 	}
 	if q.bucketless != nil && isBlock(q.bucketless, q.now) && q.client() == "" {
@@ -164,11 +161,39 @@ func (q *inquiry) findBlocks() {
 	for _, rule := range q.ownBlocks(q.view) {
 		add(rule, foundRow{other: q.kind != kindList, lifted: q.exemption(rule, q.identified(nil)) != nil})
 	}
+	for _, name := range recent {
+		rule := q.view.Get(name.Policy)
+		if q.word == "" || rule == nil || !rule.Blocks() || !q.mentions(name) || !q.sees(name) {
+			continue
+		}
+		// The policies may have changed since the denial.
+		values, _ := name.Values(rule)
+		about, err := searchFor(q.word, rule, values).request()
+		if err == nil && slices.Contains(q.blocksOf(q.identify(about)), rule) {
+			add(rule, foundRow{other: true})
+		}
+	}
+}
+
+// blocksOf returns the blocks that deny a request, or that lose only to another block.
+func (q *inquiry) blocksOf(about *policy.Request) (blocks []*policy.Rule) {
+	for _, scope := range q.view.Explain(about) {
+		for _, c := range scope.Candidates {
+			if scope.Rule != nil && scope.Rule.Blocks() && isBlock(c.Rule, q.now) {
+				blocks = append(blocks, c.Rule)
+			}
+		}
+	}
+	return blocks
 }
 
 // identified returns the subject's request with further values and the client's record.
 func (q *inquiry) identified(values []input.Pair) *policy.Request {
-	about := bucketname.With(*q.about, values)
+	return q.identify(bucketname.With(*q.about, values))
+}
+
+// identify adds the time and the client's record to about, and returns it.
+func (q *inquiry) identify(about *policy.Request) *policy.Request {
 	about.Now = q.now
 	q.view.Identify(about)
 	return about

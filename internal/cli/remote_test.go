@@ -166,6 +166,31 @@ func TestBlockAndUnblock(t *testing.T) {
 	o.expectDecision(false, "RL.CHECK", "mallory")
 }
 
+// top lists a client by its name, even if a block denies it for something else in its requests.
+func TestExplainFindsTheBlockThatTopLists(t *testing.T) {
+	o := newOperator(t,
+		"api LIMIT 100 WINDOW 1d",
+		"closed SCOPE s LIMIT 0 ENDPOINT /closed",
+		"trials SCOPE s LIMIT 0 TIER trial CLIENT carl CLIENT dan")
+	o.run("block", "192.0.2.0/24").has(t, 0, "stored")
+	o.expectDecision(false, "RL.CHECK", "ann", "ADDRESS", "192.0.2.7")
+	o.expectDecision(false, "RL.CHECK", "bob", "ENDPOINT", "/closed")
+	o.expectDecision(false, "RL.CHECK", "carl", "TIER", "trial")
+	for client, block := range map[string]string{"ann": "block-address:192.0.2.0/24", "bob": "closed", "carl": "trials"} {
+		o.run("top").has(t, 0, "  "+client+"\n")
+		o.run("explain", client).has(t, 0, "Denied for some requests, by "+block+".")
+	}
+	o.run("unblock", "ann").has(t, 0, "still blocks", "rlserver unblock --range 192.0.2.0/24\n")
+	o.run("explain", "carl", "--policy", "trials", "--bucket", "carl").has(t, 0, "a request with the tier trial.")
+
+	o.do(strings.Fields("RL.POLICY.SET partner SCOPE blocks EXEMPT CLIENT ann")...)
+	o.do("RL.POLICY.DEL", "closed")
+	o.do(strings.Fields("RL.POLICY.SET trials SCOPE s LIMIT 0 TIER trial CLIENT dan")...)
+	for _, client := range []string{"ann", "bob", "carl", "eve"} {
+		o.run("explain", client).has(t, 0, "passes what was checked: api.")
+	}
+}
+
 func TestBlockFromAFile(t *testing.T) {
 	o := newOperator(t)
 	file := func(text string) string { return servertest.WriteFile(t, "drop.txt", text) }
