@@ -164,6 +164,26 @@ func TestRefreshDisturbsNoInput(t *testing.T) {
 	p.ExpectCleanConsole()
 }
 
+// Visitors choose their names. Long ones push no row off the first screen, and squeeze no other column.
+func TestLongNamesFitTheFirstScreen(t *testing.T) {
+	b := chromium.Start(t)
+	c, cfg := newFakeCluster(healthyNode())
+	for i := range topShown {
+		name := fmt.Sprint(i, strings.Repeat("w", 500))
+		top := activity.Top{Policy: "monthly" + strings.Repeat("p", 10*i), Bucket: name, Client: name, Count: 1}
+		c.report.MostDenied = append(c.report.MostDenied, top)
+	}
+	p := b.NewTab(t, 1280, "light")
+	p.Open(serve(t, cfg) + "/")
+	var visible int
+	p.Eval(&visible, `[...document.querySelectorAll(".denials a")].filter(a =>
+		a.getBoundingClientRect().bottom <= 800 && a.offsetWidth > 150 && a.title === a.text).length`)
+	if visible != topShown {
+		t.Errorf("the first screen has %d readable rows, want %d", visible, topShown)
+	}
+	p.Until(`(limit => limit.scrollWidth === limit.clientWidth)(document.querySelector(".denials .addr"))`)
+}
+
 // A reader can become an admin and send a form. The host is not loopback, so the browser sends no
 // Sec-Fetch-Site header.
 func TestReaderLogsInAsAdmin(t *testing.T) {
