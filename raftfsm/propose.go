@@ -260,16 +260,25 @@ func parseReply(reply []byte) (Result, error) {
 // which Config.Forward must return on the sending node.
 func (n *Node) Serve(ctx context.Context, request []byte) []byte {
 	r, err := n.serve(ctx, request)
+	if err != nil {
+		return errorReply(err)
+	}
+	return r.Append([]byte{replyDone})
+}
+
+// errorReply encodes the leader's reply to a request that failed.
+func errorReply(err error) []byte {
 	var refused *RefusedError
 	kind := byte(replyUnknown)
 	switch {
-	case err == nil:
-		return r.Append([]byte{replyDone})
 	case errors.As(err, &refused):
 		return append([]byte{replyRefused}, refused.Reason...)
 	case errors.Is(err, errNotLeader), errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		kind = replyNotLeader
-	case errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, policy.ErrNotWritten):
+	case errors.Is(err, raft.ErrEnqueueTimeout):
+		kind = replyNotExecuted
+		err = fmt.Errorf("%w; %w", err, policy.ErrNotWritten) // the receiver shows this text as it is
+	case errors.Is(err, policy.ErrNotWritten):
 		kind = replyNotExecuted
 	}
 	return append([]byte{kind}, err.Error()...)
