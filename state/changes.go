@@ -2,7 +2,6 @@ package state
 
 import (
 	"math/bits"
-	"sync"
 	"sync/atomic"
 )
 
@@ -28,23 +27,8 @@ func (w Collector) index() int { return bits.TrailingZeros8(uint8(w)) }
 // changes tracks the changed slots and deleted keys that the journal or the replica has yet to read.
 type changes struct {
 	slots [collectorCount][Slots / 64]atomic.Uint64 // one dirty bit per collector and slot
-
-	mu      sync.Mutex // guards the fields below; may be taken while a slot is locked
-	deleted map[uint16][]deletedKey
-	bytes   int64 // approximate memory used by the deleted keys
+	bytes atomic.Int64                              // memory of all slots' deletions
 }
-
-// deletedKey records a key's deletion until all readers in pending (journal, replica) have read it.
-type deletedKey struct {
-	key     string
-	policy  bool
-	pending Collector
-}
-
-// maxDeletedBytes limits the memory for deletions that collectors have not read yet.
-const maxDeletedBytes = 16 << 20
-
-func (k *deletedKey) bytes() int64 { return int64(len(k.key)) + 96 }
 
 // Collects reports whether the store tracks changes for the collector.
 func (s *Store) Collects(w Collector) bool { return s.collect&w == w }
@@ -119,80 +103,5 @@ func (s *Store) ChangedSlots(w Collector, visit func(slot uint16)) {
 		for word := words[i].Load(); word != 0; word &= word - 1 {
 			visit(uint16(i*64 + bits.TrailingZeros64(word)))
 		}
-	}
-}
-
-// These values select what happens to a deletion if the list of deleted keys is full. mustRecord
-// forces a resync of the slot. mayOmit skips the deletion, which is safe for evictions: a journal
-// or replica that keeps the bucket allows no additional requests.
-const (
-	mustRecord = true
-	mayOmit    = false
-)
-
-// deleteAndRecord deletes e and records the deletion for the given collectors (journal, replica). If
-// the list of deletions is full and must is set, they reread the whole slot. sl must be locked.
-func (s *Store) deleteAndRecord(sl *slot, h uint64, e *entry, collectors Collector, must bool) {
-	if collectors != 0 {
-		s.recordDeletion(sl, e, collectors, must)
-		sl.clean(e, anyCollector)
-	}
-	s.deleteEntry(sl, h, e)
-}
-
-// recordDeletion adds e's key to the list of deleted keys that collectors read. If the list is full
-// and must is set, it requests a resync of the slot instead.
-func (s *Store) recordDeletion(sl *slot, e *entry, collectors Collector, must bool) {
-	if collectors &^= sl.resync; collectors == 0 {
-		return
-	}
-	recorded := s.changes.add(sl.number, deletedKey{key: string(e.key()), policy: e.policy(), pending: collectors})
-	if !recorded && !must {
-		return
-	}
-	if !recorded {
-		sl.resync |= collectors
-	}
-	s.markSlotDirty(sl, collectors)
-}
-
-// add records a deleted key. It returns false if the list would exceed maxDeletedBytes.
-func (c *changes) add(slot uint16, k deletedKey) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.bytes+k.bytes() > maxDeletedBytes {
-		return false
-	}
-	if c.deleted == nil {
-		c.deleted = map[uint16][]deletedKey{}
-	}
-	c.deleted[slot] = append(c.deleted[slot], k)
-	c.bytes += k.bytes()
-	return true
-}
-
-// take appends the slot's deletions that the collector has not read to b, and marks them as read.
-// The slot must be locked.
-func (c *changes) take(slot uint16, w Collector, b *batch) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	keys := c.deleted[slot]
-	if len(keys) == 0 {
-		return
-	}
-	left := keys[:0]
-	for _, k := range keys {
-		if k.pending&w != 0 {
-			b.records = append(b.records, Record{Key: b.copyKey([]byte(k.key)), Policy: k.policy, Gone: true})
-		}
-		if k.pending &^= w; k.pending != 0 {
-			left = append(left, k)
-		} else {
-			c.bytes -= k.bytes()
-		}
-	}
-	clear(keys[len(left):])
-	if c.deleted[slot] = left; len(left) == 0 {
-		delete(c.deleted, slot)
 	}
 }

@@ -1,8 +1,8 @@
 package state
 
-// compact moves entries out of chunks with many deleted entries, so that those chunks are released.
+// compact moves entries out of chunks with many gaps, so that those chunks are released.
 // It does a limited amount of work, and reports whether more is left. sl must be locked, and the
-// caller must not use the slot's entries afterwards, because a moved entry counts as deleted.
+// caller must not use the slot's entries afterwards, because they may have moved.
 func (s *Store) compact(sl *slot) (more bool) {
 	var buf [chunkBytes / entryBytes]*entry
 	for work := 0; sl.readers == 0 && sl.wasteful(); work++ {
@@ -17,18 +17,15 @@ func (s *Store) compact(sl *slot) (more bool) {
 	return false
 }
 
-// move replaces old with a copy in another chunk.
+// move replaces old with a copy in another chunk. The caller must move all entries of old's chunk.
 func (s *Store) move(sl *slot, old *entry) {
-	at := s.locateRecord(sl.number, &Record{Key: old.key(), Policy: old.policy()})
+	at := s.locateEntry(sl, old)
+	sl.chunks[old.chunk].vacant = 0
 	e := sl.insert(&at)
 	e.counts = old.counts
 	sl.setExtra(e, sl.extra(old))
 	s.markDirty(sl, e, sl.dirtyFor(old))
-	takes := sl.takeRecords()
-	for i := range takes {
-		if takes[i].entry == old {
-			takes[i].entry = e
-		}
-	}
+	sl.redirectTakes(old, e)
 	sl.remove(at.hash, old)
+	sl.open = e.chunk
 }

@@ -150,6 +150,9 @@ func (s *Store) insertEntry(q *decideArgs, id uint32, b *limit.Bucket, collector
 	q.slot.putCharged(e, b, q.now, limit.FullIn(*s.specs.at(id), b, q.now))
 	s.markDirty(q.slot, e, collectors)
 	s.keyCounter(q.slot, q.namespace != 0).Add(1)
+	if q.slot.keys == 1 {
+		s.filledLike(q.slot).add(q.slot.number)
+	}
 	return e
 }
 

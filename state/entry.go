@@ -7,7 +7,7 @@ import (
 )
 
 // entry stores one bucket in a slab, where its key follows it. It must contain no pointers, because the
-// garbage collector does not read slabs. The slot's lock guards counts, and the rest never changes.
+// garbage collector does not read slabs. The slot's lock guards the entry and its key.
 type entry struct {
 	counts
 	chunk  uint32 // index of the entry's chunk in the slab
@@ -17,7 +17,7 @@ type entry struct {
 // counts is the part of an entry that stays the same when the entry moves.
 type counts struct {
 	a, b        int64  // limit.Bucket's A and B; the high 24 bits of b refine the last charge's time
-	bits        uint32 // spec ID and flags; deletedSpec once the entry is deleted
+	bits        uint32 // spec ID and flags
 	chargedStep uint32 // time of the last charge, in steps of about 268 ms
 }
 
@@ -43,11 +43,6 @@ const (
 	installedFlag = 1 << 29
 	flags         = policyFlag | strictFlag | installedFlag
 )
-
-// deletedSpec is the value of entry.bits in a deleted entry. A deleted entry never changes again.
-const deletedSpec = math.MaxUint32
-
-func (e *entry) deleted() bool { return e.bits == deletedSpec }
 
 // policy reports whether e belongs to a policy rather than to an RL.ALLOW key.
 func (e *entry) policy() bool { return e.bits&policyFlag != 0 }

@@ -3,24 +3,31 @@ package state
 import (
 	"bytes"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/limit"
 )
 
-// If a new bucket does not fit, the store samples a few buckets. It deletes the full ones, which
-// changes no decision. If none is full, it evicts the one with the lowest cost: the used share of
-// its capacity times the time until it is full. So, unlike with LRU, a flood of new keys evicts its
-// own keys and not those being limited.
+// If a new bucket does not fit, the store takes a sample of buckets. It deletes the full ones, which
+// changes no decision. If none is full, it evicts the eighth with the lowest cost: the used share of
+// the capacity times the time until the bucket is full. So, unlike with LRU, a flood of new keys evicts
+// its own keys and not those being limited.
 //
 // Both factors are needed. By time alone, an exhausted sliding log would be evicted before newer
 // logs with one unit each, and any per-day bucket would outlast any per-minute bucket. By share
 // alone, a bucket that refills in a moment could outlast one that needs a day.
 
 const (
-	sampleKeys     = 16 // candidates compared per eviction
-	samplePerSlot  = 4  // maximum eviction candidates from one slot
-	examinePerSlot = 64 // maximum entries examined per slot, including protected strict buckets
+	sampleKeys      = 256 // candidates that one search compares
+	firstSampleKeys = 16  // candidates that must not be full before a replica is evicted
+	samplePerSlot   = 64  // entries examined per slot, so that no slot decides alone
+	evictOneIn      = 8
+	maxEvicted      = sampleKeys / evictOneIn
+
+	// One search evicts no further bucket once one in this many bytes of the limit is free. That matters
+	// for large buckets and small limits.
+	enoughFree = 256
 
 	// A search for eviction candidates stops after maxExamined entries. If it found none, searches
 	// pause for searchBackoff nanoseconds. Otherwise, with memory full of strict buckets, every new
@@ -54,14 +61,6 @@ type requester struct {
 	hash uint64
 }
 
-// candidate is an entry that may be evicted.
-type candidate struct {
-	slot  *slot
-	hash  uint64
-	entry *entry
-	cost  int64 // the entry's evictionCost when it was sampled
-}
-
 // evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
 // because its owner still has the bucket. A penalty costs more than any other bucket.
@@ -82,11 +81,17 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	return max(int64(share), 1)
 }
 
+// evictable returns e's evictionCost, and whether e may be evicted at all.
+func (s *Store) evictable(sl *slot, e *entry, now int64) (cost int64, ok bool) {
+	cost = s.evictionCost(sl, e, now)
+	return cost, cost == 0 || sl.replica || !s.protected(e, now)
+}
+
 // reserveOrEvict reserves n bytes, evicting buckets until they fit. If nothing more can be evicted,
 // it reserves nothing and returns false. The caller must not hold a slot's lock.
 func (s *Store) reserveOrEvict(n, now int64, req requester) bool {
 	for !s.memory.reserve(n) {
-		if !s.evict(now, req) {
+		if s.evict(now, req) == 0 {
 			return false
 		}
 	}
@@ -98,126 +103,91 @@ func (s *Store) reserveOrEvict(n, now int64, req requester) bool {
 // hold a slot's lock.
 func (s *Store) grow(n, now int64, req requester) {
 	s.memory.adjust(n)
-	for n > 0 && s.memory.excess() > 0 && s.evict(now, req) {
+	for n > 0 && s.memory.excess() > 0 && s.evict(now, req) > 0 {
 	}
 }
 
-// evict tries to delete at least one bucket, and returns false if it finds no candidate. It also
-// returns true if another goroutine charged or deleted the candidate first.
-func (s *Store) evict(now int64, req requester) bool {
+// evict tries to delete buckets, and returns their number, which is 0 if it finds no candidate. The
+// number includes candidates that another goroutine charged or deleted first.
+func (s *Store) evict(now int64, req requester) int {
 	if left := s.searchAt.Load() - now; left > 0 && left <= searchBackoff {
-		return s.evictReplica(now)
+		return s.evictReplicas(now)
 	}
-	var best candidate
-	sampled, examined := 0, 0
-	sample := func(sl *slot) (freed bool) {
-		n, count, full := s.sample(sl, now, req, &best)
-		sampled += n
-		examined += count
-		return full > 0
+	if s.evictNeighbor(now, req) {
+		return 1
 	}
+	p := sample{store: s, now: now, req: req, from: &s.filledOwn}
 	// Always look for eviction candidates in the slot of the bucket that needs memory. Otherwise a
 	// flood of keys with one hash tag, all in one of 16,384 slots, would rarely be sampled and would
 	// evict all other keys.
-	if req.slot != nil && sample(req.slot) {
-		return true
+	if req.slot != nil {
+		p.addSlot(req.slot, maxEvicted+1)
 	}
-	start := s.rand()
-	for i := uint64(0); i < Slots && sampled < sampleKeys && examined < maxExamined; i++ {
-		if sample(&s.slots[(start+i)%Slots]) {
-			return true
-		}
+	if p.extend(firstSampleKeys); p.full > 0 {
+		return p.full
 	}
-	if (sampled == 0 || best.cost > 1) && s.evictReplica(now) {
-		return true
+	if n := s.evictReplicas(now); n > 0 {
+		return n
 	}
-	if sampled == 0 {
-		if examined >= maxExamined {
-			s.searchAt.Store(now + searchBackoff)
-		}
-		return false
+	if p.extend(sampleKeys); p.full > 0 {
+		return p.full
 	}
-	s.evictCandidate(best, now)
-	return true
+	if p.candidates == 0 && p.examined >= maxExamined {
+		s.searchAt.Store(now + searchBackoff)
+	}
+	if p.candidates >= sampleKeys {
+		s.price.cost.Store(p.best[maxEvicted/2].cost)
+		s.price.at.Store(now)
+	}
+	return s.evictAll(p.cheapest(max(p.candidates/evictOneIn, 1)), now)
 }
 
-// evictReplica evicts a replica bucket, and returns false if there is none. It visits slots round
-// robin, because nodes own contiguous ranges and a sample of adjacent slots can miss all replicas.
-func (s *Store) evictReplica(now int64) bool {
-	for range Slots {
-		if s.replicas.Load() == 0 {
-			break
-		}
-		slot := uint16(s.replicaCursor.Add(1) % Slots)
-		if !s.isReplica(slot) {
-			continue
-		}
-		var best candidate
-		if _, _, full := s.sample(&s.slots[slot], now, requester{}, &best); full > 0 {
-			return true
-		}
-		if best.entry != nil {
-			s.evictCandidate(best, now)
-			return true
-		}
+// evictReplicas is evict for the buckets in replica slots.
+func (s *Store) evictReplicas(now int64) int {
+	if s.replicas.Load() == 0 {
+		return 0
 	}
-	return false
+	p := sample{store: s, now: now, from: &s.filledReplicas}
+	if p.extend(maxEvicted); p.full > 0 {
+		return p.full
+	}
+	// A slot may have been taken over since it was listed.
+	return s.evictAll(slices.DeleteFunc(p.cheapest(maxEvicted), func(c candidate) bool { return c.cost > 1 }), now)
 }
 
-// sample examines a few entries of a slot from a random position. It deletes the full ones, and
-// replaces best if another has a lower eviction cost.
-func (s *Store) sample(sl *slot, now int64, req requester, best *candidate) (sampled, examined, full int) {
-	var found [samplePerSlot]candidate
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.keys == 0 {
-		return 0, 0, 0
-	}
-	gather := func(h uint64, e *entry) bool {
-		examined++
-		if sl != req.slot || h>>posShift != req.hash>>posShift {
-			if cost := s.evictionCost(sl, e, now); cost == 0 || sl.replica || !s.protected(e, now) {
-				found[sampled] = candidate{sl, h, e, cost}
-				sampled++
-			}
-		}
-		return sampled < len(found) && examined < examinePerSlot
-	}
-	pivot := s.rand() >> posShift
-	sl.ascend(pivot, gather)
-	if sampled < len(found) && examined < min(int(sl.keys), examinePerSlot) {
-		sl.ascend(0, func(h uint64, e *entry) bool { return h>>posShift < pivot && gather(h, e) })
-	}
-	for _, c := range found[:sampled] {
-		switch {
-		case c.cost == 0:
-			s.deleteEntry(sl, c.hash, c.entry)
-			full++
-		case best.entry == nil || c.cost < best.cost:
-			*best = c
+// evictAll evicts the candidates in order until enough memory is free, and returns how many it tried.
+func (s *Store) evictAll(candidates []candidate, now int64) int {
+	for i, c := range candidates {
+		if s.evictCandidate(c, now); -s.memory.excess() >= s.memory.ceiling.Load()/enoughFree {
+			return i + 1
 		}
 	}
-	if full > 0 {
-		s.compact(sl)
-	}
-	s.counters.evictedFull.Add(int64(full))
-	return sampled, examined, full
+	return len(candidates)
 }
 
 // evictCandidate evicts c, unless it was deleted or moved, or its eviction cost rose after it was
 // sampled.
 func (s *Store) evictCandidate(c candidate, now int64) {
-	c.slot.mu.Lock()
-	defer c.slot.mu.Unlock()
-	if !c.entry.deleted() && s.evictionCost(c.slot, c.entry, now) <= c.cost {
-		s.deleteAndRecord(c.slot, c.hash, c.entry, s.collect, mayOmit)
-		s.compact(c.slot)
-		if c.slot.replica {
-			s.counters.evictedReplicas.Add(1)
-			s.evictedSlots.add(c.slot.number)
-		} else {
-			s.counters.evictedNotFull.Add(1)
-		}
+	sl := &s.slots[c.slot]
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if _, stored := sl.tree.Get(c.item); !stored {
+		return
+	}
+	if cost, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && cost <= c.cost {
+		s.evictItem(sl, c.item)
+	}
+}
+
+// evictItem deletes a bucket that is not full, and counts that. sl must be locked.
+func (s *Store) evictItem(sl *slot, it item) {
+	s.deleteAndRecord(sl, uint64(it), sl.at(it.number()), s.collect, mayOmit)
+	s.compact(sl)
+	if sl.replica {
+		s.counters.evictedReplicas.Add(1)
+		s.evictedSlots.add(sl.number)
+	} else {
+		s.counters.evictedNotFull.Add(1)
 	}
 }
 
@@ -234,7 +204,10 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		freed += specBytes
 	}
 	counter := s.keyCounter(sl, e.policy())
-	sl.remove(h, e)
+	sl.redirectTakes(e, nil)
+	if sl.remove(h, e); sl.keys == 0 {
+		s.filledLike(sl).remove(sl.number)
+	}
 	s.memory.adjust(-freed)
 	counter.Add(-1)
 }

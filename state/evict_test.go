@@ -151,29 +151,23 @@ func TestEvictionRechecksCandidate(t *testing.T) {
 	mustDecide(t, s, "k", perMinute, take(10), start)
 	at := s.locate([]byte("k"))
 	h, sl := at.hash, at.slot
-	var chosen candidate
-	s.sample(sl, start, requester{}, &chosen)
-
+	choose := func(req requester) []candidate {
+		p := sample{store: s, now: start, req: req}
+		p.addSlot(sl, samplePerSlot)
+		return p.cheapest(1)
+	}
+	chosen := choose(requester{})[0]
 	mustDecide(t, s, "k", perMinute, take(1), start)
-	s.evictCandidate(chosen, start)
-	if s.Len() != 1 {
+	if s.evictCandidate(chosen, start); s.Len() != 1 {
 		t.Error("a bucket was evicted that was charged since it was chosen")
 	}
-	s.sample(sl, start, requester{}, &chosen)
-	if want := int64(6 * second / 10); chosen.cost != want {
-		t.Errorf("a candidate was replaced by a costlier one: %d, want %d", chosen.cost, want)
-	}
-	chosen = candidate{}
-	s.sample(sl, start, requester{sl, h}, &chosen)
-	if chosen.entry != nil {
+	if len(choose(requester{sl, h})) > 0 {
 		t.Error("the requester's own bucket was chosen")
 	}
-	s.sample(sl, start, requester{}, &chosen)
 	s.Reset([]byte("k"), start)
-	mustDecide(t, s, "k", perMinute, take(10), start)
-	s.evictCandidate(chosen, start)
-	if s.Len() != 1 {
-		t.Error("a new bucket was evicted instead of the deleted candidate")
+	mustDecide(t, s, "{k}other", perMinute, take(10), start)
+	if s.evictCandidate(chosen, start); s.Len() != 1 {
+		t.Error("the bucket in the place of the deleted candidate was evicted")
 	}
 	checkStore(t, s)
 }

@@ -31,8 +31,12 @@ func (c lookupCache) cells(h uint64) []lookupCell {
 	if len(c) == 0 {
 		return nil
 	}
-	first := h >> posShift * uint64(len(c)-lookupWays+1) >> posBits
+	first := c.firstCell(h)
 	return c[first : first+lookupWays]
+}
+
+func (c lookupCache) firstCell(h uint64) int {
+	return int(h >> posShift * uint64(len(c)-lookupWays+1) >> posBits)
 }
 
 // put caches an item that is not cached yet. If its cells are all used, it replaces one of them.

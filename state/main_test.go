@@ -88,10 +88,6 @@ func checkStore(tb rapid.TB, s *Store) {
 		sl.ascend(0, func(h uint64, e *entry) bool {
 			inSlot++
 			memory += sl.bytes(e)
-			if e.deleted() {
-				tb.Errorf("slot %d: %q is deleted but still in the tree", i, e.key())
-				return true
-			}
 			refs[*s.specs.at(e.bits)]++
 			at := s.locate(e.key())
 			if e.policy() {
@@ -108,6 +104,9 @@ func checkStore(tb rapid.TB, s *Store) {
 		})
 		if inSlot != sl.keys || policiesInSlot != sl.policies || min(inSlot, maxPeak) > int32(sl.peak) {
 			tb.Errorf("slot %d: keys = %d, policies = %d, peak = %d, want %d and %d", i, sl.keys, sl.policies, sl.peak, inSlot, policiesInSlot)
+		}
+		if listed := s.filledLike(sl).slotSet[i/64].Load()>>(i%64)&1 == 1; listed != (inSlot > 0) {
+			tb.Errorf("slot %d has %d keys, but filled is %t", i, inSlot, listed)
 		}
 		if err := checkSlab(sl); err != nil {
 			tb.Errorf("slot %d: %v", i, err)

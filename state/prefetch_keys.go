@@ -17,7 +17,7 @@ func (s *Store) Expect(keys [][]byte) {
 	for i, key := range keys {
 		all[i].address = s.locate(key)
 	}
-	prefetchAll(all[:len(keys)], true)
+	s.prefetchAll(all[:len(keys)], true)
 }
 
 // ExpectPolicies prefetches the first MaxExpected policy buckets into the CPU cache. The Guess of the
@@ -28,20 +28,21 @@ func (s *Store) ExpectPolicies(asks []Ask) {
 	for i := range asks {
 		all[i].address = s.locatePolicy(asks[i].Slot, asks[i].Key)
 	}
-	prefetchAll(all[:len(asks)], len(asks) > 0 && !asks[0].Guess)
+	s.prefetchAll(all[:len(asks)], len(asks) > 0 && !asks[0].Guess)
 }
 
 // expected is a bucket that is being prefetched.
 type expected struct {
 	address
 	cell   lookupCell // the cell that probably has the bucket's entry, or 0 if the bucket is probably new
+	victim lookupCell // the neighbor that a new bucket will probably evict, or 0
 	locked bool       // the slot was locked for this bucket
 }
 
 // prefetchAll prefetches buckets, one step for all of them at a time. It keeps their slots locked
 // meanwhile, and skips those that it would have to wait for. With create, it also loads what is needed to
 // insert those that are missing.
-func prefetchAll(all []expected, create bool) {
+func (s *Store) prefetchAll(all []expected, create bool) {
 	var f prefetcher
 	for i := range all {
 		prefetchEnds(&f, all[i].slot, slotHead)
@@ -55,8 +56,9 @@ func prefetchAll(all []expected, create bool) {
 	}
 	f.start()
 	missing, extras := false, false
+	evicting := s.memory.excess() > -chunkBytes
 	for i := range all {
-		missing = !all[i].prefetchChunk(&f) || missing
+		missing = !all[i].prefetchChunk(&f, evicting) || missing
 	}
 	f.start()
 	for i := range all {
@@ -102,13 +104,18 @@ func tryLockAll(all []expected) []expected {
 
 // prefetchChunk reads the lookup cache, and reports whether it has the bucket. It prefetches the
 // description of the chunk that has the entry or will receive it.
-func (x *expected) prefetchChunk(f *prefetcher) (cached bool) {
+func (x *expected) prefetchChunk(f *prefetcher, evicting bool) (cached bool) {
 	sl, tag := x.slot, tagOf(x.hash)
 	i := uint64(sl.open)
 	for _, cell := range sl.cache.cells(x.hash) {
 		if cell.tag() == tag {
 			x.cell, i = cell, cell.number()>>placeBits
 			break
+		}
+	}
+	if x.cell == 0 && evicting {
+		for _, x.victim = range sl.cache.neighbors(x.hash, make([]lookupCell, 0, 1)) {
+			i = x.victim.number() >> placeBits
 		}
 	}
 	if i < uint64(len(sl.chunks)) {
@@ -128,10 +135,13 @@ func (x *expected) prefetchEntry(f *prefetcher) bool {
 	case x.cell != 0:
 		prefetchEnds(f, sl.at(x.cell.number()), size)
 		return sl.hadExtras
-	case sl.room > 0:
+	case x.victim != 0:
+		prefetchEnds(f, sl.at(x.victim.number()), size)
+	case int(sl.open) < len(sl.chunks):
 		c := &sl.chunks[sl.open]
-		f.add(c.memory, int(c.top))
-		f.add(c.memory, int(c.top)+size-1)
+		offset := bits.TrailingZeros64(c.vacant) * placeBytes
+		f.add(c.memory, offset)
+		f.add(c.memory, offset+size-1)
 	}
 	return false
 }

@@ -78,7 +78,7 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 				b.records = append(b.records, Record{Gone: true, All: true})
 			}
 		}
-		s.changes.take(sl.number, w, b)
+		s.takeDeletions(sl, w, b)
 		if n.resync {
 			pos, more = sl.gather(pos, b, func(e *entry) {
 				b.add(s, sl, e, now, 0)

@@ -190,8 +190,8 @@ func TestRecordsReproduceStore(t *testing.T) {
 		if n := replicate(s, disk, ForDisk, now); n > 0 {
 			t.Errorf("%d records were reported twice", n)
 		}
-		if len(s.changes.deleted) > 0 || s.changes.bytes != 0 {
-			t.Errorf("%d slots have unread deletions, %d bytes", len(s.changes.deleted), s.changes.bytes)
+		if s.changes.bytes.Load() != 0 {
+			t.Errorf("unread deletions use %d bytes", s.changes.bytes.Load())
 		}
 		checkStore(t, disk)
 	})
@@ -224,8 +224,8 @@ func TestNoTrackingWithoutCollectors(t *testing.T) {
 		s.Reset(key[:], start)
 	}
 	s.ChangedSlots(anyCollector, func(slot uint16) { t.Errorf("slot %d changed", slot) })
-	if s.changes.bytes != 0 {
-		t.Errorf("deleted keys use %d bytes", s.changes.bytes)
+	if s.changes.bytes.Load() != 0 {
+		t.Errorf("deleted keys use %d bytes", s.changes.bytes.Load())
 	}
 }
 
@@ -242,13 +242,13 @@ func TestManyDeletionsAreBounded(t *testing.T) {
 	for i := range n {
 		s.Reset(key(i), start)
 	}
-	if s.changes.bytes > maxDeletedBytes {
-		t.Errorf("deleted keys use %d bytes", s.changes.bytes)
+	if s.changes.bytes.Load() > maxDeletedBytes {
+		t.Errorf("deleted keys use %d bytes", s.changes.bytes.Load())
 	}
 	replicate(s, mirror, ForDisk, start)
 	sameContent(t, "mirror", mirror, s, []uint16{Slot(key(0))}, start)
-	if mirror.Len() != 1 || s.changes.bytes != 0 {
-		t.Errorf("%d keys, %d bytes", mirror.Len(), s.changes.bytes)
+	if mirror.Len() != 1 || s.changes.bytes.Load() != 0 {
+		t.Errorf("%d keys, %d bytes", mirror.Len(), s.changes.bytes.Load())
 	}
 }
 
@@ -262,7 +262,7 @@ func TestSweptRefundIsReported(t *testing.T) {
 	if refunded, _, _, err := s.Refund([]byte("k"), 10, start); refunded != 10 || err != nil {
 		t.Fatalf("%d refunded: %v", refunded, err)
 	}
-	s.changes.bytes = maxDeletedBytes
+	s.changes.bytes.Store(maxDeletedBytes)
 	if r := s.Sweep(start+day, Slots); r.Deleted != 1 {
 		t.Fatalf("%d swept", r.Deleted)
 	}

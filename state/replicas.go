@@ -1,9 +1,6 @@
 package state
 
-import (
-	"math/bits"
-	"sync/atomic"
-)
+import "math/bits"
 
 // A slot can be a replica: another node owns it, and this node takes it over if the owner fails.
 // Replica buckets are stored, swept and written to disk like all others, but Len, Scan,
@@ -21,16 +18,13 @@ func (s *Store) SetCopy(slot uint16, replica bool) {
 	keys, policies := int64(sl.keys-sl.policies), int64(sl.policies)
 	s.keyCounter(sl, false).Add(-keys)
 	s.keyCounter(sl, true).Add(-policies)
-	sl.replica = replica
+	s.filledLike(sl).remove(sl.number)
+	if sl.replica = replica; sl.keys > 0 {
+		s.filledLike(sl).add(sl.number)
+	}
 	s.keyCounter(sl, false).Add(keys)
 	s.keyCounter(sl, true).Add(policies)
 }
-
-// slotSet is a set of slots that is safe for concurrent use.
-type slotSet [Slots / 64]atomic.Uint64
-
-func (l *slotSet) add(slot uint16)    { l[slot/64].Or(1 << (slot % 64)) }
-func (l *slotSet) remove(slot uint16) { l[slot/64].And(^(1 << (slot % 64))) }
 
 // Lacking calls take for replica slots that lost buckets to eviction, so that the caller can
 // request a resync. It does nothing until an eighth of the memory is free. A slot that take accepts
@@ -64,7 +58,7 @@ func (s *Store) Anew(w Collector, slot uint16) {
 	s.markResync(sl, w)
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	s.changes.take(sl.number, w, &batch{})
+	s.takeDeletions(sl, w, &batch{})
 }
 
 // Rest stops tracking the slot's changes for the collector until Anew is called. Otherwise
@@ -78,5 +72,5 @@ func (s *Store) Rest(w Collector, slot uint16) {
 	defer sl.mu.Unlock()
 	s.takeChanges(sl, w)
 	sl.resync |= w
-	s.changes.take(sl.number, w, &batch{})
+	s.takeDeletions(sl, w, &batch{})
 }

@@ -104,7 +104,7 @@ func TestAnew(t *testing.T) {
 			s.Reset([]byte(key), start)
 		}
 	}
-	tracked := s.changes.bytes != 0
+	tracked := s.changes.bytes.Load() != 0
 	s.slots[slot].ascend(0, func(_ uint64, e *entry) bool {
 		tracked = tracked || s.slots[slot].dirtyFor(e)&ForReplica != 0
 		return true
@@ -127,7 +127,7 @@ func TestRest(t *testing.T) {
 	mustDecide(t, s, "{t}after", perMinute, take(1), start)
 	s.Reset([]byte("{t}before"), start)
 	s.ChangedSlots(ForReplica, func(slot uint16) { t.Errorf("slot %d is visited", slot) })
-	if s.changes.bytes != 0 {
+	if s.changes.bytes.Load() != 0 {
 		t.Error("a deletion was tracked after Rest")
 	}
 	s.Anew(ForReplica, slot)

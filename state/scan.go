@@ -36,22 +36,20 @@ func (s *Store) visitKeys(sl *slot, pos uint64, count int, now int64, visit func
 		sl.mu.Unlock()
 		return 0, false, 0, 0
 	}
-	// Keys are immutable, so they can be visited after the slot is unlocked.
-	var buf [walkBatch][]byte
-	keys := buf[:0]
+	b := s.getBatch()
+	defer s.putBatch(b)
+	b.reset(sl)
 	next, more = sl.walk(pos, min(count, walkBatch), func(_ uint64, e *entry) {
 		seen++
 		if !e.policy() && s.fullIn(sl, e, now) > 0 {
-			keys = append(keys, e.key())
+			b.records = append(b.records, Record{Key: b.copyKey(e.key())})
 		}
 	})
 	sl.mu.Unlock()
-	var key []byte
-	for _, k := range keys {
-		key = append(key[:0], k...)
-		visit(key)
+	for i := range b.records {
+		visit(b.records[i].Key)
 	}
-	return next, more, seen, len(keys)
+	return next, more, seen, len(b.records)
 }
 
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not

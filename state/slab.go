@@ -9,18 +9,18 @@ import (
 // slab stores the entries of one slot, each followed by its key, in chunks of memory without
 // pointers. So the garbage collector sees one object per chunk, and never reads an entry.
 //
-// New entries are appended to the open chunk, and their memory is never reused. A chunk is released
-// with its last entry, and Store.compact empties chunks with many deleted entries. A pointer to an
-// entry, and its key, stay readable after the entry was deleted or moved.
+// New entries fill the gaps that deleted ones have left. A chunk is released with its last entry, and
+// Store.compact empties chunks whose gaps stay unused. So a pointer to an entry or its key is valid
+// only until the entry is deleted or moved.
 type slab struct {
 	chunks []chunk
 
-	open, room uint32 // the chunk for new entries, and its unused bytes
+	open       uint32 // the chunk that a new entry tries first; may be beyond the list
 	free       uint32 // number of released chunks
 	firstFree  uint32 // no chunk below this index is released
-	cursor     uint32 // the last chunk that nextToEmpty examined
+	cursor     uint32 // the last result of nextChunk
 	hadExtras  bool   // an entry has needed an extra
-	live, dead int64  // bytes of the entries that are stored, and of those that were deleted
+	live, dead int64  // bytes of the entries that are stored, and of the gaps that deleted ones have left
 }
 
 // chunk describes one block of a slab's memory.
@@ -28,6 +28,7 @@ type chunk struct {
 	memory    unsafe.Pointer         // nil if the chunk is released
 	extras    *extras                // nil until one of the chunk's entries needs an extra
 	dirty     [collectorCount]uint64 // per collector, a bit at the place of each dirty entry
+	vacant    uint64                 // a bit for each place that a new entry may cover
 	top, live uint32                 // bytes that were ever used, and those of the entries that are stored
 }
 
@@ -41,8 +42,12 @@ const (
 	placeBytes = 16
 	chunkBytes = placeBytes << placeBits
 
-	firstChunkBytes = 192 // chunks double from this size, so that a slot with few keys stays small
-	maxSharedBytes  = 256 // a larger entry gets a chunk of its own
+	// The first chunks for short keys are small, so that a slot with few keys stays small.
+	smallChunks     = 4
+	smallChunkBytes = 384
+
+	maxSharedBytes = 256 // a larger entry gets a chunk of its own
+	maxSearched    = 16  // chunks in which a new entry looks for a gap
 )
 
 // entrySize returns the bytes that an entry with a key of n bytes takes in a chunk.
@@ -75,33 +80,76 @@ func (e *entry) key() []byte {
 	return unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(e), entryBytes)), e.keyLen)
 }
 
+// places returns a bit for each place that size bytes at offset cover.
+func places(offset, size uint32) uint64 { return (1<<(size/placeBytes) - 1) << (offset / placeBytes) }
+
+// fit returns the first offset at which size bytes are vacant. size must not exceed maxSharedBytes.
+func (c *chunk) fit(size uint32) (offset uint32, ok bool) {
+	starts := c.vacant
+	for range size/placeBytes - 1 {
+		starts &= starts >> 1
+	}
+	return uint32(bits.TrailingZeros64(starts)) * placeBytes, starts != 0
+}
+
 // allocate returns a new entry with a copy of key.
 func (s *slab) allocate(key []byte) *entry {
 	size := entrySize(len(key))
-	var i uint32
-	if size > maxSharedBytes {
-		i = s.addChunk(size)
-	} else {
-		if size > s.room {
-			for s.room = firstChunkBytes; s.room < chunkBytes && int64(s.room) < s.live+int64(size); {
-				s.room = min(2*s.room, chunkBytes)
-			}
-			s.open = s.addChunk(s.room)
-		}
-		i, s.room = s.open, s.room-size
-	}
+	i, offset := s.findRoom(size)
 	c := &s.chunks[i]
-	e := c.at(c.top)
-	c.top += size
-	c.live += size
+	top := max(c.top, offset+size)
+	s.dead -= int64(size - (top - c.top))
 	s.live += int64(size)
-	e.chunk, e.keyLen = i, uint32(len(key))
+	c.top = top
+	c.live += size
+	c.vacant &^= places(offset, size)
+	e := c.at(offset)
+	*e = entry{chunk: i, keyLen: uint32(len(key))}
 	copy(e.key(), key)
 	return e
 }
 
-// addChunk allocates a chunk of size bytes, and returns its index: the lowest that is free.
-func (s *slab) addChunk(size uint32) uint32 {
+// findRoom returns a chunk and an offset for an entry of size bytes. It adds a chunk if it finds no gap.
+func (s *slab) findRoom(size uint32) (i, offset uint32) {
+	if size > maxSharedBytes {
+		i = s.addChunk()
+		s.chunks[i].memory = newMemory(size)
+		return i, 0
+	}
+	if int(s.open) < len(s.chunks) {
+		if offset, ok := s.chunks[s.open].fit(size); ok {
+			return s.open, offset
+		}
+	}
+	for left := min(len(s.chunks), maxSearched); left > 0; left-- {
+		s.open = s.nextChunk()
+		if offset, ok := s.chunks[s.open].fit(size); ok {
+			return s.open, offset
+		}
+	}
+	s.open = s.addChunk()
+	room := uint32(chunkBytes)
+	if s.open < smallChunks && size <= smallChunkBytes/4 {
+		room = smallChunkBytes
+	}
+	s.chunks[s.open] = chunk{memory: newMemory(room), vacant: places(0, room)}
+	return s.open, 0
+}
+
+// nextChunk returns the indexes of the chunks, round robin.
+func (s *slab) nextChunk() uint32 {
+	if s.cursor++; int(s.cursor) >= len(s.chunks) {
+		s.cursor = 0
+	}
+	return s.cursor
+}
+
+func newMemory(size uint32) unsafe.Pointer {
+	return unsafe.Pointer(unsafe.SliceData(make([]uint64, size/8)))
+}
+
+// addChunk returns the lowest index that is free. The caller must give that chunk its memory.
+func (s *slab) addChunk() uint32 {
 	i := uint32(len(s.chunks))
 	if s.free > 0 {
 		for i = s.firstFree; s.chunks[i].memory != nil; {
@@ -109,25 +157,28 @@ func (s *slab) addChunk(size uint32) uint32 {
 		}
 		s.free--
 	} else {
+		if len(s.chunks) == cap(s.chunks) { // append would double the lists of all slots at about the same time
+			s.chunks = append(make([]chunk, 0, i+i/4+2), s.chunks...)
+		}
 		s.chunks = append(s.chunks, chunk{})
 	}
 	s.firstFree = i + 1
-	s.chunks[i].memory = unsafe.Pointer(unsafe.SliceData(make([]uint64, size/8)))
 	return i
 }
 
-// release marks e as deleted, and releases its chunk if no other entry is left in it.
+// release turns e into a gap, and releases its chunk if no other entry is left in it.
 func (s *slab) release(e *entry) {
 	s.setExtra(e, nil)
 	s.clean(e, anyCollector)
-	e.bits = deletedSpec
-	c, size := &s.chunks[e.chunk], entrySize(int(e.keyLen))
+	c, place := s.placeOf(e)
+	size := entrySize(int(e.keyLen))
 	s.live -= int64(size)
 	s.dead += int64(size)
 	if c.live -= size; c.live > 0 {
+		c.vacant |= places(uint32(place)*placeBytes, size)
+		s.open = e.chunk
 		return
 	}
-	s.closeChunk(e.chunk)
 	s.dead -= int64(c.top)
 	*c = chunk{}
 	s.free++
@@ -140,36 +191,29 @@ func (s *slab) release(e *entry) {
 	}
 }
 
-// closeChunk makes sure that chunk i receives no new entries.
-func (s *slab) closeChunk(i uint32) {
-	if i == s.open {
-		s.room = 0
-	}
-}
-
 // wasteful reports whether moving entries would free a worthwhile amount of memory.
-func (s *slab) wasteful() bool { return s.mostlyReleased() || s.dead > s.live/4+firstChunkBytes }
+func (s *slab) wasteful() bool { return s.mostlyReleased() || s.dead > s.live/8+smallChunkBytes }
 
 // mostlyReleased reports whether three quarters of a long list of chunks are released.
 func (s *slab) mostlyReleased() bool { return s.free > 8 && int(s.free) > len(s.chunks)/4*3 }
 
-// nextToEmpty examines the next chunk of a wasteful slab. If that chunk should be emptied, it is
-// closed, and its entries are appended to buf.
+// nextToEmpty examines the next chunk of a wasteful slab. If that chunk should be emptied, its entries
+// are appended to buf.
 func (s *slab) nextToEmpty(buf []*entry) []*entry {
-	i := uint32(len(s.chunks) - 1) // without its last chunk, the list can shrink
+	c := &s.chunks[len(s.chunks)-1] // without its last chunk, the list can shrink
 	if !s.mostlyReleased() {
-		i = (s.cursor + 1) % uint32(len(s.chunks))
-		if s.cursor = i; s.chunks[i].top-s.chunks[i].live <= s.chunks[i].live/4 {
+		if c = &s.chunks[s.nextChunk()]; c.top-c.live <= c.live/8 {
 			return buf
 		}
 	}
-	s.closeChunk(i)
-	for c, offset := &s.chunks[i], uint32(0); offset < c.top; {
+	for offset := uint32(0); offset < c.top; {
+		if c.vacant&places(offset, placeBytes) != 0 {
+			offset += placeBytes
+			continue
+		}
 		e := c.at(offset)
 		offset += entrySize(int(e.keyLen))
-		if !e.deleted() {
-			buf = append(buf, e)
-		}
+		buf = append(buf, e)
 	}
 	return buf
 }

@@ -17,11 +17,12 @@ func checkSlab(sl *slot) error {
 		return nil
 	}
 	stored := map[uint64]bool{}
-	want := make([]chunk, len(sl.chunks)) // live bytes, and all dirty bits that may be set
+	want := make([]chunk, len(sl.chunks)) // live bytes, all dirty bits that may be set, and the covered places
 	sl.ascend(0, func(h uint64, e *entry) bool {
 		stored[item(h).number()] = sl.numberOf(e) == item(h).number()
 		_, place := sl.placeOf(e)
 		want[e.chunk].live += entrySize(int(e.keyLen))
+		want[e.chunk].vacant |= places(uint32(place)*placeBytes, entrySize(int(e.keyLen)))
 		want[e.chunk].dirty[0] |= 1 << place
 		return true
 	})
@@ -38,7 +39,7 @@ func checkSlab(sl *slot) error {
 			free++
 		}
 		if c.live != want[i].live || (c.memory == nil) != (c.live == 0) || c.memory == nil && uint32(i) < sl.firstFree ||
-			(c.dirty[0]|c.dirty[1])&^want[i].dirty[0] != 0 {
+			(c.dirty[0]|c.dirty[1])&^want[i].dirty[0] != 0 || (c.vacant^want[i].vacant)&places(0, c.top) != places(0, c.top) {
 			return fmt.Errorf("chunk %d is %+v, want %+v", i, c, want[i])
 		}
 	}
@@ -144,7 +145,7 @@ func TestGiveBackFollowsAMovedEntry(t *testing.T) {
 		}
 	}
 	old := at.slot.find(&at)
-	if s.Flush(); !old.deleted() {
+	if s.Flush(); at.slot.find(&at) == old {
 		t.Fatal("the entry did not move")
 	}
 	if !s.GiveBack(id, ask.Slot, ask.Key, start) {
@@ -154,4 +155,42 @@ func TestGiveBackFollowsAMovedEntry(t *testing.T) {
 		t.Errorf("after the give-back: %+v", info)
 	}
 	checkStore(t, s)
+}
+
+// A new bucket takes the memory of a deleted one, but not its charges.
+func TestGiveBackIgnoresReusedMemory(t *testing.T) {
+	s := newStore(t)
+	ask, id := Ask{Slot: Slot([]byte("tag")), Key: []byte("bucket"), Spec: perYear}, TakeID{By: 1}
+	at := s.locatePolicy(ask.Slot, ask.Key)
+	mustDecide(t, s, "tag", perYear, take(1), start) // keeps the chunk
+	if _, err := s.Take(id, []Ask{ask}, take(7), start, make([]limit.Decision, 1)); err != nil {
+		t.Fatal(err)
+	}
+	old := at.slot.find(&at)
+	s.reset(nil, at, start)
+	if decideAll(t, s, take(7), start, ask); at.slot.find(&at) != old {
+		t.Fatal("the gap was not reused")
+	}
+	if !s.GiveBack(id, ask.Slot, ask.Key, start) {
+		t.Error("the charge was not found")
+	}
+	if info, _ := s.InspectPolicy(ask.Slot, ask.Key, start); info.Remaining != perYear.Burst-7 {
+		t.Errorf("after the give-back: %+v", info)
+	}
+}
+
+func TestScanIgnoresReusedMemory(t *testing.T) {
+	s := newStore(t)
+	for i := range 5 {
+		mustDecide(t, s, fmt.Sprint("{tag}old", i), perYear, take(1), start)
+	}
+	s.Scan(0, 100, start, func(key []byte) {
+		for i := range 5 {
+			s.Reset(fmt.Append(nil, "{tag}old", i), start)
+			mustDecide(t, s, fmt.Sprint("{tag}new", i), perYear, take(1), start)
+		}
+		if !bytes.HasPrefix(key, []byte("{tag}old")) {
+			t.Errorf("visited %q", key)
+		}
+	})
 }

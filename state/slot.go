@@ -45,7 +45,8 @@ type slot struct {
 	lossAt   int64         // time of the last possible data loss in Unix nanoseconds, or 0
 	takes    *[]takeRecord // recent charges that GiveBack can undo, oldest first; may be nil
 	tree     btree.Map[item, struct{}]
-	_        [32]byte
+	deleted  deletions
+	_        [8]byte
 }
 
 // item is an element of a slot's tree: an entry's position, followed by its number in the slab. The

@@ -90,22 +90,24 @@ type Store struct {
 	_       [64]byte
 
 	// These fields are written when buckets are created or deleted, or a setting changes.
-	memory        memory
-	sweepIdle     atomic.Int64  // Config.SweepIdle in nanoseconds
-	keys          atomic.Int64  // number of RL.ALLOW keys, excluding replicas
-	policies      atomic.Int64  // number of policy buckets, excluding replicas
-	replicas      atomic.Int64  // number of buckets in replica slots
-	sweepNext     atomic.Uint64 // total slots swept; modulo Slots, the next slot to sweep
-	replicaCursor atomic.Uint64 // modulo Slots, the last slot that evictReplica visited
-	evictedSlots  slotSet
-	searchAt      atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
-	lastLoss      atomic.Int64 // the latest time that Lose has recorded for any slot
-	counters      counters
-	strictFilter  atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
-	seen          atomic.Pointer[seenPolicies]             // set by FollowSchedules
-	penaltyKeys   sync.Pool                                // *[]byte buffers for the keys of penalties
-	changes       changes
-	batches       sync.Pool // reusable *batch values
+	memory         memory
+	sweepIdle      atomic.Int64  // Config.SweepIdle in nanoseconds
+	keys           atomic.Int64  // number of RL.ALLOW keys, excluding replicas
+	policies       atomic.Int64  // number of policy buckets, excluding replicas
+	replicas       atomic.Int64  // number of buckets in replica slots
+	sweepNext      atomic.Uint64 // total slots swept; modulo Slots, the next slot to sweep
+	filledOwn      filledSlots
+	filledReplicas filledSlots
+	evictedSlots   slotSet
+	searchAt       atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
+	price          price
+	lastLoss       atomic.Int64 // the latest time that Lose has recorded for any slot
+	counters       counters
+	strictFilter   atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
+	seen           atomic.Pointer[seenPolicies]             // set by FollowSchedules
+	penaltyKeys    sync.Pool                                // *[]byte buffers for the keys of penalties
+	changes        changes
+	batches        sync.Pool // reusable *batch values
 }
 
 // New returns an empty store, or an error that lists every invalid field of c.
@@ -151,6 +153,14 @@ func (s *Store) locate(key []byte) address {
 // slot.
 func (s *Store) locatePolicy(slot uint16, key []byte) address {
 	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(key), key: key, namespace: policyFlag}
+}
+
+// locateEntry returns the address of one of the slot's entries.
+func (s *Store) locateEntry(sl *slot, e *entry) address {
+	if e.policy() {
+		return s.locatePolicy(sl.number, e.key())
+	}
+	return address{slot: sl, hash: s.hash(e.key()), key: e.key()}
 }
 
 // fullIn returns the nanoseconds until e's bucket is full, or 0 if it is full now.

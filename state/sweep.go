@@ -6,8 +6,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// evictPerSlot is the maximum number of evictions per swept slot while memory use exceeds the
-// limit.
+// evictPerSlot is about the number of evictions per swept slot while memory use exceeds the limit.
 const evictPerSlot = 16
 
 // SweepResult counts the work of one Sweep call.
@@ -34,11 +33,12 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 	}
 	r.Slots = slots
 	s.counters.swept.Add(int64(r.Deleted))
-	for left := slots * evictPerSlot; left > 0 && s.memory.lowerCeiling() > 0; left-- {
-		if !s.evict(now, requester{}) {
+	for r.Evicted < slots*evictPerSlot && s.memory.lowerCeiling() > 0 {
+		n := s.evict(now, requester{})
+		if n == 0 {
 			break
 		}
-		r.Evicted++
+		r.Evicted += n
 	}
 	s.specs.compact()
 	return r
@@ -60,7 +60,7 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlic
 		if sl.extra(e).reservations() != nil {
 			s.trimIDs(sl, e, now)
 		}
-		if e.idle(now) > idle && s.isRedundant(sl, e, now) {
+		if now-e.charged(now) > idle && s.isRedundant(sl, e, now) {
 			return true
 		}
 		b := sl.bucket(e)

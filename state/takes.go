@@ -16,7 +16,8 @@ type TakeID struct {
 // takeRecord records one charge of one bucket, so that GiveBack can undo it.
 type takeRecord struct {
 	id      TakeID
-	entry   *entry
+	entry   *entry // nil once the bucket is deleted
+	hash    uint64 // identifies the bucket then
 	at      int64
 	taken   limit.Taken
 	request uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
@@ -52,13 +53,11 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 	takes := sl.takeRecords()
 	for i := len(takes) - 1; i >= 0; i-- { // the charge is usually recent, so search backwards
 		t := &takes[i]
-		// Skip the charges of other requests and buckets. A deleted entry still matches its address,
-		// because its marker (deletedSpec) includes policyFlag.
-		if t.id != id || !t.entry.matches(&at) {
-			continue
+		if t.id != id || t.hash != at.hash || t.entry != nil && t.entry != e {
+			continue // the charge of another request or bucket
 		}
 		t.id = TakeID{}
-		if t.entry != e {
+		if t.entry == nil {
 			return true // the charged bucket was deleted, so there is nothing to undo
 		}
 		b := sl.bucket(e)
@@ -105,7 +104,21 @@ func (t *multiDecide) recordTake(p *part, b *limit.Bucket) {
 	if len(all) == maxTakes {
 		all = append(all[:0], all[maxTakes/2:]...)
 	}
-	*sl.takes = append(all, takeRecord{id: t.id, entry: sl.find(&p.address), at: p.now, taken: limit.Took(p.spec, b, p.req.Cost), request: p.req.ID})
+	*sl.takes = append(all, takeRecord{
+		id: t.id, entry: sl.find(&p.address), hash: p.hash, at: p.now,
+		taken: limit.Took(p.spec, b, p.req.Cost), request: p.req.ID,
+	})
+}
+
+// redirectTakes makes the recorded charges of old refer to its new place, or to nil if old is being
+// deleted. Otherwise GiveBack could undo them on a bucket that reuses old's memory.
+func (sl *slot) redirectTakes(old, moved *entry) {
+	takes := sl.takeRecords()
+	for i := range takes {
+		if takes[i].entry == old {
+			takes[i].entry = moved
+		}
+	}
 }
 
 // revokeTakes stops GiveBack from undoing some charges of e, after the given request ID was repeated

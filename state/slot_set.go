@@ -1,0 +1,43 @@
+package state
+
+import (
+	"math/bits"
+	"sync/atomic"
+)
+
+// slotSet is a set of slots that is safe for concurrent use.
+type slotSet [Slots / 64]atomic.Uint64
+
+func (l *slotSet) add(slot uint16)    { l[slot/64].Or(1 << (slot % 64)) }
+func (l *slotSet) remove(slot uint16) { l[slot/64].And(^(1 << (slot % 64))) }
+
+func (l *slotSet) len() (n int) {
+	for i := range l {
+		n += bits.OnesCount64(l[i].Load())
+	}
+	return n
+}
+
+// after returns the next slot of the set, which continues at its beginning, or false if it is empty.
+func (l *slotSet) after(slot uint32) (next uint32, ok bool) {
+	for next = slot + 1; next <= slot+Slots; next += 64 - next%64 {
+		if word := l[next%Slots/64].Load() >> (next % 64); word != 0 {
+			return (next + uint32(bits.TrailingZeros64(word))) % Slots, true
+		}
+	}
+	return 0, false
+}
+
+// filledSlots lists slots that have buckets, so that eviction need not visit the others.
+type filledSlots struct {
+	slotSet
+	sampled atomic.Uint32 // the last slot that a sample has taken
+}
+
+// filledLike returns the list that includes sl while it has buckets. sl must be locked.
+func (s *Store) filledLike(sl *slot) *filledSlots {
+	if sl.replica {
+		return &s.filledReplicas
+	}
+	return &s.filledOwn
+}
