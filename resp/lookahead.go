@@ -5,7 +5,8 @@ package resp
 type Foreseer interface {
 	// Foresee receives the first argument, usually the key, of each of the next few commands in
 	// order, so that the handler can load their data into the CPU cache. The arguments are
-	// unvalidated hints, and the commands may never run. words is valid only during the call.
+	// unvalidated hints, and the commands may never run, or belong to other sessions of a Group. words
+	// is valid only during the call.
 	Foresee(s *Session, words [][]byte)
 }
 

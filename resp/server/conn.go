@@ -84,7 +84,7 @@ func (c *conn) serve() {
 			reason = ReasonPeer
 			break
 		}
-		reason = c.handleRead(c.net.Read(c.session.Buffer()))
+		reason = c.handleRead(c.received(c.net.Read(c.session.Buffer())))
 	}
 	c.end(reason)
 }
@@ -105,21 +105,28 @@ func (c *conn) begin() Reason {
 	return ""
 }
 
-// handleRead processes the n bytes and the error that a read returned. It returns the reason to
-// close the connection, or "" to continue.
-func (c *conn) handleRead(n int, err error) Reason {
+// received passes the n bytes that a read returned to the session.
+func (c *conn) received(n int, err error) input {
 	if n > 0 {
 		c.read.Add(int64(n))
 		c.session.Received(n)
 		c.timers.shrunk = false
+	}
+	return input{n, err}
+}
+
+// handleRead processes a result of received. It returns the reason to close the connection, or "" to
+// continue.
+func (c *conn) handleRead(in input) Reason {
+	if in.n > 0 {
 		if reason := c.process(); reason != "" {
 			return reason
 		}
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if errors.Is(in.err, os.ErrDeadlineExceeded) {
 		return c.checkTimeouts()
 	}
-	if err != nil {
+	if in.err != nil {
 		return ReasonPeer
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -20,6 +21,8 @@ type handler struct {
 	held    chan struct{} // signaled when a command starts to wait
 	unblock chan struct{}
 	dropped chan struct{} // signaled when a postponed command is canceled
+
+	foreseen atomic.Int64 // words in the last call of Foresee
 
 	mu    sync.Mutex
 	waits []func() // wake functions of the waiting commands
@@ -78,6 +81,8 @@ func (h *handler) Command(s *resp.Session, w *resp.Writer, args [][]byte, _ int6
 		w.Error("ERR unknown command")
 	}
 }
+
+func (h *handler) Foresee(_ *resp.Session, words [][]byte) { h.foreseen.Store(int64(len(words))) }
 
 func (h *handler) Settle(*resp.Session, []resp.Decided) {}
 

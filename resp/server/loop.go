@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rlserver/rlserver/resp"
 )
 
 // loops is a set of event loops, which serve connections without a goroutine for each. A loop polls
@@ -38,6 +40,10 @@ type loop struct {
 	// ready holds the polled connections that are not yet served. A goroutine that takes over the
 	// loop continues with them.
 	ready []*conn
+	// inputs[served:] holds what readAhead has read from the first connections in ready.
+	inputs []input
+	served int
+	group  resp.Group
 
 	// serveSeq is incremented before and after a connection is served, so it is odd meanwhile. When
 	// handOff moves the loop to another goroutine, it makes the second increment early. That tells
@@ -148,13 +154,16 @@ func (l *loop) run() {
 				return
 			}
 		}
-		c := l.ready[0]
-		l.ready = l.ready[1:]
+		c, in, claimed := l.next()
 		l.serveSeq.Store(seq + 1)
 		if l.loops.watcherAsleep.Load() {
 			l.loops.wake()
 		}
-		c.serveReady(l, seq+1)
+		if claimed {
+			c.serveInput(l, seq+1, in)
+		} else {
+			c.serveReady(l, seq+1)
+		}
 		if !l.serveSeq.CompareAndSwap(seq+1, seq+2) {
 			return
 		}

@@ -109,6 +109,33 @@ func TestHandOffKeepsReadyConnections(t *testing.T) {
 	}, onLoop)
 }
 
+// The loop reads from three connections at once, and the first blocks in its command. The others get
+// their replies meanwhile.
+func TestHandOffKeepsInputThatWasReadAhead(t *testing.T) {
+	withFakeTime(t, func(t *testing.T, f *fixture, ln *pipes) {
+		peers := make([]*peer, 4)
+		for i := range peers {
+			peers[i] = ln.dial(t)
+			peers[i].roundTrip(ping, "+PONG\r\n")
+		}
+		peers[0].send("BLOCK\r\n") // delays the next poll
+		<-f.handler.held
+		peers[1].send("*2\r\n$5\r\nBLOCK\r\n$1\r\nk\r\n")
+		peers[2].send("*2\r\n$3\r\nBIG\r\n$1\r\n2\r\n")
+		peers[3].send("*2\r\n$3\r\nBIG\r\n$1\r\n3\r\n")
+		peers[2].expect("$2\r\nxx\r\n")
+		peers[3].expect("$3\r\nxxx\r\n")
+		if got := f.handler.foreseen.Load(); got != 3 {
+			t.Errorf("%d keys were prefetched together", got)
+		}
+		for _, p := range peers[:2] {
+			f.handler.unblock <- struct{}{}
+			p.expect("+OK\r\n")
+			p.roundTrip(ping, "+PONG\r\n")
+		}
+	}, onLoop)
+}
+
 // Connections on an event loop wait for deferred replies without goroutines. Commands that arrive
 // meanwhile run afterwards.
 func TestSuspended(t *testing.T) {

@@ -220,16 +220,17 @@ func (c *conn) serveReady(l *loop, seq uint64) {
 		}
 		c.state.Or(notPolled)
 	}
+	c.serveInput(l, seq, c.readSocket())
+}
+
+// serveInput runs the commands that the event loop has read from a claimed connection.
+func (c *conn) serveInput(l *loop, seq uint64, in input) {
 	c.loop, c.serveSeq = l, seq
 	if c.killed.Load() { // do not run commands that are still readable on a killed connection
 		c.end(ReasonKilled)
 		return
 	}
-	n, err := c.socket.read(c.session.Buffer())
-	if errors.Is(err, errWouldBlock) {
-		err = nil
-	}
-	c.parkOrEnd(c.handleRead(n, err))
+	c.parkOrEnd(c.handleRead(in))
 }
 
 // claim reports whether the caller has acquired the connection for serving. If another goroutine is

@@ -1,0 +1,45 @@
+package resp
+
+// Group lets a Foreseer load the data for several clients that do not pipeline, as it does for one that
+// does. The sessions must have the same Handler. The zero value is an empty group.
+type Group struct {
+	last  *Session
+	words [][]byte // reusable buffer
+	keys  [][]byte
+}
+
+// Add adds a session whose input is exactly one command with an argument, and reports whether it did
+// so and has room for another. Call it between Received and Process, after StatusRead. The session must
+// not be used until Foresee returns.
+func (g *Group) Add(s *Session) (more bool) {
+	input := s.in.unread()
+	if s.prefetcher == nil || !s.Authenticated || s.partial || len(input) > initialInput {
+		return false
+	}
+	words, n := parseArray(input, g.words[:0], s.lim)
+	defer clear(words) // they would keep the input buffer alive
+	if n != len(input) || len(words) < 2 {
+		return false
+	}
+	g.last, g.words = s, words
+	g.keys = append(g.keys, words[1])
+	return len(g.keys) < maxAhead
+}
+
+// Foresee passes the first arguments to the handler of the last session if there are several, and
+// empties the group. A panic of the handler ends that session at its next call of Process.
+func (g *Group) Foresee() {
+	s, keys := g.last, g.keys
+	g.last, g.keys = nil, keys[:0]
+	defer func() {
+		clear(keys)
+		if value := recover(); value != nil {
+			s.src = frameRef{}
+			s.replyStart, s.decidedStart = len(s.out.buf), len(s.decided)
+			s.handlePanic(value)
+		}
+	}()
+	if len(keys) > 1 {
+		s.prefetcher.Foresee(s, keys)
+	}
+}

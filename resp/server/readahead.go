@@ -1,0 +1,48 @@
+package server
+
+import "errors"
+
+// input is the result of a read into a session's buffer.
+type input struct {
+	n   int
+	err error
+}
+
+// readAhead reads from the first ready connections before any of them is served, so that the handler
+// can prefetch their keys together. It stops before a connection that is not parked, and after one that
+// pipelines. It never blocks, and the connections stay claimed until the loop serves them.
+func (l *loop) readAhead() {
+	l.inputs, l.served = l.inputs[:0], 0
+	for _, c := range l.ready {
+		if !c.state.CompareAndSwap(parked, busy) {
+			break
+		}
+		l.inputs = append(l.inputs, c.readSocket())
+		if len(l.ready) == 1 || !l.group.Add(c.session) {
+			break
+		}
+	}
+	l.group.Foresee()
+}
+
+// next removes the first ready connection. If that was parked, it is now claimed, and in is its input.
+func (l *loop) next() (c *conn, in input, claimed bool) {
+	if l.served == len(l.inputs) {
+		l.readAhead()
+	}
+	c, l.ready = l.ready[0], l.ready[1:]
+	if claimed = l.served < len(l.inputs); claimed {
+		in = l.inputs[l.served]
+		l.served++
+	}
+	return c, in, claimed
+}
+
+// readSocket passes the input that has arrived to the session of a claimed connection.
+func (c *conn) readSocket() input {
+	n, err := c.socket.read(c.session.Buffer())
+	if errors.Is(err, errWouldBlock) {
+		err = nil
+	}
+	return c.received(n, err)
+}
