@@ -1,21 +1,9 @@
 package main
 
 import (
-	"math"
 	"os"
 	"runtime"
-	"runtime/debug"
 )
-
-// setMemoryLimit makes the garbage collector keep the process within 1.5 times
-// --max-memory plus 256 MB, if possible. By default, it waits until the heap has
-// doubled, so a flood of new keys would need three times their memory. GOMEMLIMIT
-// takes precedence.
-func setMemoryLimit(maxMemory int64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(min(maxMemory, math.MaxInt64/2)/2*3 + 256<<20)
-	}
-}
 
 // reserveProcs raises GOMAXPROCS by the number of event loops that serve client connections. A loop
 // that waits in the kernel keeps its processor for a while, and needs one when it returns. Without

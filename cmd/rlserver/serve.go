@@ -17,7 +17,7 @@ func serve(ctx context.Context, cfg *config.Config, platform node.Platform, hang
 	// orderly stop afterwards, not to an error.
 	n, err := node.Start(context.WithoutCancel(ctx), cfg, node.Options{
 		Logger: log, Version: version, Platform: platform, ExitsOnFailure: true,
-		Hooks:    node.Hooks{MaxMemory: setMemoryLimit, EventLoops: reserveProcs},
+		Hooks:    node.Hooks{Memory: collectorHook(os.Getenv), EventLoops: reserveProcs},
 		NewEnvoy: func(c node.EnvoyConfig) node.Envoy { return envoy.New(envoy.Config(c)) },
 	})
 	if err != nil {

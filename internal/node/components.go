@@ -66,7 +66,6 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if err := n.proxies.listen(ctx, n.cfg.HTTPAddr, n.cfg.GRPCAddr); err != nil {
 		return err
 	}
-	n.opts.Hooks.MaxMemory(int64(n.cfg.MaxMemory))
 	var r role
 	if n.cfg.Cluster.IsGateway() {
 		r, err = n.openGateway()

@@ -70,17 +70,23 @@ func TestNoListeners(t *testing.T) {
 
 func TestNodesLeaveTheProcessAlone(t *testing.T) {
 	procs, memory := runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1)
-	var hooked atomic.Int64
-	for _, hooks := range []Hooks{{}, {MaxMemory: hooked.Store}} {
+	const percent = 77
+	defer debug.SetGCPercent(debug.SetGCPercent(percent))
+	hooked := make(chan struct{})
+	signal := sync.OnceFunc(func() { close(hooked) })
+	hook := func(used, limit int64) {
+		if used > 0 && limit == 2<<20 {
+			signal()
+		}
+	}
+	for _, hooks := range []Hooks{{}, {Memory: hook}} {
 		n := startNode(t, Options{Hooks: hooks}, "--addr", anyPort, "--admin-addr", anyPort, "--loops", "2")
 		expectCharge(t, n, "k", 9)
 		expectReply(t, n, "CONFIG SET maxmemory 2mb", "+OK")
 	}
-	if runtime.GOMAXPROCS(0) != procs || debug.SetMemoryLimit(-1) != memory {
-		t.Error("GOMAXPROCS or the memory limit has changed")
-	}
-	if got := hooked.Load(); got != 2<<20 {
-		t.Errorf("the hook received %d", got)
+	<-hooked
+	if runtime.GOMAXPROCS(0) != procs || debug.SetMemoryLimit(-1) != memory || debug.SetGCPercent(percent) != percent {
+		t.Error("GOMAXPROCS or a setting of the garbage collector has changed")
 	}
 	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil)); pattern != "" {
 		t.Errorf("http.DefaultServeMux serves %s", pattern)

@@ -25,8 +25,9 @@ type Options struct {
 
 // Hooks are calls from a node to the surrounding program. Each may be nil.
 type Hooks struct {
-	// MaxMemory receives --max-memory at the start and after each CONFIG SET of it.
-	MaxMemory func(bytes int64)
+	// Memory receives the bytes that buckets use and --max-memory, after each sweep: about ten times
+	// per second, from one goroutine.
+	Memory func(used, limit int64)
 	// EventLoops receives the number of event loops before they start.
 	EventLoops func(loops int)
 	// Drain must end the program's own use of Node.Engine and Node.Dispatcher, and return soon after ctx
@@ -40,8 +41,8 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Hooks.MaxMemory == nil {
-		o.Hooks.MaxMemory = func(int64) {}
+	if o.Hooks.Memory == nil {
+		o.Hooks.Memory = func(int64, int64) {}
 	}
 	if o.Hooks.EventLoops == nil {
 		o.Hooks.EventLoops = func(int) {}

@@ -90,7 +90,9 @@ func (n *Node) startMaintenance(ctx context.Context) {
 		losses := lossLog{log: n.log, buckets: n.buckets, serves: n.engine.Serves}
 		sweep(ctx, n.buckets, n.now, func(begun, ended int64) {
 			n.stats.swept(begun, ended)
-			evictions.report(begun, n.buckets.Stats())
+			buckets := n.buckets.Stats()
+			n.opts.Hooks.Memory(buckets.MemoryBytes, buckets.MaxMemory)
+			evictions.report(begun, buckets)
 			n.followSchedules()
 			if n.starting() == nil {
 				losses.report(n.policies.View(), n.now())

@@ -88,12 +88,8 @@ func (s *serverAdapter) Set(name, value string) (known bool, err error) {
 	return s.node.cfg.Tune(name, value, s)
 }
 
-// SetMaxMemory implements config.Tuner. It sets the memory limit for buckets, and reports it to the
-// MaxMemory hook.
-func (s *serverAdapter) SetMaxMemory(bytes int64) {
-	s.node.buckets.SetMaxMemory(bytes)
-	s.node.opts.Hooks.MaxMemory(bytes)
-}
+// SetMaxMemory implements config.Tuner.
+func (s *serverAdapter) SetMaxMemory(bytes int64) { s.node.buckets.SetMaxMemory(bytes) }
 
 // SetSweepIdle implements config.Tuner. It sets how long a full bucket must be idle before it is
 // deleted.

@@ -9,17 +9,17 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
-// A sweep deletes idle buckets that have all their units available. It runs every sweepInterval and
-// takes up to sweepSteps steps of sweepSlots slots. That covers all 16,384 slots in 47 s. With ten
-// million keys, that pace would delete little, yet use more CPU than the decisions of a half-loaded
-// server. So a sweep ends early after a step that sees more than sweepManyKeys keys, deletes fewer
-// than one in sweepMinYield and evicts none. Visiting all slots then takes 6 minutes.
+// A sweep deletes idle buckets that have all their units available. It runs every sweepInterval, in
+// steps of sweepSlots slots, and its pace follows the work that is due. It may examine sweepBudget
+// buckets, and sweepReward more for each one that it deletes. So it costs little while it finds nothing,
+// and under a flood it goes on for as long as about one bucket in sweepReward can be deleted.
 const (
 	sweepInterval = 100 * time.Millisecond
-	sweepSteps    = 7
-	sweepSlots    = 5
-	sweepManyKeys = 1000
-	sweepMinYield = 16
+	sweepSlots    = 4
+	sweepBudget   = 2000
+	sweepReward   = 6
+	sweepSlotCost = 8       // a visit of a slot counts as this many buckets
+	sweepMaxWork  = 250_000 // buckets; ends a sweep in time for the tasks that follow it
 )
 
 // sweep periodically deletes idle buckets that have all their units available, until ctx ends.
@@ -39,15 +39,13 @@ func sweep(ctx context.Context, store *state.Store, now func() int64, swept func
 	}
 }
 
-// sweepSome deletes the full, idle buckets of the next few slots, and returns how many slots it
-// visited.
+// sweepSome deletes the full, idle buckets of the next slots, and returns how many slots it visited.
 func sweepSome(store *state.Store, now int64) (slots int) {
-	for range sweepSteps {
+	for work, budget := 0, sweepBudget; work < min(budget, sweepMaxWork) && slots < state.Slots; {
 		r := store.Sweep(now, sweepSlots)
 		slots += r.Slots
-		if r.Keys > sweepManyKeys && r.Deleted*sweepMinYield < r.Keys && r.Evicted == 0 {
-			break
-		}
+		work += r.Keys + r.Slots*sweepSlotCost + r.Evicted*sweepReward/2
+		budget += (r.Deleted + r.Evicted) * sweepReward
 	}
 	return slots
 }

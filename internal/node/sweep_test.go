@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -36,43 +35,54 @@ func TestSweepReportsItsTime(t *testing.T) {
 	}
 }
 
-// A sweep ends early if it finds many keys and nothing to delete.
+// The pace of a sweep follows the work that is due.
 func TestSweepSome(t *testing.T) {
-	rule := limit.Spec{Algorithm: limit.TokenBucket, Limit: 1, Window: int64(time.Hour), Burst: 1}
-	const begun = int64(time.Hour)
-	for _, test := range []struct {
-		name string
-		keys int // per slot
-		then time.Duration
-		most int64 // memory limit in bytes, set after the keys are created
-		want int
+	const keys, begun = 50_000, int64(time.Hour)
+	rule := limit.Spec{Limit: 1, Window: int64(time.Hour), Burst: 1}
+	for name, test := range map[string]struct {
+		then                time.Duration
+		memory              int64 // set after the keys are created
+		mostSlots, mostKeys int
 	}{
-		{"few keys", sweepManyKeys / sweepSlots, time.Minute, 1 << 30, sweepSteps * sweepSlots},
-		{"many keys", sweepManyKeys/sweepSlots + 1, time.Minute, 1 << 30, sweepSlots},
-		{"many expired keys", sweepManyKeys/sweepSlots + 1, 2 * time.Hour, 1 << 30, sweepSteps * sweepSlots},
-		{"over the memory limit", 5 * sweepManyKeys / sweepSlots, time.Minute, 1 << 20, sweepSteps * sweepSlots},
+		"nothing is due":        {time.Minute, 1 << 30, sweepBudget / sweepSlotCost, keys},
+		"all keys have expired": {2 * time.Hour, 1 << 30, state.Slots, 0},
+		"over the memory limit": {time.Minute, 1 << 20, state.Slots, 1 << 20 / 72},
 	} {
-		store, err := newBuckets(1<<30, time.Minute, 0, state.ForDisk)
+		store, err := newBuckets(1<<30, time.Minute, 0, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		filled := map[uint16]bool{}
-		for tag := 0; len(filled) < sweepSteps*sweepSlots; tag++ {
-			slot := state.Slot([]byte(strconv.Itoa(tag)))
-			if slot >= sweepSteps*sweepSlots || filled[slot] {
-				continue
-			}
-			filled[slot] = true
-			for i := range test.keys {
-				if _, err := store.Decide(fmt.Appendf(nil, "{%d}%d", tag, i), rule, limit.Request{Cost: 1}, begun); err != nil {
-					t.Fatal(err)
-				}
+		for i := range keys {
+			if _, err := store.Decide(fmt.Append(nil, i), rule, limit.Request{Cost: 1}, begun); err != nil {
+				t.Fatal(err)
 			}
 		}
-		store.SetMaxMemory(test.most)
-		if got := sweepSome(store, begun+int64(test.then)); got != test.want {
-			t.Errorf("%s: it visited %d slots, want %d", test.name, got, test.want)
+		store.SetMaxMemory(test.memory)
+		if slots := sweepSome(store, begun+int64(test.then)); slots > test.mostSlots || int(store.Len()) > test.mostKeys {
+			t.Errorf("%s: it visited %d slots, and left %d keys", name, slots, store.Len())
 		}
+	}
+}
+
+// Under a steady flood, a key is deleted soon after it may be.
+func TestSweepKeepsUpWithAFlood(t *testing.T) {
+	const perSweep, life = 3000, 2 * time.Second
+	const needed = perSweep * int64(life/sweepInterval)
+	store, err := newBuckets(1<<30, life, 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rule := limit.Spec{Limit: 1, Window: int64(time.Second), Burst: 1}
+	for now := time.Hour; now < time.Hour+4*life; now += sweepInterval {
+		for i := range perSweep {
+			if _, err := store.Decide(fmt.Append(nil, now, i), rule, limit.Request{Cost: 1}, int64(now)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sweepSome(store, int64(now))
+	}
+	if got := store.Len(); got < needed || got > needed*3/2 {
+		t.Errorf("%d keys are stored, and %d are needed", got, needed)
 	}
 }
 
