@@ -85,7 +85,7 @@ func checkStore(tb rapid.TB, s *Store) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		inSlot, policiesInSlot := int32(0), int32(0)
-		sl.ascend(0, func(h uint64, e *entry) bool {
+		sl.ascend(func(h uint64, e *entry) bool {
 			inSlot++
 			memory += sl.bytes(e)
 			refs[*s.specs.at(e.bits)]++

@@ -131,7 +131,7 @@ func (s *Store) Lose(slot uint16, at int64) {
 		last = s.lastLoss.Load()
 	}
 	grown := int64(0)
-	sl.ascend(0, func(_ uint64, e *entry) bool {
+	sl.ascend(func(_ uint64, e *entry) bool {
 		if e.strict() {
 			before := sl.bytes(e)
 			b := sl.bucket(e)

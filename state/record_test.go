@@ -65,7 +65,7 @@ func content(s *Store, slots []uint16, now int64) map[string]string {
 	all := map[string]string{}
 	for _, i := range slots {
 		sl := &s.slots[i]
-		sl.ascend(0, func(_ uint64, e *entry) bool {
+		sl.ascend(func(_ uint64, e *entry) bool {
 			spec := *s.specs.at(e.bits)
 			state := bucketText(spec, sl.bucket(e), now)
 			isNew := s.fullIn(sl, e, now) == 0

@@ -105,7 +105,7 @@ func TestAnew(t *testing.T) {
 		}
 	}
 	tracked := s.changes.bytes.Load() != 0
-	s.slots[slot].ascend(0, func(_ uint64, e *entry) bool {
+	s.slots[slot].ascend(func(_ uint64, e *entry) bool {
 		tracked = tracked || s.slots[slot].dirtyFor(e)&ForReplica != 0
 		return true
 	})

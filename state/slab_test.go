@@ -18,7 +18,7 @@ func checkSlab(sl *slot) error {
 	}
 	stored := map[uint64]bool{}
 	want := make([]chunk, len(sl.chunks)) // live bytes, all dirty bits that may be set, and the covered places
-	sl.ascend(0, func(h uint64, e *entry) bool {
+	sl.ascend(func(h uint64, e *entry) bool {
 		stored[item(h).number()] = sl.numberOf(e) == item(h).number()
 		_, place := sl.placeOf(e)
 		want[e.chunk].live += entrySize(int(e.keyLen))
