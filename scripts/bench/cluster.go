@@ -20,21 +20,30 @@ const (
 	maxFallbacks = 0.001
 )
 
-// cluster compares requests that go directly to the key's owner with requests to any node.
+// cluster compares requests that go directly to the key's owner with requests to any node, and with
+// a Redis Cluster.
 func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 	var targets []*target
 	for _, r := range rows {
+		if r.software == redis {
+			t, err := b.redisCluster(ctx, r)
+			if err != nil {
+				return "", err
+			}
+			targets = append(targets, t)
+			continue
+		}
 		// The timeouts are four times the default, because the nodes compete for the cores.
 		nodes, _, err := b.startCluster(ctx, r.software, "--raft-multiplier", "4")
 		if err != nil {
 			return "", err
 		}
-		owned, err := ownedKeys(ctx, nodes, r.command, b.keys)
+		owned, err := keysByOwner(ctx, nodes, b.keys)
 		if err != nil {
 			return "", err
 		}
 		r.counter = "fallbacks"
-		direct := &target{row: r, servers: nodes, load: b.turn(owned)}
+		direct := &target{row: r, servers: nodes, load: b.turn(ownedKeys(r.command, owned))}
 		anyNode := &target{row: r, servers: nodes, load: b.turn(randomKeys(r.command, b.keys))}
 		direct.label, anyNode.label = "direct", "any key on any node"
 		if err := b.fill(ctx, anyNode); err != nil {
@@ -53,7 +62,8 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 			return "", fmt.Errorf("%s: %.1f %% of the decisions were fallbacks", t.name(), 100*share)
 		}
 	}
-	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets, over(targets, rlserver, "direct")), nil
+	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets,
+		over(targets, redis, "INCREX"), over(targets, rlserver, "direct")), nil
 }
 
 // startCluster starts three nodes and waits until each owns a third of the slots. It also returns
@@ -108,9 +118,8 @@ func (p *process) waitForStatus(ctx context.Context, field string, want ...strin
 	return nil
 }
 
-// ownedKeys returns a source that chooses uniformly from those of the first n keys that the
-// connection's node owns.
-func ownedKeys(ctx context.Context, nodes []*process, command []string, n int) (source, error) {
+// keysByOwner returns, for each node, those of the first n keys that it owns.
+func keysByOwner(ctx context.Context, nodes []*process, n int) ([][]int, error) {
 	owners, err := slotOwners(ctx, nodes)
 	if err != nil {
 		return nil, err
@@ -121,11 +130,16 @@ func ownedKeys(ctx context.Context, nodes []*process, command []string, n int) (
 		node := owners[state.Slot(name.append(nil, key))]
 		owned[node] = append(owned[node], key)
 	}
+	return owned, nil
+}
+
+// ownedKeys returns a source that chooses uniformly from the keys that the connection's node owns.
+func ownedKeys(command []string, owned [][]int) source {
 	t := newTemplate(command)
 	return func(b []byte, conn int) []byte {
-		keys := owned[conn%len(nodes)]
+		keys := owned[conn%len(owned)]
 		return t.append(b, keys[rand.IntN(len(keys))])
-	}, nil
+	}
 }
 
 // slotOwners returns, for each slot, the index of its owner in nodes.

@@ -11,11 +11,16 @@ import (
 	"time"
 )
 
+// appendOnly returns the flags for Redis' append-only file. Redis must not rewrite it, because the CPU
+// time of its child process would not count.
+func appendOnly() []string {
+	return []string{"--appendonly", "yes", "--appendfsync", "everysec", "--auto-aof-rewrite-percentage", "0"}
+}
+
 func diskRows() []row {
-	// Redis must not rewrite its file, because the CPU time of its child process would not count.
 	theirs := increx("86400")
 	theirs.label, theirs.counter = "INCREX, AOF everysec", "aof_current_size"
-	theirs.flags = []string{"--appendonly", "yes", "--appendfsync", "everysec", "--auto-aof-rewrite-percentage", "0"}
+	theirs.flags = appendOnly()
 	ours := allow("86400")
 	ours.counter = "buckets_written_bytes"
 	return []row{theirs, ours.withFlags("--sync", "1s"), ours.withFlags("--sync", "always"), ours.withFlags("--sync", "off")}

@@ -73,6 +73,19 @@ type process struct {
 // start runs a server in a new subdirectory of dir and waits until it answers PING. args builds the
 // command line from that subdirectory and a free address.
 func start(ctx context.Context, dir, name string, args func(home, host, port string) []string) (*process, error) {
+	p, err := launch(ctx, dir, name, args)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.waitFor(ctx, is("PONG"), "PING"); err != nil {
+		p.stop()
+		return nil, err
+	}
+	return p, nil
+}
+
+// launch is start without the wait.
+func launch(ctx context.Context, dir, name string, args func(home, host, port string) []string) (*process, error) {
 	addr, err := freeAddr()
 	if err != nil {
 		return nil, err
@@ -104,10 +117,6 @@ func start(ctx context.Context, dir, name string, args func(home, host, port str
 		defer close(p.exited)
 		_ = cmd.Wait() // servers are stopped by signal, so the exit status is irrelevant
 	}()
-	if err := p.waitFor(ctx, is("PONG"), "PING"); err != nil {
-		p.stop()
-		return nil, err
-	}
 	return p, nil
 }
 
@@ -122,22 +131,32 @@ func (p *process) stop() {
 	<-p.exited
 }
 
-// waitFor repeats a command until ok accepts its reply, for at most three minutes (readyTimeout).
+// waitFor repeats a command until ok accepts its reply.
 func (p *process) waitFor(ctx context.Context, ok func(reply) bool, command ...string) error {
+	return p.waitUntil(ctx, func(ctx context.Context) error {
+		if answer, err := query(ctx, p.addr, command...); err != nil || !ok(answer) {
+			return errors.Join(fmt.Errorf("it does not give the expected reply to %s", command[0]), err)
+		}
+		return nil
+	})
+}
+
+// waitUntil repeats try until it succeeds, for at most three minutes (readyTimeout).
+func (p *process) waitUntil(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		answer, err := query(ctx, p.addr, command...)
-		if err == nil && ok(answer) {
+		err := try(ctx)
+		if err == nil {
 			return nil
 		}
 		select {
 		case <-p.exited:
 			return fmt.Errorf("%s exited: %s", p.name, p.logTail())
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not give the expected reply to %s: %w: %s", p.name, command[0], errors.Join(err, ctx.Err()), p.logTail())
+			return fmt.Errorf("%s: %w: %s", p.name, errors.Join(err, ctx.Err()), p.logTail())
 		case <-tick.C:
 		}
 	}

@@ -31,7 +31,7 @@ func (b *bench) existing(ctx context.Context, rows []row) (string, error) {
 		if err := b.alternate(ctx, targets, takeTurn); err != nil {
 			return "", err
 		}
-		text += results(pipelineTitle(pipeline), targets, over(targets, redis, "INCR"), over(targets, rlserver, "RL.ALLOW"))
+		text += results(pipelineTitle(pipeline), targets, over(targets, redis, "INCR"), over(targets, redis, "INCREX"))
 		for i, t := range targets {
 			notIdle[i].cpu += t.total().cpu
 			notIdle[i].watched += t.total().watched

@@ -61,6 +61,13 @@ func distinctKeys(command []string) source {
 	return func(b []byte, _ int) []byte { return t.append(b, int(used.Add(1)-1)) }
 }
 
+// listedKeys returns a source that takes the keys in order, and must not be called more often.
+func listedKeys(command []string, keys []int) source {
+	t := newTemplate(command)
+	var used atomic.Int64
+	return func(b []byte, _ int) []byte { return t.append(b, keys[used.Add(1)-1]) }
+}
+
 // load describes the traffic of 50 connections. Each sends a pipeline and waits for its replies.
 type load struct {
 	source   source

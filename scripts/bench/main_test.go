@@ -41,3 +41,10 @@ func TestUnsuitableRedisIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestNginxConfigFitsTheExample(t *testing.T) {
+	text, err := nginxConfig("../..", nginxAddrs{forwardAuth: "127.0.0.1:1"})
+	if err != nil || !strings.Contains(text, "listen 127.0.0.1:1;") || strings.Contains(text, "= @open") {
+		t.Errorf("%v\n%s", err, text)
+	}
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -20,9 +21,10 @@ const (
 // target is a row with its running servers and its results.
 type target struct {
 	row
-	servers []*process // several for a cluster
-	load    load
-	samples []sample // one per round
+	servers  []*process // several for a cluster
+	replicas []*process // get no load, but their CPU time counts
+	load     load
+	samples  []sample // one per round
 }
 
 // sample is the result of one turn.
@@ -34,6 +36,7 @@ type sample struct {
 	counted  float64 // growth of the row's counter
 	resident float64 // bytes of memory, in the suites that measure it
 	keys     float64 // keys in the server, in the suites that count them
+	p99      float64 // seconds within which 99 % of the replies came, in the suite nginx
 }
 
 func (s sample) perSecond() float64         { return s.requests / s.seconds }
@@ -131,13 +134,18 @@ func (b *bench) record(t *target, s sample) {
 func takeTurn(ctx context.Context, t *target) (sample, error) { return t.measure(ctx, tailTime) }
 
 // measure sends the target's load, and counts CPU time until tail after it.
-func (t *target) measure(ctx context.Context, tail time.Duration) (s sample, err error) {
+func (t *target) measure(ctx context.Context, tail time.Duration) (sample, error) {
+	return t.measureWork(ctx, tail, func() (int, error) { return t.load.run(ctx, t.servers, t.want) })
+}
+
+// measureWork is measure for any work, which returns its number of requests.
+func (t *target) measureWork(ctx context.Context, tail time.Duration, work func() (int, error)) (s sample, err error) {
 	cpuBefore, countBefore, err := t.readCounters(ctx)
 	if err != nil {
 		return s, err
 	}
 	began := time.Now()
-	requests, err := t.load.run(ctx, t.servers, t.want)
+	requests, err := work()
 	if err != nil {
 		return s, err
 	}
@@ -159,6 +167,6 @@ func (t *target) readCounters(ctx context.Context) (cpu, count float64, err erro
 		}
 		count += n
 	}
-	cpu, err = cpuSeconds(t.servers...)
+	cpu, err = cpuSeconds(slices.Concat(t.servers, t.replicas)...)
 	return cpu, count, err
 }

@@ -130,7 +130,7 @@ func (b *bench) measureCalls(ctx context.Context, servers [2]*proxyServer, dial 
 			}
 		}
 		for turn := range 2 * proxyTurns {
-			n, err := b.callForOneTurn(ctx, callers[turn%2])
+			n, err := b.callFor(ctx, proxyTurn, callers[turn%2])
 			if err != nil {
 				return cpu, err
 			}
@@ -147,9 +147,9 @@ func (b *bench) measureCalls(ctx context.Context, servers [2]*proxyServer, dial 
 	return cpu, nil
 }
 
-// callForOneTurn runs all callers at once with random clients, and returns the number of calls.
-func (b *bench) callForOneTurn(ctx context.Context, callers []caller) (int64, error) {
-	turn, cancel := context.WithTimeout(ctx, time.Duration(b.scaled(int(proxyTurn))))
+// callFor runs all callers at once with random clients, and returns the number of calls.
+func (b *bench) callFor(ctx context.Context, d time.Duration, callers []caller) (int64, error) {
+	turn, cancel := context.WithTimeout(ctx, time.Duration(b.scaled(int(d))))
 	defer cancel()
 	var calls atomic.Int64
 	var wg sync.WaitGroup

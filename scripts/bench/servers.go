@@ -20,6 +20,7 @@ const (
 	baseline software = "baseline" // the rlserver program of --baseline
 	redis    software = "Redis"
 	valkey   software = "Valkey"
+	nginx    software = "nginx"
 )
 
 // bench holds the settings and the running servers of one program run.
