@@ -42,7 +42,8 @@ const (
 	placeBytes = 16
 	chunkBytes = placeBytes << placeBits
 
-	// The first chunks for short keys are small, so that a slot with few keys stays small.
+	// The first chunks for short keys are small, so that a slot with few keys stays small. If the size
+	// depended on the number of keys, compact would replace small chunks, and fragment the Go heap.
 	smallChunks     = 4
 	smallChunkBytes = 384
 

@@ -45,8 +45,8 @@ func TestChartValues(t *testing.T) {
 	m := render(t, fullValues+ownSecrets+"--set drainTimeoutSeconds=100")
 	for path, want := range map[string]string{
 		"terminationGracePeriodSeconds":   "120",
-		"containers.0.resources.limits":   "map[cpu:2 memory:1920Mi]",
-		"containers.0.resources.requests": "map[cpu:250m memory:1920Mi]",
+		"containers.0.resources.limits":   "map[cpu:2 memory:1456Mi]",
+		"containers.0.resources.requests": "map[cpu:250m memory:1456Mi]",
 		"containers.0.args":               "[--huge-pages=false --max-log=2000000 --on-error=closed]",
 		"volumes.0.secret.secretName":     "own",
 		"volumes.1.secret.secretName":     "own-tls",

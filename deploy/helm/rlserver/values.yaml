@@ -13,8 +13,10 @@ replicas: 3
 forceRevision: 0
 
 # --max-memory of each node. The container's memory limit follows from it:
-# 1.5 times this, plus 256 MiB, plus memoryReserveMiB.
+# 1.25 times this, plus 48 MiB, plus memoryReserveMiB.
 maxMemoryMiB: 256
+# A tenth of maxMemoryMiB, and at least 64, plus the memory for policies, client records and
+# connections (docs/production.md).
 memoryReserveMiB: 128
 # The memory request defaults to that limit.
 resources:

@@ -1,7 +1,7 @@
 {{- include "rlserver.checks" . }}
 {{- $name := include "rlserver.name" . }}
 {{- $maxMemory := int .Values.maxMemoryMiB }}
-{{- $limit := printf "%dMi" (add (div (mul $maxMemory 3) 2) 256 .Values.memoryReserveMiB) }}
+{{- $limit := printf "%dMi" (add (div (mul $maxMemory 5) 4) 48 .Values.memoryReserveMiB) }}
 {{- $memory := dict "limits" (dict "memory" $limit) "requests" (dict "memory" $limit) }}
 apiVersion: apps/v1
 kind: StatefulSet
