@@ -66,7 +66,7 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			}
 			sl.mu.Unlock()
 			s.memory.adjust(-reserved)
-			s.grow(grown, q.now, requester{sl, q.hash})
+			s.grow(grown, q.now, requester{slot: sl, hash: q.hash})
 			return err
 		}
 		var need int64
@@ -76,7 +76,7 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			return err
 		}
 		// Eviction runs without the slot's lock, so the next iteration looks the key up again.
-		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, q.now, requester{sl, q.hash}) {
+		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, q.now, requester{sl, q.hash, costAfter(d)}) {
 			s.memory.adjust(-reserved)
 			*d, err = outOfMemory(q)
 			return err
@@ -125,7 +125,7 @@ func (s *Store) decideNew(q *decideArgs, reserved int64) (d limit.Decision, need
 	need = size + specBytes
 	if need > reserved {
 		if !s.memory.reserve(need - reserved) {
-			return limit.Decision{}, need, nil
+			return d, need, nil
 		}
 		reserved = need
 	}

@@ -85,7 +85,7 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 // evicting other buckets if necessary, and then charges them.
 func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) {
 	first := &t.parts[0]
-	now, protected := first.now, requester{first.slot, first.hash}
+	now, protected := first.now, requester{slot: first.slot, hash: first.hash}
 	reserved := int64(0) // bytes of memory reserved so far for new buckets and request IDs
 	for {
 		t.lock()
@@ -105,6 +105,11 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 			return err == nil, err
 		}
 		t.unlock()
+		for i := range t.parts {
+			if t.parts[i].entry == nil {
+				protected.cost = max(protected.cost, costAfter(&out[i]))
+			}
+		}
 		// Eviction runs without the slots' locks, so the next iteration looks the keys up again.
 		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, now, protected) {
 			s.memory.adjust(-reserved)

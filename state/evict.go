@@ -2,8 +2,8 @@ package state
 
 import (
 	"bytes"
+	"math"
 	"math/bits"
-	"slices"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/limit"
@@ -17,11 +17,14 @@ import (
 // Both factors are needed. By time alone, an exhausted sliding log would be evicted before newer
 // logs with one unit each, and any per-day bucket would outlast any per-minute bucket. By share
 // alone, a bucket that refills in a moment could outlast one that needs a day.
+//
+// A search evicts at most one bucket that costs clearly more than the new one. Its sample may have
+// missed a flood in a few slots, which would take the room of a whole batch.
 
 const (
 	sampleKeys      = 256 // candidates that one search compares
-	firstSampleKeys = 16  // candidates that must not be full before a replica is evicted
-	samplePerSlot   = 64  // entries examined per slot, so that no slot decides alone
+	firstSampleKeys = 12  // candidates from other slots that suffice to evict a replica or a single bucket
+	sampleSlots     = 4   // a slot provides at most one in this many candidates, so that none decides alone
 	evictOneIn      = 8
 	maxEvicted      = sampleKeys / evictOneIn
 
@@ -59,7 +62,24 @@ func (s *Store) protected(e *entry, now int64) bool {
 type requester struct {
 	slot *slot
 	hash uint64
+	cost int64 // its evictionCost after the charge, or 0 if unknown
 }
+
+// costAfter estimates the evictionCost of a bucket after the charge d.
+func costAfter(d *limit.Decision) int64 {
+	return usedShare(d.Remaining, max(d.Limit, 1), min(max(d.ResetMS, 0), math.MaxInt64/1_000_000)*1e6)
+}
+
+// usedShare returns the used share of the capacity times fullIn, and at least 1.
+func usedShare(remaining, capacity, fullIn int64) int64 {
+	used := min(max(capacity-remaining, 0), capacity) // so Div64 cannot overflow
+	high, low := bits.Mul64(uint64(used), uint64(fullIn))
+	share, _ := bits.Div64(high, low, uint64(capacity))
+	return max(int64(share), 1)
+}
+
+// costsMore reports whether cost exceeds other by more than a quarter.
+func costsMore(cost, other int64) bool { return cost-cost/5 > other }
 
 // evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
@@ -75,10 +95,7 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	case e.isPenalty():
 		return 1<<62 | fullIn
 	}
-	used := spec.Capacity() - limit.Remaining(spec, &b, now) // at most the capacity, so Div64 cannot overflow
-	high, low := bits.Mul64(uint64(used), uint64(fullIn))
-	share, _ := bits.Div64(high, low, uint64(spec.Capacity()))
-	return max(int64(share), 1)
+	return usedShare(limit.Remaining(spec, &b, now), spec.Capacity(), fullIn)
 }
 
 // evictable returns e's evictionCost, and whether e may be evicted at all.
@@ -123,23 +140,27 @@ func (s *Store) evict(now int64, req requester) int {
 	if req.slot != nil {
 		p.addSlot(req.slot, maxEvicted+1)
 	}
-	if p.extend(firstSampleKeys); p.full > 0 {
+	if p.extend(p.candidates+firstSampleKeys, firstSampleKeys/sampleSlots); p.full > 0 {
 		return p.full
 	}
 	if n := s.evictReplicas(now); n > 0 {
 		return n
 	}
-	if p.extend(sampleKeys); p.full > 0 {
+	if p.candidates > 0 && costsMore(p.best[0].cost, req.cost) {
+		return s.evictAll(p.best[:1], now)
+	}
+	if p.extend(sampleKeys, sampleKeys/sampleSlots); p.full > 0 {
 		return p.full
 	}
 	if p.candidates == 0 && p.examined >= maxExamined {
 		s.searchAt.Store(now + searchBackoff)
 	}
-	if p.candidates >= sampleKeys {
-		s.price.cost.Store(p.best[maxEvicted/2].cost)
+	chosen := p.cheapest(p.candidates/evictOneIn, req.cost)
+	if len(chosen) == maxEvicted {
+		s.price.cost.Store(chosen[maxEvicted/2].cost)
 		s.price.at.Store(now)
 	}
-	return s.evictAll(p.cheapest(max(p.candidates/evictOneIn, 1)), now)
+	return s.evictAll(chosen, now)
 }
 
 // evictReplicas is evict for the buckets in replica slots.
@@ -148,11 +169,10 @@ func (s *Store) evictReplicas(now int64) int {
 		return 0
 	}
 	p := sample{store: s, now: now, from: &s.filledReplicas}
-	if p.extend(maxEvicted); p.full > 0 {
+	if p.extend(maxEvicted, maxEvicted); p.full > 0 {
 		return p.full
 	}
-	// A slot may have been taken over since it was listed.
-	return s.evictAll(slices.DeleteFunc(p.cheapest(maxEvicted), func(c candidate) bool { return c.cost > 1 }), now)
+	return s.evictAll(p.cheapest(maxEvicted, 1), now)
 }
 
 // evictAll evicts the candidates in order until enough memory is free, and returns how many it tried.

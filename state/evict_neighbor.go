@@ -57,7 +57,7 @@ func (c lookupCache) neighbors(h uint64, buf []lookupCell) []lookupCell {
 // isCheap reports whether e costs at most a quarter more than the price, and is far from its limit.
 func (s *Store) isCheap(sl *slot, e *entry, now int64) bool {
 	cost, ok := s.evictable(sl, e, now)
-	if !ok || cost == 0 || cost-cost/5 > s.price.cost.Load() { // a search deletes full buckets
+	if !ok || cost == 0 || costsMore(cost, s.price.cost.Load()) { // a search deletes full buckets
 		return false
 	}
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)

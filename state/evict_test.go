@@ -153,15 +153,15 @@ func TestEvictionRechecksCandidate(t *testing.T) {
 	h, sl := at.hash, at.slot
 	choose := func(req requester) []candidate {
 		p := sample{store: s, now: start, req: req}
-		p.addSlot(sl, samplePerSlot)
-		return p.cheapest(1)
+		p.addSlot(sl, maxEvicted)
+		return p.cheapest(1, 0)
 	}
 	chosen := choose(requester{})[0]
 	mustDecide(t, s, "k", perMinute, take(1), start)
 	if s.evictCandidate(chosen, start); s.Len() != 1 {
 		t.Error("a bucket was evicted that was charged since it was chosen")
 	}
-	if len(choose(requester{sl, h})) > 0 {
+	if len(choose(requester{slot: sl, hash: h})) > 0 {
 		t.Error("the requester's own bucket was chosen")
 	}
 	s.Reset([]byte("k"), start)
@@ -351,4 +351,45 @@ func TestMaxMemoryTooSmallForAnything(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 	checkStore(t, s)
+}
+
+// An ordinary new key does not see a flood in another slot, and may evict a costly bucket. It must not
+// evict a batch of them, whose room the flood would take.
+func TestNewKeyEvictsOneCostlierBucketAtMost(t *testing.T) {
+	const costly, ordinary = 5000, 50
+	for name, add := range map[string]func(s *Store, key string){
+		"key": func(s *Store, key string) { mustDecide(t, s, key, perMinute, take(1), start) },
+		"policy": func(s *Store, key string) {
+			a := ask(key, perMinute)
+			a.Penalty = second
+			decideAll(t, s, take(1), start, a)
+		},
+		"record": func(s *Store, key string) {
+			r := Record{Key: []byte(key), Spec: perMinute}
+			limit.Decide(perMinute, perMinute, &r.Bucket, start, take(1))
+			s.Install(Slot(r.Key), []Record{r}, start, 0)
+		},
+	} {
+		s := newStore(t, maxMemory(memoryFor(2*costly, 1)))
+		for i := range costly {
+			mustDecide(t, s, fmt.Sprint(i), perMinute, take(30), start)
+		}
+		batches := false
+		for i := range 2 * costly {
+			before := s.Stats().EvictedNotFull
+			if add(s, fmt.Sprint("{tag}", i)); i >= costly && i%(costly/ordinary) == 0 {
+				add(s, fmt.Sprint("ordinary", i))
+			}
+			batches = batches || s.Stats().EvictedNotFull-before >= maxEvicted
+		}
+		lost := 0
+		for i := range costly {
+			if _, ok := s.FullIn(fmt.Append(nil, i), start); !ok {
+				lost++
+			}
+		}
+		if lost > ordinary || !batches {
+			t.Errorf("%s: %d costly keys were lost; batches: %t", name, lost, batches)
+		}
+	}
 }

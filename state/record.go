@@ -258,8 +258,11 @@ func (s *Store) uninstall(at address, collectors Collector) {
 func (s *Store) install(at address, r *Record, now int64, collectors Collector, lock func()) (reduction int64, ok bool) {
 	own := r.withOwnIDs(now)
 	reserved := own.mostBytes()
-	if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash}) {
-		return 0, false
+	if !s.memory.reserve(reserved) {
+		cost := usedShare(limit.Remaining(r.Spec, &r.Bucket, now), r.Spec.Capacity(), limit.FullIn(r.Spec, &r.Bucket, now))
+		if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash, cost}) {
+			return 0, false
+		}
 	}
 	lock()
 	defer at.slot.mu.Unlock()

@@ -30,12 +30,18 @@ func (c *candidate) before(other *candidate) bool {
 	return c.cost < other.cost || c.cost == other.cost && c.idle > other.idle
 }
 
-// cheapest returns up to n candidates.
-func (p *sample) cheapest(n int) []candidate { return p.best[:min(n, p.candidates, len(p.best))] }
+// cheapest returns up to n candidates that are about as cheap as cost, and the cheapest in any case.
+func (p *sample) cheapest(n int, cost int64) []candidate {
+	n = min(max(n, 1), p.candidates, len(p.best))
+	for n > 1 && costsMore(p.best[n-1].cost, cost) {
+		n--
+	}
+	return p.best[:n]
+}
 
-// extend adds slots until the sample has n candidates or has deleted a bucket. Searches take the slots
-// round robin, so that each slot soon fills its gaps again.
-func (p *sample) extend(n int) {
+// extend adds perSlot candidates from each slot, until the sample has n or has deleted a bucket. Searches
+// take the slots round robin, so that each slot soon fills its gaps again.
+func (p *sample) extend(n, perSlot int) {
 	for all := p.from.len(); p.slots < all && p.candidates < n && p.full == 0 && p.examined < maxExamined; p.slots++ {
 		// Skip the slots that concurrent searches have taken, unless they may have the only candidates.
 		if p.slots == 0 || p.candidates > 0 {
@@ -48,27 +54,30 @@ func (p *sample) extend(n int) {
 		p.from.sampled.CompareAndSwap(p.last, next)
 		p.last = next
 		if sl := &p.store.slots[next]; sl != p.req.slot {
-			p.addSlot(sl, samplePerSlot)
+			p.addSlot(sl, perSlot)
 		}
 	}
 }
 
-// addSlot examines about n entries of a slot, from a random position.
+// addSlot adds up to n candidates of a slot, from a random position.
 func (p *sample) addSlot(sl *slot, n int) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.keys == 0 {
 		return
 	}
-	var buf [samplePerSlot]item
+	var buf [sampleKeys / sampleSlots]item
+	enough := p.candidates + n
+	if sl.policies > 0 {
+		n = len(buf) // some may be strict
+	}
 	n = min(n, int(sl.keys))
 	items, _, _ := sl.items(p.store.rand()>>posShift, n, buf[:0])
 	if len(items) < n {
 		items, _, _ = sl.items(0, n, items)
 	}
-	p.examined += len(items)
 	for _, it := range items {
-		if sl != p.req.slot || it.pos() != p.req.hash>>posShift {
+		if p.candidates < enough && (sl != p.req.slot || it.pos() != p.req.hash>>posShift) {
 			p.examine(sl, it)
 		}
 	}
@@ -79,6 +88,7 @@ func (p *sample) addSlot(sl *slot, n int) {
 
 func (p *sample) examine(sl *slot, it item) {
 	s, e := p.store, sl.at(it.number())
+	p.examined++
 	switch cost, ok := s.evictable(sl, e, p.now); {
 	case cost == 0:
 		s.deleteEntry(sl, uint64(it), e)

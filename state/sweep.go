@@ -34,7 +34,7 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 	r.Slots = slots
 	s.counters.swept.Add(int64(r.Deleted))
 	for r.Evicted < slots*evictPerSlot && s.memory.lowerCeiling() > 0 {
-		n := s.evict(now, requester{})
+		n := s.evict(now, requester{cost: math.MaxInt64})
 		if n == 0 {
 			break
 		}
