@@ -232,7 +232,7 @@ func expectNoSecrets(t *testing.T, nodes []*harness.Node, shown *strings.Builder
 	var files []byte
 	for _, n := range nodes {
 		if n.Name != "gateway" {
-			n.Do(t, "RL.SAVE")
+			harness.Dial(t, n.Addr, nil).Expect(t, "RL.SAVE", "+OK") // n.Do waits only as long as a Raft write may take
 		}
 		shown.WriteString(n.Log.String())
 		for _, path := range []string{"/", "/metrics"} {
