@@ -16,7 +16,7 @@ const (
 	priceLifetime = 10_000_000     // nanoseconds
 )
 
-// price is the result of the last complete search for buckets to evict.
+// price is the result of the last search that chose a whole batch to evict.
 type price struct {
 	cost atomic.Int64 // the median evictionCost of the buckets that it chose
 	at   atomic.Int64 // its time in Unix nanoseconds
