@@ -1,8 +1,13 @@
 package httplimit
 
 import (
-	"fmt"
+	"context"
+	"encoding/json"
+	"errors"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,91 +16,63 @@ import (
 	"github.com/rlserver/rlserver/client"
 )
 
-func TestFields(t *testing.T) {
-	at := time.Unix(1000, 1)
-	for _, tc := range []struct {
-		name     string
-		decision client.Decision
-		want     string // Retry-After, X-RateLimit-*, RateLimit-Policy and RateLimit
-	}{
-		{
-			"allowed",
-			client.Decision{Allowed: true, Units: 100, Window: time.Minute, Remaining: 7, Reset: 30 * time.Second, Policy: "a"},
-			`- 100 7 1031 "a";q=100;w=60 "a";a=7;w=30`,
-		},
-		{
-			"a nearly full bucket",
-			client.Decision{Allowed: true, Units: 60, Window: time.Minute, Remaining: 59, Reset: time.Second, Policy: "a"},
-			`- 60 59 1002 "a";q=60;w=60 "a";a=59;w=59`,
-		},
-		{
-			"a burst above the limit",
-			client.Decision{Allowed: true, Units: 10, Window: time.Second, Remaining: 99, Reset: time.Second / 10, Policy: "a"},
-			`- 10 99 1001 "a";q=10;w=1 "a";a=99;w=10`,
-		},
-		{
-			"the largest burst",
-			client.Decision{Allowed: true, Units: 1, Window: time.Hour, Remaining: 1e12, Policy: "a"},
-			`- 1 1000000000000 1001 "a";q=1;w=3600 "a";a=1000000000000;w=999999999999999`,
-		},
-		{
-			"last unit",
-			client.Decision{Allowed: true, Units: 1, Window: time.Hour, Reset: time.Hour, Policy: "a"},
-			`- 1 0 4601 "a";q=1;w=3600 "a";a=0;w=3600`,
-		},
-		{
-			"full bucket",
-			client.Decision{Allowed: true, Units: 1, Window: time.Second, Remaining: 1, Policy: "a"},
-			`- 1 1 1001 "a";q=1;w=1 "a";a=1;w=1`,
-		},
-		{
-			"denied for a millisecond",
-			client.Decision{Units: 1, Window: time.Second, Wait: time.Millisecond, Reset: time.Millisecond, Policy: "a"},
-			`1 1 0 1001 "a";q=1;w=1 "a";a=0;w=1`,
-		},
-		{
-			"denied for a second",
-			client.Decision{Units: 1, Window: time.Second, Wait: time.Second, Reset: 5 * time.Second, Policy: "a"},
-			`1 1 0 1006 "a";q=1;w=1 "a";a=0;w=1`,
-		},
-		{
-			"denied for a little more",
-			client.Decision{Units: 1, Window: time.Second, Wait: 1001 * time.Millisecond, Reset: 5 * time.Second, Policy: "a"},
-			`2 1 0 1006 "a";q=1;w=1 "a";a=0;w=2`,
-		},
-		{
-			"cost above the capacity",
-			client.Decision{Units: 1, Window: time.Second, Remaining: 1, Wait: client.Never, Policy: "a"},
-			`- 1 1 1001 "a";q=1;w=1 "a";a=1;w=1`,
-		},
-		{
-			"a short window",
-			client.Decision{Allowed: true, Units: 5, Window: 1500 * time.Millisecond, Policy: "a"},
-			`- 5 0 1001 "a";q=5 "a";a=0;w=1`,
-		},
-		{"a name", client.Decision{Allowed: true, Units: 5, Window: time.Second, Policy: `"ä\`}, `- 5 0 1001 "\"_\\";q=5;w=1 "\"_\\";a=0;w=1`},
-		{"no policy", client.Decision{Allowed: true}, "- - - - - -"},
-		{"a fallback that knows no policy", client.Decision{Wait: 100 * time.Millisecond}, "1 - - - - -"},
-	} {
-		h := http.Header{}
-		writeFields(h, &tc.decision, client.TokenBucket, at)
-		field := func(name string) string {
-			if len(h.Values(name)) == 0 {
-				return "-"
-			}
-			return h.Get(name)
+// TestResponses runs the cases that the middleware for Python and Node.js must pass too.
+func TestResponses(t *testing.T) {
+	var cases []struct {
+		Name    string
+		Reply   []any // of RL.CHECK
+		Asked   int64 `json:"asked_ms"`
+		Arrived int64 `json:"arrived_ms"`
+		Headers map[string]string
+		Body    any
+	}
+	text, err := os.ReadFile("../testdata/responses.json")
+	if err = errors.Join(err, json.Unmarshal(text, &cases)); err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range cases {
+		w := httptest.NewRecorder()
+		d := decisionOf(tc.Reply)
+		writeFields(w.Header(), &d, "", resetStart(&d, client.Limit{}, time.UnixMilli(tc.Asked), time.UnixMilli(tc.Arrived)))
+		headers := map[string]string{}
+		for name, values := range w.Header() {
+			headers[strings.ToLower(name)] = strings.Join(values, ",")
 		}
-		got := fmt.Sprintf("%s %s %s %s %s %s", field("Retry-After"), field("X-RateLimit-Limit"), field("X-RateLimit-Remaining"),
-			field("X-RateLimit-Reset"), field("RateLimit-Policy"), field("RateLimit"))
-		if diff := cmp.Diff(tc.want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", tc.name, diff)
+		var body any
+		if !d.Allowed {
+			tooManyRequests(w, new(http.Request).WithContext(context.WithValue(t.Context(), decisionKey{}, d)))
+			if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if diff := cmp.Diff(tc.Headers, headers) + cmp.Diff(tc.Body, body); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", tc.Name, diff)
 		}
 	}
 }
 
+func decisionOf(reply []any) client.Decision {
+	number := func(i int) int64 {
+		n, _ := reply[i].(float64)
+		return int64(n)
+	}
+	ms := func(i int) time.Duration { return time.Duration(number(i)) * time.Millisecond }
+	d := client.Decision{
+		Allowed: number(0) > 0, Remaining: number(2), Wait: ms(3), Reset: ms(4),
+		Policy: "default", Units: number(7), Window: ms(8),
+	}
+	if name, ok := reply[5].(string); ok {
+		d.Policy = name
+	}
+	if number(9) == 2 {
+		d.Source = client.FellBack
+	}
+	return d
+}
+
 func TestResetHeader(t *testing.T) {
 	const ms, day = time.Millisecond, 24 * time.Hour
-	fixed, policies := client.Limit{Algorithm: client.FixedWindow}, client.Limit{}
+	fixed := client.Limit{Algorithm: client.FixedWindow}
 	asked, arrived := time.Unix(1000, 0), time.Unix(1000, int64(10*ms))
 	for _, tc := range []struct {
 		name     string
@@ -107,9 +84,6 @@ func TestResetHeader(t *testing.T) {
 		{"a fixed window of 1.1 s", fixed, client.Decision{Window: 1100 * ms, Reset: 1001 * ms}, "1002"},
 		{"a fallback", fixed, client.Decision{Window: time.Second, Reset: 100 * ms, Source: client.FellBack}, "1001"},
 		{"a token bucket", client.Limit{Units: 1}, client.Decision{Window: day, Reset: 20001 * ms}, "1021"},
-		{"a policy at a whole minute", policies, client.Decision{Window: day, Reset: 20001 * ms}, "1020"},
-		{"a policy after a whole minute", policies, client.Decision{Window: day, Reset: 20004 * ms}, "1021"},
-		{"a policy at another second", policies, client.Decision{Window: day, Reset: 21001 * ms}, "1022"},
 	} {
 		h := http.Header{}
 		tc.decision.Units = 1

@@ -1,0 +1,130 @@
+// Turns arguments into commands, and replies into results. The server checks all but types and sizes.
+import { inspect } from "node:util";
+import { type Decision, InvalidError, type Usage } from "./results.js";
+
+// The server closes a connection that sends far more, which would make other calls fail open.
+export const MAX_TEXT_BYTES = 8192;
+const MAX_ATTRS = 16;
+const MAX_UNITS = 1e12;
+const SOURCE_FALLBACK = 2;
+const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
+
+/** A duration such as "1m", or a number of seconds. */
+export type Window = string | number;
+export type Command = [name: string, ...words: (string | number)[]];
+
+export interface Costs {
+  cost?: number;
+  /** By the attribute that a policy's COST names. */
+  costs?: Record<string, number>;
+}
+
+/** What policies match, as in RL.CHECK, and the costs. */
+export interface CheckOptions extends Costs {
+  tier?: string;
+  endpoint?: string;
+  uri?: string;
+  address?: string;
+  apiKey?: string;
+  attrs?: Record<string, string | number>;
+}
+
+export interface AllowOptions {
+  cost?: number;
+  burst?: number;
+  algo?: string;
+}
+
+/** One request. Its costs are separate, because a settlement replaces them. */
+export interface Ask extends Required<Costs> {
+  name: "RL.ALLOW" | "RL.CHECK";
+  words: (string | number)[];
+  concurrency?: boolean;
+}
+
+export function text(name: string, value: unknown): string {
+  if (typeof value !== "string") throw new InvalidError(`${name} must be a string, got ${typeof value}`);
+  const bytes = Buffer.byteLength(value);
+  if (bytes > MAX_TEXT_BYTES) throw new InvalidError(`${name} must be at most ${MAX_TEXT_BYTES} bytes, got ${bytes}`);
+  return value;
+}
+
+export function integer(name: string, value: unknown, least = 0, most = MAX_UNITS): number {
+  if (typeof value === "number" && Number.isInteger(value) && value >= least && value <= most) return value;
+  throw new InvalidError(`${name} must be an integer from ${least} to ${most}, got ${inspect(value)}`);
+}
+
+export function flag(name: string, value: unknown): boolean {
+  if (typeof value !== "boolean") throw new InvalidError(`${name} must be true or false, got ${inspect(value)}`);
+  return value;
+}
+
+export function refuseUnknown(options: unknown, known: string[]): void {
+  const names = known.join(", ");
+  if (!options || typeof options !== "object") {
+    throw new InvalidError(`expected an object with any of ${names}, got ${typeof options}`);
+  }
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown) throw new InvalidError(`unknown option ${inspect(unknown)}: the options here are ${names}`);
+}
+
+/** `more` names further options, which the caller reads. */
+export function allow(key: string, limit: unknown, window: unknown, options: AllowOptions, ...more: string[]): Ask {
+  refuseUnknown(options, ["cost", "burst", "algo", ...more]);
+  const { cost = 1, burst, algo } = options;
+  const duration = typeof window === "number" ? `${window}s` : window;
+  const words = [text("key", key), integer("limit", limit, 1), text("window", duration)];
+  if (burst !== undefined) words.push(integer("burst", burst));
+  if (algo !== undefined) words.push("ALGO", text("algo", algo));
+  return { name: "RL.ALLOW", words, cost, costs: {}, concurrency: algo?.toLowerCase() === "concurrency" };
+}
+
+export function check(client: string, options: CheckOptions, ...more: string[]): Ask {
+  refuseUnknown(options, [...TEXT_OPTIONS, "attrs", "cost", "costs", ...more]);
+  const { attrs = {}, cost = 1, costs = {} } = options;
+  const words = [text("client", client)];
+  for (const name of TEXT_OPTIONS) {
+    const value = text(name, options[name] ?? "");
+    if (value) words.push(name.toUpperCase(), value);
+  }
+  const names = Object.keys(attrs).length + Object.keys(costs).length;
+  if (names > MAX_ATTRS) throw new InvalidError(`attrs and costs must have at most ${MAX_ATTRS} names, got ${names}`);
+  for (const [name, value] of Object.entries(attrs)) {
+    words.push("ATTR", text("the name of an attribute", name), text(name, Number.isFinite(value) ? `${value}` : value));
+  }
+  return { name: "RL.CHECK", words, cost, costs: { ...costs } };
+}
+
+/** Returns the arguments that select the buckets. */
+export function subject(ask: Ask): Ask["words"] {
+  const words = [...ask.words];
+  for (const [name, cost] of Object.entries(ask.costs)) {
+    words.push("ATTR", text("the name of a cost", name), integer(name, cost));
+  }
+  return words;
+}
+
+export function command(ask: Ask, ...options: string[]): Command {
+  return [ask.name, ...subject(ask), "COST", integer("cost", ask.cost), ...options];
+}
+
+type DecisionReply = [number, number, number, number, number, (string | null)?, ...number[]];
+
+export function readDecision(reply: unknown): Decision {
+  const [granted, limit, remaining, waitMs, resetMs, policy = null, ...aboutPolicy] = reply as DecisionReply;
+  const [, perWindow = 0, windowMs = 0, source] = aboutPolicy;
+  const fallback = source === SOURCE_FALLBACK;
+  return { allowed: granted > 0, limit, remaining, waitMs, resetMs, policy, perWindow, windowMs, fallback };
+}
+
+/** Reads a map, which may be null, and turns reset_ms into resetMs. */
+export function readMap(reply: unknown): object {
+  const items = (reply ?? []) as unknown[];
+  const map: Record<string, unknown> = {};
+  for (let i = 0; i < items.length; i += 2) map[String(items[i]).replace(/_ms$/, "Ms")] = items[i + 1];
+  return map;
+}
+
+export function readUsage(reply: unknown): Usage[] {
+  return (reply as unknown[]).map(readMap) as Usage[];
+}

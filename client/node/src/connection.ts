@@ -1,0 +1,73 @@
+import type { TLSSocket } from "node:tls";
+import { Redis, type RedisOptions } from "ioredis";
+import type { Command } from "./commands.js";
+import { AccessError } from "./results.js";
+
+const STALL_MS = 1000; // how long after the timeout a silent connection is replaced
+const TIMEOUT_STEPS = 10;
+
+export type Settings = Pick<RedisOptions, "host" | "port" | "username" | "password" | "tls">;
+
+/** A connection that all calls share. It never reconnects, so it never sends a command twice. */
+export class Connection {
+  readonly #redis: Redis;
+  readonly #ready: Promise<void>;
+  #failure?: Error; // ioredis itself tells calls only that the connection is closed
+
+  constructor(settings: Settings) {
+    this.#redis = new Redis({
+      ...settings,
+      protocol: 3, // a missing password then fails the handshake; a long command would only close the connection
+      maintNotifications: "disabled",
+      lazyConnect: true,
+      retryStrategy: null,
+      enableOfflineQueue: false,
+      enableReadyCheck: false,
+      disableClientInfo: true,
+      disconnectTimeout: 0,
+    });
+    this.#redis.on("error", (error: NodeJS.ErrnoException) => {
+      const socket = this.#redis.stream as Partial<TLSSocket> | undefined;
+      const refused = socket?.authorizationError ?? /^(ERR_SSL|EPROTO$)/.test(error.code ?? "");
+      this.#failure ??= refused ? new AccessError(error.message) : error;
+    });
+    this.#redis.on("connect", () => this.#redis.stream.unref()); // only a call keeps the process alive
+    this.#ready = this.#redis.connect();
+  }
+
+  get usable(): boolean {
+    return !this.#failure && this.#redis.status !== "end";
+  }
+
+  async send([name, ...words]: Command, timeoutMs: number): Promise<unknown> {
+    let abandoned = false;
+    const reply = this.#ready.then(() => (abandoned ? null : this.#redis.call(name, ...words)));
+    if (await settles(reply, timeoutMs)) {
+      return reply.catch((error: Error) => {
+        throw error.name === "ReplyError" ? error : (this.#failure ?? error);
+      });
+    }
+    abandoned = true;
+    void settles(reply, STALL_MS).then((answered) => answered || this.close());
+    throw new Error(`no reply within ${timeoutMs} ms`);
+  }
+
+  close(): void {
+    if (!this.usable) return;
+    this.#failure = new Error("the connection is closed");
+    this.#redis.disconnect();
+  }
+}
+
+/** Time is counted in steps, so that a busy event loop does not look like an outage. */
+function settles(promise: Promise<unknown>, withinMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    let steps = TIMEOUT_STEPS;
+    const timer = setInterval(() => --steps || finish(false), Math.ceil(withinMs / TIMEOUT_STEPS));
+    const finish = (inTime: boolean) => {
+      clearInterval(timer);
+      resolve(inTime);
+    };
+    void Promise.allSettled([promise]).then(() => finish(true));
+  });
+}

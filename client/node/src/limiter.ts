@@ -1,0 +1,47 @@
+import { allow, type AllowOptions, check, type CheckOptions, type Window } from "./commands.js";
+import { Hold, type Reservation } from "./reservation.js";
+import type { Decision, Usage } from "./results.js";
+import { type LimiterOptions, Server } from "./server.js";
+
+interface Peek {
+  /** Decide without charging. */
+  peek?: boolean;
+}
+
+/** A client of one node or gateway. It connects at its first call. */
+export class Limiter {
+  readonly #server: Server;
+
+  constructor(address = "127.0.0.1:7379", options: LimiterOptions = {}) {
+    this.#server = new Server(address, options);
+  }
+
+  /** Decides with `limit` units per `window`. */
+  async allow(key: string, limit: number, window: Window, options: AllowOptions & Peek = {}): Promise<Decision> {
+    return this.#server.decide(allow(key, limit, window, options, "peek"), options.peek);
+  }
+
+  /** Decides with the server's policies. */
+  async check(client: string, options: CheckOptions & Peek = {}): Promise<Decision> {
+    return this.#server.decide(check(client, options, "peek"), options.peek);
+  }
+
+  /** Lists the policies that apply to a request, without charging them. An outage throws an UnavailableError. */
+  async usage(client: string, options: CheckOptions = {}): Promise<Usage[]> {
+    return this.#server.usage(check(client, options));
+  }
+
+  /** Holds the estimated costs until `settle`, or throws a DeniedError. Without a limit, policies decide. */
+  reserve(client: string, options?: CheckOptions): Promise<Reservation>;
+  reserve(key: string, limit: number, window: Window, options?: AllowOptions): Promise<Reservation>;
+  async reserve(key: string, second?: number | CheckOptions, window?: Window, options: AllowOptions = {}) {
+    const hasLimit = typeof second === "number" || window !== undefined;
+    const ask = hasLimit ? allow(key, second, window, options) : check(key, second ?? {});
+    return new Hold(this.#server, ask).begin();
+  }
+
+  /** Closes the connection, and stops renewals and retries. */
+  close(): void {
+    this.#server.close();
+  }
+}

@@ -1,0 +1,74 @@
+// The headers and bodies of the Go middleware. client/testdata/responses.json holds them equal.
+import type { Decision } from "./results.js";
+
+const MINUTE_MS = 60_000;
+const RESET_ROUNDING_MS = 3; // more than the server adds to resetMs by rounding it up
+const MAX_INTEGER = 999_999_999_999_999; // of a structured field (RFC 9651)
+
+type Headers = Record<string, string>;
+
+/** A refusal, or without a status the headers to add to the application's response. */
+export interface Response {
+  headers: Headers;
+  status?: number;
+  body?: Buffer;
+}
+
+export const BAD_PATH = problem({}, { title: "Bad Request", status: 400 });
+export const LONG_PATH = problem({}, { title: "Request URI Too Long", status: 414 });
+
+function problem(headers: Headers, fields: { status: number; [name: string]: unknown }): Response {
+  return {
+    headers: { ...headers, "content-type": "application/problem+json", "cache-control": "no-store" },
+    status: fields.status,
+    body: Buffer.from(JSON.stringify(fields) + "\n"),
+  };
+}
+
+export function respond(decision: Decision, askedMs: number, arrivedMs: number): Response {
+  const policy = decision.policy ?? "default";
+  const headers = decision.perWindow ? limitHeaders(decision, policy, resetTime(decision, askedMs, arrivedMs)) : {};
+  if (decision.allowed) return { headers };
+  let detail = "This request is blocked.";
+  if (decision.waitMs >= 0) {
+    headers["retry-after"] = `${seconds(decision.waitMs)}`;
+    detail = `Come back in ${seconds(decision.waitMs)} s.`;
+  } else if (decision.perWindow) {
+    detail = "The cost of this request exceeds the capacity of the limit.";
+  }
+  return problem(headers, {
+    type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
+    title: "Too many requests",
+    status: 429,
+    detail,
+    "violated-policies": [policy],
+  });
+}
+
+function limitHeaders(decision: Decision, policy: string, reset: number): Headers {
+  const { allowed, remaining, waitMs, resetMs, perWindow, windowMs } = decision;
+  const name = JSON.stringify(policy.replace(/[^ -~]/gu, "_"));
+  const window = windowMs % 1000 ? "" : `;w=${windowMs / 1000}`;
+  // Callers divide the remaining units by the effective window, and must not get more than the policy's rate.
+  const pacedMs = Math.max((remaining * windowMs) / perWindow, resetMs);
+  const effective = Math.min(seconds(!allowed && waitMs >= 0 ? waitMs : pacedMs), MAX_INTEGER);
+  return {
+    "x-ratelimit-limit": `${perWindow}`,
+    "x-ratelimit-remaining": `${remaining}`,
+    "x-ratelimit-reset": `${reset}`,
+    "ratelimit-policy": `${name};q=${perWindow}${window}`,
+    ratelimit: `${name};a=${remaining};w=${effective}`,
+  };
+}
+
+/** Returns when the bucket is full. If that can be a whole minute, it is the exact end of a fixed window. */
+function resetTime({ resetMs, windowMs, fallback }: Decision, askedMs: number, arrivedMs: number): number {
+  const latest = arrivedMs + resetMs;
+  const minute = latest - (latest % MINUTE_MS);
+  const reachable = askedMs + resetMs - RESET_ROUNDING_MS <= minute;
+  return seconds(reachable && windowMs % MINUTE_MS === 0 && !fallback ? minute : latest);
+}
+
+function seconds(milliseconds: number): number {
+  return Math.max(Math.ceil(milliseconds / 1000), 1);
+}

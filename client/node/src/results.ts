@@ -1,0 +1,52 @@
+// What calls return and throw.
+
+export interface Decision {
+  allowed: boolean;
+  /** The bucket's capacity. */
+  limit: number;
+  remaining: number;
+  /** Until a retry can succeed, or -1 for never. If allowed, the delay of a leaky bucket. */
+  waitMs: number;
+  /** Until the bucket is full. */
+  resetMs: number;
+  policy: string | null;
+  /** The policy's LIMIT. */
+  perWindow: number;
+  /** The policy's WINDOW. */
+  windowMs: number;
+  /** The bucket was unreachable, so failOpen or the policy's ONERROR decided. */
+  fallback: boolean;
+  /** Why failOpen decided. */
+  error?: UnavailableError;
+}
+
+/** How much of one policy's limit a client has used. */
+export interface Usage {
+  policy: string;
+  /** Includes granted. */
+  limit: number;
+  used: number;
+  remaining: number;
+  resetMs: number;
+  granted: number;
+}
+
+export class LimiterError extends Error {
+  override name = this.constructor.name;
+}
+
+/** An argument is wrong. The call had no effect. */
+export class InvalidError extends LimiterError {}
+
+/** The password, a permission or a certificate is wrong. */
+export class AccessError extends LimiterError {}
+
+/** The server did not answer in time. It may still have charged the request. */
+export class UnavailableError extends LimiterError {}
+
+/** A reservation was denied. */
+export class DeniedError extends LimiterError {
+  constructor(readonly decision: Decision) {
+    super(decision.error?.message ?? `over the limit of ${decision.policy ?? "the key"}`);
+  }
+}

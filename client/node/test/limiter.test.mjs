@@ -1,0 +1,199 @@
+// go test ./tests/packages starts the server, and runs these tests with the installed package.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { EventEmitter, once } from "node:events";
+import { readFileSync } from "node:fs";
+import net from "node:net";
+import test from "node:test";
+import { inspect } from "node:util";
+import { AccessError, DeniedError, InvalidError, Limiter, UnavailableError } from "rlserver";
+import { readDecision } from "rlserver/dist/commands.js";
+import { respond } from "rlserver/dist/response.js";
+
+const { RLSERVER, RLSERVER_TLS, TLS_CA, TLS_CERT, TLS_KEY, CASES } = process.env;
+const connect = (options, address = RLSERVER) =>
+  new Limiter(address, { password: "app-password", timeoutMs: 10_000, warn() {}, ...options });
+const limiter = connect();
+const remaining = async (key) => (await limiter.allow(key, 100, "365d", { cost: 0 })).remaining;
+const used = async (key) => Object.fromEntries((await limiter.usage(key, { tier: "llm" })).map((u) => [u.policy, u.used]));
+
+async function eventually(condition) {
+  for (const deadline = Date.now() + 30_000; !(await condition()); ) assert.ok(Date.now() < deadline, `${condition}`);
+}
+
+/** Relays to the server. Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" it. */
+async function relay(t, ...faults) {
+  const proxy = Object.assign(new EventEmitter(), { sent: [] });
+  const listener = net.createServer((client) => {
+    const server = net.connect(RLSERVER.split(":")[1], "127.0.0.1");
+    let fault;
+    t.after(() => client.destroy());
+    client.on("error", () => {}).on("close", () => server.end());
+    client.on("data", (data) => {
+      if (data.includes("RL.")) {
+        fault ??= faults.shift();
+        proxy.sent.push(`${data}`);
+        proxy.emit("sent");
+      }
+      return fault === "lose" ? client.destroy() : server.write(data);
+    });
+    server.on("data", (data) => (fault === "drop" ? client.destroy() : fault === "mute" || client.write(data)));
+  });
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  t.after(() => listener.close());
+  return Object.assign(proxy, { address: `127.0.0.1:${listener.address().port}`, listener });
+}
+
+test("responses are those of the Go middleware", () => {
+  for (const want of JSON.parse(readFileSync(CASES))) {
+    const { headers, status, body } = respond(readDecision(want.reply), want.asked_ms, want.arrived_ms);
+    const aboutBody = want.body && { "content-type": "application/problem+json", "cache-control": "no-store" };
+    assert.deepEqual(headers, { ...want.headers, ...aboutBody }, want.name);
+    assert.deepEqual([status, body && JSON.parse(body)], [want.body?.status, want.body], want.name);
+  }
+});
+
+test("allow", async () => {
+  const key = randomUUID();
+  await limiter.allow(key, 1, "1h", { burst: 3, peek: true });
+  assert.deepEqual(await limiter.allow(key, 1, 3600, { burst: 3, cost: 2 }), {
+    ...{ allowed: true, limit: 3, remaining: 1, waitMs: 0, resetMs: 7_200_000 },
+    ...{ policy: null, perWindow: 0, windowMs: 0, fallback: false },
+  });
+  const denial = await limiter.allow(key, 1, "1h", { burst: 3, cost: 4 });
+  assert.deepEqual([denial.allowed, denial.waitMs], [false, -1]);
+  assert.equal((await limiter.allow(randomUUID(), 1, 1.001)).resetMs, 1001);
+});
+
+test("check and usage", async () => {
+  const key = randomUUID();
+  const request = { tier: "free", uri: "GET /Items/", address: "192.0.2.1", attrs: { team: 7 } };
+  const { policy, remaining, perWindow } = await limiter.check(key, { ...request, cost: 2 });
+  assert.deepEqual([policy, remaining, perWindow], ["free", 3, 5]);
+  const [{ resetMs, ...usage }] = await limiter.usage(key, request);
+  assert.deepEqual(usage, { policy: "free", limit: 5, used: 2, remaining: 3, granted: 0 });
+  assert.ok(resetMs > 0);
+});
+
+test("a wrong argument is an error", async () => {
+  for (const [call, message] of [
+    [() => limiter.allow("k", 1, "soon"), /window.*soon/],
+    [() => limiter.allow("k", NaN, "1s"), /limit.*NaN/],
+    [() => limiter.allow(undefined, 1, "1s"), /key.*undefined/],
+    [() => limiter.allow("", 1, "1s"), /key/],
+    [() => limiter.allow("k".repeat(70_000), 1, "1s"), /key.*70000/],
+    [() => limiter.allow("k", 1, "1s", 20), /burst/],
+    [() => limiter.check("k", { api_key: "x" }), /api_key.*apiKey/],
+    [() => limiter.check("k", { address: "TRYAGAIN" }), /ADDRESS/],
+    [() => limiter.reserve("k", 1), /window/],
+    [() => limiter.reserve("k", { peek: true }), /peek/],
+    [async () => new Limiter("redis://a:secret@host:1"), /host:port.*"\.\.\.@host:1"/],
+    [async () => connect({ timeout: 5 }), /timeoutMs/],
+    [async () => connect({ failOpen: "false" }), /failOpen/],
+    [async () => connect({ tls: { key: "client.key" } }), /PEM/],
+  ]) {
+    await assert.rejects(call, { name: "InvalidError", message });
+  }
+});
+
+test("a wrong password is an error that shows no secret", async () => {
+  for (const options of [{ password: "hunter2" }, { password: undefined }, { username: "reader" }]) {
+    const refused = connect(options);
+    for (const attrs of [{}, { a: 1, b: 2, c: 3 }, {}]) {
+      const error = await refused.check("k", { apiKey: "hunter2", attrs }).catch((error) => error);
+      assert.ok(error instanceof AccessError, inspect(error));
+      assert.doesNotMatch(inspect(error, { depth: 9 }), /hunter2/);
+    }
+  }
+});
+
+test("TLS", async () => {
+  const [ca, cert, key] = [TLS_CA, TLS_CERT, TLS_KEY].map((path) => readFileSync(path));
+  assert.equal((await connect({ tls: { ca, cert, key } }, RLSERVER_TLS).check("k")).fallback, false);
+  for (const tls of [true, { ca, cert, key, servername: "other.test" }]) {
+    await assert.rejects(connect({ tls }, RLSERVER_TLS).check("k"), AccessError);
+  }
+});
+
+test("an outage shows in the result and once in the log", async (t) => {
+  const { address, listener } = await relay(t);
+  await once(listener.close(), "close");
+  for (const failOpen of [true, false]) {
+    const warn = t.mock.fn();
+    const down = connect({ failOpen, warn }, address);
+    for (const decision of [await down.check("k"), await down.allow("k", 1, "1s")]) {
+      assert.deepEqual([decision.allowed, decision.fallback], [failOpen, true]);
+      assert.match(decision.error.message, /ECONNREFUSED/);
+    }
+    assert.equal(warn.mock.callCount(), 1);
+    await assert.rejects(down.usage("k"), UnavailableError);
+  }
+});
+
+for (const fault of ["drop", "mute"]) {
+  test(`a call without ID is sent once: ${fault}`, async (t) => {
+    const key = randomUUID();
+    const faulty = connect({ timeoutMs: 1000 }, (await relay(t, fault)).address);
+    assert.ok((await faulty.allow(key, 100, "365d")).fallback);
+    await eventually(async () => (await faulty.allow("other", 7, "1s")).limit === 7);
+    assert.equal(await remaining(key), 99);
+  });
+}
+
+test("a burst on a busy event loop is counted exactly", async () => {
+  const key = randomUUID();
+  const busy = connect({ timeoutMs: 1000 });
+  const calls = Array.from({ length: 1000 }, () => busy.allow(key, 100, "365d"));
+  for (const end = Date.now() + 1100; Date.now() < end; );
+  assert.equal((await Promise.all(calls)).filter((decision) => decision.allowed).length, 100);
+});
+
+test("a reservation settles once", async () => {
+  const key = randomUUID();
+  const request = { tier: "llm", costs: { tokens: 40 } };
+  const reservation = await limiter.reserve(key, request);
+  assert.deepEqual(await used(key), { streams: 1, tokens: 40 });
+  await assert.rejects(limiter.reserve(key, { tier: "llm", costs: { tokens: 61 } }), DeniedError);
+  await reservation.settle({ costs: { tokens: 15 } });
+  await reservation.settle();
+  assert.deepEqual(await used(key), { streams: 0, tokens: 15 });
+  await assert.rejects((await limiter.reserve(key, request)).settle({ costs: { token: 1 } }), InvalidError);
+  assert.deepEqual(await used(key), { streams: 0, tokens: 55 });
+});
+
+test("calls with an ID are repeated, and charged once", async (t) => {
+  const key = randomUUID();
+  const { address } = await relay(t, "drop", undefined, "lose", "lose", "lose");
+  const reservation = await connect({}, address).reserve(key, 100, "365d", { cost: 40 });
+  assert.equal(reservation.decision.remaining, 60);
+  await reservation.settle({ cost: 15 });
+  await eventually(async () => (await remaining(key)) === 85);
+});
+
+test("failing closed returns the estimate", async (t) => {
+  const key = randomUUID();
+  const closed = connect({ failOpen: false }, (await relay(t, "drop", "drop")).address);
+  await assert.rejects(closed.reserve(key, 100, "365d", { cost: 40 }), (error) => error.decision.fallback);
+  await eventually(async () => (await remaining(key)) === 100);
+});
+
+for (const [name, username, lookups, ...limit] of [
+  ["a policy that the decision does not name", "default", 2, { tier: "llm", costs: { tokens: 99 } }],
+  ["a user who may not read", "decider", 1, { tier: "llm" }],
+  ["a limit of its own", "default", 0, 1, "3s", { algo: "concurrency" }],
+]) {
+  test(`the lease is renewed for ${name}`, { timeout: 30_000 }, async (t) => {
+    const proxy = await relay(t);
+    const reservation = await connect({ username }, proxy.address).reserve(randomUUID(), ...limit);
+    while (proxy.sent.filter((command) => command === proxy.sent[0]).length < 3) await once(proxy, "sent");
+    await reservation.settle();
+    assert.equal(proxy.sent.filter((command) => command.includes("RL.INSPECT")).length, lookups);
+  });
+}
+
+test("a CommonJS script ends without close", () => {
+  const script = `new (require("rlserver").Limiter)("${RLSERVER}", { password: "app-password", timeoutMs: 9000 })
+    .allow("${randomUUID()}", 3, "1h").then((decision) => console.log(decision.remaining))`;
+  assert.equal(execFileSync(process.execPath, ["-e", script], { encoding: "utf8", timeout: 30_000 }), "2\n");
+});

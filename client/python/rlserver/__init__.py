@@ -1,0 +1,20 @@
+"""Ask rlserver whether a request may pass. The middleware is in rlserver.asgi and rlserver.wsgi."""
+
+from ._http import Identity
+from ._limiter import AsyncLimiter, AsyncReservation, Limiter, Reservation
+from ._results import AccessError, Decision, DeniedError, InvalidError, LimiterError, UnavailableError, Usage
+
+__all__ = [
+    "AccessError",
+    "AsyncLimiter",
+    "AsyncReservation",
+    "Decision",
+    "DeniedError",
+    "Identity",
+    "InvalidError",
+    "Limiter",
+    "LimiterError",
+    "Reservation",
+    "UnavailableError",
+    "Usage",
+]

@@ -1,0 +1,133 @@
+"""Turns arguments into commands, and replies into results. The server checks all but types and sizes."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from datetime import timedelta
+from typing import Any, TypeAlias, TypedDict
+
+from ._results import Decision, InvalidError, Usage
+
+# The server closes a connection that sends far more, which would make other calls fail open.
+MAX_TEXT_BYTES = 8192
+MAX_ATTRS = 16
+MAX_UNITS = 10**12
+SOURCE_FALLBACK = 2
+
+Window: TypeAlias = str | float | timedelta  # such as "1m", or a number of seconds
+Command: TypeAlias = list[str | bytes | int]
+
+
+class CheckOptions(TypedDict, total=False):
+    """What policies match, as in RL.CHECK, and the costs."""
+
+    tier: str | None
+    endpoint: str | None
+    uri: str | None
+    address: str | None
+    api_key: str | None
+    attrs: Mapping[str, str | int] | None
+    cost: int
+    costs: Mapping[str, int]  # by the attribute that a policy's COST names
+
+
+class LimitOptions(TypedDict, total=False):
+    burst: int | None
+    algo: str | None
+
+
+class AllowOptions(LimitOptions, total=False):
+    cost: int
+
+
+class ReserveOptions(CheckOptions, LimitOptions):
+    """The options of allow if there is a limit, and otherwise those of check."""
+
+
+def text(name: str, value: object) -> bytes:
+    if not isinstance(value, str):
+        raise InvalidError(f"{name} must be a string, got {type(value).__name__}")
+    encoded = value.encode(errors="replace")
+    if len(encoded) > MAX_TEXT_BYTES:
+        raise InvalidError(f"{name} must be at most {MAX_TEXT_BYTES} bytes, got {len(encoded)}")
+    return encoded
+
+
+def units(name: str, value: object, least: int = 0) -> int:
+    if not isinstance(value, int) or isinstance(value, bool) or not least <= value <= MAX_UNITS:
+        raise InvalidError(f"{name} must be an integer from {least} to {MAX_UNITS}, got {value!r}")
+    return int(value)
+
+
+def refuse_unknown(options: Mapping[str, object], known: type) -> None:
+    for name in options:
+        if name not in known.__annotations__:
+            raise InvalidError(f"unknown option {name!r}: the options here are {', '.join(known.__annotations__)}")
+
+
+@dataclass(frozen=True)
+class Ask:
+    """One request. Its costs are separate, because a settlement replaces them."""
+
+    name: str
+    arguments: Command
+    cost: int
+    costs: Mapping[str, int] = field(default_factory=dict)
+    concurrency: bool = False
+
+    def subject(self) -> Command:
+        """Return the arguments that select the buckets."""
+        words = list(self.arguments)
+        for name, cost in self.costs.items():
+            words += ["ATTR", text("the name of a cost", name), units(name, cost)]
+        return words
+
+    def command(self, *options: str) -> Command:
+        return [self.name, *self.subject(), "COST", units("cost", self.cost), *options]
+
+
+def allow(key: str, limit: int | None, window: Window | None, options: AllowOptions) -> Ask:
+    refuse_unknown(options, AllowOptions)
+    if isinstance(window, timedelta):
+        window = window.total_seconds()
+    if isinstance(window, int | float):
+        window = f"{window}s"
+    words: Command = [text("key", key), units("limit", limit, 1), text("window", window)]
+    if (burst := options.get("burst")) is not None:
+        words.append(units("burst", burst))
+    if (algo := options.get("algo")) is not None:
+        words += ["ALGO", text("algo", algo)]
+    return Ask("RL.ALLOW", words, options.get("cost", 1), concurrency=str(algo).lower() == "concurrency")
+
+
+def check(client: str, options: CheckOptions) -> Ask:
+    refuse_unknown(options, CheckOptions)
+    words: Command = [text("client", client)]
+    for name in ("tier", "endpoint", "uri", "address", "api_key"):
+        if (value := options.get(name)) is not None:
+            words += [name.replace("_", "").upper(), text(name, value)]
+    attrs = options.get("attrs") or {}
+    costs = dict(options.get("costs") or {})
+    if len(attrs) + len(costs) > MAX_ATTRS:
+        raise InvalidError(f"attrs and costs must have at most {MAX_ATTRS} names, got {len(attrs) + len(costs)}")
+    for name, attr in attrs.items():
+        words += ["ATTR", text("the name of an attribute", name), text(name, str(attr) if type(attr) is int else attr)]
+    return Ask("RL.CHECK", words, options.get("cost", 1), costs)
+
+
+def reserve(key: str, limit: int | None, window: Window | None, options: ReserveOptions) -> Ask:
+    return check(key, options) if limit is None and window is None else allow(key, limit, window, options)
+
+
+def read_decision(reply: list[Any]) -> Decision:
+    policy, _version, per_window, window_ms, source = reply[5:10] or (None, 0, 0, 0, 0)
+    limit, remaining, wait_ms, reset_ms = reply[1:5]
+    fallback = source == SOURCE_FALLBACK
+    return Decision(reply[0] > 0, limit, remaining, wait_ms, reset_ms, policy, per_window, window_ms, fallback)
+
+
+def read_map(reply: list[Any]) -> dict[str, Any]:
+    return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
+def read_usage(reply: list[Any]) -> list[Usage]:
+    return [Usage(*(row[known.name] for known in fields(Usage))) for row in map(read_map, reply)]

@@ -1,0 +1,162 @@
+"""The blocking and the asyncio interface."""
+
+import math
+import re
+import ssl
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from typing import Any, Unpack
+
+from . import _commands as commands
+from ._commands import AllowOptions, CheckOptions, ReserveOptions, Window
+from ._hold import Hold
+from ._results import Decision, InvalidError, Usage
+from ._server import Server
+from ._transport import Asyncio, Blocking, run
+
+
+class BaseLimiter:
+    _transport: type[Blocking | Asyncio]
+
+    def __init__(
+        self,
+        address: str = "127.0.0.1:7379",
+        *,
+        username: str | None = None,
+        password: str | None = None,
+        tls: bool = False,
+        tls_ca: str | None = None,
+        tls_cert: str | None = None,
+        tls_key: str | None = None,
+        timeout: float = 0.05,
+        fail_open: bool = True,
+    ) -> None:
+        """Prepare a limiter, which connects at its first call.
+
+        tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. If the server does not answer within
+        timeout seconds, fail_open decides.
+        """
+        parts = re.fullmatch(r"(?:\[([^]]+)\]|([^\s:/@]+)):(\d+)", address)
+        if not parts or not 0 < int(parts[3]) < 65536:
+            shown = re.sub(".*@", "...@", address)  # a URL may hold a password
+            raise InvalidError(f"address must be host:port, such as 127.0.0.1:7379, got {shown!r}")
+        if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
+            raise InvalidError(f"timeout must be a positive number of seconds, got {timeout!r}")
+        for name, flag in (("tls", tls), ("fail_open", fail_open)):
+            if not isinstance(flag, bool):
+                raise InvalidError(f"{name} must be True or False, got {flag!r}")
+        settings = {
+            "host": parts[1] or parts[2],
+            "port": int(parts[3]),
+            "username": username and commands.text("username", username),
+            "password": commands.text("password", password or ""),
+            # A missing password then fails the handshake; a long command would only close the connection.
+            "client_name": "rlserver-python",
+            "protocol": 2,
+            "decode_responses": True,
+            "encoding_errors": "replace",
+        }
+        if tls or tls_ca or tls_cert or tls_key:
+            settings |= tls_settings(tls_ca, tls_cert, tls_key)
+        self._server = Server(address, self._transport(settings, timeout), timeout, fail_open)
+
+
+def tls_settings(ca: str | None, cert: str | None, key: str | None) -> dict[str, Any]:
+    try:  # redis-py would report a bad file as an outage
+        context = ssl.create_default_context(cafile=ca)
+        if cert or key:
+            context.load_cert_chain(cert or "", key)
+    except OSError as error:
+        raise InvalidError(f"cannot load tls_ca={ca!r}, tls_cert={cert!r}, tls_key={key!r}: {error}") from error
+    return {"ssl": True, "ssl_check_hostname": True, "ssl_ca_certs": ca, "ssl_certfile": cert, "ssl_keyfile": key}
+
+
+@dataclass(frozen=True)
+class Reservation:
+    """An allowed request in flight."""
+
+    decision: Decision
+    _hold: Hold
+
+    def settle(self, cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> None:
+        """End the request with its true costs. An omitted one keeps its estimate. Only the first call counts."""
+        run(self._hold.settle(cost, costs))
+
+
+class Limiter(BaseLimiter):
+    """A blocking client. Threads can share it."""
+
+    _transport = Blocking
+
+    def allow(
+        self, key: str, limit: int, window: Window, *, peek: bool = False, **options: Unpack[AllowOptions]
+    ) -> Decision:
+        """Decide with limit units per window, which is a duration such as "1m" or a number of seconds."""
+        return run(self._server.decide(commands.allow(key, limit, window, options), peek))
+
+    def check(self, client: str, *, peek: bool = False, **options: Unpack[CheckOptions]) -> Decision:
+        """Decide with the server's policies."""
+        return run(self._server.decide(commands.check(client, options), peek))
+
+    def usage(self, client: str, **options: Unpack[CheckOptions]) -> list[Usage]:
+        """List the policies that apply to a request, without charging them. An outage raises UnavailableError."""
+        return run(self._server.usage(commands.check(client, options)))
+
+    @contextmanager
+    def reserve(
+        self, key: str, limit: int | None = None, window: Window | None = None, **options: Unpack[ReserveOptions]
+    ) -> Iterator[Reservation]:
+        """Hold the estimated costs during a with block, or raise DeniedError. Without a limit, policies decide."""
+        hold = Hold(self._server, commands.reserve(key, limit, window, options))
+        decision = run(hold.begin())
+        try:
+            yield Reservation(decision, hold)
+        finally:
+            run(hold.settle())
+
+    def close(self) -> None:
+        """Close the connections, and stop renewals and retries."""
+        run(self._server.close())
+
+
+@dataclass(frozen=True)
+class AsyncReservation:
+    """Reservation for asyncio."""
+
+    decision: Decision
+    _hold: Hold
+
+    async def settle(self, cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> None:
+        await self._hold.settle(cost, costs)
+
+
+class AsyncLimiter(BaseLimiter):
+    """Limiter for asyncio."""
+
+    _transport = Asyncio
+
+    async def allow(
+        self, key: str, limit: int, window: Window, *, peek: bool = False, **options: Unpack[AllowOptions]
+    ) -> Decision:
+        return await self._server.decide(commands.allow(key, limit, window, options), peek)
+
+    async def check(self, client: str, *, peek: bool = False, **options: Unpack[CheckOptions]) -> Decision:
+        return await self._server.decide(commands.check(client, options), peek)
+
+    async def usage(self, client: str, **options: Unpack[CheckOptions]) -> list[Usage]:
+        return await self._server.usage(commands.check(client, options))
+
+    @asynccontextmanager
+    async def reserve(
+        self, key: str, limit: int | None = None, window: Window | None = None, **options: Unpack[ReserveOptions]
+    ) -> AsyncIterator[AsyncReservation]:
+        hold = Hold(self._server, commands.reserve(key, limit, window, options))
+        decision = await hold.begin()
+        try:
+            yield AsyncReservation(decision, hold)
+        finally:
+            await hold.settle()
+
+    async def close(self) -> None:
+        await self._server.close()

@@ -1,0 +1,78 @@
+"""Middleware for Flask, Django and other WSGI applications."""
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
+
+from ._http import Admission, Identity
+from ._limiter import Limiter
+from ._response import Headers
+from ._results import InvalidError
+from ._transport import run
+
+__all__ = ["RateLimitMiddleware"]
+
+
+class RateLimitMiddleware:
+    """Applies the server's policies to each request."""
+
+    def __init__(
+        self,
+        app: WSGIApplication,
+        limiter: Limiter,
+        *,
+        api_key_header: str = "",
+        identify: Callable[[WSGIEnvironment], Identity] = lambda _: {},
+    ) -> None:
+        if not isinstance(limiter, Limiter):
+            raise InvalidError(f"limiter must be a Limiter, got {type(limiter).__name__}")
+        self.app = app
+        self._server = limiter._server
+        self._api_key_variable = "HTTP_" + api_key_header.upper().replace("-", "_")
+        self._identify = identify
+
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        admission = Admission(self._server)
+        deciding = admission.decide(
+            method=environ["REQUEST_METHOD"],
+            path=(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")).encode("latin-1"),
+            address=environ.get("REMOTE_ADDR", ""),
+            api_key=environ.get(self._api_key_variable, "").encode("latin-1"),
+            identity=self._identify(environ),
+        )
+        response = run(deciding)
+
+        def start_with_headers(status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], object]:
+            return start_response(status, response.merge(int(status[:3]), headers), exc_info)
+
+        with ExitStack() as cleanup:
+            cleanup.callback(lambda: run(admission.end()))
+            if response.status:
+                start_response(f"{response.status} {HTTPStatus(response.status).phrase}", list(response.headers))
+                return [response.body]
+            if admission.delay_seconds:
+                time.sleep(admission.delay_seconds)
+            body = self.app(environ, start_with_headers)
+            if not admission.hold:
+                return body  # unwrapped, so that the server can still use sendfile
+            if hasattr(body, "close"):
+                cleanup.callback(body.close)
+            return HeldBody(body, cleanup.pop_all().close)
+
+
+@dataclass
+class HeldBody:
+    """A body whose request is in flight until it is read or closed."""
+
+    body: Iterable[bytes]
+    close: Callable[[], None]
+
+    def __iter__(self) -> Iterator[bytes]:
+        try:
+            yield from self.body
+        finally:
+            self.close()  # after a disconnect, some servers do not call it

@@ -1,0 +1,91 @@
+"""go test ./tests/packages starts the server, and runs these tests with the installed package."""
+
+import os
+import queue
+import socket
+import socketserver
+import threading
+import uuid
+from functools import partial
+from select import select
+
+import pytest
+from anyio.from_thread import start_blocking_portal
+
+from rlserver import AsyncLimiter, Limiter
+
+
+class Awaited:
+    """Gives an AsyncLimiter or its reservation the blocking interface, so that one test covers both."""
+
+    def __init__(self, portal, target):
+        self.portal = portal
+        self.target = target
+
+    def __getattr__(self, name):
+        found = getattr(self.target, name)
+        return (lambda *args, **more: self.portal.call(partial(found, *args, **more))) if callable(found) else found
+
+    def reserve(self, *args, **more):
+        return Awaited(self.portal, self.target.reserve(*args, **more))
+
+    def __enter__(self):
+        return Awaited(self.portal, self.__aenter__())
+
+    def __exit__(self, *error):
+        return self.__aexit__(*error)
+
+
+@pytest.fixture
+def settings():
+    return {"address": os.environ["RLSERVER"], "password": "app-password", "timeout": 10}
+
+
+@pytest.fixture(params=[Limiter, AsyncLimiter])
+def connect(request, settings):
+    def connect(**options):
+        limiter = request.param(**settings | options)
+        limiters.append(limiter if request.param is Limiter else Awaited(portal, limiter))
+        return limiters[-1]
+
+    limiters = []
+    with start_blocking_portal() as portal:
+        yield connect
+        for limiter in limiters:
+            limiter.close()
+
+
+@pytest.fixture
+def key():
+    return uuid.uuid4().hex
+
+
+class Relay(socketserver.BaseRequestHandler):
+    """Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" the connection."""
+
+    def handle(self):
+        fault = None
+        with socket.create_connection(os.environ["RLSERVER"].split(":")) as upstream:
+            while data := (source := select([self.request, upstream], [], [])[0][0]).recv(65536):
+                if b"RL." in data and source is self.request:
+                    self.server.sent.put(data)
+                    if self.server.faults and not fault:
+                        fault = self.server.faults.pop(0)
+                if fault == ("drop" if source is upstream else "lose"):
+                    return
+                if source is self.request:
+                    upstream.sendall(data)
+                elif fault != "mute":
+                    self.request.sendall(data)
+
+
+@pytest.fixture
+def relay():
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as server:
+        server.daemon_threads = True
+        server.address = f"127.0.0.1:{server.server_address[1]}"
+        server.faults = []
+        server.sent = queue.Queue()
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        yield server
+        server.shutdown()

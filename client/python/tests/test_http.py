@@ -1,0 +1,47 @@
+"""What tests/packages/middleware_test.go cannot see from outside."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from starlette.responses import Response
+from starlette.testclient import TestClient, WebSocketDenialResponse
+
+from rlserver import AsyncLimiter, Limiter, asgi, wsgi
+from rlserver._commands import read_decision
+from rlserver._response import respond
+
+
+@pytest.mark.parametrize("case", json.loads(Path(os.environ["CASES"]).read_bytes()), ids=lambda case: case["name"])
+def test_response_is_that_of_the_go_middleware(case):
+    response = respond(read_decision(case["reply"]), case["asked_ms"], case["arrived_ms"])
+    headers = {name: value for name, value in response.headers if not name.startswith(("content-", "cache-"))}
+    assert headers == case["headers"]
+    assert json.loads(response.body or "null") == case.get("body")
+    assert response.status == (429 if "body" in case else 0)
+
+
+def test_websocket_handshake_is_limited(settings):
+    app = asgi.RateLimitMiddleware(None, AsyncLimiter(**settings), identify=lambda _: {"tier": "llm", "cost": 101})
+    with pytest.raises(WebSocketDenialResponse) as denial, TestClient(app).websocket_connect("/"):
+        pass
+    assert denial.value.status_code == 429
+
+
+def test_final_line_feed_is_refused(settings):
+    client = TestClient(asgi.RateLimitMiddleware(Response(), AsyncLimiter(**settings)))
+    assert [client.get(path).status_code for path in ["/login", "/login%0A"]] == [200, 400]
+
+
+def test_wsgi_body_holds_its_unit_until_it_is_closed(settings, key):
+    limiter = Limiter(**settings)
+    body = (part for part in [b"never read"])
+    app = wsgi.RateLimitMiddleware(lambda *_: body, limiter, identify=lambda _: {"client": key, "tier": "llm"})
+    held = app({"REQUEST_METHOD": "GET"}, None)
+    assert limiter.usage(key, tier="llm")[0].used == 1
+    held.close()
+    assert limiter.usage(key, tier="llm")[0].used == 0
+    assert list(body) == []
+    assert list(app({"REQUEST_METHOD": "GET"}, None)) == []  # read, but not closed
+    assert limiter.usage(key, tier="llm")[0].used == 0

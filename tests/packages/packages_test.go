@@ -1,0 +1,174 @@
+// Package packages_test builds the packages for Python and Node.js, installs them outside the
+// checkout, and tests what it has installed.
+package packages_test
+
+import (
+	"crypto/x509"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver"
+	"github.com/rlserver/rlserver/internal/servertest"
+)
+
+const users = `user default on >app-password ~* +@all
+user decider on >app-password ~* +@decide
+user reader on >app-password ~* +@read
+`
+
+func TestPython(t *testing.T) {
+	servertest.Long(t)
+	python := inCheckout(t, ".cache/python/bin/python")
+	servertest.Need(t, python, "-c", "import fastapi, flask, pytest, uvicorn")
+	t.Parallel()
+	p := newProject(t, "client/python/tests", "client/python/rlserver")
+	p.env = append(p.env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"), "PYTHONPATH=site")
+	p.pack(t, "wheel")
+	p.run(t, python, "-m", "pip", "install", "--target", "site", "--no-compile",
+		"--constraint", inCheckout(t, "client/python/requirements-dev.txt"), "rlserver-1.2.3rc1-py3-none-any.whl")
+	p.run(t, python, "-S", "-c", "import rlserver.asgi, rlserver.wsgi; open('site/rlserver/py.typed')") // no framework
+
+	for name, path := range map[string]string{"newest": "site", "oldest": inCheckout(t, ".cache/redis-py-5") + ":site"} {
+		t.Run(name+" redis-py", func(t *testing.T) {
+			p.runSuite(t, "env", "PYTHONPATH="+path, python, "-m", "pytest", "--quiet", "--ignore", "site")
+		})
+	}
+	t.Run("FastAPI", func(t *testing.T) {
+		testMiddleware(t, p.serve(`python -m uvicorn --port $PORT --no-access-log --factory app:with_fastapi`))
+	})
+	t.Run("Flask", func(t *testing.T) {
+		testMiddleware(t, p.serve(`python -m flask --app 'app:with_flask()' run --port $PORT`))
+	})
+}
+
+func TestNode(t *testing.T) {
+	servertest.Long(t)
+	servertest.Need(t, "npm", "--version")
+	t.Parallel()
+	p := newProject(t, "client/node/test", "client/node/src")
+	p.env = append(p.env, "npm_config_audit=false", "npm_config_prefer_offline=true")
+	p.pack(t, "npm")
+	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
+	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "app.mts")
+
+	t.Run("ioredis", func(t *testing.T) { p.runSuite(t, "node", "--test-reporter=spec", "limiter.test.mjs") })
+	t.Run("Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
+	t.Run("Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
+}
+
+func TestVersionsAreTheServers(t *testing.T) {
+	versionIn := func(file string) string {
+		return regexp.MustCompile(`\sversion = "(.*)"|"version": "(.*)"`).FindString(read(t, file))
+	}
+	_, want, _ := strings.Cut(versionIn("cmd/rlserver/version.go"), "=")
+	for _, file := range []string{"client/python/pyproject.toml", "client/node/package.json"} {
+		if got := versionIn(file); want == "" || !strings.HasSuffix(got, want) {
+			t.Errorf("%s has %s, want%s", file, got, want)
+		}
+	}
+}
+
+// project is a user's directory outside the checkout.
+type project struct {
+	dir string
+	env []string
+}
+
+func newProject(t *testing.T, tests, sources string) *project {
+	t.Helper()
+	p := &project{dir: t.TempDir(), env: append(os.Environ(), "no_proxy=127.0.0.1,"+os.Getenv("no_proxy"))}
+	noError(t, os.CopyFS(p.dir, os.DirFS(inCheckout(t, tests))))
+	// go test discards a cached result only if the test itself has opened what changed.
+	for _, dir := range []string{sources, sources + "/..", "client/testdata", "scripts"} {
+		_, err := os.ReadDir(inCheckout(t, dir))
+		noError(t, err)
+	}
+	return p
+}
+
+func (p *project) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir, cmd.Env = p.dir, p.env
+	return cmd
+}
+
+func (p *project) run(t *testing.T, args ...string) {
+	t.Helper()
+	if out, err := p.command(args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", args, err, out)
+	}
+}
+
+func (p *project) pack(t *testing.T, format string) {
+	t.Helper()
+	p.run(t, "make", "-C", inCheckout(t, "."), "dist", "FORMATS="+format, "VERSION=1.2.3-rc.1", "DIST="+p.dir)
+	p.run(t, "sha256sum", "--check", "SHA256SUMS")
+}
+
+// runSuite runs a package's own tests against a new server.
+func (p *project) runSuite(t *testing.T, command ...string) {
+	t.Helper()
+	authority := servertest.NewAuthority(t, "test")
+	files := authority.Files(t)
+	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{DNSNames: []string{"client"}})
+	secure := servertest.FreeAddr(t)
+	server := startServer(t, append(files.Flags(true), "--tls-addr", secure)...)
+	p.run(t, append([]string{
+		"env", "RLSERVER=" + server.Addr(), "RLSERVER_TLS=" + secure, "TLS_CA=" + files.CA,
+		"TLS_CERT=" + servertest.WriteFile(t, "client.crt", string(cert)),
+		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),
+		"CASES=" + inCheckout(t, "client/testdata/responses.json"),
+	}, command...)...)
+}
+
+// serve returns the application that a shell command starts.
+func (p *project) serve(script string) application {
+	return func(t *testing.T, limiter, upstream string) string {
+		addr := servertest.FreeAddr(t)
+		_, port, _ := strings.Cut(addr, ":")
+		cmd := p.command("env", "RLSERVER="+limiter, "UPSTREAM="+upstream, "PORT="+port, "sh", "-c", "exec "+script)
+		var log strings.Builder
+		cmd.Stderr = &log
+		servertest.Start(t, cmd, func() {
+			if t.Failed() {
+				t.Log(&log)
+			}
+		})
+		return addr
+	}
+}
+
+func startServer(t *testing.T, flags ...string) *rlserver.Server {
+	t.Helper()
+	flags = append(flags, "--acl-file", servertest.WriteFile(t, "users.acl", users))
+	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t), Flags: flags})
+	noError(t, err)
+	t.Cleanup(func() { noError(t, server.Close()) })
+	noError(t, server.ApplyPolicies(t.Context(), strings.NewReader(read(t, "tests/packages/testdata/policies.yaml"))))
+	return server
+}
+
+func inCheckout(t *testing.T, name string) string {
+	t.Helper()
+	path, err := filepath.Abs("../../" + name)
+	noError(t, err)
+	return path
+}
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(inCheckout(t, name))
+	noError(t, err)
+	return string(text)
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

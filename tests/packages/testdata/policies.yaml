@@ -1,0 +1,14 @@
+policies:
+  # For the tests in client/python and client/node.
+  - {name: free, tier: free, endpoint: GET /items, attr: {team: "7", address: 192.0.2.0/24}, limit: 5, window: 1d}
+  - {name: tokens, tier: llm, scope: tokens, limit: 100, window: 365d, cost: tokens}
+  - {name: streams, tier: llm, scope: streams, limit: 2, window: 3s, algo: concurrency}
+  # For middleware_test.go.
+  - {name: login, endpoint: POST /login, limit: 1, window: 365d}
+  - {name: cafe, endpoint: /café, limit: 1, window: 365d}
+  - {name: gold, tier: gold, limit: 10, window: 365d}
+  - {name: teams, endpoint: /teams, per: team, limit: 1, window: 365d}
+  - {name: blocked, scope: blocks, attr: {address: 203.0.113.0/24}, limit: 0}
+  - {name: inner, tier: inner, limit: 3, window: 365d}
+  - {name: work, endpoint: /work, limit: 1, window: 1h, algo: concurrency}
+  - {name: paced, endpoint: /paced, limit: 1, window: 500ms, burst: 5, algo: leaky-bucket}
