@@ -31,6 +31,8 @@ func TestPython(t *testing.T) {
 	p.run(t, python, "-m", "pip", "install", "--target", "site", "--no-compile",
 		"--constraint", inCheckout(t, "client/python/requirements-dev.txt"), "rlserver-1.2.3rc1-py3-none-any.whl")
 	p.run(t, python, "-S", "-c", "import rlserver.asgi, rlserver.wsgi; open('site/rlserver/py.typed')") // no framework
+	p.run(t, python, "-m", "pip", "install", "--target", "from-path", "--no-deps", inCheckout(t, "client/python"))
+	p.run(t, "diff", "-r", "--exclude", "__pycache__", "site/rlserver", "from-path/rlserver")
 
 	for name, path := range map[string]string{"newest": "site", "oldest": inCheckout(t, ".cache/redis-py-5") + ":site"} {
 		t.Run(name+" redis-py", func(t *testing.T) {
