@@ -1,9 +1,7 @@
 package examples_test
 
 import (
-	"bufio"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -76,6 +74,7 @@ func recipes() []recipe {
 			probe:   []string{"sh", "-c", "nginx -v && test -e /usr/share/nginx/modules-available/mod-http-lua.conf && test -e /usr/share/lua/5.1/nginx/redis.lua"},
 			install: "nginx-light libnginx-mod-http-lua lua-nginx-redis",
 		},
+		springRecipe(),
 	}
 }
 
@@ -196,51 +195,6 @@ func startNginx(t *testing.T, folder, addr, limiter string) {
 	start(t, dir, nil, "nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off;")
 }
 
-// TestSpring replays the commands of the Spring filter over a plain socket, because the tests do
-// not have the Lettuce library.
-func TestSpring(t *testing.T) {
-	t.Parallel()
-	limiter := startServer(t)
-	redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "1", "WINDOW", "1h")
-	conn, err := net.Dial("tcp", limiter.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = conn.Close() }()
-	lines := bufio.NewScanner(conn)
-	send := func(words ...string) {
-		command := fmt.Sprintf("*%d\r\n", len(words))
-		for _, word := range words {
-			command += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
-		}
-		if _, err := conn.Write([]byte(command)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	next := func() string {
-		if !lines.Scan() {
-			t.Fatal(lines.Err())
-		}
-		return lines.Text()
-	}
-	send("HELLO", "3")
-	send("CLIENT", "SETINFO", "lib-name", "Lettuce")
-	for next() != "+OK" { // skip the HELLO reply, up to the OK of CLIENT SETINFO
-	}
-	for _, allowed := range []string{":1", ":0"} {
-		send("RL.CHECK", "ada", "URI", "GET /items")
-		reply := []string{next()}
-		// An RL.CHECK reply has 12 lines: the array header, nine integers, and two for the policy
-		// name.
-		for len(reply) < 12 {
-			reply = append(reply, next())
-		}
-		if reply[0] != "*10" || reply[1] != allowed || !strings.HasPrefix(reply[4], ":") || reply[7] != "all" {
-			t.Errorf("RL.CHECK: %q", reply)
-		}
-	}
-}
-
 // recipeLink matches a Markdown link from docs/recipes to a file in examples/recipes.
 var recipeLink = regexp.MustCompile(`\]\(\.\./\.\./examples/recipes/([^)]+)\)`)
 
@@ -259,7 +213,7 @@ func TestPages(t *testing.T) {
 			}
 		}
 	}
-	for _, r := range slices.Concat(recipes(), llmGateways(), []recipe{{file: "spring/LimitFilter.java"}}) {
+	for _, r := range slices.Concat(recipes(), llmGateways()) {
 		if !slices.Contains(linked, r.file) {
 			t.Errorf("no page of docs/recipes links to %s", r.file)
 		}

@@ -1,0 +1,56 @@
+package example;
+
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.util.Map;
+import java.util.regex.Pattern;
+import org.springframework.core.annotation.Order;
+import org.springframework.stereotype.Component;
+import org.springframework.web.filter.OncePerRequestFilter;
+
+/** Lets through the requests that the policies of rlserver allow. */
+@Component
+@Order(-200) // after a form's method override, and before Spring Security, which answers logins itself
+class LimitFilter extends OncePerRequestFilter {
+    // Names by API key. A key must not become a client, because clients are shown in clear.
+    private static final Map<String, String> CUSTOMERS = Map.of("ada-secret", "ada", "bob-secret", "bob");
+    // Spring routes /items/.. to /items/{id}, but rlserver applies the policy for /.
+    private static final Pattern DOT_SEGMENT = Pattern.compile("/\\.\\.?(/|$)");
+
+    private final Limiter limiter;
+
+    LimitFilter(Limiter limiter) {
+        this.limiter = limiter;
+    }
+
+    @Override
+    protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
+            throws ServletException, IOException {
+        String address = request.getRemoteAddr();
+        String key = request.getHeader("X-Api-Key");
+        String client = key == null ? address : CUSTOMERS.getOrDefault(key, address);
+        // Send the path as the visitor wrote it. getServletPath would hide /../ from rlserver.
+        String path = request.getRequestURI();
+        Limiter.Decision decision;
+        try {
+            decision = limiter.check(client, address, request.getMethod() + " " + path);
+        } catch (IllegalArgumentException e) {
+            response.sendError(400);
+            return;
+        }
+        if (decision.remaining() >= 0) {
+            response.setHeader("X-RateLimit-Remaining", String.valueOf(decision.remaining()));
+        }
+        if (!decision.allowed()) {
+            response.setHeader("Retry-After", String.valueOf(Math.max(1, (decision.waitMs() + 999) / 1000)));
+            response.sendError(429);
+        } else if (DOT_SEGMENT.matcher(path).find()) {
+            response.sendError(400);
+        } else {
+            chain.doFilter(request, response);
+        }
+    }
+}
