@@ -26,7 +26,12 @@ func TestRecipesChargeOnce(t *testing.T) {
 				limiter := startServer(t)
 				redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "10000", "WINDOW", "300d")
 				redis(t, limiter.addr, "RL.CHECK", "ada", "COST", "9000")
-				proxy, err := servertest.NewProxy(fault, "ada", limiter.addr)
+				addCustomers(t, limiter.addr)
+				word := "ada"
+				if r.sendsKey {
+					word = "ada-secret"
+				}
+				proxy, err := servertest.NewProxy(fault, word, limiter.addr)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -38,7 +38,7 @@ func llmGateways() []recipe {
 			name: "Python", file: "llm-gateway/main.py",
 			probe:   []string{condaPython, "-c", "import fastapi, httpx, redis.asyncio, uvicorn"},
 			install: "(no package: the script needs micromamba)",
-			command: []string{"sh", "-c", "exec " + condaPython + ` -B -m uvicorn --log-level warning --port "$PORT" main:app`},
+			command: []string{"sh", "-c", uvicorn},
 		},
 	}
 }
@@ -154,7 +154,7 @@ func startLLMGateway(t *testing.T, r recipe) *llmGateway {
 
 	model := httptest.NewServer(http.HandlerFunc(mockModel))
 	t.Cleanup(model.Close)
-	addr := r.start(t, limiter.Addr(), "MODEL_URL="+model.URL, "MODEL=mock", "RENEW_SECONDS=1", "no_proxy=127.0.0.1")
+	addr := r.start(t, limiter.Addr(), "MODEL_URL="+model.URL, "MODEL=mock", "no_proxy=127.0.0.1")
 	return &llmGateway{t: t, url: "http://" + addr + "/chat", limiter: limiter}
 }
 

@@ -23,30 +23,28 @@ type recipe struct {
 	probe   []string // command that succeeds if all dependencies are installed
 	install string   // Debian packages that provide the dependencies
 	command []string // starts the application, in the directory of file
+
+	sendsKey bool // it sends the API key instead of the customer's name
 }
 
-// condaPython is the Python interpreter with redis-py 7 that scripts/install-test-deps installs. The
+// condaPython is the Python interpreter that scripts/install-test-deps installs. The
 // path is relative to a recipe's folder.
 const condaPython = "../../../.cache/python/bin/python"
+
+const uvicorn = "PYTHONPATH=../../../client/python exec " + condaPython +
+	` -B -m uvicorn --log-level warning --port "$PORT" main:app`
 
 func recipes() []recipe {
 	return []recipe{
 		{
-			name: "fastapi", file: "fastapi/main.py",
-			// Debian installs its Python packages only for /usr/bin/python3.
-			probe:   []string{"/usr/bin/python3", "-c", "import fastapi, redis.asyncio, uvicorn"},
-			install: "python3-fastapi python3-redis python3-uvicorn",
-			command: []string{"sh", "-c", `PYTHONDONTWRITEBYTECODE=1 exec /usr/bin/python3 -m uvicorn --log-level warning --port "$PORT" main:app`},
-		},
-		{
-			name: "fastapi with redis-py 7", file: "fastapi/main.py",
+			name: "fastapi", file: "fastapi/main.py", sendsKey: true,
 			probe:   []string{condaPython, "-c", "import fastapi, redis.asyncio, uvicorn"},
 			install: "(no package: the script needs micromamba)",
-			command: []string{"sh", "-c", "exec " + condaPython + ` -B -m uvicorn --log-level warning --port "$PORT" main:app`},
+			command: []string{"sh", "-c", uvicorn},
 		},
 		{
-			name: "express", file: "express/main.mjs",
-			probe:   []string{"node", "--input-type=module", "-e", "await import('express'); await import('ioredis')"},
+			name: "express", file: "express/main.mjs", sendsKey: true,
+			probe:   []string{"node", "--input-type=module", "-e", "await import('express'); await import('rlserver')"},
 			install: "nodejs npm; then npm ci in examples/recipes/express",
 			command: []string{"node", "main.mjs"},
 		},
@@ -88,6 +86,7 @@ func TestRecipes(t *testing.T) {
 			t.Parallel()
 			limiter := startServer(t)
 			redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "3", "WINDOW", "1h")
+			addCustomers(t, limiter.addr)
 			addr := r.start(t, limiter.addr)
 
 			items := "http://" + addr + "/items"
@@ -142,6 +141,14 @@ func TestRecipes(t *testing.T) {
 				return status == http.StatusOK
 			})
 		})
+	}
+}
+
+// addCustomers creates the records for the recipes that let rlserver look up API keys.
+func addCustomers(t *testing.T, limiter string) {
+	t.Helper()
+	for _, name := range []string{"ada", "bob"} {
+		redis(t, limiter, "RL.CLIENT.SET", name, "APIKEY", name+"-secret")
 	}
 }
 

@@ -12,7 +12,7 @@ from fastapi import FastAPI, Request
 from fastapi.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
-from reservation import DeniedError, Reservation
+from rlserver import AsyncLimiter, DeniedError
 
 MAX_PROMPT_BYTES = 64 * 1024
 MAX_ANSWER_TOKENS = 1000
@@ -22,6 +22,7 @@ MODEL = os.environ["MODEL"]
 log = logging.getLogger(__name__)
 customers = {"ada-secret": "ada", "bob-secret": "bob"}  # names by API key
 model = httpx.AsyncClient(timeout=60, limits=httpx.Limits(max_connections=None))
+limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379"), timeout=1)
 app = FastAPI()
 
 
@@ -48,19 +49,25 @@ class Answer(Response):
         super().__init__()
         self.prompt = prompt.decode(errors="replace")
         self.prompt_tokens = math.ceil(len(prompt) / 4)  # an estimate; a tokenizer is more exact
-        self.reservation = Reservation(customer, self.prompt_tokens + MAX_ANSWER_TOKENS)
+        self.customer = customer
+        self.tokens = 0  # used so far
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        estimate = self.prompt_tokens + MAX_ANSWER_TOKENS
         try:
-            async with self.reservation, asyncio.TaskGroup() as group:
-                relay = group.create_task(self.relay(send))
+            async with limiter.reserve(self.customer, costs={"tokens": estimate}) as reservation:
+                relay = asyncio.create_task(self.relay(send))
                 disconnect = asyncio.ensure_future(receive())  # no other message follows the request's body
-                disconnect.add_done_callback(lambda _: relay.cancel())
-                relay.add_done_callback(lambda _: disconnect.cancel())
+                try:
+                    await asyncio.wait([relay, disconnect], return_when=asyncio.FIRST_COMPLETED)
+                finally:
+                    disconnect.cancel()
+                    interrupted = relay.cancel()
+                    await reservation.settle(costs={"tokens": self.tokens})
         except DeniedError as denial:
             await denial_response(denial)(scope, receive, send)
             return
-        if relay.cancelled():
+        if interrupted:
             return
         # The response ends after the settlement, so that the caller's next request finds the stream free.
         if relay.result():
@@ -77,7 +84,7 @@ class Answer(Response):
             "stream": True,
             "stream_options": {"include_usage": True},
         }
-        self.reservation.tokens = self.prompt_tokens
+        self.tokens = self.prompt_tokens
         started = False
         try:
             async with model.stream("POST", MODEL_URL, json=body) as answer:
@@ -91,7 +98,7 @@ class Answer(Response):
             if started:
                 raise
             log.warning("the model failed: %r", error)
-            self.reservation.tokens = 0
+            self.tokens = 0
         return started
 
     async def count(self, answer: httpx.Response) -> AsyncIterator[bytes]:
@@ -100,7 +107,7 @@ class Answer(Response):
         async for part in answer.aiter_bytes():  # aiter_lines would also split at U+2028 in the text
             *lines, rest = (rest + part).split(b"\n")
             for line in lines:
-                self.reservation.tokens = tokens_after(line, self.reservation.tokens)
+                self.tokens = tokens_after(line, self.tokens)
             yield part
 
 
@@ -118,6 +125,6 @@ def tokens_after(line: bytes, tokens: int) -> int:
 
 
 def denial_response(denial: DeniedError) -> Response:
-    if denial.wait_ms < 0:
+    if denial.decision.wait_ms < 0:
         return PlainTextResponse(str(denial), 413)  # waiting would not help
-    return PlainTextResponse(str(denial), 429, {"Retry-After": str(math.ceil(denial.wait_ms / 1000))})
+    return PlainTextResponse(str(denial), 429, {"Retry-After": str(math.ceil(denial.decision.wait_ms / 1000))})
