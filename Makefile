@@ -12,7 +12,7 @@ FUZZTIME ?=
 SOAK ?=
 # What make dist builds, and the directory that it writes to.
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
-FORMATS ?= archive deb rpm
+FORMATS ?= archive deb rpm wheel npm
 DIST ?= dist
 
 # The commit for rlserver --version. It is empty without git.
@@ -25,6 +25,7 @@ TOOLS := .cache/tools/$(shell go env GOVERSION)
 MODULES = $(shell scripts/modules)
 # These download and build other projects' clients, so make test leaves them out.
 CLIENT_MODULES := ./tests/clients ./scripts/clientbench
+RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes
 
 .PHONY: help
 help: ## show this list
@@ -47,7 +48,7 @@ build: ## build bin/rlserver (VERSION=1.2.3 sets its version)
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(STAMP)' -o bin/rlserver ./cmd/rlserver
 
 .PHONY: dist
-dist: $(TOOLS)/nfpm ## write archives, .deb and .rpm packages and checksums to dist/ (select with TARGETS=linux/amd64)
+dist: $(if $(filter deb rpm,$(FORMATS)),$(TOOLS)/nfpm) ## write archives, checksums and packages for Linux, Python and Node.js to dist/ (select with TARGETS=linux/amd64)
 	@VERSION='$(VERSION)' STAMP='$(STAMP)' NFPM='$(CURDIR)/$(TOOLS)/nfpm' scripts/dist '$(DIST)' '$(TARGETS)' '$(FORMATS)'
 
 .PHONY: test
@@ -100,19 +101,25 @@ lint: $(TOOLS)/golangci-lint ## check style and formatting
 	done; exit $$status
 
 .PHONY: lint-python
-lint-python: ## check the Python recipes with ruff and mypy (needs micromamba)
+lint-python: ## check the Python package and recipes with ruff and mypy (needs micromamba)
 	@CI=true scripts/install-test-deps --python
-	.cache/python/bin/ruff check --no-cache examples/recipes
-	.cache/python/bin/ruff format --no-cache --diff examples/recipes
-	@for recipe in $(sort $(dir $(wildcard examples/recipes/*/*.py))); do \
-		echo "mypy $$recipe"; \
-		.cache/python/bin/mypy --config-file examples/recipes/pyproject.toml --cache-dir .cache/mypy "$$recipe"; \
+	.cache/python/bin/ruff check $(RUFF_ARGS)
+	.cache/python/bin/ruff format --diff $(RUFF_ARGS)
+	@for source in client/python/rlserver $(sort $(dir $(wildcard examples/recipes/*/*.py))); do \
+		echo "mypy $$source"; \
+		MYPYPATH=client/python .cache/python/bin/mypy --config-file client/python/pyproject.toml --cache-dir .cache/mypy "$$source"; \
 	done
 
 .PHONY: lint-js
-lint-js: .cache/jslint/node_modules ## check the status page's JavaScript with eslint and tsc (needs npm)
-	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web
+lint-js: .cache/jslint/node_modules ## check the Node.js package and the status page with eslint and tsc (needs npm)
+	@CI=true tests/clients/node/install client/node
+	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} examples/recipes/express
 	$</.bin/tsc --allowJs --checkJs --strict --noEmit --target es2022 --typeRoots $</none admin/web/*.js
+	$</.bin/tsc --noEmit --project client/node
+
+.PHONY: lint-java
+lint-java: ## check the Java programs with checkstyle (needs Maven)
+	@CI=true tests/clients/java/lint
 
 # These tools are installed below .cache, because one of their packages contains Go files.
 .cache/jslint/node_modules: $(wildcard scripts/jslint/*)
