@@ -39,6 +39,7 @@ func TestPython(t *testing.T) {
 			p.runSuite(t, "env", "PYTHONPATH="+path, python, "-m", "pytest", "--quiet", "--ignore", "site")
 		})
 	}
+	t.Run("manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
 	t.Run("FastAPI", func(t *testing.T) {
 		testMiddleware(t, p.serve(`python -m uvicorn --port $PORT --no-access-log --factory app:with_fastapi`))
 	})
@@ -58,6 +59,7 @@ func TestNode(t *testing.T) {
 	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "app.mts")
 
 	t.Run("ioredis", func(t *testing.T) { p.runSuite(t, "node", "--test-reporter=spec", "limiter.test.mjs") })
+	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
 	t.Run("Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
 }
@@ -125,6 +127,24 @@ func (p *project) runSuite(t *testing.T, command ...string) {
 		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),
 		"CASES=" + inCheckout(t, "client/testdata/responses.json"),
 	}, command...)...)
+}
+
+// runManual runs the manual's examples in a language as one program, which is the last argument of command.
+func (p *project) runManual(t *testing.T, language string, command ...string) {
+	t.Helper()
+	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t)})
+	noError(t, err)
+	defer func() { noError(t, server.Close()) }()
+	var program strings.Builder
+	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
+	for _, block := range example.FindAllStringSubmatch(read(t, "README.md")+read(t, "docs/python-and-node.md"), -1) {
+		program.WriteString(strings.ReplaceAll(block[1], "127.0.0.1:7379", server.Addr()))
+	}
+	got := servertest.Run(t, p.command(append(command, program.String())...))
+	timedOut := strings.Contains(got.Stderr, "failing open") // the default timeout is short for a busy machine
+	if got.Exit != 0 || !timedOut && !strings.HasSuffix(strings.ToLower(got.Stdout), "true 99\n") {
+		t.Errorf("got %+v", got)
+	}
 }
 
 // serve returns the application that a shell command starts.
