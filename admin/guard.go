@@ -26,8 +26,8 @@ func (c *refusals) counts() []Count {
 
 // guard passes a request to next only if its Host header names this server and it is not a
 // cross-origin request. Except for changes of policies or records and the status page's forms, it must
-// also be a GET or HEAD without a body.
-func (s *Server) guard(next http.Handler) http.Handler {
+// also be a GET or HEAD without a body. A path that lists its own methods sends its own 405.
+func (s *Server) guard(next *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
 		switch {
@@ -37,7 +37,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !sameOrigin(r), s.postsForm(r) && !fromOwnPage(r):
 			s.refused.origin.Add(1)
 			writeText(w, http.StatusForbidden, "cross-origin requests are not allowed")
-		case s.changesPolicies(r), s.postsAction(r):
+		case s.changesPolicies(r), s.postsAction(r), rejectsMethod(next, r):
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")

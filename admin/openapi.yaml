@@ -11,6 +11,10 @@ info:
     The errors of a route are problem details (RFC 9457). A request that does not reach its route gets
     plain text: 401 or 403 for the user, 403 for a foreign Host or Origin, 404 for an unknown path, 405
     for a wrong method, and 413 for a GET with a body. An error changes nothing, except for 504.
+
+    The schemas give the usual type of each field. Policies, records and grants also read other spellings,
+    such as 42 for "42". An empty count, by or If-Match counts as absent, and so does null in a field of a block.
+    Of a repeated parameter, the first counts. Lengths are in bytes of UTF-8.
 security:
   - {}
   - basic: []
@@ -55,8 +59,9 @@ paths:
         in: query
         description: |
           A client or an address, and never a range. Without policy, it is also looked up as a value of PER, as a
-          key of RL.ALLOW and as a value in Envoy's descriptors.
+          key of RL.ALLOW and as a value in Envoy's descriptors. A request needs client, bucket, key, range or list.
         schema: {type: string}
+        example: acme
       - {name: tier, in: query, description: Of the client's request., schema: {type: string}}
       - {name: endpoint, in: query, description: Of the client's request., schema: {type: string}}
       - {name: attrs, in: query, description: 'Of the request, as in region=eu city="New York".', schema: {type: string}}
@@ -64,7 +69,10 @@ paths:
       - {name: bucket, in: query, description: One bucket as RL.TOP lists it., schema: {type: string}}
       - {name: key, in: query, description: A key of RL.ALLOW. It stands alone., schema: {type: string}}
       - {name: range, in: query, description: An address or a CIDR range. It stands alone., schema: {type: string}}
-      - {name: list, in: query, description: The name of a blocklist. It stands alone., schema: {type: string}}
+      - name: list
+        in: query
+        description: The name of a blocklist, of letters, digits, dots, hyphens and underscores. It stands alone.
+        schema: {type: string, maxLength: 100}
     get:
       operationId: explain
       summary: Show what limits or blocks a subject, and which actions would have an effect. It charges nothing.
@@ -165,8 +173,11 @@ paths:
           application/json:
             schema:
               type: object
+              description: Other fields must start with x-, and are ignored.
+              required: [policies]
               properties:
-                policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
+                policies: {type: array, items: {allOf: [{$ref: "#/components/schemas/Policy"}, {required: [name]}]}}
+            example: {policies: [{name: monthly, limit: 1000, window: 1mo, algo: fixed-window}]}
           application/yaml: {}
       responses:
         "200":
@@ -280,7 +291,13 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: array, maxItems: 5000, items: {$ref: "#/components/schemas/RecordChange"}}
+            schema:
+              type: array
+              maxItems: 5000
+              items:
+                allOf:
+                  - $ref: "#/components/schemas/RecordChange"
+                  - {required: [name], properties: {name: {$ref: "#/components/schemas/ClientName"}}}
             example: [{name: acme, tier: pro}, {name: globex, delete: true}]
       responses:
         "200":
@@ -376,7 +393,7 @@ paths:
               additionalProperties: false
               required: [client, policy, units]
               properties:
-                client: {type: string}
+                client: {$ref: "#/components/schemas/ClientName"}
                 policy: {type: string, description: "A fixed-window policy with PER client, or the BUCKET of such policies."}
                 units: {$ref: "#/components/schemas/GrantedUnits"}
             example: {client: acme, policy: monthly, units: 5000}
@@ -456,7 +473,11 @@ components:
     From: {name: from, in: query, description: The next of the previous page., schema: {type: string}}
     DryRun: {name: dry_run, in: query, description: Change nothing., schema: {type: boolean}}
     Keep: {name: keep, in: query, description: Do not delete what the body lacks., schema: {type: boolean}}
-    IfMatch: {name: If-Match, in: header, description: The ETag that it must have., schema: {type: string}}
+    IfMatch:
+      name: If-Match
+      in: header
+      description: The ETag that it must have. It cannot be combined with If-None-Match.
+      schema: {type: string, pattern: '^("[1-9][0-9]{0,17}")?$'}
     IfNoneMatch: {name: If-None-Match, in: header, description: It must not exist., schema: {type: string, enum: ["*"]}}
   headers:
     ETag: {required: true, description: The version in quotes., schema: {type: string}}
@@ -624,6 +645,15 @@ components:
     Texts: {type: array, items: {type: string}}
     TextOrTexts:
       oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]
+    Condition:
+      oneOf: [{type: string, minLength: 1}, {type: array, minItems: 1, items: {type: string, minLength: 1}}]
+    ClientName: {type: string, minLength: 1, maxLength: 512, description: Only printable characters.}
+    APIKey: {type: string, minLength: 1, maxLength: 4096}
+    APIKeys:
+      oneOf: [{$ref: "#/components/schemas/APIKey"}, {type: array, items: {$ref: "#/components/schemas/APIKey"}}]
+    KeyHash: {type: string, pattern: "^[0-9A-Fa-f]{64}$", description: The SHA-256 of an API key.}
+    KeyHashes:
+      oneOf: [{$ref: "#/components/schemas/KeyHash"}, {type: array, items: {$ref: "#/components/schemas/KeyHash"}}]
     Next: {type: string, description: The from of the next page. The last page has none.}
     Explanation:
       type: object
@@ -677,39 +707,49 @@ components:
       type: integer
       format: int64
       minimum: 0
-      description: It replaces an earlier grant, so a retry is safe. 0 removes the grant.
+      maximum: 999999999999
+      description: |
+        It replaces an earlier grant, so a retry is safe. 0 removes the grant. Together with the policy's limit,
+        it can be at most 1000000000000.
     Policy:
       type: object
       description: The options of RL.POLICY.SET, as in a policy file. Responses leave out those that have their default.
       additionalProperties: false
       properties:
-        name: {type: string}
-        limit: {type: integer, format: int64, description: Units per window. 0 blocks.}
-        window: {type: string, example: 1m}
-        burst: {type: integer, format: int64}
-        algo: {type: string, example: fixed-window}
-        client: {$ref: "#/components/schemas/TextOrTexts"}
-        tier: {$ref: "#/components/schemas/TextOrTexts"}
-        endpoint: {$ref: "#/components/schemas/TextOrTexts"}
-        attr: {type: object, additionalProperties: {$ref: "#/components/schemas/TextOrTexts"}}
+        name: {type: string, minLength: 1, maxLength: 128, description: "If the path has a name, it must be the same."}
+        limit: {type: integer, format: int64, minimum: 0, maximum: 1000000000000, description: Per window. 0 blocks.}
+        window: {type: string, minLength: 1, example: 1m}
+        burst: {type: integer, format: int64, minimum: 0, maximum: 1000000000000}
+        algo:
+          type: string
+          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency]
+          example: fixed-window
+        client: {$ref: "#/components/schemas/Condition"}
+        tier: {$ref: "#/components/schemas/Condition"}
+        endpoint: {$ref: "#/components/schemas/Condition"}
+        attr: {type: object, additionalProperties: {$ref: "#/components/schemas/Condition"}}
         per: {$ref: "#/components/schemas/TextOrTexts"}
-        scope: {type: string}
-        priority: {type: integer, format: int64}
+        scope: {type: string, minLength: 1, maxLength: 64}
+        priority: {type: integer, format: int64, minimum: -1000000000, maximum: 1000000000}
         on_error: {type: string, enum: [open, closed, local, error]}
         on_loss: {type: string, enum: [keep, empty]}
         force: {type: boolean}
         mode: {type: string, enum: [enforce, shadow, "off"]}
-        cost: {type: string, description: The attribute that holds the cost.}
-        anchor: {type: string, example: "2026-01-31"}
-        zone: {type: string, example: Europe/Berlin}
-        expires: {type: string, description: "A time, or in a request also a duration."}
-        penalty: {type: string, example: 15m}
+        cost: {type: string, minLength: 1, maxLength: 64, description: The attribute that holds the cost.}
+        anchor: {type: string, minLength: 1, example: "2026-01-31"}
+        zone: {type: string, minLength: 1, example: Europe/Berlin}
+        expires:
+          type: string
+          minLength: 1
+          description: A time, or in a request for one policy also a duration.
+          example: "2100-01-31T09:00:00Z"
+        penalty: {type: string, minLength: 1, example: 15m}
         exempt: {type: boolean}
-        prefix4: {type: integer}
-        prefix6: {type: integer}
-        bucket: {type: string}
+        prefix4: {type: integer, minimum: 1, maximum: 32}
+        prefix6: {type: integer, minimum: 1, maximum: 128}
+        bucket: {type: string, minLength: 1, maxLength: 128}
         version: {type: integer, format: int64}
-        warnings: {$ref: "#/components/schemas/Texts"}
+        warnings: {type: array, items: {type: string}, readOnly: true}
     Record:
       type: object
       additionalProperties: false
@@ -734,16 +774,20 @@ components:
     RecordChange:
       type: object
       description: null or "" removes a tier, an anchor or an attribute. A record can be sent back as it is.
+      additionalProperties: false
       properties:
-        name: {type: string, description: Required in a list of changes.}
+        name: {type: string, description: "Required in a list of changes. Elsewhere, it must be that in the path."}
         tier: {type: string, nullable: true}
         anchor: {type: string, nullable: true}
         attr: {type: object, additionalProperties: {type: string, nullable: true}}
-        api_key: {$ref: "#/components/schemas/TextOrTexts"}
-        api_key_hash: {$ref: "#/components/schemas/TextOrTexts"}
-        del_key: {$ref: "#/components/schemas/TextOrTexts"}
+        api_key: {$ref: "#/components/schemas/APIKeys"}
+        api_key_hash: {$ref: "#/components/schemas/KeyHashes"}
+        del_key: {$ref: "#/components/schemas/KeyHashes"}
         replace: {type: boolean, description: Remove the fields and keys that the change does not name.}
         delete: {type: boolean, description: Only in a list of changes.}
+        version: {description: Ignored.}
+        grants: {description: Ignored.}
+        warnings: {description: Ignored.}
     Usage:
       type: object
       additionalProperties: false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/legacy"
 	"github.com/google/go-cmp/cmp"
 
@@ -121,6 +122,21 @@ func (p probe) newRequest() *http.Request {
 	return r
 }
 
+// send returns the response of s, and the request in the form for validation.
+func (p probe) send(
+	t *testing.T, s *Server, router routers.Router,
+) (*httptest.ResponseRecorder, *openapi3filter.RequestValidationInput) {
+	t.Helper()
+	route, params, err := router.FindRoute(p.newRequest())
+	if err != nil {
+		t.Fatalf("%s: %v", p.request, err)
+	}
+	return serveRequest(s, p.newRequest(), "127.0.0.1:5000", "127.0.0.1:8379"), &openapi3filter.RequestValidationInput{
+		Request: p.newRequest(), Route: route, PathParams: params,
+		Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
+	}
+}
+
 // Every response and every accepted request is valid, and each described status can occur.
 func TestOpenAPIResponses(t *testing.T) {
 	s, doc := describedServer(t)
@@ -130,14 +146,9 @@ func TestOpenAPIResponses(t *testing.T) {
 	}
 	seen := map[*openapi3.Operation][]string{}
 	for _, p := range probes() {
-		w := serveRequest(s, p.newRequest(), "127.0.0.1:5000", "127.0.0.1:8379")
-		request := &openapi3filter.RequestValidationInput{
-			Request: p.newRequest(),
-			Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
-		}
-		request.Route, request.PathParams, err = router.FindRoute(request.Request)
-		if err != nil || w.Code != p.status {
-			t.Fatalf("%s: %v: %d %s", p.request, err, w.Code, w.Body)
+		w, request := p.send(t, s, router)
+		if w.Code != p.status {
+			t.Fatalf("%s: %d %s", p.request, w.Code, w.Body)
 		}
 		if err := openapi3filter.ValidateRequest(t.Context(), request); err != nil && w.Code < http.StatusBadRequest {
 			t.Errorf("%s: %v", p.request, err)

@@ -173,7 +173,12 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 	}
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&body); err != nil || decoder.More() {
+	var fields any = &body
+	if r.URL.Path != adminapi.BlockPath {
+		fields = &struct{}{} // an unblock that ignored addresses would delete the whole list
+	}
+	isObject := bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) // Decode also accepts null
+	if !isObject || decoder.Decode(fields) != nil || decoder.More() {
 		return nil, problemf(http.StatusBadRequest,
 			`the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
 	}

@@ -34,10 +34,23 @@ func (h apiHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // rejectOtherMethods responds with 405 to the methods of path that have no route.
 func rejectOtherMethods(mux *http.ServeMux, path, allowed string) {
-	mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Allow", allowed)
-		writeText(w, http.StatusMethodNotAllowed, "this path allows only "+allowed+" requests")
-	})
+	mux.Handle(path, allowOnly(allowed))
+}
+
+// allowOnly is a list of methods, and a handler that responds with 405 and that list.
+type allowOnly string
+
+// ServeHTTP implements http.Handler.
+func (methods allowOnly) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Allow", string(methods))
+	writeText(w, http.StatusMethodNotAllowed, "this path allows only "+string(methods)+" requests")
+}
+
+// rejectsMethod reports whether mux passes r to a handler of rejectOtherMethods.
+func rejectsMethod(mux *http.ServeMux, r *http.Request) bool {
+	h, _ := mux.Handler(r)
+	_, rejects := h.(allowOnly)
+	return rejects
 }
 
 // statusOf returns the HTTP status for err. A write that certainly had no effect gets 503. A write

@@ -47,7 +47,7 @@ func (h recordHandlers) readGrant(
 	var units string
 	err := h.readJSON(w, r, func(body recordjson.Reader) error {
 		return body.Object(func(field string) error {
-			text, err := body.Text()
+			text, err := body.Word()
 			switch {
 			case err == nil && field == "units":
 				units = text

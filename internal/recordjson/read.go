@@ -53,6 +53,8 @@ func (r Reader) between(first, last jsontext.Kind, what string, item func() erro
 	return syntaxError(err)
 }
 
+var errWantString = errors.New("want a string")
+
 // Text reads a string, a number or a boolean as text, and null as "". As in the JSON API, 42.0 is "42".
 func (r Reader) Text() (string, error) {
 	token, err := r.ReadToken()
@@ -70,13 +72,22 @@ func (r Reader) Text() (string, error) {
 		}
 	default:
 	}
-	return "", errors.New("want a string")
+	return "", errWantString
 }
 
-// Texts reads a text or a list of texts.
+// Word is like Text, but refuses a boolean. A false is usually a failed lookup, and must not become a
+// client's name or an API key that anyone can guess.
+func (r Reader) Word() (string, error) {
+	if kind := r.PeekKind(); kind == 't' || kind == 'f' {
+		return "", errWantString
+	}
+	return r.Text()
+}
+
+// Texts reads a text or a list of texts, each as Word does.
 func (r Reader) Texts(use func(text string) error) error {
 	one := func() error {
-		text, err := r.Text()
+		text, err := r.Word()
 		if err != nil {
 			return err
 		}
@@ -128,13 +139,13 @@ func (r Reader) Change() (c policy.RecordChange, err error) {
 func (r Reader) changeField(c *policy.RecordChange, field string) (err error) {
 	switch field {
 	case "name":
-		c.Name, err = r.Text()
+		c.Name, err = r.Word()
 	case "tier":
 		c.Tier = new(string)
-		*c.Tier, err = r.Text()
+		*c.Tier, err = r.Word()
 	case "anchor":
 		c.Anchor = new(string)
-		*c.Anchor, err = r.Text()
+		*c.Anchor, err = r.Word()
 	case "attr":
 		c.Attrs = map[string]string{}
 		err = r.Object(func(name string) (err error) {
