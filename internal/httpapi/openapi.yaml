@@ -121,18 +121,18 @@ paths:
           in: query
           required: true
           description: The client. If the header is absent or empty, the address is used.
-          schema: {type: string, pattern: "^(address|header:.+|text:.+)$"}
+          schema: {type: string, pattern: "^(address|header:[-!#$%&'*+.^_`|~0-9A-Za-z]+|text:.+)$"}
           example: address
         - name: api_key
           in: query
           description: |
             The header with the visitor's API key, from which a leading `Bearer` is dropped. If a record has that key,
             its name becomes the client. The header cannot be Authorization, or one that another parameter reads.
-          schema: {type: string, pattern: "^header:.+$"}
+          schema: {type: string, pattern: "^header:[-!#$%&'*+.^_`|~0-9A-Za-z]+$"}
           example: "header:X-Api-Key"
         - name: tier
           in: query
-          schema: {type: string, pattern: "^(header:.+|text:.*)$"}
+          schema: {type: string, pattern: "^(header:[-!#$%&'*+.^_`|~0-9A-Za-z]+|text:.*)$"}
           example: "header:X-Tier"
         - name: cost
           in: query
@@ -145,9 +145,10 @@ paths:
           example: 403
         - name: hops
           in: query
-          description: Which entry of X-Forwarded-For is the address, from the right. If there are fewer, the first is.
-          schema: {type: integer, minimum: 1, maximum: 100, default: 1}
-          example: 2
+          description: |
+            Which entry of X-Forwarded-For is the address, from the right. If there are fewer, the first is.
+            It cannot be combined with trusted. Without either, the last entry is the address.
+          schema: {type: integer, minimum: 1, maximum: 100}
         - name: trusted
           in: query
           description: |
@@ -158,7 +159,7 @@ paths:
         - name: address
           in: query
           description: Needs trusted. If the last entry of X-Forwarded-For is trusted, this header must hold the address.
-          schema: {type: string, pattern: "^header:.+$"}
+          schema: {type: string, pattern: "^header:[-!#$%&'*+.^_`|~0-9A-Za-z]+$"}
           example: "header:CF-Connecting-IP"
         - name: paths
           in: query
@@ -207,6 +208,10 @@ paths:
             schema:
               type: object
               description: An envoy.service.ratelimit.v3.RateLimitRequest in the JSON form of Protocol Buffers.
+              required: [domain, descriptors]
+              properties:
+                domain: {type: string, minLength: 1}
+                descriptors: {type: array, minItems: 1, items: {type: object}}
             example: {domain: edge, descriptors: [{entries: [{key: user, value: alice}]}]}
       responses:
         "200": {$ref: "#/components/responses/Envoy"}
@@ -320,7 +325,11 @@ components:
       properties:
         key: {$ref: "#/components/schemas/Key"}
         limit: {type: integer, format: int64, minimum: 1, maximum: 1000000000000, description: The units that the bucket earns per window.}
-        window: {type: string, description: "A duration from 1ms to 366d in whole milliseconds, such as 500ms, 1s or 1h30m. With concurrency, the lease."}
+        window:
+          type: string
+          minLength: 1
+          description: |
+            A duration from 1ms to 366d in whole milliseconds, such as 500ms, 1s or 1h30m. With concurrency, the lease.
         burst: {type: integer, format: int64, nullable: true, minimum: 0, maximum: 1000000000000, description: The bucket's capacity. 0 or absent means the limit.}
         algo:
           type: string
@@ -390,7 +399,11 @@ components:
       additionalProperties: {type: string}
       description: Names have 1 to 64 bytes, and values at most --max-key.
     Cost: {type: integer, format: int64, nullable: true, minimum: 0, maximum: 1000000000000, default: 1, description: The units that the request takes. 0 only reads the bucket.}
-    AtMost: {type: boolean, nullable: true, default: false, description: "Grant the available units, up to the cost."}
+    AtMost:
+      type: boolean
+      nullable: true
+      default: false
+      description: Grant the available units, up to the cost, which must be at least 1.
     Peek: {type: boolean, nullable: true, default: false, description: Return the decision without charging it.}
     ID: {type: string, nullable: true, minLength: 1, maxLength: 64, description: Identifies the request. Later calls with this id set its total cost.}
     End: {type: boolean, nullable: true, default: false, description: End the request that id names.}

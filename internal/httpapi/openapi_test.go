@@ -107,21 +107,15 @@ func TestOpenAPIRequests(t *testing.T) {
 		if omitted.Value.In == openapi3.ParameterInQuery {
 			names = append(names, omitted.Value.Name)
 		}
-		// hops excludes trusted, and address needs it. Only the client "address" needs X-Forwarded-For.
-		skipped := "hops"
-		if omitted.Value.Name == "trusted" {
-			skipped = "address"
-		}
+		// address needs trusted. Only the client "address" needs X-Forwarded-For.
 		r := forwardRequest("")
 		for _, p := range parameters {
 			switch {
-			case p == omitted || p.Value.Name == skipped:
+			case p == omitted, p.Value.Name == "address" && omitted.Value.Name == "trusted":
 			case p.Value.Name == "client" && omitted.Value.Name == forwardedFor:
 				r.URL.RawQuery += "&client=text:a"
-			case p.Value.In == openapi3.ParameterInQuery:
-				r.URL.RawQuery += fmt.Sprintf("&%s=%v", p.Value.Name, p.Value.Example)
 			default:
-				r.Header.Set(p.Value.Name, fmt.Sprint(p.Value.Example))
+				addExample(r, p.Value)
 			}
 		}
 		if w := s.do(r); (w.Code == http.StatusBadRequest) != omitted.Value.Required {
@@ -200,6 +194,63 @@ func TestOpenAPIReplies(t *testing.T) {
 				return name == "Content-Type" || name == "Cache-Control" || name == "Connection"
 			})
 			expectSameNames(t, path+", headers of "+status, described, sent)
+		}
+	}
+}
+
+// Tools fill in every example and default, so these must not exclude each other.
+func TestOpenAPIForwardAuthExamples(t *testing.T) {
+	s := newTestServer(t)
+	r := forwardRequest("")
+	for _, p := range loadOpenAPI(t, s).Paths.Value("/v1/forward-auth").Get.Parameters {
+		addExample(r, p.Value)
+	}
+	if w := s.do(r); w.Code != http.StatusOK {
+		t.Error(summary(w))
+	}
+}
+
+// addExample adds the example or else the default of p to r, if p has one.
+func addExample(r *http.Request, p *openapi3.Parameter) {
+	switch value := cmp.Or(p.Example, p.Schema.Value.Default); {
+	case value == nil:
+	case p.In == openapi3.ParameterInQuery:
+		r.URL.RawQuery += fmt.Sprintf("&%s=%v", p.Name, value)
+	default:
+		r.Header.Set(p.Name, fmt.Sprint(value))
+	}
+}
+
+func TestOpenAPIHeaderNames(t *testing.T) {
+	parameters := loadOpenAPI(t, newTestServer(t)).Paths.Value("/v1/forward-auth").Get.Parameters
+	for _, name := range []string{"client", "tier", "api_key", "address"} {
+		schema := parameters.GetByInAndName(openapi3.ParameterInQuery, name).Schema.Value
+		for c := range rune(256) {
+			value := "header:X" + string(c)
+			described, served := schema.VisitJSON(value), new(query).set(name, value)
+			if (described == nil) != (served == nil) {
+				t.Fatalf("%s=%q: the description says %v, the server says %v", name, value, described, served)
+			}
+		}
+	}
+}
+
+func TestOpenAPIRequiredValues(t *testing.T) {
+	doc := loadOpenAPI(t, newTestServer(t))
+	for body, path := range map[string]string{
+		`{"key": "a", "limit": 1, "window": ""}`: "/v1/allow",
+		`{"domain": "a"}`:                        "/json",
+		`{"domain": "a", "descriptors": []}`:     "/json",
+		`{"descriptors": [{}]}`:                  "/json",
+		`{"domain": "", "descriptors": [{}]}`:    "/json",
+	} {
+		var request any
+		if err := json.Unmarshal([]byte(body), &request); err != nil {
+			t.Fatal(err)
+		}
+		media := doc.Paths.Value(path).Post.RequestBody.Value.Content.Get("application/json")
+		if media.Schema.Value.VisitJSON(request) == nil {
+			t.Errorf("%s: the description allows %s", path, body)
 		}
 	}
 }
