@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -47,9 +48,9 @@ func TestClientsSurviveNodeLoss(t *testing.T) {
 				})
 			})
 			for _, o := range moved {
-				// Every client must follow MOVED redirects, except go-redis: with its retries
-				// disabled, it returns MOVED to its caller.
-				if o.name != "go-redis" || mode != "redirect" {
+				// Every client must follow MOVED redirects, except go-redis and Jedis: with their retries
+				// disabled, they return MOVED to the caller.
+				if o.name != "go-redis" && o.name != "Jedis" || mode != "redirect" {
 					o.followedRedirects(t)
 				}
 			}
@@ -108,11 +109,11 @@ func startFailoverProgram(t *testing.T, c client, port string, others []string) 
 	args := append([]string{"127.0.0.1", port}, c.args...)
 	switch script := c.run[len(c.run)-1]; {
 	case strings.HasPrefix(script, "python/"):
-		args = append(append([]string{"python/failover.py"}, args...), others...)
+		args = slices.Concat(c.run[1:len(c.run)-1], []string{"python/failover.py"}, args, others)
 	case strings.HasPrefix(script, "node/"):
 		args = append(append([]string{"node/failover.mjs"}, args...), others...)
 	default:
-		args = append(args, "failover")
+		args = slices.Concat(c.run[1:], args, []string{"failover"})
 	}
 	o := &failoverProgram{client: c, lines: make(chan string, 2)} // the program prints two lines: "ready" and "again"
 	cmd := exec.Command(c.run[0], args...)

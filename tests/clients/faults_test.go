@@ -27,7 +27,7 @@ type call struct {
 func TestSnippetsChargeOnce(t *testing.T) {
 	servertest.Long(t)
 	calls := []call{{"allow", "user:7", 1}, {"pipeline", "user:9", 3}, {"transaction", "EXEC", 1}, {"check", "RL.CHECK", 1}}
-	loseReplies(t, clients(), calls, startServer(t))
+	loseReplies(t, slices.DeleteFunc(clients(), func(c client) bool { return c.noFaults }), calls, startServer(t))
 }
 
 func TestClusterSnippetsChargeOnce(t *testing.T) {
@@ -89,7 +89,11 @@ func (c client) loseReply(t *testing.T, call call, fault servertest.Fault, serve
 		t.Fatal(err)
 	}
 	t.Cleanup(proxy.Close)
-	host, port := split(t, proxy.Addrs[0])
+	seed := proxy.Addrs[0]
+	if c.name == "Lettuce" && len(servers) > 1 {
+		seed = startNodeTaps(t, servers, proxy.Addrs)
+	}
+	host, port := split(t, seed)
 	cmd := exec.Command(c.run[0], slices.Concat(c.run[1:], []string{host, port}, c.args)...)
 	var stderr bytes.Buffer
 	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second

@@ -15,6 +15,7 @@ type client struct {
 	protocol int      // RESP version that the program must use
 	version  []string // command that prints the library's version; fails or prints nothing if it is missing
 	install  string   // installation hint, shown if the library is missing
+	noFaults bool     // see withoutFaults
 }
 
 const (
@@ -56,8 +57,20 @@ func clients() []client {
 			version:  []string{"/usr/bin/python3", "-c", "import redis; print(redis.__version__)"},
 			install:  byApt + "python3-redis",
 		},
-		condaClient("python/limiter.py", 2),
-		condaClient("python/limiter.py", 3, "3"),
+		pythonClient("5", "limiter.py", 2).withoutFaults(),
+		pythonClient("5", "limiter.py", 3, "3").withoutFaults(),
+		pythonClient("6", "limiter.py", 2).withoutFaults(),
+		pythonClient("6", "limiter.py", 3, "3").withoutFaults(),
+		pythonClient("7", "limiter.py", 2),
+		pythonClient("7", "limiter.py", 3, "3"),
+		pythonClient("8", "limiter.py", 3),
+		pythonClient("8", "limiter.py", 2, "2").withoutFaults(),
+		asyncioClient("limiter_asyncio.py", 3),
+		asyncioClient("limiter_asyncio.py", 2, "2").withoutFaults(),
+		javaClient("Jedis", "JedisLimiter", "jedis", 3),
+		javaClient("Jedis", "JedisLimiter", "jedis", 2, "2").withoutFaults(),
+		javaClient("Lettuce", "LettuceLimiter", "lettuce-core", 3),
+		javaClient("Lettuce", "LettuceLimiter", "lettuce-core", 2, "2").withoutFaults(),
 		{
 			name:     "redis-rb",
 			snippet:  "ruby/limiter.rb",
@@ -123,17 +136,46 @@ func nodeClient(name, script, library string, protocol int, args ...string) clie
 	}
 }
 
-// condaClient runs a script with redis-py from conda-forge. Unlike Debian's
-// version, it retries by default.
-func condaClient(script string, protocol int, args ...string) client {
+// pythonClient runs a script with a major version of redis-py that scripts/install-test-deps has installed.
+// The newest version has no folder of its own, and comes with the interpreter.
+func pythonClient(major, script string, protocol int, args ...string) client {
 	const python = "../../.cache/python/bin/python"
+	path := "PYTHONPATH=../../.cache/redis-py-" + major
+	printVersion := "import redis; assert redis.VERSION[0] == " + major + "; print(redis.__version__)"
 	return client{
-		name:     "redis-py 7",
-		snippet:  script,
-		run:      []string{python, script},
+		name:     "redis-py " + major,
+		snippet:  "python/" + script,
+		run:      []string{"env", path, python, "python/" + script},
 		args:     args,
 		protocol: protocol,
-		version:  []string{python, "-c", "import redis; print(redis.__version__)"},
-		install:  "micromamba",
+		version:  []string{"env", path, python, "-c", printVersion},
+		install:  "micromamba and pip",
 	}
+}
+
+// asyncioClient describes a script that uses redis.asyncio.
+func asyncioClient(script string, protocol int, args ...string) client {
+	c := pythonClient("8", script, protocol, args...)
+	c.name += " asyncio"
+	return c
+}
+
+// javaClient describes a class in java/src. artifact is the library's name in Maven.
+func javaClient(name, class, artifact string, protocol int, args ...string) client {
+	return client{
+		name:     name,
+		snippet:  "java/src/" + class + ".java",
+		run:      []string{"java/run", class},
+		args:     args,
+		protocol: protocol,
+		version: []string{"sh", "-c", `test -e java/target/.installed &&
+			ls java/target/dependency | sed -n 's/^` + artifact + `-\([0-9.]*\)\..*/\1/p'`},
+		install: "tests/clients/java/install (needs Java 17 and Maven)",
+	}
+}
+
+// withoutFaults leaves a variant of a client out of TestSnippetsChargeOnce, which waits for four timeouts.
+func (c client) withoutFaults() client {
+	c.noFaults = true
+	return c
 }
