@@ -153,6 +153,7 @@ func TestErrors(t *testing.T) {
 		{`{"client": "a", "attr.x": "1", "attr": {"x": "2"}}`, `line 1: "attr.x" is given twice`},
 		{`{"client": "a", "api_key": 1.23e15}`, "want a string"},
 		{`{"client": ["a", "b"]}`, "want a string"},
+		{`{"attr": {"x": true}, "client": false}`, `"client": want a string`},
 		{`{"client": "a"} "K1"`, "want an object"},
 		{`{"client": "a"`, "incomplete"},
 		{`{"K1": "a", "sk_1": "b"}`, "line 1: client is empty"},

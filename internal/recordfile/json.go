@@ -96,8 +96,12 @@ func (r *jsonRows) readCell(column string) (err error) {
 			return nil
 		})
 	} else {
+		read := r.Word
+		if strings.HasPrefix(column, attrPrefix) {
+			read = r.Text // an attribute may be a boolean
+		}
 		var text string
-		text, err = r.Text()
+		text, err = read()
 		r.set(column, text)
 	}
 	if err != nil {
