@@ -61,6 +61,7 @@ func NewProxy(fault Fault, word string, servers ...string) (*Proxy, error) {
 		for _, prefix := range []string{" 127.0.0.1:", "127.0.0.1\r\n:", "port\r\n:"} {
 			replacements = append(replacements, prefix+from+"\r\n", prefix+to+"\r\n")
 		}
+		replacements = append(replacements, ":"+from+"@", ":"+to+"@") // CLUSTER NODES; both ports have five digits
 	}
 	p.topology = strings.NewReplacer(replacements...)
 	for i, listener := range listeners {

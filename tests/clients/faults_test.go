@@ -89,11 +89,7 @@ func (c client) loseReply(t *testing.T, call call, fault servertest.Fault, serve
 		t.Fatal(err)
 	}
 	t.Cleanup(proxy.Close)
-	seed := proxy.Addrs[0]
-	if c.name == "Lettuce" && len(servers) > 1 {
-		seed = startNodeTaps(t, servers, proxy.Addrs)
-	}
-	host, port := split(t, seed)
+	host, port := split(t, proxy.Addrs[0])
 	cmd := exec.Command(c.run[0], slices.Concat(c.run[1:], []string{host, port}, c.args)...)
 	var stderr bytes.Buffer
 	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second

@@ -5,9 +5,7 @@ import (
 	"io"
 	"net"
 	"regexp"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 )
 
@@ -17,8 +15,6 @@ type tap struct {
 
 	mu   sync.Mutex
 	sent []*bytes.Buffer // one buffer per connection
-
-	rewrite atomic.Pointer[strings.Replacer] // if set, changes the replies
 }
 
 // startTap starts a recording proxy for server, which runs until the test ends.
@@ -46,23 +42,6 @@ func startTap(t *testing.T, server string) *tap {
 	return p
 }
 
-// startNodeTaps starts a tap before the proxy of each node, and returns the address of the first. The taps put
-// their own addresses, which must be as long as those of the nodes, into the replies of CLUSTER NODES. Otherwise
-// a client that reads those would bypass the proxies.
-func startNodeTaps(t *testing.T, nodes, proxies []string) string {
-	t.Helper()
-	var taps []*tap
-	var pairs []string
-	for i, node := range nodes {
-		taps = append(taps, startTap(t, proxies[i]))
-		pairs = append(pairs, node+"@", taps[i].addr+"@")
-	}
-	for _, p := range taps {
-		p.rewrite.Store(strings.NewReplacer(pairs...))
-	}
-	return taps[0].addr
-}
-
 // serve proxies one connection until either side closes it.
 func (p *tap) serve(client net.Conn, server string) {
 	defer client.Close()
@@ -79,7 +58,7 @@ func (p *tap) serve(client net.Conn, server string) {
 
 	var replies sync.WaitGroup
 	replies.Go(func() {
-		_, _ = io.Copy(replyWriter{p, client}, upstream)
+		_, _ = io.Copy(client, upstream)
 		client.Close()
 	})
 	_, _ = io.Copy(io.MultiWriter(upstream, &lockedWriter{&p.mu, sent}), client)
@@ -111,19 +90,6 @@ func (p *tap) received(word string) bool {
 		}
 	}
 	return false
-}
-
-// replyWriter writes to a client what the tap makes of the replies.
-type replyWriter struct {
-	tap    *tap
-	client io.Writer
-}
-
-func (w replyWriter) Write(p []byte) (int, error) {
-	if rewrite := w.tap.rewrite.Load(); rewrite != nil {
-		return io.WriteString(w.client, rewrite.Replace(string(p)))
-	}
-	return w.client.Write(p)
 }
 
 // lockedWriter holds mu during each write to w.

@@ -66,6 +66,7 @@ func connect(t *testing.T, addr string) *client.Client {
 }
 
 func testMiddleware(t *testing.T, start application) {
+	t.Helper()
 	server := startServer(t)
 	record := client.RecordChange{Name: "acme", Tier: new("gold"), AddKeys: []string{"sécret"}}
 	_, err := connect(t, server.Addr()).SetRecord(t.Context(), record)
