@@ -80,7 +80,7 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 	if err := wait(ctx, 2*tailTime); err != nil { // as in startFilled
 		return "", err
 	}
-	text := b.keysLine("existing")
+	c := comparison{targets: targets, reference: onePolicy}
 	for _, pipeline := range b.pipelinesOr(1, 16) {
 		for _, t := range targets {
 			t.load.pipeline = pipeline
@@ -88,9 +88,9 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 		if err := b.alternate(ctx, targets, takeTurn); err != nil {
 			return "", err
 		}
-		text += results(pipelineTitle(pipeline), targets, over(targets, rlserver, onePolicy))
+		c.add(pipeline)
 	}
-	return text, nil
+	return b.keysLine("existing") + c.format(b.options), nil
 }
 
 // startWithPolicies starts a server for r, and applies a file with its extra policies.

@@ -18,12 +18,18 @@ func digits3(x float64) string {
 	if x == 0 {
 		return "0"
 	}
-	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', 2, 64), 64)
+	x = round3(x)
 	magnitude := int(math.Floor(math.Log10(math.Abs(x))))
 	if magnitude >= 2 {
 		return commas(int64(x))
 	}
 	return strconv.FormatFloat(x, 'f', min(2-magnitude, 3), 64)
+}
+
+// round3 rounds x to three significant digits.
+func round3(x float64) float64 {
+	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', 2, 64), 64)
+	return x
 }
 
 // commas formats n with thousands separators.

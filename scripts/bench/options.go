@@ -35,8 +35,8 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.Usage = func() { usage(fs) }
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
-	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, and of records in clients\n"+
-		"(default: one million, two million for new, ten million for large;\n"+
+	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, of records in clients, and of lines in replay\n"+
+		"(default: one million, two million for new, ten million for large and replay;\n"+
 		"in each turn, two million for full and eight million for full-large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)
@@ -45,9 +45,11 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16)\n"+
 		"and clients (1)",
 		o.setPipelines)
-	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces; the baseline does not get them")
+	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
+		"the baseline and the suite replay do not get them")
 	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later")
 	valkeyPath := fs.String("valkey", "valkey-server", "`program` of Valkey")
+	goaccessPath := fs.String("goaccess", "goaccess", "`program` of GoAccess")
 	baselinePath := fs.String("baseline", "", "another rlserver `program`, which gets a copy of each rlserver row")
 	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/benchmarks.md,\n"+
 		"but standard output with --quick, --keys, --rows, --pipelines, --rlserver-flags or --baseline)")
@@ -63,7 +65,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		names, args = append(names, fs.Arg(0)), fs.Args()[1:]
 	}
 	o.flags = strings.Fields(*flags)
-	o.programs = map[software]string{redis: *redisPath, valkey: *valkeyPath, baseline: *baselinePath}
+	o.programs = map[software]string{redis: *redisPath, valkey: *valkeyPath, goaccess: *goaccessPath, baseline: *baselinePath}
 	given := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	if o.quick && !given["rounds"] {

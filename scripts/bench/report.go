@@ -2,13 +2,14 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
 // header returns the lines that begin the region of a suite.
 func (b *bench) header(suite string, rows []row) string {
 	text := fmt.Sprintf("`make bench ARGS=%s`, rounds: %d. %s", suite, b.rounds, b.machine)
-	for _, s := range []software{redis, valkey} {
+	for _, s := range []software{redis, valkey, goaccess} {
 		if slices.ContainsFunc(rows, func(r row) bool { return r.software == s }) {
 			text += fmt.Sprintf(", %s %s", s, b.versions[s])
 		}
@@ -41,17 +42,23 @@ func lookup(targets []*target, s software, label string) *target {
 }
 
 // cpuRatio formats the CPU time of t over that of reference, which may be nil.
-func cpuRatio(t, reference *target) string {
+func cpuRatio(t, reference *target) string { return ratioOf(sample.cpuPerMillion, t, reference) }
+
+// ratioOf is cpuRatio for any value.
+func ratioOf(value func(sample) float64, t, reference *target) string {
 	if reference == nil || reference == t {
 		return none
 	}
-	return spread(ratios(t.each(sample.cpuPerMillion), reference.each(sample.cpuPerMillion)))
+	return spread(ratios(t.each(value), reference.each(value)))
 }
 
 // over returns a column with each target's CPU time over that of the given row. The baseline is
-// compared with its own copy of a row of rlserver.
+// compared with its own copy of a row of rlserver. Redis and Valkey get no ratio.
 func over(targets []*target, s software, label string) column {
 	return column{"× " + label, func(t *target) string {
+		if t.software == redis || t.software == valkey {
+			return none
+		}
 		if s == rlserver && t.software == baseline {
 			return cpuRatio(t, lookup(targets, baseline, label))
 		}
@@ -59,14 +66,26 @@ func over(targets []*target, s software, label string) column {
 	}}
 }
 
-// results returns a table with the speed and CPU time of the targets, followed by more columns. It
-// omits columns without values.
+// cpuCell formats the median CPU seconds per million requests. It adds the mean if that differs by
+// more than 5%, because a median hides work that only some rounds do.
+func cpuCell(t *target) string {
+	middle := round3(median(t.each(sample.cpuPerMillion)))
+	mean := round3(t.total().cpuPerMillion())
+	if math.Abs(mean-middle) > 0.05*middle {
+		return fmt.Sprintf("%s (mean %s)", digits3(middle), digits3(mean))
+	}
+	return digits3(middle)
+}
+
+// results returns a table with the speed and CPU time of the targets, followed by more columns.
 func results(title string, targets []*target, more ...column) string {
-	columns := append([]column{
-		medianOf("requests/s", sample.perSecond),
-		medianOf("CPU s per million", sample.cpuPerMillion),
-		{"mean", func(t *target) string { return digits3(t.total().cpuPerMillion()) }},
-	}, more...)
+	columns := []column{medianOf("requests/s", sample.perSecond), {"CPU s per million", cpuCell}}
+	return tabulate(title, targets, append(columns, more...)...)
+}
+
+// tabulate returns a table with the columns and the ratio to the baseline. It omits columns without
+// values.
+func tabulate(title string, targets []*target, columns ...column) string {
 	columns = append(columns, column{"× baseline", func(t *target) string {
 		if t.software != rlserver {
 			return none
@@ -94,4 +113,50 @@ func pipelineTitle(length int) string { return fmt.Sprintf("pipeline %d", length
 // keysLine returns a sentence with the number of keys.
 func (b *bench) keysLine(kind string) string {
 	return fmt.Sprintf("%s %s keys.\n", commas(int64(b.keys)), kind)
+}
+
+// comparison collects the results of rlserver's rows at several pipeline lengths.
+type comparison struct {
+	targets   []*target
+	reference string // label of the row that the others are divided by
+
+	full    string   // a table for each length
+	columns []column // a column for each length
+}
+
+// add records the targets' current samples.
+func (c *comparison) add(pipeline int) {
+	ratio := over(c.targets, rlserver, c.reference)
+	c.full += results(pipelineTitle(pipeline), c.targets, ratio)
+	cells := map[*target]string{}
+	for _, t := range c.targets {
+		cells[t] = ratio.cell(t)
+		if t.label == c.reference {
+			cells[t] = cpuCell(t)
+		}
+	}
+	c.columns = append(c.columns, column{pipelineTitle(pipeline), func(t *target) string { return cells[t] }})
+}
+
+// format returns one table of ratios for docs/benchmarks.md, and the full tables for any other output.
+func (c *comparison) format(o options) string {
+	if o.out != "" {
+		return c.full
+	}
+	header := []string{"× " + c.reference}
+	for _, col := range c.columns {
+		header = append(header, col.title)
+	}
+	var lines [][]string
+	for _, t := range c.targets {
+		line := []string{t.label}
+		if t.label == c.reference {
+			line[0] += ", in CPU s per million"
+		}
+		for _, col := range c.columns {
+			line = append(line, col.cell(t))
+		}
+		lines = append(lines, line)
+	}
+	return "\n" + table(header, lines)
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// software is a kind of server. Its value begins the names of its rows.
+// software is a kind of program. Its value begins the names of its rows.
 type software string
 
 const (
@@ -21,6 +21,7 @@ const (
 	redis    software = "Redis"
 	valkey   software = "Valkey"
 	nginx    software = "nginx"
+	goaccess software = "GoAccess"
 )
 
 // bench holds the settings and the running servers of one program run.
@@ -30,7 +31,7 @@ type bench struct {
 	root     string              // root directory of the Go module
 	dir      string              // temporary directory for all files of the run
 	keys     int                 // number of keys in the current suite
-	versions map[software]string // of Redis and Valkey, once they are found
+	versions map[software]string // of Redis, Valkey and GoAccess, once they are found
 	running  []*process
 	progress io.Writer
 }
@@ -56,6 +57,12 @@ func (b *bench) find(ctx context.Context, s software) error {
 	}
 	if s == baseline {
 		return err
+	}
+	if s == goaccess {
+		if err != nil {
+			return fmt.Errorf("%w\nInstall the package goaccess, or pass --goaccess PROGRAM", err)
+		}
+		return b.checkGoAccess(ctx)
 	}
 	if err == nil {
 		err = b.checkPeer(ctx, s)
@@ -91,11 +98,15 @@ func (b *bench) checkPeer(ctx context.Context, s software) error {
 			return err
 		}
 	}
+	b.setVersion(s, match[1])
+	return nil
+}
+
+func (b *bench) setVersion(s software, version string) {
 	if b.versions == nil {
 		b.versions = map[software]string{}
 	}
-	b.versions[s] = match[1]
-	return nil
+	b.versions[s] = version
 }
 
 // start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override

@@ -24,7 +24,7 @@ func (b *bench) settle(ctx context.Context, rows []row) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := b.keysLine("existing")
+	c := comparison{targets: targets, reference: "RL.ALLOW"}
 	for _, pipeline := range b.pipelinesOr(1, 16, 64) {
 		for _, t := range targets {
 			if t.load.pipeline = pipeline; t.label == pairLabel {
@@ -37,9 +37,9 @@ func (b *bench) settle(ctx context.Context, rows []row) (string, error) {
 				return "", err
 			}
 		}
-		text += results(pipelineTitle(pipeline), targets, over(targets, rlserver, "RL.ALLOW"))
+		c.add(pipeline)
 	}
-	return text, nil
+	return b.keysLine("existing") + c.format(b.options), nil
 }
 
 func takePairTurn(ctx context.Context, t *target) (sample, error) {
