@@ -13,7 +13,7 @@ import (
 
 // Policy is a named limit stored on the server. Only Name, Limit.Units and Limit.Window (or
 // Months) are required; a block needs only Name and Block, and an exemption Name and Exempt.
-// See docs/policies.md for how requests are matched.
+// See docs/policy-reference.md for how requests are matched.
 type Policy struct {
 	Name  string
 	Limit Limit

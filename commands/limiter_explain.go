@@ -17,16 +17,14 @@ func explainCommand() Command {
 		Reply: "array with one map per scope: scope, policy, why, candidates, decision, shadow, warnings, near_misses",
 		Help: []string{
 			"Nothing is charged and nothing is counted.",
-			"policy: the deciding policy of the scope, or null.",
-			"why: the reason why this policy was chosen.",
+			"policy, why: the deciding policy of the scope, or null, and why it was chosen.",
 			"candidates: maps of policy, version and lost, most specific first. lost is the reason why another policy won, or null for the winner.",
 			"matched: one more field of a candidate with a list or a range, which names the values that match.",
 			"decision: the five integers of RL.ALLOW for this policy alone, or null if there is no policy or the bucket's owner is unavailable.",
 			"shadow: the shadow policy that is evaluated too, or null.",
 			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
 			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
-			"record: one more field if a client's record applies, with its name, or null if the user's key patterns hide that. " +
-				"Its tier and attributes replace those of the request.",
+			"record: one more field if a client's record applies, with its name, or null if the user's key patterns hide that.",
 			"exemption: one more field if an exemption lifts the scope's policy, or matches while none does. It is also the first candidate.",
 			"With URI, a scope has a second map if another policy matches the path loosely.",
 			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",

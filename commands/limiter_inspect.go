@@ -19,8 +19,7 @@ func inspectCommand() Command {
 		Help: []string{
 			"idle_ms: the time since the last allowed request; it may be up to 500 ms too low.",
 			"bytes: the memory that the bucket counts towards --max-memory.",
-			policyFormHelp + " The map then begins with policy and version.",
-			domainFormHelp,
+			"POLICY name and the options select a bucket as in RL.RESET. The map then begins with policy and version.",
 			"penalty_ms: one more field while the policy's PENALTY runs, with the time until it ends. The other fields describe the bucket without the penalty, even if it is full.",
 		},
 		Run: runInspect,

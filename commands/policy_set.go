@@ -41,7 +41,7 @@ func ifVersionArg() Arg {
 
 func policySetHelp() []string {
 	help := []string{
-		"Options may come in any order, and CLIENT, TIER, ENDPOINT and ATTR may repeat. Omitted options get their defaults.",
+		"Options may come in any order. Omitted options get their defaults.",
 		"LIMIT and WINDOW are required, except that LIMIT 0 needs no WINDOW, and EXEMPT takes neither.",
 	}
 	for _, word := range policy.Words() {

@@ -3,6 +3,8 @@ package commands
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -17,9 +19,8 @@ Command names are case-insensitive. Keys and values are binary-safe. A "map" is 
 RESP2 and a map in RESP3. An invalid argument causes an error that names it, and changes nothing.
 ` + "`RL.HELP command` and `COMMAND DOCS`" + ` also show a command's complexity and first version.
 
-The category determines who may run a command: @connection is for every authenticated user,
-@decide and @read are for applications, @clients is for those that manage client records, and
-@admin, which includes @clients, is for operators.
+The [category](security.md#users-the-acl-file) determines who may run a command; @connection is for every user.
+For clients that cannot send a name with two dots, the second is optional, as in RL.POLICYSET.
 `)
 	table := Table()
 	for _, section := range []struct {
@@ -28,31 +29,33 @@ The category determines who may run a command: @connection is for every authenti
 		text  string
 	}{
 		{GroupDecision, "Decisions", "These commands decide on requests and manage buckets."},
-		{GroupPolicies, "Policies", "[policies.md](policies.md) explains policies. A policy's name is declared as a key, so that cluster clients can route the command. Any node accepts it, and ACL key patterns do not apply. The aliases are for clients that cannot send names with two dots."},
-		{groupRecords, "Client records", "[clients.md](clients.md) explains records and grants. A client's name is " +
-			"declared as a key, and must match the user's key patterns. Any node accepts these commands; a gateway only reads."},
+		{GroupPolicies, "Policies", "Any node accepts these commands for [policies](policies.md). ACL key patterns do not apply."},
+		{groupRecords, "Client records", "Any node accepts these commands for [records and grants](clients.md); " +
+			"a gateway only reads.\nA client's name must match the user's key patterns."},
 		{GroupNodes, "Nodes and slots", "[cluster.md](cluster.md) explains when to use these commands. A server without a cluster lists only itself and refuses cluster changes."},
-		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands. `RL.HELP command` shows their arguments and explains their subcommands, some of which are only stubs. A subcommand has its command's category unless noted."},
-		{GroupTransactions, "Transactions", "A transaction runs its commands in order, at one timestamp, and locks the slots of their keys. There is no rollback. Other clients can run in between in these cases:\n\n" +
+		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands by category. " +
+			"`RL.HELP command` explains each one\nand its subcommands, some of which are only stubs. " +
+			"A subcommand has its command's category unless it is listed."},
+		{GroupTransactions, "Transactions", "A transaction runs its commands in order, at one timestamp, and locks the slots of their keys. " +
+			"There is no rollback,\nand WATCH has no effect. Other clients can run in between in these cases:\n\n" +
 			"- The replies are sent in parts (`--max-output`, `--max-batch`).\n" +
 			"- A command is slow and has no key, such as SCAN, INFO or CONFIG.\n" +
 			"- A policy's bucket is outside the locked slots, for example because PER omits the client. Each RL.CHECK is still all or nothing.\n" +
 			"- Another node owns a key. To avoid this, send the transaction to the owner, as cluster clients do."},
-		{GroupGeneric, "Keys", "A key exists while its bucket is not full."},
+		{GroupGeneric, "Keys", "A key exists while its bucket is not full. TTL is the time until it is full, and DEL refills it.\n" +
+			"DBSIZE and FLUSHALL cover only this node's keys, and not the buckets of policies."},
 		{GroupServer, "Server", "The server identifies itself as Redis " + RedisVersion + "."},
 		{GroupCluster, "Cluster", "Gateways and standalone servers reply like a Redis without cluster support."},
 		{GroupPubSub, "Publish and subscribe", "Nothing is ever published. These commands exist because some clients subscribe when they connect."},
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n", section.title, section.text)
-		write := markdownCommand
+		group := slices.DeleteFunc(slices.Clone(table), func(c Command) bool { return c.Group != section.group })
 		if !section.group.native() {
-			b.WriteString("\n|command|description|category|\n|---|---|---|\n")
-			write = markdownRow
+			markdownNames(&b, group)
+			continue
 		}
-		for i := range table {
-			if table[i].Group == section.group {
-				write(&b, &table[i])
-			}
+		for i := range group {
+			markdownCommand(&b, &group[i])
 		}
 	}
 	_, err := io.WriteString(w, b.String())
@@ -68,28 +71,23 @@ func markdownCommand(b *strings.Builder, c *Command) {
 			fmt.Fprintf(b, "- %s\n", line)
 		}
 	}
-	fmt.Fprintf(b, "\nReply: %s.\n\nCategory: %s.", c.Reply, strings.Join(c.aclNames(), " or "))
-	if len(c.Aliases) > 0 {
-		fmt.Fprintf(b, " Alias: %s.", strings.ToUpper(strings.Join(c.Aliases, ", ")))
-	}
-	b.WriteString("\n")
+	fmt.Fprintf(b, "\nReply: %s.\n\nCategory: %s.\n", c.Reply, strings.Join(c.aclNames(), " or "))
 }
 
-// markdownRow writes the table row of a Redis command.
-func markdownRow(b *strings.Builder, c *Command) {
-	names := strings.ToUpper(strings.Join(append([]string{c.Name}, c.Aliases...), ", "))
-	fmt.Fprintf(b, "| %s | %s", names, strings.Join(append([]string{c.Summary}, c.Help...), " "))
-	var subcommands []string
-	for i := range c.Sub {
-		sub := &c.Sub[i]
-		name := strings.ToUpper(sub.Name)
-		if sub.Category != c.Category {
-			name += " (@" + string(sub.Category) + ")"
+// markdownNames lists Redis commands by category, with the subcommands whose category differs.
+func markdownNames(b *strings.Builder, group []Command) {
+	names := map[Category][]string{}
+	for i := range group {
+		c := &group[i]
+		names[c.Category] = slices.Concat(names[c.Category], []string{c.Name}, c.Aliases)
+		for j := range c.Sub {
+			if sub := &c.Sub[j]; sub.Category != c.Category {
+				names[sub.Category] = append(names[sub.Category], c.Name+" "+sub.Name)
+			}
 		}
-		subcommands = append(subcommands, name)
 	}
-	if len(subcommands) > 0 {
-		fmt.Fprintf(b, " Subcommands: %s.", strings.Join(subcommands, ", "))
+	b.WriteString("\n| Category | Commands |\n|---|---|\n")
+	for _, category := range slices.Sorted(maps.Keys(names)) {
+		fmt.Fprintf(b, "| @%s | %s |\n", category, strings.ToUpper(strings.Join(names[category], ", ")))
 	}
-	fmt.Fprintf(b, " | @%s |\n", c.Category)
 }
