@@ -31,10 +31,7 @@ contain keys, addresses or names chosen by clients, so the number of series is b
 	last := len(bounds) - 1
 	page.WriteString("\nThe upper bounds of the histogram buckets are ")
 	page.WriteString(strings.Join(bounds[:last], ", ") + " and " + bounds[last])
-	page.WriteString(".\n\n" + `The server also exports ` + "`go_*`" + ` (` + "`go_memstats_heap_inuse_bytes`" + `,
-` + "`go_goroutines`, `go_gc_duration_seconds`" + `) and ` + "`process_*`" + ` (` + "`process_cpu_seconds_total`" + `,
-` + "`process_resident_memory_bytes`, `process_open_fds`, `process_start_time_seconds`" + `).
-`)
+	page.WriteString(".\n\nThe server also exports the usual `go_*` and `process_*` metrics.\n")
 	_, err := io.WriteString(w, page.String())
 	return err
 }

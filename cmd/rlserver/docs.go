@@ -62,7 +62,7 @@ func configurationPage(w io.Writer) error {
 
 // flagNotes describes a flag's default, and whether CONFIG SET can change the flag.
 func flagNotes(f *flag.Flag) (notes string) {
-	if f.DefValue != "" {
+	if f.DefValue != "" && f.DefValue != "false" {
 		notes = " Default: `" + f.DefValue + "`."
 	}
 	switch redisName, ok := config.Tunable(f.Name); {
