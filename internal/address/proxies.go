@@ -54,6 +54,24 @@ func (p Proxies) Client(proxy netip.Addr, list string) (_ netip.Addr, unreadable
 	return proxy, ""
 }
 
+// AppendRanges appends the ranges of a list with commas to dst. If ok is false, the entry bad is no range.
+func AppendRanges(dst []netip.Prefix, list string) (_ []netip.Prefix, bad string, ok bool) {
+	for text := range strings.SplitSeq(list, ",") {
+		prefix, ok := ParseRange(strings.TrimSpace(text))
+		if !ok {
+			return dst, text, false
+		}
+		dst = append(dst, prefix)
+	}
+	return dst, "", true
+}
+
+// IsSocket reports whether entry is what a proxy sends for a peer on a Unix socket: nothing from
+// Caddy, "unix:" from nginx, or "@", which is Go's name for such a peer.
+func IsSocket(entry string) bool {
+	return entry == "" || entry == "@" || strings.HasPrefix(entry, "unix:")
+}
+
 // forwardedFor returns the value of for= in an element of Forwarded (RFC 7239).
 func forwardedFor(element string) string {
 	for element != "" {

@@ -295,6 +295,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 	}
 	for _, rule := range k.exemptions {
 		counts.countExempted(rule.Name)
+		p.e.tell(rule, false)
 	}
 	if len(k.rules) > 0 && !k.envoy.on { // CountCall counts a call of Envoy
 		p.e.counters.countDecision(p.lane, result.Rule.Spec.Algorithm, result.Allowed > 0)

@@ -40,6 +40,8 @@ type Config struct {
 	// OnFallback is called whenever the fallback mode replaces a decision of a bucket's owner.
 	// cause is why the owner's decision is missing.
 	OnFallback func(mode policy.OnError, cause error)
+	// OnPolicy is called with each answer that counts for a policy, a shadow policy or an exemption.
+	OnPolicy func(rule *policy.Rule, denied bool)
 	// OnConfirmed is called with the duration of a blocking method that used n of this
 	// node's buckets. lane is an arbitrary number for choosing a counter shard.
 	OnConfirmed func(lane, duration int64, n int)

@@ -59,6 +59,7 @@ func (c *cachedCounter) get(rule *policy.Rule, all *policyCounts) *policyCounter
 
 // countPolicy counts a policy's decision for the bucket key. counter may be nil.
 func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, now int64) {
+	e.tell(rule, denied)
 	n, table := e.policyCounts.sum.countDecision(denied), e.tops.tableOf(counter)
 	if counter != nil {
 		n = counter.countDecision(denied)
@@ -70,12 +71,19 @@ func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, key []by
 
 // countShadow counts what a shadow policy would have decided for the bucket key.
 func (e *Engine) countShadow(rule *policy.Rule, key []byte, denied bool, now int64) {
+	e.tell(rule, denied)
 	n, counter := e.policyCounts.sum.countShadow(denied), e.policyCounts.counter(rule.Name)
 	if counter != nil {
 		n = counter.countShadow(denied)
 	}
 	if !e.tops.tableOf(counter).skips(n, denied, now) {
 		e.tops.record(counter, rule, key, denied, n, now)
+	}
+}
+
+func (e *Engine) tell(rule *policy.Rule, denied bool) {
+	if e.cfg.OnPolicy != nil {
+		e.cfg.OnPolicy(rule, denied)
 	}
 }
 

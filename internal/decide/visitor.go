@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/urlpath"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// This file turns what a visitor sent into what policies match, for the fields URI and ADDRESS and
-// for forward-auth. All errors are ErrInvalid.
+// This file turns what a visitor sent into what policies match, for the fields URI and ADDRESS, for
+// forward-auth and for a replay. All errors are ErrInvalid.
 
 // LongTargetError says that a visitor's method and path have over 2,048 bytes (maxEndpoint).
 type LongTargetError struct{ Bytes int }
@@ -20,6 +21,38 @@ type LongTargetError struct{ Bytes int }
 // Error implements error.
 func (e *LongTargetError) Error() string {
 	return fmt.Sprintf("the method and the path must be at most %d bytes, got %d", maxEndpoint, e.Bytes)
+}
+
+// Visitor is what a proxy knows about the sender of a request. Each field is optional.
+type Visitor struct {
+	Address      netip.Addr
+	Client, Tier string // without a Client, the address is the client
+	Host         string
+	APIKey       string // the value of its header
+	Unverified   bool   // Client must not select a record
+}
+
+// SetVisitor adds v to r.About. keep copies a text into memory that lasts as long as the request.
+func (r *Request) SetVisitor(v *Visitor, keep func(string) []byte) {
+	if v.Address.IsValid() {
+		r.About.Client = r.SetAddress(v.Address)
+	}
+	if v.Client != "" {
+		r.About.Client = keep(httprate.Bounded(v.Client))
+		r.About.UnverifiedClient = v.Unverified
+	}
+	if key := httprate.APIKey(v.APIKey); key != "" {
+		r.About.APIKey = keep(key)
+	}
+	r.About.Tier = keep(httprate.Bounded(v.Tier))
+	if v.Host != "" {
+		r.AddVisitorAttr(urlpath.HostAttr, urlpath.HostName(v.Host), keep)
+	}
+}
+
+// AddVisitorAttr adds an attribute whose value may have any length. For keep, see SetVisitor.
+func (r *Request) AddVisitorAttr(name, value string, keep func(string) []byte) {
+	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: keep(name), Value: keep(httprate.Bounded(value))})
 }
 
 // ApplyVisitor adds r.URI and r.Address to r.About. Call it once, after all fields are read and the

@@ -18,7 +18,7 @@ func (q *query) visitorAddress(r *http.Request, required bool) (netip.Addr, erro
 	addr, ok := address.Parse(entry)
 	proxies := address.Proxies{Trusted: q.trusted}
 	switch {
-	case !ok && !required && isSocket(entry) && isSocket(entryFromRight(list, 1)):
+	case !ok && !required && address.IsSocket(entry) && address.IsSocket(entryFromRight(list, 1)):
 		return netip.Addr{}, nil
 	case !ok:
 		return netip.Addr{}, noAddress(forwardedFor, entry)
@@ -44,12 +44,6 @@ func entryFromRight(list string, hops int64) (entry string) {
 		list = list[:max(comma, 0)]
 	}
 	return entry
-}
-
-// isSocket reports whether entry is what a proxy sends for a peer on a Unix socket: nothing from
-// Caddy, "unix:" from nginx, or "@", which is Go's name for such a peer.
-func isSocket(entry string) bool {
-	return entry == "" || entry == "@" || strings.HasPrefix(entry, "unix:")
 }
 
 // headerAddress returns the address in a header that a trusted proxy has set. There is no fallback to

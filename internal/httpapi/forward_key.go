@@ -1,11 +1,5 @@
 package httpapi
 
-import (
-	"net/http"
-
-	"github.com/rlserver/rlserver/internal/httprate"
-)
-
 // setKeyHeader reads the parameter api_key. No error quotes a value that may be a key.
 func (q *query) setKeyHeader(value string) error {
 	from, ok := parseSource(value)
@@ -46,16 +40,4 @@ func (q *query) checkKeyHeader() error {
 	}
 	return invalidf("api_key and %s cannot both read the header %s, because the key would be stored and shown in clear",
 		other, q.keyHeader)
-}
-
-// setAPIKey sets the visitor's API key, if the proxy is configured to send one.
-func (c *call) setAPIKey(r *http.Request) error {
-	if c.query.keyHeader == "" {
-		return nil
-	}
-	value, _, err := header(r, c.query.keyHeader)
-	if key := httprate.APIKey(value); key != "" {
-		c.req.About.APIKey = c.keep(key)
-	}
-	return err
 }

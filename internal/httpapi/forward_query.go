@@ -127,13 +127,11 @@ func (q *query) set(name, value string) (err error) {
 }
 
 func (q *query) setTrusted(list string) error {
-	for text := range strings.SplitSeq(list, ",") {
-		prefix, ok := address.ParseRange(strings.TrimSpace(text))
-		if !ok {
-			return invalidf("trusted must list IP addresses or ranges, such as 10.0.0.0/8,::1, got %s", quote(text))
-		}
-		q.trusted = append(q.trusted, prefix)
+	trusted, bad, ok := address.AppendRanges(q.trusted, list)
+	if !ok {
+		return invalidf("trusted must list IP addresses or ranges, such as 10.0.0.0/8,::1, got %s", quote(bad))
 	}
+	q.trusted = trusted
 	return nil
 }
 

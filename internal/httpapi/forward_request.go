@@ -6,10 +6,8 @@ import (
 	"net/http"
 
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/urlpath"
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 )
 
 // The headers in which a proxy describes the visitor's request.
@@ -27,37 +25,26 @@ func (c *call) describeVisitor(r *http.Request) error {
 	host, _, hostErr := header(r, forwardedHost)
 	client, _, clientErr := q.client.value(r)
 	tier, _, tierErr := q.tier.value(r)
-	keyErr := c.setAPIKey(r)
+	key, _, keyErr := source{header: q.keyHeader}.value(r)
 	addr, addrErr := q.visitorAddress(r, client == "" && clientErr == nil)
 	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr, keyErr); err != nil {
 		return err
 	}
-	if addr.IsValid() {
-		c.req.About.Client = c.req.SetAddress(addr)
-	}
-	if client != "" {
-		c.req.About.Client = c.keep(httprate.Bounded(client))
+	c.req.SetVisitor(&decide.Visitor{
+		Address: addr, Client: client, Tier: tier, Host: host, APIKey: key,
 		// Otherwise a visitor could get a customer's plan by sending the name without the key.
-		c.req.About.UnverifiedClient = q.keyHeader != "" && q.client.header != ""
-	}
-	c.req.About.Tier = c.keep(httprate.Bounded(tier))
-	if host != "" {
-		c.addAttr(urlpath.HostAttr, urlpath.HostName(host))
-	}
+		Unverified: q.keyHeader != "" && q.client.header != "",
+	}, c.keep)
 	for _, attr := range q.attrs {
 		value, found, err := attr.value(r)
 		if err != nil {
 			return err
 		}
 		if found {
-			c.addAttr(attr.name, value)
+			c.req.AddVisitorAttr(attr.name, value, c.keep)
 		}
 	}
 	return nil
-}
-
-func (c *call) addAttr(name, value string) {
-	c.req.About.Attrs = append(c.req.About.Attrs, policy.RequestAttr{Name: c.keep(name), Value: c.keep(httprate.Bounded(value))})
 }
 
 func (s source) value(r *http.Request) (value string, found bool, err error) {

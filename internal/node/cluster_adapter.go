@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -87,7 +88,7 @@ func (c clusterAdapter) slots(id string) int {
 // owns all slots.
 func (c clusterAdapter) Slots() []commands.SlotRange {
 	if c.standalone() {
-		return []commands.SlotRange{{First: 0, Last: state.Slots - 1, Owner: c.name, Version: standaloneVersion}}
+		return []commands.SlotRange{{First: 0, Last: state.Slots - 1, Owner: c.name, Version: decide.StandaloneVersion}}
 	}
 	return slotRanges(c.Node.Slots())
 }

@@ -52,7 +52,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	}
 	store := commandstore.Store{Store: n.buckets}
 	if !cfg.Cluster.IsMember() {
-		r.engine.Ownership = standaloneOwnership{cfg.NodeName, slots}
+		r.engine.Ownership = standaloneOwnership{decide.Standalone{Node: cfg.NodeName}, slots}
 		r.engine.Keys, r.commands.Buckets = n.buckets, store
 		return r, nil
 	}

@@ -19,11 +19,22 @@ type Plan struct {
 
 // Plan applies the file to a copy of existing. With replace, it deletes the records that the file omits.
 // The error lists the invalid rows, or else those that conflict with each other or with a record.
-func (f *File) Plan(existing *policy.Records, replace bool) (p Plan, err error) {
+func (f *File) Plan(existing *policy.Records, replace bool) (Plan, error) {
+	return f.apply(existing, existing.Copy(), replace)
+}
+
+// Records returns what an import into an empty server stores. It fails as Plan does.
+func (f *File) Records() (*policy.Records, error) {
+	records := (*policy.Records)(nil).Copy()
+	_, err := f.apply(nil, records, false)
+	return records, err
+}
+
+// apply changes records, which is a copy of existing.
+func (f *File) apply(existing, records *policy.Records, replace bool) (p Plan, err error) {
 	if err := f.problems.Err(); err != nil {
 		return p, err
 	}
-	records := existing.Copy()
 	if replace {
 		if len(f.clients) == 0 {
 			return p, errors.New("the file has no rows, so --replace would delete all records")
