@@ -19,8 +19,8 @@ Usage:
   rlserver envoy apply [flags] PATH...   replace the server's domains
   rlserver envoy export [flags]          print the server's domains
 
-A domain holds the limits for Envoy's calls to --grpc-addr. Domains and
-policies do not affect each other. Each command lists its flags with --help.
+A domain holds the limits for Envoy's calls to --grpc-addr. Policies apply too
+if it has "policies: true". Each command lists its flags with --help.
 
 Example:
   # Preview the changes, then apply them.
