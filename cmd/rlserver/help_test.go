@@ -15,7 +15,7 @@ func TestHelpLayout(t *testing.T) {
 		"", "check", "health", "inspect", "cluster", "cluster watch", "cluster recover",
 		"policies", "policies check", "policies apply", "policies export",
 		"envoy", "envoy apply", "envoy export",
-		"clients", "clients import", "clients export", "usage", "backup", "restore",
+		"clients", "clients import", "clients export", "usage", "backup", "restore", "replay",
 		"status", "top", "explain", "block", "unblock", "reset", "grant",
 	} {
 		var out strings.Builder

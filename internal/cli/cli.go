@@ -60,6 +60,9 @@ func subcommands() map[string]subcommand {
 		"restore": func(ctx context.Context, args []string, p Process) int {
 			return exitCode("restore", runRestore(ctx, args, p, time.Now, time.Tick), p.Stderr)
 		},
+		"replay": func(ctx context.Context, args []string, p Process) int {
+			return exitCode("replay", runReplay(ctx, args, p), p.Stderr)
+		},
 		"usage": func(ctx context.Context, args []string, p Process) int {
 			return exitCode("usage", runUsage(ctx, args, p.shell()), p.Stderr)
 		},

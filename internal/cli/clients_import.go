@@ -88,16 +88,9 @@ func importClients(ctx context.Context, args []string, sh shell, tick ticker, st
 
 // plan reads the file at path and the server's records, and returns the changes if all can be made.
 func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (recordfile.Plan, error) {
-	name, raw, err := readLargeArgument(path, stdin)
+	name, file, err := readRecordFile(path, stdin, im.stderr)
 	if err != nil {
 		return recordfile.Plan{}, err
-	}
-	file, err := recordfile.Read(raw)
-	for _, note := range file.Notes {
-		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, note)
-	}
-	if err != nil {
-		return recordfile.Plan{}, fmt.Errorf("%s: %w", name, err)
 	}
 	existing := (*policy.Records)(nil).Copy()
 	if err := im.server.eachRecord(ctx, im.do, true, existing.Put); err != nil {
@@ -114,6 +107,22 @@ func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (rec
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
 	return plan, nil
+}
+
+// readRecordFile reads the file at path, or stdin if path is -, and prints its warnings.
+func readRecordFile(path string, stdin io.Reader, stderr io.Writer) (name string, _ *recordfile.File, _ error) {
+	name, raw, err := readLargeArgument(path, stdin)
+	if err != nil {
+		return "", nil, err
+	}
+	file, err := recordfile.Read(raw)
+	for _, note := range file.Notes {
+		fmt.Fprintf(stderr, "warning: %s: %s\n", name, note)
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return name, file, nil
 }
 
 // readLargeArgument is like readArgument, but takes up to maxImportFile bytes and does not decode them.

@@ -28,7 +28,7 @@ Example:
 func checkPolicies(args []string, sh shell, stderr io.Writer) error {
 	fs := flag.NewFlagSet("rlserver policies check", flag.ContinueOnError)
 	var bounds limit.Bounds
-	config.IntVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog, "the server's --max-log: the largest limit of a sliding-log, in `units`")
+	maxLogFlag(fs, &bounds)
 	files, err := parseFlags(fs, args, checkUsage, readExits, sh.stdout)
 	if err != nil {
 		return err
@@ -44,6 +44,11 @@ func checkPolicies(args []string, sh shell, stderr io.Writer) error {
 	file.printWarnings(stderr)
 	fmt.Fprintf(sh.stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
 	return nil
+}
+
+func maxLogFlag(fs *flag.FlagSet, bounds *limit.Bounds) {
+	config.IntVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog,
+		"the server's --max-log: the largest limit of a sliding-log, in `units`")
 }
 
 // policyFile is a valid policy file.

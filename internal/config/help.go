@@ -61,6 +61,7 @@ Usage:
   rlserver reset WHO        refill someone's buckets, and end their penalties
   rlserver grant ...        raise a client's limit until its window ends
   rlserver policies ...     check, apply or export a policy file
+  rlserver replay LOG...    show from access logs whom limits would deny
   rlserver clients ...      import or export client records and API keys
   rlserver envoy ...        check, apply or export envoyproxy/ratelimit files
   rlserver cluster ...      watch slots move, or recover from a lost majority

@@ -65,6 +65,7 @@ type site struct {
 	proxy
 
 	addr    string
+	dir     string       // has the configuration, and is the working directory
 	crashes atomic.Int64 // the requests for /pages/crash that the application has received
 	waiting atomic.Int64 // the requests for /pages/slow that it is working on
 }
@@ -74,7 +75,8 @@ type site struct {
 // configuration.
 func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
 	t.Helper()
-	s, dir := &site{proxy: p, addr: servertest.FreeAddr(t)}, t.TempDir()
+	dir := t.TempDir()
+	s := &site{proxy: p, addr: servertest.FreeAddr(t), dir: dir}
 	app := httptest.NewServer(http.HandlerFunc(s.application))
 	t.Cleanup(app.Close)
 	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }

@@ -1,0 +1,231 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/replay"
+	"github.com/rlserver/rlserver/internal/replay/accesslog"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const replayUsage = `rlserver replay: show from access logs whom limits would deny
+
+Usage: rlserver replay [flags] LOG...
+
+It needs no server. Without --policies it compares candidate limits. A LOG is
+in the common or combined format, Envoy's default format, or the JSON of nginx,
+Caddy, Traefik or Envoy, with or without gzip. Use - for standard input.
+
+Examples:
+  rlserver replay access.log
+  rlserver replay --policies limits.yaml --html report.html access.log*
+  rlserver replay --policies limits.yaml --clients clients.csv \
+    --field api_key=request.headers.X-Api-Key caddy.log
+`
+
+// replayCommand is one run of `rlserver replay`.
+type replayCommand struct {
+	Process
+
+	options                 replay.Options
+	bounds                  limit.Bounds
+	policies, clients, html string // paths
+	logs                    []string
+	json                    bool
+}
+
+func runReplay(ctx context.Context, args []string, p Process) error {
+	c := &replayCommand{Process: p}
+	if err := c.parse(args); err != nil {
+		return err
+	}
+	if err := errors.Join(c.checkPage(), c.readPolicies(), c.readClients()); err != nil {
+		return err
+	}
+	report, err := c.run(ctx)
+	if ctx.Err() != nil {
+		return errors.New("interrupted")
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.print(report), c.writePage(report))
+}
+
+func (c *replayCommand) parse(args []string) (err error) {
+	o := &c.options
+	fs := flag.NewFlagSet("rlserver replay", flag.ContinueOnError)
+	fs.Func("policies", "replay the policies of this `file`", onePath(&c.policies))
+	fs.Func("clients", "a `file` of client records, as for rlserver clients import", onePath(&c.clients))
+	fs.Func("html", "also write a page with charts to this `file`", onePath(&c.html))
+	fs.Var((*config.Bool)(&c.json), "json", "print the report as JSON")
+	fs.Var(&o.Fields, "field", "`NAME=FIELD` reads a value from this field of a JSON log, and can be repeated. "+
+		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host")
+	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)
+	paths := fs.String("paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
+	config.IntVar(fs, &o.Top, "top", 10, "list this `number` of clients and endpoints")
+	maxLogFlag(fs, &c.bounds)
+	if c.logs, err = parseFlags(fs, args, replayUsage, readExits, c.Stdout); err != nil {
+		return err
+	}
+	o.ExactPaths = *paths == "exact"
+	o.Candidates = c.html != ""
+	if len(c.logs) == 0 && !isTerminal(c.Stdin) {
+		c.logs = []string{"-"}
+	}
+	inputs := append([]string{c.policies, c.clients}, c.logs...)
+	switch {
+	case len(c.logs) == 0:
+		return errors.New("want a LOG, or - for standard input; see rlserver replay --help")
+	case slices.Contains(inputs[slices.Index(inputs, "-")+1:], "-"):
+		return errors.New("only one file can come from standard input")
+	case !o.ExactPaths && *paths != "loose":
+		return fmt.Errorf("--paths must be loose or exact, got %q", *paths)
+	case o.Top < 1:
+		return fmt.Errorf("--top must be at least 1, got %d", o.Top)
+	}
+	return nil
+}
+
+func onePath(path *string) func(string) error {
+	return func(value string) error {
+		if value == "" || *path != "" {
+			return errors.New("want exactly one file")
+		}
+		*path = value
+		return nil
+	}
+}
+
+func (c *replayCommand) trust(list string) error {
+	trusted, bad, ok := address.AppendRanges(c.options.Trusted, list)
+	if !ok {
+		return fmt.Errorf("want IP addresses or ranges, got %q", bad)
+	}
+	c.options.Trusted = trusted
+	return nil
+}
+
+// checkPage fails before the logs are read. It also keeps "--html access.log*" from replacing a log.
+func (c *replayCommand) checkPage() error {
+	if c.html == "" {
+		return nil
+	}
+	if ext := strings.ToLower(filepath.Ext(c.html)); ext != ".html" && ext != ".htm" {
+		return fmt.Errorf("--html needs a file name that ends in .html, got %q", c.html)
+	}
+	if _, err := os.Stat(filepath.Dir(c.html)); err != nil {
+		return fmt.Errorf("--html: %w", err)
+	}
+	return nil
+}
+
+func (c *replayCommand) readPolicies() error {
+	if c.policies == "" {
+		return nil
+	}
+	file, err := readPolicyFile(c.policies, c.Stdin, c.bounds)
+	if err != nil {
+		return err
+	}
+	if len(file.policies) == 0 {
+		return fmt.Errorf("%s has no policies; leave out --policies to compare candidate limits", file.name)
+	}
+	file.warnings = append(file.warnings, policy.Conflicts(file.policies)...)
+	file.printWarnings(c.Stderr)
+	c.options.Policies = file.policies
+	return nil
+}
+
+func (c *replayCommand) readClients() error {
+	if c.clients == "" {
+		return nil
+	}
+	name, file, err := readRecordFile(c.clients, c.Stdin, c.Stderr)
+	if err != nil {
+		return err
+	}
+	if c.options.Records, err = file.Records(); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (c *replayCommand) run(ctx context.Context) (*replay.Report, error) {
+	var files []accesslog.File
+	var opened []os.FileInfo
+	for _, path := range c.logs {
+		if path == "-" {
+			files = append(files, accesslog.File{Name: "standard input", Reader: c.Stdin})
+			continue
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		info, err := file.Stat()
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(opened, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
+			return nil, fmt.Errorf("%s is given twice, which would count its requests twice", path)
+		}
+		opened = append(opened, info)
+		files = append(files, accesslog.File{Name: input.Visible(path), Reader: file})
+	}
+	line := newProgress(c.Stderr)
+	defer line.clear()
+	c.options.Progress = func(requests int64, reached time.Time) {
+		line.printf("replayed %d requests, up to %s UTC", requests, reached.Format(time.DateTime))
+	}
+	return replay.Run(ctx, files, &c.options)
+}
+
+func (c *replayCommand) print(report *replay.Report) error {
+	for _, warning := range report.Warnings {
+		fmt.Fprintln(c.Stderr, "warning:", input.Visible(warning))
+	}
+	if c.json {
+		if report.Skipped > 0 {
+			fmt.Fprintf(c.Stderr, "warning: skipped lines: %d, first at %v\n", report.Skipped, report.FirstSkipped)
+		}
+		encoder := json.NewEncoder(c.Stdout)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(report)
+	}
+	var text bytes.Buffer
+	printTable(&text, report.Overview())
+	for _, table := range report.Tables() {
+		fmt.Fprintf(&text, "\n%s\n", table.Title)
+		printTable(&text, table.Rows)
+	}
+	_, err := io.Copy(c.Stdout, &text)
+	return err
+}
+
+func (c *replayCommand) writePage(report *replay.Report) error {
+	if c.html == "" {
+		return nil
+	}
+	var page bytes.Buffer
+	if err := report.WriteHTML(&page); err != nil {
+		return err
+	}
+	return os.WriteFile(c.html, page.Bytes(), 0o666)
+}

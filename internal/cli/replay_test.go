@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"encoding/json"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func replayedLine(more string) string {
+	return `{"ts":1769850000.5,"ip":"10.0.0.1","method":"GET","url":"/LOGIN"` + more + "}\n"
+}
+
+// enterReplayFolder changes to a folder with a log, policies and clients.
+func enterReplayFolder(t *testing.T) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{
+		"log": replayedLine(`,"key":"secret-1","x_forwarded_for":"192.0.2.1"`) +
+			replayedLine(`,"key":"Bearer secret-2"`) + replayedLine(`,"user":"acme"`) + replayedLine(`,"plan":"pro"`),
+		"limits.yaml": "policies: [{name: login, limit: 1, window: 1h, endpoint: /login}, " +
+			"{name: pro, limit: 9, window: 1h, tier: pro, scope: plans}]",
+		"clients.csv": "client,tier,api_key\nacme,pro,secret-1\nacme,pro,secret-2\n",
+		"none.yaml":   "policies: []",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func replayWith(t *testing.T, args, stdin string) (stdout, stderr string, code int) {
+	t.Helper()
+	var out, errs strings.Builder
+	p := Process{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs}
+	code, _ = Run(t.Context(), strings.Fields("replay "+args), p)
+	return out.String(), errs.String(), code
+}
+
+func TestReplayFlags(t *testing.T) {
+	enterReplayFolder(t)
+	for flags, want := range map[string]struct {
+		denied, pro float64
+		warning     string
+	}{
+		"":                      {3, 0, ""},
+		"--paths exact":         {0, 0, ""},
+		"--trusted 10.0.0.0/8":  {2, 0, ""},
+		"--trusted ::1":         {3, 0, "--trusted has no effect"},
+		"--field tier=plan":     {3, 1, ""},
+		"--field api_key=key":   {1, 0, "each API key counts as a client"},
+		"--clients clients.csv": {3, 0, "no request belongs to a record"},
+
+		"--clients clients.csv --field api_key=key":                     {2, 2, ""},
+		"--clients clients.csv --field client=user":                     {2, 1, ""},
+		"--clients clients.csv --field api_key=key --field client=user": {2, 2, ""}, // the name gets no plan
+	} {
+		stdout, stderr, _ := replayWith(t, "--json --policies limits.yaml log "+flags, "")
+		var got struct {
+			Requests, Skipped, Denied any
+			Policies                  []map[string]any
+		}
+		if err := json.Unmarshal([]byte(stdout), &got); err != nil {
+			t.Fatal(flags, err, stderr)
+		}
+		if got.Requests != 4.0 || got.Skipped != 0.0 || got.Denied != want.denied ||
+			got.Policies[1]["requests"] != want.pro || got.Policies[1]["denied_clients"] != 0.0 {
+			t.Errorf("%s: got %+v, want %+v", flags, got, want)
+		}
+		if !strings.Contains(stderr, want.warning) || want.warning == "" && stderr != "" {
+			t.Errorf("%s: got %q, want %q", flags, stderr, want.warning)
+		}
+	}
+}
+
+func TestReplayErrors(t *testing.T) {
+	enterReplayFolder(t)
+	for args, want := range map[string]string{
+		"limits.yaml":                        "limits.yaml has no request in a known format",
+		"missing":                            "open missing",
+		".":                                  ". cannot be read",
+		"log ./log":                          "./log is given twice",
+		"--policies - -":                     "only one file can come from standard input",
+		"--policies none.yaml log":           "none.yaml has no policies",
+		"--policies a --policies b log":      "want exactly one file",
+		"--html log":                         `ends in .html, got "log"`,
+		"--html missing/a.html log":          "--html: ",
+		"--paths strict":                     `loose or exact, got "strict"`,
+		"--top 0":                            "at least 1, got 0",
+		"--trusted ::1,x":                    `ranges, got "x"`,
+		"--field key=a":                      "api_key, tier or attr.NAME",
+		"--field attr.host=a":                "write host=a",
+		"--field tier=a --field tier=b":      "tier is given twice",
+		"--field api_key=a --field client=A": "the key would be shown",
+	} {
+		if stdout, stderr, code := replayWith(t, args, ""); code != 1 || stdout != "" || !strings.Contains(stderr, want) {
+			t.Errorf("%s: exit %d with %q, want %q", args, code, stdout+stderr, want)
+		}
+	}
+}
+
+func TestReplayKeepsTextAndSecrets(t *testing.T) {
+	enterReplayFolder(t)
+	const hostile = `<script>\u001b[2J\u009b\u202e`
+	log := "\x1b[2J\u009b<script>\n" + replayedLine(`,"path":"/%zz`+hostile+`"`) +
+		replayedLine(`,"path":"/%1b`+hostile+`?token=secret"`) + replayedLine(`,"path":"a?token=secret"`) +
+		strings.Repeat(replayedLine(`,"user":"`+hostile+`"`)+replayedLine(`,"key":"secret"`), 2)
+	for _, flags := range []string{"", "--json", "--policies limits.yaml", "--field api_key=key"} {
+		for _, log := range []string{log, replayedLine(`,"path":"a?token=secret"`) + log} {
+			stdout, stderr, _ := replayWith(t, "--html a.html --field client=user "+flags, log)
+			raw, err := os.ReadFile("a.html")
+			page := string(raw)
+			if all := stdout + stderr + page; strings.ContainsAny(all, "\x1b\u009b\u202e") || strings.Contains(all, "secret") {
+				t.Errorf("%s: got %q", flags, stdout+stderr)
+			}
+			if err != nil || strings.Contains(page, "<script") || !strings.Contains(page, "<td>&lt;script&gt;") ||
+				!strings.Contains(page, `height="100.0%"`) {
+				t.Errorf("%s: got %v, %s", flags, err, page)
+			}
+		}
+	}
+}
+
+type replayTerminal struct{ strings.Builder }
+
+func (*replayTerminal) Stat() (fs.FileInfo, error) {
+	return fstest.MapFS{"tty": {Mode: fs.ModeCharDevice}}.Stat("tty")
+}
+
+func TestReplayProgress(t *testing.T) {
+	var out replayTerminal
+	log := strings.NewReader(strings.Repeat("::1 - - [1769850000.5] \"GET /\"\n", 1<<16))
+	Run(t.Context(), []string{"replay"}, Process{Stdin: log, Stdout: &out, Stderr: &out})
+	if want := "replayed 65536 requests, up to 2026-01-31 09:00:00 UTC\r\x1b[Kperiod"; !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}

@@ -1,0 +1,196 @@
+// Package accesslog reads the access logs of proxies, and yields their requests in the order of time.
+package accesslog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/urlpath"
+)
+
+// Entry is one request of a log. A text that the log lacks is empty.
+type Entry struct {
+	Place
+
+	Time           int64      // Unix nanoseconds
+	Address        netip.Addr // the zero Addr only if Named.Client is set
+	Method, Target string     // without the query, which no policy sees
+	Host           string
+	Named          *Named // nil if all its values are empty
+
+	// Restart says that the log has gone back in time, as it does in files that were joined in the wrong
+	// order. Otherwise no Time is before that of the previous entry.
+	Restart bool
+}
+
+// Named holds the values that are read only from fields that the user has named.
+type Named struct {
+	Client, APIKey, Tier string
+	Attrs                []string // in the order of Fields.Attrs
+}
+
+// Place is a line of a file, counted from 1.
+type Place struct {
+	File string `json:"file"`
+	Line int64  `json:"line"`
+}
+
+func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+
+// parser reads lines in any of the formats.
+type parser struct {
+	trusted  address.Proxies
+	json     jsonParser
+	namedURI bool     // it wins over the request line; a usual field may hold a rewritten path
+	values   []string // of the current line, by role
+
+	found     []bool // by role: some request in JSON had a value
+	forwarded bool   // some address came from a trusted proxy
+}
+
+func newParser(o *Options) *parser {
+	n := len(o.Fields.roleNames())
+	return &parser{
+		trusted:  address.Proxies{Trusted: o.Trusted},
+		json:     jsonParser{uses: o.Fields.uses(), ranks: make([]int, n)},
+		namedURI: o.Fields.has(roleURI),
+		values:   make([]string, n),
+		found:    make([]bool, n),
+	}
+}
+
+// parse reads a line that is not empty. The entry shares no memory with it.
+func (p *parser) parse(line []byte) (*Entry, error) {
+	clear(p.values)
+	var syntaxErr error
+	isJSON := line[0] == '{'
+	if isJSON {
+		syntaxErr = p.json.parse(line, p.values)
+	} else {
+		syntaxErr = parseText(line, p.values, len(p.trusted.Trusted) > 0)
+	}
+	e, err := p.entry()
+	if err != nil {
+		return nil, cmp.Or(syntaxErr, err)
+	}
+	for r, value := range p.values {
+		p.found[r] = p.found[r] || isJSON && value != ""
+	}
+	return e, nil // whatever is damaged after the values does not matter
+}
+
+func (p *parser) entry() (*Entry, error) {
+	v := p.values
+	// Caddy repeats a request in its other logs.
+	if logger := v[roleLogger]; strings.HasPrefix(logger, "http.") && !strings.HasPrefix(logger, "http.log.access") {
+		return nil, errors.New("the line is from another of Caddy's logs")
+	}
+	e := &Entry{Host: v[roleHost]}
+	if err := cmp.Or(e.setTime(v[roleTime]), p.setRequest(e), p.setAddress(e)); err != nil {
+		return nil, err
+	}
+	if cmp.Or(v[roleClient:]...) != "" {
+		e.Named = &Named{Client: v[roleClient], APIKey: v[roleAPIKey], Tier: v[roleTier]}
+		e.Named.Attrs = append(e.Named.Attrs, v[roleAttrs:]...)
+	}
+	return e, nil
+}
+
+func unreadable(what, value, want string) error {
+	if value == "" {
+		return fmt.Errorf("the line has no %s", what)
+	}
+	return fmt.Errorf("the %s must be %s, got %q", what, want, excerpt(value))
+}
+
+// excerpt returns the start of text for a message. It omits a query, which may hold secrets.
+func excerpt(text string) string {
+	text, _, _ = strings.Cut(text, "?")
+	return fmt.Sprintf("%.120s", text)
+}
+
+func (p *parser) setRequest(e *Entry) error {
+	v := p.values
+	method, target := urlpath.CutMethod(v[roleRequest])
+	if method == "" || p.namedURI && v[roleURI] != "" {
+		target = v[roleURI]
+	} else if protocol := strings.LastIndex(target, " HTTP/"); protocol >= 0 {
+		target = target[:protocol]
+	}
+	method = cmp.Or(v[roleMethod], method)
+	target, _, _ = strings.Cut(strings.TrimSpace(target), "?")
+	if !urlpath.IsMethod(method) || isAbsent(method) || target == "" {
+		return unreadable("request", cmp.Or(v[roleRequest], target), "a method and a path")
+	}
+	e.Method = strings.Clone(method) // or a long query would stay in memory
+	e.Target = strings.Clone(target)
+	return nil
+}
+
+// setAddress reads a list of addresses from the right, because a visitor can forge its start.
+func (p *parser) setAddress(e *Entry) error {
+	list := cmp.Or(p.values[roleAddress], p.values[roleForwarded])
+	last := strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
+	peer, ok := address.Parse(last)
+	switch {
+	case !ok && address.IsSocket(last) && p.values[roleClient] != "":
+		return nil
+	case !ok:
+		return unreadable("address", last, "an IP address")
+	case !p.trusted.Trusts(peer):
+		e.Address = peer
+		return nil
+	}
+	var hidden string
+	if e.Address, hidden = p.trusted.Client(peer, p.values[roleForwarded]+","+list); hidden != "" {
+		return unreadable("forwarded address", hidden, "an IP address")
+	}
+	p.forwarded = p.forwarded || e.Address != peer
+	return nil
+}
+
+// timeLayouts all accept a fraction of a second. A time without a zone is in UTC.
+var timeLayouts = [...]string{
+	"2/Jan/2006:15:04:05 -0700", time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05",
+	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", time.DateTime, "2006/01/02 15:04:05",
+}
+
+func (e *Entry) setTime(text string) error {
+	t := parseTime(text)
+	if year := t.Year(); year < 1990 || year > 2200 {
+		return unreadable("time", text, "like 31/Jan/2026:09:00:00 +0000, ISO 8601 or Unix time, from 1990 to 2200")
+	}
+	e.Time = t.UnixNano()
+	return nil
+}
+
+// parseTime returns the zero Time if text is none.
+func parseTime(text string) time.Time {
+	if !strings.Contains(text, ":") {
+		return parseUnixTime(text)
+	}
+	for _, layout := range timeLayouts {
+		if t, err := time.ParseInLocation(layout, text, time.UTC); err == nil {
+			return t
+		}
+	}
+	return time.Time{}
+}
+
+// parseUnixTime tells seconds, milliseconds, microseconds and nanoseconds apart by their size.
+func parseUnixTime(text string) time.Time {
+	n, err := strconv.ParseFloat(text, 64)
+	for perSecond := 1.0; err == nil && n > 0 && perSecond <= 1e9; perSecond *= 1000 {
+		if n < 1e10*perSecond {
+			return time.UnixMicro(int64(math.Round(n / perSecond * 1e6)))
+		}
+	}
+	return time.Time{}
+}

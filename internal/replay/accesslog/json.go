@@ -1,0 +1,120 @@
+package accesslog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+var errJSON = errors.New("the line is not a whole JSON object")
+
+type jsonParser struct {
+	uses   map[string][]use
+	values []string // by role
+	ranks  []int    // of the fields that the values are from
+
+	decoder jsontext.Decoder
+	path    []byte // of the current field, in lower case
+	name    []byte
+}
+
+// parse fills values from a JSON object. After an error, they have what came before the damage.
+func (p *jsonParser) parse(line []byte, values []string) error {
+	if bytes.Contains(line, []byte(`\x`)) {
+		line = withJSONEscapes(line)
+	}
+	p.values = values
+	p.path = p.path[:0]
+	p.decoder.Reset(bytes.NewBuffer(line), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
+	if p.object() != nil {
+		return errJSON // the decoder's error may quote a secret
+	}
+	return nil
+}
+
+// within calls read for each member of the object or array that comes next.
+func (p *jsonParser) within(end jsontext.Kind, read func() error) error {
+	_, err := p.decoder.ReadToken()
+	for err == nil && p.decoder.PeekKind() != end {
+		err = read()
+	}
+	if err == nil {
+		_, err = p.decoder.ReadToken()
+	}
+	return err
+}
+
+func (p *jsonParser) object() error {
+	prefix := len(p.path)
+	return p.within('}', func() error {
+		quoted, err := p.decoder.ReadValue()
+		if err != nil {
+			return err
+		}
+		p.name, _ = jsontext.AppendUnquote(p.name[:0], quoted) // it replaces invalid UTF-8
+		p.path = appendLower(p.path[:prefix], p.name)
+		if p.decoder.PeekKind() == '{' {
+			p.path = append(p.path, '.')
+			return p.object()
+		}
+		return p.value(p.uses[string(p.path)])
+	})
+}
+
+func (p *jsonParser) value(uses []use) error {
+	if len(uses) == 0 {
+		return p.decoder.SkipValue()
+	}
+	text, err := p.text()
+	if err != nil || isAbsent(text) {
+		return err
+	}
+	for _, u := range uses {
+		if p.values[u.role] == "" || u.rank < p.ranks[u.role] {
+			p.values[u.role] = text
+			p.ranks[u.role] = u.rank
+		}
+	}
+	return nil
+}
+
+// text reads any value. It joins an array with commas, like a repeated header.
+func (p *jsonParser) text() (string, error) {
+	switch p.decoder.PeekKind() {
+	case '{', 'n':
+		return "", p.decoder.SkipValue()
+	case '[':
+		var list []byte
+		err := p.within(']', func() error {
+			element, err := p.text()
+			list = append(append(list, element...), ',')
+			return err
+		})
+		return string(bytes.TrimSuffix(list, []byte(","))), err
+	default:
+		token, err := p.decoder.ReadToken()
+		return token.String(), err
+	}
+}
+
+// isAbsent reports whether text is what proxies write for a value that is missing or hidden.
+func isAbsent(text string) bool { return text == "" || text == "-" || text == "REDACTED" }
+
+// withJSONEscapes replaces each \xHH, which nginx writes without escape=json.
+func withJSONEscapes(line []byte) (out []byte) {
+	for len(line) > 0 {
+		c, size := nextByte(line)
+		switch {
+		case size < len(`\xHH`):
+			out = append(out, line[:size]...)
+		case c <= '~':
+			out = fmt.Appendf(out, `\u%04x`, c)
+		default:
+			out = append(out, c)
+		}
+		line = line[size:]
+	}
+	return out
+}
