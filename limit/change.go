@@ -8,7 +8,7 @@ package limit
 // per second takes effect within a second.
 //
 // After a change of schedule (see Reschedules), no rate applies. charged then stands for the time of
-// the change, and must not be later than it; see Rescheduled.
+// the change; see Rescheduled.
 func DecideSince(stored, spec Spec, b *Bucket, charged, now int64, req Request) (d Decision, changed bool) {
 	if Reschedules(stored, spec) {
 		return decideRescheduled(stored, spec, b, charged, now, req)

@@ -15,15 +15,21 @@ func Reschedules(stored, spec Spec) bool {
 // specs. The bucket keeps its used units and IDs, and its window ends no later than the first boundary
 // of spec after changed.
 //
-// changed is the time of the change, in Unix nanoseconds. If it is uncertain, pass an earlier time,
-// or 0 for the start of b's window. Units may then return early, but never late.
+// changed is the time of the change in Unix nanoseconds, or 0 for the start of b's window. If it is too
+// early, units may return early. If it is too late, they may return late, but not after the old end.
 func Rescheduled(stored, spec Spec, b Bucket, changed int64) Bucket {
-	start, end := b.A, addSat(b.A, stored.Window)
-	if stored.Calendar != nil {
-		start, _ = stored.Calendar.Window(end - 1)
-	}
-	b.A = min(end-spec.Window, fixedStart(spec.params(), max(changed, start)))
+	end := addSat(b.A, stored.Window)
+	b.A = min(end-spec.Window, fixedStart(spec.params(), max(changed, WindowStart(stored, b))))
 	return b
+}
+
+// WindowStart returns when the window of b, a fixed window of spec, began, in Unix nanoseconds.
+func WindowStart(spec Spec, b Bucket) int64 {
+	if spec.Calendar == nil {
+		return b.A
+	}
+	start, _ := spec.Calendar.Window(addSat(b.A, spec.Window) - 1)
+	return start
 }
 
 // decideRescheduled is DecideSince for a change of schedule at the time changed.

@@ -22,7 +22,8 @@ type Records struct {
 	free          *freeNumber // the numbers of deleted records
 	byName, byKey recordIndex
 	seed          maphash.Seed
-	anchored      int // number of records with an anchor
+	anchored      int    // number of records with an anchor
+	anchorDeleted uint64 // the version of the last deletion of a record that has ever had an anchor
 
 	grants      *btree.Map[string, Grant] // by grantKey
 	grantsByEnd *btree.BTreeG[Grant]
@@ -49,7 +50,8 @@ func (r *Records) Copy() *Records {
 	defer r.copying.Unlock()
 	return &Records{
 		names: r.names.Copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
-		seed: r.seed, anchored: r.anchored, grants: r.grants.Copy(), grantsByEnd: r.grantsByEnd.Copy(),
+		seed: r.seed, anchored: r.anchored, anchorDeleted: r.anchorDeleted,
+		grants: r.grants.Copy(), grantsByEnd: r.grantsByEnd.Copy(),
 	}
 }
 
@@ -123,6 +125,9 @@ func (r *Records) Apply(c *RecordChange, version uint64, now int64) (RecordResul
 	case c.IfVersion != nil && *c.IfVersion != before.Version:
 		return RecordResult{}, &VersionError{Want: *c.IfVersion, Have: before.Version, Record: true}
 	case c.Delete:
+		if before.Anchor != "" || before.AnchorSince != 0 {
+			r.anchorDeleted = version
+		}
 		r.delete([]byte(c.Name))
 		return RecordResult{Existed: existed}, nil
 	case !existed && r.Len() >= MaxRecords:

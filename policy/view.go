@@ -113,9 +113,15 @@ func (v *View) RuleOf(bucket []byte) *Rule {
 	return nil
 }
 
-// LastReschedule returns the version of the last change that gave a policy another schedule (see
-// limit.Reschedules) in this view or its predecessors, or 0.
-func (v *View) LastReschedule() uint64 { return v.lastReschedule }
+// LastReschedule returns the version of the last change in this view or its predecessors that may have given
+// buckets another schedule (see limit.Reschedules) and left no trace of its time, or 0. That is a policy's
+// new calendar, or the deletion of a record that had an anchor.
+func (v *View) LastReschedule() uint64 {
+	if v.records == nil {
+		return v.lastReschedule
+	}
+	return max(v.lastReschedule, v.records.anchorDeleted)
+}
 
 // From iterates over the policies in name order, starting at name.
 func (v *View) From(name string) iter.Seq[*Rule] {
@@ -137,11 +143,12 @@ func (v *View) Set(rules ...*Rule) *View {
 
 // set adds or replaces r in place. The view must not be shared yet.
 func (v *View) set(r *Rule) {
-	if old := v.Get(r.Name); old != nil {
+	old := v.Get(r.Name)
+	if r.reschedules(old) {
+		v.lastReschedule = max(v.lastReschedule, r.Version)
+	}
+	if old != nil {
 		v.remove(old)
-		if limit.Reschedules(old.Spec, r.Spec) {
-			v.lastReschedule = r.Version
-		}
 		if r.sameRequests(&old.Policy) {
 			same := *r
 			same.sameSince = cmp.Or(old.sameSince, old.Version)
@@ -151,6 +158,15 @@ func (v *View) set(r *Rule) {
 	v.names.Set(r.Name, r)
 	v.add(r)
 	v.newest = max(v.newest, r.Version)
+}
+
+// reschedules reports whether r may find buckets with another schedule when it replaces old, which may be
+// nil. Buckets outlast their policy, so a new one can find those of an earlier one.
+func (r *Rule) reschedules(old *Rule) bool {
+	if old == nil || old.keyPrefix != r.keyPrefix {
+		return r.Spec.Calendar != nil
+	}
+	return limit.Reschedules(old.Spec, r.Spec)
 }
 
 // Delete returns a copy of v without the named policy, or v itself if the policy does not exist.

@@ -34,19 +34,27 @@ type Visit func(lossAt int64, records []Record)
 // strict. It may miss buckets created during the call; Changed reports those later.
 func (s *Store) Records(slot uint16, now int64, visit Visit) {
 	for pos, more := uint64(0), true; more; {
-		pos, more = s.RecordsAt(slot, pos, now, visit)
+		pos, more = s.recordsAt(slot, pos, now, false, visit)
 	}
 }
 
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
+// It is meant for backups, and so first moves each bucket to the anchor of its client.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
+	return s.recordsAt(slot, pos, now, true, visit)
+}
+
+func (s *Store) recordsAt(slot uint16, pos uint64, now int64, followAnchors bool, visit Visit) (next uint64, more bool) {
 	sl := &s.slots[slot%Slots]
 	b := s.getBatch()
 	defer s.putBatch(b)
 	sl.mu.Lock()
 	b.reset(sl)
 	next, more = sl.gather(pos, b, func(e *entry) {
+		if followAnchors {
+			s.followAnchor(sl, e, now)
+		}
 		if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
 			b.add(s, sl, e, now, 0)
 		}

@@ -39,25 +39,28 @@ func (s *Store) rescheduleBatch(sl *slot, pos uint64, view *policy.View, now int
 	if sl.policies == 0 {
 		return 0, false
 	}
-	return sl.walk(pos, walkBatch, func(_ uint64, e *entry) {
-		if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow {
-			return
-		}
-		stored := *s.specs.at(e.bits)
-		if spec, _, ok := view.Schedule(e.key()); ok && limit.Reschedules(stored, spec) {
-			spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own
-			s.reschedule(sl, e, spec, now)
-		}
-	})
+	return sl.walk(pos, walkBatch, func(_ uint64, e *entry) { s.reschedule(sl, e, view, now) })
 }
 
-// reschedule moves e to the schedule of spec. It leaves e to its next charge if the spec table is full,
-// or if e came from another node with an unknown schedule, which may be newer than that of spec.
-func (s *Store) reschedule(sl *slot, e *entry, spec limit.Spec, now int64) {
-	changed := s.scheduledUntil(e, now)
-	if changed == 0 {
+// followAnchor moves e to a new anchor of its client without waiting for its next use. A backup needs
+// that, because its records do not say when their anchors changed.
+func (s *Store) followAnchor(sl *slot, e *entry, now int64) {
+	if seen := s.seen.Load(); seen != nil && e.charged(now) < seen.at {
+		s.reschedule(sl, e, seen.view, now)
+	}
+}
+
+// reschedule moves e to its schedule in view. It leaves e to its next charge if the spec table is full.
+func (s *Store) reschedule(sl *slot, e *entry, view *policy.View, now int64) {
+	if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow {
 		return
 	}
+	stored := *s.specs.at(e.bits)
+	spec, _, ok := view.Schedule(e.key())
+	if !ok || !limit.Reschedules(stored, spec) {
+		return
+	}
+	spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own
 	id, added, ok := s.specs.acquire(spec)
 	if !ok {
 		return
@@ -65,7 +68,7 @@ func (s *Store) reschedule(sl *slot, e *entry, spec limit.Spec, now int64) {
 	if added {
 		s.memory.adjust(specBytes)
 	}
-	b := limit.Rescheduled(*s.specs.at(e.bits), spec, sl.bucket(e), changed)
+	b := limit.Rescheduled(stored, spec, sl.bucket(e), s.rescheduledAt(e, &stored, &spec, now))
 	if s.specs.release(e.bits) {
 		s.memory.adjust(-specBytes)
 	}
@@ -76,25 +79,27 @@ func (s *Store) reschedule(sl *slot, e *entry, spec limit.Spec, now int64) {
 	s.markDirty(sl, e, s.collect)
 }
 
-// scheduledUntil returns the latest time at which e's schedule is known to have applied, or 0.
-func (s *Store) scheduledUntil(e *entry, now int64) (until int64) {
-	if e.bits&installedFlag == 0 {
-		until = e.charged(now)
+// rescheduledAt returns the time from which the schedule of spec counts for e, whose spec is stored. A time
+// that is too early would erase used units, so without better knowledge it is when e was last written.
+func (s *Store) rescheduledAt(e *entry, stored, spec *limit.Spec, now int64) int64 {
+	written, seen := e.charged(now), s.seen.Load()
+	if seen == nil || !e.policy() || seen.at <= written { // e may know newer policies than seen
+		return written
 	}
-	if seen := s.seen.Load(); seen != nil && e.policy() {
-		spec, anchorSince, ok := seen.view.Schedule(e.key())
-		if ok && spec.Calendar == s.specs.at(e.bits).Calendar {
-			return max(until, seen.at)
-		}
-		return max(until, anchorSince)
+	known, anchorSince, ok := seen.view.Schedule(e.key())
+	switch {
+	case !ok || known.Calendar != spec.Calendar: // spec is newer than seen, or its sender lags
+		return seen.at
+	case e.bits&installedFlag != 0 && anchorSince > limit.WindowStart(*stored, limit.Bucket{A: e.a}):
+		return anchorSince // e has waited for its next use since before it arrived
 	}
-	return until
+	return max(written, anchorSince)
 }
 
 // since returns the time that limit.DecideSince needs for a decision on e, whose spec is stored.
 func (s *Store) since(e *entry, stored, spec *limit.Spec, now int64) int64 {
 	if stored.Calendar != spec.Calendar && limit.Reschedules(*stored, *spec) { // the first test avoids two copies
-		return s.scheduledUntil(e, now)
+		return s.rescheduledAt(e, stored, spec, now)
 	}
 	return e.charged(now)
 }

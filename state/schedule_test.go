@@ -29,8 +29,13 @@ func (q *monthlyQuota) anchor(anchor string) {
 
 // anchorClient changes the anchor in the client's record without telling the store.
 func (q *monthlyQuota) anchorClient(anchor string, now int64) {
+	q.changeClient(policy.RecordChange{Anchor: &anchor}, now)
+}
+
+func (q *monthlyQuota) changeClient(change policy.RecordChange, now int64) {
+	change.Name = "c"
 	records := q.view.Records().Copy()
-	if _, err := records.Apply(&policy.RecordChange{Name: "c", Anchor: &anchor}, 1, now); err != nil {
+	if _, err := records.Apply(&change, q.view.Newest()+1, now); err != nil {
 		q.t.Fatal(err)
 	}
 	q.view = q.view.WithRecords(records)
@@ -55,6 +60,33 @@ func (q *monthlyQuota) move(now int64) {
 	q.s.Changed(ForReplica, 0, now, func(_ int64, records []Record) { next.Install(0, records, now, 0) })
 	q.s = next
 	q.follow(now)
+}
+
+// restore replaces the store with one that has loaded its backup, and has last seen the policies in seen.
+func (q *monthlyQuota) restore(seen *policy.View, now int64) {
+	next := newStore(q.t, func(c *Config) { c.Collect = ForReplica })
+	next.FollowSchedules(seen, now)
+	q.s.RecordsAt(0, 0, now, func(_ int64, records []Record) {
+		if _, err := next.Restore(0, records[0], now, RestoreOptions{}); err != nil {
+			q.t.Fatal(err)
+		}
+	})
+	q.s = next
+}
+
+// A bucket arrives with an anchor that neither the store nor the sender of a request has seen yet.
+func TestOlderScheduleReturnsNoUnits(t *testing.T) {
+	q := &monthlyQuota{t: t, s: newStore(t, func(c *Config) { c.Collect = ForReplica }), view: new(policy.View)}
+	q.anchor("2027-01-01T12:00")
+	q.anchorClient("2027-01-10T12:00", january(6))
+	older := q.view
+	q.anchorClient("2027-01-03T12:00", january(20))
+	q.decide(100, january(20))
+	q.restore(older, january(20))
+	q.view = older
+	if d := q.decide(1, january(20)); d.Allowed != 0 {
+		t.Errorf("got %+v, want a denial", d)
+	}
 }
 
 func TestFollowSchedules(t *testing.T) {
@@ -82,9 +114,50 @@ func TestFollowSchedules(t *testing.T) {
 			q.follow(january(6))
 			q.move(january(15))
 		}},
-		"the old owner missed the change": {days: 0, then: func(q *monthlyQuota) {
+		"the old owner missed the change": {days: 12, then: func(q *monthlyQuota) {
 			q.anchor("2027-01-10T12:00")
 			q.move(january(15))
+		}},
+		"the old owner missed the change, and the boundary comes after the move": {days: 0, then: func(q *monthlyQuota) {
+			q.anchor("2027-01-10T12:00")
+			q.move(january(6))
+		}},
+		"the old owner missed a change that the client's older anchor does not explain": {days: 12, then: func(q *monthlyQuota) {
+			q.anchorClient("2026-11-20T12:00", january(-40))
+			q.anchorClient("", january(-39))
+			q.anchor("2027-01-10T12:00")
+			q.move(january(15))
+		}},
+		"restore before the store has seen the policy": {days: 12, then: func(q *monthlyQuota) {
+			q.anchorClient("2027-01-10T12:00", january(15))
+			q.restore(new(policy.View), january(20))
+		}},
+		"restore before the store has seen that the record is replaced": {days: 12, then: func(q *monthlyQuota) {
+			q.anchorClient("2027-01-25T12:00", january(6))
+			replaced := q.view
+			q.anchorClient("2027-01-10T12:00", january(15))
+			q.restore(replaced, january(20))
+		}},
+		"restore of a bucket whose window ended while the client was idle": {days: 0, then: func(q *monthlyQuota) {
+			q.anchorClient("2027-01-10T12:00", january(6))
+			q.follow(january(15))
+			q.view = q.view.WithRecords(nil)
+			q.anchorClient("2027-01-10T12:00", january(15)) // a restore writes the record anew
+			q.restore(new(policy.View), january(15))
+		}},
+		"the record is deleted": {days: 5, then: func(q *monthlyQuota) {
+			q.anchor("2027-01-10T12:00")
+			q.anchorClient("2027-01-25T12:00", january(6))
+			q.follow(january(6))
+			q.follow(january(15))
+			q.changeClient(policy.RecordChange{Delete: true}, january(15))
+			q.follow(january(15))
+		}},
+		"the policy is deleted and created again": {days: 12, then: func(q *monthlyQuota) {
+			q.view = q.view.Delete("p")
+			q.follow(january(15))
+			q.anchor("2027-01-10T12:00")
+			q.follow(january(15))
 		}},
 		"the old owner missed a change to the same boundaries": {days: 12, then: func(q *monthlyQuota) {
 			q.anchor("2026-03-01T12:00")

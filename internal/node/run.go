@@ -58,6 +58,7 @@ func (n *Node) run() error {
 			}
 		case <-loaded:
 			loaded = nil
+			n.followSchedules() // the store trusts only policies that it has seen after a bucket's arrival
 			n.announceReady()
 		case <-grace.C:
 			if why := n.loading(); why != nil {
