@@ -31,16 +31,28 @@ func isBlock(rule *policy.Rule, now int64) bool {
 	return rule.Blocks() && rule.Mode == policy.Enforce && !rule.Expired(now)
 }
 
-// block denies all requests of the subject until the time end, or for good if that is 0. list holds the
-// addresses of a list. It replaces the subject's earlier block from these routes, and no other policy. It
-// returns the names of the stored policies, even after an error.
-func (q *inquiry) block(ctx context.Context, list []string, end int64) (stored []string, _ error) {
+// isFromRoute reports whether rule is named as the blocks that the admin routes make.
+func isFromRoute(rule *policy.Rule) bool {
+	return strings.HasPrefix(rule.Name, clientBlock) || strings.HasPrefix(rule.Name, addressBlock) || listOf(rule) != ""
+}
+
+// outlasts reports whether the end of a block is later than another. An end of 0 means never.
+func outlasts(end, other int64) bool { return other != 0 && (end == 0 || end > other) }
+
+// block denies all requests of the subject until the time end, or for good if that is 0. It replaces the
+// subject's earlier block from these routes, and no other policy. A later end of that block stays, unless
+// the request shortens it. block fills q.blocked, and returns the names of the stored policies, even after
+// an error.
+func (q *inquiry) block(ctx context.Context, request *adminapi.BlockRequest, end int64) (stored []string, _ error) {
 	policies := q.server.cfg.Policies
 	view, err := wait(ctx, policies.Latest)
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := q.newBlocks(view, list, end)
+	if err := refuseCutOff(request); err != nil {
+		return nil, err
+	}
+	blocks, err := q.newBlocks(view, request.Addresses, end)
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +60,13 @@ func (q *inquiry) block(ctx context.Context, list []string, end int64) (stored [
 		var version uint64
 		if old := view.Get(rule.Name); old != nil {
 			version = old.Version
+			if !request.Shorten && isBlock(old, q.now) && outlasts(old.Expires, end) {
+				q.blocked.Kept = true
+				rule.Expires = old.Expires
+			}
+			if rule.Expires != end && old.Equal(&rule.Policy) {
+				continue
+			}
 		}
 		_, err := wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
 		if err != nil && stored != nil {
@@ -58,7 +77,45 @@ func (q *inquiry) block(ctx context.Context, list []string, end int64) (stored [
 		}
 		stored = append(stored, rule.Name)
 	}
+	if q.kind == kindList {
+		q.blocked.List = q.compareList(view, blocks[0].ClientValues())
+	}
 	return stored, nil
+}
+
+// refuseCutOff fails if a list looks like a download that was cut off, unless the request allows that.
+func refuseCutOff(request *adminapi.BlockRequest) error {
+	for i, text := range request.Addresses {
+		if err := address.CheckCutOff(text); err != nil && !request.AllowWide {
+			return problemf(http.StatusBadRequest, "item %d of the list: %w; if you mean that, add %s=true to the query",
+				i+1, err, adminapi.AllowWideParameter)
+		}
+	}
+	return nil
+}
+
+// compareList compares distinct entries with the subject's list in view.
+func (q *inquiry) compareList(view *policy.View, entries []string) *adminapi.ListChange {
+	earlier := map[string]bool{}
+	for _, prefix := range []string{clientListBlock, addressListBlock} {
+		if old := view.Get(prefix + q.name); old != nil && !old.Expired(q.now) {
+			for _, entry := range blockedValues(old) {
+				earlier[entry] = true
+			}
+		}
+	}
+	unchanged := 0
+	for _, entry := range entries {
+		if earlier[entry] {
+			unchanged++
+		}
+	}
+	return &adminapi.ListChange{
+		Replaced: len(earlier) > 0,
+		Entries:  len(entries),
+		Added:    len(entries) - unchanged,
+		Removed:  len(earlier) - unchanged,
+	}
 }
 
 // newBlocks returns the policies that block stores.

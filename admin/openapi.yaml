@@ -89,9 +89,21 @@ paths:
       operationId: block
       summary: Deny a client, an address, a range or a list on all nodes.
       description: |
-        It replaces the subject's earlier block. Addresses need two policies, for CLIENT and for ATTR address; an
-        error says if only the first was stored. The status page posts a form to this route, to /v1/unblock and
-        to /v1/reset, which is accepted only from that page and answered with a redirect.
+        It replaces the subject's earlier block, but keeps its end if that is later. Addresses need two policies,
+        for CLIENT and for ATTR address; an error says if only the first was stored. The status page posts a form
+        to this route, to /v1/unblock and to /v1/reset, which is accepted only from that page and answered with a
+        redirect.
+      parameters:
+        - name: shorten
+          in: query
+          description: Use for even if the earlier block would end later.
+          schema: {type: boolean, default: false}
+        - name: allow_wide
+          in: query
+          description: |
+            Accept addresses that look cut off, such as 203.0.113.0/2: a range that is wider than /8 (IPv6: /16)
+            and has bits after its prefix.
+          schema: {type: boolean, default: false}
       requestBody:
         required: true
         content:
@@ -525,6 +537,17 @@ components:
               changed: {type: integer, description: "The policies that were stored or deleted, or the refilled buckets."}
               messages: {$ref: "#/components/schemas/Texts"}
               after: {$ref: "#/components/schemas/Explanation"}
+              kept: {type: boolean, description: "The earlier block ends later than asked, and that end stays."}
+              list:
+                type: object
+                description: How a blocklist differs from the earlier list of its name.
+                additionalProperties: false
+                required: [replaced, entries, added, removed]
+                properties:
+                  replaced: {type: boolean, description: There was an earlier list.}
+                  entries: {type: integer, description: The distinct addresses and ranges of the new list.}
+                  added: {type: integer}
+                  removed: {type: integer}
     Granted:
       description: The grant was stored.
       content:

@@ -11,21 +11,16 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/input"
 )
 
 // clientPath is the prefix of the routes to which the forms of release 0.2.0 post.
 const clientPath = "/client/"
 
-const (
-	maxFormBody = 1 << 10              // bytes
-	maxBlock    = 365 * 24 * time.Hour // longest block with a duration
-)
+const maxFormBody = 1 << 10 // bytes
 
 // action changes a subject. It returns the number of changed policies or buckets, even after an error.
 type action func(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error)
@@ -116,7 +111,7 @@ func (p *page) post(name string, do action) apiHandler {
 		case err != nil:
 			return err
 		default:
-			result := adminapi.ActionResult{Changed: changed}
+			result := adminapi.ActionResult{Changed: changed, BlockOutcome: q.blocked}
 			if q.findNow(r.Context()) == nil {
 				result.After = new(q.explanation())
 			}
@@ -165,6 +160,7 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 	if s.postsForm(r) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBody)
 		body.For = cmp.Or(r.PostFormValue("for"), " ") // a form cannot block for good
+		body.Shorten = r.PostFormValue(adminapi.ShortenParameter) != ""
 		return &body, nil
 	}
 	text, err := policyHandlers{now: s.cfg.Now}.readBody(w, r, maxSetBody)
@@ -182,7 +178,7 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 		return nil, problemf(http.StatusBadRequest,
 			`the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
 	}
-	return &body, nil
+	return &body, readBlockOptions(r, &body)
 }
 
 // refuseOnGateway fails on a gateway, from which members accept no changes.
@@ -198,22 +194,6 @@ func (s *Server) refuseOnGateway() error {
 	return problemf(http.StatusBadRequest,
 		"a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
 		cmp.Or(strings.Join(members, ", "), "none is known yet"))
-}
-
-func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
-	var end int64
-	if body.For != "" {
-		length, err := input.Duration(body.For)
-		if err != nil || length < time.Second || length > maxBlock {
-			return 0, problemf(http.StatusBadRequest, "the duration must be 1s to 365d, such as 15m or 2h; got %q",
-				strings.TrimSpace(body.For))
-		}
-		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
-		entry.add("until", formatTime(end))
-	}
-	stored, err := q.block(ctx, body.Addresses, end)
-	entry.addNames("stored", stored)
-	return int64(len(stored)), err
 }
 
 func unblockAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {

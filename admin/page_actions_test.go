@@ -159,7 +159,7 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 				c.addPolicy(t, p)
 			}
 			s := newServer(t, cfg)
-			for _, form := range []string{"for=1h", "for=2m"} { // the second block replaces the first
+			for _, form := range []string{"for=1h", "for=2m&shorten=on"} { // the second block replaces the first
 				expectPage(t, browse(s, "", search{Client: test.client}.url("/client/block"), form), http.StatusSeeOther)
 			}
 			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Tier: []byte("t"), Now: cfg.Now()}, nil)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/input"
@@ -46,6 +47,8 @@ type inquiry struct {
 
 	rows  []foundRow
 	notes []string
+
+	blocked adminapi.BlockOutcome // of the method block
 }
 
 // newInquiry reads a subject. It asks no other node.

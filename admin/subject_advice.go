@@ -1,12 +1,10 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/policy"
 )
 
 // This file says which actions would have an effect on a subject, and what an action has left.
@@ -94,7 +92,7 @@ func (q *inquiry) result(action string, n int64) []string {
 	var all []string
 	switch {
 	case action == "block":
-		return q.blockResult()
+		return q.blockResult(n)
 	case action == "unblock" && n == 0:
 		all = []string{"No block names only this " + q.kind + ", so nothing was removed."}
 	case action == "unblock":
@@ -117,27 +115,4 @@ func (q *inquiry) result(action string, n int64) []string {
 		all = append(all, why)
 	}
 	return all
-}
-
-func (q *inquiry) blockResult() []string {
-	own := q.ownBlocks(q.view)
-	if len(own) == 0 { // this node's policies are behind, or the block has ended
-		return []string{"The block was stored."}
-	}
-	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
-	who := readable(describeMatch(newest))
-	if newest.Attrs != nil {
-		who += ", and the same as CLIENT"
-	}
-	all := []string{"The block was stored. It names " + who + "."}
-	if newest.Temporary() {
-		all = append(all, "It ends at "+formatTime(newest.Expires)+".")
-	} else {
-		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
-			"add it to your file, apply with --keep, or block for a time.")
-	}
-	if why := q.offerBlock().Why; why != "" {
-		all = append(all, why)
-	}
-	return append(all, q.notes...)
 }

@@ -66,18 +66,10 @@ func (s Subject) URL(path string) string {
 // Empty reports whether s names nothing. A tier, an endpoint or attributes alone are no subject.
 func (s Subject) Empty() bool { return s.Client+s.Policy+s.Bucket+s.Key+s.Range+s.List == "" }
 
-// MaxBlockList is the most addresses and ranges in a blocklist.
-const MaxBlockList = 100_000
-
-// BlockRequest is the body of a POST to BlockPath.
-type BlockRequest struct {
-	For string `json:"for,omitempty"` // a duration of 1s to 365d, such as 1h; empty means until it is unblocked
-	// Addresses holds the addresses and ranges of Subject.List. They replace the earlier list of that name.
-	Addresses []string `json:"addresses,omitempty"`
-}
-
 // ActionResult is the response to a block, an unblock or a reset.
 type ActionResult struct {
+	BlockOutcome
+
 	Changed  int64    `json:"changed"`  // the policies that were stored or deleted, or the buckets that were refilled
 	Messages []string `json:"messages"` // sentences for the operator: what was done, and what still denies
 	// After is the subject's state after the action. It is nil if that could not be read.

@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file reads the request for a block, and says what the block has done.
+
+const maxBlock = 365 * 24 * time.Hour // longest block with a duration
+
+const howToShorten = `To shorten it, add --shorten, or on the status page tick "Shorten".`
+
+// readBlockOptions reads the query parameters of a block.
+func readBlockOptions(r *http.Request, body *adminapi.BlockRequest) error {
+	var err1, err2 error
+	body.Shorten, err1 = boolParameter(r, adminapi.ShortenParameter)
+	body.AllowWide, err2 = boolParameter(r, adminapi.AllowWideParameter)
+	return cmp.Or(err1, err2)
+}
+
+func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+	var end int64
+	if body.For != "" {
+		length, err := input.Duration(body.For)
+		if err != nil || length < time.Second || length > maxBlock {
+			return 0, problemf(http.StatusBadRequest, "the duration must be 1s to 365d, such as 15m or 2h; got %q",
+				strings.TrimSpace(body.For))
+		}
+		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
+		entry.add("until", formatTime(end))
+	}
+	stored, err := q.block(ctx, body, end)
+	entry.addNames("stored", stored)
+	if q.blocked.Kept {
+		entry.add("kept_longer", true)
+	}
+	if list := q.blocked.List; list != nil {
+		entry.add("added", list.Added, "removed", list.Removed)
+	}
+	return int64(len(stored)), err
+}
+
+// blockResult returns the sentences about a block that has stored n policies. After a form's redirect,
+// q.blocked is empty.
+func (q *inquiry) blockResult(n int64) []string {
+	all := []string{"The block was stored."}
+	if n == 0 {
+		all = []string{"A longer block stays, so nothing was changed."}
+	}
+	own := slices.DeleteFunc(q.ownBlocks(q.view), func(rule *policy.Rule) bool { return !isFromRoute(rule) })
+	if len(own) == 0 { // this node's policies are behind, or the block has ended
+		return append(all, q.describeOutcome(n)...)
+	}
+	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
+	who := readable(describeMatch(newest))
+	if newest.Attrs != nil {
+		who += ", and the same as CLIENT"
+	}
+	all[0] += " It names " + who + "."
+	if newest.Temporary() {
+		all = append(all, "It ends at "+formatTime(newest.Expires)+".")
+	} else {
+		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
+			"add it to your file, apply with --keep, or block for a time.")
+	}
+	all = append(all, q.describeOutcome(n)...)
+	for _, other := range q.blocking() {
+		if outlasts(other.rule.Expires, newest.Expires) {
+			rule := readable(q.describeRule(&other))
+			all = append(all, fmt.Sprintf("The policy %s blocks it for longer (%s).", other.policyName(), rule))
+		}
+	}
+	if why := q.offerBlock().Why; why != "" {
+		all = append(all, why)
+	}
+	return append(all, q.notes...)
+}
+
+// describeOutcome says what has become of the earlier block.
+func (q *inquiry) describeOutcome(n int64) (all []string) {
+	switch {
+	case n == 0:
+		all = append(all, howToShorten)
+	case q.blocked.Kept:
+		all = append(all, "The earlier block was longer, so its end stays. "+howToShorten)
+	}
+	switch list := q.blocked.List; {
+	case list == nil:
+	case list.Replaced:
+		all = append(all, fmt.Sprintf("The list %s was replaced: %d added, %d removed, %d unchanged.",
+			q.name, list.Added, list.Removed, list.Entries-list.Added))
+	default:
+		all = append(all, "The list "+q.name+" is new.")
+	}
+	return all
+}

@@ -1,0 +1,35 @@
+package adminapi
+
+// MaxBlockList is the most addresses and ranges in a blocklist.
+const MaxBlockList = 100_000
+
+// The boolean query parameters of BlockPath. They are not in the body, because release 0.3.0 refuses
+// unknown fields there.
+const (
+	ShortenParameter   = "shorten"
+	AllowWideParameter = "allow_wide"
+)
+
+// BlockRequest is the body of a POST to BlockPath, with the options from its query.
+type BlockRequest struct {
+	For string `json:"for,omitempty"` // a duration of 1s to 365d, such as 1h; empty means until it is unblocked
+	// Addresses holds the addresses and ranges of Subject.List. They replace the earlier list of that name.
+	Addresses []string `json:"addresses,omitempty"`
+
+	Shorten   bool `json:"-"` // For also applies if the earlier block would end later
+	AllowWide bool `json:"-"` // Addresses may have ranges that look cut off
+}
+
+// BlockOutcome says what has become of the subject's earlier block.
+type BlockOutcome struct {
+	Kept bool        `json:"kept,omitempty"` // it ends later than the request asks, and that end stays
+	List *ListChange `json:"list,omitempty"` // nil unless the subject is a list
+}
+
+// ListChange compares a blocklist with the earlier list of its name.
+type ListChange struct {
+	Replaced bool `json:"replaced"` // there was an earlier list
+	Entries  int  `json:"entries"`  // the distinct addresses and ranges of the new list
+	Added    int  `json:"added"`
+	Removed  int  `json:"removed"`
+}
