@@ -143,6 +143,24 @@ func TestLogsJoinedBackwardDenyNobody(t *testing.T) {
 	expect(t, len(run(t, log.String()).Candidates), len(windows))
 }
 
+// In an hour, 100 clients each make 1,080 requests and begin 12 streams, which all end in minute 31.
+func TestLateStreamsKeepTheBuckets(t *testing.T) {
+	const format = `[%s] "GET / HTTP/2" 200 - 0 5 1 1 "192.0.2.%d" "-" "id" "shop" "-"` + "\n"
+	var log strings.Builder
+	write := func(second, client int) {
+		fmt.Fprintf(&log, format, time.Date(2026, 1, 31, 9, 0, second, 0, time.UTC).Format(time.RFC3339), client%100)
+	}
+	streams := 0
+	for i := range 108_000 {
+		write(i/30, i)
+		for adjacent := 0; i/30 >= 31*60 && streams < 1200 && adjacent < 7; adjacent++ {
+			write(streams/2, streams)
+			streams++
+		}
+	}
+	expect(t, run(t, log.String(), "{name: p, limit: 600, window: 1d, algo: fixed-window}").Denied, 49_200)
+}
+
 func TestBusiest(t *testing.T) {
 	r := run(t, line(0, 1, "GET /a?x")+line(0, 1, "HEAD //a")+line(time.Second, 1, "GET /b")+
 		line(time.Minute, 1, "GET /a")+line(time.Hour, 1, "GET /a")+line(0, 2, "GET /b"))

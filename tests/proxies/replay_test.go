@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/cli"
@@ -96,6 +97,53 @@ func TestReplayDeniesTheSameRequests(t *testing.T) {
 	}
 }
 
+// TestReplayBehindABalancer has a visitor invent entries of X-Forwarded-For, which the proxies log as its address.
+func TestReplayBehindABalancer(t *testing.T) {
+	t.Parallel()
+	const trusted = "10.0.0.0/8," + balancer
+	policies := servertest.WriteFile(t, "limits.yaml", "policies: [{name: all, limit: 5, window: 1d}]")
+	edits := append(patient(), "client=address", "client=address&trusted="+trusted,
+		"auto_https off", "auto_https off\nservers {\ntrusted_proxies static "+balancer+"\n}",
+		"trustForwardHeader: false", "trustForwardHeader: true",
+		"  web:", "  web:\n    forwardedHeaders: {trustedIPs: ["+balancer+"]}")
+	for _, name := range []string{"recent caddy", "traefik common"} {
+		t.Run(name, func(t *testing.T) {
+			p := loggingProxies()[name]
+			servertest.Need(t, p.probe...)
+			node := harness.StartServer(t, harness.ProxyFlags()...)
+			apply(t, node, "policies", policies)
+			s := p.start(t, node.HTTPAddr, slices.Concat(edits, p.edits)...)
+			var log []byte
+			denied := 0
+			for n := range 20 {
+				mark := fmt.Sprintf("?n-%d-", n)
+				header := fmt.Sprintf("X-Forwarded-For: 203.0.113.%d, 198.51.100.7, 10.0.0.%d", n, n)
+				r := request{from: balancer, line: "GET /" + mark, headers: []string{header}}
+				if s.send(t, r).status == http.StatusTooManyRequests {
+					denied++
+				}
+				log = append(log, s.awaitLogLine(t, mark)...)
+			}
+			got, stderr := replay(t, log, "replay", "--json", "--policies", policies, "--trusted", trusted, "-")
+			if denied != 15 || got != (replayed{20, denied}) || stderr != "" {
+				t.Errorf("the proxy denied %d, and the replay has %+v\n%s%s", denied, got, stderr, log)
+			}
+		})
+	}
+}
+
+type replayed struct{ Requests, Denied int }
+
+func replay(t *testing.T, log []byte, args ...string) (report replayed, warnings string) {
+	t.Helper()
+	var stdout, stderr bytes.Buffer
+	cli.Run(t.Context(), args, cli.Process{Stdin: bytes.NewReader(log), Stdout: &stdout, Stderr: &stderr})
+	if err := json.Unmarshal(stdout.Bytes(), &report); err != nil {
+		t.Fatalf("%v\n%s%s", err, &stderr, log)
+	}
+	return report, stderr.String()
+}
+
 func compareWithReplay(t *testing.T, s *site, args []string) {
 	t.Helper()
 	const requests = 80
@@ -120,12 +168,8 @@ func compareWithReplay(t *testing.T, s *site, args []string) {
 		line := s.awaitLogLine(t, mark)
 		log = append(log, line...)
 
-		var stdout, stderr bytes.Buffer
-		cli.Run(t.Context(), args, cli.Process{Stdin: bytes.NewReader(log), Stdout: &stdout, Stderr: &stderr})
-		var report struct{ Requests, Denied int }
-		err := json.Unmarshal(stdout.Bytes(), &report)
-		if err != nil || report.Requests != n || report.Denied != denied {
-			t.Fatalf("after status %d for %s: got %+v, want %d denied\n%s", got.status, line, report, denied, &stderr)
+		if report, stderr := replay(t, log, args...); report != (replayed{n, denied}) {
+			t.Fatalf("after status %d for %s: got %+v, want %d denied\n%s", got.status, line, report, denied, stderr)
 		}
 	}
 	if denied < requests/4 || denied > requests*3/4 {

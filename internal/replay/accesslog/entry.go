@@ -28,6 +28,9 @@ type Entry struct {
 	// Restart says that the log has gone back in time, as it does in files that were joined in the wrong
 	// order. Otherwise no Time is before that of the previous entry.
 	Restart bool
+
+	rewinds bool  // the file goes back in time here
+	written int64 // when the line was written: Time, plus the duration if that is the request's start
 }
 
 // Named holds the values that are read only from fields that the user has named.
@@ -49,6 +52,7 @@ type parser struct {
 	trusted  address.Proxies
 	json     jsonParser
 	namedURI bool     // it wins over the request line; a usual field may hold a rewritten path
+	usePeer  bool     // --trusted, and not the proxy's choice, selects the visitor
 	values   []string // of the current line, by role
 
 	found     []bool // by role: some request in JSON had a value
@@ -61,6 +65,7 @@ func newParser(o *Options) *parser {
 		trusted:  address.Proxies{Trusted: o.Trusted},
 		json:     jsonParser{uses: o.Fields.uses(), ranks: make([]int, n)},
 		namedURI: o.Fields.has(roleURI),
+		usePeer:  len(o.Trusted) > 0 && !o.Fields.has(roleAddress),
 		values:   make([]string, n),
 		found:    make([]bool, n),
 	}
@@ -96,11 +101,32 @@ func (p *parser) entry() (*Entry, error) {
 	if err := cmp.Or(e.setTime(v[roleTime]), p.setRequest(e), p.setAddress(e)); err != nil {
 		return nil, err
 	}
+	e.written = e.Time + p.duration()
 	if cmp.Or(v[roleClient:]...) != "" {
 		e.Named = &Named{Client: v[roleClient], APIKey: v[roleAPIKey], Tier: v[roleTier]}
 		e.Named.Attrs = append(e.Named.Attrs, v[roleAttrs:]...)
 	}
 	return e, nil
+}
+
+// duration returns the nanoseconds from the line's time to the request's end, or 0 if they are unknown.
+// nginx and Caddy log the time of the end.
+func (p *parser) duration() int64 {
+	const longest = 366 * 24 * time.Hour
+	text, unit := p.values[roleDuration], time.Millisecond
+	switch {
+	case text == "":
+		return 0
+	case p.values[roleStartNS] != "":
+		unit = time.Nanosecond
+	case p.values[roleStartMS] == "":
+		return 0
+	}
+	n, err := strconv.ParseFloat(text, 64)
+	if n *= float64(unit); err == nil && n > 0 && n < float64(longest) {
+		return int64(n)
+	}
+	return 0
 }
 
 func unreadable(what, value, want string) error {
@@ -137,6 +163,11 @@ func (p *parser) setRequest(e *Entry) error {
 // setAddress reads a list of addresses from the right, because a visitor can forge its start.
 func (p *parser) setAddress(e *Entry) error {
 	list := cmp.Or(p.values[roleAddress], p.values[roleForwarded])
+	earlier := p.values[roleForwarded]
+	if peer := p.values[rolePeer]; p.usePeer && isAddress(peer) {
+		earlier = cmp.Or(earlier, list)
+		list = peer
+	}
 	last := strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
 	peer, ok := address.Parse(last)
 	switch {
@@ -149,11 +180,19 @@ func (p *parser) setAddress(e *Entry) error {
 		return nil
 	}
 	var hidden string
-	if e.Address, hidden = p.trusted.Client(peer, p.values[roleForwarded]+","+list); hidden != "" {
+	if e.Address, hidden = p.trusted.Client(peer, earlier+","+list); hidden != "" {
 		return unreadable("forwarded address", hidden, "an IP address")
 	}
 	p.forwarded = p.forwarded || e.Address != peer
 	return nil
+}
+
+func isAddress(text string) bool {
+	if text == "" {
+		return false // Parse would allocate an error
+	}
+	_, ok := address.Parse(text)
+	return ok
 }
 
 // timeLayouts all accept a fraction of a second. A time without a zone is in UTC.

@@ -59,10 +59,66 @@ var lineCases = []struct{ line, fields, want string }{
 	{object(`,"h":{"X-Key":["k"],"n":7},"a.b":"pro"}`), "api_key=H.x-key attr.n=h.n tier=a.b", plain + "  &{ k pro [7]}"},
 	{object(`,"h":["REDACTED"]}`), "api_key=h", plain},
 	{object(`,"a":"unix:","u":"ada"}`), "address=a client=u", "09:00:00 invalid IP GET /a  &{ada   []}"},
+	{caddy("10.0.0.1", "192.0.2.7", `"1.1.1.1"`), "address=request.client_ip", plain},
 	{object(`}`), "address=a", "!the line has no address"},
 	{object(`,"logger":"http.log.error.log0"}`), "", "!another of Caddy's logs"},
 	{`{"ts":1769850000,"x-forwarded-for":"1.1.1.1, 192.0.2.7","method":"GET","request":"/a"}`, "", plain},
 	{`{"ts":1769850000,"ip":"192.0.2.7","request":"GET /a`, "", "!not a whole JSON object"},
+}
+
+// visitorCases have the visitor of a line without --trusted, and with 10.0.0.0/8.
+var visitorCases = []struct{ line, plain, trusted string }{
+	{from("2001:db8:1::7 10.0.0.1"), "2001:db8:1::7", "2001:db8:1::7"},
+	{from("192.0.2.7 10.0.0.1"), "192.0.2.7", "192.0.2.7"},
+	{from("::ffff:192.0.2.7 10.0.0.1"), "192.0.2.7", "192.0.2.7"},
+	{from("1.1.1.1 192.0.2.7"), "1.1.1.1", "192.0.2.7"},
+	{from("192.0.2.7 10.0.0.1") + ` "-" "-" "0.003"`, "192.0.2.7", "192.0.2.7"},
+	{from("- 192.0.2.7"), "192.0.2.7", "192.0.2.7"},
+	{from("192.0.2.7 -"), "192.0.2.7", "192.0.2.7"},
+	{from("192.0.2.7 (1.1.1.1, 2.2.2.2)"), "192.0.2.7", "192.0.2.7"},
+	{from("192.0.2.7, 10.0.0.2"), "10.0.0.2", "192.0.2.7"},
+	{from("192.0.2.7,10.0.0.2"), "10.0.0.2", "192.0.2.7"},
+	{from("1.1.1.1, 2001:db8::7, 10.0.0.2 10.0.0.1"), "10.0.0.2", "2001:db8::7"},
+	{from("1.1.1.1 [made up], unknown, 192.0.2.7"), "192.0.2.7", "192.0.2.7"},
+	{from("192.0.2.7:50000, 10.0.0.2"), "10.0.0.2", "192.0.2.7"},
+	{from("shop.example 192.0.2.7"), "192.0.2.7 shop.example", "192.0.2.7 shop.example"},
+	{from("_ 2001:db8::7"), "2001:db8::7 _", "2001:db8::7 _"},
+	{from("127.0.1.1:80 192.0.2.7"), "192.0.2.7 127.0.1.1:80", "192.0.2.7 127.0.1.1:80"},
+	{from("[::1]:80 192.0.2.7"), "192.0.2.7 [::1]:80", "192.0.2.7 [::1]:80"},
+	{from("shop:443 192.0.2.7, 10.0.0.2 10.0.0.1"), "10.0.0.2 shop:443", "192.0.2.7 shop:443"},
+	{from("192.0.2.7 - user, 1.1.1.1"), "192.0.2.7", "192.0.2.7"},
+	{"192.0.2.7 ident user " + stamp + ` "GET /a"`, "192.0.2.7", "192.0.2.7"},
+
+	{caddy("10.0.0.1", "1.1.1.1", `"1.1.1.1, 192.0.2.7"`), "1.1.1.1", "192.0.2.7"},
+	{caddy("10.0.0.1", "1.1.1.1", `"1.1.1.1","192.0.2.7, 10.0.0.2"`), "1.1.1.1", "192.0.2.7"},
+	{caddy("192.0.2.7", "1.1.1.1", `"1.1.1.1"`), "1.1.1.1", "192.0.2.7"},
+	{caddy("10.0.0.1", "10.0.0.1", `"192.0.2.7"`), "10.0.0.1", "192.0.2.7"},
+	{caddy("10.0.0.1", "192.0.2.7", ""), "192.0.2.7", "192.0.2.7"},
+	{object(`,"ClientAddr":"10.0.0.1:5000","ClientHost":"1.1.1.1, 192.0.2.7"}`), "192.0.2.7", "192.0.2.7"},
+	{object(`,"ClientAddr":"192.0.2.7:5000","ClientHost":"1.1.1.1"}`), "1.1.1.1", "192.0.2.7"},
+}
+
+func from(start string) string { return start + " - - " + stamp + ` "GET /a HTTP/1.1" 200 5` }
+
+func caddy(remoteIP, clientIP, forwarded string) string {
+	return fmt.Sprintf(`{"ts":1769850000,"request":{"remote_ip":%q,"client_ip":%q,"method":"GET","uri":"/a",`+
+		`"headers":{"X-Forwarded-For":[%s]}}}`, remoteIP, clientIP, forwarded)
+}
+
+func TestVisitors(t *testing.T) {
+	visitor := func(line string, trusted ...netip.Prefix) string {
+		e, err := newParser(&Options{Trusted: trusted}).parse([]byte(line))
+		if err != nil {
+			return err.Error()
+		}
+		return strings.TrimSpace(e.Address.String() + " " + e.Host)
+	}
+	for _, c := range visitorCases {
+		plain, trusted := visitor(c.line), visitor(c.line, netip.MustParsePrefix("10.0.0.0/8"))
+		if plain != c.plain || trusted != c.trusted {
+			t.Errorf("%s:\n got %q, and with --trusted %q\nwant %q and %q", c.line, plain, trusted, c.plain, c.trusted)
+		}
+	}
 }
 
 func options(tb testing.TB, fields string) *Options {
@@ -98,6 +154,9 @@ func TestLines(t *testing.T) {
 // FuzzLine checks that no line yields half a request, or affects the next line.
 func FuzzLine(f *testing.F) {
 	for _, c := range lineCases {
+		f.Add(c.line)
+	}
+	for _, c := range visitorCases {
 		f.Add(c.line)
 	}
 	p := newParser(&Options{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})

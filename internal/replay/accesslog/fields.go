@@ -14,7 +14,11 @@ type role int
 
 const (
 	roleLogger role = iota
-	roleTime
+	roleDuration
+	roleStartMS // a sign that the time is the request's start, and the duration in milliseconds
+	roleStartNS // the same for nanoseconds
+	rolePeer    // the connection's address, if the proxy may have taken roleAddress from a header
+	roleTime    // this and the following have names for --field
 	roleAddress
 	roleForwarded
 	roleRequest // the method, the target and the protocol
@@ -33,8 +37,13 @@ type roleInfo struct {
 }
 
 var roles = [roleAttrs]roleInfo{
-	roleLogger: {"", "logger"},
-	roleTime:   {"time", "msec start_time StartUTC StartLocal ts time_iso8601 time_local @timestamp timestamp time"},
+	roleLogger:   {"", "logger"},
+	roleDuration: {"", "duration"},
+	roleStartMS:  {"", "start_time"},
+	roleStartNS:  {"", "StartUTC StartLocal"},
+	rolePeer:     {"", "request.remote_ip ClientAddr"},
+
+	roleTime: {"time", "msec start_time StartUTC StartLocal ts time_iso8601 time_local @timestamp timestamp time"},
 	roleAddress: {"address", "request.client_ip request.remote_ip request.remote_addr ClientHost ClientAddr " +
 		"remote_addr remote_ip downstream_remote_address downstream_remote_address_without_port " +
 		"remote_address client_ip ip"},

@@ -3,7 +3,6 @@ package accesslog
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +55,7 @@ type fileReader struct {
 	firstSkipped      *Problem
 	fractions         bool // some time has a fraction of a second
 	cutOff            bool // the gzip data ends early
+	trailing          bool // other data follows the gzip data
 	err               error
 }
 
@@ -67,6 +67,8 @@ func startReading(ctx context.Context, file File, o *Options) *fileReader {
 		switch {
 		case errors.Is(err, io.ErrUnexpectedEOF) && f.requests > 0:
 			f.cutOff = true
+		case errors.Is(err, errAfterGzip) && f.requests > 0:
+			f.trailing = true
 		case err != nil:
 			f.err = fmt.Errorf("%s cannot be read: %w", f.Name, err)
 		case f.requests == 0 && f.skipped > 0:
@@ -77,20 +79,20 @@ func startReading(ctx context.Context, file File, o *Options) *fileReader {
 }
 
 func (f *fileReader) read(ctx context.Context) error {
-	lines, err := scanLines(f.Reader)
-	if err != nil {
-		return err
-	}
 	var batch []*Entry
-	for n := int64(1); ctx.Err() == nil && lines.Scan(); n++ {
-		if e := f.readLine(lines.Bytes(), Place{f.Name, n}); e != nil {
-			batch = append(batch, e)
-		}
-		if len(batch) == batchSize {
+	finder := rewindFinder{yield: func(e *Entry) {
+		if batch = append(batch, e); len(batch) == batchSize {
 			f.send(ctx, batch)
 			batch = make([]*Entry, 0, batchSize)
 		}
+	}}
+	lines := scanLines(f.Reader)
+	for n := int64(1); ctx.Err() == nil && lines.Scan(); n++ {
+		if e := f.readLine(lines.Bytes(), Place{f.Name, n}); e != nil {
+			finder.add(e)
+		}
 	}
+	finder.end()
 	if len(batch) > 0 {
 		f.send(ctx, batch)
 	}
@@ -127,14 +129,10 @@ func (f *fileReader) readLine(line []byte, place Place) *Entry {
 }
 
 // scanLines returns the lines of text that may be compressed, or in UTF-16 as PowerShell saves it.
-func scanLines(r io.Reader) (*bufio.Scanner, error) {
+func scanLines(r io.Reader) *bufio.Scanner {
 	start, r := peek(r)
-	if bytes.HasPrefix(start, []byte("\x1f\x8b")) {
-		unpacked, err := gzip.NewReader(r)
-		if err != nil {
-			return nil, err
-		}
-		start, r = peek(unpacked)
+	if bytes.HasPrefix(start, []byte(gzipMagic)) {
+		start, r = peek(&gzipMembers{packed: bufio.NewReader(r)})
 	}
 	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
 		r = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Reader(r)
@@ -146,7 +144,7 @@ func scanLines(r io.Reader) (*bufio.Scanner, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 64<<10), maxLine)
 	lines.Split(splitter.split)
-	return lines, nil
+	return lines
 }
 
 // peek returns the first bytes of r, and a reader of all.

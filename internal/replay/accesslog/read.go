@@ -83,7 +83,6 @@ func Read(ctx context.Context, files []File, o *Options, yield func(*Entry)) (Su
 		return Summary{}, errors.New("the log is empty.\n" + expected)
 	}
 	sorted.release(math.MaxInt64)
-	sorted.passOverdue()
 
 	s := Summary{Warnings: []string{}, Resolution: time.Millisecond}
 	for _, c := range cursors {
@@ -106,6 +105,9 @@ func (s *Summary) addFile(f *fileReader, o *Options) {
 	}
 	if f.cutOff {
 		s.Warnf("%s ends in the middle of its gzip data, after %d requests", f.Name, f.requests)
+	}
+	if f.trailing {
+		s.Warnf("%s has other data after its gzip data, which is ignored", f.Name)
 	}
 	if len(o.Trusted) > 0 && !f.forwarded {
 		s.Warnf("--trusted has no effect on %s: no request from these proxies has X-Forwarded-For", f.Name)

@@ -61,6 +61,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	utf16, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String(log)
 	for name, text := range map[string]string{
 		"gzip":            packed(first+"\n") + packed(rest),
+		"padded gzip":     packed(log) + strings.Repeat("\x00", 10_000),
+		"padded members":  packed(first+"\n") + "\x00\x00\x00" + packed("") + packed(rest) + "\x00",
 		"UTF-16":          utf16,
 		"BOM and CRLF":    "\ufeff" + strings.ReplaceAll(log, "\n", "\r\n"),
 		"CR":              strings.ReplaceAll(log, "\n", "\r"),
@@ -89,6 +91,9 @@ func TestProblems(t *testing.T) {
 		{[]string{log, ""}, "", "log1 is empty"},
 		{[]string{zipped[:len(zipped)/2]}, "", "log0 ends in the middle of its gzip data"},
 		{[]string{zipped[:len(zipped)-1] + "x"}, "", "log0 cannot be read: gzip: invalid checksum"},
+		{[]string{zipped + "\n"}, "", "log0 has other data after its gzip data, which is ignored"},
+		{[]string{packed(logOf(1, inOrder)) + "\x00" + log}, "", "log0 has other data after its gzip data"},
+		{[]string{zipped + "\x00" + zipped[:5]}, "", "log0 ends in the middle of its gzip data"},
 		{[]string{log, "a,b\n"}, "", "log1 has no request in a known format.\nlog1:1: "},
 		{[]string{"\n"}, "", "the log is empty.\nExpected"},
 	} {
@@ -127,6 +132,80 @@ func TestOrder(t *testing.T) {
 		entries, s, err := readAll(t, &Options{}, c.files...)
 		if err != nil || len(entries) != 2*n || !strings.Contains(fmt.Sprint(s.Warnings), c.warning) {
 			t.Errorf("%s: got %d entries, %+v, %v", name, len(entries), s, err)
+		}
+	}
+}
+
+// timedFormats write a request that began at a time and took some seconds.
+var timedFormats = map[string]func(at time.Time, seconds int) string{
+	"Envoy": func(at time.Time, seconds int) string {
+		return fmt.Sprintf(`[%s] "GET / HTTP/2" 200 DC 0 5 %d - "192.0.2.7"`, at.Format(time.RFC3339), seconds*1e3)
+	},
+	"Envoy's JSON": func(at time.Time, seconds int) string {
+		return object(fmt.Sprintf(`,"start_time":%d,"duration":%d}`, at.Unix(), seconds*1e3))
+	},
+	"Traefik": func(at time.Time, seconds int) string {
+		return fmt.Sprintf(`192.0.2.7 - - [%s] "GET /" 200 5 "-" "-" 1 "a" "b" %dms`, at.Format(time.RFC3339), seconds*1e3)
+	},
+	"Traefik's JSON": func(at time.Time, seconds int) string {
+		return object(fmt.Sprintf(`,"StartUTC":%d,"Duration":%d}`, at.Unix(), int64(seconds)*1e9))
+	},
+}
+
+func restartsIn(entries []*Entry) (lines []int64) {
+	for _, e := range entries {
+		if e.Restart {
+			lines = append(lines, e.Line)
+		}
+	}
+	return lines
+}
+
+// Streams that end together, here with the log, look like a second log except for their durations.
+func TestDurationsTellStreamsFromALog(t *testing.T) {
+	const streams = 2 * rewindAt
+	for name, format := range timedFormats {
+		var log strings.Builder
+		for i := range minSorted {
+			fmt.Fprintln(&log, format(time.Unix(int64(start+i), 0), 0))
+		}
+		for i := range streams {
+			fmt.Fprintln(&log, format(time.Unix(int64(start-streams+i), 0), minSorted+streams-i))
+		}
+		entries, s, err := readAll(t, &Options{}, log.String())
+		if err != nil || len(entries) != minSorted+streams || restartsIn(entries) != nil {
+			t.Errorf("%s: got %d entries, %+v, %v", name, len(entries), s, err)
+		}
+	}
+}
+
+func TestOnlyGoingBackRestarts(t *testing.T) {
+	const n = minSorted
+	period := func(first, lines int) string { return logOf(lines, func(i int) int { return first + i }) }
+	day := []string{period(0, n), period(n, n), period(2*n, n), period(3*n, n)}
+	scattered := logOf(n, func(i int) int {
+		if i%rewindAt > 0 {
+			return i / 100
+		}
+		return n + i
+	})
+	for name, c := range map[string]struct {
+		parts    []string
+		restarts []int64
+	}{
+		"scattered streams":       {[]string{day[0], scattered}, nil},
+		"adjacent streams":        {[]string{day[0], period(9, 5000), day[1]}, nil},
+		"a day twice":             {[]string{day[0], day[0], day[1]}, []int64{n + 1}},
+		"a day and its half":      {[]string{day[0], period(0, n/2)}, []int64{n + 1}},
+		"a server that got quiet": {[]string{day[0], period(0, n-1000), day[1]}, []int64{n + 1}},
+		"two days swapped":        {[]string{day[1], day[0], day[2]}, []int64{n + 1}},
+		"a gap filled later":      {[]string{day[0], day[2], day[1], day[3]}, []int64{2*n + 1}},
+		"newest day first":        {[]string{day[2], day[1], day[0]}, []int64{n + 1, 2*n + 1}},
+		"streams in the old day":  {[]string{day[3], day[0], scattered}, []int64{n + 1}},
+	} {
+		entries, s, err := readAll(t, &Options{}, strings.Join(c.parts, ""))
+		if got := restartsIn(entries); err != nil || int64(len(entries)) != s.Requests || !slices.Equal(got, c.restarts) {
+			t.Errorf("%s: got restarts at %v, want %v; %+v, %v", name, got, c.restarts, s, err)
 		}
 	}
 }

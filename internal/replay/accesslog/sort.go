@@ -2,6 +2,7 @@ package accesslog
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -10,7 +11,6 @@ const (
 	sortWindow = int64(5 * time.Minute)
 	minSorted  = 1 << 14   // entries that are sorted at once, at least
 	maxHeld    = 256 << 20 // bytes of the entries that wait for earlier ones
-	restartAt  = 1000      // late entries in a row, which show that the log has gone back in time
 )
 
 // sorter passes entries on in the order of their times, and equal times in the order of arrival.
@@ -23,8 +23,8 @@ type sorter struct {
 	sortAt  int // the length of held at which it is sorted again
 	arrived int64
 
-	now     int64    // the time of the last entry that was passed on
-	overdue []*Entry // the latest entries, if they are all before now
+	now       int64 // the time of the last entry that was passed on
+	restarted bool  // none has been passed on since the last restart
 
 	late, restarts occurrences
 }
@@ -60,6 +60,9 @@ func (e *Entry) size() int {
 // add takes a batch. All files have reached the given time.
 func (s *sorter) add(batch []*Entry, reached int64) {
 	for _, e := range batch {
+		if e.rewinds && e.written < s.now {
+			s.restart(e)
+		}
 		s.arrived++
 		s.held = append(s.held, heldEntry{e.Time, s.arrived, e})
 		s.bytes += e.size()
@@ -86,35 +89,23 @@ func (s *sorter) release(before int64) {
 	s.sortAt = 2 * len(s.held)
 }
 
-// pass moves a few late entries forward, such as long requests. Doing so with a whole file would put its
-// requests into one instant, so the clock goes back for many.
+// restart sets the clock back for a file that goes back to before it at e. Moving all its entries forward
+// would put them into one instant.
+func (s *sorter) restart(e *Entry) {
+	s.release(math.MaxInt64)
+	s.restarts.add(e)
+	s.now = 0
+	s.restarted = true
+}
+
+// pass moves a late entry forward, such as a long request.
 func (s *sorter) pass(e *Entry) {
-	if e.Time >= s.now {
-		s.passOverdue()
-		s.emit(e)
-		return
-	}
-	if s.overdue = append(s.overdue, e); len(s.overdue) == restartAt {
-		first := s.overdue[0]
-		first.Restart = true
-		s.restarts.add(first)
-		s.now = first.Time
-		s.passOverdue()
-	}
-}
-
-func (s *sorter) passOverdue() {
-	for _, e := range s.overdue {
-		s.emit(e)
-	}
-	s.overdue = nil
-}
-
-func (s *sorter) emit(e *Entry) {
 	if e.Time < s.now {
 		s.late.add(e)
 		e.Time = s.now
 	}
+	e.Restart = s.restarted
+	s.restarted = false
 	s.now = e.Time
 	s.yield(e)
 }

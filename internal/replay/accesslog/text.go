@@ -3,9 +3,9 @@ package accesslog
 import (
 	"bytes"
 	"errors"
+	"net/netip"
 	"strconv"
-
-	"github.com/rlserver/rlserver/internal/address"
+	"strings"
 )
 
 var (
@@ -30,19 +30,62 @@ func parseText(line []byte, values []string, needForwarded bool) error {
 		return errCut
 	}
 	values[roleRequest] = request
-	first, head, _ := bytes.Cut(head, []byte(" "))
-	values[roleAddress] = string(first)
-	if bytes.Contains(first, []byte(":")) { // Apache's vhost_combined begins with host:port
-		second, _, _ := bytes.Cut(head, []byte(" "))
-		if _, ok := address.ParseBytes(second); ok {
-			values[roleHost] = string(first)
-			values[roleAddress] = string(second)
-		}
+	parseAddresses(string(head[:open]), values)
+	if before, isTraefik := bytes.CutSuffix(rest, []byte("ms")); isTraefik {
+		setMilliseconds(before, values)
 	}
 	if needForwarded {
 		values[roleForwarded] = forwardedOfNginx(rest)
+		if isAddress(values[rolePeer]) {
+			values[roleForwarded] += "," + values[roleAddress]
+		}
 	}
 	return nil
+}
+
+// parseAddresses reads the start of a line: [host] address [peer] - user. The address may be a whole
+// X-Forwarded-For, whose first entries can be any text.
+func parseAddresses(head string, values []string) {
+	words, _, _ := strings.Cut(head, " - ")
+	if first, rest, found := strings.Cut(words, " "); found && isHost(first) {
+		if _, last, _ := cutList(rest); isAddress(last) {
+			values[roleHost] = first
+			words = rest
+		}
+	}
+	list, _, rest := cutList(words)
+	peer, _, _ := strings.Cut(rest, " ")
+	if isAbsent(list) && peer != "" {
+		list = peer
+	}
+	values[roleAddress] = list
+	values[rolePeer] = peer
+}
+
+// isHost reports whether word can be Apache's %v or %v:%p. An address without a port is the visitor's.
+func isHost(word string) bool {
+	if _, err := netip.ParseAddrPort(word); err == nil {
+		return true
+	}
+	return !isAbsent(word) && !strings.Contains(word, ",") && !isAddress(word)
+}
+
+// cutList splits words after the address that follows the last comma, or else after the first word.
+func cutList(words string) (list, last, rest string) {
+	if comma := strings.LastIndexByte(words, ','); comma >= 0 {
+		last, rest, _ = strings.Cut(strings.TrimLeft(words[comma+1:], " "), " ")
+		if isAddress(last) {
+			return words[:comma+1] + last, last, rest
+		}
+	}
+	list, rest, _ = strings.Cut(words, " ")
+	return list, list, rest
+}
+
+// setMilliseconds takes the last word of text as the duration of a request that began at the line's time.
+func setMilliseconds(text []byte, values []string) {
+	values[roleDuration] = string(text[bytes.LastIndexByte(text, ' ')+1:])
+	values[roleStartMS] = values[roleTime]
 }
 
 // forwardedOfNginx returns the X-Forwarded-For that nginx's format "main" has after the user agent.
@@ -93,7 +136,7 @@ func nextByte(text []byte) (c byte, size int) {
 
 // parseEnvoy reads what follows the time in Envoy's default format, which escapes nothing:
 //
-//	GET /path HTTP/1.1" 200 - 0 5 1 1 "X-Forwarded-For" "user agent" "request ID" "host" "upstream"
+//	GET /path HTTP/1.1" 200 - 0 5 duration 1 "X-Forwarded-For" "user agent" "request ID" "host" "upstream"
 func parseEnvoy(line []byte, values []string) error {
 	request, rest, found := bytes.Cut(line, []byte(" HTTP/"))
 	if !found {
@@ -104,11 +147,12 @@ func parseEnvoy(line []byte, values []string) error {
 	fields := bytes.Split(rest, []byte(`" "`))
 	list, whole := bytes.CutSuffix(fields[0], []byte(`"`))
 	open := bytes.LastIndexByte(list, '"')
-	list = list[open+1:]
+	numbers, list := bytes.TrimSpace(list[:max(open, 0)]), list[open+1:]
 	if open < 0 || !whole && len(fields) == 1 || isAbsent(string(list)) {
 		return errors.New("the line has no X-Forwarded-For, which Envoy sets with use_remote_address: true")
 	}
 	values[roleAddress] = string(list)
+	setMilliseconds(numbers[:max(bytes.LastIndexByte(numbers, ' '), 0)], values)
 	if len(fields) >= 5 && !isAbsent(string(fields[len(fields)-2])) {
 		values[roleHost] = string(fields[len(fields)-2])
 	}

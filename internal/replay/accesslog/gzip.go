@@ -1,0 +1,53 @@
+package accesslog
+
+import (
+	"bufio"
+	"compress/gzip"
+	"errors"
+	"io"
+	"strings"
+)
+
+const gzipMagic = "\x1f\x8b"
+
+var errAfterGzip = errors.New("other data follows the gzip data")
+
+// gzipMembers unpacks members that zero bytes may follow, as they do on tapes and in preallocated files.
+type gzipMembers struct {
+	packed *bufio.Reader
+	member gzip.Reader
+	open   bool  // member has more data
+	err    error // every further Read returns it
+}
+
+func (g *gzipMembers) Read(p []byte) (n int, _ error) {
+	for n == 0 && len(p) > 0 && g.err == nil {
+		if !g.open {
+			g.err = g.openNext()
+			continue
+		}
+		if n, g.err = g.member.Read(p); errors.Is(g.err, io.EOF) {
+			g.open = false
+			g.err = nil
+		}
+	}
+	return n, g.err
+}
+
+func (g *gzipMembers) openNext() error {
+	start, err := g.packed.Peek(len(gzipMagic))
+	for len(start) > 0 && start[0] == 0 {
+		_, _ = g.packed.Discard(1) // the byte is in the buffer
+		start, err = g.packed.Peek(len(gzipMagic))
+	}
+	switch {
+	case len(start) == 0:
+		return err
+	case !strings.HasPrefix(gzipMagic, string(start)):
+		return errAfterGzip
+	}
+	err = g.member.Reset(g.packed)
+	g.member.Multistream(false)
+	g.open = true
+	return err
+}
