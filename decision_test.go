@@ -233,6 +233,8 @@ func TestLocalDecisionsDoNotAllocate(t *testing.T) {
 
 type anyKey struct{}
 
+func (anyKey) Name() string        { return "test" }
+func (anyKey) Runs(string) bool    { return true }
 func (anyKey) Reaches([]byte) bool { return true }
 
 // serveHTTP serves the HTTP routes with engine until the test ends, and returns their address.

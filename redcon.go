@@ -32,23 +32,32 @@ const (
 // the connection's context, so the redcon server can store the user there, and choose a handler with
 // the right Access for that user.
 //
+// The exception is an ACL file's rules of the form -command. Those of the user default also restrict
+// AccessDecide, and those of admin restrict AccessAdmin, even if the user is off. So the line
+// "user default off -rl.refund" leaves AccessDecide without refunds.
+//
 // The handler replies in RESP2. It runs one command at a time, and returns when the reply is in the
 // connection's buffer. Before it writes a decision, it checks that the node's lease is still valid.
 func (s *Server) Handler(access Access, next redcon.Handler) redcon.Handler {
-	users := commands.PasswordUsers("", "")
+	users, aclUser := commands.PasswordUsers("", ""), commands.UserDefault
 	if access == AccessAdmin {
-		users = commands.OpenUsers()
+		users, aclUser = commands.OpenUsers(), commands.UserAdmin
 	}
 	if next == nil {
 		next = redcon.NewServeMux()
 	}
-	h := &redconHandler{server: s, next: next, commands: s.dispatcher.As(users.Initial()), limits: s.node.Limits(), names: map[string]bool{}}
+	h := &redconHandler{
+		server: s, next: next, names: map[string]string{}, aclUser: aclUser,
+		commands: s.dispatcher.As(users.Initial()), limits: s.node.Limits(),
+	}
 	h.events.Panic = func(value any, stack []byte) {
 		s.log.Error("a command panicked", "panic", value, "stack", string(stack))
 	}
 	for _, command := range commands.Table() {
 		for _, name := range append([]string{command.Name}, command.Aliases...) {
-			h.names[name] = strings.HasPrefix(name, "rl.") || name == "cl.throttle"
+			if strings.HasPrefix(name, "rl.") || name == "cl.throttle" {
+				h.names[name] = command.Name
+			}
 		}
 	}
 	return h
@@ -57,7 +66,8 @@ func (s *Server) Handler(access Access, next redcon.Handler) redcon.Handler {
 type redconHandler struct {
 	server   *Server
 	next     redcon.Handler
-	names    map[string]bool // true for the commands that it handles, in lower case
+	names    map[string]string // the commands that it handles, by name or alias in lower case
+	aclUser  string            // whose -command rules apply
 	commands resp.Handler
 	limits   resp.Limits
 	events   resp.Events
@@ -76,8 +86,16 @@ type pooledSession struct {
 // ServeRESP implements redcon.Handler. It runs the commands listed in h.names on the embedded
 // server, and passes all others to h.next.
 func (h *redconHandler) ServeRESP(conn redcon.Conn, cmd redcon.Command) {
-	if len(cmd.Args) == 0 || !h.names[strings.ToLower(string(cmd.Args[0]))] {
+	var command string
+	if len(cmd.Args) > 0 {
+		command = h.names[strings.ToLower(string(cmd.Args[0]))]
+	}
+	if command == "" {
 		h.next.ServeRESP(conn, cmd)
+		return
+	}
+	if h.forbids(command) {
+		conn.WriteError("NOPERM this user has no permissions to run the '" + command + "' command")
 		return
 	}
 	if !h.server.calls.begin() {
@@ -95,6 +113,16 @@ func (h *redconHandler) ServeRESP(conn redcon.Conn, cmd redcon.Command) {
 	if h.run(s.Session, s.frame, conn) && cap(s.frame) <= maxPooledBytes {
 		h.sessions.Put(s)
 	}
+}
+
+// forbids reports whether the current ACL file has the rule -command for h's user.
+func (h *redconHandler) forbids(command string) bool {
+	users := h.server.node.Users()
+	if !users.HasCommandRules() || users.Named(h.aclUser) == nil {
+		return false
+	}
+	allowed, ok := users.Named(h.aclUser).CommandRule(command)
+	return ok && !allowed
 }
 
 // run feeds one encoded command to the session s, and writes the reply to conn. It reports whether

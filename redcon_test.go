@@ -153,3 +153,19 @@ func TestNoReplyWithoutLease(t *testing.T) {
 		t.Errorf("forward-auth: %s", got)
 	}
 }
+
+func TestHandlerObeysCommandRules(t *testing.T) {
+	acl := servertest.WriteFile(t, "users.acl", "user default off -rl.refund\nuser admin off -rl.policy.del\n")
+	s := startServer(t, Options{Flags: []string{"--acl-file=" + acl}})
+	user, admin := serveRedcon(t, s.Handler(AccessDecide, nil)), serveRedcon(t, s.Handler(AccessAdmin, nil))
+	for _, row := range []struct{ addr, command, want string }{
+		{user, "RL.ALLOW k 10 100d COST 5", "1 10 5 "},
+		{user, "Rl.Refund k 1", "NOPERM"},
+		{admin, "RL.POLICYDEL p", "NOPERM"},
+		{admin, "RL.REFUND k 1", "1 6"},
+	} {
+		if got := redisCLI(t, row.addr, row.command); !strings.HasPrefix(got, row.want) {
+			t.Errorf("%s: got %q, want %q", row.command, got, row.want)
+		}
+	}
+}

@@ -135,14 +135,20 @@ func (s *Server) requireRole(minRole Role, next http.Handler) http.Handler {
 	return s.require(func(v Visitor) bool { return v.Role >= minRole }, next)
 }
 
-// require passes a request to next if its user is allowed. Otherwise it responds with 403 to an
-// authenticated user and with 401 to any other client.
+// require passes a request to next if its user is allowed, by its role or by rules for commands.
+// Otherwise it responds with 403 to an authenticated user and with 401 to any other client.
 func (s *Server) require(allowed func(Visitor) bool, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		visitor, hasCredentials := s.permissions(r)
-		switch {
-		case allowed(visitor):
+		commands, more := commandsOf(r)
+		more = more || s.postsForm(r) && visitor.Role < RoleReader // a failed form shows the page
+		byRole := allowed(visitor)
+		switch lacked := visitor.lacks(commands, byRole); {
+		case lacked == "" && (byRole || !more):
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), visitorKey{}, visitor)))
+		case hasCredentials && byRole:
+			s.refused.auth.Add(1)
+			writeText(w, http.StatusForbidden, errNotRun(lacked).Error())
 		case hasCredentials && visitor.Role > RoleNobody:
 			s.refused.auth.Add(1)
 			writeText(w, http.StatusForbidden, "this user does not have permission for this request")
@@ -188,6 +194,8 @@ func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 	if !fromLoopback(r) {
 		v.Role = min(v.Role, RoleReader)
 		v.ManagesRecords = false
+		full := v
+		v.CommandRule = func(command string) (allowed, ok bool) { return false, !full.runs(command, true) }
 	}
 	return v, hasCredentials
 }

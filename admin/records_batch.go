@@ -88,8 +88,12 @@ func (h recordHandlers) readChanges(w http.ResponseWriter, r *http.Request) (all
 	return all, err
 }
 
-// mayChange fails if c changes a client that v does not see, or takes the key of one.
+// mayChange fails if c changes a client that v does not see, takes the key of one, or is a deletion that
+// v may not make.
 func (v Visitor) mayChange(c *policy.RecordChange, records *policy.Records) error {
+	if c.Delete && !v.runs("rl.client.del", v.writesRecords()) {
+		return errNotRun("rl.client.del")
+	}
 	if !v.sees(c.Name) {
 		return errUnseenClient
 	}

@@ -66,6 +66,9 @@ type Visitor struct {
 	// ManagesRecords is true for a user with @clients or @admin. Whatever its Role, it may read and
 	// change the records and grants of the clients that it sees. RoleReader may only read them.
 	ManagesRecords bool
+	// CommandRule reports whether the ACL has +command or -command for the user, and which. Such a rule
+	// overrides the fields above for the routes that do the command's work. It may be nil.
+	CommandRule func(command string) (allowed, ok bool)
 }
 
 func (v Visitor) sees(key string) bool { return v.Sees == nil || v.Sees(key) }

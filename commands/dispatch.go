@@ -31,6 +31,7 @@ type Dispatcher struct {
 type entry struct {
 	*Command
 	fullName string // the name in error messages, such as `client|list`
+	aclName  string // fullName, but the same for all aliases
 	group    Group  // a subcommand has the group of its parent command
 	arity    int
 	sub      map[string]*entry
@@ -75,9 +76,10 @@ func (d *Dispatcher) compile(records []Command, container *entry) map[string]*en
 
 // entry builds the entry for one name of c, and adds it to d.entries if c has a handler.
 func (d *Dispatcher) entry(c *Command, name string, container *entry) *entry {
-	e := &entry{Command: c, fullName: name, group: c.Group, arity: c.arity(1)}
+	e := &entry{Command: c, fullName: name, aclName: c.Name, group: c.Group, arity: c.arity(1)}
 	if container != nil {
 		e.fullName, e.group, e.arity = container.fullName+"|"+name, container.group, c.arity(2)
+		e.aclName = container.aclName + "|" + c.Name
 	}
 	if len(c.Sub) > 0 {
 		e.sub = d.compile(c.Sub, e)

@@ -1,10 +1,6 @@
 package commands
 
-import (
-	"slices"
-
-	"github.com/rlserver/rlserver/resp"
-)
+import "github.com/rlserver/rlserver/resp"
 
 // Errors of authentication, permissions and client names. All but the last are Redis' texts.
 const (
@@ -91,7 +87,7 @@ func (c *Call) authorize(e *entry) error {
 		return errNoAuth
 	case c.user == nil:
 		return nil
-	case !c.user.Runs(e.Category) && !slices.ContainsFunc(e.aclCategories(), c.user.Runs):
+	case !c.user.mayRun(e.aclName, e.Command):
 		return replyError("NOPERM this user has no permissions to run the '" + e.fullName + "' command")
 	case !c.user.anyKey:
 		for _, key := range e.restrictedKeys(c.Args) {

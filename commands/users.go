@@ -19,6 +19,7 @@ const (
 type User struct {
 	Name       string
 	categories map[Category]bool
+	commands   map[string]bool // by full name; overrides categories
 	anyKey     bool
 	patterns   []keyPattern // unless anyKey is set, every key must match one of these
 	account
@@ -46,7 +47,8 @@ type secret = [sha256.Size]byte
 
 // Users is the set of users. It does not change; a new set replaces it.
 type Users struct {
-	byName map[string]*User
+	byName          map[string]*User
+	hasCommandRules bool
 }
 
 // ErrACL marks an invalid ACL file. The error that wraps it gives the position of the mistake.
@@ -149,10 +151,13 @@ func (u *Users) Initial() *User {
 	return nil
 }
 
+// Named returns the user with that name, or nil. It checks no password, and the user may be disabled.
+func (u *Users) Named(name string) *User { return u.byName[name] }
+
 // Protected reports whether every client must authenticate.
 func (u *Users) Protected() bool { return u.Initial() == nil }
 
-// Runs reports whether the user may run commands of category c.
+// Runs reports whether the user has the category c. [User.CommandRule] overrides it for single commands.
 func (u *User) Runs(c Category) bool { return c == CategoryConnection || u.categories[c] }
 
 // Reaches reports whether the user's key patterns allow access to key.
@@ -221,5 +226,5 @@ func (u *User) String() string {
 	if u.categories[CategoryClients] && !u.categories[CategoryAdmin] {
 		words = append(words, "+@"+string(CategoryClients))
 	}
-	return strings.Join(words, " ")
+	return strings.Join(append(words, u.commandRules()...), " ")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,10 +15,11 @@ import (
 
 // ParseACL reads an ACL file in the format of Redis, with one user per line:
 //
-//	user gateway on >secret ~user:* ~ip:* +@decide
+//	user gateway on >secret ~user:* ~ip:* +@decide -rl.refund
 //	user ops on #<SHA-256 of the password in hex> ~* +@all
 //
-// The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category and -@category.
+// The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category, -@category,
+// allcommands, nocommands, +command and -command. They apply from left to right.
 // The categories are decide, read, clients, admin and all; admin includes clients. A user starts
 // disabled, without passwords, keys and categories. Without a line for `default`, every client must
 // authenticate. The error lists every invalid line.
@@ -61,7 +63,7 @@ func parseUser(words []string) (*User, error) {
 	}
 	// Errors show the user name only up to ">", so that the typo "name>password" leaks no password.
 	shown, _, _ := strings.Cut(words[1], ">")
-	user := &User{Name: words[1], categories: map[Category]bool{}}
+	user := &User{Name: words[1], categories: map[Category]bool{}, commands: map[string]bool{}}
 	for i, word := range words[2:] {
 		if err := user.apply(word); err != nil {
 			return nil, fmt.Errorf("user %s: word %d: %w", shown, i+1, err)
@@ -103,8 +105,13 @@ func (u *User) apply(word string) error {
 		return u.addPassword([sha256.Size]byte(sum))
 	case strings.HasPrefix(word, "+@"), strings.HasPrefix(word, "-@"):
 		return u.grant(word[2:], word[0] == '+')
+	case word == "allcommands", word == "nocommands":
+		return u.grant("all", word == "allcommands")
+	case strings.HasPrefix(word, "+"), strings.HasPrefix(word, "-"):
+		return u.setCommandRule(word[1:], word[0] == '+')
 	default:
-		return errors.New("want on, off, nopass, >password, #digest, ~pattern, allkeys, +@category or -@category")
+		return errors.New("want on, off, nopass, >password, #digest, ~pattern, allkeys, " +
+			"+@category, -@category, +command or -command")
 	}
 	return nil
 }
@@ -121,23 +128,29 @@ func (u *User) addPassword(sum [sha256.Size]byte) error {
 }
 
 func (u *User) grant(name string, granted bool) error {
-	switch c := Category(name); c {
+	var categories []Category
+	switch c := Category(strings.ToLower(name)); c {
 	case CategoryDecide, CategoryRead, CategoryClients:
-		u.categories[c] = granted
+		categories = []Category{c}
 	case CategoryAdmin:
 		// Revoke both, or `+@all -@admin` would let an application change its clients' plans.
-		u.categories[CategoryAdmin] = granted
-		u.categories[CategoryClients] = granted
+		categories = []Category{CategoryAdmin, CategoryClients}
 	case "all":
-		for c := range allCategories() {
-			u.categories[c] = granted
-		}
+		categories = slices.Collect(maps.Keys(allCategories()))
 	default:
-		if i := strings.IndexAny(name, ">#"); i >= 0 {
-			// Shorten the category for the error, so that the typo "+@read>password" leaks no password.
-			name = name[:i+1] + "..."
-		}
-		return fmt.Errorf("unknown category @%s; want @decide, @read, @clients, @admin or @all", name)
+		return fmt.Errorf("unknown category @%s; want @decide, @read, @clients, @admin or @all", withoutPassword(name))
 	}
+	for _, c := range categories {
+		u.categories[c] = granted
+	}
+	u.cancelCommandRules(categories, granted)
 	return nil
+}
+
+// withoutPassword shortens a rule for an error, so that the typo "+@read>password" leaks no password.
+func withoutPassword(rule string) string {
+	if i := strings.IndexAny(rule, ">#"); i >= 0 {
+		return rule[:i+1] + "..."
+	}
+	return rule
 }

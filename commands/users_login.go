@@ -17,6 +17,7 @@ type login struct {
 // add adds a user to a set that is not in use yet.
 func (u *Users) add(user *User) {
 	u.byName[user.Name] = user
+	u.hasCommandRules = u.hasCommandRules || len(user.commands) > 0
 	user.copies = map[secret]*User{}
 	for _, s := range append([]secret{{}}, user.secrets...) {
 		user.attach(s, new(login))
@@ -66,8 +67,8 @@ func (a account) accepts(s secret) bool {
 
 // hasRightsOf reports whether u certainly may do all that other may.
 func (u *User) hasRightsOf(other *User) bool {
-	for c := range allCategories() {
-		if other.Runs(c) && !u.Runs(c) {
+	for name, c := range aclCommands() {
+		if other.mayRun(name, c) && !u.mayRun(name, c) {
 			return false
 		}
 	}

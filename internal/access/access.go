@@ -5,18 +5,30 @@ package access
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // The kinds of errors, for errors.Is.
 var (
 	// ErrUnauthenticated means that the password is missing or wrong.
 	ErrUnauthenticated = errors.New("authentication required")
-	// ErrForbidden means that the user lacks @decide, or a pattern for the key.
+	// ErrForbidden means that the user lacks a command, or a pattern for the key.
 	ErrForbidden = errors.New("permission denied")
 )
 
-// User is an authenticated caller that has the category @decide.
+// The commands whose work the listeners do, as ACL rules name them.
+const (
+	Allow  = "rl.allow"
+	Check  = "rl.check"
+	Refund = "rl.refund"
+	Usage  = "rl.usage"
+)
+
+// User is an authenticated caller that may run at least one of the commands.
 type User interface {
+	Name() string
+	// Runs reports whether the user may run one of this package's commands.
+	Runs(command string) bool
 	// Reaches reports whether one of the user's key patterns matches key.
 	Reaches(key []byte) bool
 }
@@ -26,6 +38,15 @@ type User interface {
 // --max-clients-per-addr; most calls do not need it. The error wraps ErrUnauthenticated or
 // ErrForbidden, and never contains the password.
 type Func func(authorization string, remoteAddr func() string) (User, error)
+
+// CheckCommand returns an ErrForbidden unless user may run command. field names the part of the
+// request that needs it.
+func CheckCommand(user User, field, command string) error {
+	if user.Runs(command) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: the user %q may not run %s", ErrForbidden, field, user.Name(), strings.ToUpper(command))
+}
 
 // CheckKey returns an ErrForbidden unless user may use key. field names the request's field that
 // the key comes from.

@@ -39,6 +39,9 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 	if err := validate(request); err != nil {
 		return nil, err
 	}
+	if err := checkCommands(user, request); err != nil {
+		return nil, err
+	}
 	c, ok := s.calls.Get().(*call)
 	if !ok {
 		c = &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}}

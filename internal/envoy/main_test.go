@@ -88,6 +88,8 @@ func (n *testNode) ready() error {
 // onlyKey is a user that may use one key, or all keys if it is empty.
 type onlyKey string
 
+func (onlyKey) Name() string              { return "test" }
+func (onlyKey) Runs(string) bool          { return true }
 func (u onlyKey) Reaches(key []byte) bool { return u == "" || string(u) == string(key) }
 
 func (n *testNode) access(authorization string, remoteAddr func() string) (access.User, error) {

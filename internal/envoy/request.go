@@ -6,6 +6,7 @@ import (
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
+	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/limit"
@@ -68,6 +69,21 @@ func validate(request *rls.RateLimitRequest) error {
 		}
 	}
 	return nil
+}
+
+// checkCommands fails unless user may run the commands whose work request asks for. A descriptor's own
+// limit replaces its bucket's spec, as RL.ALLOW does, and a faster one refills the bucket.
+func checkCommands(user access.User, request *rls.RateLimitRequest) error {
+	err := access.CheckCommand(user, "Authorization", access.Check)
+	for _, d := range request.GetDescriptors() {
+		if err == nil && d.GetIsNegativeHits() {
+			err = access.CheckCommand(user, "is_negative_hits", access.Refund)
+		}
+		if err == nil && d.GetLimit() != nil {
+			err = access.CheckCommand(user, "limit", access.Allow)
+		}
+	}
+	return err
 }
 
 // overrideUnit returns the unit of a descriptor's own limit. Requests and responses number their

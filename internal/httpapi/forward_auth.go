@@ -17,7 +17,7 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 	if r.ContentLength != 0 {
 		skipBody(w) // nginx can announce the visitor's body without sending it
 	}
-	user, err := s.authenticate(c, r)
+	user, err := s.authenticate(c, r, access.Check)
 	if err != nil {
 		return 0, s.refuseProxy(r, err)
 	}

@@ -12,13 +12,15 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// jsonRoute returns the handler of a route for one kind of request. run executes the parsed
+// jsonRoute returns the handler of a route that does the work of command. run executes the parsed
 // request, and appends the fields of the reply to b.
-func (s *Server) jsonRoute(kind decide.Operation, run func(c *call, b []byte) ([]byte, error)) func(*call, http.ResponseWriter, *http.Request) (int, error) {
+func (s *Server) jsonRoute(
+	command string, kind decide.Operation, run func(c *call, b []byte) ([]byte, error),
+) func(*call, http.ResponseWriter, *http.Request) (int, error) {
 	fields := decide.FieldsOf(kind)
 	subject := fields.At(decide.Key).String()
 	return func(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
-		user, err := s.receive(c, r)
+		user, err := s.receive(c, r, command)
 		if err != nil {
 			return 0, err
 		}

@@ -85,10 +85,10 @@ func New(cfg Config) *Server {
 	s.calls.New = func() any { return new(call) }
 	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
 	s.routes = map[string]route{
-		"/v1/allow":        {"allow", post, s.jsonRoute(decide.InAllow, s.allow)},
-		"/v1/check":        {"check", post, s.jsonRoute(decide.InCheck, s.check)},
-		"/v1/refund":       {"refund", post, s.jsonRoute(decide.InRefund, s.refund)},
-		"/v1/usage":        {"usage", post, s.jsonRoute(decide.InCheck, s.usage)},
+		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
+		"/v1/check":        {"check", post, s.jsonRoute(access.Check, decide.InCheck, s.check)},
+		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund, s.refund)},
+		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck, s.usage)},
 		"/v1/forward-auth": {"forward-auth", nil, s.forwardAuth},
 		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
 		"/healthcheck":     {otherRoute, get, s.healthcheck},
@@ -170,17 +170,22 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // skipBody makes net/http send the reply without waiting for the request's body first.
 func skipBody(w http.ResponseWriter) { w.Header().Set("Connection", "close") }
 
-func (s *Server) authenticate(c *call, r *http.Request) (access.User, error) {
+// authenticate returns the caller, if it may run command.
+func (s *Server) authenticate(c *call, r *http.Request, command string) (access.User, error) {
 	if c.remoteAddr == nil {
 		c.remoteAddr = func() string { return c.peer }
 	}
 	c.peer = r.RemoteAddr
-	return s.cfg.Access(r.Header.Get("Authorization"), c.remoteAddr)
+	user, err := s.cfg.Access(r.Header.Get("Authorization"), c.remoteAddr)
+	if err != nil {
+		return nil, err
+	}
+	return user, access.CheckCommand(user, "Authorization", command)
 }
 
 // receive authenticates the caller, and reads the request's body into c.body.
-func (s *Server) receive(c *call, r *http.Request) (access.User, error) {
-	user, err := s.authenticate(c, r)
+func (s *Server) receive(c *call, r *http.Request, command string) (access.User, error) {
+	user, err := s.authenticate(c, r, command)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +193,7 @@ func (s *Server) receive(c *call, r *http.Request) (access.User, error) {
 }
 
 func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
-	user, err := s.authenticate(c, r)
+	user, err := s.authenticate(c, r, access.Check)
 	if err != nil {
 		return 0, err
 	}

@@ -59,6 +59,8 @@ func (s *testServer) View() *policy.View        { return s.view }
 // prefixUser may use the keys that begin with its text.
 type prefixUser string
 
+func (prefixUser) Name() string              { return "test" }
+func (prefixUser) Runs(string) bool          { return true }
 func (u prefixUser) Reaches(key []byte) bool { return bytes.HasPrefix(key, []byte(u)) }
 
 // testAccess lets a request without Authorization use all keys.

@@ -119,6 +119,7 @@ func httpAccess(users func() *commands.Users) func(user, password string) admin.
 		}
 		v.Sees = func(key string) bool { return user.Reaches([]byte(key)) }
 		v.ManagesRecords = user.Runs(commands.CategoryClients)
+		v.CommandRule = user.CommandRule
 		switch {
 		case user.Runs(commands.CategoryAdmin):
 			v.Role = admin.RoleAdmin

@@ -170,6 +170,9 @@ func (n *Node) BusAddr() string {
 // the shutdown: later changes to buckets may not be saved to disk.
 func (n *Node) Dispatcher() *commands.Dispatcher { return n.dispatcher }
 
+// Users returns the users in effect.
+func (n *Node) Users() *commands.Users { return n.users.Current() }
+
 // Engine returns the decision engine. Like the Dispatcher, it must not be used after Hooks.Drain.
 func (n *Node) Engine() *decide.Engine { return n.engine }
 

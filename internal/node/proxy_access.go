@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -25,22 +26,62 @@ const maxLoggedName = 64
 func (a basicAuth) check(authorization string, remoteAddr func() string) (access.User, error) {
 	users := a.users()
 	user := users.Initial()
-	// If the default user needs no password but cannot decide, a caller can still name another user.
-	if user == nil || !user.Runs(commands.CategoryDecide) && authorization != "" {
-		name, password, ok := parseBasic(authorization)
-		if !ok {
-			return nil, fmt.Errorf("%w: Authorization must be Basic, with user:password in base64", access.ErrUnauthenticated)
+	open := user != nil && caller{user}.decides()
+	switch {
+	case user != nil && authorization == "":
+	case !open:
+		var err error
+		if user, err = a.login(users, authorization, remoteAddr); err != nil {
+			return nil, err
 		}
-		if user, ok = users.Authenticate(name, password); !ok {
-			a.failed(string(name[:min(len(name), maxLoggedName)]), remoteAddr())
-			return nil, fmt.Errorf("%w: Authorization: wrong user or password, or the user is disabled", access.ErrUnauthenticated)
+	case users.HasCommandRules():
+		// A user may have other commands than default. But the header may also be a visitor's own,
+		// so a wrong one is no error.
+		if name, password, ok := parseBasic(authorization); ok {
+			named, _ := users.Authenticate(name, password)
+			user = cmp.Or(named, user)
 		}
 	}
 	a.succeeded(remoteAddr)
-	if !user.Runs(commands.CategoryDecide) {
+	if !open && !(caller{user}).decides() {
 		return nil, fmt.Errorf("%w: Authorization: the user %q lacks @decide", access.ErrForbidden, user.Name)
 	}
+	return caller{user}, nil
+}
+
+// login returns the user that an Authorization header names.
+func (a basicAuth) login(users *commands.Users, authorization string, remoteAddr func() string) (*commands.User, error) {
+	name, password, ok := parseBasic(authorization)
+	if !ok {
+		return nil, fmt.Errorf("%w: Authorization must be Basic, with user:password in base64", access.ErrUnauthenticated)
+	}
+	user, ok := users.Authenticate(name, password)
+	if !ok {
+		a.failed(string(name[:min(len(name), maxLoggedName)]), remoteAddr())
+		return nil, fmt.Errorf("%w: Authorization: wrong user or password, or the user is disabled", access.ErrUnauthenticated)
+	}
 	return user, nil
+}
+
+// caller implements access.User. It has one pointer, so that it becomes an interface without an allocation.
+type caller struct{ user *commands.User }
+
+// Name implements access.User.
+func (c caller) Name() string { return c.user.Name }
+
+// Reaches implements access.User.
+func (c caller) Reaches(key []byte) bool { return c.user.Reaches(key) }
+
+// Runs implements access.User.
+func (c caller) Runs(command string) bool {
+	if allowed, ok := c.user.CommandRule(command); ok {
+		return allowed
+	}
+	return c.user.Runs(commands.CategoryDecide)
+}
+
+func (c caller) decides() bool {
+	return c.Runs(access.Check) || c.Runs(access.Allow) || c.Runs(access.Usage) || c.Runs(access.Refund)
 }
 
 // parseBasic reads the value of an Authorization header. An empty name means the default user, as

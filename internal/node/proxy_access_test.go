@@ -20,6 +20,7 @@ func TestBasicAuth(t *testing.T) {
 	}
 	basic := func(pair string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)) }
 	closed, readable, password := acl(""), acl("user default on nopass ~* +@read\n"), commands.PasswordUsers("pass:word", "")
+	ruled := acl("user default on nopass ~* +@decide -rl.refund\n")
 	for _, test := range []struct {
 		name, header string
 		users        *commands.Users
@@ -40,6 +41,8 @@ func TestBasicAuth(t *testing.T) {
 		{name: "long name", header: basic(strings.Repeat("x", 999) + ":"), users: closed, want: access.ErrUnauthenticated, logged: strings.Repeat("x", 64)},
 		{name: "no @decide", header: basic("viewer:pass:word"), users: closed, want: access.ErrForbidden},
 		{name: "default only reads", users: readable, want: access.ErrForbidden},
+		{name: "another command", header: basic("app:pass:word"), users: ruled},
+		{name: "a visitor's header", header: basic("x:y"), users: ruled, anyKey: true},
 		{name: "default only reads, app decides", header: basic("app:pass:word"), users: readable},
 	} {
 		t.Run(test.name, func(t *testing.T) {

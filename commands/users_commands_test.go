@@ -1,0 +1,53 @@
+package commands
+
+import (
+	"strings"
+	"testing"
+)
+
+func userWith(t *testing.T, rules string) *User {
+	t.Helper()
+	users, err := ParseACL(strings.NewReader("user default on nopass " + rules))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return users.Initial()
+}
+
+func TestCommandRules(t *testing.T) {
+	all := aclCommands()
+	for _, test := range []struct{ rules, listed, runs, lacks string }{
+		{"+@decide", "+@decide", "rl.refund", "rl.reset"},
+		{"+@decide -rl.refund", "+@decide -rl.refund", "rl.check rl.allow", "rl.refund"},
+		{"+@DECIDE -RL.Refund", "+@decide -rl.refund", "rl.check", "rl.refund"},
+		{"-rl.refund +@decide", "+@decide", "rl.refund", ""},
+		{"+@decide -rl.refund +@read", "+@decide +@read -rl.refund", "", "rl.refund"},
+		{"+@decide -rl.refund +rl.refund", "+@decide +rl.refund", "rl.refund", ""},
+		{"-@all +rl.check", "+rl.check", "rl.check ping", "rl.allow"},
+		{"+rl.check +rl.top -@decide", "+rl.top", "rl.top", "rl.check"},
+		{"+rl.check nocommands +rl.top", "+rl.top", "rl.top", "rl.check"},
+		{"-ping -rl.reset allcommands", "+@decide +@read +@admin", "ping rl.reset", ""},
+		{"+@admin -rl.policydel -unlink", "+@admin -del -rl.policy.del", "rl.policy.set", "rl.policy.del del"},
+		{"-rl.grant +@admin", "+@admin", "rl.grant", ""},
+		{"+@clients -rl.client.get -@read", "+@clients -rl.client.get", "rl.client.list", "rl.client.get"},
+		{"+config|GET", "+config|get", "config|get", "config|set"},
+		{"+@admin -config", "+@admin -config", "slowlog|get", "config|set config|help"},
+		{"+slowlog -slowlog|reset", "+slowlog|get +slowlog|help +slowlog|len -slowlog|reset", "slowlog|get", "slowlog|reset"},
+		{"-command -multi", "-command -multi", "ping", "command command|docs multi"},
+	} {
+		user := userWith(t, test.rules)
+		if got := strings.TrimPrefix(user.String(), "user default on nopass "); got != test.listed {
+			t.Errorf("%s is listed as %s, want %s", test.rules, got, test.listed)
+		}
+		for want, names := range map[bool]string{true: test.runs, false: test.lacks} {
+			for name := range strings.FieldsSeq(names) {
+				if user.mayRun(name, all[name]) != want {
+					t.Errorf("%s: runs %s: %v", test.rules, name, !want)
+				}
+			}
+		}
+		if listed := userWith(t, test.listed); !listed.hasRightsOf(user) || !user.hasRightsOf(listed) {
+			t.Errorf("%s means something else than %s", test.listed, test.rules)
+		}
+	}
+}
