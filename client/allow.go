@@ -245,6 +245,9 @@ func (q *decisionKey) arguments(opts callOptions) []string {
 	if opts.end {
 		args = append(args, "END")
 	}
+	if opts.withAlgo {
+		args = append(args, "WITHALGO")
+	}
 	return args
 }
 

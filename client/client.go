@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -94,6 +95,7 @@ type Client struct {
 	local       localLimiter
 	prefetched  *lossyCache[*prefetched]
 	holds       *reservation.Group
+	olderUntil  atomic.Int64 // Client.now until which the servers are taken not to know WITHALGO
 
 	tasks *background.Group // goroutines that Close waits for
 	ctx   context.Context   // the context of tasks; done when the client is closed
@@ -175,6 +177,9 @@ func (c *Client) tryDecide(ctx context.Context, q *decisionKey, opts callOptions
 	}
 }
 
+// olderPause is how long an option is left out after a server has refused it.
+const olderPause = time.Minute
+
 // askServer sends RL.ALLOW or RL.CHECK, and updates the denial and policy caches from the reply.
 func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions, now time.Duration) (Decision, error) {
 	if c.nodes.upCount.Load() == 0 {
@@ -186,7 +191,13 @@ func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
+	opts.withAlgo = opts.withAlgo && q.policies && int64(now) >= c.olderUntil.Load()
 	reply, err := c.nodes.do(ctx, name, q.subject, q.arguments(opts))
+	if opts.withAlgo && errors.Is(err, errors.ErrUnsupported) {
+		c.olderUntil.Store(int64(now + olderPause))
+		opts.withAlgo = false
+		reply, err = c.nodes.do(ctx, name, q.subject, q.arguments(opts))
+	}
 	if err != nil {
 		return Decision{}, err
 	}
@@ -212,6 +223,11 @@ func parseDecision(reply rueidis.RedisMessage, q *decisionKey, opts callOptions)
 	if q.policies {
 		want = 10
 	}
+	var algorithm string
+	if opts.withAlgo && len(fields) > want {
+		algorithm, _ = fields[want].ToString() // null if no limit applies
+		fields = fields[:want]
+	}
 	if err != nil || len(fields) != want {
 		return Decision{}, fmt.Errorf("%w: malformed decision reply", ErrUnavailable)
 	}
@@ -233,6 +249,7 @@ func parseDecision(reply rueidis.RedisMessage, q *decisionKey, opts callOptions)
 		Reset:     milliseconds(numbers[4]),
 		Units:     q.limit.Units,
 		Window:    q.limit.Window,
+		Algorithm: Algorithm(algorithm),
 	}
 	if d.Allowed && !opts.atMost {
 		d.Granted = opts.cost

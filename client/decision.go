@@ -51,6 +51,8 @@ type Decision struct {
 	Policy string // name of the policy that decided; set only by Check
 	// Version is the version of the policy that decided.
 	Version int64
+	// Algorithm is that of the policy that decided; see WithAlgorithm.
+	Algorithm Algorithm
 
 	Source Source
 	Cause  error // why a fallback decided; wraps ErrUnavailable

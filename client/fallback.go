@@ -53,6 +53,9 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 		Limit: limit.capacity(), Units: limit.Units, Window: limit.Window,
 		Policy: policy.name, Version: policy.version, Source: FellBack, Cause: err,
 	}
+	if opts.withAlgo && q.policies {
+		d.Algorithm = limit.Algorithm
+	}
 	var charge *localCharge
 	switch {
 	case fallback == Closed:

@@ -8,6 +8,7 @@ type callOptions struct {
 	atMost    bool
 	peek      bool
 	prefetch  bool
+	withAlgo  bool
 	fallback  Fallback
 	end       bool   // ends the reservation
 	id        string // request ID of a reservation; empty for Allow and Check
@@ -44,6 +45,11 @@ func AtMost() Option {
 // Peek returns the decision that the request would get, without charging it.
 func Peek() Option {
 	return func(opts callOptions) callOptions { opts.peek = true; return opts }
+}
+
+// WithAlgorithm makes Check and ReserveCheck set Decision.Algorithm. A server before 0.4.0 leaves it empty.
+func WithAlgorithm() Option {
+	return func(opts callOptions) callOptions { opts.withAlgo = true; return opts }
 }
 
 // OnError sets the fallback for this call. It overrides the policy's OnError and Options.Fallback.

@@ -13,12 +13,13 @@ func checkCommand() Command {
 		Summary:    "Decides with the policies whether a client's request is allowed, and charges its cost.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
 		Flags:      FlagWrite | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
-		Args:  checkForm.declare(),
+		Args:  decideForm.declare(),
 		Reply: "array: allowed, limit, remaining, wait_ms, reset_ms, policy, version, per_window, window_ms, source",
 		Help: slices.Concat([]string{
 			"In each scope, the most specific matching policy decides. If one scope denies, no scope is charged.",
 			"The reply describes the denial with the longest wait, or else the scope with the smallest share remaining.",
 			"policy, version, per_window, window_ms: the name, version, LIMIT and WINDOW of that scope's policy.",
+			"WITHALGO adds that policy's ALGO to the reply, or null if no limit applies.",
 			"If no policy matches, allowed is 1 (with ATMOST, the cost), policy is null and the other numbers are 0.",
 			"If only an exemption applies, the reply is the same, but has its name and version.",
 			"source: 0 for the owner's decision, 1 for a cached denial, 2 for a fallback; the highest value of all scopes.",
@@ -46,20 +47,39 @@ func runCheck(c *Call) error {
 	}
 	req := &c.check.request
 	defer req.Reset()
-	if err := c.readCheck(req); err != nil {
+	if err := c.readForm(decideForm, req); err != nil {
 		return err
+	}
+	reply := writeCheck
+	if req.WithAlgo {
+		reply = writeCheckWithAlgo
 	}
 	if c.slotLost {
 		result, err := c.pipeline.CheckLost(&req.About, req.Charge, c.Now)
-		return c.deliver(result, nil, err, writeCheck)
+		return c.deliver(result, nil, err, reply)
 	}
 	result, pending, err := c.pipeline.Check(&req.About, req.Charge, c.Now)
-	return c.deliver(result, pending, err, writeCheck)
+	return c.deliver(result, pending, err, reply)
 }
 
 func writeCheck(c *Call, result *decide.Result) {
+	writeDecision(c.W, 10, &result.Decision)
+	writeRule(c, result)
+}
+
+func writeCheckWithAlgo(c *Call, result *decide.Result) {
+	writeDecision(c.W, 11, &result.Decision)
+	writeRule(c, result)
+	if rule := result.Rule; rule != nil && rule.Limit > 0 {
+		c.W.BulkString(rule.Algorithm.String())
+	} else {
+		c.W.Null()
+	}
+}
+
+// writeRule writes the fields from policy to source.
+func writeRule(c *Call, result *decide.Result) {
 	w, buffers := c.W, c.check
-	writeDecision(w, 10, &result.Decision)
 	switch rule := result.Rule; rule {
 	case nil:
 		w.Null()

@@ -16,16 +16,21 @@ type form struct {
 	words         []string // of the options
 }
 
-// The forms of RL.ALLOW, of RL.CHECK, and of the options that select a policy's bucket.
+// The forms of RL.ALLOW, of a request for the policies, and of the options that select a policy's bucket.
 var (
 	allowForm  = newForm(decide.FieldsOf(decide.InAllow))                    //nolint:gochecknoglobals // a read-only table
 	checkForm  = newForm(decide.FieldsOf(decide.InCheck))                    //nolint:gochecknoglobals // a read-only table
 	policyForm = newForm(decide.FieldsOf(decide.InRefund).At(decide.Option)) //nolint:gochecknoglobals // a read-only table
 )
 
-func newForm(fields decide.FieldSet) *form {
+// decideForm is the form of RL.CHECK. Its further option concerns only the RESP reply.
+var decideForm = newForm(decide.FieldsOf(decide.InCheck), &decide.Field{ //nolint:gochecknoglobals // a read-only table
+	Word: "WITHALGO", Flag: func(r *decide.Request) *bool { return &r.WithAlgo },
+})
+
+func newForm(fields decide.FieldSet, more ...*decide.Field) *form {
 	options := fields.At(decide.Option)
-	f := &form{args: slices.Collect((fields &^ options).All()), options: slices.Collect(options.All())}
+	f := &form{args: slices.Collect((fields &^ options).All()), options: append(slices.Collect(options.All()), more...)}
 	for _, option := range f.options {
 		f.words = append(f.words, option.Word)
 	}
@@ -108,10 +113,12 @@ func (r *reader) attr(about *policy.Request) {
 	r.check(decide.AddAttr(about, policy.RequestAttr{Name: r.take("ATTR"), Value: r.take("ATTR")}, r.maxKey))
 }
 
-// readCheck reads the arguments of RL.CHECK and RL.EXPLAIN.
-func (c *Call) readCheck(req *decide.Request) error {
+// readCheck reads the arguments of RL.USAGE and RL.EXPLAIN.
+func (c *Call) readCheck(req *decide.Request) error { return c.readForm(checkForm, req) }
+
+func (c *Call) readForm(f *form, req *decide.Request) error {
 	r := c.reader()
-	r.request(checkForm, req)
+	r.request(f, req)
 	if err := r.end(); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 func TestResponses(t *testing.T) {
 	var cases []struct {
 		Name    string
-		Reply   []any // of RL.CHECK
+		Reply   []any // of RL.CHECK, with or without WITHALGO
 		Asked   int64 `json:"asked_ms"`
 		Arrived int64 `json:"arrived_ms"`
 		Headers map[string]string
@@ -63,6 +63,10 @@ func decisionOf(reply []any) client.Decision {
 	}
 	if name, ok := reply[5].(string); ok {
 		d.Policy = name
+	}
+	if len(reply) > 10 {
+		algorithm, _ := reply[10].(string)
+		d.Algorithm = client.Algorithm(algorithm)
 	}
 	if number(9) == 2 {
 		d.Source = client.FellBack

@@ -132,7 +132,7 @@ func SetCost(ctx context.Context, units int64) bool { return admission.SetCost(c
 
 func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 	return &admission.Rule{
-		Limiter: limiter, Limit: rule.Limit, Options: rule.Options,
+		Limiter: limiter, Limit: rule.Limit, Options: append(slices.Clip(rule.Options), client.WithAlgorithm()),
 		CostAttr: rule.CostAttr, HandlerCost: rule.HandlerCost, ResponseCost: rule.ResponseCost != nil,
 	}
 }
@@ -276,10 +276,12 @@ func resetStart(d *client.Decision, limit client.Limit, asked, arrived time.Time
 	return arrived
 }
 
-// writeFields sets the rate limit response headers for d.
+// writeFields sets the rate limit response headers for d. algorithm is empty if a policy has decided.
 func writeFields(h http.Header, d *client.Decision, algorithm client.Algorithm, now time.Time) {
+	algorithm = cmp.Or(algorithm, d.Algorithm)
 	httprate.WriteFields(h, &httprate.Decision{
 		Allowed: d.Allowed, Policy: d.Policy, Units: d.Units, Window: d.Window, Lease: algorithm == client.Concurrency,
 		Remaining: d.Remaining, Wait: d.Wait, Reset: d.Reset,
+		Fixed: algorithm == client.FixedWindow && d.Source != client.FellBack,
 	}, now)
 }

@@ -18,6 +18,8 @@ type Request struct {
 	Units  int64 // of a refund
 	Policy []byte
 
+	WithAlgo bool // the reply names the policy's algorithm
+
 	URI, Address []byte // as sent; see ApplyVisitor
 	addressAttr  []byte // backing array of the attribute that SetAddress adds
 }

@@ -14,6 +14,7 @@ type Decision struct {
 	Units     int64         // per Window; 0 if no limit applies
 	Window    time.Duration // not sent if Lease is true
 	Lease     bool          // the limit is a concurrency limit, so Window is its lease
+	Fixed     bool          // a fixed window has decided, and not a fallback for one
 	Remaining int64
 	Wait      time.Duration // negative if the request can never be allowed
 	Reset     time.Duration
@@ -107,10 +108,13 @@ const maxInteger = 999_999_999_999_999
 // effectiveWindow returns the seconds within which a client may use no more than the remaining
 // units. Clients pace themselves by dividing the remaining units by this window. The time until the
 // bucket is full can therefore be too short: for a nearly full bucket, it would advertise many times
-// the limit's rate.
+// the limit's rate. A fixed window returns all units at its end, which an unused one does not report.
 func effectiveWindow(d *Decision) int64 {
 	if !d.Allowed && d.Wait >= 0 {
 		return seconds(d.Wait)
+	}
+	if d.Fixed && d.Reset > 0 {
+		return seconds(d.Reset)
 	}
 	paced := float64(d.Remaining) * float64(d.Window.Milliseconds()) / float64(d.Units*1000)
 	return int64(min(math.Ceil(max(paced, d.Reset.Seconds(), 1)), maxInteger))

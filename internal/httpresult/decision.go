@@ -19,6 +19,7 @@ func Decision(result *decide.Result, now time.Time) (d httprate.Decision, from t
 	if rule := result.Rule; rule != nil {
 		d.Policy, d.Units, d.Window = rule.Name, rule.Limit, time.Duration(rule.Window)
 		d.Lease = rule.Algorithm == limit.Concurrency
+		d.Fixed = rule.Algorithm == limit.FixedWindow && result.Source != decide.SourceFallback
 	}
 	return d, resetStart(result, now)
 }

@@ -43,3 +43,29 @@ func TestResetHeader(t *testing.T) {
 		}
 	})
 }
+
+// TestEffectiveWindow checks the header RateLimit of a month that ends in 4 days.
+func TestEffectiveWindow(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		algorithm limit.Algorithm
+		source    decide.Source
+		want      string
+	}{
+		{limit.FixedWindow, decide.SourceOwner, `"a";a=9999;w=345600`},
+		{limit.FixedWindow, decide.SourceFallback, `"a";a=9999;w=2678133`},
+		{limit.TokenBucket, decide.SourceOwner, `"a";a=9999;w=2678133`},
+	} {
+		result := decide.Result{
+			Decision: limit.Decision{Allowed: 1, Remaining: 9999, ResetMS: (4 * day).Milliseconds()},
+			Rule:     &policy.Rule{Policy: policy.Policy{Name: "a", Algorithm: c.algorithm, Limit: 10_000, Window: int64(31 * day)}},
+			Source:   c.source,
+		}
+		h := http.Header{}
+		d, from := Decision(&result, time.Now())
+		httprate.WriteFields(h, &d, from)
+		if got := h.Get("RateLimit"); got != c.want {
+			t.Errorf("%s from source %d: got %s, want %s", c.algorithm, c.source, got, c.want)
+		}
+	}
+}
