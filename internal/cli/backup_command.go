@@ -163,13 +163,17 @@ func (t *tally) add(p backup.Part) error {
 	if err != nil {
 		return err
 	}
+	t.count(c)
+	return nil
+}
+
+func (t *tally) count(c *backup.Contents) {
 	t.policies += len(c.Policies)
 	t.domains += len(c.Domains)
 	t.clients += len(c.Clients)
 	t.grants += len(c.Grants)
 	t.buckets += c.Buckets
 	t.percent = max(t.percent, c.Percent)
-	return nil
 }
 
 // copy copies a backup, and checks it as a restore would.

@@ -68,7 +68,7 @@ Usage:
   rlserver usage NAME       list how much each client has used of a limit
   rlserver backup FILE      save a whole cluster in one file
   rlserver restore FILE     load a backup into a running node or cluster
-  rlserver inspect FILE     print a snapshot or journal as text
+  rlserver inspect FILE     print a backup, snapshot or journal as text
 
 Each command from health on has its own --help.
 
