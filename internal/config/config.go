@@ -74,7 +74,7 @@ type Config struct {
 
 	flagSet     *flag.FlagSet         // the flags that write to these fields
 	secretFlags []string              // password flags that appear on the command line
-	lines       map[string]configLine // the settings taken from the --config file
+	lines       map[string]configLine // the settings taken from the --config file or the environment
 	userList    userList              // the users read at startup; reloads do not change it
 	certs       *listenerCert         // nil without TLS
 	emptyEnv    []string              // access-control environment variables that are set to ""
@@ -145,7 +145,7 @@ func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) erro
 			err = errors.Join(err, fmt.Errorf("no host name (set --node-name): %w", unnamed))
 		}
 	}
-	return errors.Join(err, c.withLines(c.validate()))
+	return errors.Join(err, c.withSources(c.validate()))
 }
 
 // IsSet reports whether the command line, the environment or the --config file has set the named

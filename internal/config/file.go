@@ -12,12 +12,13 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-// configLine is one setting in the --config file.
+// configLine is one setting in the --config file or in the environment.
 type configLine struct {
-	place   string // file and line number, for messages
-	name    string
-	value   string // without quotes
-	written string // the value with its quotes; empty if the line has no value
+	place    string // for messages: the file and line number, or the name of the variable
+	variable bool
+	name     string
+	value    string // without quotes
+	written  string // the value with its quotes; empty for a variable, or if the line has no value
 }
 
 var (

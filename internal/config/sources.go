@@ -17,13 +17,13 @@ type sourceReader struct {
 	lookupEnv func(string) (string, bool)
 
 	overridden map[string]bool       // flags set by a source of higher precedence than the current one
-	lines      map[string]configLine // the settings that were taken from the file
+	lines      map[string]configLine // the settings that were taken from the file or the environment
 	errs       []error
 }
 
 // readSettings fills fs from args, the environment and the --config file. It returns the names of
-// the flags in args, and the lines of the file that took effect. For --help, it returns only
-// flag.ErrHelp.
+// the flags in args, and the variables and lines of the file that took effect. For --help, it returns
+// only flag.ErrHelp.
 func readSettings(fs *flag.FlagSet, args []string, lookupEnv func(string) (string, bool)) (typed map[string]bool, lines map[string]configLine, err error) {
 	s := &sourceReader{fs: fs, lookupEnv: lookupEnv, lines: map[string]configLine{}}
 	if err := s.readArgs(args); err != nil {
@@ -85,6 +85,7 @@ func (s *sourceReader) readEnvironment() {
 		name := EnvName(f.Name)
 		written, _ := s.lookupEnv(name)
 		if value := envValue(f, written); value != "" && !s.overridden[f.Name] && f.Name != "version" {
+			s.lines[f.Name] = configLine{place: name, variable: true, name: f.Name, value: value}
 			s.errs = append(s.errs, s.set(f, value, name))
 		}
 	})

@@ -85,8 +85,12 @@ func (c *Config) checkSecrets() (errs []error) {
 		if direct && fromFile {
 			bad("--%s and --%s-file cannot be combined", secret.flag, secret.flag)
 		}
-		if (direct || fromFile) && c.IsSet("acl-file") {
-			bad("--%s and --acl-file cannot be combined: the ACL file contains the passwords", secret.flag)
+		given := secret.flag
+		if !direct {
+			given += "-file"
+		}
+		if c.IsSet(given) && c.IsSet("acl-file") {
+			bad("--%s and --acl-file cannot be combined: the ACL file contains the passwords", given)
 		}
 		if direct {
 			errs = append(errs, CheckSecret(string(*secret.value), "--"+secret.flag))

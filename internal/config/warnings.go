@@ -12,7 +12,11 @@ const secretFlagWarning = "a secret on the command line can be read by everybody
 // warnings lists probable mistakes in a valid configuration.
 func (c *Config) warnings() []string {
 	all := slices.Concat(c.userList.warnings, c.Cluster.warnings)
-	if file := c.flagSet.Lookup("config").Value.String(); file != "" && len(c.lines) == 0 {
+	usesFile := false
+	for _, line := range c.lines {
+		usesFile = usesFile || !line.variable
+	}
+	if file := c.flagSet.Lookup("config").Value.String(); file != "" && !usesFile {
 		all = append(all, file+" has no effect: it is empty, or flags and variables override all its settings")
 	}
 	if dir := c.Cluster.Dir; dir != trimLine(dir) {
