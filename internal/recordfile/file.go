@@ -26,6 +26,8 @@ type File struct {
 	byName   map[string]*Change
 	anchors  map[string]string // results of readAnchor, because many clients share a date
 	problems Problems
+
+	listLines []int // the lines in which one key looks like several
 }
 
 // Change is what all rows of one client say, or the deletion of a client that has no row.
@@ -51,6 +53,7 @@ func Read(raw []byte) (*File, error) {
 	default:
 		err = f.readCSV(text)
 	}
+	f.noteListsOfKeys()
 	f.noteOddNames()
 	slices.SortFunc(f.clients, func(a, b *Change) int { return strings.Compare(a.Name, b.Name) })
 	return f, err
@@ -87,6 +90,19 @@ func (f *File) notef(format string, args ...any) {
 	if len(f.Notes) < maxNotes {
 		f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
 	}
+}
+
+// noteListsOfKeys notes the keys that look like several, none of which would find its client.
+func (f *File) noteListsOfKeys() {
+	if len(f.listLines) == 0 {
+		return
+	}
+	where := fmt.Sprint("line ", f.listLines[0])
+	if more := len(f.listLines) - 1; more > 0 {
+		where += fmt.Sprintf(" and %d more", more)
+	}
+	f.notef("%s: %s has a comma, a space or another mark of a list, but is read as one key; "+
+		"give each key a row of its own", where, keyColumn)
 }
 
 // noteOddNames notes the names that are valid, but more often a mistake.

@@ -23,6 +23,9 @@ const (
 	attrPrefix   = "attr."
 )
 
+// listMarks holds the characters that separate or enclose the items of a list, and are rare in a key.
+const listMarks = `,;| ，；、[{"`
+
 var fixedColumns = [...]string{clientColumn, tierColumn, anchorColumn, keyColumn, hashColumn}
 
 // columnOf returns the column that a header such as "API Key" means, or "". The names of attributes are
@@ -105,6 +108,9 @@ func (f *File) set(row *Change, column, text string) (err error) {
 		}
 		row.Anchor = &anchor
 	case keyColumn, hashColumn:
+		if column == keyColumn && strings.ContainsAny(text, listMarks) {
+			f.listLines = append(f.listLines, row.Line)
+		}
 		return row.addKey(column, text)
 	default:
 		if row.Attrs == nil {
