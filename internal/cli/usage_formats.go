@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"encoding/csv"
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -29,7 +29,7 @@ func newUsageWriter(format string, w io.Writer) (usageWriter, error) {
 	case "table":
 		return &usageTable{w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}, nil
 	case "csv":
-		return usageCSV{csv.NewWriter(w)}, nil
+		return usageCSV{bufio.NewWriter(w)}, nil
 	case "json":
 		return &usageJSON{w: w}, nil
 	}
@@ -68,10 +68,10 @@ func formatReset(ms int64) string {
 	return (time.Duration(seconds) * time.Second).String()
 }
 
-type usageCSV struct{ w *csv.Writer }
+type usageCSV struct{ w *bufio.Writer }
 
 func (c usageCSV) begin() {
-	_ = c.w.Write([]string{"client", "policy", "limit", "used", "remaining", "reset_ms", "granted"})
+	_, _ = c.w.WriteString(input.CSVRow("client", "policy", "limit", "used", "remaining", "reset_ms", "granted"))
 }
 
 func (c usageCSV) add(u *activity.Usage) {
@@ -79,10 +79,10 @@ func (c usageCSV) add(u *activity.Usage) {
 	for _, n := range []int64{u.Limit, u.Used, u.Remaining, u.ResetMS, u.Granted} {
 		cells = append(cells, strconv.FormatInt(n, 10))
 	}
-	_ = c.w.Write(cells)
+	_, _ = c.w.WriteString(input.CSVRow(cells...))
 }
 
-func (c usageCSV) end(bool) { c.w.Flush() }
+func (c usageCSV) end(bool) { _ = c.w.Flush() }
 
 type usageJSON struct {
 	w     io.Writer

@@ -8,24 +8,65 @@ import (
 )
 
 // formulaStarts holds the characters that start a formula in some spreadsheet.
-const formulaStarts = "=+-@＝＋－＠"
+const (
+	formulaStarts   = "-=+@＝＋－＠"
+	anyFormulaStart = "[" + formulaStarts + "]" // as a regular expression
+)
 
 // rounded matches what a spreadsheet leaves of a long string of digits, such as 1.23E+15.
 var rounded = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
 
+// otherSeparators holds the characters besides the comma at which spreadsheets commonly split a line.
+const otherSeparators = ";|\t"
+
+var (
+	// innerFormula matches a separator and the start of a formula, and guardedFormula the same with ' between.
+	innerFormula   = regexp.MustCompile(`([` + otherSeparators + `])([ "]*` + anyFormulaStart + `)`)
+	guardedFormula = regexp.MustCompile(`([` + otherSeparators + `])'([ "']*` + anyFormulaStart + `)`)
+	// needsQuotes also matches the space and the colon, at which a spreadsheet splits only on request.
+	needsQuotes = regexp.MustCompile(`[,"\r\n` + otherSeparators + `]|[ :]` + anyFormulaStart)
+)
+
 // SpreadsheetCell returns text as a CSV cell that no spreadsheet runs as a formula, by putting ' before
-// it if necessary. CellText reverses that. The caller still has to quote the cell, as encoding/csv does.
+// it if necessary. CellText reverses that. The caller passes the cell to CSVRow.
 func SpreadsheetCell(text string) string {
+	if strings.Contains(text, "'") { // CellText removes one
+		text = guardedFormula.ReplaceAllString(text, "$1''$2")
+	}
 	if needsApostrophe(text) {
 		return "'" + text
 	}
 	return text
 }
 
+// CSVRow returns a line of cells that are separated by commas. It also quotes a cell with another separator.
+// A spreadsheet that splits at that one obeys only the quotes of the first cell, so in the others, a formula
+// after a separator gets a ' too.
+func CSVRow(cells ...string) string {
+	var row strings.Builder
+	for i, cell := range cells {
+		if i > 0 {
+			row.WriteByte(',')
+		}
+		if strings.ContainsAny(cell, ",\"\r\n :"+otherSeparators) && needsQuotes.MatchString(cell) {
+			if i > 0 {
+				cell = innerFormula.ReplaceAllString(cell, "$1'$2")
+			}
+			cell = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+		}
+		row.WriteString(cell)
+	}
+	row.WriteByte('\n')
+	return row.String()
+}
+
 // CellText returns the text of a CSV cell without the spaces around it, and "" for a database's NULL. It
-// removes a leading ' only where SpreadsheetCell adds one. It refuses what a spreadsheet has damaged, and
+// removes a ' only where SpreadsheetCell or CSVRow adds one. It refuses what a spreadsheet has damaged, and
 // does not quote it.
 func CellText(cell string) (string, error) {
+	if strings.Contains(cell, "'") {
+		cell = guardedFormula.ReplaceAllString(cell, "$1$2")
+	}
 	if text, found := strings.CutPrefix(cell, "'"); found && needsApostrophe(text) {
 		return text, nil
 	}

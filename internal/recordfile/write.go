@@ -2,7 +2,6 @@ package recordfile
 
 import (
 	"bufio"
-	"encoding/csv"
 	"io"
 	"maps"
 	"slices"
@@ -24,23 +23,22 @@ func WriteCSV(w io.Writer, records []policy.Record) error {
 	for _, name := range attrs {
 		row = append(row, attrPrefix+name)
 	}
-	out := csv.NewWriter(w)
-	_ = out.Write(row) // out.Error reports all errors
+	out := bufio.NewWriter(w)
+	_, _ = out.WriteString(input.CSVRow(row...)) // Flush reports all errors
 	for _, r := range records {
 		row = append(row[:0], input.SpreadsheetCell(r.Name), input.SpreadsheetCell(r.Tier), r.Anchor, "")
 		for _, name := range attrs {
 			row = append(row, input.SpreadsheetCell(r.Attrs[name]))
 		}
 		if len(r.Keys) == 0 {
-			_ = out.Write(row)
+			_, _ = out.WriteString(input.CSVRow(row...))
 		}
 		for _, key := range r.Keys {
 			row[hashCell] = key.String()
-			_ = out.Write(row)
+			_, _ = out.WriteString(input.CSVRow(row...))
 		}
 	}
-	out.Flush()
-	return out.Error()
+	return out.Flush()
 }
 
 // WriteJSONLines writes one line for each record.
