@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
 )
 
@@ -25,6 +26,8 @@ FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
 file. It replaces the earlier list of the same name. With FILE, the default
 --timeout is 1m.
 
+If the earlier block ends later, its end stays, unless you add --shorten.
+
 Examples:
   rlserver block mallory --for 1h
   rlserver block 203.0.113.0/24
@@ -38,6 +41,7 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	who.register(c.flags)
 	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed",
 		notEmpty(&body.For))
+	c.flags.Var((*config.Bool)(&body.Shorten), "shorten", "use --for even if the earlier block would end later")
 	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
 	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
 	words, err := parseFlags(c.flags, args, blockHelp, policiesExits, c.Stdout)
@@ -54,6 +58,9 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	if who.Policy != "" && who.Bucket == "" {
 		return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
 	}
+	if body.Shorten && body.For == "" {
+		return errors.New("--shorten needs --for; to end a block at once, use rlserver unblock")
+	}
 	if len(words) == 1 && isHuge(about.Range) {
 		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
 	}
@@ -69,7 +76,11 @@ func (c *remote) block(ctx context.Context, args []string) error {
 			c.server.timeout = time.Minute // every node compiles the list before the response
 		}
 	}
-	return c.act(ctx, postRequest(adminapi.BlockPath, about.Query(), body))
+	query := about.Query()
+	if body.Shorten {
+		query.Set(adminapi.ShortenParameter, "true")
+	}
+	return c.act(ctx, postRequest(adminapi.BlockPath, query, body))
 }
 
 // notEmpty stores a flag's value. It refuses an empty one, as from a shell variable that is not set.

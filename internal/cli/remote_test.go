@@ -207,7 +207,7 @@ func TestBlockFromAFile(t *testing.T) {
 		has(t, 1, `drop.txt: line 2:`, `"203.0.113"`, "Nothing was changed")
 	o.run("block", "--from", file("")).has(t, 1, "it has no address")
 	expectBlocked(true, true, false)
-	o.run("block", "--from", file("203.0.113.5\n2001:db8::/32\n"), "--for", "1d").has(t, 0, "It ends at")
+	o.run("block", "--from", file("203.0.113.5\n2001:db8::/32\n"), "--for", "1d", "--shorten").has(t, 0, "It ends at")
 	expectBlocked(false, true, true)
 
 	o.run("block", "--from", "-", "--name", "piped").has(t, 0, "")
