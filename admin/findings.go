@@ -127,6 +127,7 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Find the address in its log, or raise --max-clients-per-addr.")
 	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
 		"Read its log, and raise the limit of file descriptors.")
+	f.judgeRefusals(h)
 }
 
 func shareOf(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }

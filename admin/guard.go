@@ -173,6 +173,9 @@ func (s *Server) recordAuthFailure(r *http.Request) {
 	const maxLogged = 64 // bytes of the user name to log
 	user, _, _ := r.BasicAuth()
 	s.refused.password.Add(1)
+	if s.cfg.AuthFailed != nil {
+		s.cfg.AuthFailed(user, r.RemoteAddr)
+	}
 	s.cfg.Log.Warn("authentication over HTTP failed", "user", readable(user[:min(len(user), maxLogged)]), "addr", r.RemoteAddr)
 }
 

@@ -54,6 +54,8 @@ type Config struct {
 	// the user "". If Access is nil, no login is required and Serve accepts only loopback
 	// listeners.
 	Access func(user, password string) Visitor
+	// AuthFailed reports that Access refused a login from addr. user is untrusted input. It may be nil.
+	AuthFailed func(user, addr string)
 	// Hosts lists additional names and addresses to accept in the Host header. Loopback and the
 	// server's own address are always accepted.
 	Hosts []string

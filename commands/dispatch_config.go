@@ -53,6 +53,9 @@ type Events struct {
 	// AuthFailed reports that the client at addr gave a wrong password, or an unknown or disabled
 	// user. user is untrusted input of at most 64 bytes.
 	AuthFailed func(user, addr string)
+	// Refused reports that the client at addr may not run a command of CategoryDecide, or has sent HELLO
+	// without a login. user is "" if it has not logged in. command is "" if the user lacks only a key pattern.
+	Refused func(user, command, addr string)
 	// Fallback reports that a bucket's owner was unavailable, or that its reply was lost.
 	Fallback func(how policy.OnError, why error)
 	// Decided is called just before the replies to n decisions are sent. nanos is the time since

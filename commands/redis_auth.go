@@ -79,24 +79,36 @@ func (c *Call) setUser(user *User) {
 
 // authorize returns an error unless the connection's user may run e with the current arguments.
 func (c *Call) authorize(e *entry) error {
+	var err error
+	lacked := e.aclName
 	if current := c.user.current(); current != c.user {
 		c.setUser(current)
 	}
 	switch {
 	case c.user == nil && e.Flags&FlagNoAuth == 0:
-		return errNoAuth
+		err = errNoAuth
 	case c.user == nil:
-		return nil
 	case !c.user.mayRun(e.aclName, e.Command):
-		return replyError("NOPERM this user has no permissions to run the '" + e.fullName + "' command")
+		err = replyError("NOPERM this user has no permissions to run the '" + e.fullName + "' command")
 	case !c.user.anyKey:
 		for _, key := range e.restrictedKeys(c.Args) {
 			if !c.user.Reaches(key) {
-				return errNoKey
+				err, lacked = errNoKey, ""
 			}
 		}
 	}
-	return nil
+	if err != nil && e.Category == CategoryDecide {
+		c.reportRefusal(lacked)
+	}
+	return err
+}
+
+// reportRefusal calls Events.Refused.
+func (c *Call) reportRefusal(command string) {
+	if refused := c.d.cfg.Events.Refused; refused != nil {
+		peer := c.S.Info()
+		refused(peer.User, command, peer.RemoteAddr)
+	}
 }
 
 // extract returns the key arguments of a command. It assumes that Step is 1.

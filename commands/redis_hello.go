@@ -56,6 +56,7 @@ func runHello(c *Call) error {
 		}
 	}
 	if user == nil {
+		c.reportRefusal("hello") // Lettuce gives up here, so no refused decision follows
 		return errHelloNoAuth
 	}
 	if authenticated {

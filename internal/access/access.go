@@ -4,7 +4,6 @@ package access
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 )
 
@@ -45,7 +44,8 @@ func CheckCommand(user User, field, command string) error {
 	if user.Runs(command) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s: the user %q may not run %s", ErrForbidden, field, user.Name(), strings.ToUpper(command))
+	reason := Reason{User: user.Name(), Why: MayNotRun(command)}
+	return reason.Errorf("%w: %s: the user %q may not run %s", ErrForbidden, field, reason.User, strings.ToUpper(command))
 }
 
 // CheckKey returns an ErrForbidden unless user may use key. field names the request's field that
@@ -54,5 +54,6 @@ func CheckKey(user User, field string, key []byte) error {
 	if user.Reaches(key) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s: none of the user's key patterns matches %.64q", ErrForbidden, field, key)
+	reason := Reason{User: user.Name(), Why: NoPattern}
+	return reason.Errorf("%w: %s: none of the user's key patterns matches %.64q", ErrForbidden, field, key)
 }

@@ -29,6 +29,8 @@ type Health struct {
 
 	Recent          Counters // of about the last minute
 	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
+
+	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 }
 
 // Counters holds the events that a node's health depends on.

@@ -14,7 +14,8 @@ const (
 	topOverhead  = 20
 	rateOverhead = 48
 
-	healthOverhead = 200 + 2*5*(HistorySteps+2)
+	refusalOverhead = 36
+	healthOverhead  = 200 + 2*5*(HistorySteps+2)
 )
 
 // Encode returns a merged report in at most size bytes, which must be at least 32 KB. It omits the
@@ -22,9 +23,7 @@ const (
 // because versions with different fields can read each other's reports.
 func (r Report) Encode(size int) ([]byte, error) {
 	part := size / 20 // the lists get 19 parts; the last is for gob's description of the types
-	r.Health = fit(r.Health, 4*part, func(h Health) int {
-		return len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
-	})
+	r.Health = fitHealth(r.Health, 4*part)
 	name := func(s string) int { return len(s) + nameOverhead }
 	r.Nodes, r.Missing = fit(r.Nodes, part, name), fit(r.Missing, part, name)
 	r.Policies = fit(r.Policies, 2*part, func(p PolicyRate) int { return len(p.Name) + rateOverhead })
@@ -55,6 +54,25 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 		}
 	}
 	return all
+}
+
+// fitHealth returns as many nodes as fit into size bytes. Their refusals share the bytes that are left.
+func fitHealth(all []Health, size int) []Health {
+	sizeOf := func(h Health) int {
+		return len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+	}
+	kept := slices.Clone(fit(all, size, sizeOf))
+	refusing := 0
+	for _, h := range kept {
+		size -= sizeOf(h)
+		refusing += min(len(h.Refusals), 1)
+	}
+	for i := range kept {
+		kept[i].Refusals = fit(kept[i].Refusals, size/max(refusing, 1), func(r Refusal) int {
+			return len(r.User) + len(r.Host) + len(r.Entrance) + len(r.Why) + refusalOverhead
+		})
+	}
+	return kept
 }
 
 // fitTops returns as many of the sorted buckets as fit into size bytes. It takes the first bucket of

@@ -37,6 +37,7 @@ func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, _ func(any) e
 	response, err := denyExcessive(s.answerGRPC(ctx))
 	s.cfg.OnReply(grpcRoute, httpStatus(response, err))
 	if err != nil {
+		s.cfg.OnRefusal.Report(connOf(ctx).RemoteAddr().String(), err)
 		return nil, grpcError(err)
 	}
 	return response, nil

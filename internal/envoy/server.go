@@ -43,7 +43,7 @@ const (
 	ageGrace = time.Hour
 )
 
-// Config holds the dependencies of a Server. All are required, and must be safe for concurrent use.
+// Config holds the dependencies of a Server. All must be safe for concurrent use.
 type Config struct {
 	Engine  *decide.Engine
 	Domains func() *envoyconfig.Set // returns the current domains
@@ -54,6 +54,9 @@ type Config struct {
 	// OnReply counts a reply to ShouldRateLimit over gRPC. route is "envoy-grpc", and status is
 	// the HTTP status that the same outcome has in JSON.
 	OnReply func(route string, status int)
+
+	// OnRefusal is told of each gRPC caller that lacks a password or a right. It may be nil.
+	OnRefusal access.Observer
 
 	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
 	// reply. A client that exceeds either is disconnected. 0 means no limit.

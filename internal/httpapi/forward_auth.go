@@ -58,6 +58,7 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 // refuseProxy logs that the proxy lacks a password or a right, and returns an error with status 500.
 // A 401 would ask the visitor to log in, and a 403 would look like a denial.
 func (s *Server) refuseProxy(r *http.Request, err error) error {
+	s.cfg.OnRefusal.Report(r.RemoteAddr, err)
 	s.cfg.Log.Error("forward-auth refused a proxy", "addr", r.RemoteAddr, "err", err)
 	return errorf(http.StatusInternalServerError, "Authorization: the proxy may not ask for this decision; rlserver's log has the reason")
 }

@@ -28,7 +28,7 @@ const (
 	maxHeaders = 64 << 10
 )
 
-// Config holds the dependencies of a Server. Only Envoy and OnReply may be nil.
+// Config holds the dependencies of a Server. Only Envoy, OnReply and OnRefusal may be nil.
 type Config struct {
 	Engine *decide.Engine
 	Access access.Func
@@ -40,6 +40,8 @@ type Config struct {
 	Envoy func(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error)
 	// OnReply counts a reply. route is allow, check, refund, usage, forward-auth, envoy-json or other.
 	OnReply func(route string, status int)
+	// OnRefusal is told of each caller that lacks a password or a right.
+	OnRefusal access.Observer
 
 	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
 	// reply. Both are called for each request, so their results may change. 0 means no limit.
@@ -157,6 +159,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 && !c.bodyRead {
 			skipBody(w)
 		}
+		s.cfg.OnRefusal.Report(r.RemoteAddr, err)
 		status = writeError(w, err)
 	}
 	if c.reset() {

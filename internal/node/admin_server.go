@@ -45,6 +45,9 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Hosts:    cfg.AdminHosts(),
 
 		ClientUsage: n.clientUsage,
+		AuthFailed: func(user, addr string) {
+			n.noteRefusal("on --admin-addr", addr, failedLogin(n.users.Current(), user))
+		},
 	})
 	if err != nil {
 		return nil, err

@@ -39,6 +39,7 @@ type components struct {
 	activity   *activity.Batcher // gathers the reports of the whole cluster
 	meter      *activity.Meter
 	recorder   activity.Recorder
+	refusals   activity.Refusals
 
 	buckets  *state.Store
 	fallback *state.Store // decides when a key's owner is unavailable; only on cluster members
@@ -124,7 +125,7 @@ func (n *Node) openDispatcher(c commands.Config) (err error) {
 	c.Server = n.server
 	c.Activity = n.activity.Request
 	c.Users = n.users.Current
-	c.Events = n.stats.commandEvents(n.log)
+	c.Events = n.commandEvents()
 	n.dispatcher, err = commands.New(c)
 	return err
 }

@@ -9,19 +9,30 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
-// commandEvents returns the callbacks that log policy warnings, and count and log failed logins.
-func (ns *nodeStats) commandEvents(log *slog.Logger) commands.Events {
+// commandEvents returns the callbacks that log policy warnings, and report failed logins and refused decisions.
+func (n *Node) commandEvents() commands.Events {
 	return commands.Events{
-		PolicyWarning: func(name, warning string) { warnOfPolicy(log, name, warning) },
+		PolicyWarning: n.LogPolicyWarning,
 		AuthFailed: func(user, addr string) {
-			ns.authFailures.Add(1)
-			log.Warn("authentication failed", "user", oneLine(user), "addr", addr)
+			n.stats.authFailures.Add(1)
+			n.log.Warn("authentication failed", "user", oneLine(user), "addr", addr)
+			n.noteRefusal(overRESP, addr, failedLogin(n.users.Current(), user))
+		},
+		Refused: func(user, command, addr string) {
+			reason := access.Reason{User: user, Why: access.MayNotRun(command)}
+			if user == "" {
+				reason.Why = access.NoPassword
+			} else if command == "" {
+				reason.Why = access.NoPattern
+			}
+			n.noteRefusal(overRESP, addr, reason)
 		},
 	}
 }

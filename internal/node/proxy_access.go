@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
-	"fmt"
 	"strings"
 
 	"github.com/rlserver/rlserver/commands"
@@ -44,7 +43,8 @@ func (a basicAuth) check(authorization string, remoteAddr func() string) (access
 	}
 	a.succeeded(remoteAddr)
 	if !open && !(caller{user}).decides() {
-		return nil, fmt.Errorf("%w: Authorization: the user %q lacks @decide", access.ErrForbidden, user.Name)
+		reason := access.Reason{User: user.Name, Why: access.NoDecide}
+		return nil, reason.Errorf("%w: Authorization: the user %q lacks @decide", access.ErrForbidden, user.Name)
 	}
 	return caller{user}, nil
 }
@@ -53,12 +53,14 @@ func (a basicAuth) check(authorization string, remoteAddr func() string) (access
 func (a basicAuth) login(users *commands.Users, authorization string, remoteAddr func() string) (*commands.User, error) {
 	name, password, ok := parseBasic(authorization)
 	if !ok {
-		return nil, fmt.Errorf("%w: Authorization must be Basic, with user:password in base64", access.ErrUnauthenticated)
+		reason := access.Reason{Why: access.NoPassword}
+		return nil, reason.Errorf("%w: Authorization must be Basic, with user:password in base64", access.ErrUnauthenticated)
 	}
 	user, ok := users.Authenticate(name, password)
 	if !ok {
 		a.failed(string(name[:min(len(name), maxLoggedName)]), remoteAddr())
-		return nil, fmt.Errorf("%w: Authorization: wrong user or password, or the user is disabled", access.ErrUnauthenticated)
+		reason := failedLogin(users, string(name))
+		return nil, reason.Errorf("%w: Authorization: wrong user or password, or the user is disabled", access.ErrUnauthenticated)
 	}
 	return user, nil
 }

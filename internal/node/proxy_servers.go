@@ -29,6 +29,8 @@ type EnvoyConfig struct {
 	Log     *slog.Logger
 	OnReply func(route string, status int)
 
+	OnRefusal access.Observer
+
 	CommandTimeout, WriteTimeout func() time.Duration
 	MaxConnectionAge             time.Duration
 }
@@ -89,6 +91,7 @@ func (n *Node) newProxyServers() error {
 	}
 	c := httpapi.Config{
 		Engine: n.engine, Ready: n.stats.Ready, Log: n.log, OnReply: n.stats.replies.add,
+		OnRefusal:      n.refusalsOf(&p.http),
 		CommandTimeout: func() time.Duration { return n.server.tuning.Load().CommandTimeout },
 		WriteTimeout:   func() time.Duration { return n.server.tuning.Load().WriteTimeout },
 	}
@@ -96,7 +99,7 @@ func (n *Node) newProxyServers() error {
 		p.envoy = n.opts.NewEnvoy(EnvoyConfig{
 			Engine: c.Engine, Domains: n.domains.View, Access: n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", ""),
 			Ready: c.Ready, Log: c.Log, OnReply: c.OnReply, CommandTimeout: c.CommandTimeout, WriteTimeout: c.WriteTimeout,
-			MaxConnectionAge: n.cfg.GRPCMaxAge,
+			OnRefusal: n.refusalsOf(&p.grpc), MaxConnectionAge: n.cfg.GRPCMaxAge,
 		})
 		p.grpc.server, c.Envoy = p.envoy, p.envoy.JSON
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
@@ -83,6 +84,13 @@ func TestGateway(t *testing.T) {
 	if got := servertest.Run(t, harness.ServerCommand(t, "cluster", "watch", "--addr", g.Addr)); got.Exit != 1 || !strings.Contains(got.Stderr, "connect to a member") {
 		t.Errorf("rlserver cluster watch: %+v", got)
 	}
+
+	harness.Dial(t, g.Addr, nil).Do(t, "AUTH nobody wrong")
+	servertest.Eventually(t, "the gateway's refused login at the member", func() bool {
+		return slices.ContainsFunc(statusOf(t, n).Findings, func(f adminapi.Finding) bool {
+			return strings.HasPrefix(f.Problem, "g1 refused a caller from 127.0.0.1")
+		})
+	})
 
 	// A policy change applies within a second, even to a client whose denial the gateway has cached.
 	n.SetPolicy(t, "p", 1)

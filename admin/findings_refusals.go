@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/adminapi"
+)
+
+// maxHostsShown is the number of addresses that a finding lists.
+const maxHostsShown = 3
+
+// judgeRefusals adds a finding for each user that a node has refused, with all of its addresses.
+func (f *findings) judgeRefusals(h *activity.Health) {
+	var order []activity.Caller
+	groups := map[activity.Caller][]activity.Refusal{}
+	for _, r := range h.Refusals {
+		caller := r.Caller
+		caller.Host = ""
+		if groups[caller] == nil {
+			order = append(order, caller)
+		}
+		groups[caller] = append(groups[caller], r)
+	}
+	for _, caller := range order {
+		f.add(adminapi.TopicServer, readable(h.Node), describeRefusals(groups[caller], h.Now),
+			"Correct the caller's login or its rights. Until then, its requests may pass without a limit.")
+	}
+}
+
+// describeRefusals describes refusals that differ only in their address.
+func describeRefusals(group []activity.Refusal, now int64) string {
+	var hosts []string
+	var count uint64
+	var last int64
+	for _, r := range group {
+		hosts = append(hosts, r.Host)
+		count += r.Count
+		last = max(last, r.Last)
+	}
+	from := strings.Join(hosts[:min(len(hosts), maxHostsShown)], ", ")
+	if len(hosts) > maxHostsShown {
+		from += fmt.Sprintf(" and %d more", len(hosts)-maxHostsShown)
+	}
+	caller, who := group[0].Caller, "a caller"
+	if caller.User != "" {
+		who = "the user " + caller.User
+	}
+	times := "once,"
+	if count > 1 {
+		times = formatCount(count) + " times, last"
+	}
+	ago := time.Duration(max(now-last, 0)).Truncate(time.Second)
+	return readable(fmt.Sprintf("refused %s from %s %s: %s (%s %s ago)", who, from, caller.Entrance, caller.Why, times, ago))
+}

@@ -1,0 +1,62 @@
+package activity
+
+import (
+	"bytes"
+	"encoding/gob"
+	"fmt"
+	"slices"
+	"testing"
+)
+
+func TestRefusals(t *testing.T) {
+	var r Refusals
+	proxy := Caller{User: "proxy", Host: "192.0.2.1"}
+	r.Add(proxy, 1)
+	r.Add(proxy, 2)
+	for i := range 3000 {
+		r.Add(Caller{Host: fmt.Sprint("scanner ", i/3)}, 3)
+	}
+	got := r.Recent(4)
+	if want := (Refusal{Caller: proxy, Count: 2, Last: 2}); len(got) != maxRefusals || got[0] != want {
+		t.Errorf("got %d refusals, first %+v", len(got), got[0])
+	}
+	if got := r.Recent(3 + int64(refusalAge)); len(got) != 0 {
+		t.Errorf("old refusals remain: %+v", got)
+	}
+}
+
+func TestRefusalsDisplaceNoNode(t *testing.T) {
+	const size = 64 << 10
+	refusal := Refusal{Caller: Caller{User: "proxy", Host: "192.0.2.1", Why: "wrong password"}, Count: 9, Last: 1 << 60}
+	health := Health{Node: "a", Refusals: slices.Repeat([]Refusal{refusal}, maxRefusals)}
+	report := Report{Health: slices.Repeat([]Health{health}, 8)}
+	data, err := report.Encode(size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := Decode(data)
+	if err != nil || len(got.Health) != 8 || got.Health[7].Refusals[0] != refusal {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if len(report.Health[0].Refusals) != maxRefusals {
+		t.Error("Encode has changed the report")
+	}
+}
+
+func TestReportsWithoutRefusals(t *testing.T) {
+	var old struct{ Health []struct{ Node string } } // as release 0.3.0, it lacks the field
+	data, err := Report{Health: []Health{{Node: "a", Refusals: []Refusal{{Count: 1}}}}}.Encode(32 << 10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&old); err != nil {
+		t.Fatal(err)
+	}
+	var relayed bytes.Buffer
+	if err := gob.NewEncoder(&relayed).Encode(old); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Decode(relayed.Bytes()); err != nil || got.Health[0].Node != "a" {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
