@@ -176,7 +176,7 @@ type Usage struct {
 	Limit     int64          // the bucket's capacity, which includes Granted; 0 for a block
 	Used      int64          // can exceed Limit, for example after a change to a smaller plan
 	Remaining int64
-	Reset     time.Duration // as in Decision
+	Reset     time.Duration // as in Decision; for an unused fixed window, the time until it ends
 	Granted   int64         // set by Server.Grant
 }
 

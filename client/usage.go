@@ -11,7 +11,7 @@ type PolicyUsage struct {
 	Limit     int64 // includes Granted
 	Used      int64
 	Remaining int64
-	Reset     time.Duration // time until all units are available again
+	Reset     time.Duration // time until all units are available again, or until an unused fixed window ends
 	Granted   int64         // the units of the client's grant
 }
 

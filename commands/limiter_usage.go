@@ -16,7 +16,7 @@ func usageCommand() Command {
 			"limit: the bucket's capacity, including the units in granted. It is 0 for a block.",
 			"used: it can exceed limit, for example after a change to a smaller plan.",
 			"remaining: the units that are available now; 0 during a PENALTY.",
-			"reset_ms: the time until the bucket is full, so 0 if it is unused. " +
+			"reset_ms: the time until the bucket is full; for a fixed window, until it ends, even if it is unused. " +
 				"For a block, the time until it expires, or -1.",
 			"Shadow policies, exemptions and the policies that they lift are not listed.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",

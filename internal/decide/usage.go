@@ -17,7 +17,7 @@ type Usage struct {
 	Limit     int64 // the bucket's capacity, which includes Granted; 0 for a block
 	Used      int64 // rounded up; it can exceed Limit
 	Remaining int64 // 0 during a penalty
-	ResetMS   int64 // as in a decision: the time until the bucket is full, or until a block expires
+	ResetMS   int64 // until the bucket is full or a block expires; for an unused fixed window, until it ends
 	Granted   int64
 }
 
@@ -111,6 +111,12 @@ func (q UsageQuery) Results() ([]Usage, error) {
 			Remaining: min(state.Remaining, max(state.Limit-used, 0)), // a charge may come between the peeks
 			ResetMS:   state.ResetMS,
 			Granted:   peek.granted,
+		}
+		if spec := peek.bucket.Spec; state.ResetMS == 0 && spec.Algorithm == limit.FixedWindow {
+			// A customer's billing date does not depend on whether it has used anything.
+			spent := limit.Spent(spec, q.x.now)
+			d, _ := limit.Decide(spec, spec, &spent, q.x.now, limit.Request{})
+			all[i].ResetMS = d.ResetMS
 		}
 	}
 	return all, nil

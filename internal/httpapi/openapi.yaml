@@ -256,7 +256,7 @@ components:
     basic:
       type: http
       scheme: basic
-      description: Needed if the server requires a password. The user needs @decide and a pattern for the key or client.
+      description: Needed if the server requires a password. The user needs the route's command, as @decide grants it, and a pattern for the key or client.
   headers:
     Limit: {description: The policy's units per window., schema: {type: integer, format: int64}}
     Remaining: {description: The units that are available now., schema: {type: integer, format: int64}}
@@ -456,7 +456,7 @@ components:
         limit: {type: integer, format: int64, description: "The bucket's capacity, including granted. 0 for a block."}
         used: {type: integer, format: int64, description: "It can exceed limit, for example after a change to a smaller plan."}
         remaining: {$ref: "#/components/schemas/Remaining"}
-        reset_ms: {type: integer, format: int64, minimum: -1, description: "The time until the bucket is full. For a block, the time until it expires, or -1."}
+        reset_ms: {type: integer, format: int64, minimum: -1, description: "The time until the bucket is full, or until an unused fixed window ends. For a block, the time until it expires, or -1."}
         granted: {type: integer, format: int64, description: The units that RL.GRANT has added to the limit of this window.}
     Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
     Capacity: {type: integer, format: int64, description: The bucket's capacity.}
