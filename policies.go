@@ -2,6 +2,7 @@ package rlserver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -127,18 +129,21 @@ func (s *Server) Records(from string) iter.Seq[policy.Record] {
 }
 
 // Grant raises a client's limit in a fixed-window policy by units until end, when its current window
-// ends. It replaces the previous amount, so a retry is safe, and 0 removes the grant. Its errors are
-// those of SetPolicy.
+// ends. It replaces the previous amount, so a retry is safe, and 0 removes the grant. It logs a
+// warning if the grant may have no effect. Its errors are those of SetPolicy.
 func (s *Server) Grant(ctx context.Context, client, policyName string, units int64) (previous int64, end time.Time, err error) {
-	grant, err := s.node.Policies().View().NewGrant(client, policyName, units, s.node.Now())
-	if err != nil {
-		return 0, time.Time{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	grants := ops.Grants{Policies: s.node.Policies(), Store: s.node.Records(), Now: s.node.Now}
+	result, err := awaitChange(ctx, s, func(done func(ops.Granted, error)) { grants.Set(client, policyName, units, done) })
+	if _, invalid := errors.AsType[*policy.Error](err); invalid {
+		err = fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	previous, err = awaitChange(ctx, s, func(done func(int64, error)) { s.node.Records().SetGrant(grant, done) })
 	if err != nil {
 		return 0, time.Time{}, err
 	}
-	return previous, time.Unix(0, grant.End), nil
+	for _, warning := range result.Warnings {
+		s.node.LogPolicyWarning(policyName, warning)
+	}
+	return result.Previous, time.Unix(0, result.End), nil
 }
 
 func cloneChange(c policy.RecordChange) policy.RecordChange {

@@ -559,6 +559,7 @@ components:
             properties:
               previous: {type: integer, format: int64, description: The units of the grant that it replaced.}
               end_ms: {type: integer, format: int64, description: "The end of the window, in Unix milliseconds."}
+              warnings: {$ref: "#/components/schemas/Texts"}
   schemas:
     Problem:
       type: object

@@ -35,11 +35,12 @@ func (f *fakePolicies) View() *policy.View {
 
 func (f *fakePolicies) Latest(done func(*policy.View, error)) {
 	f.mu.Lock()
-	defer f.mu.Unlock()
 	if f.clusterView != nil {
 		f.view, f.clusterView = f.clusterView, nil
 	}
-	done(f.view, f.err)
+	view, err := f.view, f.err
+	f.mu.Unlock()
+	done(view, err)
 }
 
 func (f *fakePolicies) Bounds() limit.Bounds { return limit.DefaultBounds() }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"mime"
@@ -8,7 +9,9 @@ import (
 
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const grantPath = "/v1/grant"
@@ -77,19 +80,17 @@ func (h recordHandlers) grant(w http.ResponseWriter, r *http.Request, want admin
 	if err := errors.Join(refuseDryRun(r), refuseConditions(r)); err != nil {
 		return err
 	}
-	view, err := wait(r.Context(), h.policies.Latest) // the client's anchor or the policy may be new
+	grants := ops.Grants{Policies: h.policies, Store: h.store, Now: h.policies.now}
+	result, err := wait(r.Context(), func(done func(ops.Granted, error)) {
+		grants.Set(want.Client, want.Policy, want.Units, done)
+	})
+	if result.Bucket != "" || errors.Is(err, policy.ErrOutcomeUnknown) { // it may have been stored
+		entry.add("client", readable(want.Client), "bucket", readable(cmp.Or(result.Bucket, want.Policy)), "units", want.Units)
+	}
 	if err != nil {
 		return err
 	}
-	g, err := view.NewGrant(want.Client, want.Policy, want.Units, h.policies.now())
-	if err != nil {
-		return err
-	}
-	entry.add("client", readable(g.Client), "bucket", readable(g.Bucket), "units", g.Units)
-	previous, err := wait(r.Context(), func(done func(int64, error)) { h.store.SetGrant(g, done) })
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, fmt.Appendf(nil, `{"previous": %d, "end_ms": %d}`, previous, g.End/1e6))
+	text := fmt.Appendf(nil, `{"previous": %d, "end_ms": %d}`, result.Previous, result.End/1e6)
+	writeJSON(w, http.StatusOK, withList(text, "warnings", result.Warnings))
 	return nil
 }

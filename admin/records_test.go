@@ -150,10 +150,11 @@ func TestRecordBatches(t *testing.T) {
 func TestGrantAPI(t *testing.T) {
 	s, _, now := recordServer(t)
 	const end = `"end_ms": 1700002800000}`
+	const endAndWarning = `"end_ms": 1700002800000, "warnings": ["no record is named \"a/b\"`
 	runRecordSteps(t, s, "", []recordStep{
 		{"PUT /v1/policies/hour", `{"limit": 10, "window": "1h", "algo": "fixed-window"}`, 201, ""},
-		{"PUT /v1/clients/a%2Fb/grants/hour", `{"units": 5}`, 200, `{"previous": 0, ` + end},
-		{"PUT /v1/clients/a%2Fb/grants/hour", `{"units": 7}`, 200, `{"previous": 5, ` + end},
+		{"PUT /v1/clients/a%2Fb/grants/hour", `{"units": 5}`, 200, `{"previous": 0, ` + endAndWarning},
+		{"PUT /v1/clients/a%2Fb/grants/hour", `{"units": 7}`, 200, `{"previous": 5, ` + endAndWarning},
 		{"PUT /v1/clients/a%2Fb", `{}`, 201, `"grants": [{"bucket": "hour", "units": 7, ` + end + "]}"},
 		{"PUT /v1/clients/a%2Fb/grants/day", `{"units": 7}`, 400, "must be the name of a policy"},
 		{"PUT /v1/clients/a%2Fb/grants/hour", `{"units": -1}`, 400, "units must be between"},
@@ -202,7 +203,7 @@ func TestPostGrant(t *testing.T) {
 	const post, body = "POST /v1/grant | Content-Type: application/json", `{"client": "acme", "policy": "q", "units": 5}`
 	runRecordSteps(t, s, "", []recordStep{{"PUT /v1/policies/q", `{"limit": 9, "window": "1d", "algo": "fixed-window"}`, 201, ""}})
 	runRecordSteps(t, s, "billing", []recordStep{
-		{post, body, 200, `{"previous": 0, "end_ms": 1700006400000}`},
+		{post, body, 200, `{"previous": 0, "end_ms": 1700006400000,`},
 		{post, body, 200, `{"previous": 5,`},
 		{post, `{"client": "acme", "policy": "q"}`, 400, "with a whole number"},
 		{post, `{"client": "acme", "policy": "q", "units": 1, "for": "1h"}`, 400, "the body must be like"},

@@ -73,17 +73,21 @@ func runPolicySet(c *Call) error {
 	if err := view.Check(rule); err != nil {
 		return err
 	}
-	if warn := c.d.cfg.Events.PolicyWarning; warn != nil {
-		for _, warning := range view.Warnings(rule) {
-			warn(p.Name, warning)
-		}
-	}
+	c.warnOfPolicy(p.Name, view.Warnings(rule))
 	await(c, "RL.POLICY.GET", func(done func(uint64, error)) {
 		c.d.cfg.Policies.Set(&rule.Policy, ifVersion, done)
 	}, func(version uint64) {
 		c.W.Int(int64(version))
 	})
 	return nil
+}
+
+func (c *Call) warnOfPolicy(name string, warnings []string) {
+	if warn := c.d.cfg.Events.PolicyWarning; warn != nil {
+		for _, warning := range warnings {
+			warn(name, warning)
+		}
+	}
 }
 
 // readPolicy parses the arguments of RL.POLICY.SET. ifVersion is nil without IFVERSION.

@@ -1,6 +1,11 @@
 package commands
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/policy"
+)
 
 func grantCommand() Command {
 	return Command{
@@ -18,31 +23,43 @@ func grantCommand() Command {
 			"It sets the amount, so a retry is safe, and 0 removes the grant. The client needs no record.",
 			"POLICY: a fixed-window policy with PER client, or the BUCKET of such policies.",
 			"The grant belongs to the bucket's name, so it applies to all policies with that BUCKET.",
+			"The server logs a warning if the client has no record, or if none of its requests can match such a policy.",
 		},
 		Run: runGrant,
 	}
 }
 
 func runGrant(c *Call) error {
-	view, err := c.d.engine.Policies()
+	_, err := c.d.engine.Policies()
 	r := c.reader()
-	client := r.take("client")
+	client := string(r.take("client"))
 	units := r.units("units", 0)
 	r.option("POLICY")
-	name := r.take("POLICY")
+	name := string(r.take("POLICY"))
 	if err := cmp.Or(err, c.requireRecordStore(), r.end()); err != nil {
 		return err
 	}
-	grant, err := view.NewGrant(string(client), string(name), units, c.Now)
-	if err != nil {
-		return err
-	}
-	await(c, "RL.USAGE", func(done func(int64, error)) {
-		c.d.cfg.Records.SetGrant(grant, done)
-	}, func(previous int64) {
+	now := c.Now
+	grants := ops.Grants{Policies: latestOf(c.d.cfg.Policies), Store: c.d.cfg.Records, Now: func() int64 { return now }}
+	await(c, "RL.USAGE", func(done func(ops.Granted, error)) {
+		grants.Set(client, name, units, done)
+	}, func(result ops.Granted) {
+		c.warnOfPolicy(name, result.Warnings)
 		c.W.Array(2)
-		c.W.Int(previous)
-		c.W.Int(grant.End / millisecond)
+		c.W.Int(result.Previous)
+		c.W.Int(result.End / millisecond)
 	})
 	return nil
 }
+
+// latestOf returns policies if it can ask for the latest changes. Otherwise its view counts as the latest.
+func latestOf(policies Policies) ops.Policies {
+	if latest, ok := policies.(ops.Policies); ok {
+		return latest
+	}
+	return unreplicated{policies}
+}
+
+type unreplicated struct{ Policies }
+
+func (p unreplicated) Latest(done func(*policy.View, error)) { done(p.View(), nil) }

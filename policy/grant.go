@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"strings"
 
@@ -42,6 +43,31 @@ func (v *View) NewGrant(client, name string, units, now int64) (Grant, error) {
 	}
 	spec, _ := v.records.anchoredSpec(r, req.Client)
 	return Grant{Client: client, Bucket: r.BucketName(), Units: units, From: now, End: windowEnd(spec, now)}, nil
+}
+
+// GrantWarnings returns the reasons why g, a result of NewGrant, may not reach the client that was meant.
+func (v *View) GrantWarnings(g Grant) (warnings []string) {
+	if g.Units == 0 {
+		return nil
+	}
+	if v.records.named([]byte(g.Client)) == nil {
+		warnings = append(warnings, fmt.Sprintf("no record is named %s; check the client's spelling", quote(g.Client)))
+	}
+	var obstacles []string
+	for r := range v.sharing(g.Bucket) {
+		switch unmet := v.UnmetCondition(r, g.Client); {
+		case r.Expired(g.From):
+		case r.Mode == Off:
+			obstacles = append(obstacles, quote(r.Name)+" has MODE off")
+		case unmet != "":
+			obstacles = append(obstacles, quote(r.Name)+" needs "+unmet)
+		default:
+			return warnings
+		}
+	}
+	const text = "the grant has no effect, because no request of %s can match its policy: %s"
+	obstacles = obstacles[:min(len(obstacles), maxNamed)]
+	return append(warnings, fmt.Sprintf(text, quote(g.Client), strings.Join(obstacles, ", ")))
 }
 
 func (r *Rule) takesGrants() bool { return r.Per == nil && r.Algorithm == limit.FixedWindow }

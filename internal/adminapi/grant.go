@@ -11,4 +11,6 @@ type Grant struct {
 type Granted struct {
 	Previous int64 `json:"previous"` // units
 	EndMS    int64 `json:"end_ms"`   // the end of the window, in Unix milliseconds
+
+	Warnings []string `json:"warnings,omitempty"` // why the grant may have no effect
 }

@@ -15,7 +15,8 @@ const grantHelp = `rlserver grant: raise a client's limit until its current wind
 Usage: rlserver grant [flags] --policy NAME CLIENT UNITS
 
 It replaces the client's earlier grant, so repeating it is safe, and 0 removes
-the grant. The client needs no record.
+the grant. The client needs no record. There is a warning if it has none, or
+if none of its requests can match the policy.
 
 Example:
   rlserver grant acme 5000 --policy monthly
@@ -41,6 +42,9 @@ func (c *remote) grant(ctx context.Context, args []string) error {
 	var result adminapi.Granted
 	return c.call(ctx, postRequest("/v1/grant", nil, g), "end_ms", &result, func() {
 		printWrapped(c.Stdout, "", describeGrant(g, result))
+		for _, warning := range result.Warnings {
+			fmt.Fprintf(c.Stderr, "warning: %s\n", input.Visible(warning))
+		}
 	})
 }
 
