@@ -37,7 +37,9 @@ func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, _ func(any) e
 	response, err := denyExcessive(s.answerGRPC(ctx))
 	s.cfg.OnReply(grpcRoute, httpStatus(response, err))
 	if err != nil {
-		s.cfg.OnRefusal.Report(connOf(ctx).RemoteAddr().String(), err)
+		if p, ok := peer.FromContext(ctx); ok {
+			s.cfg.OnRefusal.Report(p.Addr.String(), err)
+		}
 		return nil, grpcError(err)
 	}
 	return response, nil
