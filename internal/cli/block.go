@@ -23,8 +23,8 @@ name must use --client, because a client can be named like a range.
 
 FILE has an address or a range at the start of each line, as the lists of
 FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
-file. It replaces the earlier list of the same name. With FILE, the default
---timeout is 1m.
+file. It replaces the earlier list of the same name, and the reply counts the
+entries that came and went. With FILE, the default --timeout is 1m.
 
 If the earlier block ends later, its end stays, unless you add --shorten.
 
@@ -44,6 +44,8 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	c.flags.Var((*config.Bool)(&body.Shorten), "shorten", "use --for even if the earlier block would end later")
 	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
 	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
+	c.flags.Var((*config.Bool)(&body.AllowWide), "allow-wide", "accept a range in the blocklist that looks cut off, "+
+		"such as 203.0.113.0/2")
 	words, err := parseFlags(c.flags, args, blockHelp, policiesExits, c.Stdout)
 	if err != nil {
 		return err
@@ -58,6 +60,9 @@ func (c *remote) block(ctx context.Context, args []string) error {
 	if who.Policy != "" && who.Bucket == "" {
 		return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
 	}
+	if body.AllowWide && *from == "" {
+		return errors.New("--allow-wide needs --from FILE; for one range, write --range")
+	}
 	if body.Shorten && body.For == "" {
 		return errors.New("--shorten needs --for; to end a block at once, use rlserver unblock")
 	}
@@ -65,7 +70,7 @@ func (c *remote) block(ctx context.Context, args []string) error {
 		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
 	}
 	if *from != "" {
-		if body.Addresses, err = c.loadBlocklist(*from); err != nil {
+		if body.Addresses, err = c.loadBlocklist(*from, body.AllowWide); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
@@ -97,7 +102,7 @@ func notEmpty(value *string) func(string) error {
 // isHuge reports whether text is a range that is more likely a visitor's trap than an operator's wish.
 func isHuge(text string) bool {
 	network, ok := address.ParseRange(text)
-	return ok && network.Bits() < 8
+	return ok && network.Bits() < 8 || address.CheckCutOff(text) != nil
 }
 
 const unblockHelp = `rlserver unblock: remove a block, and name whatever still blocks

@@ -14,7 +14,7 @@ import (
 func load(text string) (got, stderr string) {
 	var warnings strings.Builder
 	c := remote{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
-	all, err := c.loadBlocklist("-")
+	all, err := c.loadBlocklist("-", false)
 	if err != nil {
 		return err.Error(), warnings.String()
 	}
@@ -74,6 +74,11 @@ func TestBlocklistErrors(t *testing.T) {
 		"192.0.2.0 255.255.255.0":     "want one address or CIDR range in a line",
 		"192.0.2.0 /24":               "want one address or CIDR range in a line",
 		"192.0.2.7\n,192.0.2.8\n::/0": "line 3: ::/0 would block every address",
+		"192.0.2.7\n203.0.113.0/2":    "line 2: 203.0.113.0/2 looks cut off, and would block all of 192.0.0.0/2",
+		"2001:db8::/4":                "looks cut off",
+		"2001:db8::1/12":              "looks cut off",
+		"::ffff:203.0.113.0/98":       "would block all of 192.0.0.0/2",
+		`{"cidr":"203.0.113.0/2"}`:    "looks cut off",
 		`{"cidr":"192.0.2.0/2`:        "line 1: want JSON",
 		"<html>\x1b[2J":               `got "<html>\x1b[2J"`,
 		"":                            "it has no address",
@@ -104,7 +109,7 @@ func FuzzBlocklist(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		networks, err := readBlocklist(text)
+		networks, _, err := readBlocklist(text, false)
 		if err != nil {
 			return
 		}
@@ -112,7 +117,7 @@ func FuzzBlocklist(f *testing.F) {
 		for _, network := range networks {
 			fmt.Fprintln(&written, network)
 		}
-		again, err := readBlocklist(written.String())
+		again, _, err := readBlocklist(written.String(), false)
 		if !slices.Equal(again, networks) ||
 			slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Bits() < 1 }) {
 			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)

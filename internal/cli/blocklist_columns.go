@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"encoding/csv"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/recordfile"
+)
+
+// This file judges what follows the address in a line of a blocklist. Ignoring the rest of a range would
+// block less than the file means.
+
+// listHeader is what a header says about the columns after the address.
+type listHeader struct {
+	separator rune     // ' ' for any white space
+	names     []string // in lower case, with only their letters and digits
+}
+
+var (
+	lengthName = regexp.MustCompile(`^(ip(v[46])?|net|network|subnet|cidr)?(mask|prefix|cidr)(len|length|bits|size)?$`)
+	endName    = regexp.MustCompile(`^(ip|range)?(end|last|stop|to)(ip|addr|address)?$`)
+	countName  = regexp.MustCompile(`^(count|hits|reports|score|port|numberofblacklists)$`) // the last is ipsum's
+	notInName  = regexp.MustCompile(`[^a-z0-9]`)
+)
+
+// read takes a line without an address as the header if it names a known column. It may be a comment.
+func (h *listHeader) read(line string) {
+	line = strings.TrimLeftFunc(strings.TrimLeft(line, "#/"), isListSeparator)
+	if first, _ := firstCell(line); !noAddress.MatchString(first) {
+		return
+	}
+	next := listHeader{separator: ' '}
+	if i := strings.IndexAny(line, "\t,;|"); i >= 0 {
+		next.separator = rune(line[i])
+	}
+	known := false
+	for i, cell := range next.split(line) {
+		name := notInName.ReplaceAllString(strings.ToLower(cell), "")
+		next.names = append(next.names, name)
+		known = known || i > 0 && (lengthName.MatchString(name) || endName.MatchString(name) || countName.MatchString(name))
+	}
+	if known {
+		*h = next
+	}
+}
+
+func (h *listHeader) split(line string) []string {
+	if h.separator == ' ' {
+		return strings.Fields(line)
+	}
+	r := csv.NewReader(strings.NewReader(line))
+	r.Comma = h.separator
+	r.LazyQuotes = true
+	cells, _ := r.Read() // it fails only for an empty line
+	return cells
+}
+
+// rewrite returns a row as a line that needs no header: with a prefix length at its address, with a dash
+// before the end of a range, and without counts.
+func (h *listHeader) rewrite(line string) string {
+	var cells []string
+	for i, cell := range h.split(strings.TrimLeftFunc(line, isListSeparator)) {
+		cell = strings.TrimFunc(lineComment.ReplaceAllString(cell, ""), isListSeparator)
+		length, isNumber := wholeNumber(strings.TrimPrefix(cell, "/"))
+		_, isNetwork := address.ParseRange(cell)
+		switch {
+		case cell == "":
+		case len(cells) == 0 || i >= len(h.names):
+			cells = append(cells, cell)
+		case isNumber && countName.MatchString(h.names[i]):
+		case isNumber && lengthName.MatchString(h.names[i]) && !strings.Contains(cells[0], "/"):
+			cells[0] += "/" + strconv.Itoa(length)
+		case isNetwork && endName.MatchString(h.names[i]):
+			cells[0] += " - " + cell
+		default:
+			cells = append(cells, cell)
+		}
+	}
+	return strings.Join(cells, string(h.separator))
+}
+
+func isListSeparator(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(`,;|"'`, c) }
+
+// listWords splits text at separators and brackets, and removes the dashes and dots around each word.
+func listWords(text string) []string {
+	words := strings.FieldsFunc(text, func(c rune) bool { return isListSeparator(c) || strings.ContainsRune("()[]<>=", c) })
+	for i, word := range words {
+		words[i] = strings.Trim(word, "-–—~.…")
+	}
+	return words
+}
+
+// wholeNumber also reads 24.0, as a spreadsheet may write it.
+func wholeNumber(word string) (int, bool) {
+	if digits, decimals, found := strings.Cut(word, "."); found && strings.Trim(decimals, "0") == "" {
+		word = digits
+	}
+	n, err := strconv.ParseUint(word, 10, 31)
+	return int(n), err == nil
+}
+
+var (
+	// joiningWord matches what can stand between the two ends of a range.
+	joiningWord = regexp.MustCompile(`^(?i:[^\pL\pN]*|to|through|thru|until|till|and)$`)
+	// maskWord matches /24, and a mask in decimal, as a wildcard, in hex or for IPv6.
+	maskWord = regexp.MustCompile(`^(?i:/\d{0,3}|255(\.\d+){3}|0(\.\d+){2}\.\d*[13579]|0xff[\da-f]{6}|ffff:[\da-f:]+)$`)
+	// labeledMask matches "netmask 255.255.255.0" and "prefixlen=24".
+	labeledMask = regexp.MustCompile(`(?i)(mask|wildcard|prefix|cidr)[ _-]?(len|length|bits)?[\s:=]+(\d|ffff)`)
+	// shortEnd matches the rest of "192.0.2.1 - 9".
+	shortEnd = regexp.MustCompile(`^\s+(?i:[-–—~]|\.\.+|to|through|thru)\s*\d+(\.\d+){0,2}\s*$`)
+)
+
+// continuesNetwork reports whether the text after a network has a mask, the end of a range or, at its
+// start, another address. bare says that the network is an address without a prefix length.
+func continuesNetwork(network netip.Prefix, bare bool, rest string) bool {
+	atStart := true
+	for _, word := range listWords(rest) {
+		other, isNetwork := address.ParseRange(word)
+		switch {
+		case isNetwork && atStart, isNetwork && bare && mayEndRange(network.Addr(), other.Addr()):
+			return true
+		case (atStart || bare) && maskWord.MatchString(word):
+			return true
+		}
+		atStart = atStart && joiningWord.MatchString(word)
+	}
+	return bare && (labeledMask.MatchString(rest) || shortEnd.MatchString(rest))
+}
+
+// mayEndRange reports whether last is more likely the end of a range from first than an unrelated address.
+func mayEndRange(first, last netip.Addr) bool {
+	near, _ := first.Prefix(first.BitLen() / 2) // cannot fail
+	return first.Less(last) && (near.Contains(last) || lastByte(first) == 0 && lastByte(last) == 0xff)
+}
+
+func lastByte(addr netip.Addr) byte { return addr.As16()[15] }
+
+// listNumbers decides from a whole file whether the numbers after its addresses are counts, as ipsum's
+// are, or may be the sizes of ranges. One line cannot tell: among many counts, some fit by chance.
+type listNumbers struct {
+	fitting     recordfile.Problems // the lines whose address begins a range of that size
+	fits        int                 // how many these are
+	counts      int                 // the lines with no number that looks like a prefix length
+	firstFit    string              // a warning about the first of fitting
+	firstUnsure string              // a warning about the first line that neither fits nor counts
+}
+
+// add judges the numbers among the words that follow an address.
+func (l *listNumbers) add(line int, addr netip.Addr, words []string) {
+	const shortestUsual, fewestAddresses = 16, 64
+	hasCount := false
+	for _, word := range words {
+		n, isNumber := wholeNumber(word)
+		network, err := addr.Prefix(n)
+		switch {
+		case !isNumber || n == addr.BitLen():
+		case err == nil && network.Addr() == addr:
+			l.addFit(line, n, fmt.Errorf("%d after %s may be a prefix length; write %s, or %[2]s/%[4]d for one address",
+				n, addr, network, addr.BitLen()))
+			return
+		case addr.Is4() && n > 0 && n%fewestAddresses == 0 && lastByte(addr)%fewestAddresses == 0:
+			l.addFit(line, n, fmt.Errorf("%d after %s may be a number of addresses; write a CIDR range, "+
+				"or %[2]s/32 for one address", n, addr))
+			return
+		case err != nil || n < shortestUsual:
+			hasCount = true
+		case l.firstUnsure == "":
+			l.firstUnsure = numberWarning(line, n)
+		}
+	}
+	if hasCount {
+		l.counts++
+	}
+}
+
+func (l *listNumbers) addFit(line, n int, err error) {
+	l.fitting.Add(line, err)
+	if l.fits++; l.fits == 1 {
+		l.firstFit = numberWarning(line, n)
+	}
+}
+
+func numberWarning(line, n int) string {
+	return fmt.Sprintf("line %d: %d is not read as a prefix length, so only one address is blocked; "+
+		"a header such as ip,prefix or ip,count says what the column is", line, n)
+}
+
+// verdict fails for the lines that fit, unless more lines have counts. It warns if a doubt remains.
+func (l *listNumbers) verdict() (warning string, _ error) {
+	switch {
+	case l.fits > 0 && l.fits >= l.counts:
+		return "", fmt.Errorf("%w\nOr name the column in a header, such as ip,prefix or ip,count", l.fitting.Err())
+	case l.fits > 0:
+		return l.firstFit, nil
+	case l.counts == 0:
+		return l.firstUnsure, nil
+	}
+	return "", nil
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRangeInSeveralCellsIsRefused(t *testing.T) {
+	for _, rest := range []string{
+		",24", "\t24", " 24", ";24", "; 24", " ; 24", "|24", `,"24"`, ",24.0", ",24,spam", ",spam,24", ":24", " (24)",
+		",256", " / 24", " (/24)", ",spam,/24", " prefix 24", " prefixlen=24", " - 255", " -255", " to 101.255",
+		" netmask 255.255.255.0", " mask 255.255.255.0", " Subnet Mask: 255.255.255.0", " netmask:255.255.255.0",
+		" netmask 0xffffff00", " 0xffffff00", " ; 255.255.255.0", ",spam,255.255.255.0", " Maske 255.255.255.0",
+		" 0.0.0.255", " wildcard 0.0.0.255", ",spam,0.0.0.255",
+		" to 198.51.100.255", " TO 199.0.0.7", " through 198.51.100.9", " jusqu'à 198.51.100.9", ",spam,198.60.0.255",
+		" — 198.51.100.255", " -> 199.0.0.7", " .. 198.51.100.255", " ..198.51.100.255", " ~ 198.51.100.255",
+		" ; 198.51.100.255", "/24 to 198.51.101.0/24",
+	} {
+		if got, _ := load("192.0.2.7\n198.51.100.0" + rest + "\n"); !strings.Contains(got, "line 2: ") {
+			t.Errorf("%q: got %s", rest, got)
+		}
+	}
+	for text, want := range map[string]string{
+		"2001:db8::,32":                             "write 2001:db8::/32",
+		"2001:db8:1::\t48":                          "write 2001:db8:1::/48",
+		"2001:db8:: prefixlen 64":                   "line 1: ",
+		"2001:db8:: to 2001:db8::ffff":              "line 1: ",
+		"2001:db8::,spam,ffff:ffff::":               "line 1: ",
+		"224.0.0.0,3":                               "write 224.0.0.0/3",
+		"192.0.2.7,32\n192.0.2.9,24\n192.0.2.0,24":  "line 3: ",
+		"network,bits,count\n198.51.100.0,24,5":     "line 2: ",
+		"ip,reason,end_ip\n192.0.2.7,x,193.0.0.9":   "line 2: ",
+		"network,netmask\n198.51.100.0,255.255.0.0": "line 2: ",
+		"network,prefix\n198.51.100.0,240":          `got "198.51.100.0/240"`,
+		"network,prefix\n203.0.113.0,2":             "looks cut off",
+	} {
+		if got, _ := load(text); !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestColumnsAfterAnAddress(t *testing.T) {
+	for _, test := range []struct{ text, want, warning string }{
+		{text: "network,prefix\n198.51.100.0,24\n192.0.2.7,32\n192.0.2.8,", want: "192.0.2.7 192.0.2.8 198.51.100.0/24"},
+		{text: "IP Address;Reason;Prefix Length\n2001:db8::;\"a;b\";32", want: "2001:db8::/32"},
+		{text: "# network\tcidr\n198.51.100.9\t/24", want: "198.51.100.0/24"},
+		{text: `"ip","note","mask"` + "\n" + `"198.51.100.0","ticket #5","24"`, want: "198.51.100.0/24"},
+		{text: "ip mask\n198.51.100.0 24", want: "198.51.100.0/24"},
+		{text: "# IP\tnumber of (black)lists\n45.0.0.0\t8\n198.51.100.0\t24", want: "45.0.0.0 198.51.100.0"},
+		{text: "ip,count\n198.51.100.0,24", want: "198.51.100.0"},
+		{text: "198.51.100.0\t9\n192.0.2.7\t3", want: "192.0.2.7 198.51.100.0"},
+		{text: "198.51.100.0/32,24\n192.0.2.0/25,24", want: "192.0.2.0/25 198.51.100.0"},
+		{text: "198.51.100.0 # 24\n192.0.2.0 ; 24 reports", want: "192.0.2.0 198.51.100.0"},
+		{text: "192.0.2.0 - 5 attempts on 203.0.113.9, 2026-01-24 10:24:00", want: "192.0.2.0"},
+		{text: "ip,country,cidr\n192.0.2.7,US,192.0.2.0/24", want: "192.0.2.7"},
+		{
+			text: "192.0.2.7,500\n192.0.2.8,30\n192.0.2.9,1", want: "192.0.2.7 192.0.2.8 192.0.2.9",
+			warning: "line 2: 30 is not read as a prefix length",
+		},
+		{text: "192.0.2.7,24", want: "192.0.2.7", warning: "line 1: 24 is not read as a prefix length"},
+	} {
+		got, stderr := load(test.text)
+		stderr = strings.Join(strings.Fields(stderr), " ")
+		if got != test.want || !strings.Contains(stderr, test.warning) || test.warning == "" && stderr != "" {
+			t.Errorf("%q: got %s, with %q", test.text, got, stderr)
+		}
+	}
+}
