@@ -143,7 +143,11 @@ func (r *blocklistReader) readLine(number int, line string) (netip.Prefix, error
 	case cell == "ExitAddress" && rest != "":
 		cell, rest = firstCell(rest)
 	case r.header.names != nil:
-		cell, rest = firstCell(r.header.rewrite(line))
+		plain, err := r.header.rewrite(line)
+		if err != nil {
+			return netip.Prefix{}, err
+		}
+		cell, rest = firstCell(plain)
 	}
 	if withPort, err := netip.ParseAddrPort(cell); err == nil { // as in lists of open proxies
 		cell = withPort.Addr().String()

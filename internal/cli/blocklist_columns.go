@@ -62,27 +62,41 @@ func (h *listHeader) split(line string) []string {
 }
 
 // rewrite returns a row as a line that needs no header: with a prefix length at its address, with a dash
-// before the end of a range, and without counts.
-func (h *listHeader) rewrite(line string) string {
+// before the end of a range, and without counts. It fails if the prefix length is damaged, or is missing
+// after an address that ends in 0.
+func (h *listHeader) rewrite(line string) (string, error) {
+	row := h.split(strings.TrimLeftFunc(line, isListSeparator))
 	var cells []string
-	for i, cell := range h.split(strings.TrimLeftFunc(line, isListSeparator)) {
+	for i := range max(len(row), len(h.names)) {
+		cell, name := itemAt(row, i), itemAt(h.names, i)
 		cell = strings.TrimFunc(lineComment.ReplaceAllString(cell, ""), isListSeparator)
 		length, isNumber := wholeNumber(strings.TrimPrefix(cell, "/"))
 		_, isNetwork := address.ParseRange(cell)
+		first, err := netip.ParseAddr(itemAt(cells, 0))
+		isLength := err == nil && !isNetwork && lengthName.MatchString(name)
 		switch {
-		case cell == "":
-		case len(cells) == 0 || i >= len(h.names):
+		case i == 0:
 			cells = append(cells, cell)
-		case isNumber && countName.MatchString(h.names[i]):
-		case isNumber && lengthName.MatchString(h.names[i]) && !strings.Contains(cells[0], "/"):
+		case isLength && isNumber:
 			cells[0] += "/" + strconv.Itoa(length)
-		case isNetwork && endName.MatchString(h.names[i]):
+		case isLength && (cell != "" || lastByte(first) == 0):
+			return "", fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", name, cell)
+		case isNumber && countName.MatchString(name):
+		case isNetwork && endName.MatchString(name):
 			cells[0] += " - " + cell
 		default:
 			cells = append(cells, cell)
 		}
 	}
-	return strings.Join(cells, string(h.separator))
+	return strings.Join(cells, string(h.separator)), nil
+}
+
+// itemAt returns "" beyond the end of items.
+func itemAt(items []string, i int) string {
+	if i < len(items) {
+		return items[i]
+	}
+	return ""
 }
 
 func isListSeparator(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(`,;|"'`, c) }

@@ -32,6 +32,8 @@ func TestRangeInSeveralCellsIsRefused(t *testing.T) {
 		"ip,reason,end_ip\n192.0.2.7,x,193.0.0.9":   "line 2: ",
 		"network,netmask\n198.51.100.0,255.255.0.0": "line 2: ",
 		"network,prefix\n198.51.100.0,240":          `got "198.51.100.0/240"`,
+		"network,prefix\n192.0.2.8,2.4E+01":         `in the column prefix, got "2.4E+01"`,
+		"network,prefix\n198.51.100.0":              `in the column prefix, got ""`,
 		"network,prefix\n203.0.113.0,2":             "looks cut off",
 	} {
 		if got, _ := load(text); !strings.Contains(got, want) {
