@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -94,14 +95,14 @@ func refuseCutOff(request *adminapi.BlockRequest) error {
 	return nil
 }
 
-// compareList compares distinct entries with the subject's list in view.
+// compareList compares distinct entries with the subject's list in view. It prefers the half that is
+// stored last, so that the repetition of a block that failed halfway has the right counts.
 func (q *inquiry) compareList(view *policy.View, entries []string) *adminapi.ListChange {
 	earlier := map[string]bool{}
-	for _, prefix := range []string{clientListBlock, addressListBlock} {
-		if old := view.Get(prefix + q.name); old != nil && !old.Expired(q.now) {
-			for _, entry := range blockedValues(old) {
-				earlier[entry] = true
-			}
+	old := cmp.Or(view.Get(addressListBlock+q.name), view.Get(clientListBlock+q.name))
+	if old != nil && !old.Expired(q.now) {
+		for _, entry := range blockedValues(old) {
+			earlier[entry] = true
 		}
 	}
 	unchanged := 0
