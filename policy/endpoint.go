@@ -72,13 +72,14 @@ func parsePattern(text string) (*pattern, error) {
 	return p, nil
 }
 
-// matches reports whether a result of splitEndpoint matches the pattern.
-func (p *pattern) matches(method, path []byte) bool {
-	return (p.method == "" || p.method == string(method)) && p.matchesPath(path)
+// matches reports whether a result of splitEndpoint matches the pattern. With empty, * also matches an
+// empty segment.
+func (p *pattern) matches(method, path []byte, empty bool) bool {
+	return (p.method == "" || p.method == string(method)) && p.matchesPath(path, empty)
 }
 
 // matchesPath reports whether path matches the pattern. The path must not include a query string.
-func (p *pattern) matchesPath(path []byte) bool {
+func (p *pattern) matchesPath(path []byte, empty bool) bool {
 	if p.exact() {
 		return string(path) == p.path
 	}
@@ -93,7 +94,7 @@ func (p *pattern) matchesPath(path []byte) bool {
 		if i := bytes.IndexByte(path[1:], '/'); i >= 0 {
 			end = i + 1
 		}
-		if !matchesSegment(segment, path[1:end]) {
+		if !matchesSegment(segment, path[1:end]) && (!empty || segment != oneSegment) {
 			return false
 		}
 		path = path[end:]

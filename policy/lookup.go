@@ -1,10 +1,6 @@
 package policy
 
-import (
-	"hash/maphash"
-
-	"github.com/rlserver/rlserver/internal/urlpath"
-)
+import "hash/maphash"
 
 // lookup holds a request and the values that are computed once for searching the index.
 type lookup struct {
@@ -14,17 +10,18 @@ type lookup struct {
 	client, tier uint64 // hashes of the request's client and tier
 
 	loose   bool // path is folded, so it is compared with folded patterns
-	reading urlpath.Reading
+	folding folding
 }
 
 // usedFields records which request fields the shapes of a view hash.
-type usedFields struct{ client, tier, endpoint bool }
+type usedFields struct{ client, tier, endpoint, wildcard bool }
 
 func (u *usedFields) add(shapes []usedShape) {
 	for i := range shapes {
 		u.client = u.client || shapes[i].client
 		u.tier = u.tier || shapes[i].tier
 		u.endpoint = u.endpoint || shapes[i].endpoint != anyEndpoint
+		u.wildcard = u.wildcard || shapes[i].endpoint >= 0
 	}
 }
 
@@ -51,9 +48,9 @@ func (v *View) lookup(req *Request) *lookup {
 // matchesEndpoint reports whether the request's method and path match endpoint.
 func (p *lookup) matchesEndpoint(endpoint *pattern) bool {
 	if p.loose {
-		endpoint = endpoint.foldedBy(p.reading)
+		return p.folding.matches(endpoint, p.method, p.path)
 	}
-	return len(p.Endpoint) > 0 && endpoint.matches(p.method, p.path)
+	return len(p.Endpoint) > 0 && endpoint.matches(p.method, p.path, false)
 }
 
 // keepBest returns the best matches among best and those of list, which is sorted by sortKey, in a

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
@@ -95,63 +94,65 @@ func (r *Rule) hasFolded() bool {
 }
 
 // resolveLoosely appends the Loose picks of p to picks, which has its exact picks from index first on.
+// The winners for all folded paths apply, because a visitor could otherwise hide one behind another.
 func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
-	path, end := p.path, len(picks)
-	if !bytes.HasPrefix(path, []byte("/")) {
+	if !v.uses.endpoint {
 		return picks
 	}
 	var buf [maxStackPath]byte
 	var winners [MaxScopes]Pick
-	for reading := range urlpath.Distinct(path) {
-		p.loose, p.reading = true, reading
-		p.path = toLower(reading.Append(buf[:0], path))
-		if v.folded == 0 && bytes.Equal(p.path, path) {
+	exact := p.path
+	paths := foldedPaths{req: p.Request}
+	for {
+		folded, ok := paths.next(buf[:0])
+		if !ok {
+			return picks
+		}
+		p.loose, p.folding = true, paths.folding
+		p.path = toLower(folded)
+		if !v.mayAdd(&p, exact) {
 			continue
 		}
 		for _, won := range v.limits.resolve(&p, winners[:0]) {
-			inScope := func(pick Pick) bool { return pick.Scope == won.Scope }
-			var exact Pick
-			if i := slices.IndexFunc(picks[first:end], inScope); i >= 0 {
-				exact = picks[first+i]
-			}
-			rule, shadow := additional(won.Rule, exact.Rule), additional(won.Shadow, exact.Shadow)
-			if i := slices.IndexFunc(picks[end:], inScope); i >= 0 {
-				pick := &picks[end+i]
-				pick.Rule, pick.Shadow = v.moreSpecific(*p.Request, pick.Rule, rule), v.moreSpecific(*p.Request, pick.Shadow, shadow)
-			} else if rule != nil || shadow != nil {
-				picks = append(picks, Pick{Scope: won.Scope, Rule: rule, Shadow: shadow, Loose: true})
+			won.Rule = p.additional(won.Rule, picks[first:])
+			won.Shadow = p.additional(won.Shadow, picks[first:])
+			if won.Loose = true; won.Rule != nil || won.Shadow != nil {
+				picks = append(picks, won)
 			}
 		}
 	}
-	return picks
 }
 
-// additional returns the winner of a loose lookup if it applies beside the exact winner, or else nil.
-// A policy without ENDPOINT does not: it has matched exactly too, and lost.
-func additional(loose, exact *Rule) *Rule {
-	if loose == nil || loose == exact || loose.list(attrEndpoint) == nil {
+// mayAdd reports whether a loose lookup can have other winners than that of the exact path.
+func (v *View) mayAdd(p *lookup, exact []byte) bool {
+	switch {
+	case p.folding.sent:
+		return true
+	case p.folding.empty:
+		return v.uses.wildcard
+	}
+	return v.folded > 0 || !bytes.Equal(p.path, exact)
+}
+
+// additional returns the winner of a loose lookup if it applies beside those of picks, or else nil. A policy
+// without ENDPOINT has lost to the exact winner, so it applies only if the request may go to another path.
+func (p *lookup) additional(won *Rule, picks []Pick) *Rule {
+	if won == nil || won.list(attrEndpoint) == nil && !p.folding.sent {
 		return nil
 	}
-	return loose
-}
-
-// moreSpecific returns the one that takes precedence of two rules that match req loosely. Either may be nil.
-func (v *View) moreSpecific(req Request, a, b *Rule) *Rule {
-	if a == nil || b == nil || a == b {
-		return cmp.Or(a, b)
+	if slices.ContainsFunc(picks, func(pick Pick) bool { return pick.Rule == won || pick.Shadow == won }) {
+		return nil
 	}
-	// Two readings have different winners. That is rare, so it may allocate.
-	matching := slices.DeleteFunc(v.matchingLoosely(new(req)), func(c *combination) bool { return c.rule != a && c.rule != b })
-	return best(matching, a.Mode, nil).rule
+	return won
 }
 
-// matchingLoosely returns the combinations of limits and blocks that match req in any reading, by rank.
+// matchingLoosely returns the combinations of limits and blocks that match any folded path of req, by rank.
 func (v *View) matchingLoosely(req *Request) (all []*combination) {
 	p := v.lookup(req)
-	path := p.path
-	for reading := range urlpath.Distinct(path) {
-		p.loose, p.reading = true, reading
-		p.path = toLower(reading.Append(nil, path))
+	paths := foldedPaths{req: req}
+	for folded, ok := paths.next(nil); ok; folded, ok = paths.next(nil) {
+		p.loose, p.folding = true, paths.folding
+		p.path = toLower(folded)
 		all = append(all, v.limits.matching(p)...)
 	}
 	slices.SortStableFunc(all, compareSortKeys)
@@ -170,19 +171,20 @@ func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 	if len(list) > 1 && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
 		return append(dst, path...) // saves a search of the list, because no endpoint selects the bucket
 	}
-	var buf [maxStackPath]byte
-	for reading := range urlpath.Readings {
-		if p := list.bestFolded(reading, method, toLower(reading.Append(buf[:0], path))); p != nil {
-			return p.appendFilled(dst, p.foldedBy(reading), reading.Append(buf[:0], path))
+	var buf, lower [maxStackPath]byte
+	paths := foldedPaths{req: req}
+	for folded, ok := paths.next(buf[:0]); ok; folded, ok = paths.next(buf[:0]) {
+		if p := list.bestFolded(paths.folding, method, toLower(append(lower[:0], folded...))); p != nil {
+			return p.appendFilled(dst, p.foldedBy(paths.reading), folded)
 		}
 	}
 	return append(dst, path...)
 }
 
 // bestFolded returns the most specific endpoint of l that matches a folded path, or nil.
-func (l conditionList) bestFolded(reading urlpath.Reading, method, path []byte) (best *pattern) {
+func (l conditionList) bestFolded(f folding, method, path []byte) (best *pattern) {
 	for i := range l {
-		if p := l[i].endpoint; p.foldedBy(reading).matches(method, path) && (best == nil || p.ranks() < best.ranks()) {
+		if p := l[i].endpoint; f.matches(p, method, path) && (best == nil || p.ranks() < best.ranks()) {
 			best = p
 		}
 	}

@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -74,6 +76,30 @@ func TestLoosePicks(t *testing.T) {
 	}
 }
 
+// Every winner applies, and of those that share a bucket the one with the lowest limit.
+func TestLoosePicksOfSentPaths(t *testing.T) {
+	v := viewOf(t, "all", "list ENDPOINT /items", "item ENDPOINT /Items/*", "api ENDPOINT /api/**",
+		"login ENDPOINT /api/login", "dir ENDPOINT /dirs/", "file ENDPOINT /dirs/*", "high ENDPOINT /high/** BUCKET b")
+	v = v.Set(mustRead(t, "low ENDPOINT /low/** BUCKET b LIMIT 1 WINDOW 1m"))
+	for paths, want := range map[string]string{
+		"/items/":                    "all list(/items) item(/Items/)",
+		"/dirs/":                     "dir",
+		"/API/LOGIN/":                "all login(/api/login)",
+		"/ITEMS /api/../ITEMS":       "all list(/items) api(/api/../ITEMS)",
+		"/ /items/..":                "all item(/Items/..)",
+		"/api/login /api//login":     "login api(/api/login)",
+		"/api/login /x/../api/login": "login all(/api/login)",
+		"/HIGH /low/../HIGH":         "all low(/low/../HIGH)",
+	} {
+		endpoint, sent, _ := strings.Cut(paths, " ")
+		req := looseRequest(endpoint)
+		req.SentPaths = bytes.Fields([]byte(sent))
+		if got := describePicks(v, req); got != want {
+			t.Errorf("%s: got %s, want %s", paths, got, want)
+		}
+	}
+}
+
 func TestLooseResolveDoesNotAllocate(t *testing.T) {
 	v := viewOf(t, "all", "users ENDPOINT /Users/*/**")
 	req, picks := looseRequest("GET /users%2F7;x/"+strings.Repeat("A", 2000)), make([]Pick, 0, 2)
@@ -91,50 +117,139 @@ var (
 	slashes    = regexp.MustCompile(`/+`)
 )
 
-// naiveFolds returns an endpoint as each reading folds it.
-func naiveFolds(endpoint string) (all []string) {
+// naiveReadings returns a path in lower case as each reading divides it, with its empty segments.
+func naiveReadings(path string) []string {
 	cut := func(s string) string { return parameters.ReplaceAllString(s, "") }
 	split := strings.NewReplacer("%2F", "/", `\`, "/").Replace
-	at := strings.Index(endpoint, "/")
-	if at < 0 {
-		return slices.Repeat([]string{endpoint}, 5)
-	}
-	path := strings.NewReplacer("%2f", "%2F", "%78", "x").Replace(endpoint[at:])
-	for _, read := range []string{split(cut(path)), cut(split(path)), cut(path), split(path), path} {
-		all = append(all, endpoint[:at]+"/"+strings.ToLower(strings.Trim(slashes.ReplaceAllString(read, "/"), "/")))
+	path = strings.NewReplacer("%2f", "%2F", "%78", "x").Replace(path)
+	all := []string{split(cut(path)), cut(split(path)), cut(path), split(path), path}
+	for i := range all {
+		all[i] = strings.ToLower(all[i])
 	}
 	return all
 }
 
-// naiveLoose returns the policy that applies beside the exact winner of a scope and mode, or nil.
-func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) *Rule {
-	exact, endpoints := naiveResolve(all, req, scope, mode), naiveFolds(string(req.Endpoint))
-	if !strings.Contains(string(req.Endpoint), "%2F") && !strings.ContainsAny(string(req.Endpoint), `;\`) {
-		endpoints = endpoints[:1]
+func squeeze(path string) string { return "/" + strings.Trim(slashes.ReplaceAllString(path, "/"), "/") }
+
+// cutPath splits an endpoint before its path.
+func cutPath(endpoint string) (method, path string) {
+	at := strings.Index(endpoint, "/")
+	return endpoint[:at], endpoint[at:]
+}
+
+// naiveForm is one folded form of a request's path.
+type naiveForm struct {
+	path        string
+	reading     int
+	empty, sent bool
+}
+
+func naiveForms(path string, sent bool) (all []naiveForm) {
+	readings := naiveReadings(path)
+	if !strings.Contains(path, "%2F") && !strings.ContainsAny(path, `;\`) {
+		readings = readings[:1]
 	}
-	var inAnyReading []*Rule
-	var winners []string
-	best := ""
-	for reading, endpoint := range endpoints {
+	for i, read := range readings {
+		all = append(all, naiveForm{squeeze(read), i, false, sent})
+		if strings.Contains(read+"/", "//") {
+			all = append(all, naiveForm{read, i, true, sent})
+		}
+		if strings.Contains(read, "//") {
+			all = append(all, naiveForm{strings.TrimSuffix(read, "/"), i, true, sent})
+		}
+	}
+	return all
+}
+
+// matches reports whether a rule with one value in each list matches req with this form of its path.
+func (f naiveForm) matches(one *Rule, req *Request) bool {
+	method, _ := cutPath(string(req.Endpoint))
+	matches := func(endpoint, path string) bool {
+		rule, asked := *one, *req
+		rule.Endpoint, asked.Endpoint = endpoint, []byte(method+path)
+		return naiveMatches(&rule, &asked)
+	}
+	if one.Endpoint == "" {
+		return matches("", f.path)
+	}
+	patternMethod, pattern := cutPath(one.Endpoint)
+	folded := patternMethod + squeeze(naiveReadings(pattern)[f.reading])
+	// Only * and ** match the segment _, and a folded pattern has no empty one, except in the path /.
+	filled := strings.Split(f.path, "/")
+	for i := 1; i < len(filled); i++ {
+		filled[i] = cmp.Or(filled[i], "_")
+	}
+	switch plain := matches(folded, f.path); {
+	case !f.empty:
+		return plain
+	case strings.HasSuffix(pattern, "/") && matches(one.Endpoint, f.path):
+		return true
+	case plain:
+		return f.sent
+	}
+	return matches(folded, strings.Join(filled, "/"))
+}
+
+// naiveLoose returns the policies that apply beside the exact winner of a scope and mode.
+func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) (winners []*Rule) {
+	_, path := cutPath(string(req.Endpoint))
+	forms := naiveForms(path, false)
+	for _, sent := range req.SentPaths {
+		forms = append(forms, naiveForms(string(sent), true)...)
+	}
+	exact := naiveResolve(all, req, scope, mode)
+	for _, form := range forms {
 		var matching []*Rule
 		for _, r := range all {
 			for _, one := range naiveCombinations(r) {
-				foldedRule, foldedRequest := *one, *req
-				foldedRule.Endpoint, foldedRequest.Endpoint = naiveFolds(one.Endpoint)[reading], []byte(endpoint)
-				if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && naiveMatches(&foldedRule, &foldedRequest) {
+				if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && form.matches(one, req) {
 					matching = append(matching, one)
 				}
 			}
 		}
-		inAnyReading = append(inAnyReading, matching...)
-		if winner := all[naiveWinner(matching)]; winner != nil && winner != exact && winner.EndpointValues() != nil {
-			winners = append(winners, winner.Name)
+		winner := all[naiveWinner(matching)]
+		if winner != nil && winner != exact && !slices.Contains(winners, winner) && (form.sent || winner.EndpointValues() != nil) {
+			winners = append(winners, winner)
 		}
 	}
-	for _, name := range winners {
-		best = naiveWinner(slices.DeleteFunc(slices.Clone(inAnyReading), func(r *Rule) bool { return r.Name != name && r.Name != best }))
+	return winners
+}
+
+// compareLoosePicks checks the picks of req, which has no LoosePath yet, against a scan of all.
+func compareLoosePicks(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
+	isExemption := func(p Pick) bool { return p.Exempt != nil }
+	exact, exempt := slices.DeleteFunc(v.Resolve(req, nil), isExemption), naiveExemptions(all, req)
+	var want, loose []string
+	for _, scope := range []string{DefaultScope, "s"} {
+		for _, r := range slices.Concat(naiveLoose(all, req, scope, Enforce), naiveLoose(all, req, scope, Shadow)) {
+			if naiveLift(r, exempt) != nil {
+				want = append(want, r.Name)
+			}
+		}
 	}
-	return all[best]
+	req.LoosePath = true
+	got := slices.DeleteFunc(v.Resolve(req, nil), isExemption)
+	var explained []Pick
+	for _, e := range v.Explain(req) {
+		if e.Exempt = nil; e.Rule != nil || e.Shadow != nil {
+			explained = append(explained, e.Pick)
+		}
+	}
+	if !slices.Equal(explained, got) {
+		t.Fatalf("%s resolves to %+v, but is explained as %+v", req.Endpoint, got, explained)
+	}
+	for _, p := range got[len(exact):] {
+		for _, r := range []*Rule{p.Rule, p.Shadow} {
+			if r != nil && p.Loose {
+				loose = append(loose, r.Name)
+			}
+		}
+	}
+	slices.Sort(want)
+	slices.Sort(loose)
+	if !slices.Equal(got[:len(exact)], exact) || !slices.Equal(loose, want) {
+		t.Fatalf("%s and %s resolve to %+v with %s, want %+v with %s", req.Endpoint, req.SentPaths, got, loose, exact, want)
+	}
 }
 
 func drawPath(t *rapid.T, parts ...string) string {
@@ -168,31 +283,11 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 			req := drawRequest(t)
 			req.Endpoint = []byte(drawPath(t, "x", "x", "X", "Xy", "y", "Y", ";b", "x;a", "x%2Fy", "X;a%2Fy", `y\x`, "%2F"))
 			compareWithScan(t, v, all, req)
-			isExemption := func(p Pick) bool { return p.Exempt != nil }
-			want, exempt := slices.DeleteFunc(v.Resolve(req, nil), isExemption), naiveExemptions(all, req)
-			exact := len(want)
-			for _, scope := range []string{DefaultScope, "s"} {
-				p := Pick{Scope: scope, Rule: naiveLoose(all, req, scope, Enforce), Shadow: naiveLoose(all, req, scope, Shadow), Loose: true}
-				p.Rule, p.Shadow = naiveLift(p.Rule, exempt), naiveLift(p.Shadow, exempt)
-				if p.Rule != nil || p.Shadow != nil {
-					want = append(want, p)
-				}
+			if rapid.Bool().Draw(t, "has a sent path") {
+				_, sent := cutPath(drawPath(t, "x", "X", "y", "", "..", "x;a"))
+				req.SentPaths = [][]byte{[]byte(sent)}
 			}
-			req.LoosePath = true
-			got := slices.DeleteFunc(v.Resolve(req, nil), isExemption)
-			var explained []Pick
-			for _, e := range v.Explain(req) {
-				if e.Exempt = nil; e.Rule != nil || e.Shadow != nil {
-					explained = append(explained, e.Pick)
-				}
-			}
-			if !slices.Equal(explained, got) {
-				t.Fatalf("%s resolves to %+v, but is explained as %+v", req.Endpoint, got, explained)
-			}
-			slices.SortFunc(got[exact:], func(a, b Pick) int { return strings.Compare(a.Scope, b.Scope) })
-			if !slices.Equal(got, want) {
-				t.Fatalf("%s resolves to %+v, want %+v", req.Endpoint, got, want)
-			}
+			compareLoosePicks(t, v, all, req)
 		}
 		for name := range all {
 			v = v.Delete(name)

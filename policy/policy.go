@@ -172,8 +172,13 @@ type Request struct {
 
 	// LoosePath says that Endpoint is what a visitor sent, with its escapes decoded except for %25, %2F
 	// and %3F. View.Resolve then also matches it regardless of ASCII case, a final slash, ;parameters,
-	// and %2F or a backslash in place of a slash. View.Explain does the same; other methods ignore it.
+	// and %2F or a backslash in place of a slash, and lets * match an empty segment. View.Explain does
+	// the same; other methods ignore it.
 	LoosePath bool
+
+	// SentPaths has other paths to which the application may route the request, such as the visitor's
+	// before its dot segments were resolved. With LoosePath, the policies that win for them apply too.
+	SentPaths [][]byte
 
 	// UncleanPath says that the visitor's path had dot segments or // before it became Endpoint. The
 	// application may route it elsewhere, so it matches the ENDPOINT of no exemption.

@@ -55,30 +55,38 @@ func (v *View) sharer(bucket, except string) *Rule {
 	return nil
 }
 
-// chargeOnce finds the exact and loose picks of req whose policies share a bucket. Of each pair it removes
-// the policy with the higher limit, so that another spelling of a path gains nothing.
+// chargeOnce finds the picks of req whose policies share a bucket. Of each pair it removes the policy with
+// the higher limit, so that another spelling of a path gains nothing.
 func chargeOnce(req *Request, exact, loose []Pick) {
 	for i := range loose {
-		j := slices.IndexFunc(exact, func(pick Pick) bool { return pick.Scope == loose[i].Scope })
-		if j < 0 || !sameBucket(req, exact[j].Rule, loose[i].Rule) {
-			continue
-		}
-		if loose[i].Rule.Limit < exact[j].Rule.Limit {
-			exact[j].Rule = nil
-		} else {
-			loose[i].Rule = nil
+		for _, earlier := range [...][]Pick{exact, loose[:i]} {
+			for j := range earlier {
+				switch {
+				case !sameBucket(req, &earlier[j], &loose[i]):
+				case loose[i].Rule.Limit < earlier[j].Rule.Limit:
+					earlier[j].Rule = nil
+				default:
+					loose[i].Rule = nil
+				}
+			}
 		}
 	}
 }
 
-// sameBucket reports whether two policies, which may be nil, charge the same bucket for req.
-func sameBucket(req *Request, exact, loose *Rule) bool {
-	if exact == nil || loose == nil || exact.Block || loose.Block || exact.keyPrefix != loose.keyPrefix {
+// sameBucket reports whether the deciding policies of two picks charge the same bucket for req.
+func sameBucket(req *Request, a, b *Pick) bool {
+	if a.Rule == nil || b.Rule == nil || a.Rule.Block || b.Rule.Block || a.Rule.keyPrefix != b.Rule.keyPrefix {
 		return false
 	}
-	respelled := *req
-	respelled.Endpoint = loose.AppendLooseEndpoint(nil, req)
-	return bytes.Equal(exact.Bucket(nil, req), loose.Bucket(nil, &respelled))
+	return bytes.Equal(a.bucket(*req), b.bucket(*req))
+}
+
+// bucket returns the key of the bucket that p.Rule charges for req.
+func (p *Pick) bucket(req Request) []byte {
+	if p.Loose {
+		req.Endpoint = p.Rule.AppendLooseEndpoint(nil, &req)
+	}
+	return p.Rule.Bucket(nil, &req)
 }
 
 // checkSharing returns an *Error if r and other, which may be nil, cannot share their buckets.
