@@ -55,7 +55,11 @@ func (s *Server) resolveKey(r *Request) {
 		return
 	}
 	about := policy.Request{APIKey: []byte(r.APIKey), UnverifiedClient: true}
-	if s.node.Policies().View().Identify(&about) {
+	found, err := s.node.Policies().View().Recognize(&about)
+	if err != nil {
+		return
+	}
+	if found {
 		r.Client = string(about.Client)
 	}
 	r.APIKey = ""

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/client/internal/uri"
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/attrcost"
 )
 
@@ -133,8 +134,9 @@ type Request struct {
 	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
 	// which is matched in full, but counted by /64 for IPv6. A Client that equals it is treated alike.
 	Address string
-	// APIKey is the secret that the sender presented, if any. If a Record has it, the record's name
-	// replaces Client. Otherwise the key has no effect, so it needs no check beforehand.
+	// APIKey is the secret that the sender presented, if any, or the value of its header. If a Record has
+	// it or one of its words, the record's name replaces Client. Otherwise the key has no effect, so it needs
+	// no check beforehand. The keys of two records are ErrInvalid, so do not allow the request after that error.
 	APIKey string
 }
 
@@ -156,8 +158,8 @@ func (c *Client) Check(ctx context.Context, request Request, options ...Option) 
 type decisionKey struct {
 	subject  string // the key for Allow, or Request.Client for Check
 	policies bool   // true for Check, which uses policies instead of limit
-	loose    bool   // endpoint is a normalized Request.URI
-	unclean  bool   // that URI had dot segments or //
+	loose    bool   // endpoint is from Request.URI
+	asSent   bool   // that URI is not normalized, because it stands for several paths
 	limit    Limit
 	tier     string
 	endpoint string
@@ -165,10 +167,14 @@ type decisionKey struct {
 	apiKey   keyHash
 }
 
-// requestKey returns ErrInvalid if the server would refuse the request's URI or Address.
+// requestKey returns ErrInvalid if the server would refuse the request's URI or Address, or the length of its APIKey.
 func requestKey(request Request) (decisionKey, error) {
 	q := decisionKey{subject: request.Client, policies: true, tier: request.Tier, endpoint: normalizeEndpoint(request.Endpoint)}
-	q.apiKey = hashOf(request.apiKey())
+	apiKey := request.apiKey()
+	if len(apiKey) > apikey.Max {
+		return q, fmt.Errorf("%w: %w: its words have over %d bytes", ErrInvalid, apikey.ErrRefused, apikey.Max)
+	}
+	q.apiKey = hashOf(apiKey)
 	if len(request.Attrs) > 0 {
 		var packed []byte
 		for _, attr := range request.Attrs {
@@ -259,7 +265,7 @@ func (q *decisionKey) appendAttributes(args []string, opts callOptions) []string
 		args = append(args, "TIER", q.tier)
 	}
 	if q.loose {
-		args = append(args, "URI", uri.Of(q.endpoint, q.unclean))
+		args = append(args, "URI", uri.Of(q.endpoint, q.asSent))
 	} else if q.endpoint != "" {
 		args = append(args, "ENDPOINT", q.endpoint)
 	}

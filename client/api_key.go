@@ -1,23 +1,20 @@
 package client
 
 import (
+	"cmp"
 	"crypto/sha256"
+	"strings"
+	"time"
 
-	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/apikey"
 )
 
 // keyHash stands for an API key in the caches. It is zero if a request has none. Half of a SHA-256
 // keeps a decisionKey within the 128 bytes that a map stores without an allocation.
 type keyHash [sha256.Size / 2]byte
 
-// apiKey returns the key to send. One that is too long for any record is dropped, because an error
-// that a visitor can cause may let the request pass.
-func (r *Request) apiKey() string {
-	if len(r.APIKey) > httprate.MaxAPIKey {
-		return ""
-	}
-	return r.APIKey
-}
+// apiKey returns the key to send.
+func (r *Request) apiKey() string { return apikey.Shorten(r.APIKey) }
 
 func hashOf(apiKey string) keyHash {
 	if apiKey == "" {
@@ -30,8 +27,41 @@ func hashOf(apiKey string) keyHash {
 func (q *decisionKey) hasAPIKey() bool { return q.apiKey != keyHash{} }
 
 // withoutAPIKey returns the request that q equals if no record has its key.
-func (q *decisionKey) withoutAPIKey() decisionKey {
+func (q *decisionKey) withoutAPIKey() decisionKey { return q.withAPIKey("") }
+
+func (q *decisionKey) withAPIKey(apiKey string) decisionKey {
 	key := *q
-	key.apiKey = keyHash{}
+	key.apiKey = hashOf(apiKey)
 	return key
+}
+
+// credential returns the second word of a value such as "Token KEY", or else "". The reply does not say
+// which word was the key, so the caches also file a decision under this one.
+func credential(value string) string {
+	if _, rest, _ := strings.Cut(value, " "); !strings.Contains(rest, " ") {
+		return rest
+	}
+	return ""
+}
+
+// withKnownKey returns q, or q with that part of its API key for which a block or a policy is cached.
+// Otherwise a customer could avoid both during an outage, by another spelling of the header.
+func (r *policyCache) withKnownKey(q *decisionKey, value string, now time.Duration) *decisionKey {
+	if apikey.IsToken([]byte(value)) {
+		return q
+	}
+	var personal *decisionKey
+	if findMatch(r.personal, q, now) != nil {
+		personal = q
+	}
+	for part := range apikey.Parts([]byte(value)) {
+		other := new(q.withAPIKey(string(part)))
+		if cached := r.blocks.find(other); cached != nil && !cached.decision.Allowed {
+			return other
+		}
+		if personal == nil && findMatch(r.personal, other, now) != nil {
+			personal = other
+		}
+	}
+	return cmp.Or(personal, q)
 }

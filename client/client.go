@@ -206,14 +206,23 @@ func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions
 		return Decision{}, err
 	}
 	c.updateDenials(q, opts, now, decision)
+	c.remember(q, opts, now, &decision)
+	if key := credential(opts.apiKey); key != "" {
+		bare := q.withAPIKey(key)
+		c.remember(&bare, opts, now, &decision)
+	}
+	return decision, nil
+}
+
+// remember keeps what a fallback needs to know of the server's decision for q.
+func (c *Client) remember(q *decisionKey, opts callOptions, now time.Duration, decision *Decision) {
 	if !opts.end { // a block does not deny the end of a reservation
-		c.policyCache.blocks.record(q, &decision, now)
-		c.policyCache.exempt.record(q, &decision)
+		c.policyCache.blocks.record(q, decision, now)
+		c.policyCache.exempt.record(q, decision)
 	}
 	if decision.Policy != "" && !decision.blocked() {
 		c.cachePolicy(q, policyVersion{decision.Policy, decision.Version})
 	}
-	return decision, nil
 }
 
 // parseDecision reads the reply of RL.ALLOW or RL.CHECK.

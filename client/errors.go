@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/redis/rueidis"
+
+	"github.com/rlserver/rlserver/internal/apikey"
 )
 
 var (
@@ -66,6 +68,9 @@ func classifyError(reply *rueidis.RedisError) error {
 	}
 	if strings.HasPrefix(text, "ID is required with concurrency") {
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, ErrNeedsReservation, text)
+	}
+	if code == "APIKEY" {
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, apikey.ErrRefused, text)
 	}
 	if strings.HasPrefix(text, "unknown option ") { // the server is older than this client
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, errors.ErrUnsupported, text)

@@ -40,6 +40,7 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 	case errors.Is(ctx.Err(), context.Canceled):
 		return Decision{}, nil, ctx.Err()
 	}
+	q = c.policyCache.withKnownKey(q, opts.apiKey, now)
 	policy, fallback := c.fallbackFor(q, opts)
 	if fallback == Fail {
 		return Decision{}, nil, err
@@ -203,6 +204,9 @@ func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 		case !found:
 			value = q.subject // the client's record has the value
 		case name == "endpoint":
+			if q.asSent {
+				value = uri.Shortest(value)
+			}
 			value = uri.Folded(value)[0] // a visitor must not get a bucket for each spelling
 		case name == address.Attr:
 			value = cmp.Or(q.network(), value) // the address may be among Request.Attrs

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,13 +15,8 @@ import (
 
 // BoundedKey turns untrusted text into a key that the server accepts, so that bad input is rate
 // limited instead of causing an error. Empty text becomes "-", and text longer than 256 bytes
-// becomes its SHA-256 hash.
-func BoundedKey(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return httprate.Bounded(text)
-}
+// becomes its SHA-256 hash. For policies, the middleware and the proxies hash a client only above 512 bytes.
+func BoundedKey(text string) string { return httprate.BoundedTo(cmp.Or(text, "-"), 256) }
 
 // Bucket identifies a bucket on the server, either by Key or by Policy and Request.
 type Bucket struct {

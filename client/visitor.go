@@ -9,7 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 )
 
-// setURI stores a Request.URI, which may be empty, in its normalized form.
+// setURI stores a Request.URI, which may be empty, as uri.Parse returns it.
 func (q *decisionKey) setURI(text string) (err error) {
 	switch {
 	case text == "":
@@ -17,7 +17,7 @@ func (q *decisionKey) setURI(text string) (err error) {
 	case q.endpoint != "":
 		return fmt.Errorf("%w: Endpoint must be empty if URI is set, got %.100q", ErrInvalid, q.endpoint)
 	}
-	if q.endpoint, q.unclean, err = uri.Parse(text); err != nil {
+	if q.endpoint, q.asSent, err = uri.Parse(text); err != nil {
 		return fmt.Errorf("%w: URI %w", ErrInvalid, err)
 	}
 	q.loose = true
@@ -81,33 +81,55 @@ func (q *decisionKey) network() string {
 func (q *decisionKey) filedUnder(yield func(decisionKey) bool) {
 	if !q.loose {
 		yield(*q)
-	} else if yield(q.withEndpoint(q.endpoint, false)) {
-		forms := uri.Folded(q.endpoint)
-		yield(q.withEndpoint(forms[len(forms)-1], true))
+		return
 	}
+	own := q.withEndpoint(q.endpoint, false)
+	own.asSent = q.asSent
+	if !yield(own) {
+		return
+	}
+	shared := leastFolded(q.endpoint)
+	if q.asSent {
+		all := uri.Endpoints(q.endpoint)
+		shared = leastFolded(all[0])
+		if slices.ContainsFunc(all, func(other string) bool { return leastFolded(other) != shared }) {
+			return // the policy may belong to any of these paths
+		}
+	}
+	yield(q.withEndpoint(shared, true))
+}
+
+func leastFolded(endpoint string) string {
+	forms := uri.Folded(endpoint)
+	return forms[len(forms)-1]
 }
 
 // foundUnder yields the keys under which a fallback looks for a limit or a block of q, the closest first.
 func (q *decisionKey) foundUnder(yield func(decisionKey) bool) {
-	if !q.loose {
-		yield(*q)
-		return
-	}
-	if !yield(q.withEndpoint(q.endpoint, false)) {
-		return
-	}
-	for _, form := range slices.Backward(uri.Folded(q.endpoint)) {
-		if !yield(q.withEndpoint(form, true)) {
+	endpoints := []string{q.endpoint}
+	if !q.loose || q.asSent {
+		if !yield(*q) || !q.loose {
 			return
+		}
+		endpoints = uri.Endpoints(q.endpoint)
+	}
+	for _, endpoint := range endpoints {
+		if !yield(q.withEndpoint(endpoint, false)) {
+			return
+		}
+		for _, form := range slices.Backward(uri.Folded(endpoint)) {
+			if !yield(q.withEndpoint(form, true)) {
+				return
+			}
 		}
 	}
 }
 
-// withEndpoint returns q with another endpoint. It drops q.unclean, which concerns only exemptions.
+// withEndpoint returns q with another endpoint, which is normalized.
 func (q *decisionKey) withEndpoint(endpoint string, folded bool) decisionKey {
 	key := *q
 	key.endpoint = endpoint
 	key.loose = folded
-	key.unclean = false
+	key.asSent = false
 	return key
 }

@@ -53,8 +53,12 @@ func runExplain(c *Call) error {
 		}
 	}
 	request.Now = c.Now
+	identified, err := decide.Identify(view, &request)
+	if err != nil {
+		return err
+	}
 	var record *string
-	if view.Identify(&request) {
+	if identified {
 		record = new(string)
 		if c.user.Reaches(request.Client) {
 			*record = string(request.Client)

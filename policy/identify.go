@@ -2,8 +2,10 @@ package policy
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/calendar"
 	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
@@ -21,27 +23,76 @@ func (v *View) WithRecords(records *Records) *View {
 	return next
 }
 
-// Identify applies a record to req, and reports whether there is one. Call it before Resolve or Explain.
-// If a record has req.APIKey, its name becomes the client. The client's record then overwrites the tier
-// and the attributes that it has. The new values of req must not be modified.
+// Identify is like Recognize, but applies no record where that fails.
 func (v *View) Identify(req *Request) bool {
-	return v.records != nil && v.records.identify(req)
+	found, _ := v.Recognize(req)
+	return found
 }
 
-func (r *Records) identify(req *Request) bool {
-	var found packedRecord
-	if len(req.APIKey) > 0 && r.Len() > 0 {
-		if key, err := HashKey(req.APIKey); err == nil {
-			found = r.withKey(&key)
+// Recognize applies a record to req, and reports whether there is one. Call it before Resolve or Explain.
+// If a record has req.APIKey, or else one of its words, its name becomes the client. The client's record then
+// overwrites the tier and the attributes that it has. The new values of req must not be modified.
+//
+// If the words are keys of two records, it changes nothing and returns an *Error. Refuse such a request,
+// because the application may use either key.
+func (v *View) Recognize(req *Request) (found bool, err error) {
+	if v.records.Len() == 0 {
+		return false, nil
+	}
+	var record packedRecord
+	if len(req.APIKey) > 0 {
+		if record, _, err = v.records.inValue(req.APIKey); err != nil {
+			return false, err
 		}
 	}
-	if found == nil && !req.UnverifiedClient {
-		found = r.named(req.Client)
+	if record == nil && !req.UnverifiedClient {
+		record = v.records.named(req.Client)
 	}
-	if found == nil {
-		return false
+	if record == nil {
+		return false, nil
 	}
-	f := found.fields()
+	record.applyTo(req)
+	return true, nil
+}
+
+// inValue returns the record whose key is in a header's value, and that key. A key that is the whole value
+// wins, so that one with a space can contain another.
+func (r *Records) inValue(value []byte) (found packedRecord, key []byte, err error) {
+	if found = r.withSecret(value); found != nil {
+		return found, value, nil
+	}
+	if key = apikey.WithoutBearer(value); len(key) < len(value) {
+		if found = r.withSecret(key); found != nil {
+			return found, key, nil
+		}
+	}
+	if apikey.IsToken(key) {
+		return nil, nil, nil
+	}
+	return r.inParts(value)
+}
+
+func (r *Records) inParts(value []byte) (found packedRecord, key []byte, err error) {
+	for part := range apikey.Parts(value) {
+		switch record := r.withSecret(part); {
+		case record == nil:
+		case found == nil:
+			found, key = record, part
+		case !bytes.Equal(record.name(), found.name()):
+			return nil, nil, invalidf("APIKEY", "holds the keys of two clients")
+		}
+	}
+	return found, key, nil
+}
+
+// withSecret returns the record that has an API key, or nil.
+func (r *Records) withSecret(secret []byte) packedRecord {
+	key := KeyHash(sha256.Sum256(secret))
+	return r.withKey(&key)
+}
+
+func (p packedRecord) applyTo(req *Request) {
+	f := p.fields()
 	req.Client = f.name
 	if len(f.tier) > 0 {
 		req.Tier = f.tier
@@ -54,7 +105,6 @@ func (r *Records) identify(req *Request) bool {
 			req.Attrs = append(req.Attrs, attr)
 		}
 	}
-	return true
 }
 
 // Personalize sets bucket.Spec, which must be that of rule, to follow the anchor and the grant of the

@@ -22,6 +22,7 @@ import (
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/httprate"
 )
@@ -178,6 +179,8 @@ func (s *contextStream) Context() context.Context { return s.ctx }
 // gRPC status error.
 func admit(ctx context.Context, decision *client.Decision, err error) error {
 	switch {
+	case errors.Is(err, apikey.ErrRefused):
+		return status.Error(codes.InvalidArgument, apikey.ErrRefused.Error())
 	case errors.Is(err, client.ErrInvalid):
 		return status.Error(codes.Internal, "invalid rate limit for this call")
 	case errors.Is(err, context.Canceled):
@@ -199,11 +202,10 @@ func (rule *Rule) key(ctx context.Context) (context.Context, string) {
 	if find == nil {
 		find = Peer
 	}
-	key := client.BoundedKey(find(ctx))
 	if rule.Limit == (client.Limit{}) {
-		return ctx, key
+		return ctx, httprate.Client(find(ctx))
 	}
-	return nested.Claim(ctx, rule, key, rule.Limit)
+	return nested.Claim(ctx, rule, client.BoundedKey(find(ctx)), rule.Limit)
 }
 
 func (rule *Rule) request(ctx context.Context, key, method string) client.Request {

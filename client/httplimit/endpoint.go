@@ -3,6 +3,7 @@ package httplimit
 import (
 	"cmp"
 	"net/http"
+	"strings"
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/uri"
@@ -22,15 +23,30 @@ func (rule *Rule) setPath(request *client.Request, r *http.Request) error {
 	case len(request.Endpoint) > httprate.MaxEndpoint:
 		return uri.ErrTooLong
 	case rule.URI:
-		normalized, unclean, err := uri.Parse(r.Method + " " + cmp.Or(r.URL.EscapedPath(), "/"))
-		request.URI = uri.Of(normalized, unclean)
+		parsed, asSent, err := uri.Parse(sentURI(r))
+		request.URI = uri.Of(parsed, asSent)
 		return err
-	case rule.Endpoint == nil && urlpath.Unclean(r.URL.EscapedPath()) && !urlpath.Unclean(request.Endpoint):
-		// Cleaning has made /admin/../health look like /health, which an exemption may name. Only a
-		// URI can tell the server the difference.
-		request.URI, request.Endpoint = uri.Of(request.Endpoint, true), ""
+	case rule.Endpoint == nil && urlpath.Unclean(r.URL.EscapedPath()) && cleans(r):
+		// Cleaning makes /admin/../health look like /health, but not every router cleans. Only a URI
+		// tells the server both paths.
+		request.URI, request.Endpoint = sentURI(r), ""
+		if _, _, err := uri.Parse(request.URI); err != nil {
+			// The cleaned path is charged, and Rule.decide then refuses the request.
+			request.URI = strings.Replace(uri.Of(endpoint(r), false), "/", "//", 1)
+			_, _, err = uri.Parse(request.URI)
+			return err
+		}
 	}
 	return nil
+}
+
+// sentURI returns the method and the path of r, with its escapes and dot segments.
+func sentURI(r *http.Request) string { return r.Method + " " + cmp.Or(r.URL.EscapedPath(), "/") }
+
+// cleans reports whether endpoint removes a slash or a segment from the path of r.
+func cleans(r *http.Request) bool {
+	_, path, _ := strings.Cut(endpoint(r), " ")
+	return path != urlpath.Decode(r.URL.EscapedPath())
 }
 
 // endpoint is the default Rule.Endpoint.

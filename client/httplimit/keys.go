@@ -19,6 +19,18 @@ func Header(name string) Key {
 	return func(r *http.Request) string { return r.Header.Get(name) }
 }
 
+// withRepeats returns an API key. If that is the first value of a repeated header, it adds the others, because
+// the application may use any of them.
+func withRepeats(key string, header http.Header) string {
+	all := key
+	for _, values := range header {
+		if len(values) > 1 && values[0] == key {
+			all += ", " + strings.Join(values[1:], ", ")
+		}
+	}
+	return all
+}
+
 // User returns a Key that reads the user name of basic authentication. It does not verify the
 // password, so authenticate the request first.
 func User() Key {

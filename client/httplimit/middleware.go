@@ -15,6 +15,7 @@ import (
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
 	"github.com/rlserver/rlserver/client/internal/uri"
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/httprate"
 )
@@ -44,8 +45,8 @@ type Rule struct {
 	// the same proxies. Limit must be zero.
 	Address *Proxies
 	// APIKey, if set, returns the visitor's API key, as Header("X-Api-Key") or Header("Authorization")
-	// do. A leading "Bearer" is dropped. If a record has the key, its name replaces the result of Key.
-	// Limit must be zero.
+	// do. If a record has the value or one of its words, its name replaces the result of Key. The keys of
+	// two records get status 400. Limit must be zero.
 	APIKey Key
 
 	// Name identifies Limit in responses, which show "default" if Name is empty. Policies use their
@@ -95,13 +96,13 @@ func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handl
 			inner, key := rule.key(r)
 			asked := background.Now()
 			decision, ticket, err := rule.decide(shared, r, key)
-			if err != nil {
-				rule.fail(w, r, err)
-				return
-			}
 			if ticket != nil {
 				defer ticket.End(r.Context())
 				inner = inner.WithContext(ticket.Context(inner.Context()))
+			}
+			if err != nil {
+				rule.fail(w, r, err)
+				return
 			}
 			if decision.Policy == "" {
 				decision.Policy = cmp.Or(rule.Name, "default")
@@ -153,16 +154,15 @@ func copyResults(r, inner *http.Request) {
 // Limit but no Name, the request is a copy of r whose context records the key, so that a nested rule
 // gets a separate bucket.
 func (rule *Rule) key(r *http.Request) (*http.Request, string) {
-	key := client.BoundedKey(rule.Key(r))
-	switch {
-	case rule.Limit == (client.Limit{}):
-		return r, key
-	case rule.Name != "":
-		return r, client.BoundedKey(rule.Name + ":" + key)
-	default:
-		ctx, claimed := nested.Claim(r.Context(), rule, key, rule.Limit)
-		return r.WithContext(ctx), claimed
+	if rule.Limit == (client.Limit{}) {
+		return r, httprate.Client(rule.Key(r))
 	}
+	key := client.BoundedKey(rule.Key(r))
+	if rule.Name != "" {
+		return r, client.BoundedKey(rule.Name + ":" + key)
+	}
+	ctx, claimed := nested.Claim(r.Context(), rule, key, rule.Limit)
+	return r.WithContext(ctx), claimed
 }
 
 func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (client.Decision, *admission.Ticket, error) {
@@ -186,6 +186,9 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 		request.URI, request.Endpoint = "", endpoint(r)
 		return shared.Admit(r.Context(), request, cost)
 	}
+	if err == nil && decision.Allowed && request.URI != "" && !rule.URI {
+		_, _, err = uri.Parse(sentURI(r)) // see setPath
+	}
 	return decision, ticket, err
 }
 
@@ -203,7 +206,7 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 		}
 	}
 	if rule.APIKey != nil {
-		request.APIKey = httprate.APIKey(rule.APIKey(r))
+		request.APIKey = httprate.APIKey(withRepeats(rule.APIKey(r), r.Header))
 	}
 	if rule.Tier != nil {
 		request.Tier = httprate.Bounded(rule.Tier(r))
@@ -219,12 +222,12 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 
 func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
 	admission.Rejected(r.Context())
-	// A bad path is the HTTP client's mistake, so it is not reported to Rule.Failed.
+	// A bad path or API key is the HTTP client's mistake, so it is not reported to Rule.Failed.
 	switch {
 	case errors.Is(err, uri.ErrTooLong):
 		httprate.NewProblem(http.StatusRequestURITooLong, "").Write(w)
 		return
-	case errors.Is(err, uri.ErrPath):
+	case errors.Is(err, uri.ErrPath), errors.Is(err, apikey.ErrRefused):
 		httprate.NewProblem(http.StatusBadRequest, "").Write(w)
 		return
 	}

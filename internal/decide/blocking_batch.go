@@ -21,7 +21,7 @@ func (c *blockingCall) beginClientCall(about *policy.Request) (*policy.View, err
 	c.about.Now = e.cfg.Clock()
 	view, err := e.Policies()
 	if err == nil {
-		view.Identify(&c.about)
+		_, err = Identify(view, &c.about)
 	}
 	return view, err
 }

@@ -11,7 +11,7 @@ import (
 type check struct {
 	checkOptions
 
-	// These have one element for each enforced policy that applies: one per scope, or two with a loose path.
+	// These have one element for each enforced policy that applies: one per scope, or more with a loose path.
 	rules          []*policy.Rule
 	buckets        []policy.Ask
 	decisions      []limit.Decision
@@ -97,7 +97,9 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	}
 	k := p.beginCheck(checkOptions{req: req, charges: req.Charges(), newestPolicy: view.Newest(), envoy: p.envoy})
 	about.IgnoreBlocks = req.End
-	view.Identify(about)
+	if _, err := Identify(view, about); err != nil {
+		return nil, err
+	}
 	k.picks = view.Resolve(about, k.picks[:0])
 	blocked := k.matchBlocks(p.e, about)
 	for i := range k.picks {

@@ -22,6 +22,7 @@ type Request struct {
 
 	URI, Address []byte // as sent; see ApplyVisitor
 	addressAttr  []byte // backing array of the attribute that SetAddress adds
+	maxKey       int    // see Visitor
 }
 
 // Reset empties r, so that it does not keep a client's input alive. It keeps its buffers.
@@ -130,7 +131,8 @@ func makeFields() []Field {
 		{
 			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
 			Text: func(about *policy.Request) *[]byte { return &about.APIKey },
-			Help: "APIKEY: if a client's record has this key, that client replaces the given one. An empty key is ignored. " +
+			Help: "APIKEY: a key, or a header's value with the key among its words. If a client's record has the key, " +
+				"that client replaces the given one. Keys of two clients are an error, and an empty key is ignored. " +
 				"The client's record overrides TIER and ATTR.",
 		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},

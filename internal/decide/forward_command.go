@@ -31,7 +31,9 @@ func (e *Engine) PolicyBucket(name []byte, about *policy.Request) (NamedBucket, 
 	if err != nil {
 		return NamedBucket{}, err
 	}
-	view.Identify(about)
+	if _, err := Identify(view, about); err != nil {
+		return NamedBucket{}, err
+	}
 	if attr := rule.Lacks(about); attr != "" {
 		return NamedBucket{}, errorf(ErrInvalid, "policy %s counts by %s, which is not given", Quote(name), attr)
 	}

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -30,21 +31,25 @@ type Visitor struct {
 	Host         string
 	APIKey       string // the value of its header
 	Unverified   bool   // Client must not select a record
+
+	// MaxKey is the server's --max-key, above which values are hashed. 0 stands for its default.
+	MaxKey int
 }
 
 // SetVisitor adds v to r.About. keep copies a text into memory that lasts as long as the request.
 func (r *Request) SetVisitor(v *Visitor, keep func(string) []byte) {
+	r.maxKey = v.MaxKey
 	if v.Address.IsValid() {
 		r.About.Client = r.SetAddress(v.Address)
 	}
 	if v.Client != "" {
-		r.About.Client = keep(httprate.Bounded(v.Client))
+		r.About.Client = keep(r.bounded(v.Client))
 		r.About.UnverifiedClient = v.Unverified
 	}
 	if key := httprate.APIKey(v.APIKey); key != "" {
 		r.About.APIKey = keep(key)
 	}
-	r.About.Tier = keep(httprate.Bounded(v.Tier))
+	r.About.Tier = keep(r.bounded(v.Tier))
 	if v.Host != "" {
 		r.AddVisitorAttr(urlpath.HostAttr, urlpath.HostName(v.Host), keep)
 	}
@@ -52,7 +57,19 @@ func (r *Request) SetVisitor(v *Visitor, keep func(string) []byte) {
 
 // AddVisitorAttr adds an attribute whose value may have any length. For keep, see SetVisitor.
 func (r *Request) AddVisitorAttr(name, value string, keep func(string) []byte) {
-	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: keep(name), Value: keep(httprate.Bounded(value))})
+	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: keep(name), Value: keep(r.bounded(value))})
+}
+
+func (r *Request) bounded(value string) string {
+	return httprate.BoundedTo(value, cmp.Or(r.maxKey, httprate.MaxValue))
+}
+
+// Identify applies the client's record to about, as View.Recognize does.
+func Identify(view *policy.View, about *policy.Request) (found bool, err error) {
+	if found, err = view.Recognize(about); err != nil {
+		return false, &kindError{ErrInvalid, err}
+	}
+	return found, nil
 }
 
 // ApplyVisitor adds r.URI and r.Address to r.About. Call it once, after all fields are read and the
@@ -81,17 +98,20 @@ func (r *Request) applyURI() error {
 // loose, policies also match other spellings of the path. An error wraps a *LongTargetError, or a
 // *limit.ArgError about URI.
 func (r *Request) SetTarget(method, target string, loose bool) error {
-	text, unclean, bad := urlpath.Normalize(method, target, loose)
+	t, bad := urlpath.Normalize(method, target, loose)
 	if bad != nil {
 		return fieldErrorf(ErrInvalid, "URI", "%s %s", bad.Problem, Quote([]byte(bad.Text)))
 	}
-	endpoint := policy.RequestEndpoint([]byte(text))
+	endpoint := policy.RequestEndpoint([]byte(t.Endpoint))
 	if len(endpoint) > maxEndpoint {
 		return errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
 	}
 	r.About.Endpoint = endpoint
 	r.About.LoosePath = loose
-	r.About.UncleanPath = unclean
+	r.About.UncleanPath = t.Unclean
+	for _, path := range t.Sent {
+		r.About.SentPaths = append(r.About.SentPaths, []byte(path))
+	}
 	return nil
 }
 

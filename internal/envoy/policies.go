@@ -51,7 +51,7 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 		return nil
 	}
 	if err := s.describe(c, request); err != nil {
-		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its method or path", "domain", c.domain.Name, "err", err)
+		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its method, path or API key", "domain", c.domain.Name, "err", err)
 		return nil
 	}
 	result, err := s.cfg.Engine.CheckCall(ctx, &k.request.About, costOf(request), c.domain.OnError)
@@ -69,8 +69,8 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 	return nil
 }
 
-// describe fills the check's request from the entries. It fails for a method or path that forward-auth
-// refuses.
+// describe fills the check's request from the entries. It fails for a method, path or API key that
+// forward-auth refuses.
 func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
 	k := &c.check
 	for _, d := range request.GetDescriptors() {
@@ -87,6 +87,9 @@ func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
 	s.setClient(c)
 	if k.method != "" && !urlpath.IsMethod(k.method) {
 		return invalid("method", "must be the visitor's method, got %s", decide.Quote([]byte(k.method)))
+	}
+	if size := len(k.request.About.APIKey); size > policy.MaxAPIKey {
+		return invalid("api_key", "must be at most %d bytes, got %d", policy.MaxAPIKey, size)
 	}
 	if !k.seen["path"] {
 		return nil
@@ -142,12 +145,7 @@ func (s *Server) setClient(c *call) {
 }
 
 // bounded returns value, or its hash if RL.CHECK refuses its length.
-func (s *Server) bounded(value string) string {
-	if len(value) <= s.maxKey {
-		return value
-	}
-	return s.hashed(value)
-}
+func (s *Server) bounded(value string) string { return httprate.BoundedTo(value, s.maxKey) }
 
 func (s *Server) hashed(value string) string {
 	hash := httprate.Hash(value)

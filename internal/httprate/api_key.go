@@ -1,23 +1,15 @@
 package httprate
 
-import "strings"
+import "github.com/rlserver/rlserver/internal/apikey"
 
-// MaxAPIKey is the length in bytes of the longest API key that a record can have.
-const MaxAPIKey = 4096
+// MaxAPIKey is the length in bytes of the longest APIKEY that the server accepts.
+const MaxAPIKey = apikey.Max
 
-// APIKey returns the key in a header's value, without a leading "Bearer" in any case. It returns "" for
-// a key that is too long for any record, so that the request is limited like one with an unknown key.
+// APIKey returns what to send as APIKEY for a header's value. It drops a leading "Bearer", which servers of
+// release 0.3.0 would take for a part of the key. A result of over MaxAPIKey bytes must be refused.
 func APIKey(value string) string {
-	const scheme, spaces = "Bearer", " \t"
-	end := strings.IndexAny(value, spaces)
-	if end < 0 {
-		end = len(value)
-	}
-	if strings.EqualFold(value[:end], scheme) {
-		value = strings.TrimLeft(value[end:], spaces)
-	}
 	if len(value) > MaxAPIKey {
-		return ""
+		return apikey.Shorten(value)
 	}
-	return value
+	return apikey.WithoutBearer(value)
 }

@@ -4,6 +4,7 @@
 package httprate
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 )
@@ -11,15 +12,23 @@ import (
 // MaxEndpoint is the length in bytes of the longest endpoint that the server accepts.
 const MaxEndpoint = 2048
 
-// maxValue is the length in bytes above which Bounded hashes a value.
-const maxValue = 256
+// MaxValue is the length in bytes of the longest client, tier or attribute that a server accepts by default.
+const MaxValue = 512
 
-// Bounded returns value, or its SHA-256 hash if it is longer than 256 bytes (maxValue).
-func Bounded(value string) string {
-	if len(value) <= maxValue {
+// Bounded returns value, or its hash if it has over MaxValue bytes.
+func Bounded(value string) string { return BoundedTo(value, MaxValue) }
+
+// Client is like Bounded for a client, which must not be empty.
+func Client(value string) string { return Bounded(cmp.Or(value, "-")) }
+
+// BoundedTo returns value, or if it has more than most bytes, as much of its hash as fits. A value that the
+// server accepts must stay as it is, or it would have one bucket here and another in RL.CHECK.
+func BoundedTo(value string, most int) string {
+	if len(value) <= most {
 		return value
 	}
-	return Hash(value)
+	hash := Hash(value)
+	return hash[:min(len(hash), most)]
 }
 
 // Hash returns the SHA-256 of value in hexadecimal.

@@ -25,15 +25,23 @@ func (r Reading) splits() bool { return r != cutOnly && r != asSent }
 
 // Append appends to dst a result of Decode as r reads it, without empty segments and a final slash.
 // It appends no more bytes than the path has, which must begin with a slash.
-func (r Reading) Append(dst, path []byte) []byte {
+func (r Reading) Append(dst, path []byte) []byte { return r.append(dst, path, false) }
+
+// AppendWithEmpty is like Append, but keeps every slash.
+func (r Reading) AppendWithEmpty(dst, path []byte) []byte { return r.append(dst, path, true) }
+
+func (r Reading) append(dst, path []byte, keepEmpty bool) []byte {
 	start := len(dst)
 	inParameters, afterSlash := false, false
 	for len(path) > 0 {
 		size := 1
 		switch soft := softSlash(path); {
 		case path[0] == '/', soft > 0 && r.splits() && (!inParameters || r == splitThenCut):
-			inParameters, afterSlash = false, true
+			inParameters, afterSlash = false, !keepEmpty
 			size = max(soft, 1)
+			if keepEmpty {
+				dst = append(dst, '/')
+			}
 		case inParameters, path[0] == ';' && r.cuts():
 			inParameters = true
 		case afterSlash:

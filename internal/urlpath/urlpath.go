@@ -47,19 +47,45 @@ func Of(target string) (string, *Error) {
 	return escaped, nil
 }
 
-// Normalize returns the Endpoint of a visitor's method and target, and whether the path as sent is too
-// unclean for an exemption. If the endpoint is to be matched loosely, it also applies CheckDots.
-func Normalize(method, target string, loose bool) (endpoint string, unclean bool, bad *Error) {
+// Target is what policies match of a visitor's method and request target.
+type Target struct {
+	Endpoint string
+	Unclean  bool // the path as sent is too unclean for an exemption
+
+	// For loose matching, Sent has the other paths to which applications may route the request, as
+	// results of Decode. If there are any, Escaped is the path as it was sent, with its fragment.
+	Sent    []string
+	Escaped string
+}
+
+// maxSent bounds the bytes of all of Target.Sent, and so the time to match them.
+const maxSent = 8192
+
+// Normalize reads a visitor's method and target. If they are to be matched loosely, it also applies
+// CheckDots.
+func Normalize(method, target string, loose bool) (Target, *Error) {
 	escaped, bad := Of(target)
 	if bad == nil && loose {
 		bad = CheckDots(method, escaped)
 	}
 	if bad != nil {
-		return "", false, bad
+		return Target{}, bad
 	}
 	// Some applications take a # and what follows for a part of the path.
-	beforeQuery, _, _ := strings.Cut(target, "?")
-	return Endpoint(method, escaped), Unclean(escaped) || strings.Contains(beforeQuery, "#"), nil
+	var fragment string
+	if i := strings.IndexAny(target, "?#"); i >= 0 {
+		fragment, _, _ = strings.Cut(target[i:], "?")
+	}
+	t := Target{Endpoint: Endpoint(method, escaped), Unclean: Unclean(escaped) || fragment != ""}
+	_, normal, _ := strings.Cut(t.Endpoint, " ")
+	if loose && escaped != "*" && (t.Unclean || trimSegments(normal) != normal) {
+		t.Sent = sentPaths(escaped, fragment, normal)
+		t.Escaped = escaped + fragment
+		if len(strings.Join(t.Sent, "")) > maxSent {
+			return Target{}, &Error{"has a path that is both ambiguous and too long:", escaped}
+		}
+	}
+	return t, nil
 }
 
 // CutMethod splits "METHOD target". If text does not begin with a method and a space, all of it is

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"cmp"
 	"hash/maphash"
 	"sync/atomic"
 
@@ -31,8 +30,11 @@ type hint struct {
 
 func (t *hintTable) cell(request client.Request) (*atomic.Pointer[hint], uint64) {
 	// All spellings share a hint. During an outage, a request without one would hold no units.
-	endpoint := uri.Folded(cmp.Or(request.URI, request.Endpoint))[0]
-	hash := maphash.Comparable(t.seed, [2]string{request.Tier, endpoint})
+	endpoint := request.Endpoint
+	if request.URI != "" {
+		endpoint = uri.Shortest(request.URI)
+	}
+	hash := maphash.Comparable(t.seed, [2]string{request.Tier, uri.Folded(endpoint)[0]})
 	return &t.cells[hash%uint64(len(t.cells))], hash
 }
 

@@ -4,6 +4,7 @@ package uri
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/httprate"
@@ -16,28 +17,55 @@ var ErrTooLong = fmt.Errorf("must have a method and a path of at most %d bytes",
 // ErrPath refuses a path that is malformed, or that applications read in different ways.
 var ErrPath = errors.New("has a path that is refused")
 
-// Parse returns the endpoint that the server makes of "METHOD target" or a target, and whether the path
-// is too unclean for an exemption. An error wraps ErrTooLong or ErrPath.
-func Parse(text string) (endpoint string, unclean bool, err error) {
-	method, target := urlpath.CutMethod(text)
-	endpoint, unclean, bad := urlpath.Normalize(strings.ToUpper(method), target, true)
-	if bad != nil {
-		return "", false, fmt.Errorf("%w: it %s %.100q", ErrPath, bad.Problem, bad.Text)
+// Parse returns the endpoint that the server makes of "METHOD target" or a target. If the server also tries
+// other paths, the endpoint has the path as it was sent, and asSent is true. An error wraps ErrTooLong or ErrPath.
+func Parse(text string) (endpoint string, asSent bool, err error) {
+	method, t, err := normalize(text)
+	if len(t.Sent) > 0 {
+		return method + t.Escaped, true, nil
 	}
-	endpoint = strings.TrimPrefix(endpoint, " ")
-	if len(endpoint) > httprate.MaxEndpoint {
-		return "", false, fmt.Errorf("%w, got %d", ErrTooLong, len(endpoint))
-	}
-	return endpoint, unclean, nil
+	return t.Endpoint, false, err
 }
 
-// Of returns a short URI that the server normalizes to endpoint, a result of urlpath.Endpoint. If
-// unclean is true, the server also finds the URI's path unclean.
-func Of(endpoint string, unclean bool) string {
-	if unclean && !urlpath.Unclean(endpoint) {
-		endpoint = strings.Replace(endpoint, "/", "//", 1)
+// normalize also returns the endpoint's method with its space, or "".
+func normalize(text string) (method string, _ urlpath.Target, _ error) {
+	method, target := urlpath.CutMethod(text)
+	t, bad := urlpath.Normalize(strings.ToUpper(method), target, true)
+	if bad != nil {
+		return "", urlpath.Target{}, fmt.Errorf("%w: it %s %.100q", ErrPath, bad.Problem, bad.Text)
+	}
+	if method == "" {
+		t.Endpoint = t.Endpoint[len(" "):]
+	} else {
+		method = t.Endpoint[:strings.IndexByte(t.Endpoint, ' ')+1]
+	}
+	if len(t.Endpoint) > httprate.MaxEndpoint {
+		return "", urlpath.Target{}, fmt.Errorf("%w, got %d", ErrTooLong, len(t.Endpoint))
+	}
+	return method, t, nil
+}
+
+// Of returns the URI to send for a result of Parse.
+func Of(endpoint string, asSent bool) string {
+	if asSent {
+		return endpoint
 	}
 	return strings.ReplaceAll(endpoint, "#", "%23")
+}
+
+// Endpoints returns all endpoints that the server tries for a URI that Parse accepts, the normalized one first.
+func Endpoints(text string) []string {
+	method, t, _ := normalize(text)
+	all := []string{t.Endpoint}
+	for _, path := range t.Sent {
+		all = append(all, method+path)
+	}
+	return all
+}
+
+// Shortest returns that one of Endpoints which ignores the most.
+func Shortest(text string) string {
+	return slices.MinFunc(Endpoints(text), func(a, b string) int { return len(a) - len(b) })
 }
 
 // Folded returns the forms that endpoint shares with its other spellings, one for each reading that

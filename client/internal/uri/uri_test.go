@@ -1,12 +1,11 @@
 package uri
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
-
-	"github.com/rlserver/rlserver/internal/urlpath"
 )
 
 func drawPath(t *rapid.T) string {
@@ -19,26 +18,15 @@ func TestOf(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		method := rapid.SampledFrom([]string{"", "GET ", "head "}).Draw(t, "method")
 		rest := rapid.SampledFrom([]string{"", "?a=//", "#/../b"}).Draw(t, "rest")
-		endpoint, unclean, err := Parse(method + drawPath(t) + rest)
+		given := method + drawPath(t) + rest
+		endpoint, asSent, err := Parse(given)
 		if err != nil {
 			return
 		}
-		sent := Of(endpoint, unclean)
-		if got, gotUnclean, err := Parse(sent); got != endpoint || gotUnclean != unclean || err != nil {
-			t.Fatalf("%q is read as %q, unclean %t, %v; want %q, %t", sent, got, gotUnclean, err, endpoint, unclean)
-		}
-	})
-}
-
-// TestOfCleanedPath checks that no path that has been cleaned becomes a URI that is refused.
-func TestOfCleanedPath(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		endpoint := urlpath.Endpoint("GET", drawPath(t))
-		if urlpath.Unclean(endpoint) {
-			return
-		}
-		if got, unclean, err := Parse(Of(endpoint, true)); got != endpoint || !unclean || err != nil {
-			t.Fatalf("%q is read as %q, unclean %t, %v", endpoint, got, unclean, err)
+		_, want, _ := normalize(given)
+		sent := Of(endpoint, asSent)
+		if _, got, err := normalize(sent); !reflect.DeepEqual(got, want) || err != nil {
+			t.Fatalf("%q is read as %+v, %v; want %+v", sent, got, err, want)
 		}
 	})
 }

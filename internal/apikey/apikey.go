@@ -1,0 +1,98 @@
+// Package apikey finds API keys in the value of a header. Applications accept a key after any scheme, before
+// further words, and in any white space, so each of these spellings must find the key's record.
+package apikey
+
+import (
+	"bytes"
+	"errors"
+	"iter"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Max is the length in bytes of the longest API key that a record can have.
+const Max = 4096
+
+// ErrRefused marks the errors of the Go client that a visitor's header has caused.
+var ErrRefused = errors.New("the API key is refused")
+
+// railsPrefix may begin a key for Rails, as in Token token=KEY.
+const railsPrefix = "token="
+
+// WithoutBearer returns value without a leading "Bearer" in any case.
+func WithoutBearer[T string | []byte](value T) T {
+	const scheme = "bearer"
+	end := len(scheme)
+	if len(value) < end || !strings.EqualFold(string(value[:end]), scheme) {
+		return value
+	}
+	for end < len(value) && (value[end] == ' ' || value[end] == '\t') {
+		end++
+	}
+	if end == len(scheme) && end < len(value) {
+		return value
+	}
+	return value[end:]
+}
+
+// Parts yields the parts of value that an application may take for the key; some may repeat. They are the
+// value without its padding, what follows its first word, its words, and the tokens of each word.
+func Parts(value []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		value := bytes.TrimFunc(value, isSpace)
+		if end := bytes.IndexFunc(value, isSpace); end >= 0 { // a key may have spaces
+			if !yield(value) || !yield(bytes.TrimLeftFunc(value[end:], isSpace)) {
+				return
+			}
+		}
+		for word := range bytes.FieldsFuncSeq(value, isSpace) {
+			if !yield(word) {
+				return
+			}
+			for token := range bytes.FieldsFuncSeq(word, endsToken) {
+				token = bytes.TrimPrefix(token, []byte(railsPrefix))
+				if len(token) > 0 && len(token) < len(word) && !yield(token) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// IsToken reports whether value is its own only part, as most keys are.
+func IsToken(value []byte) bool {
+	return !bytes.ContainsFunc(value, endsToken) && !bytes.HasPrefix(value, []byte(railsPrefix))
+}
+
+// isSpace reports whether some language splits at c or trims it. A byte that is not UTF-8 may be white
+// space in Latin-1.
+func isSpace(c rune) bool { return c == ' ' || c == utf8.RuneError || !unicode.IsPrint(c) }
+
+// endsToken reports whether c cannot be part of a token. A proxy joins repeated headers with a comma, and
+// a character of UTF-8 may end in a byte that is white space in Latin-1.
+func endsToken(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == ',' || c == ';' }
+
+// Shorten returns value, or if that has over Max bytes, those of its tokens that may be keys. If the result
+// is still too long, the request must be refused, because a key may be anywhere in it.
+func Shorten(value string) string {
+	if len(value) <= Max {
+		return value
+	}
+	if key := WithoutBearer(value); len(key) <= Max {
+		return key
+	}
+	var tokens []string
+	seen := map[string]bool{}
+	for token := range strings.FieldsFuncSeq(value, endsToken) {
+		if len(token) <= Max && !seen[token] {
+			seen[token] = true
+			tokens = append(tokens, token)
+		}
+	}
+	short := strings.Join(tokens, " ")
+	if len(short) > Max && len(tokens) == 2 {
+		return tokens[1] // a scheme and a long credential
+	}
+	return short
+}

@@ -1,0 +1,65 @@
+package urlpath
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// sentPaths returns the paths other than normal that applications make of an escaped path and its
+// fragment. Each may or may not drop the fragment, trim the segments, and resolve dot segments.
+func sentPaths(escaped, fragment, normal string) []string {
+	paths := []string{Decode(escaped)}
+	if fragment != "" {
+		paths = append(paths, Decode(escaped+fragment))
+	}
+	for _, change := range [...]func(string) string{trimSegments, resolveDots} {
+		for _, path := range paths {
+			if changed := change(path); !slices.Contains(paths, changed) {
+				paths = append(paths, changed)
+			}
+		}
+	}
+	return slices.DeleteFunc(paths, func(path string) bool { return path == normal })
+}
+
+// trimSegments ends a path at a zero byte, and removes white space and control characters from both ends
+// of each segment. For example, the $ of Python's regular expressions matches before a final line feed.
+func trimSegments(path string) string {
+	if !strings.ContainsFunc(path, isBlank) {
+		return path
+	}
+	path, _, _ = strings.Cut(path, "\x00")
+	segments := strings.Split(path, "/")
+	for i, segment := range segments {
+		segments[i] = strings.TrimFunc(segment, isBlank)
+	}
+	return strings.Join(segments, "/")
+}
+
+// isBlank reports whether some language trims c. A byte that is not UTF-8 may be white space in Latin-1.
+func isBlank(c rune) bool {
+	if c < utf8.RuneSelf {
+		return c <= ' ' || c == unicode.MaxASCII
+	}
+	return c == utf8.RuneError || !unicode.IsPrint(c)
+}
+
+// resolveDots removes dot segments as RFC 3986 does. Unlike path.Clean, it keeps empty segments, and
+// turns /a/b/.. into /a/.
+func resolveDots(path string) string {
+	var kept []string
+	segments := strings.Split(path, "/")[1:]
+	for i, segment := range segments {
+		if segment == ".." {
+			kept = kept[:max(len(kept)-1, 0)]
+		}
+		if !isDots(segment) {
+			kept = append(kept, segment)
+		} else if i == len(segments)-1 {
+			kept = append(kept, "")
+		}
+	}
+	return "/" + strings.Join(kept, "/")
+}
