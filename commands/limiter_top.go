@@ -23,7 +23,7 @@ func topCommand() Command {
 		Reply: "array of [key, estimated count], or with POLICY of [policy, bucket, estimated count], highest first",
 		Help: []string{
 			"n: 1 to 100, default 10. DENIED is the default.",
-			"The counts are estimates for the last one to two minutes.",
+			"The counts are for the last one to two minutes. They may be too low, but never too high.",
 			"Without POLICY, it lists the keys of RL.ALLOW that this node owns.",
 			"POLICY name lists the buckets of one policy, and POLICY * those of all, summed over all members and gateways. " +
 				"A shadow policy shows whom it would deny.",
@@ -33,8 +33,8 @@ func topCommand() Command {
 				"with hashes for API keys. POLICY * includes them.",
 			"Nodes that do not answer within 500 ms (times --raft-multiplier) are left out. " +
 				"With WITHNODES, the reply is [buckets, included nodes, missing nodes].",
-			"Each second, a node counts the first 256 requests and denials of a policy exactly, and then samples one in 64. " +
-				"A sampled count can be too high or too low.",
+			"Each second, a node looks at the first 16,384 requests and denials of a policy. " +
+				"Of further ones it counts those of the buckets that it finds in a sample of one in 64.",
 			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
 				"Further policies, and those with a single CLIENT value, are tracked and sampled together. " +
 				"The rules of all Envoy domains are tracked and sampled together too.",

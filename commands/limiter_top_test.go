@@ -32,8 +32,40 @@ func TestTopWithABusyPolicy(t *testing.T) {
 	if got, _ := w.send([]byte("RL.TOP POLICY quiet\r\n")); string(got) != "*1\r\n*3\r\n$5\r\nquiet\r\n$3\r\neve\r\n:4\r\n" {
 		t.Errorf("the quiet policy has %q", got)
 	}
-	if got := w.topBuckets().MostDenied[0]; got.Client != "mallory" || got.Count < 11_000 || got.Count > 14_000 {
-		t.Errorf("the first bucket is %+v, want mallory with about 12,500 denials", got)
+	if got := w.topBuckets().MostDenied[0]; got.Client != "mallory" || got.Count < 11_000 || got.Count > 12_499 {
+		t.Errorf("the first bucket is %+v, want mallory with nearly 12,499 denials", got)
+	}
+}
+
+// All requests come at one instant. The larger crowd is sampled.
+func TestTopCountsAreNeverTooHigh(t *testing.T) {
+	for _, c := range []struct {
+		crowd, heavy int
+		options      string
+	}{
+		{1005, 15, ""},
+		{1005, 15, "MODE shadow"},
+		{40_000, 10_000, "BUCKET shared"},
+	} {
+		w := newTestNode(t)
+		w.mustSet(t, "RL.POLICY.SET p LIMIT 1 WINDOW 1h "+c.options, "RL.POLICY.SET none LIMIT 0 SCOPE s MODE shadow")
+		for i := range c.crowd {
+			w.send(fmt.Appendf(nil, "RL.CHECK c%d\r\n", i))
+			if i%(c.crowd/c.heavy) == 0 {
+				w.send([]byte("RL.CHECK heavy\r\n"))
+			}
+		}
+		all := w.topBuckets()
+		for _, list := range [][]activity.Top{
+			all.Filter("p").MostAsked, all.Filter("p").MostDenied, all.Filter("none").MostDenied,
+		} {
+			if first := list[0]; first.Client != "heavy" || first.Count > int64(c.heavy) || first.Count < int64(c.heavy*9/10) {
+				t.Errorf("%+v: the first bucket is %+v", c, first)
+			}
+			if len(list) > 1 && list[1].Count != 1 {
+				t.Errorf("%+v: the second bucket is %+v", c, list[1])
+			}
+		}
 	}
 }
 

@@ -33,6 +33,18 @@ func TestMergeAndEncode(t *testing.T) {
 	}
 }
 
+// A gateway that changes its member is in the reports of both for a moment.
+func TestMergeCountsAGatewayOnce(t *testing.T) {
+	report := func(count int64, processes ...Health) Report {
+		return Report{Health: processes, MostAsked: []Top{{Policy: "p", Bucket: "x", Count: count}}}
+	}
+	gateway, namesake := Health{Node: "g", StartedAt: 1}, Health{Node: "g", StartedAt: 2}
+	sum := Merge(report(10, Health{Node: "a"}, gateway), report(3, namesake), report(11, Health{Node: "b"}, gateway))
+	if diff := cmp.Diff(report(13).MostAsked, sum.MostAsked); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 func roundTrip(t *testing.T, r Report) Report {
 	t.Helper()
 	const size = 32 << 10

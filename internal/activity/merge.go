@@ -6,7 +6,11 @@ import (
 )
 
 // Merge adds reports up, and sorts the lists. It does not change its arguments.
+//
+// A gateway that changes its member can be in the reports of both. The counts of buckets and keys in
+// the second report are then not added, because they must never be too high.
 func Merge(reports ...Report) (sum Report) {
+	seen := map[process]bool{}
 	for i := range reports {
 		r := &reports[i]
 		sum.Allowed += r.Allowed
@@ -15,6 +19,12 @@ func Merge(reports ...Report) (sum Report) {
 		sum.Health = append(sum.Health, r.Health...)
 		sum.Nodes, sum.Missing = append(sum.Nodes, r.Nodes...), append(sum.Missing, r.Missing...)
 		sum.Policies, sum.Rules = append(sum.Policies, r.Policies...), append(sum.Rules, r.Rules...)
+		if slices.ContainsFunc(r.Health, func(h Health) bool { return seen[processOf(h)] }) {
+			continue
+		}
+		for _, h := range r.Health {
+			seen[processOf(h)] = true
+		}
 		sum.MostDenied, sum.MostAsked = append(sum.MostDenied, r.MostDenied...), append(sum.MostAsked, r.MostAsked...)
 		sum.DeniedKeys, sum.AskedKeys = append(sum.DeniedKeys, r.DeniedKeys...), append(sum.AskedKeys, r.AskedKeys...)
 	}
@@ -32,13 +42,16 @@ func (r *Report) tops() []*[]Top {
 	return []*[]Top{&r.MostDenied, &r.MostAsked, &r.DeniedKeys, &r.AskedKeys}
 }
 
-// mergeHealth keeps the newest report of each process. A gateway that changes its member can appear twice.
+type process struct {
+	node      string
+	startedAt int64
+}
+
+func processOf(h Health) process { return process{h.Node, h.StartedAt} }
+
+// mergeHealth keeps the newest report of each process.
 func mergeHealth(all []Health) []Health {
-	type process struct {
-		node      string
-		startedAt int64
-	}
-	all = combine(all, func(h Health) process { return process{h.Node, h.StartedAt} }, func(kept *Health, h Health) {
+	all = combine(all, processOf, func(kept *Health, h Health) {
 		if h.Now > kept.Now {
 			*kept = h
 		}

@@ -15,7 +15,8 @@ const topHelp = `rlserver top: list who is denied most, or who asks most
 
 Usage: rlserver top [flags]
 
-The counts are estimates for the whole cluster and the last one to two minutes.
+The counts are for the whole cluster and the last one to two minutes. They may
+be too low, but never too high.
 The column WHO is quoted for a shell: pass it to rlserver explain or reset.
 
 Examples:

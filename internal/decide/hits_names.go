@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"hash/maphash"
 	"regexp"
 	"slices"
 	"strconv"
@@ -71,12 +72,15 @@ func keyOfName(domain *envoyconfig.Domain, name string) (entries []envoyconfig.E
 
 // CountHit adds a decided hit to the buckets that TopBuckets lists. entries are those of its key.
 func (e *Engine) CountHit(domain *envoyconfig.Domain, entries []envoyconfig.Entry, h *Hit) {
-	n, now := e.tops.hits.Add(1), e.cfg.Clock()
-	if h.Subtract || e.tops.rules.skips(n, h.Over, now) {
+	if h.Subtract {
 		return
 	}
-	key := wire.AppendBytes([]byte{flagIf(h.Shadow || domain.Shadow, 1)}, e.nameOf(domain, entries, h.Key))
-	e.tops.add(e.tops.rules, append(key, domain.Name...), h.Over, n, now)
+	shadow := flagIf(h.Shadow || domain.Shadow, 1)
+	hash := maphash.Bytes(e.tops.seed, h.Key) ^ uint64(shadow)<<63
+	e.tops.rules.count(hash, e.tops.hits.Add(1), h.Over, e.cfg.Clock(), func() []byte {
+		key := wire.AppendBytes([]byte{shadow}, e.nameOf(domain, entries, h.Key))
+		return listedPart(append(key, domain.Name...))
+	})
 }
 
 // describeRuleBucket decodes a key that CountHit has added.

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"hash/maphash"
 	"slices"
 	"strings"
@@ -27,18 +28,19 @@ const countShards = 16
 type policyCounts struct {
 	seed   maphash.Seed
 	shards [countShards]countShard
-	sum    policyCounter // totals of all policies, including those without their own counters
 }
 
 type countShard struct {
 	mu     sync.RWMutex
 	byName map[string]*policyCounter // guarded by mu
+	others policyCounter             // of deleted policies, and of those for which byName has no room
 }
 
 type policyCounter struct {
 	decisions, denied, shadowed, shadowDenied, fallbacks, exempted atomic.Uint64
 	deleted                                                        atomic.Bool // the counter was removed from its shard
 
+	own bool                     // the counter is one policy's
 	top atomic.Pointer[topTable] // nil if the policy uses the shared table
 }
 
@@ -49,36 +51,25 @@ type cachedCounter struct {
 	counter *policyCounter
 }
 
-// get returns the counters of rule, or nil if it has none.
+// get returns the counters of rule.
 func (c *cachedCounter) get(rule *policy.Rule, all *policyCounts) *policyCounter {
-	if c.rule != rule || c.counter == nil || c.counter.deleted.Load() {
+	if c.rule != rule || !c.counter.own || c.counter.deleted.Load() {
 		c.rule, c.counter = rule, all.counter(rule.Name)
 	}
 	return c.counter
 }
 
-// countPolicy counts a policy's decision for the bucket key. counter may be nil.
+// countPolicy counts a policy's decision for the bucket key.
 func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, now int64) {
 	e.tell(rule, denied)
-	n, table := e.policyCounts.sum.countDecision(denied), e.tops.tableOf(counter)
-	if counter != nil {
-		n = counter.countDecision(denied)
-	}
-	if !table.skips(n, denied, now) {
-		e.tops.record(counter, rule, key, denied, n, now)
-	}
+	e.tops.record(counter, rule, key, denied, counter.countDecision(denied), now)
 }
 
 // countShadow counts what a shadow policy would have decided for the bucket key.
 func (e *Engine) countShadow(rule *policy.Rule, key []byte, denied bool, now int64) {
 	e.tell(rule, denied)
-	n, counter := e.policyCounts.sum.countShadow(denied), e.policyCounts.counter(rule.Name)
-	if counter != nil {
-		n = counter.countShadow(denied)
-	}
-	if !e.tops.tableOf(counter).skips(n, denied, now) {
-		e.tops.record(counter, rule, key, denied, n, now)
-	}
+	counter := e.policyCounts.counter(rule.Name)
+	e.tops.record(counter, rule, key, denied, counter.countShadow(denied), now)
 }
 
 func (e *Engine) tell(rule *policy.Rule, denied bool) {
@@ -87,20 +78,10 @@ func (e *Engine) tell(rule *policy.Rule, denied bool) {
 	}
 }
 
-func (p *policyCounts) countFallback(name string) {
-	p.sum.fallbacks.Add(1)
-	if counter := p.counter(name); counter != nil {
-		counter.fallbacks.Add(1)
-	}
-}
+func (p *policyCounts) countFallback(name string) { p.counter(name).fallbacks.Add(1) }
 
 // countExempted counts a request that the named exemption has matched.
-func (p *policyCounts) countExempted(name string) {
-	p.sum.exempted.Add(1)
-	if counter := p.counter(name); counter != nil {
-		counter.exempted.Add(1)
-	}
-}
+func (p *policyCounts) countExempted(name string) { p.counter(name).exempted.Add(1) }
 
 // countDecision counts a decision, and returns its serial number.
 func (p *policyCounter) countDecision(denied bool) uint64 {
@@ -120,6 +101,15 @@ func (p *policyCounter) countShadow(denied bool) uint64 {
 	return n
 }
 
+func (p *policyCounter) add(other *policyCounter) {
+	p.decisions.Add(other.decisions.Load())
+	p.denied.Add(other.denied.Load())
+	p.shadowed.Add(other.shadowed.Load())
+	p.shadowDenied.Add(other.shadowDenied.Load())
+	p.fallbacks.Add(other.fallbacks.Load())
+	p.exempted.Add(other.exempted.Load())
+}
+
 func (p *policyCounter) load(name string) PolicyCount {
 	return PolicyCount{
 		Name: name, Decisions: p.decisions.Load(), Denied: p.denied.Load(), Shadowed: p.shadowed.Load(),
@@ -131,15 +121,15 @@ func (p *policyCounts) shard(name string) *countShard {
 	return &p.shards[maphash.String(p.seed, name)%countShards]
 }
 
-// counter returns a policy's counters, and creates them if needed. It returns nil if
-// the shard is full.
+// counter returns a policy's counters, and creates them if needed. If the shard is full, they are
+// those that it has for all further policies.
 func (p *policyCounts) counter(name string) *policyCounter {
 	s := p.shard(name)
 	s.mu.RLock()
 	counter, full := s.byName[name], len(s.byName) >= maxCounted/countShards
 	s.mu.RUnlock()
 	if counter != nil || full {
-		return counter
+		return cmp.Or(counter, &s.others)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,10 +137,10 @@ func (p *policyCounts) counter(name string) *policyCounter {
 		if s.byName == nil {
 			s.byName = map[string]*policyCounter{}
 		}
-		counter = &policyCounter{}
+		counter = &policyCounter{own: true}
 		s.byName[name] = counter
 	}
-	return counter
+	return cmp.Or(counter, &s.others)
 }
 
 // PolicyCounts returns the counts of at most 10,000 existing policies (maxCounted),
@@ -175,6 +165,7 @@ func (s *countShard) appendTo(all []PolicyCount, view *policy.View) []PolicyCoun
 	for name, counter := range s.byName {
 		if view.Get(name) == nil {
 			counter.deleted.Store(true)
+			s.others.add(counter)
 			delete(s.byName, name)
 			continue
 		}
@@ -183,5 +174,21 @@ func (s *countShard) appendTo(all []PolicyCount, view *policy.View) []PolicyCoun
 	return all
 }
 
-// PolicyTotals returns the sum over all policies, including deleted ones.
-func (e *Engine) PolicyTotals() PolicyCount { return e.policyCounts.sum.load("") }
+// PolicyTotals returns the sum over all policies, including deleted ones. It is added up here, because
+// all decisions would contend for one counter.
+func (e *Engine) PolicyTotals() PolicyCount {
+	var sum policyCounter
+	for i := range e.policyCounts.shards {
+		e.policyCounts.shards[i].addTo(&sum)
+	}
+	return sum.load("")
+}
+
+func (s *countShard) addTo(sum *policyCounter) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	sum.add(&s.others)
+	for _, counter := range s.byName {
+		sum.add(counter)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/bucketname"
@@ -18,13 +19,6 @@ const (
 	// no other policy can displace those. All other policies share one table.
 	maxTopTables = 64
 	topShards    = 4 // shards of a policy's table, which so lists 128 buckets
-
-	// In each period of 2^periodBits ns (about a second), a table counts its first exactPerPeriod
-	// requests and denials exactly. Of further ones it counts one in sampleWeight, which keeps the
-	// cost low on a busy node.
-	periodBits     = 30
-	exactPerPeriod = 256
-	sampleWeight   = 64
 )
 
 // policyTops finds the buckets of policies and of Envoy's rules with the most requests and denials.
@@ -37,102 +31,73 @@ type policyTops struct {
 
 	mu     sync.Mutex
 	owners []*policyCounter // the policies that have their own table; guarded by mu
-	fullIn atomic.Int64     // the last period in which no table was free
+	fullIn atomic.Int64     // the last second in which no table was free
 }
 
 type topTable struct {
 	*topk.Table
 
-	samplers [2]sampler // by topk.Kind
+	asked, denied topk.Sampler
 }
 
-// sampler selects the requests that a table counts.
-type sampler struct {
-	busyIn atomic.Int64 // the last period that had exactPerPeriod requests
-	period atomic.Int64 // the period of the last request that was counted exactly
-	exact  atomic.Int64 // the requests that were counted exactly in that period
-}
-
-// skips reports whether the request with the serial number n is left out of the sample.
-// Multiplying by the golden ratio spreads the sample evenly, also over clients that take turns.
-func (s *sampler) skips(n uint64, now int64) bool {
-	return n*0x9e3779b97f4a7c15 > math.MaxUint64/sampleWeight && s.busyIn.Load() == now>>periodBits
-}
-
-// weight returns how many requests a request that was not skipped represents.
-func (s *sampler) weight(now int64) uint32 {
-	period := now >> periodBits
-	if s.busyIn.Load() == period {
-		return sampleWeight
+// count counts a decision for the bucket with hash h. serial numbers the decisions. key returns what is
+// listed for the bucket, and is rarely called.
+func (t *topTable) count(h, serial uint64, denied bool, now int64, key func() []byte) {
+	if n := t.asked.Count(h, serial, now); n > 0 {
+		t.Add(topk.Asked, h, key, n, now)
 	}
-	if s.period.Swap(period) != period {
-		s.exact.Store(0)
-	}
-	if s.exact.Add(1) >= exactPerPeriod {
-		s.busyIn.Store(period)
-	}
-	return 1
-}
-
-// skips reports whether the decision with the serial number n needs no call of record.
-func (t *topTable) skips(n uint64, denied bool, now int64) bool {
-	return t.samplers[topk.Asked].skips(n, now) && (!denied || t.samplers[topk.Denied].busyIn.Load() == now>>periodBits)
-}
-
-func (t *policyTops) tableOf(counter *policyCounter) *topTable {
-	if counter != nil {
-		if own := counter.top.Load(); own != nil {
-			return own
-		}
-	}
-	return t.shared
-}
-
-// record adds a policy's decision for the bucket key to its table. counter may be nil. n is the
-// serial number of the decision.
-func (t *policyTops) record(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, n uint64, now int64) {
-	// Policies for single clients get no table, because thousands of them would take all tables.
-	if counter != nil && counter.top.Load() == nil && t.fullIn.Load() != now>>periodBits && rule.Client == "" {
-		t.assignTable(counter, now)
-	}
-	t.add(t.tableOf(counter), rule.NamedKey(key), denied, n, now)
-}
-
-func (t *policyTops) add(table *topTable, key []byte, denied bool, n uint64, now int64) {
-	h := maphash.Bytes(t.seed, key)
-	key = key[:min(len(key), bucketname.MaxListedKey)]
-	if s := &table.samplers[topk.Asked]; !s.skips(n, now) {
-		table.Add(topk.Asked, h, key, s.weight(now), now)
-	}
-	if s := &table.samplers[topk.Denied]; denied && !s.skips(n, now) {
-		table.Add(topk.Denied, h, key, s.weight(now), now)
-	}
-}
-
-// assignTable gives a policy its own table, if one is free. It first frees the tables of policies
-// without recent requests.
-func (t *policyTops) assignTable(counter *policyCounter, now int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if counter.top.Load() != nil {
+	if !denied {
 		return
 	}
+	if n := t.denied.Count(h, serial, now); n > 0 {
+		t.Add(topk.Denied, h, key, n, now)
+	}
+}
+
+func listedPart(key []byte) []byte { return key[:min(len(key), bucketname.MaxListedKey)] }
+
+// record adds a policy's decision for the bucket key to its table. serial numbers the decisions of counter.
+func (t *policyTops) record(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, serial uint64, now int64) {
+	table := counter.top.Load()
+	if table == nil {
+		table = t.assignTable(counter, rule, now)
+	}
+	h := maphash.Bytes(t.seed, key)
+	if rule.Policy.Bucket != "" { // other policies have the same key
+		h ^= maphash.String(t.seed, rule.Name)
+	}
+	table.count(h, serial, denied, now, func() []byte { return listedPart(rule.NamedKey(key)) })
+}
+
+// assignTable gives a policy its own table if one is free, and otherwise returns the shared one. It first
+// frees the tables of policies without recent requests.
+func (t *policyTops) assignTable(counter *policyCounter, rule *policy.Rule, now int64) *topTable {
+	second := now / int64(time.Second)
+	// Policies for single clients get no table, because thousands of them would take all tables.
+	if rule.Client != "" || !counter.own || t.fullIn.Load() == second {
+		return t.shared
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if table := counter.top.Load(); table != nil {
+		return table
+	}
 	t.owners = slices.DeleteFunc(t.owners, func(owner *policyCounter) bool {
-		lastUse := (owner.top.Load().samplers[topk.Asked].period.Load() + 1) << periodBits
-		idle := now-lastUse > topk.Memory
+		idle := owner.top.Load().asked.Idle(now)
 		if idle {
 			owner.top.Store(nil)
 		}
 		return idle
 	})
 	if len(t.owners) == maxTopTables {
-		t.fullIn.Store(now >> periodBits)
-		return
+		t.fullIn.Store(second)
+		return t.shared
 	}
 	table := &topTable{Table: topk.New(topShards, uint64(now))}
-	table.samplers[topk.Asked].period.Store(now >> periodBits)
+	table.asked.Start(now)
 	counter.top.Store(table)
 	t.owners = append(t.owners, counter)
+	return table
 }
 
 // TopBuckets returns a report with the buckets of policies and rules for which this node answered the

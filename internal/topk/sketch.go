@@ -49,16 +49,24 @@ func (s *sketch) row(h uint64) *[sketchCells]cell {
 
 // add counts n occurrences of key, which has hash h. random must be a new random number.
 func (s *sketch) add(h uint64, key []byte, n, random uint32) {
+	if c := s.count(h, n, random); c != nil {
+		s.list(c, h, key)
+	}
+}
+
+// count counts n occurrences of hash h. It returns their cell if the key should enter the list.
+func (s *sketch) count(h uint64, n, random uint32) *cell {
 	c := s.cell(h)
 	if c == nil {
 		if c = s.claimCell(h, n, random); c == nil {
-			return
+			return nil
 		}
 	}
 	c.count += min(n, listedBit-1-c.frequency())
 	if c.count > s.floor && c.count&listedBit == 0 {
-		s.list(c, h, key)
+		return c
 	}
+	return nil
 }
 
 // cell returns the cell that counts hash h, or nil.
@@ -84,11 +92,12 @@ func (s *sketch) frequency(h uint64) uint32 {
 // zero, claimCell assigns it to h and returns it; otherwise it returns nil.
 func (s *sketch) claimCell(h uint64, n, random uint32) *cell {
 	b := s.row(h)
-	least := uint64(math.MaxUint64) // packs count and index, so finding the minimum needs no branches
+	least := uint64(math.MaxUint64)         // packs count and index, so finding the minimum needs no branches
+	shuffle := uint64(random) % sketchCells // breaks ties, or each new key would replace the one before it
 	for i := range b {
-		least = min(least, uint64(b[i].count)*sketchCells+uint64(i))
+		least = min(least, uint64(b[i].count)*sketchCells+(uint64(i)^shuffle))
 	}
-	weak := &b[least%sketchCells]
+	weak := &b[least%sketchCells^shuffle]
 	if weak.count != 0 {
 		times := weak.frequency()
 		if n > 1 {

@@ -32,8 +32,8 @@ const (
 	// period.
 	topGeneration = int64(time.Minute)
 
-	// Memory is the longest time for which a Table remembers a request, in nanoseconds.
-	Memory = 2 * topGeneration
+	// memory is the longest time for which a Table remembers a request, in nanoseconds.
+	memory = 2 * topGeneration
 )
 
 // Table tracks the keys with the most requests and the most denials. Each shard uses 4 KB for
@@ -146,13 +146,16 @@ func (sh *topShard) list(kind Kind, now int64, all []Key) []Key {
 	return all
 }
 
-// Add records n requests of one kind for key, which has hash h. It is for callers that count only a
-// sample of their requests.
-func (t *Table) Add(kind Kind, h uint64, key []byte, n uint32, now int64) {
+// Add records n requests of one kind for the key with hash h. It calls key, under a lock, only if the
+// key is frequent enough to be stored.
+func (t *Table) Add(kind Kind, h uint64, key func() []byte, n uint32, now int64) {
 	sh := t.shard(h)
 	sh.mu.Lock()
 	sh.rotate(now)
-	sh.current[kind].add(h, key, n, sh.next())
+	s := sh.current[kind]
+	if c := s.count(h, n, sh.next()); c != nil {
+		s.list(c, h, key())
+	}
 	sh.mu.Unlock()
 }
 
