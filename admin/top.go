@@ -6,7 +6,6 @@ import (
 	"iter"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
@@ -24,14 +23,15 @@ const maxTopRows = 1000
 func (s *Server) getTop(w http.ResponseWriter, r *http.Request) error {
 	query, policies := r.URL.Query(), s.policyView()
 	by, name := cmp.Or(query.Get("by"), byDenied), query.Get("policy")
+	names := inquiry{server: s, view: policies}
 	count, err := countParameter(r, topShown, maxTopRows)
 	switch {
 	case err != nil:
 		return err
 	case by != byDenied && by != byAsked:
 		return problemf(http.StatusBadRequest, "by must be denied or asked, got %q", by)
-	case name != "" && policies.Get(name) == nil && !strings.HasPrefix(name, "envoy:"):
-		return problemf(http.StatusNotFound, "there is no policy %q; name a policy, or envoy:DOMAIN", name)
+	case name != "" && policies.Get(name) == nil && names.domain(name) == nil:
+		return problemf(http.StatusNotFound, "there is no policy or domain %q; name a policy, or envoy:DOMAIN", name)
 	}
 	report := s.cfg.Activity.Gather(r.Context(), name)
 	if name != "" {
