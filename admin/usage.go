@@ -11,7 +11,7 @@ import (
 )
 
 // listUsage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
-// The query parameter from is the next of the previous page, and above is a percentage of the limit.
+// The query parameter from is the next of the previous page, and above is the least percentage of the limit.
 func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	var above int64 // in hundredths of a percent
@@ -32,7 +32,7 @@ func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 	}
 	shown, visitor := []activity.Usage{}, visitorOf(r)
 	for _, u := range page.Usage {
-		if u.Used*10_000 <= above*u.Limit || !visitor.sees(u.Client) {
+		if u.Used*10_000 < above*u.Limit || !visitor.sees(u.Client) {
 			continue
 		}
 		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one

@@ -33,7 +33,7 @@ func runUsage(ctx context.Context, args []string, sh shell) error {
 	var server adminClient
 	fs := flag.NewFlagSet("rlserver usage", flag.ContinueOnError)
 	server.flags(fs)
-	above := fs.String("above", "0%", "list only clients that have used more than this `percentage` of their limit")
+	above := fs.String("above", "0%", "list only clients that have used at least this `percentage` of their limit")
 	format := fs.String("format", "table", "`format` of the output: table, csv or json")
 	words, err := parseFlags(fs, args, usageHelp, readExits, sh.stdout)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/limit"
 )
 
 // hostUsage runs an admin server with two pages for the name "a/b c". The name "broken" has only the first.
@@ -59,7 +60,7 @@ func usageRow(client string, used int64) activity.Usage {
 
 func TestUsageFormats(t *testing.T) {
 	run := hostUsage(t,
-		[]activity.Usage{usageRow("=1+1", 801), usageRow("at 80", 800)},
+		[]activity.Usage{usageRow("=1+1", 801), usageRow("below 80", 799)},
 		[]activity.Usage{usageRow("a,\"\x1b[2J\u009b\n\t", 1500), usageRow("\xff", 900)})
 	for format, want := range map[string]string{
 		"table": `CLIENT      POLICY  LIMIT  USED  SHARE  REMAINING  RESET  GRANTED
@@ -83,8 +84,30 @@ a," [2J     pro     1000   1500  150%   0          1d1h   5
 			t.Errorf("%s: got %+v\nwant %s", format, got, want)
 		}
 	}
-	if got := run("a/b c", "--above", "150%", "--format", "json"); got.stdout != "{\"usage\": [\n]}\n" {
+	if got := run("a/b c", "--above", "150.01%", "--format", "json"); got.stdout != "{\"usage\": [\n]}\n" {
 		t.Errorf("an empty list: %+v", got)
+	}
+}
+
+func TestUsageAboveIncludesTheShare(t *testing.T) {
+	const most = 2 * limit.MaxUnits // a limit and a grant
+	huge := func(client string, used int64) activity.Usage {
+		return activity.Usage{Bucket: client, Client: client, Limit: most, Used: used}
+	}
+	run := hostUsage(t,
+		[]activity.Usage{usageRow("one", 1), usageRow("eighty", 800), usageRow("all", 1000)},
+		[]activity.Usage{huge("nearly", most-1), huge("huge", most)})
+	for above, want := range map[string]string{
+		"0%": "one eighty all nearly huge", "80%": "eighty all nearly huge", "80.01%": "all nearly huge",
+		"100%": "all huge", "9999.99%": "",
+	} {
+		var clients []string
+		for line := range strings.Lines(run("a/b c", "--above", above, "--format", "csv").stdout) {
+			clients = append(clients, strings.Split(line, ",")[0])
+		}
+		if got := strings.Join(clients[1:], " "); got != want {
+			t.Errorf("%s: got %q, want %q", above, got, want)
+		}
 	}
 }
 
