@@ -145,9 +145,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Decisions over all protocols, excluding peeks.",
+			help: "Decisions over all protocols, including exempt requests and excluding peeks.",
 			labels: []label{
-				{"algorithm", "such as `token-bucket`"},
+				{"algorithm", "such as `token-bucket`, which also has blocks and exemptions"},
 				{"outcome", "`allowed`, `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {

@@ -299,7 +299,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		counts.countExempted(rule.Name)
 		p.e.tell(rule, false)
 	}
-	if len(k.rules) > 0 && !k.envoy.on { // CountCall counts a call of Envoy
+	if result.Rule != nil && !k.envoy.on { // CountCall counts a call of Envoy
 		p.e.counters.countDecision(p.lane, result.Rule.Spec.Algorithm, result.Allowed > 0)
 	}
 	return result

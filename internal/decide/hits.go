@@ -194,14 +194,16 @@ func (c *blockingCall) hitFallback(h *Hit, req limit.Request, onError policy.OnE
 	return err
 }
 
-// CountCall adds an Envoy call to Stats as one decision, unless no policy applied and none of its hits
-// charges. checked is the result of CheckCall, or empty. allowed is the answer that Envoy gets, which also
-// depends on the domain's shadow and quota modes.
+// CountCall adds an Envoy call to Stats as one decision, unless neither a policy nor an exemption applied
+// and none of its hits charges. checked is the result of CheckCall, or empty. allowed is the answer that
+// Envoy gets, which also depends on the domain's shadow and quota modes.
 func (e *Engine) CountCall(checked *Result, hits []Hit, allowed bool) {
 	// Any number selects a shard.
 	if checked.Rule != nil && !checked.Rule.Exempt {
 		e.counters.countDecision(uint64(checked.Remaining), checked.Rule.Spec.Algorithm, allowed)
 	} else if i := slices.IndexFunc(hits, func(h Hit) bool { return h.Units > 0 && !h.Subtract }); i >= 0 {
 		e.counters.countDecision(uint64(hits[i].Remaining), hits[i].Spec.Algorithm, allowed)
+	} else if checked.Rule != nil {
+		e.counters.countDecision(0, checked.Rule.Spec.Algorithm, allowed)
 	}
 }

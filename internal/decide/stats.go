@@ -38,7 +38,8 @@ func (c *Counter) Reset() {
 
 // Stats holds the counts since the start of an Engine.
 type Stats struct {
-	// Allowed and Denied count decisions by algorithm, without peeks and cost 0.
+	// Allowed and Denied count decisions by algorithm, without peeks and cost 0. Blocks and
+	// exemptions count under the default algorithm.
 	Allowed, Denied [limit.MaxAlgorithm + 1]uint64
 
 	CachedDenials   uint64

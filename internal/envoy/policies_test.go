@@ -161,8 +161,8 @@ func TestPoliciesComeBeforeRules(t *testing.T) {
 		if diff := cmp.Diff(want, n.Answers()); diff != "" {
 			t.Error(diff)
 		}
-		if allowed, denied := n.cfg.Engine.Stats().Decisions(); allowed != 3 || denied != 4 {
-			t.Errorf("%d allowed and %d denied decisions, want one for each call that is not exempt", allowed, denied)
+		if allowed, denied := n.cfg.Engine.Stats().Decisions(); allowed != 5 || denied != 4 {
+			t.Errorf("%d allowed and %d denied decisions, want one for each call", allowed, denied)
 		}
 	})
 }
