@@ -18,7 +18,7 @@ import (
 
 const maxBlock = 365 * 24 * time.Hour // longest block with a duration
 
-const howToShorten = `To shorten it, add --shorten, or on the status page tick "Shorten".`
+const howToShorten = `To shorten it, add --shorten, send shorten=true, or tick "Shorten" on the status page.`
 
 // readBlockOptions reads the query parameters of a block.
 func readBlockOptions(r *http.Request, body *adminapi.BlockRequest) error {
