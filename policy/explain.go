@@ -55,6 +55,7 @@ func (v *View) Explain(req *Request) (all []Explanation) {
 	for i := range all {
 		all[i].exempt(exemptions, exempting)
 	}
+	all = append(all, v.explainAliases(req)...)
 	return slices.DeleteFunc(all, func(e Explanation) bool {
 		return e.Rule == nil && e.Shadow == nil && e.Exempt == nil && len(e.Near) == 0 && len(e.Typos) == 0
 	})

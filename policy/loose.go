@@ -171,14 +171,26 @@ func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 	if len(list) > 1 && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
 		return append(dst, path...) // saves a search of the list, because no endpoint selects the bucket
 	}
+	filled, found := list.appendMatch(dst, method, req)
+	for i := 0; !found && i < len(req.Aliases); i++ {
+		filled, found = list.appendMatch(dst, method, req.as(&req.Aliases[i]))
+	}
+	if !found {
+		return append(dst, path...)
+	}
+	return filled
+}
+
+// appendMatch appends the first folded path of req that an endpoint of l matches, in that endpoint's spelling.
+func (l conditionList) appendMatch(dst, method []byte, req *Request) (_ []byte, found bool) {
 	var buf, lower [maxStackPath]byte
 	paths := foldedPaths{req: req}
 	for folded, ok := paths.next(buf[:0]); ok; folded, ok = paths.next(buf[:0]) {
-		if p := list.bestFolded(paths.folding, method, toLower(append(lower[:0], folded...))); p != nil {
-			return p.appendFilled(dst, p.foldedBy(paths.reading), folded)
+		if p := l.bestFolded(paths.folding, method, toLower(append(lower[:0], folded...))); p != nil {
+			return p.appendFilled(dst, p.foldedBy(paths.reading), folded), true
 		}
 	}
-	return append(dst, path...)
+	return nil, false
 }
 
 // bestFolded returns the most specific endpoint of l that matches a folded path, or nil.

@@ -184,6 +184,9 @@ type Request struct {
 	// application may route it elsewhere, so it matches the ENDPOINT of no exemption.
 	UncleanPath bool
 
+	// Aliases has the request's path with other prefixes. It needs LoosePath, and can only add policies.
+	Aliases []Alias
+
 	// Address is the visitor's full address, or the zero Addr. If Client or the attribute address is
 	// the /64 network of Address, then addresses, ranges and prefixes see Address in its place.
 	Address netip.Addr

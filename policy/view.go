@@ -267,7 +267,7 @@ func (v *View) scopes() []string {
 
 // Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
 // with a match, at most MaxScopes: the default scope first, then the others by name. With
-// req.LoosePath, at most one Loose pick for each scope follows; no two picks have the same bucket. The picks
+// req.LoosePath, the Loose picks follow; no two picks have the same bucket. The picks
 // of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	var p lookup
@@ -283,6 +283,9 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	}
 	if len(v.exemptions.shapes) > 0 {
 		picks = v.exempt(&p, picks, first)
+	}
+	if len(req.Aliases) > 0 {
+		picks = v.addAliasPicks(req, picks, first)
 	}
 	return picks
 }

@@ -21,6 +21,7 @@ type Request struct {
 	WithAlgo bool // the reply names the policy's algorithm
 
 	URI, Address []byte // as sent; see ApplyVisitor
+	Alias        []byte // likewise
 	addressAttr  []byte // backing array of the attribute that SetAddress adds
 	maxKey       int    // see Visitor
 }
@@ -124,6 +125,11 @@ func makeFields() []Field {
 				"It is normalized and matched loosely, as in forward-auth.",
 		},
 		{
+			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
+			Help: "ALIAS: up to 16 other paths of the URI, separated by spaces, such as its path without the " +
+				"application's prefix. A policy that only an alias matches applies as well.",
+		},
+		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
 			Help: "ADDRESS: the visitor's IP address. It sets the attribute address, which is matched in full and " +
 				"counted by /64 for IPv6. So is a client that is the same address. An empty URI or ADDRESS is ignored.",
@@ -192,6 +198,11 @@ func parsePolicy(r *Request, text []byte) error {
 
 func storeURI(r *Request, text []byte) error {
 	r.URI = text
+	return nil
+}
+
+func storeAlias(r *Request, text []byte) error {
+	r.Alias = text
 	return nil
 }
 

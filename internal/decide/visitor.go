@@ -13,7 +13,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// This file turns what a visitor sent into what policies match, for the fields URI and ADDRESS, for
+// This file turns what a visitor sent into what policies match, for the fields URI, ALIAS and ADDRESS, for
 // forward-auth and for a replay. All errors are ErrInvalid.
 
 // LongTargetError says that a visitor's method and path have over 2,048 bytes (maxEndpoint).
@@ -79,6 +79,8 @@ func (r *Request) ApplyVisitor() error {
 		if err := r.applyURI(); err != nil {
 			return err
 		}
+	} else if len(r.Alias) > 0 {
+		return fieldErrorf(ErrInvalid, "ALIAS", "needs URI")
 	}
 	if len(r.Address) > 0 {
 		return r.applyAddress()
@@ -91,7 +93,33 @@ func (r *Request) applyURI() error {
 		return fieldErrorf(ErrInvalid, "URI", "and ENDPOINT cannot both be given")
 	}
 	method, target := urlpath.CutMethod(string(r.URI))
-	return r.SetTarget(method, target, true)
+	if err := r.SetTarget(method, target, true); err != nil {
+		return err
+	}
+	for path := range bytes.FieldsFuncSeq(r.Alias, func(c rune) bool { return c == ' ' }) {
+		if err := r.addAlias(method, string(path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxAliases is the number of paths that ALIAS may have.
+const maxAliases = 16
+
+// addAlias adds another path of the URI. A bad one is an error about URI, because a visitor has caused it.
+func (r *Request) addAlias(method, path string) error {
+	if len(r.About.Aliases) == maxAliases {
+		return fieldErrorf(ErrInvalid, "ALIAS", "must have at most %d paths", maxAliases)
+	}
+	var other Request
+	if err := other.SetTarget(method, path, true); err != nil {
+		return err
+	}
+	r.About.Aliases = append(r.About.Aliases, policy.Alias{
+		Endpoint: other.About.Endpoint, SentPaths: other.About.SentPaths, UncleanPath: other.About.UncleanPath,
+	})
+	return nil
 }
 
 // SetTarget sets the endpoint from a visitor's method, which may be empty, and request target. With

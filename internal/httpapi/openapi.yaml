@@ -126,8 +126,7 @@ paths:
         - name: api_key
           in: query
           description: |
-            The header with the visitor's API key, from which a leading `Bearer` is dropped. If a record has that key,
-            its name becomes the client. The header cannot be Authorization, or one that another parameter reads.
+            The header with the visitor's API key, which may be any word of its value. If a record has that key, its name becomes the client, and the keys of two records get 400. The header cannot be Authorization, or one that another parameter reads.
           schema: {type: string, pattern: "^header:[-!#$%&'*+.^_`|~0-9A-Za-z]+$"}
           example: "header:X-Api-Key"
         - name: tier
@@ -350,6 +349,7 @@ components:
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}
         uri: {$ref: "#/components/schemas/URI"}
+        alias: {$ref: "#/components/schemas/Alias"}
         address: {$ref: "#/components/schemas/Address"}
         api_key: {$ref: "#/components/schemas/APIKey"}
         attrs: {$ref: "#/components/schemas/Attrs"}
@@ -365,10 +365,11 @@ components:
       properties:
         key: {$ref: "#/components/schemas/Key"}
         units: {type: integer, format: int64, minimum: 1, maximum: 1000000000000}
-        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, address, api_key and attrs allowed."}
+        policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, alias, address, api_key and attrs allowed."}
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}
         uri: {$ref: "#/components/schemas/URI"}
+        alias: {$ref: "#/components/schemas/Alias"}
         address: {$ref: "#/components/schemas/Address"}
         api_key: {$ref: "#/components/schemas/APIKey"}
         attrs: {$ref: "#/components/schemas/Attrs"}
@@ -381,6 +382,12 @@ components:
       description: |
         In place of endpoint, what a visitor sent: METHOD target, or only the target. It is normalized and
         matched loosely, as in forward-auth. The method and the path may have 2,048 bytes. Empty means none.
+    Alias:
+      type: string
+      nullable: true
+      description: |
+        Up to 16 other paths of uri, separated by spaces, such as its path without the application's prefix.
+        A policy that only an alias matches applies as well. Empty means none.
     Address:
       type: string
       nullable: true
