@@ -42,13 +42,13 @@ export class Connection {
   async send([name, ...words]: Command, timeoutMs: number): Promise<unknown> {
     let abandoned = false;
     const reply = this.#ready.then(() => (abandoned ? null : this.#redis.call(name, ...words)));
-    if (await settles(reply, timeoutMs)) {
+    if (await this.#settles(reply, timeoutMs)) {
       return reply.catch((error: Error) => {
         throw error.name === "ReplyError" ? error : (this.#failure ?? error);
       });
     }
     abandoned = true;
-    void settles(reply, STALL_MS).then((answered) => answered || this.close());
+    void this.#settles(reply, STALL_MS).then((answered) => answered || this.close());
     throw new Error(`no reply within ${timeoutMs} ms`);
   }
 
@@ -57,17 +57,30 @@ export class Connection {
     this.#failure = new Error("the connection is closed");
     this.#redis.disconnect();
   }
-}
 
-/** Time is counted in steps, so that a busy event loop does not look like an outage. */
-function settles(promise: Promise<unknown>, withinMs: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    let steps = TIMEOUT_STEPS;
-    const timer = setInterval(() => --steps || finish(false), Math.ceil(withinMs / TIMEOUT_STEPS));
-    const finish = (inTime: boolean) => {
-      clearInterval(timer);
-      resolve(inTime);
-    };
-    void Promise.allSettled([promise]).then(() => finish(true));
-  });
+  /**
+   * Waits until the server has been silent for too long, so a call of a burst gets its turn. Time is counted in steps,
+   * so that a busy event loop does not look like an outage.
+   */
+  #settles(promise: Promise<unknown>, silenceMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      let heard = this.#bytesRead;
+      let silentSteps = 0;
+      const step = () => {
+        silentSteps = heard === this.#bytesRead ? silentSteps + 1 : 0;
+        heard = this.#bytesRead;
+        if (silentSteps === TIMEOUT_STEPS) finish(false);
+      };
+      const timer = setInterval(step, Math.ceil(silenceMs / TIMEOUT_STEPS));
+      const finish = (inTime: boolean) => {
+        clearInterval(timer);
+        resolve(inTime);
+      };
+      void Promise.allSettled([promise]).then(() => finish(true));
+    });
+  }
+
+  get #bytesRead(): number {
+    return (this.#redis.stream as Partial<TLSSocket> | undefined)?.bytesRead ?? 0;
+  }
 }

@@ -2,14 +2,14 @@
 
 import math
 import re
-import ssl
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
-from typing import Any, Unpack
+from typing import Unpack
 
 from . import _commands as commands
 from ._commands import AllowOptions, CheckOptions, ReserveOptions, Window
+from ._connection import TLS
 from ._hold import Hold
 from ._results import Decision, InvalidError, Usage
 from ._server import Server
@@ -34,8 +34,8 @@ class BaseLimiter:
     ) -> None:
         """Prepare a limiter, which connects at its first call.
 
-        tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. If the server does not answer within
-        timeout seconds, fail_open decides.
+        tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. tls_ca replaces the system's
+        authorities. If the server is silent for timeout seconds, fail_open decides.
         """
         parts = re.fullmatch(r"(?:\[([^]]+)\]|([^\s:/@]+)):(\d+)", address)
         if not parts or not 0 < int(parts[3]) < 65536:
@@ -57,19 +57,8 @@ class BaseLimiter:
             "decode_responses": True,
             "encoding_errors": "replace",
         }
-        if tls or tls_ca or tls_cert or tls_key:
-            settings |= tls_settings(tls_ca, tls_cert, tls_key)
-        self._server = Server(address, self._transport(settings, timeout), timeout, fail_open)
-
-
-def tls_settings(ca: str | None, cert: str | None, key: str | None) -> dict[str, Any]:
-    try:  # redis-py would report a bad file as an outage
-        context = ssl.create_default_context(cafile=ca)
-        if cert or key:
-            context.load_cert_chain(cert or "", key)
-    except OSError as error:
-        raise InvalidError(f"cannot load tls_ca={ca!r}, tls_cert={cert!r}, tls_key={key!r}: {error}") from error
-    return {"ssl": True, "ssl_check_hostname": True, "ssl_ca_certs": ca, "ssl_certfile": cert, "ssl_keyfile": key}
+        secure = TLS(tls_ca, tls_cert, tls_key) if tls or tls_ca or tls_cert or tls_key else None
+        self._server = Server(address, self._transport(settings, secure, timeout), timeout, fail_open)
 
 
 @dataclass(frozen=True)

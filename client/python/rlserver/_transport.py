@@ -8,7 +8,8 @@ import sys
 import threading
 from collections.abc import Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from itertools import islice
+from typing import Any, TypeAlias, TypeVar, cast
 
 import redis
 import redis.asyncio
@@ -17,11 +18,14 @@ import redis.retry
 from redis.backoff import NoBackoff
 
 from ._commands import Command
+from ._connection import TLS, AsyncConnection, Connection, Turns
 
 STALL_SECONDS = 1  # how long after the timeout a silent connection is replaced
 TIMEOUT_STEPS = 10
+MAX_BATCH = 1000  # replies are read only after the whole batch is written
 
 T = TypeVar("T")
+Reply: TypeAlias = asyncio.Future[Any]
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -37,7 +41,7 @@ class Blocking:
 
     Event = threading.Event
 
-    def __init__(self, settings: dict[str, Any], timeout: float) -> None:
+    def __init__(self, settings: dict[str, Any], tls: TLS | None, timeout: float) -> None:
         self._redis = redis.Redis(
             **settings,
             socket_timeout=timeout,
@@ -45,6 +49,8 @@ class Blocking:
             retry=redis.retry.Retry(NoBackoff(), 0),
             max_connections=sys.maxsize,  # a burst that exhausts the pool would fail open
         )
+        self._redis.connection_pool.connection_class = Connection
+        self._redis.connection_pool.connection_kwargs.update(tls=tls, turns=Turns())
 
     async def send(self, command: Command) -> Any:
         return self._redis.execute_command(*command)
@@ -64,8 +70,9 @@ class Asyncio:
 
     Event = asyncio.Event
 
-    def __init__(self, settings: dict[str, Any], timeout: float) -> None:
+    def __init__(self, settings: dict[str, Any], tls: TLS | None, timeout: float) -> None:
         self._settings = settings
+        self._tls = tls
         self._timeout = timeout
         self._batchers: dict[asyncio.AbstractEventLoop, Batcher] = {}
         self._tasks: set[asyncio.Task[None]] = set()  # asyncio keeps only weak references
@@ -74,7 +81,7 @@ class Asyncio:
         loop = asyncio.get_running_loop()
         batcher = self._batchers.get(loop)
         if batcher is None:
-            batcher = Batcher(self._settings, self._timeout)
+            batcher = Batcher(self._settings, self._tls, self._timeout)
             running = {other: kept for other, kept in self._batchers.items() if not other.is_closed()}
             self._batchers = running | {loop: batcher}
         return await batcher.send(command)
@@ -95,14 +102,20 @@ class Asyncio:
 
 
 class Batcher:
-    """Sends the waiting calls as one pipeline. With a connection for each call, a burst would time out and pass."""
+    """Sends the waiting calls in pipelines. With a connection for each call, a burst would time out and pass.
 
-    def __init__(self, settings: dict[str, Any], timeout: float) -> None:
+    A call waits for its turn as long as the server answers. All calls fail if it is silent for the timeout.
+    """
+
+    def __init__(self, settings: dict[str, Any], tls: TLS | None, timeout: float) -> None:
         no_retry = redis.asyncio.retry.Retry(NoBackoff(), 0)
         self._redis = redis.asyncio.Redis(**settings, socket_timeout=None, retry=no_retry)
+        self._redis.connection_pool.connection_class = AsyncConnection
+        self._redis.connection_pool.connection_kwargs.update(tls=tls, heard=self._heard)
         self._timeout = timeout
-        self._waiting: dict[asyncio.Future[Any], Command] = {}
+        self._waiting: dict[Reply, Command] = {}
         self._worker: asyncio.Task[None] | None = None
+        self._silent_steps = 0
 
     async def send(self, command: Command) -> Any:
         future = asyncio.get_running_loop().create_future()
@@ -110,7 +123,7 @@ class Batcher:
         if self._worker is None or self._worker.done():
             self._worker = asyncio.create_task(self._work())
         try:
-            reply = await within(self._timeout, future)
+            reply = await future
         finally:
             self._waiting.pop(future, None)
         if isinstance(reply, Exception):
@@ -118,33 +131,49 @@ class Batcher:
         return reply
 
     async def _work(self) -> None:
-        while batch := self._waiting:
-            self._waiting = {}
+        while batch := list(islice(self._waiting, MAX_BATCH)):
             pipeline = self._redis.pipeline(transaction=False)
-            for command in batch.values():
-                pipeline.execute_command(*command)
+            for future in batch:
+                pipeline.execute_command(*self._waiting.pop(future))
             sending = asyncio.create_task(pipeline.execute(raise_on_error=False))
             try:
-                replies = await within(self._timeout + STALL_SECONDS, sending)
+                replies = await self._watch(sending, batch)
             except Exception as error:
                 replies = [error] * len(batch)
+            except asyncio.CancelledError:  # otherwise the calls would wait forever
+                self._fail(batch, ConnectionAbortedError("the task that sends the calls was canceled"))
+                raise
+            finally:
+                sending.cancel()
             for future, reply in zip(batch, replies, strict=True):
                 if not future.done():
                     future.set_result(reply)
+
+    async def _watch(self, sending: asyncio.Task[T], batch: list[Reply]) -> T:
+        """Await sending. Time is counted in steps, so that a busy event loop does not look like an outage."""
+        silence = TimeoutError(f"no reply within {self._timeout} s")
+        step = self._timeout / TIMEOUT_STEPS
+        self._silent_steps = 0
+        while self._silent_steps < TIMEOUT_STEPS + STALL_SECONDS / step:
+            await asyncio.wait([sending], timeout=step)
+            if sending.done():
+                return sending.result()
+            self._silent_steps += 1
+            if self._silent_steps % TIMEOUT_STEPS == 0:
+                self._fail(batch, silence)
+        raise silence
+
+    def _heard(self) -> None:
+        self._silent_steps = 0
+
+    def _fail(self, batch: list[Reply], error: Exception) -> None:
+        """End the calls of batch and all that wait."""
+        for future in [*batch, *self._waiting]:
+            if not future.done():
+                future.set_result(error)
+        self._waiting.clear()
 
     async def close(self) -> None:
         if self._worker:
             await asyncio.wait([self._worker])
         await self._redis.aclose()
-
-
-async def within(seconds: float, future: asyncio.Future[T]) -> T:
-    """Await future, or cancel it. Time is counted in steps, so that a busy event loop does not look like an outage."""
-    try:
-        for _ in range(TIMEOUT_STEPS):
-            await asyncio.wait([future], timeout=seconds / TIMEOUT_STEPS)
-            if future.done():
-                return future.result()
-        raise TimeoutError(f"no reply within {seconds} s")
-    finally:
-        future.cancel()
