@@ -9,11 +9,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver"
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/httplimit"
 	"github.com/rlserver/rlserver/internal/servertest"
@@ -65,9 +67,15 @@ func connect(t *testing.T, addr string) *client.Client {
 	return limiter
 }
 
-func testMiddleware(t *testing.T, start application) {
+func testPackage(t *testing.T, start application) {
 	t.Helper()
-	server := startServer(t)
+	testMiddleware(t, start, visitor.testHosts, visitor.testTable)
+}
+
+// testMiddleware checks what every middleware does, and then calls more.
+func testMiddleware(t *testing.T, start application, more ...func(visitor)) {
+	t.Helper()
+	server := startServer(t, inCheckout(t, "."))
 	record := client.RecordChange{Name: "acme", Tier: new("gold"), AddKeys: []string{"sécret"}}
 	_, err := connect(t, server.Addr()).SetRecord(t.Context(), record)
 	noError(t, err)
@@ -79,10 +87,15 @@ func testMiddleware(t *testing.T, start application) {
 	}))
 	defer upstream.Close()
 	defer close(statuses)
-	v := visitor{t, start(t, server.Addr(), upstream.URL)}
+	relay := newRelay(t, server.Addr())
+	v := visitor{t, start(t, relay.addr, upstream.URL), server}
 
 	v.testPaths()
 	v.testIdentities()
+	v.testWindows()
+	for _, test := range more {
+		test(v)
+	}
 
 	began := time.Now()
 	v.ask("GET /paced")
@@ -102,6 +115,12 @@ func testMiddleware(t *testing.T, start application) {
 			return strings.HasPrefix(v.ask("GET /work"), strconv.Itoa(status))
 		})
 	}
+
+	// A server before 0.4.0 refuses some options, and then decides without them.
+	relay.older.Store(true)
+	v.expect("200 gold 9", "GET /other", "Tier: gold", "User: older")
+	v.expect("200 slots 1", "GET /slots", "User: older")
+	v.expect("200 gold 0", "GET /twice", "Tier: gold", "User: older", "Cost: 9")
 
 	noError(t, server.Close())
 	if got := v.ask("GET /other"); !strings.HasPrefix(got, "429") {
@@ -151,10 +170,40 @@ func (v visitor) testIdentities() {
 	v.expect("200 gold 0", "GET /twice", "Tier: gold", "Cost: 9")
 }
 
+// testWindows checks the parameter w, which depends on the algorithm of the policy that the reply names.
+func (v visitor) testWindows() {
+	header := v.response("GET /month").Header
+	end, _ := strconv.ParseInt(header.Get("X-Ratelimit-Reset"), 10, 64)
+	w, _ := strconv.ParseInt(strings.TrimPrefix(header.Get("Ratelimit"), `"month";a=999;w=`), 10, 64)
+	if time.Until(time.Unix(end-w, 0)).Abs() > time.Minute {
+		v.t.Errorf("w is not the time until the month ends: %v", header)
+	}
+	for tier, want := range map[string]string{
+		"other": `"slots";q=2 "slots";a=1`,
+		"slow":  `"slots-rate";q=1;w=3600 "slots-rate";a=0;w=3600`,
+	} {
+		header := v.response("GET /slots", "Tier: "+tier, "User: "+tier).Header
+		if got := header.Get("Ratelimit-Policy") + " " + header.Get("Ratelimit"); got != want {
+			v.t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// testHosts checks the attribute host, which only the middleware for Python and Node.js sets by itself.
+func (v visitor) testHosts() {
+	v.expect("200", "GET /shop")
+	v.expect("200 shop 0", "GET /shop", "Host: shop.example")
+	v.expect("429 shop 0", "GET /shop", "Host: SHOP.example.:8080")
+	v.expect("200 site 0", "GET /site", "Host: [2001:DB8::1]:8080")
+	v.expect("429 site 0", "GET /site", "Host: [2001:db8::1]")
+	v.expect("200 site 0", "GET /site", "Host: [2001:db8::2]")
+}
+
 // visitor sends requests exactly as they are written.
 type visitor struct {
-	t    *testing.T
-	addr string
+	t      *testing.T
+	addr   string
+	server *rlserver.Server
 }
 
 func (v visitor) send(request string, headers ...string) (conn net.Conn) {
@@ -165,13 +214,22 @@ func (v visitor) send(request string, headers ...string) (conn net.Conn) {
 		return err == nil
 	})
 	noError(v.t, conn.SetDeadline(time.Now().Add(servertest.Timeout)))
-	_, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\n%s\r\n\r\n", request, strings.Join(append(headers, "Host: example.com"), "\r\n"))
+	if !slices.ContainsFunc(headers, func(header string) bool { return strings.HasPrefix(header, "Host:") }) {
+		headers = append(headers, "Host: example.com")
+	}
+	_, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\n%s\r\n\r\n", request, strings.Join(headers, "\r\n"))
 	noError(v.t, err)
 	return conn
 }
 
-// ask returns the status, and the policy and remaining units if the response has such headers.
-func (v visitor) ask(request string, headers ...string) string {
+// answer is a response without its body.
+type answer struct {
+	Status int
+	Header http.Header
+}
+
+// response sends a request, and checks that a refusal has a problem as its body.
+func (v visitor) response(request string, headers ...string) answer {
 	v.t.Helper()
 	conn := v.send(request, headers...)
 	defer func() { _ = conn.Close() }()
@@ -186,9 +244,16 @@ func (v visitor) ask(request string, headers ...string) string {
 			v.t.Errorf("%.40s: %s has no problem as its body: %v, %v", request, response.Status, h, err)
 		}
 	}
-	policy, _, _ := strings.Cut(h.Get("Ratelimit-Policy"), ";")
-	remaining := strings.Join(h.Values("X-Ratelimit-Remaining"), ",")
-	return strings.TrimSpace(fmt.Sprintln(response.StatusCode, strings.Trim(policy, `"`), remaining))
+	return answer{response.StatusCode, h}
+}
+
+// ask returns the status, and the policy and remaining units if the response has such headers.
+func (v visitor) ask(request string, headers ...string) string {
+	v.t.Helper()
+	got := v.response(request, headers...)
+	policy, _, _ := strings.Cut(got.Header.Get("Ratelimit-Policy"), ";")
+	remaining := strings.Join(got.Header.Values("X-Ratelimit-Remaining"), ",")
+	return strings.TrimSpace(fmt.Sprintln(got.Status, strings.Trim(policy, `"`), remaining))
 }
 
 func (v visitor) expect(want, request string, headers ...string) {

@@ -20,13 +20,18 @@ user decider on >app-password ~* +@decide
 user reader on >app-password ~* +@read
 `
 
+const (
+	serveFastAPI = `python -m uvicorn --port $PORT --no-access-log --factory app:with_fastapi`
+	serveFlask   = `python -m flask --app 'app:with_flask()' run --port $PORT`
+)
+
 func TestPython(t *testing.T) {
 	servertest.Long(t)
 	python := inCheckout(t, ".cache/python/bin/python")
 	servertest.Need(t, python, "-c", "import fastapi, flask, pytest, uvicorn")
 	t.Parallel()
 	p := newProject(t, "client/python/tests", "client/python/rlserver")
-	p.env = append(p.env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"), "PYTHONPATH=site")
+	p.env = append(p.env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"), "PYTHONPATH="+filepath.Join(p.dir, "site"))
 	p.pack(t, "wheel")
 	p.run(t, python, "-m", "pip", "install", "--target", "site", "--no-compile",
 		"--constraint", inCheckout(t, "client/python/requirements-dev.txt"), "rlserver-1.2.3rc1-py3-none-any.whl")
@@ -40,11 +45,10 @@ func TestPython(t *testing.T) {
 		})
 	}
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
-	t.Run("FastAPI", func(t *testing.T) {
-		testMiddleware(t, p.serve(`python -m uvicorn --port $PORT --no-access-log --factory app:with_fastapi`))
-	})
-	t.Run("Flask", func(t *testing.T) {
-		testMiddleware(t, p.serve(`python -m flask --app 'app:with_flask()' run --port $PORT`))
+	t.Run("FastAPI", func(t *testing.T) { testPackage(t, p.serve(serveFastAPI)) })
+	t.Run("Flask", func(t *testing.T) { testPackage(t, p.serve(serveFlask)) })
+	t.Run("0.3.0", func(t *testing.T) {
+		testPythonRelease(t, p.release(t, "client/python/tests", "client/python/rlserver"), python)
 	})
 }
 
@@ -56,12 +60,16 @@ func TestNode(t *testing.T) {
 	p.env = append(p.env, "npm_config_audit=false", "npm_config_prefer_offline=true")
 	p.pack(t, "npm")
 	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
-	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "app.mts")
+	old := p.release(t, "client/node/test", "client/node/src")
+	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "app.mts", old.dir+"/app.mts")
 
-	t.Run("ioredis", func(t *testing.T) { p.runSuite(t, "node", "--test-reporter=spec", "limiter.test.mjs") })
+	t.Run("ioredis", func(t *testing.T) {
+		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")
+	})
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
-	t.Run("Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
-	t.Run("Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
+	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
+	t.Run("Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
+	t.Run("0.3.0", func(t *testing.T) { testNodeRelease(t, old) })
 }
 
 func TestVersionsAreTheServers(t *testing.T) {
@@ -78,13 +86,15 @@ func TestVersionsAreTheServers(t *testing.T) {
 
 // project is a user's directory outside the checkout.
 type project struct {
-	dir string
-	env []string
+	dir    string
+	env    []string
+	source string // the checkout or release whose tests and manual apply
 }
 
 func newProject(t *testing.T, tests, sources string) *project {
 	t.Helper()
-	p := &project{dir: t.TempDir(), env: append(os.Environ(), "no_proxy=127.0.0.1,"+os.Getenv("no_proxy"))}
+	p := &project{dir: t.TempDir(), source: inCheckout(t, ".")}
+	p.env = append(os.Environ(), "no_proxy=127.0.0.1,"+os.Getenv("no_proxy"))
 	noError(t, os.CopyFS(p.dir, os.DirFS(inCheckout(t, tests))))
 	// go test discards a cached result only if the test itself has opened what changed.
 	for _, dir := range []string{sources, sources + "/..", "client/testdata", "scripts"} {
@@ -107,6 +117,15 @@ func (p *project) run(t *testing.T, args ...string) {
 	}
 }
 
+func (p *project) output(t *testing.T, args ...string) string {
+	t.Helper()
+	got := servertest.Run(t, p.command(args...))
+	if got.Exit != 0 {
+		t.Fatalf("%s: %+v", args, got)
+	}
+	return got.Stdout
+}
+
 func (p *project) pack(t *testing.T, format string) {
 	t.Helper()
 	p.run(t, "make", "-C", inCheckout(t, "."), "dist", "FORMATS="+format, "VERSION=1.2.3-rc.1", "DIST="+p.dir)
@@ -120,12 +139,13 @@ func (p *project) runSuite(t *testing.T, command ...string) {
 	files := authority.Files(t)
 	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{DNSNames: []string{"client"}})
 	secure := servertest.FreeAddr(t)
-	server := startServer(t, append(files.Flags(true), "--tls-addr", secure)...)
+	server := startServer(t, p.source, append(files.Flags(true), "--tls-addr", secure)...)
 	p.run(t, append([]string{
 		"env", "RLSERVER=" + server.Addr(), "RLSERVER_TLS=" + secure, "TLS_CA=" + files.CA,
+		"OTHER_CA=" + servertest.NewAuthority(t, "other").Files(t).CA,
 		"TLS_CERT=" + servertest.WriteFile(t, "client.crt", string(cert)),
 		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),
-		"CASES=" + inCheckout(t, "client/testdata/responses.json"),
+		"CASES=" + filepath.Join(p.source, "client/testdata/responses.json"),
 	}, command...)...)
 }
 
@@ -137,7 +157,8 @@ func (p *project) runManual(t *testing.T, language string, command ...string) {
 	defer func() { noError(t, server.Close()) }()
 	var program strings.Builder
 	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	for _, block := range example.FindAllStringSubmatch(read(t, "README.md")+read(t, "docs/python-and-node.md"), -1) {
+	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, "docs/python-and-node.md")
+	for _, block := range example.FindAllStringSubmatch(manual, -1) {
 		program.WriteString(strings.ReplaceAll(block[1], "127.0.0.1:7379", server.Addr()))
 	}
 	got := servertest.Run(t, p.command(append(command, program.String())...))
@@ -164,14 +185,21 @@ func (p *project) serve(script string) application {
 	}
 }
 
-func startServer(t *testing.T, flags ...string) *rlserver.Server {
+// startServer starts a server with the test policies of source, a checkout or release.
+func startServer(t *testing.T, source string, flags ...string) *rlserver.Server {
 	t.Helper()
 	flags = append(flags, "--acl-file", servertest.WriteFile(t, "users.acl", users))
 	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t), Flags: flags})
 	noError(t, err)
 	t.Cleanup(func() { noError(t, server.Close()) })
-	noError(t, server.ApplyPolicies(t.Context(), strings.NewReader(read(t, "tests/packages/testdata/policies.yaml"))))
+	applyPolicies(t, server, source)
 	return server
+}
+
+func applyPolicies(t *testing.T, server *rlserver.Server, source string) {
+	t.Helper()
+	policies := readIn(t, source, "tests/packages/testdata/policies.yaml")
+	noError(t, server.ApplyPolicies(t.Context(), strings.NewReader(policies)))
 }
 
 func inCheckout(t *testing.T, name string) string {
@@ -183,7 +211,12 @@ func inCheckout(t *testing.T, name string) string {
 
 func read(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(inCheckout(t, name))
+	return readIn(t, inCheckout(t, "."), name)
+}
+
+func readIn(t *testing.T, dir, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, name))
 	noError(t, err)
 	return string(text)
 }

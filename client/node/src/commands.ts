@@ -4,14 +4,14 @@ import { type Decision, InvalidError, type Usage } from "./results.js";
 
 // The server closes a connection that sends far more, which would make other calls fail open.
 export const MAX_TEXT_BYTES = 8192;
-const MAX_ATTRS = 16;
+export const MAX_ATTRS = 16;
 const MAX_UNITS = 1e12;
 const SOURCE_FALLBACK = 2;
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
 
 /** A duration such as "1m", or a number of seconds. */
 export type Window = string | number;
-export type Command = [name: string, ...words: (string | number)[]];
+export type Command = [name: string, ...words: (string | number | Buffer)[]];
 
 export interface Costs {
   cost?: number;
@@ -26,7 +26,13 @@ export interface CheckOptions extends Costs {
   uri?: string;
   address?: string;
   apiKey?: string;
-  attrs?: Record<string, string | number>;
+  attrs?: Record<string, string | number | null | undefined>;
+}
+
+/** The key of the middleware's own option for `check` and `reserve`: ALIAS and APIKEY, which may be empty. */
+export const VISIT = Symbol("visit");
+export interface VisitOptions extends CheckOptions {
+  [VISIT]?: { aliases: string; apiKey: Buffer };
 }
 
 export interface AllowOptions {
@@ -38,8 +44,11 @@ export interface AllowOptions {
 /** One request. Its costs are separate, because a settlement replaces them. */
 export interface Ask extends Required<Costs> {
   name: "RL.ALLOW" | "RL.CHECK";
-  words: (string | number)[];
+  words: (string | number | Buffer)[];
   concurrency?: boolean;
+  // Options of the middleware that a server before 0.4.0 refuses; see Server.call.
+  aliases?: string[];
+  newer?: string[];
 }
 
 export function text(name: string, value: unknown): string {
@@ -68,10 +77,15 @@ export function refuseUnknown(options: unknown, known: string[]): void {
   if (unknown) throw new InvalidError(`unknown option ${inspect(unknown)}: the options here are ${names}`);
 }
 
+/** Leaves out the values that are null or undefined. */
+export function present<T extends object>(values: T | null | undefined): { [K in keyof T]?: NonNullable<T[K]> } {
+  return Object.fromEntries(Object.entries(values ?? {}).filter(([, value]) => (value ?? null) !== null)) as object;
+}
+
 /** `more` names further options, which the caller reads. */
 export function allow(key: string, limit: unknown, window: unknown, options: AllowOptions, ...more: string[]): Ask {
   refuseUnknown(options, ["cost", "burst", "algo", ...more]);
-  const { cost = 1, burst, algo } = options;
+  const { cost = 1, burst, algo } = present(options);
   const duration = typeof window === "number" ? `${window}s` : window;
   const words = [text("key", key), integer("limit", limit, 1), text("window", duration)];
   if (burst !== undefined) words.push(integer("burst", burst));
@@ -79,9 +93,10 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
   return { name: "RL.ALLOW", words, cost, costs: {}, concurrency: algo?.toLowerCase() === "concurrency" };
 }
 
-export function check(client: string, options: CheckOptions, ...more: string[]): Ask {
+export function check(client: string, options: VisitOptions, ...more: string[]): Ask {
   refuseUnknown(options, [...TEXT_OPTIONS, "attrs", "cost", "costs", ...more]);
-  const { attrs = {}, cost = 1, costs = {} } = options;
+  const { cost = 1, costs = {} } = present(options);
+  const attrs = present(options.attrs);
   const words = [text("client", client)];
   for (const name of TEXT_OPTIONS) {
     const value = text(name, options[name] ?? "");
@@ -92,7 +107,12 @@ export function check(client: string, options: CheckOptions, ...more: string[]):
   for (const [name, value] of Object.entries(attrs)) {
     words.push("ATTR", text("the name of an attribute", name), text(name, Number.isFinite(value) ? `${value}` : value));
   }
-  return { name: "RL.CHECK", words, cost, costs: { ...costs } };
+  const ask: Ask = { name: "RL.CHECK", words, cost, costs: { ...costs } };
+  const visit = options[VISIT];
+  if (!visit) return ask;
+  if (visit.apiKey.length > 0) ask.words.push("APIKEY", visit.apiKey);
+  const aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];
+  return { ...ask, aliases, newer: [...aliases, "WITHALGO"] };
 }
 
 /** Returns the arguments that select the buckets. */
@@ -110,11 +130,17 @@ export function command(ask: Ask, ...options: string[]): Command {
 
 type DecisionReply = [number, number, number, number, number, (string | null)?, ...number[]];
 
-export function readDecision(reply: unknown): Decision {
+/** The middleware's decisions have the policy's ALGO. */
+export interface VisitDecision extends Decision {
+  algorithm?: string;
+}
+
+export function readDecision(reply: unknown): VisitDecision {
   const [granted, limit, remaining, waitMs, resetMs, policy = null, ...aboutPolicy] = reply as DecisionReply;
-  const [, perWindow = 0, windowMs = 0, source] = aboutPolicy;
+  const [, perWindow = 0, windowMs = 0, source, algorithm] = aboutPolicy;
   const fallback = source === SOURCE_FALLBACK;
-  return { allowed: granted > 0, limit, remaining, waitMs, resetMs, policy, perWindow, windowMs, fallback };
+  const decision = { allowed: granted > 0, limit, remaining, waitMs, resetMs, policy, perWindow, windowMs, fallback };
+  return typeof algorithm === "string" ? { ...decision, algorithm } : decision;
 }
 
 /** Reads a map, which may be null, and turns reset_ms into resetMs. */

@@ -1,41 +1,34 @@
 // Middleware for Express and Fastify. It declares what it needs of them, and imports neither.
-import { createHash } from "node:crypto";
-import type { IncomingHttpHeaders } from "node:http";
 import type { Writable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
-import { type CheckOptions, MAX_TEXT_BYTES, refuseUnknown } from "./commands.js";
+import { MAX_ATTRS, MAX_TEXT_BYTES, present, refuseUnknown, VISIT, type VisitOptions } from "./commands.js";
 import type { Limiter } from "./limiter.js";
+import { aliasesOf, apiKeyOf, bounded, hostName, type Request, utf8 } from "./request.js";
 import type { Reservation } from "./reservation.js";
-import { BAD_PATH, LONG_PATH, respond, type Response } from "./response.js";
-import { type Decision, DeniedError, InvalidError } from "./results.js";
+import { BAD_REQUEST, LONG_PATH, respond, type Response } from "./response.js";
+import { type Decision, DeniedError } from "./results.js";
+import { says } from "./server.js";
 
-const MAX_API_KEY_BYTES = 4096;
-const MAX_VALUE_BYTES = 256;
 const POLL_MS = 100;
 const DISCONNECTED_MS = 30_000; // how long the handler of a visitor who is gone may stay silent
-// Routers take a dot segment for a parameter. The server resolves it, so it would apply the policy of another path.
+// Routers take a dot segment for a parameter. A server before 0.4.0 would apply only the policy of another path.
 const MISREAD_PATH = /\/\.\.?([/#]|$)/;
 
 /** What the application knows about a request. The default client is the visitor's address. */
 export interface Identity {
   client?: string;
   tier?: string;
-  attrs?: Record<string, string | number | undefined>;
+  attrs?: Record<string, string | number | null | undefined>;
   cost?: number;
 }
+
+/** Whatever is null is absent. */
+type Identified = { [Name in keyof Identity]?: Identity[Name] | null } | null | undefined;
 
 export interface MiddlewareOptions<R> {
   /** The header with the API key of a client's record, such as X-Api-Key or Authorization. */
   apiKeyHeader?: string;
-  identify?: (request: R) => Identity | Promise<Identity>;
-}
-
-interface Request {
-  method: string;
-  originalUrl: string;
-  ip?: string | undefined;
-  headers: IncomingHttpHeaders;
-  socket: Writable;
+  identify?: (request: R) => Identified | Promise<Identified>;
 }
 
 interface RawResponse extends Writable {
@@ -76,10 +69,10 @@ export function fastifyLimit<R extends Request>(
 
 function admission<R extends Request>(limiter: Limiter, options: MiddlewareOptions<R>) {
   refuseUnknown(options, ["apiKeyHeader", "identify"]);
-  const { apiKeyHeader = "", identify } = options;
+  const { apiKeyHeader = "", identify } = present(options);
   return async (request: R, raw: RawResponse, pass: () => void, refuse: (body?: Buffer) => void): Promise<void> => {
     const visit = new Visit(limiter, request);
-    const { headers, status, body } = await visit.decide(apiKeyHeader, identify ? await identify(request) : {});
+    const { headers, status, body } = await visit.decide(apiKeyHeader, (await identify?.(request)) ?? {});
     try {
       if (request.socket.destroyed) return; // its address may have been unknown, so a block may have missed it
       const tighter = Number(raw.getHeader("x-ratelimit-remaining")) <= Number(headers["x-ratelimit-remaining"]);
@@ -88,7 +81,7 @@ function admission<R extends Request>(limiter: Limiter, options: MiddlewareOptio
       }
       if (status) {
         raw.statusCode = status;
-        return refuse(body);
+        return refuse(request.method === "HEAD" ? undefined : body); // rejectNonStandardBodyWrites would throw
       }
       const end = visit.reservation && handled(request.socket, raw);
       pass();
@@ -122,39 +115,42 @@ class Visit {
     private readonly request: Request,
   ) {}
 
-  async decide(apiKeyHeader: string, identity: Identity): Promise<Response> {
+  async decide(apiKeyHeader: string, identity: NonNullable<Identified>): Promise<Response> {
     refuseUnknown(identity, ["client", "tier", "attrs", "cost"]);
-    const { method, originalUrl, headers, ip } = this.request;
+    const { client, tier, cost } = present(identity);
+    const { method, originalUrl, headers, hostname, ip } = this.request;
     const uri = `${method} ${utf8(originalUrl).split("?", 1)[0]}`;
-    if (Buffer.byteLength(uri) > MAX_TEXT_BYTES) return LONG_PATH;
-    const apiKey = utf8(String(headers[apiKeyHeader.toLowerCase()] ?? "")).replace(/^bearer([ \t]+|$)/i, "");
-    const attrs: CheckOptions["attrs"] = {};
-    for (const [name, value] of Object.entries(identity.attrs ?? {})) {
-      if (value !== undefined) attrs[name] = bounded(value);
-    }
+    const aliases = aliasesOf(this.request).join(" ");
+    if ([uri, aliases].some((text) => Buffer.byteLength(text) > MAX_TEXT_BYTES)) return LONG_PATH;
+    const apiKey = apiKeyOf(this.request, apiKeyHeader);
+    if (!apiKey) return BAD_REQUEST;
+    const attrs = present(identity.attrs);
+    const host = hostname || headers.host;
+    if (host && Object.keys(attrs).length < MAX_ATTRS - 1) attrs.host ??= hostName(host); // the address is one too
     const asked = Date.now();
     let decision: Decision;
     try {
-      decision = await this.check(bounded(identity.client), {
+      decision = await this.check(bounded(client), {
         uri,
+        [VISIT]: { aliases, apiKey },
         address: bounded(ip),
-        apiKey: Buffer.byteLength(apiKey) <= MAX_API_KEY_BYTES ? apiKey : undefined,
-        tier: bounded(identity.tier),
-        attrs,
-        cost: identity.cost,
+        tier: bounded(tier),
+        attrs: Object.fromEntries(Object.entries(attrs).map(([name, value]) => [name, bounded(value)])),
+        cost,
       });
     } catch (error) {
-      if (says(error, "URI")) return says(error, "URI:") ? LONG_PATH : BAD_PATH;
+      if (says(error, "URI:")) return LONG_PATH;
+      if (says(error, "URI") || says(error, "APIKEY ")) return BAD_REQUEST;
       if (!(error instanceof DeniedError)) throw error;
       decision = error.decision;
     }
-    if (decision.allowed && MISREAD_PATH.test(uri)) return BAD_PATH;
+    if (decision.allowed && MISREAD_PATH.test(uri)) return BAD_REQUEST;
     const response = respond(decision, asked, Date.now());
     if (decision.allowed && decision.waitMs) await delay(decision.waitMs); // a leaky bucket
     return response;
   }
 
-  private async check(client: string | undefined, options: CheckOptions): Promise<Decision> {
+  private async check(client: string | undefined, options: VisitOptions): Promise<Decision> {
     const name = client || options.address || "-"; // all visitors without an IP address share a bucket
     try {
       return await this.limiter.check(name, options);
@@ -165,19 +161,4 @@ class Visit {
     this.reservation = await this.limiter.reserve(name, options);
     return this.reservation.decision;
   }
-}
-
-function says(error: unknown, firstWords: string): boolean {
-  return error instanceof InvalidError && error.message.startsWith(firstWords);
-}
-
-/** Node reads the bytes of a request as Latin-1. */
-function utf8(value: string): string {
-  return Buffer.from(value, "latin1").toString();
-}
-
-/** Replaces a long text by its hash, so that it is limited instead of causing an error. */
-function bounded<T>(value: T): T | string {
-  const long = typeof value === "string" && Buffer.byteLength(value) > MAX_VALUE_BYTES;
-  return long ? createHash("sha256").update(value).digest("hex") : value;
 }

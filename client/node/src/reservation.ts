@@ -86,7 +86,7 @@ export class Hold {
 
   /** The ID prevents a second charge, so a call that fails early is sent once more. */
   async #send(words: Command): Promise<Decision> {
-    const call = () => this.#server.call([...words, "ID", this.#id]);
+    const call = () => this.#server.call([...words, "ID", this.#id], this.#ask.newer);
     const deadline = performance.now() + Math.min(this.#server.timeoutMs / 2, END_RETRY_MS);
     const reply = await call().catch((error) => {
       if (error instanceof UnavailableError && performance.now() < deadline) return call();
@@ -122,7 +122,8 @@ export class Hold {
     try {
       // A decision names only one of the policies.
       for (const { policy } of await this.#server.usage(this.#ask)) {
-        const reply = await this.#server.call(["RL.INSPECT", ...subject(this.#ask), "POLICY", policy]);
+        const inspect: Command = ["RL.INSPECT", ...subject(this.#ask), "POLICY", policy];
+        const reply = await this.#server.call(inspect, this.#ask.aliases);
         const bucket = readMap(reply) as { algorithm?: string; windowMs: number };
         if (bucket.algorithm === "concurrency") lease = Math.min(lease, bucket.windowMs);
       }

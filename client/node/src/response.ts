@@ -1,4 +1,5 @@
 // The headers and bodies of the Go middleware. client/testdata/responses.json holds them equal.
+import type { VisitDecision } from "./commands.js";
 import type { Decision } from "./results.js";
 
 const MINUTE_MS = 60_000;
@@ -14,7 +15,7 @@ export interface Response {
   body?: Buffer;
 }
 
-export const BAD_PATH = problem({}, { title: "Bad Request", status: 400 });
+export const BAD_REQUEST = problem({}, { title: "Bad Request", status: 400 });
 export const LONG_PATH = problem({}, { title: "Request URI Too Long", status: 414 });
 
 function problem(headers: Headers, fields: { status: number; [name: string]: unknown }): Response {
@@ -45,20 +46,29 @@ export function respond(decision: Decision, askedMs: number, arrivedMs: number):
   });
 }
 
-function limitHeaders(decision: Decision, policy: string, reset: number): Headers {
-  const { allowed, remaining, waitMs, resetMs, perWindow, windowMs } = decision;
+function limitHeaders(decision: VisitDecision, policy: string, reset: number): Headers {
+  const { remaining, perWindow, windowMs, algorithm } = decision;
   const name = JSON.stringify(policy.replace(/[^ -~]/gu, "_"));
-  const window = windowMs % 1000 ? "" : `;w=${windowMs / 1000}`;
-  // Callers divide the remaining units by the effective window, and must not get more than the policy's rate.
-  const pacedMs = Math.max((remaining * windowMs) / perWindow, resetMs);
-  const effective = Math.min(seconds(!allowed && waitMs >= 0 ? waitMs : pacedMs), MAX_INTEGER);
+  const lease = algorithm === "concurrency"; // its window is no time in which units return
+  const window = lease || windowMs % 1000 ? "" : `;w=${windowMs / 1000}`;
+  const effective = lease ? "" : `;w=${effectiveWindow(decision)}`;
   return {
     "x-ratelimit-limit": `${perWindow}`,
     "x-ratelimit-remaining": `${remaining}`,
     "x-ratelimit-reset": `${reset}`,
     "ratelimit-policy": `${name};q=${perWindow}${window}`,
-    ratelimit: `${name};a=${remaining};w=${effective}`,
+    ratelimit: `${name};a=${remaining}${effective}`,
   };
+}
+
+/** Returns the seconds for which the remaining units must last. */
+function effectiveWindow(decision: VisitDecision): number {
+  const { allowed, remaining, waitMs, resetMs, perWindow, windowMs, algorithm, fallback } = decision;
+  if (!allowed && waitMs >= 0) return seconds(waitMs);
+  if (algorithm === "fixed-window" && resetMs && !fallback) return seconds(resetMs);
+  // Callers divide the remaining units by this time, and must not get more than the policy's rate.
+  const pacedMs = (remaining * windowMs) / perWindow;
+  return Math.min(seconds(Math.max(pacedMs, resetMs)), MAX_INTEGER);
 }
 
 /** Returns when the bucket is full. If that can be a whole minute, it is the exact end of a fixed window. */

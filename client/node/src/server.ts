@@ -6,6 +6,7 @@ import { AccessError, type Decision, InvalidError, UnavailableError, type Usage 
 
 const CLOSED_WAIT_MS = 100;
 const WARNING_PAUSE_MS = 10_000;
+const OLDER_MS = 60_000; // how long newer options are left out after the server has refused one
 const MAX_TIMER_MS = 2 ** 31 - 1;
 // The first words of error replies.
 const OUTAGE = /^(TRYAGAIN|CLUSTERDOWN|LOADING|outcome unknown|no room|max number of clients|internal error)/;
@@ -33,6 +34,7 @@ export class Server {
   readonly #failOpen: boolean;
   readonly #warn: (message: string) => void;
   readonly #quietUntil = new Map<string, number>();
+  #olderUntil = 0;
   #connection?: Connection;
 
   constructor(address: string, options: LimiterOptions) {
@@ -55,8 +57,17 @@ export class Server {
     this.#warn = options.warn ?? console.warn;
   }
 
-  /** Sends the command at most once. */
-  async call(words: Command): Promise<unknown> {
+  /** Executes the command at most once, with the options in `newer` if the server knows them. */
+  async call(words: Command, newer: string[] = []): Promise<unknown> {
+    if (newer.length > 0 && performance.now() >= this.#olderUntil) {
+      try {
+        return await this.call([...words, ...newer]);
+      } catch (error) {
+        if (!says(error, "unknown option")) throw error;
+        this.#olderUntil = performance.now() + OLDER_MS;
+        if (newer.includes("ALIAS")) this.warn("policies need the path's prefix until the server is 0.4.0", error);
+      }
+    }
     if (this.closed) throw new InvalidError("the limiter is closed");
     if (!this.#connection?.usable) this.#connection = new Connection(this.#settings);
     try {
@@ -66,13 +77,13 @@ export class Server {
     }
   }
 
-  async decide(ask: Ask, peek = false): Promise<Decision> {
-    const words = flag("peek", peek) ? command(ask, "PEEK") : command(ask);
-    return this.call(words).then(readDecision, (error) => this.fallBack(error));
+  async decide(ask: Ask, peek?: boolean): Promise<Decision> {
+    const words = flag("peek", peek ?? false) ? command(ask, "PEEK") : command(ask);
+    return this.call(words, ask.newer).then(readDecision, (error) => this.fallBack(error));
   }
 
   async usage(ask: Ask): Promise<Usage[]> {
-    return readUsage(await this.call(["RL.USAGE", ...subject(ask)]));
+    return readUsage(await this.call(["RL.USAGE", ...subject(ask)], ask.aliases));
   }
 
   close(): void {
@@ -107,6 +118,10 @@ export class Server {
     if (error.name === "ReplyError" && !OUTAGE.test(message)) return new InvalidError(message);
     return new UnavailableError(`${this.#name} is unavailable: ${message}`);
   }
+}
+
+export function says(error: unknown, firstWords: string): boolean {
+  return error instanceof InvalidError && error.message.startsWith(firstWords);
 }
 
 function tlsSettings(tls: boolean | ConnectionOptions): ConnectionOptions | undefined {

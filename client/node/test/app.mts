@@ -10,7 +10,7 @@ const apiKeyHeader = "Authorization";
 
 function identify({ headers }: { headers: IncomingHttpHeaders }): Identity {
   const [client, tier, team, cost] = ["user", "tier", "team", "cost"].map((name) => headers[name]?.toString());
-  return { client, tier, attrs: { team }, cost: Number(cost ?? 1) };
+  return { client, tier, attrs: { team, org: headers.org?.toString() ?? null }, cost: Number(cost ?? 1) };
 }
 
 async function work(url: string): Promise<string> {

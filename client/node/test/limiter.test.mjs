@@ -22,7 +22,10 @@ async function eventually(condition) {
   for (const deadline = Date.now() + 30_000; !(await condition()); ) assert.ok(Date.now() < deadline, `${condition}`);
 }
 
-/** Relays to the server. Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" it. */
+/**
+ * Relays to the server. Each command gets the next fault: "lose" it, "drop" its reply and hang up, "mute" the
+ * connection, or let its replies "trickle" at 9,000 bytes per second.
+ */
 async function relay(t, ...faults) {
   const proxy = Object.assign(new EventEmitter(), { sent: [] });
   const listener = net.createServer((client) => {
@@ -38,7 +41,13 @@ async function relay(t, ...faults) {
       }
       return fault === "lose" ? client.destroy() : server.write(data);
     });
-    server.on("data", (data) => (fault === "drop" ? client.destroy() : fault === "mute" || client.write(data)));
+    server.on("data", (data) => {
+      if (fault === "drop") return client.destroy();
+      if (fault !== "trickle") return fault === "mute" || client.write(data);
+      client.write(data.subarray(0, 450));
+      server.pause().unshift(data.subarray(450));
+      setTimeout(() => server.resume(), 50);
+    });
   });
   await once(listener.listen(0, "127.0.0.1"), "listening");
   t.after(() => listener.close());
@@ -68,7 +77,7 @@ test("allow", async () => {
 
 test("check and usage", async () => {
   const key = randomUUID();
-  const request = { tier: "free", uri: "GET /Items/", address: "192.0.2.1", attrs: { team: 7 } };
+  const request = { tier: "free", uri: "GET /Items/", address: "192.0.2.1", attrs: { team: 7, org: null } };
   const { policy, remaining, perWindow } = await limiter.check(key, { ...request, cost: 2 });
   assert.deepEqual([policy, remaining, perWindow], ["free", 3, 5]);
   const [{ resetMs, ...usage }] = await limiter.usage(key, request);
@@ -147,6 +156,18 @@ test("a burst on a busy event loop is counted exactly", async () => {
   const calls = Array.from({ length: 1000 }, () => busy.allow(key, 100, "365d"));
   for (const end = Date.now() + 1100; Date.now() < end; );
   assert.equal((await Promise.all(calls)).filter((decision) => decision.allowed).length, 100);
+});
+
+test("a burst that outlasts the timeout waits its turn", async (t) => {
+  const key = randomUUID();
+  const slow = connect({ timeoutMs: 1000 }, (await relay(t, "trickle")).address);
+  const decisions = await Promise.all(Array.from({ length: 300 }, () => slow.allow(key, 1, "365d")));
+  assert.equal(decisions.filter((decision) => decision.allowed).length, 1);
+});
+
+test("null is absent", async () => {
+  assert.equal((await limiter.allow(randomUUID(), 3, "1h", { cost: null, burst: null, algo: null })).remaining, 2);
+  assert.ok((await limiter.check("k", { tier: null, attrs: null, cost: null, costs: null, peek: null })).allowed);
 });
 
 test("a reservation settles once", async () => {

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, fields
 from datetime import timedelta
 from typing import Any, TypeAlias, TypedDict
 
-from ._results import Decision, InvalidError, Usage
+from ._results import Decision, InvalidError, Usage, VisitDecision
 
 # The server closes a connection that sends far more, which would make other calls fail open.
 MAX_TEXT_BYTES = 8192
@@ -25,7 +25,7 @@ class CheckOptions(TypedDict, total=False):
     uri: str | None
     address: str | None
     api_key: str | None
-    attrs: Mapping[str, str | int] | None
+    attrs: Mapping[str, str | int | None] | None
     cost: int
     costs: Mapping[str, int]  # by the attribute that a policy's COST names
 
@@ -58,6 +58,11 @@ def units(name: str, value: object, least: int = 0) -> int:
     return int(value)
 
 
+def present(values: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Leave out the values that are None."""
+    return {name: value for name, value in (values or {}).items() if value is not None}
+
+
 def refuse_unknown(options: Mapping[str, object], known: type) -> None:
     for name in options:
         if name not in known.__annotations__:
@@ -73,6 +78,9 @@ class Ask:
     cost: int
     costs: Mapping[str, int] = field(default_factory=dict)
     concurrency: bool = False
+    # Options of the middleware that a server before 0.4.0 refuses; see Server.call.
+    aliases: Command = field(default_factory=list)
+    with_algo: bool = False
 
     def subject(self) -> Command:
         """Return the arguments that select the buckets."""
@@ -80,6 +88,9 @@ class Ask:
         for name, cost in self.costs.items():
             words += ["ATTR", text("the name of a cost", name), units(name, cost)]
         return words
+
+    def newer(self) -> Command:
+        return [*self.aliases, "WITHALGO"] if self.with_algo else self.aliases
 
     def command(self, *options: str) -> Command:
         return [self.name, *self.subject(), "COST", units("cost", self.cost), *options]
@@ -105,7 +116,7 @@ def check(client: str, options: CheckOptions) -> Ask:
     for name in ("tier", "endpoint", "uri", "address", "api_key"):
         if (value := options.get(name)) is not None:
             words += [name.replace("_", "").upper(), text(name, value)]
-    attrs = options.get("attrs") or {}
+    attrs = present(options.get("attrs"))
     costs = dict(options.get("costs") or {})
     if len(attrs) + len(costs) > MAX_ATTRS:
         raise InvalidError(f"attrs and costs must have at most {MAX_ATTRS} names, got {len(attrs) + len(costs)}")
@@ -122,7 +133,8 @@ def read_decision(reply: list[Any]) -> Decision:
     policy, _version, per_window, window_ms, source = reply[5:10] or (None, 0, 0, 0, 0)
     limit, remaining, wait_ms, reset_ms = reply[1:5]
     fallback = source == SOURCE_FALLBACK
-    return Decision(reply[0] > 0, limit, remaining, wait_ms, reset_ms, policy, per_window, window_ms, fallback)
+    values = (reply[0] > 0, limit, remaining, wait_ms, reset_ms, policy, per_window, window_ms, fallback)
+    return VisitDecision(*values, algorithm=reply[10]) if reply[10:] else Decision(*values)
 
 
 def read_map(reply: list[Any]) -> dict[str, Any]:

@@ -69,11 +69,11 @@ class Hold:
         command = [*command, "ID", self._id]
         began = time.monotonic()
         try:
-            reply = await self._server.call(command)
+            reply = await self._server.call(command, self._ask.newer())
         except UnavailableError:
             if time.monotonic() - began >= min(self._server.timeout, END_RETRY_SECONDS):
                 raise
-            reply = await self._server.call(command)
+            reply = await self._server.call(command, self._ask.newer())
         self._answered = True
         return read_decision(reply)
 
@@ -112,8 +112,9 @@ class Hold:
             return renewal.reset_ms if self._ask.concurrency else ID_LEASE_MS
         lease = ID_LEASE_MS
         for usage in await self._server.usage(self._ask):  # a decision names only one of the policies
+            inspect: Command = ["RL.INSPECT", *self._ask.subject(), "POLICY", usage.policy]
             try:
-                reply = await self._server.call(["RL.INSPECT", *self._ask.subject(), "POLICY", usage.policy])
+                reply = await self._server.call(inspect, self._ask.aliases)
             except AccessError:
                 return None
             bucket = read_map(reply or [])

@@ -4,21 +4,23 @@ import hashlib
 import re
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypedDict
 from urllib.parse import quote
 
-from ._commands import MAX_TEXT_BYTES, CheckOptions, check, refuse_unknown
+from ._commands import MAX_ATTRS, MAX_TEXT_BYTES, CheckOptions, check, present, refuse_unknown
 from ._hold import Hold
-from ._response import BAD_PATH, LONG_PATH, Response, respond
+from ._response import BAD_REQUEST, LONG_PATH, Response, respond
 from ._results import Decision, DeniedError, InvalidError
 from ._server import Server
 
 MAX_API_KEY_BYTES = 4096
-MAX_VALUE_BYTES = 256
-# Routers take a dot segment for a parameter, and Starlette ignores a final line feed. The server does neither, so it
-# would apply the policy of another path.
+MAX_VALUE_BYTES = 512
+MAX_MOUNTS = 3  # a header can make a prefix of any length
+# Routers take a dot segment for a parameter, and Starlette ignores a final line feed. A server before 0.4.0 does
+# neither, so it would apply the policy of another path.
 MISREAD_PATH = re.compile(rb"/\.\.?(/|$)|\n$")
+TOKEN = re.compile(rb'[^\x00- ",;\x7f-\xff]+')
 
 
 class Identity(TypedDict, total=False):
@@ -30,50 +32,81 @@ class Identity(TypedDict, total=False):
     cost: int
 
 
+@dataclass(frozen=True)
+class Request:
+    """What a visitor sent. Paths are decoded, as the router sees them."""
+
+    method: str
+    path: bytes
+    aliases: list[bytes]  # see mounted
+    host: bytes
+    address: str
+    api_keys: list[bytes]  # the values of its header
+
+
+def mounted(prefix: bytes, route: bytes) -> list[bytes]:
+    """List the paths of a route that is served below prefix: with all of it, with its last segments, and without."""
+    segments = [b"/" + segment for segment in prefix.split(b"/") if segment]
+    route = route if route.startswith(b"/") else b"/" + route
+    tails = [segments, *(segments[-count:] for count in range(1, MAX_MOUNTS + 1)), []]
+    return [b"".join(tail) + route for tail in tails] if segments else []
+
+
 @dataclass
 class Admission:
     server: Server
     delay_seconds: float = 0  # of a leaky bucket
     hold: Hold | None = None  # of a concurrency limit
 
-    async def decide(self, method: str, path: bytes, address: str, api_key: bytes, identity: Identity) -> Response:
-        """path is decoded, as the router sees it. api_key is the value of a header."""
-        refuse_unknown(identity, Identity)
-        uri = method.upper() + " " + quote(path or b"/", safe="/:*")
-        if len(uri.encode()) > MAX_TEXT_BYTES:
-            return LONG_PATH
-        key = re.sub(rb"(?i)^bearer([ \t]+|$)", b"", api_key).decode(errors="replace")
-        options: CheckOptions = {
-            "uri": uri,
-            "address": bounded(address),
-            "api_key": key if len(key.encode()) <= MAX_API_KEY_BYTES else None,
-            "tier": bounded(identity.get("tier")),
-            "attrs": {name: bounded(value) for name, value in identity.get("attrs", {}).items() if value is not None},
-            "cost": identity.get("cost", 1),
-        }
-        asked = time.time()
-        try:
-            decision = await self._check(bounded(identity.get("client")), options)
-        except InvalidError as error:
-            if not str(error).startswith("URI"):
-                raise
-            return LONG_PATH if str(error).startswith("URI:") else BAD_PATH
-        if decision.allowed and MISREAD_PATH.search(path):
-            return BAD_PATH
-        self.delay_seconds = decision.wait_ms / 1000
-        return respond(decision, asked * 1000, time.time() * 1000)
+    async def decide(self, request: Request, identity: Identity | None) -> Response:
+        refuse_unknown(identity or {}, Identity)
+        response = await self._respond(request, present(identity))
+        return replace(response, body=b"") if request.method == "HEAD" else response  # not all servers drop it
 
     async def end(self) -> None:
         if self.hold:
             await self.hold.settle()
 
-    async def _check(self, client: str | None, options: CheckOptions) -> Decision:
+    async def _respond(self, request: Request, identity: Mapping[str, Any]) -> Response:
+        uri = request.method.upper() + " " + escape(request.path)
+        aliases = " ".join(escape(path) for path in dict.fromkeys(request.aliases) if path != request.path)
+        if max(len(uri.encode()), len(aliases)) > MAX_TEXT_BYTES:
+            return LONG_PATH
+        keys = {api_key(value) for value in request.api_keys}
+        key = keys.pop() if keys else b""
+        if keys or len(key) > MAX_API_KEY_BYTES:  # the application may use a key that the server would not see
+            return BAD_REQUEST
+        attrs = present(identity.get("attrs"))
+        if request.host and len(attrs) < MAX_ATTRS - 1:  # the address is one too
+            attrs.setdefault("host", host_name(request.host))
+        options: CheckOptions = {
+            "uri": uri,
+            "address": bounded(request.address),
+            "tier": bounded(identity.get("tier")),
+            "attrs": {name: bounded(value) for name, value in attrs.items()},
+            "cost": identity.get("cost", 1),
+        }
+        asked = time.time()
+        try:
+            decision = await self._check(bounded(identity.get("client")), options, key, aliases)
+        except InvalidError as error:
+            if not str(error).startswith(("URI", "APIKEY ")):
+                raise
+            return LONG_PATH if str(error).startswith("URI:") else BAD_REQUEST
+        if decision.allowed and MISREAD_PATH.search(request.path):
+            return BAD_REQUEST
+        self.delay_seconds = decision.wait_ms / 1000
+        return respond(decision, asked * 1000, time.time() * 1000)
+
+    async def _check(self, client: str | None, options: CheckOptions, key: bytes, aliases: str) -> Decision:
         ask = check(client or options["address"] or "-", options)
+        arguments = [*ask.arguments, "APIKEY", key] if key else ask.arguments
+        ask = replace(ask, arguments=arguments, aliases=["ALIAS", aliases] if aliases else [], with_algo=True)
         try:
             return await self.server.decide(ask)
         except InvalidError as error:
             if str(error).startswith("ADDRESS must be"):  # all visitors without an IP address share a bucket
-                return await self._check(client, {**options, "address": None})
+                return await self._check(client, {**options, "address": None}, key, aliases)
             if not str(error).startswith("ID is required with concurrency"):
                 raise
         hold = Hold(self.server, ask)
@@ -83,6 +116,26 @@ class Admission:
             return denial.decision
         self.hold = hold
         return decision
+
+
+def escape(path: bytes) -> str:
+    return quote(path or b"/", safe="/:*")
+
+
+def api_key(value: bytes) -> bytes:
+    """Return APIKEY for a header, in which the server looks for keys. Of a long one, only what may be a key is left."""
+    key = re.sub(rb"(?i)^bearer([ \t]+|$)", b"", value)  # for a server before 0.4.0
+    if len(key) <= MAX_API_KEY_BYTES:
+        return key
+    tokens = [token for token in dict.fromkeys(TOKEN.findall(value)) if len(token) <= MAX_API_KEY_BYTES]
+    key = b" ".join(tokens)
+    return tokens[1] if len(key) > MAX_API_KEY_BYTES and len(tokens) == 2 else key  # a scheme and a credential
+
+
+def host_name(host: bytes) -> str:
+    """Return host in lower case, without a port, a final dot or the brackets of an IPv6 address."""
+    name = host[1:].partition(b"]")[0] if host.startswith(b"[") else host.partition(b":")[0]
+    return name.decode(errors="replace").rstrip(".").lower()
 
 
 def bounded(value: Any) -> Any:

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from ._results import Decision
+from ._results import Decision, VisitDecision
 
 MINUTE_MS = 60_000
 RESET_ROUNDING_MS = 3  # more than the server adds to reset_ms by rounding it up
@@ -38,7 +38,7 @@ def problem(headers: Headers, fields: dict[str, Any]) -> Response:
     return Response([*headers, *about_body, ("cache-control", "no-store")], fields["status"], body)
 
 
-BAD_PATH = problem([], {"title": "Bad Request", "status": 400})
+BAD_REQUEST = problem([], {"title": "Bad Request", "status": 400})
 LONG_PATH = problem([], {"title": "Request URI Too Long", "status": 414})
 
 
@@ -66,19 +66,33 @@ def respond(decision: Decision, asked_ms: float, arrived_ms: float) -> Response:
 
 def limit_headers(decision: Decision, policy: str, reset: int) -> Headers:
     name = json.dumps(re.sub("[^ -~]", "_", policy))
-    window = "" if decision.window_ms % 1000 else f";w={decision.window_ms // 1000}"
-    if not decision.allowed and decision.wait_ms >= 0:
-        effective = seconds(decision.wait_ms)
-    else:  # callers divide the remaining units by this time, and must not get more than the policy's rate
-        paced_ms = decision.remaining * decision.window_ms / decision.per_window
-        effective = min(seconds(max(paced_ms, decision.reset_ms)), MAX_INTEGER)
+    quota = f"{name};q={decision.per_window}"
+    available = f"{name};a={decision.remaining}"
+    if algorithm(decision) != "concurrency":  # whose window is a lease
+        quota += "" if decision.window_ms % 1000 else f";w={decision.window_ms // 1000}"
+        available += f";w={effective_window(decision)}"
     return [
         ("x-ratelimit-limit", str(decision.per_window)),
         ("x-ratelimit-remaining", str(decision.remaining)),
         ("x-ratelimit-reset", str(reset)),
-        ("ratelimit-policy", f"{name};q={decision.per_window}{window}"),
-        ("ratelimit", f"{name};a={decision.remaining};w={effective}"),
+        ("ratelimit-policy", quota),
+        ("ratelimit", available),
     ]
+
+
+def effective_window(decision: Decision) -> int:
+    """Return the seconds for which the remaining units must last."""
+    if not decision.allowed and decision.wait_ms >= 0:
+        return seconds(decision.wait_ms)
+    if algorithm(decision) == "fixed-window" and decision.reset_ms and not decision.fallback:
+        return seconds(decision.reset_ms)
+    # Callers divide the remaining units by this time, and must not get more than the policy's rate.
+    paced_ms = decision.remaining * decision.window_ms / decision.per_window
+    return min(seconds(max(paced_ms, decision.reset_ms)), MAX_INTEGER)
+
+
+def algorithm(decision: Decision) -> str | None:
+    return decision.algorithm if isinstance(decision, VisitDecision) else None
 
 
 def reset_time(decision: Decision, asked_ms: float, arrived_ms: float) -> int:

@@ -39,6 +39,13 @@ class Decision:
 
 
 @dataclass(frozen=True)
+class VisitDecision(Decision):
+    """A decision for the middleware."""
+
+    algorithm: str | None = None  # the policy's ALGO
+
+
+@dataclass(frozen=True)
 class Usage:
     """How much of one policy's limit a client has used."""
 

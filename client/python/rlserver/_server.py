@@ -15,6 +15,7 @@ from ._transport import Asyncio, Blocking
 
 CLOSED_WAIT_MS = 100
 WARNING_PAUSE_SECONDS = 10
+OLDER_SECONDS = 60  # how long newer options are left out after the server has refused one
 # The first words of error replies, for which redis-py may have no class.
 OUTAGE = re.compile("TRYAGAIN|CLUSTERDOWN|outcome unknown|no room|max number of clients|internal error")
 
@@ -29,9 +30,19 @@ class Server:
         self.fail_open = fail_open
         self.closed = False
         self._quiet_until: dict[str, float] = {}
+        self._older_until = -math.inf
 
-    async def call(self, command: Command) -> Any:
-        """Send command at most once."""
+    async def call(self, command: Command, newer: Command | None = None) -> Any:
+        """Execute command at most once, with the options in newer if the server knows them."""
+        if newer and time.monotonic() >= self._older_until:
+            try:
+                return await self.call(command + newer)
+            except InvalidError as error:
+                if not str(error).startswith("unknown option"):
+                    raise
+                self._older_until = time.monotonic() + OLDER_SECONDS
+                if "ALIAS" in newer:
+                    self.warn("policies need the path's prefix until the server is 0.4.0", error)
         if self.closed:
             raise InvalidError("the limiter is closed")
         try:
@@ -41,12 +52,12 @@ class Server:
 
     async def decide(self, ask: Ask, peek: bool = False) -> Decision:
         try:
-            return read_decision(await self.call(ask.command("PEEK") if peek else ask.command()))
+            return read_decision(await self.call(ask.command("PEEK") if peek else ask.command(), ask.newer()))
         except UnavailableError as error:
             return self.fall_back(error)
 
     async def usage(self, ask: Ask) -> list[Usage]:
-        return read_usage(await self.call(["RL.USAGE", *ask.subject()]))
+        return read_usage(await self.call(["RL.USAGE", *ask.subject()], ask.aliases))
 
     async def close(self) -> None:
         self.closed = True

@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, TypeAlias
 
-from ._http import Admission, Identity
+from ._http import Admission, Identity, Request, mounted
 from ._limiter import AsyncLimiter
 from ._response import Headers, Response
 from ._results import InvalidError
@@ -27,7 +27,7 @@ class RateLimitMiddleware:
         limiter: AsyncLimiter,
         *,
         api_key_header: str = "",
-        identify: Callable[[Scope], Identity | Awaitable[Identity]] = lambda _: {},
+        identify: Callable[[Scope], Identity | Awaitable[Identity | None] | None] = lambda _: {},
     ) -> None:
         if not isinstance(limiter, AsyncLimiter):
             raise InvalidError(f"limiter must be an AsyncLimiter, got {type(limiter).__name__}")
@@ -43,11 +43,7 @@ class RateLimitMiddleware:
         identity = self._identify(scope)
         admission = Admission(self._server)
         response = await admission.decide(
-            method=scope.get("method", "GET"),
-            path=scope["path"].encode(errors="replace"),
-            address=scope["client"][0] if scope.get("client") else "",
-            api_key=next((value for name, value in scope["headers"] if name == self._api_key_header), b""),
-            identity=await identity if inspect.isawaitable(identity) else identity,
+            self._describe(scope), await identity if inspect.isawaitable(identity) else identity
         )
 
         async def send_with_headers(message: Message) -> None:
@@ -68,6 +64,23 @@ class RateLimitMiddleware:
                 await self.app(scope, receive, send_with_headers)
         finally:
             await admission.end()
+
+    def _describe(self, scope: Scope) -> Request:
+        path = scope["path"].encode(errors="replace")
+        aliases = []
+        # FastAPI puts its own root_path into the scope, but only after a middleware that is wrapped around it.
+        for root in (scope.get("root_path"), getattr(self.app, "root_path", None)):
+            prefix = root.encode(errors="replace").rstrip(b"/") if isinstance(root, str) else b""
+            below = (path + b"/").startswith(prefix + b"/")
+            aliases += mounted(prefix, path[len(prefix) :] if below else path)
+        return Request(
+            method=scope.get("method", "GET"),
+            path=path,
+            aliases=aliases,
+            host=next((value for name, value in scope["headers"] if name == b"host"), b""),
+            address=scope["client"][0] if scope.get("client") else "",
+            api_keys=[value for name, value in scope["headers"] if name == self._api_key_header],
+        )
 
 
 async def refuse(scope: Scope, send: Send, response: Response) -> None:

@@ -1,5 +1,6 @@
 """Middleware for Flask, Django and other WSGI applications."""
 
+import os
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
@@ -8,7 +9,7 @@ from http import HTTPStatus
 from typing import Any
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-from ._http import Admission, Identity
+from ._http import Admission, Identity, Request, mounted
 from ._limiter import Limiter
 from ._response import Headers
 from ._results import InvalidError
@@ -26,7 +27,7 @@ class RateLimitMiddleware:
         limiter: Limiter,
         *,
         api_key_header: str = "",
-        identify: Callable[[WSGIEnvironment], Identity] = lambda _: {},
+        identify: Callable[[WSGIEnvironment], Identity | None] = lambda _: {},
     ) -> None:
         if not isinstance(limiter, Limiter):
             raise InvalidError(f"limiter must be a Limiter, got {type(limiter).__name__}")
@@ -37,14 +38,7 @@ class RateLimitMiddleware:
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         admission = Admission(self._server)
-        deciding = admission.decide(
-            method=environ["REQUEST_METHOD"],
-            path=(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")).encode("latin-1"),
-            address=environ.get("REMOTE_ADDR", ""),
-            api_key=environ.get(self._api_key_variable, "").encode("latin-1"),
-            identity=self._identify(environ),
-        )
-        response = run(deciding)
+        response = run(admission.decide(self._describe(environ), self._identify(environ)))
 
         def start_with_headers(status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], object]:
             return start_response(status, response.merge(int(status[:3]), headers), exc_info)
@@ -62,6 +56,21 @@ class RateLimitMiddleware:
             if hasattr(body, "close"):
                 cleanup.callback(body.close)
             return HeldBody(body, cleanup.pop_all().close)
+
+    def _describe(self, environ: WSGIEnvironment) -> Request:
+        def read(name: str) -> bytes:
+            return str(environ.get(name) or "").encode("latin-1")
+
+        prefix, route = read("SCRIPT_NAME"), read("PATH_INFO")
+        configured = os.fsencode(os.environ.get("SCRIPT_NAME", ""))  # gunicorn lets a header replace it
+        return Request(
+            method=environ["REQUEST_METHOD"],
+            path=prefix + route,
+            aliases=mounted(prefix, route) + mounted(configured, route),
+            host=read("HTTP_HOST") or read("SERVER_NAME"),
+            address=environ.get("REMOTE_ADDR", ""),
+            api_keys=[read(self._api_key_variable)],  # the server has joined repeated headers
+        )
 
 
 @dataclass

@@ -19,7 +19,7 @@ def identify(headers):
     return {
         "client": headers.get("user"),
         "tier": headers.get("tier"),
-        "attrs": {"team": headers.get("team")},
+        "attrs": {"team": headers.get("team"), "org": headers.get("org")},
         "cost": int(headers.get("cost", 1)),
     }
 

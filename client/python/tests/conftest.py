@@ -1,10 +1,12 @@
 """go test ./tests/packages starts the server, and runs these tests with the installed package."""
 
+import math
 import os
 import queue
 import socket
 import socketserver
 import threading
+import time
 import uuid
 from functools import partial
 from select import select
@@ -76,7 +78,12 @@ class Relay(socketserver.BaseRequestHandler):
                 if source is self.request:
                     upstream.sendall(data)
                 elif fault != "mute":
-                    self.request.sendall(data)
+                    self.reply(data)
+
+    def reply(self, data):
+        for start in range(0, len(data), 500):
+            self.request.sendall(data[start : start + 500])
+            time.sleep(500 / self.server.bytes_per_second)
 
 
 @pytest.fixture
@@ -85,6 +92,7 @@ def relay():
         server.daemon_threads = True
         server.address = f"127.0.0.1:{server.server_address[1]}"
         server.faults = []
+        server.bytes_per_second = math.inf
         server.sent = queue.Queue()
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         yield server

@@ -34,6 +34,33 @@ def test_final_line_feed_is_refused(settings):
     assert [client.get(path).status_code for path in ["/login", "/login%0A"]] == [200, 400]
 
 
+@pytest.mark.parametrize("identity", [None, dict.fromkeys(["client", "tier", "attrs", "cost"]), {"attrs": {"a": None}}])
+def test_none_is_absent(settings, identity):
+    app = asgi.RateLimitMiddleware(Response(), AsyncLimiter(**settings), identify=lambda _: identity)
+    assert TestClient(app).get("/").status_code == 200
+
+
+@pytest.mark.parametrize(
+    ("attrs", "want"), [({"host": "shop.example"}, "1"), (dict.fromkeys("abcdefghijklmno", "x"), None)]
+)
+def test_own_attributes_take_the_place_of_host(settings, key, attrs, want):
+    identity = {"client": key, "attrs": attrs}
+    app = asgi.RateLimitMiddleware(Response(), AsyncLimiter(**settings), identify=lambda _: identity)
+    assert TestClient(app, client=("192.0.2.1", 1)).get("/shop").headers.get("x-ratelimit-limit") == want
+
+
+@pytest.mark.parametrize("path", ["/", "/a/..;/b", "/" * 9000])
+def test_refused_head_has_no_body(settings, path):
+    app = wsgi.RateLimitMiddleware(None, Limiter(**settings), identify=lambda _: {"tier": "llm", "cost": 101})
+    started = []
+    get, head = (
+        b"".join(app({"REQUEST_METHOD": method, "PATH_INFO": path}, lambda *start: started.append(start[1])))
+        for method in ["GET", "HEAD"]
+    )
+    assert head == b""
+    assert ("content-length", str(len(get))) in started[1]
+
+
 def test_wsgi_body_holds_its_unit_until_it_is_closed(settings, key):
     limiter = Limiter(**settings)
     body = (part for part in [b"never read"])

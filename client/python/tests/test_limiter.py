@@ -1,14 +1,17 @@
 import asyncio
 import os
+import shutil
 import socket
 import ssl
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from unittest.mock import ANY
 
 import pytest
 
-from rlserver import AccessError, AsyncLimiter, Decision, DeniedError, InvalidError, UnavailableError, Usage
+from rlserver import AccessError, AsyncLimiter, Decision, DeniedError, InvalidError, Limiter, UnavailableError, Usage
 
 
 def eventually(condition):
@@ -35,7 +38,7 @@ def test_allow(connect, key):
 
 def test_check_and_usage(connect, key):
     limiter = connect()
-    request = {"tier": "free", "uri": "GET /Items/", "address": "192.0.2.1", "attrs": {"team": 7}}
+    request = {"tier": "free", "uri": "GET /Items/", "address": "192.0.2.1", "attrs": {"team": 7, "org": None}}
     assert limiter.check(key, cost=2, **request) == Decision(True, 5, 3, 0, ANY, "free", 5, 86_400_000)
     assert limiter.usage(key, **request) == [Usage("free", limit=5, used=2, remaining=3, reset_ms=ANY, granted=0)]
 
@@ -70,12 +73,62 @@ def test_wrong_password(connect, options):
             limiter.check("k", attrs=attrs)
 
 
-def test_tls(connect):
-    address = os.environ["RLSERVER_TLS"]
+@pytest.fixture
+def secure():
     files = {name: os.environ[name.upper()] for name in ["tls_ca", "tls_cert", "tls_key"]}
-    assert not connect(address=address, **files).check("k").fallback
+    return {"address": os.environ["RLSERVER_TLS"], **files}
+
+
+def test_tls(connect, secure):
+    assert not connect(**secure).check("k").fallback
     with pytest.raises(AccessError, match="certificate"):
-        connect(address=address, tls=True).check("k")
+        connect(address=secure["address"], tls=True).check("k")
+
+
+def test_tls_ca_replaces_the_systems_authorities(connect, secure, monkeypatch):
+    monkeypatch.setenv("SSL_CERT_FILE", secure["tls_ca"])
+    assert not connect(**secure | {"tls_ca": None}).check("k").fallback
+    with pytest.raises(AccessError, match="certificate"):
+        connect(**secure | {"tls_ca": os.environ["OTHER_CA"]}).check("k")
+
+
+def test_new_connection_reads_renewed_files(connect, secure, tmp_path):
+    ca = shutil.copy2(os.environ["OTHER_CA"], tmp_path)
+    limiter = connect(**secure | {"tls_ca": ca})
+    with pytest.raises(AccessError, match="certificate"):
+        limiter.check("k")
+    shutil.copy(secure["tls_ca"], ca)
+    assert not limiter.check("k").fallback
+
+
+def in_threads(count, call):
+    together = threading.Barrier(count)
+
+    def work(_):
+        together.wait()
+        return call()
+
+    with ThreadPoolExecutor(count) as pool:
+        return list(pool.map(work, range(count)))
+
+
+def test_new_threads_share_one_tls_context(settings, secure, key, monkeypatch):
+    limiter = Limiter(**settings | secure)
+    monkeypatch.setattr(ssl, "create_default_context", lambda **_: pytest.fail("a second context"))
+    assert sum(map(bool, in_threads(32, lambda: limiter.allow(key, 1, "365d")))) == 1
+
+
+def test_burst_ends_if_the_server_is_silent():
+    async def burst(limiter):
+        return await asyncio.gather(*(limiter.check("k") for _ in range(3000)))
+
+    with socket.create_server(("127.0.0.1", 0), backlog=100) as silent:
+        address = f"127.0.0.1:{silent.getsockname()[1]}"
+        limiter = Limiter(address, timeout=0.5)
+        decisions = in_threads(32, lambda: limiter.check("k"))
+        assert len({id(decision.error.__cause__) for decision in decisions}) < 32  # timeouts did not add up
+        decisions = asyncio.run(burst(AsyncLimiter(address)))
+        assert len({id(decision.error.__cause__) for decision in decisions}) == 1
 
 
 @pytest.mark.parametrize("fail_open", [True, False])
@@ -109,6 +162,15 @@ def test_burst_on_busy_event_loop_is_counted_exactly(settings, key):
         return await asyncio.gather(*(limiter.allow(key, 100, "365d") for _ in range(1000)), compute())
 
     assert sum(map(bool, asyncio.run(burst()))) == 100
+
+
+def test_burst_that_outlasts_the_timeout_waits_its_turn(settings, relay, key):
+    async def burst():
+        limiter = AsyncLimiter(**settings | {"address": relay.address, "timeout": 1})
+        return await asyncio.gather(*(limiter.allow(key, 1, "365d") for _ in range(300)))
+
+    relay.bytes_per_second = 9000  # the replies take 1.5 s
+    assert sum(map(bool, asyncio.run(burst()))) == 1
 
 
 def test_several_event_loops(settings, key):

@@ -3,6 +3,11 @@ policies:
   - {name: free, tier: free, endpoint: GET /items, attr: {team: "7", address: 192.0.2.0/24}, limit: 5, window: 1d}
   - {name: tokens, tier: llm, scope: tokens, limit: 100, window: 365d, cost: tokens}
   - {name: streams, tier: llm, scope: streams, limit: 2, window: 3s, algo: concurrency}
+  - {name: short, tier: mounted, endpoint: POST /short, limit: 1, window: 365d}
+  - {name: middle, tier: mounted, endpoint: POST /v1/middle, limit: 1, window: 365d}
+  - {name: long, tier: mounted, endpoint: POST /api/v1/long, limit: 1, window: 365d}
+  - {name: total, tier: mounted, scope: total, limit: 100, window: 365d}
+  - {name: static, tier: mounted, endpoint: /static/**, exempt: true}
   # For middleware_test.go.
   - {name: login, endpoint: POST /login, limit: 1, window: 365d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
@@ -12,3 +17,8 @@ policies:
   - {name: inner, tier: inner, limit: 3, window: 365d}
   - {name: work, endpoint: /work, limit: 1, window: 1h, algo: concurrency}
   - {name: paced, endpoint: /paced, limit: 1, window: 500ms, burst: 5, algo: leaky-bucket}
+  - {name: month, endpoint: /month, limit: 1000, window: 1mo, algo: fixed-window}
+  - {name: site, endpoint: /site, per: host, limit: 1, window: 365d}
+  - {name: shop, endpoint: /shop, attr: {host: shop.example}, limit: 1, window: 365d}
+  - {name: slots, endpoint: /slots, limit: 2, window: 30s, algo: concurrency}
+  - {name: slots-rate, endpoint: /slots, scope: rates, tier: slow, limit: 1, window: 1h}

@@ -1,0 +1,74 @@
+// Reads the values that policies match from a request of Express or Fastify.
+import { createHash } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
+import type { Writable } from "node:stream";
+
+const MAX_API_KEY_BYTES = 4096;
+const MAX_VALUE_BYTES = 512;
+const MAX_MOUNTS = 3; // a parameter can make a prefix of any length
+const TOKEN = /[!#-+\--:<-~]+/g; // printable ASCII without a space, ", comma or semicolon
+
+export interface Request {
+  method: string;
+  originalUrl: string;
+  /** What the router sees, after a rewrite and below baseUrl. */
+  url?: string | undefined;
+  baseUrl?: string | undefined;
+  hostname?: string | undefined;
+  ip?: string | undefined;
+  headers: IncomingHttpHeaders;
+  /** Express has this, and Fastify has it in raw. */
+  rawHeaders?: string[];
+  raw?: { rawHeaders?: string[] };
+  socket: Writable;
+}
+
+/** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */
+export function apiKeyOf(request: Request, header: string): Buffer | null {
+  const name = header.toLowerCase();
+  const lines = request.rawHeaders ?? request.raw?.rawHeaders ?? [];
+  const values = new Set(lines.filter((_, i) => i % 2 === 1 && lines[i - 1]?.toLowerCase() === name));
+  const key = Buffer.from(shorten(String(request.headers[name] ?? "")), "latin1");
+  return values.size > 1 || key.length > MAX_API_KEY_BYTES ? null : key;
+}
+
+/** Leaves of a long header only what may be a key. */
+function shorten(value: string): string {
+  const key = value.replace(/^bearer([ \t]+|$)/i, ""); // for a server before 0.4.0
+  if (key.length <= MAX_API_KEY_BYTES) return key;
+  const tokens = [...new Set(value.match(TOKEN))].filter((token) => token.length <= MAX_API_KEY_BYTES);
+  const all = tokens.join(" ");
+  return all.length > MAX_API_KEY_BYTES && tokens.length === 2 ? String(tokens[1]) : all; // a scheme and a credential
+}
+
+/** Lists the other paths of a request's route: with all of its mounts' prefix, with the last segments, and without. */
+export function aliasesOf({ originalUrl, url = originalUrl, baseUrl = "" }: Request): string[] {
+  if (url === originalUrl && !baseUrl) return [];
+  const segments = baseUrl.match(/\/[^/]+/g) ?? [];
+  const tails = Array.from({ length: MAX_MOUNTS }, (_, i) => segments.slice(-i - 1).join(""));
+  const paths = new Set([baseUrl, ...tails, ""].map((prefix) => prefix + pathOf(url)));
+  paths.delete(pathOf(originalUrl));
+  return [...paths].map((path) => utf8(path).replaceAll(" ", "%20"));
+}
+
+/** Returns the path of a target, which may be a whole URL. */
+function pathOf(target: string): string {
+  return target.replace(/[?#].*/s, "").replace(/^([^/]*:\/\/[^/]*)?\/?/, "/");
+}
+
+/** Returns host in lower case, without a port, a final dot or the brackets of an IPv6 address. */
+export function hostName(host: string): string {
+  const [name = ""] = host.startsWith("[") ? host.slice(1).split("]") : host.split(":");
+  return utf8(name).replace(/(?<!\.)\.+$/, "").toLowerCase();
+}
+
+/** Node reads the bytes of a request as Latin-1. */
+export function utf8(value: string): string {
+  return Buffer.from(value, "latin1").toString();
+}
+
+/** Replaces a long text by its hash, so that it is limited instead of causing an error. */
+export function bounded<T>(value: T): T | string {
+  const long = typeof value === "string" && Buffer.byteLength(value) > MAX_VALUE_BYTES;
+  return long ? createHash("sha256").update(value).digest("hex") : value;
+}

@@ -1,0 +1,27 @@
+// Prints the names that a TypeScript file exports, with their members and parameters, one per line. tests/packages
+// compares them with a release's.
+import { dirname, resolve } from "node:path";
+import ts from "typescript";
+
+const file = resolve(process.argv[2]);
+const program = ts.createProgram([file], { module: ts.ModuleKind.Node16, lib: ["lib.es2022.d.ts"], types: [] });
+const checker = program.getTypeChecker();
+const isOwn = (symbol) => symbol.declarations?.[0].getSourceFile().fileName.startsWith(dirname(file));
+
+/** Prints name, and what its type has down to a depth. */
+function print(name, type, depth) {
+  console.log(name);
+  if (depth === 0) return;
+  for (const { parameters } of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+    parameters.forEach((parameter, i) => print(`${name}(${i}: ${parameter.name})`, checker.getTypeOfSymbol(parameter), 1));
+  }
+  for (const member of type.getProperties().filter((member) => isOwn(member) && !member.name.startsWith("#"))) {
+    print(`${name}.${member.name}`, checker.getTypeOfSymbol(member), depth - 1);
+  }
+}
+
+for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
+  const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+  if (symbol.flags & ts.SymbolFlags.Value) print(`value ${exported.name}`, checker.getTypeOfSymbol(symbol), 1);
+  if (symbol.flags & ts.SymbolFlags.Type) print(exported.name, checker.getDeclaredTypeOfSymbol(symbol), 2);
+}

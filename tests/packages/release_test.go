@@ -1,0 +1,70 @@
+package packages_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// This file runs what was written for release 0.3.0 with the current packages and server. None of its
+// expectations is left out.
+
+// release returns a project below p that has the packages of p, but the files in tests and the manual
+// of the release. Its folder old has the release's files in sources.
+func (p *project) release(t *testing.T, tests, sources string) *project {
+	t.Helper()
+	source := strings.TrimSpace(p.output(t, inCheckout(t, "scripts/last-release"), "0.3.0"))
+	old := &project{dir: filepath.Join(p.dir, ".release"), env: p.env, source: source} // pytest skips a dot folder
+	noError(t, os.CopyFS(old.dir, os.DirFS(filepath.Join(source, tests))))
+	noError(t, os.CopyFS(filepath.Join(old.dir, "old", filepath.Base(sources)), os.DirFS(filepath.Join(source, sources))))
+	return old
+}
+
+func testPythonRelease(t *testing.T, p *project, python string) {
+	t.Helper()
+	inParallel(t, "names", func(t *testing.T) {
+		old := p.output(t, "env", "PYTHONPATH=old", python, "../public_names.py")
+		checkNames(t, old, p.output(t, python, "../public_names.py"), "rlserver.Limiter.allow(burst)")
+	})
+	inParallel(t, "tests", func(t *testing.T) { p.runSuite(t, python, "-m", "pytest", "--quiet") })
+	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
+	inParallel(t, "FastAPI", func(t *testing.T) { testMiddleware(t, p.serve(serveFastAPI)) })
+	inParallel(t, "Flask", func(t *testing.T) { testMiddleware(t, p.serve(serveFlask)) })
+}
+
+func testNodeRelease(t *testing.T, p *project) {
+	t.Helper()
+	inParallel(t, "names", func(t *testing.T) {
+		old := p.output(t, "node", "../public-names.mjs", "old/src/index.ts")
+		now := p.output(t, "node", "../public-names.mjs", "../node_modules/rlserver/dist/index.d.ts")
+		checkNames(t, old, now, "Limiter.allow(3: options).peek")
+	})
+	inParallel(t, "tests", func(t *testing.T) { p.runSuite(t, "node", "--test-reporter=spec", "limiter.test.mjs") })
+	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
+	inParallel(t, "Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
+	inParallel(t, "Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
+}
+
+func inParallel(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		test(t)
+	})
+}
+
+// checkNames fails for each line of old that current lacks. known is a line of old, which shows that the list is whole.
+func checkNames(t *testing.T, old, current, known string) {
+	t.Helper()
+	before, after := strings.Split(old, "\n"), strings.Split(current, "\n")
+	if !slices.Contains(before, known) {
+		t.Errorf("the release's names lack %s:\n%s", known, old)
+	}
+	for _, name := range before {
+		if !slices.Contains(after, name) {
+			t.Errorf("%s is gone", name)
+		}
+	}
+}
