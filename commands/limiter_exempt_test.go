@@ -13,7 +13,8 @@ func TestExemptRequestsAreDecisions(t *testing.T) {
 	for _, request := range []string{"a", "a ENDPOINT /health", "a TIER gold", "a TIER gold", "a PEEK", "a COST 0"} {
 		w.mustSet(t, "RL.CHECK "+request)
 	}
-	if info, _ := w.send([]byte("INFO ratelimit\r\n")); !strings.Contains(string(info), "decisions_allowed:3\r\ndecisions_denied:1\r\n") {
+	info, _ := w.send([]byte("INFO ratelimit\r\n"))
+	if !strings.Contains(string(info), "decisions_allowed:3\r\ndecisions_denied:1\r\n") {
 		t.Errorf("got %s", info)
 	}
 }

@@ -59,7 +59,8 @@ func TestTopCountsAreNeverTooHigh(t *testing.T) {
 		for _, list := range [][]activity.Top{
 			all.Filter("p").MostAsked, all.Filter("p").MostDenied, all.Filter("none").MostDenied,
 		} {
-			if first := list[0]; first.Client != "heavy" || first.Count > int64(c.heavy) || first.Count < int64(c.heavy*9/10) {
+			first := list[0]
+			if first.Client != "heavy" || first.Count > int64(c.heavy) || first.Count < int64(c.heavy*9/10) {
 				t.Errorf("%+v: the first bucket is %+v", c, first)
 			}
 			if len(list) > 1 && list[1].Count != 1 {

@@ -177,9 +177,8 @@ func (t *Table) CountDenied(h uint64, key []byte, n, now int64) {
 			s.add(h, key, 1, sh.next())
 			left--
 		}
-		if c := s.cell(h); c != nil && left > 0 {
-			c.count += uint32(min(left, int64(listedBit-1-c.frequency()))) - 1
-			s.add(h, key, 1, sh.next()) // adds the last request and updates the list of frequent keys
+		if s.cell(h) != nil && left > 0 {
+			s.add(h, key, uint32(min(left, listedBit-1)), sh.next())
 		}
 	}
 }
