@@ -38,7 +38,8 @@ type Options struct {
 	// --log-format and --huge-pages have no effect, and --loops defaults to 0.
 	Flags []string
 
-	// Logger receives the server log. If it is nil, the log is discarded.
+	// Logger receives the server log. If it is nil, the log is discarded. A message that
+	// repeats over ten times in a minute is summarized, as by the rlserver command.
 	Logger *slog.Logger
 
 	// MaxHold is how long the server renews a Reservation that is never ended. The
@@ -52,6 +53,7 @@ type Server struct {
 	engine     *decide.Engine
 	dispatcher *commands.Dispatcher
 	log        *slog.Logger
+	stopLog    func() // writes the last summary of repeated messages
 	tempDir    string // data directory that Close deletes; empty if the caller chose one
 	calls      callTracker
 	holds      *reservation.Group
@@ -71,7 +73,8 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 
 // startOn is Start with the clocks and timeouts of platform.
 func startOn(ctx context.Context, options Options, platform node.Platform) (*Server, error) {
-	s := &Server{log: cmp.Or(options.Logger, slog.New(slog.DiscardHandler))}
+	s := &Server{}
+	s.log, s.stopLog = node.LimitRepeats(cmp.Or(options.Logger, slog.New(slog.DiscardHandler)).Handler())
 	s.holds = newHoldGroup(options.MaxHold)
 	s.calls.idle = make(chan struct{}, 1)
 	s.buffers.New = func() any { return new(requestBuffer) }
@@ -168,6 +171,7 @@ func (s *Server) Close() (err error) {
 		err = s.node.Close()
 	}
 	s.holds.Tasks.Wait()
+	s.stopLog()
 	if s.tempDir != "" {
 		err = errors.Join(err, os.RemoveAll(s.tempDir))
 	}

@@ -15,6 +15,7 @@ import (
 )
 
 func TestLogFormats(t *testing.T) {
+	const maxRepeats = 10
 	for _, format := range []string{"text", "json"} {
 		var b bytes.Buffer
 		l := openLog(&b, format, slog.LevelWarn)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -63,6 +63,34 @@ func isAudit(record slog.Record) (audit bool) {
 		return !audit
 	})
 	return audit
+}
+
+// LimitRepeats returns a logger that writes to next, but summarizes messages that repeat. stop ends its
+// goroutine and writes the last summary. It can be called again.
+func LimitRepeats(next slog.Handler) (_ *slog.Logger, stop func()) {
+	r := newRepeatLimiter(next)
+	ctx, cancel := context.WithCancel(context.Background())
+	var task sync.WaitGroup
+	task.Go(func() { r.summarize(ctx) })
+	return slog.New(r), func() {
+		cancel()
+		task.Wait()
+	}
+}
+
+// summarize periodically logs the counts of suppressed messages, even if nothing else is logged.
+func (r *repeatLimiter) summarize(ctx context.Context) {
+	tick := time.NewTicker(repeatWindow)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			r.flush(time.Now()) //nolint:forbidigo // slog takes the times of records from this clock too
+			return
+		case now := <-tick.C:
+			r.expire(now)
+		}
+	}
 }
 
 func newRepeatLimiter(next slog.Handler) *repeatLimiter {
