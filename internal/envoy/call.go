@@ -66,6 +66,9 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 			return nil, err
 		}
 	}
+	if c.check.made {
+		s.warnOfMissingEntries(c)
+	}
 	s.matchAll(ctx, c, request)
 	c.collectHits(request)
 	if err := s.charge(ctx, c); err != nil {

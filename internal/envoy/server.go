@@ -79,6 +79,7 @@ type Server struct {
 	maxKey int              // --max-key
 
 	warnings struct{ noClient, concurrency, failure background.Reminder }
+	needs    needsCache
 
 	messages sync.Pool // of *message
 	calls    sync.Pool // of *call
