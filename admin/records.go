@@ -180,7 +180,7 @@ func (h recordHandlers) change(w http.ResponseWriter, r *http.Request, name stri
 	if result.Existed {
 		status = http.StatusOK
 	}
-	h.writeRecord(w, status, &record, h.policies.View().TierWarnings([]policy.RecordChange{c}))
+	h.writeRecord(w, status, &record, h.policies.View().RecordWarnings([]policy.RecordChange{c}))
 	return nil
 }
 

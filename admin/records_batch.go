@@ -51,7 +51,7 @@ func (h recordHandlers) changeMany(w http.ResponseWriter, r *http.Request, entry
 	}
 	list, _ := json.Marshal(refused) // encoding strings and ints cannot fail
 	text := fmt.Appendf(nil, `{"refused": %s}`, list)
-	writeJSON(w, http.StatusOK, withList(text, "warnings", h.policies.View().TierWarnings(changes)))
+	writeJSON(w, http.StatusOK, withList(text, "warnings", h.policies.View().RecordWarnings(changes)))
 	return nil
 }
 

@@ -19,7 +19,7 @@ func (m memberRecords) ChangeRecords(changes []policy.RecordChange, done func(po
 		done(policy.RecordResult{}, err)
 		return
 	}
-	for _, warning := range m.policies.View().TierWarnings(changes) {
+	for _, warning := range m.policies.View().RecordWarnings(changes) {
 		m.policies.n.cfg.Log.Warn("a client's record may not work as intended", "warning", warning)
 	}
 	c := raftfsm.RecordsChange{Changes: changes, Now: m.policies.n.cfg.Now().UnixNano()}

@@ -6,33 +6,46 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
-// This file keeps API keys out of errors and SLOWLOG.
+// This file keeps API keys and other secrets out of errors and SLOWLOG.
 
 // redactedArg stands for an argument that may be a secret.
 const redactedArg = "(redacted)"
 
 // withoutAPIKeys returns a copy of args in which redactedArg replaces each argument that may hold an API
-// key. That is everything after a word such as APIKEY or api_key, because a missing or split value
-// shifts the rest, and an argument that contains such a word, as APIKEY=secret and the
-// descriptor authorization=secret do.
+// key or another secret. That is everything after an option such as APIKEY or a secret's name, because a
+// missing or split value shifts the rest, and an argument such as APIKEY=secret or the descriptor
+// authorization=secret.
 func withoutAPIKeys(args [][]byte) [][]byte {
 	shown := slices.Clone(args)
-	separators := strings.NewReplacer("-", "", "_", "")
 	afterWord := false
 	for i, arg := range args {
-		switch word := separators.Replace(strings.ToLower(string(arg))); {
+		switch word := input.WithoutSeparators(strings.ToLower(string(arg))); {
 		case afterWord:
 			shown[i] = []byte(redactedArg)
-		case slices.Contains([]string{"apikey", "apikeys", "xapikey", "apikeyhash", "delkey"}, word):
+		case slices.Contains([]string{"apikey", "apikeys", "apikeyhash", "delkey"}, word), namesSecret(args, i):
 			afterWord = true
-		case strings.Contains(word, "apikey"), strings.Contains(word, "authorization="):
+		case strings.Contains(word, "apikey"), hasSecretPair(word):
 			shown[i] = []byte(redactedArg)
 			afterWord = strings.HasSuffix(strings.TrimRight(word, ":= "), "apikey")
 		}
 	}
 	return shown
+}
+
+// namesSecret reports whether args[i] is the name of a secret attribute, even if its ATTR is missing. The
+// first argument is a key, which may have any name.
+func namesSecret(args [][]byte, i int) bool {
+	name := string(args[i])
+	return i > 1 && (input.SecrecyOf(name) != input.Public || equalFold(args[i-1], "ATTR") && input.IsSecret(name))
+}
+
+// hasSecretPair reports whether a secret's name precedes an = in text, as in a descriptor or a URL's query.
+func hasSecretPair(text string) bool {
+	parts := strings.Split(text, "=")
+	return slices.ContainsFunc(parts[:len(parts)-1], input.IsSecret)
 }
 
 // quote returns the argument at index i for an error, or only its position if it may be an API key.

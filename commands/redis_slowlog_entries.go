@@ -48,7 +48,7 @@ func (l *slowlog) record(c *Call, duration int64) {
 	switch {
 	case c.entry.Flags&FlagSecret != 0:
 		e.args = []string{c.entry.fullName, redactedArg}
-	case c.entry.group == GroupDecision || c.entry.group == groupRecords:
+	case c.entry.group.native():
 		e.args = shortened(withoutAPIKeys(c.Args))
 	default:
 		e.args = shortened(c.Args)

@@ -48,7 +48,7 @@ func newCondition(field, text string) (x condition, err error) {
 		x.form = globForm
 	}
 	if x.isAttr() || text == "" {
-		return x, checkText(x.word(), text, 1, MaxValue)
+		return x, checkAttrValue(x.word(), field, text, 1)
 	}
 	return x, checkText(x.word(), text, 0, MaxValue)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/urlpath"
 )
 
@@ -119,13 +120,13 @@ func (c *RecordChange) checkAnchor() error {
 
 func (c *RecordChange) checkAttrs() error {
 	for _, name := range sortedNames(c.Attrs) {
-		if err := cmp.Or(checkAttrName("ATTR", name), checkText("ATTR", c.Attrs[name], 0, MaxValue)); err != nil {
+		if err := cmp.Or(checkAttrName("ATTR", name), checkAttrValue("ATTR", name, c.Attrs[name], 0)); err != nil {
 			return err
 		}
 		if builtinName(name) != "" || strings.EqualFold(name, address.Attr) || strings.EqualFold(name, urlpath.HostAttr) {
 			return invalidf("ATTR", "of a record may have any name but client, tier, endpoint, address and host; got %s", quote(name))
 		}
-		if slices.Contains([]string{"apikey", "api_key", "api-key"}, strings.ToLower(name)) {
+		if input.SecrecyOf(name) == input.Refused {
 			return invalidf("ATTR", "%s would store a secret in clear; add it as an API key instead", quote(name))
 		}
 	}

@@ -6,18 +6,14 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 // HashPrefix begins the text that stands for a secret value.
 const HashPrefix = "sha256:"
 
 // IsSecret reports whether the values of a key must be shown only as hashes.
-func IsSecret(key string) bool {
-	names := [...]string{"api_key", "authorization", "api-key", "apikey", "x-api-key"}
-	return slices.ContainsFunc(names[:], func(name string) bool {
-		return len(key) == len(name) && strings.EqualFold(key, name)
-	})
-}
+func IsSecret(key string) bool { return input.SecrecyOf(key) >= input.Hashed }
 
 // ShownValue returns value, or its hash if key is secret. The hash leaves out a leading Bearer, so it is
 // the one that a client's record has for this API key.
