@@ -1,9 +1,6 @@
 package envoyconfig
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Descriptors returns at most n descriptors that a rule counts, and that have value in one entry. Their other
 // entries are those that the domain's file spells out, so a rule that counts by two values has none.
@@ -16,7 +13,7 @@ func (d *Domain) Descriptors(value string, n int) (all [][]Entry) {
 				entry, takesValue := Entry{Key: key, Value: child.value}, child == selected && !hasValue && !child.shared
 				if takesValue {
 					entry.Value = value
-				} else if child.value == "" || strings.Contains(child.value, "*") && !child.shared {
+				} else if child.isOpen() {
 					continue
 				}
 				longer := append(slices.Clip(path), entry)
