@@ -21,7 +21,8 @@ type State struct {
 	Spec limit.Spec
 	// Decision has the Remaining and ResetMS of the bucket as it is.
 	Decision  limit.Decision
-	AtMost    bool // Decision.WaitMS is only an upper bound
+	Used      int64 // as in RL.USAGE, so it can exceed the limit
+	AtMost    bool  // Decision.WaitMS is only an upper bound
 	Penalized bool
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/bucketname"
@@ -43,6 +44,9 @@ func (e *Engine) ResetBucket(ctx context.Context, name bucketname.Name) (changed
 
 // InspectBucket implements bucketname.Store. It needs Config.Inspector.
 func (e *Engine) InspectBucket(ctx context.Context, name bucketname.Name) (bucketname.State, error) {
+	if domain := e.Domain([]byte(name.Policy)); domain != nil {
+		name.Bucket = withTag(domain, name.Bucket)
+	}
 	bucket, err := e.bucketNamed(name)
 	if err != nil {
 		return bucketname.State{}, err
@@ -70,6 +74,25 @@ func (e *Engine) InspectBucket(ctx context.Context, name bucketname.Name) (bucke
 	}
 	s.Unknown = s.Unknown || err != nil
 	return s, nil
+}
+
+// withTag adds its tag to a name whose secrets are all hashes, if the domain stores them as such. It returns
+// any other name as it is.
+func withTag(domain *envoyconfig.Domain, name string) string {
+	entries, ok := input.ParsePairs(name)
+	public := func(e envoyconfig.Entry) bool { return !envoyconfig.IsSecret(e.Key) }
+	secrets := slices.DeleteFunc(slices.Clone(entries), public)
+	inClear := func(e envoyconfig.Entry) bool { return !strings.HasPrefix(e.Value, envoyconfig.HashPrefix) }
+	if !ok || !domain.Policies || len(secrets) == 0 || slices.ContainsFunc(secrets, inClear) {
+		return name
+	}
+	rule, _ := domain.Match(entries)
+	if rule == nil || rule.Unlimited {
+		return name
+	}
+	asGiven := *domain
+	asGiven.Policies = false // keeps AppendBucket from hashing the hashes
+	return input.FormatPairs(entries) + " " + tagOf(asGiven.AppendBucket(nil, rule.Spec.Window, entries))
 }
 
 // describeDescriptor returns the rule, if any, that counts the entries of a name that RuleBucket has
@@ -129,8 +152,20 @@ func (e *Engine) peekBucket(ctx context.Context, bucket *NamedBucket, s *bucketn
 		return err
 	}
 	r := x.Results()[0]
-	s.Decision, s.Penalized, s.Unknown = r.Decision, r.Penalized, r.Unknown
-	return nil
+	s.Decision = r.Decision
+	s.Penalized = r.Penalized
+	s.Unknown = r.Unknown
+	if r.Unknown || r.Decision.ResetMS == 0 {
+		return nil
+	}
+	// Remaining is 0 during a penalty and in debt, so it does not tell the used units.
+	q := c.p.emptyUsageQuery()
+	q.x.peeks = []policyPeek{{rule: bucket.Rule, bucket: bucket.Ref}}
+	usage, err := c.readUsage(ctx, q)
+	if err == nil {
+		s.Used = usage[0].Used
+	}
+	return err
 }
 
 // inspectStored fills s as RL.INSPECT does, for a bucket whose limit only its owner knows.
@@ -160,6 +195,7 @@ func (e *Engine) inspectStored(ctx context.Context, bucket *NamedBucket, s *buck
 		return err
 	}
 	s.Spec = info.Spec
+	s.Used = info.Spec.Burst - info.Remaining
 	s.Decision = limit.Decision{
 		Allowed: min(info.Remaining, 1), Limit: info.Spec.Burst, Remaining: info.Remaining, ResetMS: info.ResetMS,
 	}
