@@ -1,6 +1,9 @@
 package commands
 
-import "github.com/rlserver/rlserver/policy"
+import (
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/policy"
+)
 
 func resetKeyCommand() Command {
 	return Command{
@@ -32,7 +35,9 @@ func runResetKey(c *Call) error {
 	// Another node forwards one command for each bucket, so its * is the name of a policy.
 	if view, err := c.d.engine.Policies(); err == nil && string(name) == "*" && view.Get("*") == nil && c.forwarded == nil {
 		about := new(request)
-		view.Identify(about)
+		if _, err := decide.Identify(view, about); err != nil {
+			return err
+		}
 		reset := c.pipeline.NewClientReset(view, about)
 		return c.startAndReply(reset.Start, func() error { return c.writeCount(reset.Result()) })
 	}
