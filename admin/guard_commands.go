@@ -57,6 +57,8 @@ func commandsOf(r *http.Request) (commands []string, more bool) {
 		return []string{"rl.reset", "rl.policy.set", "rl.policy.del", "rl.client.set", "rl.client.del", "rl.grant"}, true
 	case "/{$}", "/policies", "/clients", "/nodes":
 		return commandsOfView(r, strings.TrimPrefix(r.URL.Path, "/")), true
+	case "POST " + findPath:
+		return append(commandsOfView(r, ""), "rl.explain"), true
 	case "/live":
 		return commandsOfView(r, r.URL.Query().Get("view")), true
 	}

@@ -58,8 +58,9 @@ paths:
       - name: client
         in: query
         description: |
-          A client or an address, and never a range. Without policy, it is also looked up as a value of PER, as a
-          key of RL.ALLOW and as a value in Envoy's descriptors. A request needs client, bucket, key, range or list.
+          A client, its API key or an address, and never a range. Without policy, it is also looked up as a value
+          of PER, as a key of RL.ALLOW and as a value in Envoy's descriptors.
+          A request needs client, bucket, key, range or list.
         schema: {type: string}
         example: acme
       - {name: tier, in: query, description: Of the client's request., schema: {type: string}}
@@ -75,6 +76,11 @@ paths:
         schema: {type: string, maxLength: 100}
     get:
       operationId: explain
+      parameters: &apiKey
+        - name: Rlserver-Api-Key
+          in: header
+          description: A percent-encoded API key in place of client. No response and no log has it.
+          schema: {type: string}
       summary: Show what limits or blocks a subject, and which actions would have an effect. It charges nothing.
       responses:
         "200":
@@ -141,9 +147,12 @@ paths:
     parameters: *subject
     post:
       operationId: reset
+      parameters: *apiKey
       summary: Refill the subject's buckets, and end their penalties.
       description: |
-        A bucket that others share is refilled only if policy and bucket name it.
+        With policy, it reaches only that policy's bucket. With tier, endpoint or attrs, it reaches the buckets
+        that such a request uses, but a quota only if its policy names or counts by them. A bucket that others share
+        is refilled only if policy names it. An unknown or repeated parameter and an empty policy or bucket get 400.
       requestBody:
         required: true
         content:
@@ -537,6 +546,20 @@ components:
               changed: {type: integer, description: "The policies that were stored or deleted, or the refilled buckets."}
               messages: {$ref: "#/components/schemas/Texts"}
               after: {$ref: "#/components/schemas/Explanation"}
+              buckets:
+                type: array
+                description: The buckets that a reset has refilled, as it found them.
+                items:
+                  type: object
+                  additionalProperties: false
+                  required: [policy, bucket, used, limit]
+                  properties:
+                    policy: {type: string, description: "The policy, envoy:DOMAIN or RL.ALLOW."}
+                    bucket: {type: string}
+                    used: {type: integer, format: int64, description: "It can exceed limit; -1 if it is not known."}
+                    limit: {type: integer, format: int64}
+                    penalized: {type: boolean}
+                    shared_by: {$ref: "#/components/schemas/Texts"}
               kept: {type: boolean, description: "The earlier block ends later than asked, and that end stays."}
               list:
                 type: object
@@ -719,6 +742,8 @@ components:
         shadow: {type: boolean}
         other: {type: boolean, description: It applies only to some of the subject's requests.}
         shared: {type: boolean, description: "Others use the bucket too, so only a reset of query refills it."}
+        quota: {type: boolean, description: Its window is a day or more.}
+        resets: {type: boolean, description: "It is in use, and a reset of the subject refills it."}
     Offer:
       type: object
       description: Whether an action would have an effect.

@@ -31,9 +31,15 @@ type page struct {
 func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"count": formatCount[int64], "events": formatCount[uint64], "bytes": formatBytes, "rate": formatRate,
-		"readable": readable,
-		"seconds":  func(n int64) string { return formatDuration(time.Duration(n) * time.Second) },
+		"readable": readable, "ranking": func(counts string, rows []keyRow) ranking { return ranking{counts, rows} },
+		"seconds": func(n int64) string { return formatDuration(time.Duration(n) * time.Second) },
 	}).ParseFS(web, "web/*.html"))
+}
+
+// ranking is a list of the most denied or most requested buckets and keys.
+type ranking struct {
+	Counts string // the heading of the numbers
+	Rows   []keyRow
 }
 
 // full serves the complete status page. live serves only the changing parts, which page.js polls.
@@ -83,6 +89,7 @@ type view struct {
 	Search         *search      // values of the search box; nil if the page has none
 	Client         *clientPanel // nil unless the user has searched for a client
 	Searching      bool         // the URL has a search, which may be empty
+	HasRecords     bool         // an API key can find a client
 	LiveURL        string
 	LoginURL       string // empty for an admin
 	Result, Failed string // outcome of the form that the user has sent
@@ -98,6 +105,7 @@ func (s *Server) view(r *http.Request) *view {
 	if live {
 		name = r.URL.Query().Get("view")
 	}
+	q, typedKey := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
 	switch name {
 	case "policies":
@@ -110,25 +118,26 @@ func (s *Server) view(r *http.Request) *view {
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
-		v.LiveURL = searchOf(r).url("/live")
+		v.LiveURL = q.url("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, visitor))
 	}
-	s.addIncident(v, r, &report)
+	if s.managesClients() {
+		s.addIncident(v, r, q, typedKey, &report)
+	}
 	return v
 }
 
-// addIncident adds to v the search box, and the client that r searches for.
-func (s *Server) addIncident(v *view, r *http.Request, report *activity.Report) {
-	q, visitor := searchOf(r), visitorOf(r)
-	if !s.managesClients() {
-		return
-	}
+// addIncident adds to v the search box, and the client that r searches for. q and typedKey are from pageSearch.
+func (s *Server) addIncident(v *view, r *http.Request, q search, typedKey bool, report *activity.Report) {
 	v.Search, v.Searching = q.editable(), r.URL.Query().Has("client") || !q.empty()
+	v.HasRecords = s.policyView().Records().Len() > 0
 	if !q.empty() {
-		v.Client = s.newClientPanel(r.Context(), q, visitor, report)
+		v.Client = s.newClientPanel(r, q, typedKey, report)
 		v.Result = resultOf(r, v.Client)
+	} else if typedKey {
+		v.Failed = errNoHolder().Error()
 	}
-	if visitor.Role < RoleAdmin {
+	if visitorOf(r).Role < RoleAdmin {
 		v.LoginURL = q.url("/login")
 	}
 }

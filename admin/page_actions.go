@@ -14,7 +14,6 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
 )
 
 // clientPath is the prefix of the routes to which the forms of release 0.2.0 post.
@@ -38,6 +37,7 @@ func (p *page) actionRoutes(mux *http.ServeMux) {
 		mux.Handle("POST "+route, s.requireRole(RoleAdmin, p.post(name, do)))
 		mux.Handle("POST "+clientPath+name, s.requireRole(RoleAdmin, p.post(name, do)))
 	}
+	mux.Handle("POST "+findPath, s.requireRole(RoleReader, http.HandlerFunc(p.findByKey)))
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
 		// A browser asks for another password only after a 401, so a reader must not get 403 here.
 		if visitor, hasCredentials := s.permissions(r); visitor.Role < RoleAdmin {
@@ -51,7 +51,7 @@ func (p *page) actionRoutes(mux *http.ServeMux) {
 // managesClients reports whether the status page can explain, block and reset clients.
 func (s *Server) managesClients() bool { return s.cfg.Policies != nil && s.cfg.Clients != nil }
 
-// postsAction reports whether r is a POST that asks for a block, an unblock or a reset.
+// postsAction reports whether r is a POST that asks for a block, an unblock, a reset or the client of a key.
 func (s *Server) postsAction(r *http.Request) bool {
 	routes := []string{adminapi.BlockPath, adminapi.UnblockPath, adminapi.ResetPath}
 	return s.managesClients() && r.Method == http.MethodPost &&
@@ -68,7 +68,7 @@ func (s *Server) postsForm(r *http.Request) bool {
 }
 
 func (s *Server) explain(w http.ResponseWriter, r *http.Request) error {
-	q, err := s.newInquiry(searchOf(r), visitorOf(r))
+	q, err := s.inquiryOf(r)
 	if err != nil {
 		return err
 	}
@@ -107,11 +107,13 @@ func (p *page) post(name string, do action) apiHandler {
 		case form && err != nil:
 			p.render(w, r, "page.html", fmt.Errorf("%s failed: %w", name, err))
 		case form:
-			http.Redirect(w, r, fmt.Sprintf("%s&done=%s&n=%d", searchOf(r).url("/"), name, changed), http.StatusSeeOther)
+			subject, _ := s.pageSearch(r)
+			next := fmt.Sprintf("%s&done=%s&n=%d%s", subject.url("/"), name, changed, refilledQuery(q.refilled))
+			http.Redirect(w, r, next, http.StatusSeeOther)
 		case err != nil:
 			return err
 		default:
-			result := adminapi.ActionResult{Changed: changed, BlockOutcome: q.blocked}
+			result := adminapi.ActionResult{Changed: changed, Buckets: q.refilled, BlockOutcome: q.blocked}
 			if q.findNow(r.Context()) == nil {
 				result.After = new(q.explanation())
 			}
@@ -125,7 +127,7 @@ func (p *page) post(name string, do action) apiHandler {
 
 // act reads the subject and the body of r, and runs an action.
 func (s *Server) act(w http.ResponseWriter, r *http.Request, do action, entry *auditEntry) (*inquiry, int64, error) {
-	q, err := s.newInquiry(searchOf(r), visitorOf(r))
+	q, err := s.inquiryOf(r)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -137,18 +139,21 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request, do action, entry *a
 	if err != nil {
 		return nil, 0, err
 	}
+	if q.byForm = s.postsForm(r); q.byForm {
+		q.confirmed = r.PostFormValue("used")
+	}
+	if path.Base(r.URL.Path) == path.Base(adminapi.ResetPath) {
+		if err := checkResetQuery(r.URL.RawQuery); err != nil {
+			return nil, 0, err
+		}
+	}
 	changed, err := do(r.Context(), q, body, entry)
 	return q, changed, err
 }
 
 // logged returns the subject's attributes for the log.
 func (q *inquiry) logged() []any {
-	name := readable(cmp.Or(q.client(), q.name))
-	for i := range q.rows {
-		if hash := envoyconfig.ShownValue("api_key", q.word); strings.Contains(q.rows[i].Name.Bucket, hash) {
-			name = hash // the word has turned out to be a secret
-		}
-	}
+	name := readable(q.withoutSecret(cmp.Or(q.client(), q.name)))
 	if q.kind == kindClient || q.kind == kindAddress {
 		return []any{"client", name}
 	}
@@ -200,38 +205,4 @@ func unblockAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, en
 	deleted, err := q.unblock(ctx)
 	entry.addNames("deleted", deleted)
 	return int64(len(deleted)), err
-}
-
-// resetAction refills the subject's buckets. If an owner does not answer, it still refills the others.
-func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
-	if q.kind == kindRange || q.kind == kindList {
-		return 0, problemf(http.StatusBadRequest, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
-	}
-	err := q.findNow(ctx)
-	if err != nil {
-		return 0, err
-	}
-	cfg := &q.server.cfg
-	var changed int64
-	if q.client() != "" {
-		changed, err = cfg.Clients.ResetClient(ctx, q.about)
-	}
-	var names []string
-	for _, row := range q.refillable() {
-		if cfg.Buckets == nil {
-			break
-		}
-		filled, failed := cfg.Buckets.ResetBucket(ctx, row.Name)
-		if filled {
-			changed++
-			names = append(names, cmp.Or(row.Name.Policy, "RL.ALLOW")+" "+row.Name.Bucket)
-		}
-		err = cmp.Or(err, failed)
-	}
-	entry.add("buckets", changed)
-	entry.addNames("named", names)
-	if err != nil {
-		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset, but not all: %w", changed, err)
-	}
-	return changed, err
 }

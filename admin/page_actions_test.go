@@ -352,3 +352,22 @@ func TestLinkSelectsTheDeniedBucket(t *testing.T) {
 		t.Errorf("the search does not match the policy: %v", err)
 	}
 }
+
+func TestButtonsFollowCommandRules(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	c.addPolicy(t, policy.Policy{Name: "api"})
+	c.explained = []Explained{{Rule: c.View().Get("api"), Decision: limit.Decision{ResetMS: 1}}}
+	cfg.Access = func(user, _ string) Visitor {
+		role := map[string]Role{"admin": RoleAdmin, "reader": RoleReader}[user]
+		rule := func(command string) (bool, bool) { return role == RoleReader, command == "rl.reset" }
+		return Visitor{Role: role, CommandRule: rule}
+	}
+	s := newServer(t, cfg)
+	for user, want := range map[string]string{"admin": "block", "reader": "reset"} {
+		page := browse(s, user, "/?client=a", "").Body.String()
+		buttons := regexp.MustCompile(`<button id="(\w+)"`).FindAllStringSubmatch(page, -1)
+		if len(buttons) != 1 || buttons[0][1] != want {
+			t.Errorf("%s is offered %q, want only %s", user, buttons, want)
+		}
+	}
+}

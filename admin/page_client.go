@@ -42,23 +42,34 @@ type clientPanel struct {
 	Err     string // why the subject cannot be explained
 	inquiry *inquiry
 
-	BlockURL, UnblockURL, ResetURL string // empty unless the visitor is an admin
+	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may use the route
+	Resets                         resetOffers
 }
 
-func (s *Server) newClientPanel(ctx context.Context, q search, visitor Visitor, report *activity.Report) *clientPanel {
-	found, err := s.newInquiry(q, visitor)
+// newClientPanel explains q, which is the search of r. typedKey says that r had the client's API key instead.
+func (s *Server) newClientPanel(r *http.Request, q search, typedKey bool, report *activity.Report) *clientPanel {
+	visitor := visitorOf(r)
+	found, err := s.newInquiry(q, "", visitor)
 	if err == nil {
-		err = found.find(ctx, report)
+		found.typedKey = typedKey
+		found.byForm = true
+		err = found.find(r.Context(), report)
 	}
 	if err != nil {
 		name := readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
 		return &clientPanel{Explanation: adminapi.Explanation{Name: name}, Err: err.Error()}
 	}
 	p := &clientPanel{Explanation: found.explanation(), inquiry: found}
-	if visitor.Role >= RoleAdmin {
-		p.BlockURL = q.url(adminapi.BlockPath)
-		p.UnblockURL = q.url(adminapi.UnblockPath)
-		p.ResetURL = q.url(adminapi.ResetPath)
+	urlIfAllowed := func(command, route string) string {
+		if !visitor.runs(command, visitor.Role >= RoleAdmin) {
+			return ""
+		}
+		return q.url(route)
+	}
+	p.BlockURL = urlIfAllowed("rl.policy.set", adminapi.BlockPath)
+	p.UnblockURL = urlIfAllowed("rl.policy.del", adminapi.UnblockPath)
+	if p.ResetURL = urlIfAllowed("rl.reset", adminapi.ResetPath); p.ResetURL != "" && s.refuseOnGateway() == nil {
+		p.Resets = found.newResetOffers(r, q)
 	}
 	return p
 }
@@ -79,11 +90,12 @@ func (p *clientPanel) Reasons() []string {
 func (*clientPanel) Link(query string) string { return "/?" + query }
 
 // resultOf describes the action that redirected to r, or returns "". Anyone can write a link, so the
-// query only selects among fixed texts.
+// query only selects among fixed texts and known names.
 func resultOf(r *http.Request, panel *clientPanel) string {
 	if panel.inquiry == nil {
 		return ""
 	}
+	panel.inquiry.readRefilled(r.URL.Query())
 	n, _ := strconv.ParseUint(r.URL.Query().Get("n"), 10, 32) // 0 if it is not a number
 	return strings.Join(panel.inquiry.result(r.URL.Query().Get("done"), int64(n)), " ")
 }

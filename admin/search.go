@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -30,6 +31,27 @@ func searchOf(r *http.Request) search {
 	return s
 }
 
+// pageSearch is searchOf for the status page, whose search box takes any word. An API key becomes its client, so
+// that no link or form repeats it; the search is empty if the visitor may not see that client. A range becomes
+// the range, except in the forms of a client that has such a name and in their results.
+func (s *Server) pageSearch(r *http.Request) (q search, typedKey bool) {
+	q = searchOf(r)
+	view := s.policyView()
+	if holder := typedHolder(view, q); holder != "" {
+		if q.Client = holder; !visitorOf(r).sees(holder) {
+			return search{}, true
+		}
+		return q, true
+	}
+	_, hasRecord := view.Records().Get(q.Client)
+	typed := r.Method != http.MethodPost && r.URL.Path == "/" && !r.URL.Query().Has("done") && q.Policy == ""
+	word := strings.TrimSpace(q.Client)
+	if typed && !hasRecord && adminapi.MeansRange(word) && (isRange(word) || !isNetwork(word)) {
+		return search{Range: word}, false
+	}
+	return q, false
+}
+
 func (s search) url(path string) string { return adminapi.Subject(s).URL(path) }
 func (s search) query() string          { return adminapi.Subject(s).Query().Encode() }
 func (s search) empty() bool            { return adminapi.Subject(s).Empty() }
@@ -37,6 +59,7 @@ func (s search) empty() bool            { return adminapi.Subject(s).Empty() }
 // editable returns the search without the values that a text field cannot hold. A browser would
 // change them, and the next search would explain another client.
 func (s search) editable() *search {
+	s.Client = cmp.Or(s.Client, s.Range)
 	for _, value := range []*string{&s.Client, &s.Tier, &s.Endpoint, &s.Attrs} {
 		if readable(*value) != strings.ReplaceAll(*value, `\`, `\\`) {
 			*value = ""

@@ -45,17 +45,30 @@ type inquiry struct {
 	about   *policy.Request
 	assumed string // what about has only so that it matches the policy of the bucket
 
+	aliases   []string // other values that stand for word, such as hashes
+	secret    string   // the API key by which the subject was named, which nothing may show
+	typedKey  bool     // that key was given as a name
+	narrowing []string // see search.narrowing
+
 	rows  []foundRow
 	notes []string
 
-	blocked adminapi.BlockOutcome // of the method block
+	byForm    bool   // the status page asks, and not a command
+	confirmed string // the used units that the form's confirmation has shown
+
+	blocked  adminapi.BlockOutcome     // of the method block
+	refilled []adminapi.RefilledBucket // by a reset
 }
 
-// newInquiry reads a subject. It asks no other node.
-func (s *Server) newInquiry(subject search, visitor Visitor) (*inquiry, error) {
+// newInquiry reads a subject, or the API key that stands for its client. It asks no other node.
+func (s *Server) newInquiry(subject search, key string, visitor Visitor) (*inquiry, error) {
 	q := &inquiry{server: s, visitor: visitor, view: s.cfg.Policies.View(), now: s.cfg.Now()}
-	var err error
+	subject, err := q.readKey(subject, key)
 	switch alone := subject.Key + subject.Range + subject.List; {
+	case err != nil:
+	case subject.empty() && key != "":
+		q.readWord(key)
+		q.kind = kindClient
 	case subject.empty():
 		err = problemf(http.StatusBadRequest, "enter a client")
 	case alone != "" && !slices.Contains([]search{{Key: alone}, {Range: alone}, {List: alone}}, subject):
@@ -75,6 +88,7 @@ func (s *Server) newInquiry(subject search, visitor Visitor) (*inquiry, error) {
 		subject, err = q.readBucket(subject)
 	default:
 		q.readWord(subject.Client)
+		q.narrowing = subject.narrowing()
 	}
 	if err != nil {
 		return nil, err
@@ -115,7 +129,7 @@ func (q *inquiry) readRange(text string) (search, error) {
 func (q *inquiry) readBucket(subject search) (search, error) {
 	q.kind, q.name = kindBucket, subject.Bucket
 	q.bucket = bucketname.Name{Policy: subject.Policy, Bucket: subject.Bucket}
-	rule, domain := q.view.Active(subject.Policy, q.now), q.domain(subject.Policy)
+	rule, domain := q.policyNamed(subject), q.domain(subject.Policy)
 	switch {
 	case subject.Policy == "":
 		return subject, problemf(http.StatusBadRequest, "a bucket needs its policy")
@@ -123,11 +137,16 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		q.bucket.Bucket = cmp.Or(subject.Bucket, subject.Client)
 		q.name = subject.Policy // find replaces it; the descriptor may have a secret
 		return search{Client: callerOfDescriptor(domain, q.bucket.Bucket)}, nil
-	case rule == nil && subject.Client == "":
-		return subject, problemf(http.StatusNotFound, "no policy or Envoy domain is named %q", subject.Policy)
-	case rule == nil:
-		rule = &policy.Rule{}
+	case rule == nil && (subject.Client == "" || subject.Bucket == ""):
+		return subject, noPolicyOrDomain(subject.Policy)
+	case rule == nil: // the link of a client outlives the policy
+		q.readWord(subject.Client)
+		q.word = ""
+		q.bucket = bucketname.Name{}
+		q.bucketless = &policy.Rule{Policy: policy.Policy{Name: subject.Policy}}
+		return search{Client: subject.Client, Tier: subject.Tier, Endpoint: subject.Endpoint, Attrs: subject.Attrs}, nil
 	}
+	q.bucket.Policy = rule.Name
 	if subject.Bucket == "" { // the request selects the bucket
 		about, err := subject.request()
 		if err != nil {
@@ -144,7 +163,7 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	if !ok {
 		values = nil
 	}
-	if rule.Name == "" || rule.Blocks() || rule.Exempt {
+	if rule.Blocks() || rule.Exempt {
 		q.bucket, q.bucketless = bucketname.Name{}, rule
 	}
 	client := cmp.Or(bucketname.Value(values, "client"), subject.Client)
@@ -167,6 +186,31 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		}
 	}
 	return subject, nil
+}
+
+// policyNamed returns the policy that the subject names, or nil. For the name of a shared bucket, it prefers
+// the policy that applies to the subject's request.
+func (q *inquiry) policyNamed(subject search) *policy.Rule {
+	if rule := q.view.Active(subject.Policy, q.now); rule != nil || subject.Policy == "" {
+		return rule
+	}
+	sharing := slices.DeleteFunc(q.view.Sharing(subject.Policy), func(r *policy.Rule) bool { return r.Expired(q.now) })
+	if len(sharing) == 0 {
+		return nil
+	}
+	subject.Client = cmp.Or(subject.Client, subject.Bucket)
+	if about, err := subject.request(); err == nil {
+		for _, pick := range q.view.Resolve(q.identify(about), nil) {
+			if slices.Contains(sharing, pick.Rule) {
+				return pick.Rule
+			}
+		}
+	}
+	return sharing[0]
+}
+
+func noPolicyOrDomain(name string) error {
+	return problemf(http.StatusNotFound, "no policy or Envoy domain is named %q", name)
 }
 
 // callerOfDescriptor returns the client or the address in the name of a domain's bucket, or "" if it has

@@ -10,7 +10,7 @@ import (
 // This file says which actions would have an effect on a subject, and what an action has left.
 
 func (q *inquiry) offerBlock() adminapi.Offer {
-	if q.kind == kindList {
+	if q.kind == kindList || q.secret != "" && q.client() == "" {
 		return adminapi.Offer{}
 	}
 	blocks, err := q.newBlocks(q.view, nil, 0)
@@ -60,13 +60,14 @@ func (q *inquiry) blocking() []foundRow {
 	return filter(q.rows, func(r *foundRow) bool { return r.blocks() && r.denies() })
 }
 
-// refillable returns the rows that a reset changes, or may change if their owner answers.
+// refillable returns the subject's own rows that are in use, or may be.
 func (q *inquiry) refillable() []foundRow {
 	return filter(q.rows, func(r *foundRow) bool { return !r.blocks() && !r.shared && (r.used() || r.Unknown) })
 }
 
 func (q *inquiry) offerReset() adminapi.Offer {
-	offer := adminapi.Offer{Possible: len(filter(q.refillable(), (*foundRow).used)) > 0}
+	reached := filter(q.refillable(), func(r *foundRow) bool { return r.used() && q.reaches(r) })
+	offer := adminapi.Offer{Possible: len(reached) > 0}
 	if !offer.Possible {
 		offer.Why = q.beyondReset()
 	}
@@ -97,10 +98,8 @@ func (q *inquiry) result(action string, n int64) []string {
 		all = []string{"No block names only this " + q.kind + ", so nothing was removed."}
 	case action == "unblock":
 		all = []string{fmt.Sprintf("Blocks removed: %d.", n)}
-	case action == "reset" && n == 0:
-		all = []string{"Nothing was reset, because no bucket of this " + q.kind + " was in use."}
 	case action == "reset":
-		all = []string{fmt.Sprintf("Buckets reset: %d.", n)}
+		all = q.resetResult(n)
 	default:
 		return nil
 	}
@@ -109,7 +108,7 @@ func (q *inquiry) result(action string, n int64) []string {
 		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), rule))
 	}
 	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {
-		all = append(all, "A limit or a penalty of "+namesOf(empty)+" still denies it; a reset ends that.")
+		all = append(all, "A limit or a penalty of "+namesOf(empty)+" still denies it; a reset of that policy ends that.")
 	}
 	if why := q.beyondReset(); why != "" {
 		all = append(all, why)

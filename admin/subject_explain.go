@@ -14,13 +14,14 @@ import (
 // explanation describes what find has found.
 func (q *inquiry) explanation() adminapi.Explanation {
 	e := adminapi.Explanation{
-		Kind: q.kind, Name: readable(q.name), Notes: append(q.wordNotes(), q.notes...),
+		Kind: q.kind, Name: readable(q.withoutSecret(q.name)), Notes: append(q.wordNotes(), q.notes...),
 		Block: q.offerBlock(), Unblock: q.offerUnblock(), Reset: q.offerReset(),
 	}
 	e.Outcome, e.Verdict = verdict(q.kind, q.rows)
 	for i := range q.rows {
 		e.Rows = append(e.Rows, q.describe(&q.rows[i]))
 	}
+	q.noteMissingRecord(&e)
 	if q.kind != kindRange {
 		e.Record = recordRows(q.view.Records(), q.client(), q.now)
 	}
@@ -33,15 +34,49 @@ func (q *inquiry) explanation() adminapi.Explanation {
 	return e
 }
 
+// noteMissingRecord tells if a client has no record, because a misspelled name or a revoked key passes like any
+// new client. Where nobody has a record, a client that is in use needs none.
+func (q *inquiry) noteMissingRecord(e *adminapi.Explanation) {
+	records := q.view.Records()
+	if _, ok := records.Get(q.client()); ok || q.kind != kindClient || q.word == "" {
+		return
+	}
+	missing := "No record has this name"
+	if q.secret != "" {
+		missing = "No record has this API key"
+	}
+	inUse := slices.ContainsFunc(q.rows, func(r foundRow) bool {
+		return r.denies() || r.Unknown || r.used() && !r.shared || r.exempt() && r.rule.ClientValues() != nil
+	})
+	switch {
+	case !inUse && (records.Len() > 0 || q.secret != ""):
+		e.Outcome = adminapi.OutcomeNotFound
+		e.Verdict = missing + ", and no units are used under it. Check its spelling."
+		for i := range e.Rows {
+			if row := &e.Rows[i]; strings.Contains(row.Bucket, e.Name) { // the name may be a revoked key
+				row.Bucket, row.Query = "", ""
+			}
+		}
+	case !inUse:
+		e.Notes = append(e.Notes, missing+", and no units are used under it.")
+	case records.Len() > 0:
+		e.Notes = append(e.Notes, missing+".")
+	}
+}
+
 // wordNotes says how the subject's name was read, if that needs words.
 func (q *inquiry) wordNotes() (notes []string) {
+	if note := q.keyNote(); note != "" {
+		notes = append(notes, note)
+	}
 	if strings.TrimSpace(q.name) != q.name {
 		notes = append(notes, "This name starts or ends with a space.")
 	}
-	if q.assumed != "" {
+	if q.assumed != "" && !slices.ContainsFunc(q.rows, func(r foundRow) bool { return r.named && r.unmet }) {
 		notes = append(notes, "This explains a request with "+readable(q.assumed)+".")
 	}
 	switch network, ok := address.ParseRange(q.word); {
+	case q.secret != "":
 	case ok && q.word != q.client():
 		notes = append(notes, "As in forward-auth, this address counts as the client "+q.client()+
 			". For a client with exactly this name, add the attribute address="+q.word+".")
@@ -55,7 +90,7 @@ func (q *inquiry) wordNotes() (notes []string) {
 // verdict sums up what would happen to the next request of a subject.
 func verdict(kind string, rows []foundRow) (adminapi.Outcome, string) {
 	denying := filter(rows, func(r *foundRow) bool { return r.denies() && !r.other })
-	enforced := filter(rows, func(r *foundRow) bool { return !r.Shadow && !r.lifted && !r.exempt() })
+	enforced := filter(rows, func(r *foundRow) bool { return !r.Shadow && !r.lifted && !r.unmet && !r.exempt() })
 	switch {
 	case len(filter(denying, (*foundRow).blocks)) > 0:
 		if text, ends := passesAgain(denying); ends {
@@ -116,7 +151,10 @@ func namesOf(rows []foundRow) string {
 	return strings.Join(names, ", ")
 }
 
-func (r *foundRow) policyName() string { return readable(cmp.Or(r.Name.Policy, "RL.ALLOW")) }
+// keyPolicy stands for the policy of a key of RL.ALLOW.
+const keyPolicy = "RL.ALLOW"
+
+func (r *foundRow) policyName() string { return readable(cmp.Or(r.Name.Policy, keyPolicy)) }
 
 // again says when a row that denies allows a request again.
 func (r *foundRow) again() string {
@@ -132,10 +170,11 @@ func (r *foundRow) again() string {
 func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 	d := r.Decision
 	row := adminapi.ExplainedRow{
-		Policy: r.policyName(), Bucket: readable(r.Name.Bucket), Query: q.queryOf(r), Rule: readable(q.describeRule(r)),
+		Policy: r.policyName(), Bucket: readable(q.withoutSecret(r.Name.Bucket)),
+		Query: q.queryOf(r), Rule: readable(q.describeRule(r)),
 		State: "allows", Denies: r.denies(), Limit: d.Limit, Remaining: d.Remaining,
 		Left: formatCount(d.Remaining) + " of " + formatCount(d.Limit), Again: "now",
-		Shadow: r.Shadow, Other: r.other, Shared: r.shared,
+		Shadow: r.Shadow, Other: r.other, Shared: r.shared, Quota: r.isQuota(), Resets: r.used() && q.reaches(r),
 	}
 	if d.Limit == 0 {
 		row.Left = "–"
@@ -175,6 +214,9 @@ func (q *inquiry) describeRule(r *foundRow) (text string) {
 	if r.lifted {
 		text += "; lifted by an exemption"
 	}
+	if r.unmet {
+		text += "; no request of this client can match it"
+	}
 	return text
 }
 
@@ -183,7 +225,7 @@ func (q *inquiry) queryOf(r *foundRow) string {
 	switch {
 	case r.blocks() && q.visitor.seesPolicy(r.rule):
 		return subjectOfBlock(r.rule).query()
-	case r.Name.Bucket == "", !q.sees(r.Name):
+	case r.Name.Bucket == "", !q.sees(r.Name), q.withoutSecret(r.Name.Bucket) != r.Name.Bucket:
 		return ""
 	case r.rule == nil && r.Name.Policy == "":
 		return search{Key: r.Name.Bucket}.query()

@@ -28,6 +28,8 @@ type foundRow struct {
 	lifted bool         // an exemption keeps it from applying
 	recent bool         // it has denied a request in the last one to two minutes
 	shared bool         // the bucket is not the subject's, so a reset leaves it alone
+	named  bool         // the subject is this bucket
+	unmet  bool         // no request of the subject can match the policy
 	stray  bool         // a block of the subject does not reach the requests that use the bucket
 }
 
@@ -35,15 +37,16 @@ func (r *foundRow) used() bool   { return !r.Unknown && (r.Decision.ResetMS > 0 
 func (r *foundRow) blocks() bool { return r.rule != nil && r.rule.Blocks() }
 func (r *foundRow) exempt() bool { return r.rule != nil && r.rule.Exempt }
 func (r *foundRow) denies() bool {
-	return !r.Unknown && !r.Shadow && !r.lifted && r.Decision.Allowed == 0
+	return !r.Unknown && !r.Shadow && !r.lifted && !r.unmet && r.Decision.Allowed == 0
 }
 
 // find fills q.rows. report has the recent denials, which reveal buckets with several values.
 func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 	q.rows, q.notes = nil, nil
+	q.aliases = q.findAliases()
 	if q.client() != "" && q.kind != kindRange {
 		all, err := q.server.cfg.Clients.Explain(ctx, q.about)
-		if err != nil {
+		if err != nil && len(q.word) <= policy.MaxValue { // a longer client has buckets only as its hash
 			return err
 		}
 		for _, e := range withoutLifted(all) {
@@ -65,6 +68,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 	for i := range q.rows {
 		q.rows[i].recent = slices.Contains(recent, q.rows[i].Name)
 	}
+	q.noticeSecret()
 	return err
 }
 
@@ -86,9 +90,16 @@ func (q *inquiry) add(row foundRow) {
 	if q.has(row.Name) {
 		return
 	}
+	// Clients need not name the bucket.
+	row.named = row.named || row.rule != nil && row.Name.Policy == q.bucket.Policy &&
+		(row.Name.Bucket == q.bucket.Bucket || row.Name.Bucket == "")
+	row.unmet = row.rule != nil && (row.other || row.named) && q.outOfReach(&row)
+	if row.unmet && !row.named && !row.blocks() {
+		return
+	}
 	switch domain := q.domain(row.Name.Policy); {
 	case domain != nil:
-		row.stray = !q.names(callerOfDescriptor(domain, row.Name.Bucket))
+		row.stray = !q.names(callerOfDescriptor(domain, row.Name.Bucket)) && !q.countsKey(domain, row.Name)
 		row.shared = row.Decision.WaitMS >= 0 && !isNetwork(q.word) && q.spelledOut(row.Name)
 	case row.rule == nil:
 		row.stray = true
@@ -119,9 +130,16 @@ func (q *inquiry) inGroup(rule *policy.Rule, value string) bool {
 	return q.names(value) || isAddress && grouped && group.String() == value
 }
 
-// isWord reports whether an entry has the typed word as its value, or as its hash if it is a secret.
+// countsKey reports whether a domain's bucket counts an API key by which the policies know the subject.
+func (q *inquiry) countsKey(domain *envoyconfig.Domain, name bucketname.Name) bool {
+	entries, _ := input.ParsePairs(name.Bucket) // a tag ends them
+	_, hasRecord := q.view.Records().Get(q.word)
+	return domain.Policies && hasRecord && slices.Contains(q.aliases, bucketname.Value(entries, "api_key"))
+}
+
+// isWord reports whether an entry has the typed word or an alias as its value.
 func (q *inquiry) isWord(entry input.Pair) bool {
-	return q.word != "" && (entry.Value == q.word || entry.Value == envoyconfig.ShownValue(entry.Key, q.word))
+	return q.word != "" && (entry.Value == q.word || slices.Contains(q.aliases, entry.Value))
 }
 
 // spelledOut reports whether the rule of a domain's bucket is only for the typed word. The word may then
@@ -221,16 +239,11 @@ func (q *inquiry) findBuckets(ctx context.Context, recent []bucketname.Name) err
 	case !named:
 		names = q.guesses(recent)
 	}
-	states, errs := make([]bucketname.State, len(names)), make([]error, len(names))
-	var readers sync.WaitGroup
-	for i, name := range names {
-		readers.Go(func() { states[i], errs[i] = store.InspectBucket(ctx, name) })
-	}
-	readers.Wait()
+	states, errs := q.inspect(ctx, names)
 	for i, state := range states {
 		rule := q.view.Get(state.Name.Policy)
 		known := named && (rule != nil || state.Spec != limit.Spec{})
-		switch row := (foundRow{State: state, rule: rule, other: rule != nil && !named}); {
+		switch row := (foundRow{State: state, rule: rule, other: rule != nil && !named, named: named}); {
 		case errs[i] != nil && named && q.client() == "":
 			return errs[i]
 		case errs[i] != nil && named:
@@ -246,6 +259,17 @@ func (q *inquiry) findBuckets(ctx context.Context, recent []bucketname.Name) err
 		q.name = cmp.Or(states[0].Name.Bucket, q.name)
 	}
 	return nil
+}
+
+// inspect reads buckets from their owners, all at once.
+func (q *inquiry) inspect(ctx context.Context, names []bucketname.Name) ([]bucketname.State, []error) {
+	states, errs := make([]bucketname.State, len(names)), make([]error, len(names))
+	var readers sync.WaitGroup
+	for i, name := range names {
+		readers.Go(func() { states[i], errs[i] = q.server.cfg.Buckets.InspectBucket(ctx, name) })
+	}
+	readers.Wait()
+	return states, errs
 }
 
 // liftsBucket reports whether an exemption keeps the requests of a bucket from using it. rule may be nil.
@@ -276,30 +300,41 @@ func (q *inquiry) guesses(recent []bucketname.Name) []bucketname.Name {
 			add(name)
 		}
 	}
-	if domains := q.server.cfg.Domains; domains != nil {
-		for _, domain := range domains.View().All() {
-			for _, entries := range domain.Descriptors(q.word, maxGuesses) {
-				add(bucketname.Name{Policy: envoyconfig.NamePrefix + domain.Name, Bucket: input.FormatPairs(entries)})
-			}
-		}
+	for _, name := range slices.Concat(q.guessesOfDomains(q.word), q.guessesOfPolicies(q.word)) {
+		add(name)
 	}
-	for rule := range q.view.From("") {
-		byOneValue := len(rule.Per) == 1 || rule.Per == nil && rule.Groups()
-		if !byOneValue || rule.Blocks() || rule.Mode == policy.Off || rule.Expired(q.now) {
-			continue
+	for _, alias := range q.aliases {
+		if len(all) > maxGuesses {
+			break
 		}
-		about := q.about
-		if per := first(rule.Per); per != "" && per != "client" && per != address.Attr {
-			about = bucketname.With(*q.about, []input.Pair{{Key: per, Value: q.word}})
-		}
-		if rule.Lacks(about) == "" {
-			add(bucketname.Of(rule, about))
+		for _, name := range slices.Concat(q.guessesOfAlias(alias), q.guessesOfDomains(alias), q.guessesOfPolicies(alias)) {
+			add(name)
 		}
 	}
 	if len(all) > maxGuesses {
 		q.notes = append(q.notes, "Too many buckets may have this value, so some were not checked.")
 	}
 	return all
+}
+
+// guessesOfPolicies returns the buckets that value selects in the policies that count by one value.
+func (q *inquiry) guessesOfPolicies(value string) (names []bucketname.Name) {
+	for rule := range q.view.From("") {
+		byOneValue := len(rule.Per) == 1 || rule.Per == nil && rule.Groups()
+		if !byOneValue || rule.Blocks() || rule.Mode == policy.Off || rule.Expired(q.now) {
+			continue
+		}
+		about, per := q.about, cmp.Or(first(rule.Per), "client")
+		if per != "client" && per != address.Attr && q.mayHave(per, value) {
+			about = bucketname.With(*q.about, []input.Pair{{Key: per, Value: value}})
+		} else if value != q.word || q.client() == "" {
+			continue
+		}
+		if rule.Lacks(about) == "" {
+			names = append(names, bucketname.Of(rule, about))
+		}
+	}
+	return names
 }
 
 // mentions reports whether a bucket of a policy or a domain has the typed word among its values.

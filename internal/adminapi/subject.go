@@ -1,6 +1,14 @@
 package adminapi
 
-import "net/url"
+import (
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/address"
+)
 
 // The routes that take a Subject as their query.
 const (
@@ -9,6 +17,10 @@ const (
 	UnblockPath = "/v1/unblock" // POST {}; responds with an ActionResult
 	ResetPath   = "/v1/reset"   // POST {}; responds with an ActionResult
 )
+
+// KeyHeader is the request header that has a percent-encoded API key in place of Subject.Client, because a URL
+// may be logged.
+const KeyHeader = "Rlserver-Api-Key"
 
 // Subject says who or what is explained, blocked, unblocked or reset. It is always sent in the URL's
 // query, also with POST, because percent-encoding preserves any bytes and JSON does not.
@@ -38,6 +50,9 @@ func (s *Subject) parameters() map[string]*string {
 	}
 }
 
+// SubjectParameters returns the sorted names of the parameters that SubjectOf reads.
+func SubjectParameters() []string { return slices.Sorted(maps.Keys(new(Subject).parameters())) }
+
 // SubjectOf reads a subject from a query, and ignores other parameters.
 func SubjectOf(query url.Values) Subject {
 	var s Subject
@@ -66,12 +81,27 @@ func (s Subject) URL(path string) string {
 // Empty reports whether s names nothing. A tier, an endpoint or attributes alone are no subject.
 func (s Subject) Empty() bool { return s.Client+s.Policy+s.Bucket+s.Key+s.Range+s.List == "" }
 
+// likeIPv4 also matches what is wrongly written, such as 192.0.2.300, 192.0.2.* or 192.0.2.1-192.0.2.9.
+var likeIPv4 = regexp.MustCompile(`^\d{1,3}\.\d{1,3}\.[\d*]{1,3}\.[-\d.*/]+$`)
+
+// MeansRange reports whether a typed word means a range. That includes an address or a range with a mistake,
+// which the server should refuse and not take for a client.
+func MeansRange(who string) bool {
+	first, _, hasSlash := strings.Cut(who, "/")
+	if _, isAddress := address.ParseRange(first); isAddress {
+		return hasSlash
+	}
+	return likeIPv4.MatchString(who)
+}
+
 // ActionResult is the response to a block, an unblock or a reset.
 type ActionResult struct {
 	BlockOutcome
 
 	Changed  int64    `json:"changed"`  // the policies that were stored or deleted, or the buckets that were refilled
 	Messages []string `json:"messages"` // sentences for the operator: what was done, and what still denies
+	// Buckets lists what a reset has refilled. Release 0.3.0 leaves it out.
+	Buckets []RefilledBucket `json:"buckets,omitempty"`
 	// After is the subject's state after the action. It is nil if that could not be read.
 	After *Explanation `json:"after,omitempty"`
 }

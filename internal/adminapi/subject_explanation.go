@@ -48,6 +48,8 @@ type ExplainedRow struct {
 	Shadow bool `json:"shadow,omitempty"` // it counts, but never denies
 	Other  bool `json:"other,omitempty"`  // it applies only to some requests, such as those of one endpoint
 	Shared bool `json:"shared,omitempty"` // others use the bucket too, so only a reset of Query refills it
+	Quota  bool `json:"quota,omitempty"`  // its window is a day or more
+	Resets bool `json:"resets,omitempty"` // it is in use, and a reset of the subject refills it; never set by 0.3.0
 }
 
 // RecordRow is one fact of a client's record or grants.
@@ -60,4 +62,14 @@ type RecordRow struct {
 type Offer struct {
 	Possible bool   `json:"possible"`
 	Why      string `json:"why,omitempty"` // why not, and what would work; empty if the rows make that plain
+}
+
+// RefilledBucket is a bucket as a reset has found it.
+type RefilledBucket struct {
+	Policy    string   `json:"policy"` // as in ExplainedRow
+	Bucket    string   `json:"bucket"`
+	Used      int64    `json:"used"` // it can exceed Limit; -1 if the owner did not say
+	Limit     int64    `json:"limit"`
+	Penalized bool     `json:"penalized,omitempty"`
+	SharedBy  []string `json:"shared_by,omitempty"` // the first policies that charge it, if there are several
 }

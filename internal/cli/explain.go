@@ -14,11 +14,13 @@ Usage: rlserver explain [flags] WHO
 
 WHO is a client, an address, a range, another value of a policy's PER, a key of
 RL.ALLOW, a value in Envoy's descriptors, or what rlserver top lists. Nothing
-is charged.
+is charged. Give an API key with --api-key-file, so that it stays out of the
+shell's history and the list of processes.
 
 Examples:
   rlserver explain mallory
   rlserver explain 192.0.2.7 --endpoint 'POST /login'
+  rlserver explain --api-key-file - <key.txt
   rlserver explain --policy envoy:edge --bucket 'plan=free user=ada'
 `
 
@@ -35,7 +37,10 @@ func (c *remote) explain(ctx context.Context, args []string) error {
 		return err
 	}
 	var e adminapi.Explanation
-	q := getRequest(adminapi.ExplainPath, about.Query())
+	q, err := who.withKey(getRequest(adminapi.ExplainPath, about.Query()), c.Stdin)
+	if err != nil {
+		return err
+	}
 	return c.call(ctx, q, "verdict", &e, func() { printExplanation(c.Stdout, &e) })
 }
 
@@ -85,7 +90,8 @@ func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
 	}
 }
 
-// printRemedies prints the commands that lift the blocks and refill the shared buckets among rows.
+// printRemedies prints for each row that denies the command that ends only this denial. It suggests none for a
+// quota that the subject's requests may not even use.
 func printRemedies(w io.Writer, rows []adminapi.ExplainedRow) {
 	printed := map[string]bool{}
 	for i := range rows {
@@ -99,6 +105,11 @@ func printRemedies(w io.Writer, rows []adminapi.ExplainedRow) {
 			fmt.Fprintln(w, "To lift the block: rlserver unblock", argumentsFor(row.Query))
 		case row.Shared:
 			fmt.Fprintln(w, "To refill the shared bucket: rlserver reset", argumentsFor(row.Query))
+		case row.WaitMS < 0, row.Quota && row.Other:
+		case row.Quota:
+			fmt.Fprintln(w, "To erase this quota's count: rlserver reset", argumentsFor(row.Query))
+		default:
+			fmt.Fprintln(w, "To refill only this bucket: rlserver reset", argumentsFor(row.Query))
 		}
 	}
 }

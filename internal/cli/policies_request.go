@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
@@ -29,6 +30,7 @@ type request struct {
 	query    url.Values
 	body     []byte
 	bodyType string // if not empty, the Content-Type of body
+	apiKey   string // if not empty, the key that stands for the subject's client
 	changes  bool   // the request may change the resource
 
 	wantType string // if not empty, the Content-Type that a 200 response must have
@@ -50,6 +52,9 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	if len(q.body) > 0 {
 		req.Body, req.ContentLength = sent, int64(len(q.body))
 		req.Header.Set("Expect", "100-continue")
+	}
+	if q.apiKey != "" {
+		req.Header.Set(adminapi.KeyHeader, url.QueryEscape(q.apiKey))
 	}
 	if q.bodyType != "" {
 		req.Header.Set("Content-Type", q.bodyType)

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net/url"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
 )
@@ -18,7 +18,9 @@ import (
 type subjectFlags struct {
 	adminapi.Subject
 
-	query string
+	query   string
+	keyFile string
+	strict  bool // a flag that has no effect would make the command reach further
 }
 
 // register adds the flags that name one subject.
@@ -27,14 +29,15 @@ func (s *subjectFlags) register(fs *flag.FlagSet) {
 	fs.StringVar(&s.Range, "range", "", "in place of WHO: an address or a CIDR `range`")
 	fs.StringVar(&s.query, "query", "", "in place of WHO: the `query` of a link on the status page, which can "+
 		"hold any bytes")
-	fs.StringVar(&s.Policy, "policy", "", "the `policy` of --bucket, or envoy:DOMAIN")
-	fs.StringVar(&s.Bucket, "bucket", "", "in place of WHO: one `bucket` of --policy; without --policy, a key of RL.ALLOW")
+	fs.Func("policy", "the `policy` of --bucket or of WHO's bucket, or envoy:DOMAIN", s.once(&s.Policy))
+	fs.Func("bucket", "in place of WHO: one `bucket` of --policy; without --policy, a key of RL.ALLOW", s.once(&s.Bucket))
 }
 
 // registerRequest adds the flags that describe a client's request.
 func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
-	fs.StringVar(&s.Tier, "tier", "", "the `tier` of the client's request")
-	fs.StringVar(&s.Endpoint, "endpoint", "", "the `endpoint` of the client's request, such as 'POST /login'")
+	fs.Func("api-key-file", "in place of WHO: a `file` with a client's API key, or - for standard input", s.once(&s.keyFile))
+	fs.Func("tier", "the `tier` of the client's request", s.once(&s.Tier))
+	fs.Func("endpoint", "the `endpoint` of the client's request, such as 'POST /login'", s.once(&s.Endpoint))
 	fs.Func("attr", "an attribute of the client's request, as `name=value`; may be repeated", func(pair string) error {
 		if !strings.Contains(pair, "=") || strings.Contains(pair, " ") {
 			return errors.New("want name=value without spaces")
@@ -44,10 +47,45 @@ func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
 	})
 }
 
+// once stores a flag's value. If s is strict, it refuses an empty value and a second one.
+func (s *subjectFlags) once(value *string) func(string) error {
+	return func(text string) error {
+		switch {
+		case !s.strict:
+			*value = text
+			return nil
+		case *value != "":
+			return errors.New("it may be given only once")
+		}
+		return notEmpty(value)(text)
+	}
+}
+
+// withKey returns q with the API key of --api-key-file, if there is that flag. No error names the file, because
+// the key itself may be in its place.
+func (s *subjectFlags) withKey(q request, stdin io.Reader) (_ request, err error) {
+	var file input.File
+	switch s.keyFile {
+	case "":
+		return q, nil
+	case "-":
+		file, err = input.Read(stdin, "standard input")
+	default:
+		file, err = input.ReadFile(s.keyFile)
+	}
+	if err != nil {
+		return q, errors.New("--api-key-file cannot be read; want the name of a text file, or - for standard input")
+	}
+	if q.apiKey = strings.TrimSpace(string(file.Text)); q.apiKey == "" || strings.Contains(q.apiKey, "\n") {
+		return q, errors.New("--api-key-file must have one line, with the key")
+	}
+	return q, nil
+}
+
 // subject combines the flags with the argument WHO. It reports false unless they name exactly one subject.
 func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	given := len(words)
-	for _, value := range []string{s.Client, s.Range, s.List, s.query} {
+	for _, value := range []string{s.Client, s.Range, s.List, s.query, s.keyFile} {
 		if value != "" {
 			given++
 		}
@@ -56,6 +94,8 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	switch {
 	case given > 1:
 		return about, false
+	case s.keyFile != "":
+		return about, s.Bucket == ""
 	case s.query != "":
 		query, err := url.ParseQuery(s.query)
 		if err != nil || about != (adminapi.Subject{}) {
@@ -66,25 +106,12 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 		about.Key = about.Bucket
 		about.Bucket = ""
 	case len(words) == 0:
-	case isRange(words[0]):
+	case adminapi.MeansRange(words[0]):
 		about.Range = words[0]
 	default:
 		about.Client = words[0]
 	}
 	return about, given > 0 && !about.Empty() || s.Bucket != ""
-}
-
-// likeIPv4 also matches what is wrongly written, such as 192.0.2.300, 192.0.2.* or 192.0.2.1-192.0.2.9.
-var likeIPv4 = regexp.MustCompile(`^\d{1,3}\.\d{1,3}\.[\d*]{1,3}\.[-\d.*/]+$`)
-
-// isRange reports whether WHO means a range. That includes an address or a range with a mistake, which the
-// server should refuse and not take for a client.
-func isRange(who string) bool {
-	first, _, hasSlash := strings.Cut(who, "/")
-	if _, isAddress := address.ParseRange(first); isAddress {
-		return hasSlash
-	}
-	return likeIPv4.MatchString(who)
 }
 
 // argumentsFor returns the arguments, quoted for a shell, that name the same subject as a query.
@@ -106,7 +133,7 @@ func argumentsFor(query string) string {
 		case f.value == "":
 		case strings.HasPrefix(f.value, "-"):
 			words = append(words, fmt.Sprintf("--%s=%s", f.name, shellQuote(f.value)))
-		case f.name == "client" && !isRange(f.value): // a visitor may call itself 0.0.0.0/0
+		case f.name == "client" && !adminapi.MeansRange(f.value): // a visitor may call itself 0.0.0.0/0
 			words = append(words, shellQuote(f.value))
 		default:
 			words = append(words, "--"+f.name, shellQuote(f.value))

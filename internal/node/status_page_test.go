@@ -76,7 +76,7 @@ func TestPageFindsAGroupOfAddresses(t *testing.T) {
 	expectPage(t, n, "/", `href="/`+group)
 	expectPage(t, n, "/"+group, "Denied.", "0 of 1")
 	expectPage(t, n, "/client/block"+group, "would deny every address in it")
-	expectPage(t, n, "/client/reset"+group, "Buckets reset: 1")
+	visit(t, n, "/client/reset"+group, "used=1", "Buckets reset: 1")
 	expectReply(t, n, "RL.CHECK 10.0.0.2 ENDPOINT 'POST /login'", "*10\r\n:1")
 }
 
@@ -154,7 +154,7 @@ func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {
 	expectReply(t, n, "RL.CHECK bob TIER pro COST 30", "*10\r\n:1")
 	expectPage(t, n, "/?client=bob", "Denied for some requests", "0 of 10<", "70 of 100")
 	expectPage(t, n, "/clients", `href="/?bucket=bob&client=bob&policy=pro-year"`)
-	expectPage(t, n, "/client/reset?client=bob", "Buckets reset: 1")
+	visit(t, n, "/client/reset?client=bob&policy=yearly", "used=30", "Buckets reset: 1")
 }
 
 func TestPageSelectsThePlanOfOtherEndpoints(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // Each limit allows a bucket one request, and never another while the test runs.
 const (
 	pagePolicies = `policies:
-  - {name: anyone, limit: 1000000, window: 100d}
+  - {name: anyone, limit: 1000000, window: 1s}
   - {name: orders, scope: orders, endpoint: /orders, limit: 1, window: 100d}
   - {name: logins, scope: logins, endpoint: /login, per: address, limit: 1, window: 100d, penalty: 15m}
   - {name: networks, scope: networks, endpoint: /signup, per: address, prefix4: 24, prefix6: 48, limit: 1, window: 100d}
@@ -101,7 +101,8 @@ func (p statusPage) says(selector, text string) {
 
 func (p statusPage) offers(want string) {
 	p.t.Helper()
-	p.Until(fmt.Sprintf(`[...document.querySelectorAll(".client button")].map(b => b.id).sort().join(" ") === %q`, want))
+	p.Until(fmt.Sprintf(`[...document.querySelectorAll(".client button, .client .quota")].map(b => b.id || "reset")
+		.sort().join(" ") === %q`, want))
 }
 
 func (p statusPage) search(word string) {
@@ -176,9 +177,11 @@ func (c limitedCaller) expectRelease(t *testing.T, n *harness.Node) {
 func (c limitedCaller) findAndRelease(p statusPage, entrance *harness.Node, link string) {
 	t := p.t
 	reset := func() {
-		p.Click("#reset")
+		p.Click(".quota")
+		p.says("#confirmation", "1 of 1 units are used")
+		p.Click("#erase")
 		p.says("#result", "Buckets reset: ")
-		p.Until(`!document.querySelector(".verdict.bad, #reset")`)
+		p.Until(`!document.querySelector(".verdict.bad, #confirmation")`)
 	}
 	p.Open(link)
 	p.says(".verdict", "Denied.")
@@ -205,6 +208,7 @@ func (c limitedCaller) findAndRelease(p statusPage, entrance *harness.Node, link
 	}
 	p.offers("block reset")
 	reset()
+	p.search(c.word) // the reset has led to its bucket
 	p.Click("#block")
 	p.says(".verdict", "Blocked. Passes again in")
 	p.offers("block unblock")

@@ -1,0 +1,300 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file chooses the buckets that a reset reaches, refills them, and says what they held.
+
+// quotaWindow is the shortest window of a quota, whose count a customer may pay for.
+const quotaWindow = int64(24 * time.Hour)
+
+// isQuota reports whether the row's window is a day or more, or is not known.
+func (r *foundRow) isQuota() bool {
+	window := r.Spec.Window
+	if r.rule != nil {
+		window = r.rule.Spec.Window
+	}
+	return !r.blocks() && !r.exempt() && (window >= quotaWindow || window == 0 && r.Unknown)
+}
+
+// checkResetQuery refuses a parameter that would be ignored, because the reset would then reach further.
+func checkResetQuery(raw string) error {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return problemf(http.StatusBadRequest, "the query is malformed: %w", err)
+	}
+	if query.Has("policy") && query.Get("policy") == "" || query.Has("bucket") && query.Get("bucket") == "" {
+		return problemf(http.StatusBadRequest, "policy and bucket must not be empty")
+	}
+	known := adminapi.SubjectParameters()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		switch {
+		case slices.Contains([]string{"confirm", "done", "dry_run", "had", "n"}, name): // these select no bucket
+		case len(query[name]) > 1:
+			return problemf(http.StatusBadRequest, "the parameter %.40q may be given only once", name)
+		case !slices.Contains(known, name):
+			return problemf(http.StatusBadRequest, "there is no parameter %.40q; want %s", name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+// narrowing returns the fields by which a search selects some of a client's requests. A tier counts only
+// if it is alone, because it says less than an endpoint or an attribute.
+func (s search) narrowing() (fields []string) {
+	attrs, _ := input.ParsePairs(s.Attrs) // request refuses others
+	for _, attr := range attrs {
+		if attr.Key != address.Attr || attr.Value != s.Client { // that only keeps an address as it is spelled
+			fields = append(fields, attr.Key)
+		}
+	}
+	if s.Endpoint != "" {
+		fields = append(fields, "endpoint")
+	}
+	if s.Tier != "" && fields == nil {
+		fields = []string{"tier"}
+	}
+	return fields
+}
+
+// namesBucket reports whether the subject is one bucket, and not a caller with all of its own.
+func (q *inquiry) namesBucket() bool { return q.bucket != bucketname.Name{} || q.bucketless != nil }
+
+// reaches reports whether a reset of the subject refills the bucket of a row.
+func (q *inquiry) reaches(r *foundRow) bool {
+	switch {
+	case r.blocks(), r.shared:
+		return false
+	case q.namesBucket():
+		return r.named
+	case q.narrowing == nil:
+		return true
+	case r.rule == nil:
+		return false
+	}
+	countsBy := func(field string) bool { return slices.Contains(r.rule.Per, field) }
+	namesOrCountsBy := func(field string) bool { return countsBy(field) || conditionsOf(r.rule)[field] != nil }
+	if r.other {
+		return slices.ContainsFunc(q.narrowing, countsBy)
+	}
+	return !r.isQuota() || slices.ContainsFunc(q.narrowing, namesOrCountsBy)
+}
+
+// resets is like reaches, but the page's form refills a quota only if it names that bucket.
+func (q *inquiry) resets(r *foundRow) bool {
+	return q.reaches(r) && (!q.byForm || r.named || !r.isQuota())
+}
+
+// resetAction refills the buckets that the subject reaches. If an owner does not answer, it still refills
+// the others.
+func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+	if err := q.checkResettable(); err != nil {
+		return 0, err
+	}
+	if err := q.findNow(ctx); err != nil {
+		return 0, err
+	}
+	if q.server.cfg.Buckets == nil {
+		changed, err := q.resetClient(ctx)
+		entry.add("buckets", changed)
+		return changed, err
+	}
+	rows, err := q.readAgain(ctx, q.chooseBuckets())
+	if err == nil {
+		err = q.checkConfirmed(rows)
+	}
+	if err != nil {
+		return 0, err
+	}
+	err = q.refill(ctx, rows)
+	var names []string
+	for _, b := range q.refilled {
+		names = append(names, fmt.Sprintf("%s %s (%d used)", b.Policy, b.Bucket, b.Used))
+	}
+	changed := int64(len(q.refilled))
+	entry.add("buckets", changed)
+	entry.addNames("named", names)
+	if err != nil {
+		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset%s, but not all: %w",
+			changed, strings.TrimSuffix(": "+strings.Join(names, ", "), ": "), err)
+	}
+	return changed, err
+}
+
+func (q *inquiry) checkResettable() error {
+	switch {
+	case q.kind == kindRange, q.kind == kindList:
+		return problemf(http.StatusBadRequest, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
+	case q.bucketless != nil && q.bucketless.Blocks():
+		return problemf(http.StatusBadRequest, "policy %q is a block, and has no buckets", q.bucketless.Name)
+	case q.bucketless != nil && q.bucketless.Exempt:
+		return problemf(http.StatusBadRequest, "policy %q is an exemption, and has no buckets", q.bucketless.Name)
+	case q.bucketless != nil:
+		return noPolicyOrDomain(q.bucketless.Name)
+	}
+	return nil
+}
+
+// ownRows returns the buckets that belong to the client alone, including those that no request uses now.
+func (q *inquiry) ownRows(about *policy.Request) (rows []foundRow) {
+	if len(about.Client) == 0 {
+		return nil
+	}
+	for _, own := range q.view.ClientRules(about) {
+		if !own.Rule.Blocks() {
+			row := foundRow{rule: own.Rule, other: !own.Matches}
+			row.Name = bucketname.Of(own.Rule, own.Request)
+			row.named = row.Name == q.bucket
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// chooseBuckets returns the rows to refill. Some may be full.
+func (q *inquiry) chooseBuckets() []foundRow {
+	rows := q.refillable()
+	for _, own := range q.ownRows(q.identified(nil)) {
+		if !q.has(own.Name) {
+			rows = append(rows, own)
+		}
+	}
+	return filter(rows, q.resets)
+}
+
+// resetClient is the reset of a server that cannot name a bucket, and so refills all of a client's or none.
+func (q *inquiry) resetClient(ctx context.Context) (int64, error) {
+	own := q.ownRows(q.identified(nil))
+	if len(filter(own, func(r *foundRow) bool { return !q.resets(r) || q.byForm && r.isQuota() })) > 0 {
+		return 0, problemf(http.StatusNotImplemented, "this server cannot reset only some buckets of a client")
+	}
+	changed, err := q.server.cfg.Clients.ResetClient(ctx, q.about)
+	if err != nil {
+		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset, but not all: %w", changed, err)
+	}
+	return changed, err
+}
+
+// readAgain returns the rows with their used units, and without those that are full.
+func (q *inquiry) readAgain(ctx context.Context, rows []foundRow) (inUse []foundRow, _ error) {
+	for some := range slices.Chunk(rows, maxGuesses) {
+		names := make([]bucketname.Name, len(some))
+		for i := range some {
+			names[i] = some[i].Name
+		}
+		states, errs := q.inspect(ctx, names)
+		for i, row := range some {
+			if errs[i] != nil && row.used() {
+				return nil, errs[i]
+			}
+			if row.State = states[i]; errs[i] == nil && (row.used() || row.Unknown) {
+				inUse = append(inUse, row)
+			}
+		}
+	}
+	return inUse, nil
+}
+
+// refill resets the buckets of rows, and lists in q.refilled those that it has changed. It returns the
+// first error.
+func (q *inquiry) refill(ctx context.Context, rows []foundRow) (first error) {
+	for i := range rows {
+		row := &rows[i]
+		if row.Unknown && first != nil {
+			continue // each would wait for the same owner
+		}
+		changed, err := q.server.cfg.Buckets.ResetBucket(ctx, row.Name)
+		first = cmp.Or(first, err)
+		if changed {
+			q.refilled = append(q.refilled, q.describeRefilled(row))
+		}
+	}
+	return first
+}
+
+func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
+	b := adminapi.RefilledBucket{
+		Policy: r.policyName(), Bucket: readable(q.withoutSecret(r.Name.Bucket)),
+		Used: r.Used, Limit: r.Decision.Limit, Penalized: r.Penalized,
+	}
+	if r.Unknown {
+		b.Used = -1
+	}
+	if r.rule == nil {
+		return b
+	}
+	if sharing := q.view.Sharing(r.rule.BucketName()); len(sharing) > 1 {
+		for _, rule := range sharing {
+			if q.visitor.seesPolicy(rule) && len(b.SharedBy) < topShown {
+				b.SharedBy = append(b.SharedBy, readable(rule.Name))
+			}
+		}
+	}
+	return b
+}
+
+// resetResult returns the sentences about a reset of n buckets. The rows of q must be from after it.
+func (q *inquiry) resetResult(n int64) []string {
+	kept := filter(q.refillable(), func(r *foundRow) bool { return r.used() && !q.resets(r) })
+	var all []string
+	switch {
+	case n > 0:
+		all = []string{fmt.Sprintf("Buckets reset: %d.", n)}
+	case q.namesBucket():
+		all = []string{"Nothing was reset, because the bucket was not in use."}
+	case len(kept) > 0:
+		all = []string{"Nothing was reset."}
+	default:
+		all = []string{"Nothing was reset, because no bucket of this " + q.kind + " was found in use."}
+	}
+	for i := range q.refilled {
+		all = append(all, refilledSentence(&q.refilled[i]))
+	}
+	if q.namesBucket() {
+		return all
+	}
+	if len(kept) > 0 {
+		all = append(all, "The counts of "+namesOf(kept)+" stay; each is reset only if you name its policy.")
+	}
+	if rules := q.unsearchable(); rules != "" && q.narrowing == nil {
+		all = append(all, "This "+q.kind+" may have further buckets, which its name finds only for a minute or two "+
+			"after a denial: "+rules+". To reset one, give its policy and its bucket.")
+	}
+	return all
+}
+
+func refilledSentence(b *adminapi.RefilledBucket) string {
+	name, used := b.Policy, formatCount(b.Used)
+	if b.Bucket != "" {
+		name += ", bucket " + b.Bucket
+	}
+	if b.Used < 0 {
+		return name + ": its owner did not say how many units were used."
+	}
+	if b.Limit > 0 {
+		used += " of " + formatCount(b.Limit)
+	}
+	text := name + ": " + used + " units were used"
+	if b.Penalized {
+		text += ", and it had a penalty"
+	}
+	if len(b.SharedBy) > 1 {
+		text += ". The policies " + strings.Join(b.SharedBy, ", ") + " share it"
+	}
+	return text + "."
+}
