@@ -44,7 +44,10 @@ paths:
       summary: List the buckets, Envoy's callers and keys with the most denials or requests in 1 to 2 minutes.
       parameters:
         - {name: by, in: query, schema: {type: string, enum: [denied, asked], default: denied}}
-        - {name: policy, in: query, description: "Only this policy, or envoy:DOMAIN.", schema: {type: string}}
+        - name: policy
+          in: query
+          description: "Only this policy, or envoy:DOMAIN. An unknown one gets 404."
+          schema: {type: string}
         - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 10}}
       responses:
         "200":
@@ -428,7 +431,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Name"
         - $ref: "#/components/parameters/From"
-        - {name: above, in: query, description: A percentage of the limit., schema: {type: string}, example: 80%}
+        - {name: above, in: query, description: The least percentage of the limit., schema: {type: string}, example: 80%}
       responses:
         "200":
           description: One page, unsorted. It may be empty although it has a next.
@@ -686,7 +689,7 @@ components:
             properties:
               name: {type: string, description: Unprintable bytes and backslashes are escaped.}
               policy: {type: string, description: Absent for a key of RL.ALLOW.}
-              count: {type: integer, description: An estimate.}
+              count: {type: integer, description: "It may be too low, but never too high."}
               shadow: {type: boolean, description: The policy or rule is in shadow mode.}
               query: {type: string, description: The query that finds it at /v1/explain and on the status page.}
     Texts: {type: array, items: {type: string}}
