@@ -48,6 +48,8 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 	chargeAll(t, first, slices.Concat(changed, added))
 	wantPolicies := policies(t, first)
 	checkPolicies(t, nodes, wantPolicies)
+	wantRecords := records(t, bin, first)
+	checkRecords(t, bin, nodes, wantRecords)
 
 	signal, files := syscall.SIGTERM, []string{"raft/log.db", "raft/snapshots/*/state.bin", "buckets/*.snapshot"}
 	if kill {
@@ -72,6 +74,7 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 
 	start(t, bin.current, nodes...)
 	checkPolicies(t, nodes, wantPolicies)
+	checkRecords(t, bin, nodes, wantRecords)
 	checkBuckets(t, nodes, buckets)
 	early.checkAndEnd(t, nodes)
 	late.checkAndEnd(t, nodes)
@@ -128,10 +131,12 @@ func (n *node) url(setting string) (string, error) {
 	return "http://" + addr[1], nil
 }
 
-// run runs a subcommand of the binary in bin.
-func run(t *testing.T, bin string, args ...string) {
+// run runs a subcommand of the binary in bin, and returns its output.
+func run(t *testing.T, bin string, args ...string) string {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "rlserver"), args...).CombinedOutput(); err != nil {
+	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "rlserver"), args...).CombinedOutput()
+	if err != nil {
 		t.Fatalf("rlserver %q: %v\n%s", args, err, out)
 	}
+	return string(out)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
-// features is what a test has stored with the features of levels 4 and 5.
+// features is what a test has stored with the features of levels 4 to 6.
 type features struct {
 	buckets []*bucket
 	lasting []exchange // requests that change nothing, and whose replies depend on the stored state
@@ -35,7 +35,7 @@ func (bin binaries) flags() []string {
 }
 
 // useFeatures stores reservations, debt, leases, penalties, a block, calendar quotas and Envoy domains
-// through n, if the release has them. All names start with prefix.
+// through n, and calls addCustomers, if the release has these features. All names start with prefix.
 func useFeatures(t *testing.T, bin binaries, n *node, prefix string) *features {
 	t.Helper()
 	f := new(features)
@@ -53,6 +53,9 @@ func useFeatures(t *testing.T, bin binaries, n *node, prefix string) *features {
 	set("quota", "LIMIT 1000 WINDOW 1y ALGO fixed-window ZONE Europe/Berlin ANCHOR "+anchor)
 	f.lasting = append(f.lasting, exchange{"RL.CHECK mallory TIER " + prefix + "-block", `0 0 0 259\d{7}`})
 	f.addDomains(t, bin, n, prefix)
+	if bin.level >= 6 {
+		f.addCustomers(t, bin, n, prefix)
+	}
 
 	for i := range 6 { // enough for every node to own some
 		key := fmt.Sprint(prefix, "-", i)

@@ -190,7 +190,7 @@ func testRollbackEnds(t *testing.T, bin binaries) {
 	checkBuckets(t, nodes, append(buckets, reserved))
 }
 
-// testRollbackKeepsFeatures downgrades a standalone node to 0.2.0, which has all the features in use.
+// testRollbackKeepsFeatures downgrades a standalone node to a release that has all the features in use.
 func testRollbackKeepsFeatures(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -200,9 +200,10 @@ func testRollbackKeepsFeatures(t *testing.T, bin binaries) {
 	setPolicies(t, n, "current")
 	used := useFeatures(t, bin, n, "current")
 	chargeAll(t, n, used.buckets)
-	want := policies(t, n)
+	want, wantRecords := policies(t, n), records(t, bin, n)
 	restart(t, bin.released, n)
 	checkPolicies(t, nodes, want)
+	checkRecords(t, bin, nodes, wantRecords)
 	checkBuckets(t, nodes, used.buckets)
 	used.checkAndEnd(t, nodes)
 }

@@ -26,17 +26,22 @@ func TestUpgradeFromRelease(t *testing.T) {
 	current := t.TempDir()
 	must(t, servertest.Build("../..", "./cmd/rlserver", current))
 	first := binaries{released: buildRelease(t, "0.1.0"), current: current, level: 3}
-	last := binaries{released: buildRelease(t, "0.2.0"), current: current, level: 5}
+	second := binaries{released: buildRelease(t, "0.2.0"), current: current, level: 5}
+	last := binaries{released: buildRelease(t, "0.3.0"), current: current, level: 6}
 
 	t.Run("0.1.0/level", func(t *testing.T) { testLevel(t, first) })
 	t.Run("0.1.0/rollback", func(t *testing.T) { testRollbackEnds(t, first) })
-	t.Run("0.2.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
-	t.Run("0.2.0/conditions", func(t *testing.T) { testConditions(t, last) })
-	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, last) })
-	t.Run("0.2.0/status", func(t *testing.T) { testStatus(t, last) })
-	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": last} {
+	t.Run("0.1.0/usage", func(t *testing.T) { testUsage(t, first) })
+	t.Run("0.2.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, second) })
+	t.Run("0.2.0/conditions", func(t *testing.T) { testConditions(t, second) })
+	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, second) })
+	t.Run("0.2.0/status", func(t *testing.T) { testStatus(t, second) })
+	t.Run("0.2.0/usage", func(t *testing.T) { testUsage(t, second) })
+	t.Run("0.3.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
+	t.Run("0.3.0/backup", func(t *testing.T) { testBackup(t, last, last.released, current) })
+	t.Run("0.3.0/backup/rollback", func(t *testing.T) { testBackup(t, last, current, last.released) })
+	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": second, "0.3.0": last} {
 		t.Run(version+"/rolling", func(t *testing.T) { testRolling(t, bin) })
-		t.Run(version+"/usage", func(t *testing.T) { testUsage(t, bin) })
 		t.Run(version+"/standalone/stop", func(t *testing.T) { testDirectories(t, bin, 1, false) })
 		t.Run(version+"/standalone/kill", func(t *testing.T) { testDirectories(t, bin, 1, true) })
 		t.Run(version+"/cluster/stop", func(t *testing.T) { testDirectories(t, bin, 3, false) })

@@ -12,7 +12,7 @@ import (
 )
 
 // testRolling upgrades three nodes and two gateways from a release to the current code, one at a time
-// and under load. No charge, ID, penalty, domain or confirmed policy change may be lost.
+// and under load. No charge, ID, penalty, domain, list, or confirmed policy, record or grant may be lost.
 func testRolling(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -31,6 +31,7 @@ func testRolling(t *testing.T, bin binaries) {
 	used := useFeatures(t, bin, nodes[0], "rolling")
 	buckets = append(buckets, used.buckets...)
 	checkPolicies(t, all, policies(t, nodes[0]))
+	checkRecords(t, bin, all, records(t, bin, nodes[0]))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
@@ -38,7 +39,7 @@ func testRolling(t *testing.T, bin binaries) {
 	defer cancel()
 	written := make([]int, len(all))
 	for i, n := range all {
-		clients.Go(func() { written[i] = load(ctx, n, buckets) })
+		clients.Go(func() { written[i] = load(ctx, bin, n, buckets) })
 	}
 
 	// restart restarts a node with the binary in bin. It then sets policies and charges all buckets
@@ -62,6 +63,13 @@ func testRolling(t *testing.T, bin binaries) {
 		used.check(t, all)
 	}
 
+	// checkRefusals checks what an old node or gateway keeps n from accepting.
+	checkRefusals := func(n *node, old string) {
+		if bin.level < 6 {
+			checkCallersRefused(t, n, old)
+		}
+	}
+
 	// One gateway is new while all nodes are old, and the other is still old when all are new.
 	restart(earlyGateway, bin.current)
 
@@ -73,7 +81,7 @@ func testRolling(t *testing.T, bin binaries) {
 			restart(n, bin.current)
 			applyFile(t, bin.released, n)
 			checkTop(t, n, last, bin.level < 5)
-			checkCallersRefused(t, n, "node n.")
+			checkRefusals(n, "node n.")
 			checkRangeAccepted(t, n, all)
 		}
 	}
@@ -81,10 +89,14 @@ func testRolling(t *testing.T, bin binaries) {
 		restart(last, bin.released)
 	}
 	applyFile(t, bin.current, last)
-	checkCallersRefused(t, leader(t, nodes), "node "+last.name)
+	checkRefusals(leader(t, nodes), "node "+last.name)
+	if bin.level >= 6 {
+		checkMixedStatus(t, bin.current, last)
+		checkMixedStatus(t, bin.released, leader(t, nodes))
+	}
 	restart(last, bin.current)
 	for _, n := range nodes {
-		checkCallersRefused(t, n, "gateway late")
+		checkRefusals(n, "gateway late")
 	}
 	restart(lateGateway, bin.current)
 
@@ -94,7 +106,11 @@ func testRolling(t *testing.T, bin binaries) {
 	used.checkAndEnd(t, all)
 	last.retry(t, "RL.POLICY.SET", "upgraded", "LIMIT", "1", "WINDOW", "1s")
 	checkPolicies(t, all, policies(t, last))
+	checkRecords(t, bin, all, records(t, bin, last))
 	for i, n := range nodes {
+		if bin.level >= 6 {
+			checkCustomer(t, n, written[i])
+		}
 		fields, err := n.do("RL.POLICY.GET", "load-"+n.name).AsMap()
 		must(t, err)
 		field := fields["limit"]
@@ -133,20 +149,24 @@ func checkTop(t *testing.T, n, released *node, tooOld bool) {
 	})
 }
 
-// load sends requests through n until ctx ends, and raises the limit of a policy
-// after each pass over the buckets. It returns the last limit that n confirmed.
-func load(ctx context.Context, n *node, buckets []*bucket) (written int) {
+// load sends requests through n until ctx ends. After each pass over the buckets, it raises the limit of a
+// policy, and a grant if the release has them. It returns the last number that n confirmed.
+func load(ctx context.Context, bin binaries, n *node, buckets []*bucket) (written int) {
 	tick := time.Tick(5 * time.Millisecond)
 	for i := 0; ctx.Err() == nil; i++ {
 		<-tick
 		n.inService.RLock()
 		_ = buckets[i%len(buckets)].charge(n) // charge counts a failed request in bucket.unknown
-		if i%len(buckets) == 0 && n.do("RL.POLICY.SET", "load-"+n.name, "LIMIT", strconv.Itoa(written+1), "WINDOW", "1s", "TIER", "load").Error() == nil {
+		if i%len(buckets) == 0 && writePolicy(n, written+1) && (bin.level < 6 || writeCustomer(n, written+1)) {
 			written++
 		}
 		n.inService.RUnlock()
 	}
 	return written
+}
+
+func writePolicy(n *node, limit int) (confirmed bool) {
+	return n.do("RL.POLICY.SET", "load-"+n.name, "LIMIT", strconv.Itoa(limit), "WINDOW", "1s", "TIER", "load").Error() == nil
 }
 
 func leader(t *testing.T, nodes []*node) (found *node) {
