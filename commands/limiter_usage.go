@@ -38,7 +38,9 @@ func runUsage(c *Call) error {
 		return err
 	}
 	req.About.Now = c.Now
-	view.Identify(&req.About)
+	if _, err := decide.Identify(view, &req.About); err != nil {
+		return err
+	}
 	query, err := c.pipeline.NewUsageQuery(view, &req.About)
 	if err != nil {
 		return err
