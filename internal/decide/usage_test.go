@@ -54,7 +54,10 @@ func TestUsageAfterADowngrade(t *testing.T) {
 			}[algorithm], "86400000")
 			expectUsage(t, c, "alice TIER pro", "pro 1000 500 500 "+reset+" 0")
 			expectUsage(t, c, "alice TIER free", "free 10 500 0 "+reset+" 0")
-			expectUsage(t, c, "bob TIER free", "free 10 0 10 0 0")
+			if algorithm != limit.FixedWindow {
+				reset = "0"
+			}
+			expectUsage(t, c, "bob TIER free", "free 10 0 10 "+reset+" 0")
 		})
 	}
 }
@@ -98,7 +101,7 @@ func TestUsageOfARecord(t *testing.T) {
 	expectUsage(t, c, "192.0.2.7 APIKEY secret TIER free", "pro 150 120 30 86400000 50")
 	expectUsage(t, c, "192.0.2.7 APIKEY invented")
 	c.Advance(oneDay)
-	expectUsage(t, c, "acme", "pro 100 0 100 0 0")
+	expectUsage(t, c, "acme", "pro 100 0 100 2678400000 0") // until the next billing date
 }
 
 func TestUsageDuringAPenaltyAndAfterALoss(t *testing.T) {
