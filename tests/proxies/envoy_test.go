@@ -110,6 +110,10 @@ func TestEnvoyWithWrongPassword(t *testing.T) {
 	node := startEnvoyNode(t, servertest.FreeAddr(t), "another-password")
 	open := envoy().start(t, node.GRPCAddr, patient()...)
 	expectNoLimits(t, open, expectStatus(t, open, login(), http.StatusOK))
+	_, status := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/v1/status", "ops", "ops-secret")
+	if !strings.Contains(status, "refused the user proxy from 127.0.0.1 on --grpc-addr") {
+		t.Errorf("the status lacks the refused login: %.500s", status)
+	}
 	checkWrongPassword(t, envoy().start(t, node.GRPCAddr, append(patient(), failClosed()...)...))
 
 	// The health checks have no password.

@@ -13,7 +13,8 @@ import (
 // can pass for the tier gold or reach the host gold.example.
 func startNode(t *testing.T, httpAddr, password string, flags ...string) *harness.Server {
 	t.Helper()
-	users := servertest.WriteFile(t, "users.acl", "user ops on >ops-secret ~* +@all\nuser proxy on >"+password+" ~* +@decide\n")
+	users := servertest.WriteFile(t, "users.acl", "user ops on >ops-secret ~* +@all\n"+
+		"user proxy on >"+password+" ~* +@decide -rl.refund -rl.allow -cl.throttle\n")
 	node := harness.StartServer(t, append(flags, "--http-addr", httpAddr, "--acl-file", users)...)
 	c := harness.Dial(t, node.Addr, nil)
 	c.Expect(t, "AUTH ops ops-secret", "+OK")

@@ -223,7 +223,8 @@ func (s *site) try(r request) (response, error) {
 	// A proxy may answer and close the connection before it has read an oversized request.
 	_, _ = io.WriteString(conn, strings.Join(head, "\r\n")+"\r\n\r\n"+r.body)
 	in := bufio.NewReader(conn)
-	reply, err := http.ReadResponse(in, nil)
+	method, _, _ := strings.Cut(r.line, " ") // a response to HEAD has no body
+	reply, err := http.ReadResponse(in, &http.Request{Method: method})
 	for err == nil && reply.StatusCode == http.StatusContinue {
 		reply, err = http.ReadResponse(in, nil)
 	}

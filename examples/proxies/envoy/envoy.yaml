@@ -24,7 +24,18 @@ static_resources:
                 #xff_num_trusted_hops: 1
                 # Do not add normalize_path or merge_slashes: an exemption of /health would then match
                 # /a/../health. rlserver normalizes the path itself.
+                common_http_protocol_options:
+                  # Many applications take X_Api_Key for X-Api-Key, and gunicorn takes its path from SCRIPT_NAME.
+                  headers_with_underscores_action: DROP_HEADER
                 route_config:
+                  # With these headers, a visitor could make the application serve another path than rlserver got.
+                  request_headers_to_remove:
+                    - script-name
+                    - path-info
+                    - x-script-name
+                    - x-forwarded-prefix
+                    - x-original-url
+                    - x-rewrite-url
                   # If the header is repeated, the application gets only what rlserver got.
                   request_headers_to_add:
                     - header: {key: x-api-key, value: "%REQ(x-api-key)%"}
@@ -46,6 +57,8 @@ static_resources:
                       failure_mode_deny: false
                       # Each list of actions is a descriptor, which Envoy drops if one of its values is missing.
                       # Add client or tier only from a header that your own authentication overwrites.
+                      # With this list, Envoy ignores the rate_limits of routes and virtual hosts. Those of a
+                      # RateLimitPerRoute replace it, so repeat these descriptors there.
                       rate_limits:
                         - actions:
                             - request_headers: {header_name: ":method", descriptor_key: method}
@@ -72,6 +85,7 @@ static_resources:
                         grpc_service:
                           envoy_grpc: {cluster_name: rlserver}
                           initial_metadata:
+                            # In rlserver's ACL file: user proxy on >change-me ~* +@decide -rl.refund -rl.allow -cl.throttle
                             # printf %s proxy:change-me | base64
                             - {key: authorization, value: Basic cHJveHk6Y2hhbmdlLW1l}
                   - name: envoy.filters.http.router

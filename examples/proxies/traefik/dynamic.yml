@@ -20,6 +20,34 @@ http:
           - X-RateLimit-Limit
           - X-RateLimit-Remaining
           - X-RateLimit-Reset
+    # With these headers, a visitor could make the application serve another path than
+    # rlserver got, or read another key. Many applications take an underscore for a hyphen.
+    no-overrides:
+      headers:
+        customRequestHeaders:
+          Script-Name: ""
+          Script_Name: ""
+          Path-Info: ""
+          Path_Info: ""
+          X-Script-Name: ""
+          X-Script_Name: ""
+          X_Script-Name: ""
+          X_Script_Name: ""
+          X-Forwarded-Prefix: ""
+          X-Forwarded_Prefix: ""
+          X_Forwarded-Prefix: ""
+          X_Forwarded_Prefix: ""
+          X-Original-Url: ""
+          X-Original_Url: ""
+          X_Original-Url: ""
+          X_Original_Url: ""
+          X-Rewrite-Url: ""
+          X-Rewrite_Url: ""
+          X_Rewrite-Url: ""
+          X_Rewrite_Url: ""
+          X-Api_Key: ""
+          X_Api-Key: ""
+          X_Api_Key: ""
     no-upgrade:
       headers:
         customRequestHeaders:
@@ -29,6 +57,7 @@ http:
     application:
       rule: PathPrefix(`/`)
       middlewares:
+        - no-overrides
         - rlserver
       service: application
     # After an upgrade to HTTP/2, Traefik would not see the visitor's requests.
@@ -36,6 +65,7 @@ http:
       rule: PathPrefix(`/`) && HeaderRegexp(`Upgrade`, `(?i)h2c`)
       middlewares:
         - no-upgrade
+        - no-overrides
         - rlserver
       service: application
 
