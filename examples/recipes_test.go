@@ -49,26 +49,26 @@ func recipes() []recipe {
 			command: []string{"node", "main.mjs"},
 		},
 		{
-			name: "rails", file: "rails/config.ru",
+			name: "rails", file: "rails/config.ru", sendsKey: true,
 			probe:   []string{"ruby", "-e", `require "action_controller/railtie"; require "redis"; require "puma"`},
 			install: "ruby-rails ruby-redis puma",
 			command: []string{"sh", "-c", `exec puma --quiet --bind "tcp://127.0.0.1:$PORT"`},
 		},
 		{
-			name: "php", file: "php/index.php",
+			name: "php", file: "php/index.php", sendsKey: true,
 			probe:   []string{"php", "--ri", "redis"},
 			install: "php-cli php-redis",
 			command: []string{"sh", "-c", `exec php -S "127.0.0.1:$PORT" index.php`},
 		},
 		{
 			// Without the pool, phpredis does not check a connection before reusing it.
-			name: "php without pooling", file: "php/index.php",
+			name: "php without pooling", file: "php/index.php", sendsKey: true,
 			probe:   []string{"php", "--ri", "redis"},
 			install: "php-cli php-redis",
 			command: []string{"sh", "-c", `exec php -d redis.pconnect.pooling_enabled=0 -S "127.0.0.1:$PORT" index.php`},
 		},
 		{
-			name: "nginx", file: "nginx/nginx.conf",
+			name: "nginx", file: "nginx/nginx.conf", sendsKey: true,
 			probe:   []string{"sh", "-c", "nginx -v && test -e /usr/share/nginx/modules-available/mod-http-lua.conf && test -e /usr/share/lua/5.1/nginx/redis.lua"},
 			install: "nginx-light libnginx-mod-http-lua lua-nginx-redis",
 		},
@@ -122,6 +122,7 @@ func TestRecipes(t *testing.T) {
 					return status == http.StatusTooManyRequests || refused && sent[0] != ""
 				})
 			}
+			r.checkSpellings(t, limiter.addr, addr)
 			// Only the plain spelling of a path gets its exemption.
 			redis(t, limiter.addr, "RL.POLICY.SET", "items", "EXEMPT", "ENDPOINT", "GET /items")
 			for path, want := range map[string]int{
@@ -142,6 +143,35 @@ func TestRecipes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// checkSpellings checks that no spelling of a path or a key avoids a block.
+func (r recipe) checkSpellings(t *testing.T, limiter, addr string) {
+	t.Helper()
+	if !r.sendsKey {
+		return
+	}
+	redis(t, limiter, "RL.POLICY.SET", "closed", "LIMIT", "0", "ENDPOINT", "/closed/*", "SCOPE", "blocks")
+	redis(t, limiter, "RL.POLICY.SET", "mallory", "LIMIT", "0", "CLIENT", "mallory", "SCOPE", "blocks")
+	redis(t, limiter, "RL.POLICY.SET", "open", "EXEMPT")
+	redis(t, limiter, "RL.CLIENT.SET", "mallory", "APIKEY", "mallory-secret")
+	for _, c := range []struct {
+		path, key string
+		want      int
+	}{
+		{"/items", "", http.StatusOK},
+		{"/closed/..", "", http.StatusTooManyRequests},
+		{"/closed/", "", http.StatusTooManyRequests},
+		{"/closed%0A/a", "", http.StatusTooManyRequests},
+		{"/items", "Token mallory-secret\xa0", http.StatusTooManyRequests},
+		{"/items", "ada-secret bob-secret", http.StatusBadRequest},
+	} {
+		eventually(t, fmt.Sprintf("status %d for %s with %q", c.want, c.path, c.key), func() bool {
+			status, _ := sendRequest(t, http.MethodGet, "http://"+addr+c.path, "X-Api-Key", c.key)
+			return status == c.want
+		})
+	}
+	redis(t, limiter, "RL.POLICY.DEL", "open")
 }
 
 // addCustomers creates the records for the recipes that let rlserver look up API keys.

@@ -1,8 +1,11 @@
 <?php
 // An API whose requests pass only if the policies of rlserver allow them.
 
-/** Returns the reply of RL.CHECK, or null if rlserver is unavailable. */
-function decide(string $client, string $endpoint): ?array
+/**
+ * Returns the reply of RL.CHECK, false if the path or the key is ambiguous or too long, or null if
+ * rlserver is unavailable.
+ */
+function decide(string $client, string $uri, string $key): array|false|null
 {
     [$host, $port] = explode(':', getenv('RLSERVER') ?: '127.0.0.1:7379');
     $limiter = new Redis();
@@ -10,7 +13,8 @@ function decide(string $client, string $endpoint): ?array
         // Reuse a persistent connection, and give up on a decision after 50 ms.
         $limiter->pconnect($host, (int) $port, 0.05);
         $limiter->setOption(Redis::OPT_READ_TIMEOUT, 0.05);
-        return $limiter->rawCommand('RL.CHECK', $client, 'ENDPOINT', $endpoint) ?: null;
+        $reply = $limiter->rawCommand('RL.CHECK', $client, 'URI', $uri, 'APIKEY', $key);
+        return $reply ?: (preg_match('/URI|APIKEY/', $limiter->getLastError() ?? '') ? false : null);
     } catch (RedisException) {
         if ($limiter->isConnected()) {
             $limiter->close(); // otherwise the next request could read this one's late reply
@@ -19,17 +23,15 @@ function decide(string $client, string $endpoint): ?array
     }
 }
 
-// Names by API key. A key must not become a client, because clients are shown in clear.
-$customers = ['ada-secret' => 'ada', 'bob-secret' => 'bob'];
+// Send the path as the visitor wrote it. If a client's record has the key, its name replaces the address.
+$uri = $_SERVER['REQUEST_METHOD'] . ' ' . explode('?', $_SERVER['REQUEST_URI'])[0];
 $key = $_SERVER['HTTP_X_API_KEY'] ?? '';
-$client = $customers[$key] ?? $_SERVER['REMOTE_ADDR'];
-// Decode the path as routers do. Otherwise /%6Cogin would bypass a policy for /login.
-$path = str_replace('?', '%3F', rawurldecode(explode('?', $_SERVER['REQUEST_URI'])[0]));
-if (strlen($path) > 2000) { // RL.CHECK accepts endpoints of at most 2,048 bytes
-    http_response_code(414);
+// rlserver would close the connection after a huge argument, and the request would pass.
+$decision = strlen($uri . $key) > 16384 ? false : decide($_SERVER['REMOTE_ADDR'], $uri, $key);
+if ($decision === false) {
+    http_response_code(400);
     exit;
 }
-$decision = decide($client, "{$_SERVER['REQUEST_METHOD']} $path");
 
 header('Content-Type: application/json');
 if ($decision !== null) {

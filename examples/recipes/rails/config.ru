@@ -4,17 +4,15 @@ require "action_controller/railtie"
 require "redis"
 
 class Limiter
-  # Names by API key. A key must not become a client, because clients are shown in clear.
-  CUSTOMERS = { "ada-secret" => "ada", "bob-secret" => "bob" }.freeze
-
   def initialize(app) = @app = app
 
   def call(env)
     request = ActionDispatch::Request.new(env)
-    key = request.get_header("HTTP_X_API_KEY")
-    client = CUSTOMERS[key] || request.remote_ip
-    allowed, _limit, remaining, wait_ms = decide(client, "#{request.request_method} #{request.path}")
-    return [400, {}, []] if allowed == :bad_uri
+    # If a client's record has the key, its name replaces the address. rlserver refuses a key of over
+    # 4,096 bytes, but would close the connection after a much longer one.
+    key = request.get_header("HTTP_X_API_KEY").to_s.byteslice(0, 4097)
+    allowed, _limit, remaining, wait_ms = decide(request.remote_ip, "#{request.request_method} #{request.path}", key)
+    return [400, {}, []] if allowed == :refused
     if allowed == 0
       seconds = [1, (wait_ms / 1000.0).ceil].max
       return [429, { "Content-Type" => "application/json", "Retry-After" => seconds.to_s }, ['{"title":"Too many requests"}']]
@@ -26,14 +24,14 @@ class Limiter
 
   private
 
-  # Returns the reply of RL.CHECK, :bad_uri if the path is ambiguous or too long, or nil after another
-  # error or 50 ms. Each thread has its own connection.
-  def decide(client, uri)
+  # Returns the reply of RL.CHECK, :refused if the path or the key is ambiguous or too long, or nil after
+  # another error or 50 ms. Each thread has its own connection.
+  def decide(client, uri, key)
     host, port = ENV.fetch("RLSERVER", "127.0.0.1:7379").split(":")
     redis = Thread.current[:limiter] ||= Redis.new(host: host, port: port.to_i, timeout: 0.05, reconnect_attempts: 0)
-    redis.call("RL.CHECK", client, "URI", uri)
+    redis.call("RL.CHECK", client, "URI", uri, "APIKEY", key)
   rescue Redis::BaseError => e
-    :bad_uri if e.message.include?("URI") # otherwise rlserver is unavailable, so allow the request
+    :refused if e.message.match?(/URI|APIKEY/) # otherwise rlserver is unavailable, so allow the request
   end
 end
 
