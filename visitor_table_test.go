@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -47,6 +48,23 @@ func TestVisitorTable(t *testing.T) {
 			if got := e.ask(t, s, &v); got != v.Status && got != 0 {
 				t.Errorf("%s, request %d, %s %s %.60q: got %d, want %d",
 					e.name, i, v.Method, v.Target, v.Authorization, got, v.Status)
+			}
+		}
+	}
+}
+
+// Forward-auth hashes only the values that RL.CHECK refuses, whatever --max-key is.
+func TestLongValuesFollowMaxKey(t *testing.T) {
+	for _, maxKey := range []int{100, 1000} {
+		s := startServer(t, Options{HTTPAddr: anyPort, Flags: []string{fmt.Sprint("--max-key=", maxKey)}})
+		noError(t, s.ApplyPolicies(t.Context(), strings.NewReader("policies: [{name: org, per: org, limit: 1, window: 1h}]")))
+		longest := strings.Repeat("o", maxKey)
+		_, err := s.Check(t.Context(), Request{Client: "c", Attrs: map[string]string{"org": longest}})
+		noError(t, err)
+		for org, want := range map[string]int{longest: http.StatusTooManyRequests, longest + "o": http.StatusOK} {
+			v := servertest.Visit{Method: "GET", Target: "/", Client: "c", Attrs: map[string]string{"org": org}}
+			if got := visitForwardAuth(t, s, &v); got != want {
+				t.Errorf("%d bytes with --max-key %d: got %d, want %d", len(org), maxKey, got, want)
 			}
 		}
 	}

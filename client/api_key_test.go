@@ -259,6 +259,8 @@ func TestAPIKeyInInterceptor(t *testing.T) {
 	expectCode("one", codes.OK)
 	expectCode("two", codes.ResourceExhausted)
 	expectCode("Bearer s3cret-1", codes.OK)
+	setRecord(t, c, client.RecordChange{Name: "bob", AddKeys: []string{"bobs-key"}})
+	expectCode("Token bobs-key s3cret-1", codes.InvalidArgument)
 	rule.Limit = client.PerHour(1)
 	expectCode("Bearer s3cret-1", codes.Internal)
 }

@@ -22,7 +22,7 @@ const (
 	MaxAttrName = 64  // bytes of an attribute's name
 	MaxScope    = 64  // bytes of a scope's name
 	MaxPriority = 1_000_000_000
-	MaxScopes   = 16 // scopes in a View; a request has one deciding policy per scope, or two with LoosePath
+	MaxScopes   = 16 // scopes in a View; a request has one deciding policy per scope, or more with LoosePath
 
 	MaxCombinations = 100_000   // ways to choose one value from each list of a policy
 	MaxListed       = 1_000_000 // combinations of all policies in a View that have a list

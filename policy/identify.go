@@ -55,6 +55,12 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 	return true, nil
 }
 
+// KeyIn returns the part of a header's value by which View.Recognize finds a record, or nil.
+func (r *Records) KeyIn(value []byte) []byte {
+	_, key, _ := r.inValue(value)
+	return key
+}
+
 // inValue returns the record whose key is in a header's value, and that key. A key that is the whole value
 // wins, so that one with a space can contain another.
 func (r *Records) inValue(value []byte) (found packedRecord, key []byte, err error) {

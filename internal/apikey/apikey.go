@@ -4,6 +4,7 @@ package apikey
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"iter"
 	"strings"
@@ -58,6 +59,33 @@ func Parts(value []byte) iter.Seq[[]byte] {
 			}
 		}
 	}
+}
+
+// Likely returns the part of value that is most likely the key, for where no record can tell: its only word,
+// or the one after the scheme. For a value with parameters, such as a signature, it returns all of it.
+func Likely(value string) string {
+	words := strings.FieldsFunc(Shorten(value), isSpace)
+	if len(words) == 0 {
+		return value
+	}
+	for len(words) > 1 {
+		if words = words[1:]; WithoutBearer(words[0]) != "" {
+			break
+		}
+	}
+	word := strings.TrimLeft(strings.TrimPrefix(words[0], railsPrefix), `"`)
+	if strings.Contains(strings.TrimRight(firstOf(word, ",;"), `="`), "=") {
+		return value
+	}
+	return cmp.Or(firstOf(word, `",;`), value)
+}
+
+// firstOf returns text up to the first of the separators.
+func firstOf(text, separators string) string {
+	if end := strings.IndexAny(text, separators); end >= 0 {
+		return text[:end]
+	}
+	return text
 }
 
 // IsToken reports whether value is its own only part, as most keys are.

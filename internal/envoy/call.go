@@ -70,6 +70,9 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 		s.warnOfMissingEntries(c)
 	}
 	s.matchAll(ctx, c, request)
+	if c.domain != nil && c.domain.Policies {
+		s.countByKeys(c, request)
+	}
 	c.collectHits(request)
 	if err := s.charge(ctx, c); err != nil {
 		return nil, err

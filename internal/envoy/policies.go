@@ -9,6 +9,7 @@ import (
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
@@ -58,6 +59,8 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 	switch {
 	case err != nil && (errors.Is(err, decide.ErrStarting) || ctx.Err() != nil):
 		return err
+	case errors.As(err, new(*policy.Error)): // the visitor has sent the keys of two clients
+		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its API key", "domain", c.domain.Name, "err", err)
 	case err != nil:
 		s.warn(&s.warnings.failure, "an Envoy call is denied, because the policies cannot decide it",
 			"domain", c.domain.Name, "err", err)
@@ -115,7 +118,32 @@ func (s *Server) addEntry(c *call, key, value string) {
 	case urlpath.HostAttr:
 		s.addAttr(c, key, urlpath.HostName(value))
 	default:
-		s.addAttr(c, key, envoyconfig.ShownValue(key, value))
+		s.addAttr(c, key, envoyconfig.ShownValue(key, s.counted(key, value)))
+	}
+}
+
+// counted returns the value by which an entry is counted. For a secret, that is the API key without the
+// scheme, words and white space around it, which a visitor could vary to get new buckets.
+func (s *Server) counted(key, value string) string {
+	if !envoyconfig.IsSecret(key) || apikey.IsToken([]byte(value)) {
+		return value
+	}
+	if view, err := s.cfg.Engine.Policies(); err == nil {
+		if found := view.Records().KeyIn([]byte(apikey.Shorten(value))); found != nil {
+			return string(found)
+		}
+	}
+	return apikey.Likely(value)
+}
+
+// countByKeys applies counted to the entries that have matched the rules of a domain with policies.
+func (s *Server) countByKeys(c *call, request *rls.RateLimitRequest) {
+	for i, d := range request.GetDescriptors() {
+		for j, entry := range c.matches[i].entries {
+			if entry.Value == d.GetEntries()[j].GetValue() { // otherwise it is the pattern of a shared bucket
+				c.matches[i].entries[j].Value = s.counted(entry.Key, entry.Value)
+			}
+		}
 	}
 }
 

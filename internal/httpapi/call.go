@@ -25,6 +25,8 @@ type call struct {
 	texts    []byte // backing array of the byte slices in req
 	reply    []byte
 
+	maxKey int // the engine's, for forward-auth
+
 	query query
 	req   decide.Request
 	given decide.FieldSet // the fields of a JSON request that are present and not empty

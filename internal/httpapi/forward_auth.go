@@ -24,6 +24,7 @@ func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (i
 	if err := c.query.parse(r.URL.RawQuery); err != nil {
 		return 0, err
 	}
+	c.maxKey = s.cfg.Engine.Config().MaxKey
 	if err := c.describeVisitor(r); err != nil {
 		return 0, err
 	}

@@ -31,7 +31,7 @@ func (c *call) describeVisitor(r *http.Request) error {
 		return err
 	}
 	c.req.SetVisitor(&decide.Visitor{
-		Address: addr, Client: client, Tier: tier, Host: host, APIKey: key,
+		Address: addr, Client: client, Tier: tier, Host: host, APIKey: key, MaxKey: c.maxKey,
 		// Otherwise a visitor could get a customer's plan by sending the name without the key.
 		Unverified: q.keyHeader != "" && q.client.header != "",
 	}, c.keep)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/replay/accesslog"
@@ -102,9 +103,14 @@ func (r *replay) decide(e *accesslog.Entry) error {
 		return err
 	}
 	about := &r.req.About
-	if r.view.Identify(about) {
-		r.identified = true
+	if len(about.APIKey) > apikey.Max {
+		return fmt.Errorf("the words of the API key have over %d bytes", apikey.Max)
 	}
+	found, err := r.view.Recognize(about)
+	if err != nil {
+		return err
+	}
+	r.identified = r.identified || found
 	about.APIKey = nil // the engine need not hash it again
 	c := r.clients[string(about.Client)]
 	if c == nil {
@@ -134,8 +140,8 @@ func (r *replay) describe(e *accesslog.Entry) error {
 		v.Tier = named.Tier
 		attrs = named.Attrs
 	}
-	if key := httprate.APIKey(v.APIKey); key != "" && r.Records == nil {
-		v.Client = fmt.Sprintf("key:%.16s", httprate.Hash(key))
+	if r.Records == nil && httprate.APIKey(v.APIKey) != "" {
+		v.Client = fmt.Sprintf("key:%.16s", httprate.Hash(apikey.Likely(v.APIKey)))
 	}
 	keep := func(text string) []byte { return []byte(text) }
 	r.req.SetVisitor(&v, keep)
