@@ -62,4 +62,5 @@ func latestOf(policies Policies) ops.Policies {
 
 type unreplicated struct{ Policies }
 
+// Latest implements ops.Policies.
 func (p unreplicated) Latest(done func(*policy.View, error)) { done(p.View(), nil) }
