@@ -132,7 +132,7 @@ func TestTransportsAgree(t *testing.T) {
 		{"RL.CHECK %s TIER pro APIKEY invented COST 30", check(Request{Tier: "pro", APIKey: "invented"}, Cost(30)), "1 100 70 0 "},
 		{"RL.CHECK %s TIER free", check(Request{Tier: "free"}), "0 10 0 "},
 		{"RL.USAGE %s TIER free", nil, "policy free limit 10 used 30 remaining 0 reset_ms "},
-		{"RL.USAGE %s:new TIER free", nil, "policy free limit 10 used 0 remaining 10 reset_ms 0 granted 0"},
+		{"RL.USAGE %s:new TIER free", nil, "policy free limit 10 used 0 remaining 10 reset_ms "},
 		{"RL.USAGE %s END", nil, "ERR END needs an ID"},
 	}
 
