@@ -38,10 +38,10 @@ func TestSpringKeepsLimiting(t *testing.T) {
 		expect(http.StatusOK, "/items/7")
 		limiter := startServer(t, "--addr", addr)
 		redis(t, addr, "RL.POLICY.SET", "item", "LIMIT", "0", "ENDPOINT", "GET /items/*")
-		for _, path := range []string{"/items/7", "/items;v=1/7", "/%69tems/7"} {
+		for _, path := range []string{"/items/7", "/items;v=1/7", "/%69tems/7", "/items/.", "/items/.."} {
 			expect(http.StatusTooManyRequests, path)
 		}
-		for _, id := range []string{".", "..", "..;x", "%2e", strings.Repeat("7", 5000)} {
+		for _, id := range []string{"..;x", "%2e", strings.Repeat("7", 5000)} {
 			expect(http.StatusBadRequest, "/items/"+id)
 		}
 		for _, address := range []string{"nonsense", strings.Repeat("a", 5000)} {
