@@ -33,7 +33,7 @@ type Visit struct {
 // tableText is a string of the table.
 type tableText string
 
-var repetition = regexp.MustCompile(`\{(\d+) (.)\}`) //nolint:gochecknoglobals // read-only
+var repetition = regexp.MustCompile(`\{(\d+) (.)\}`)
 
 func (t tableText) expand() string {
 	var latin1 []byte
