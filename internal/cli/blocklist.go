@@ -28,7 +28,7 @@ func listName(from, name string) (string, error) {
 		return "", errors.New("--name needs --from FILE")
 	case from == "" || name != "":
 		return name, nil
-	case from == "-" || strings.HasPrefix(from, "/dev/"): // all piped lists would replace each other
+	case from == "-" || descriptorPath.MatchString(from): // all piped lists would replace each other
 		return "", errors.New("a list from a pipe needs --name NAME, by which a newer copy replaces it")
 	}
 	base := filepath.Base(from)
@@ -111,7 +111,8 @@ func readBlocklist(text string, allowWide bool) (networks []netip.Prefix, warnin
 }
 
 var (
-	lineComment = regexp.MustCompile(`(#|(^|\s);|^\s*//).*`)
+	descriptorPath = regexp.MustCompile(`^/(dev|dev/fd|proc/[^/]+/fd)/[^/]+$`)
+	lineComment    = regexp.MustCompile(`(#|(^|\s);|^\s*//).*`)
 	// spacedCell matches a semicolon that starts no comment, because only a number or an address follows it.
 	spacedCell = regexp.MustCompile(`(\S)\s+;(\s*(/?[\d.]+|[[:xdigit:]]*:[[:xdigit:]:]+)\s*(;|$))`)
 	// noAddress matches the first word of a table's header, and of Tor's lines without an address.
