@@ -96,7 +96,7 @@ func TestConditionsRoundTrip(t *testing.T) {
 func TestInvalidConditions(t *testing.T) {
 	t.Parallel()
 	_, c := withPolicies(t, nil)
-	names := make([]string, 100_000)
+	names := make([]string, 5000) // more than the client reads at once
 	for i := range names {
 		names[i] = fmt.Sprint("user", i)
 	}
@@ -362,7 +362,7 @@ func TestLongListIsFetchedOnce(t *testing.T) {
 		})
 	}
 	lookups.Wait()
-	learn(t, c, client.Request{Client: names[99_999]}, "list")
+	learn(t, c, client.Request{Client: names[len(names)-1]}, "list")
 	stats := commandStats(t, rueidis.ClientOption{InitAddress: []string{s.addr}, DisableCache: true})
 	if !strings.Contains(stats, "cmdstat_rl.policy.get:calls=1,") {
 		t.Errorf("want one RL.POLICY.GET, got\n%s", stats)

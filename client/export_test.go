@@ -25,19 +25,17 @@ func (c *Client) NodesUp() int32 { return c.nodes.upCount.Load() }
 
 // ShortestLease returns the shortest lease of r's policies, which determines how often r is renewed.
 func (r *Reservation) ShortestLease(ctx context.Context) (time.Duration, bool) {
-	lease, err := r.target.shortestLease(ctx, time.Hour)
+	lease, err := r.target.shortestLease(ctx)
 	return lease, err == nil
 }
 
 // RenewByHand stops r's background renewals. The function that it returns renews r once, and returns
-// the lease that the client now assumes. It repeats a lease lookup that times out on a busy machine.
+// the lease that the client now assumes.
 func (r *Reservation) RenewByHand(ctx context.Context) func() (time.Duration, error) {
 	r.hold.StopRenewing()
 	manual := &target{client: r.target.client, key: r.target.key, opts: r.target.opts, lease: assumedLease}
 	return func() (time.Duration, error) {
-		for range 20 {
-			manual.Lease(ctx)
-		}
+		manual.lookUpLease(ctx, time.Minute)
 		err := manual.Renew(ctx)
 		return manual.lease, err
 	}

@@ -32,12 +32,24 @@ func (q *decisionKey) firstLease(window time.Duration) time.Duration {
 // Lease looks up the shortest lease of the reservation's policies. It repeats the last result if the
 // reservation uses no policies, the lease is already known, or the server has refused access.
 func (t *target) Lease(ctx context.Context) time.Duration {
-	if t.key.policies && !t.known && !t.refused {
-		var err error
-		t.lease, err = t.shortestLease(ctx, min(t.lease, assumedLease))
-		t.known, t.refused = err == nil, errors.Is(err, ErrAccess)
-	}
+	// The lookup must end early enough for the caller to renew a lease of the assumed length.
+	t.lookUpLease(ctx, reservation.RenewPause(min(t.lease, assumedLease)))
 	return t.lease
+}
+
+// lookUpLease sets t.lease, unless it is known. After a failure, it is at most assumedLease.
+func (t *target) lookUpLease(ctx context.Context, timeout time.Duration) {
+	if !t.key.policies || t.known || t.refused {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	lease, err := t.shortestLease(ctx)
+	if err != nil {
+		lease = min(t.lease, assumedLease)
+	}
+	t.lease = lease
+	t.known, t.refused = err == nil, errors.Is(err, ErrAccess)
 }
 
 // Renew implements reservation.Target.
@@ -58,25 +70,22 @@ func (t *target) Renew(ctx context.Context) error {
 }
 
 // shortestLease returns the shortest lease of the reservation's policies. It uses RL.EXPLAIN,
-// because a decision names only one policy. If the lookup fails, it returns (assumed, err). The
-// lookup times out early enough for the caller to renew a lease of the assumed length.
-func (t *target) shortestLease(ctx context.Context, assumed time.Duration) (time.Duration, error) {
+// because a decision names only one policy.
+func (t *target) shortestLease(ctx context.Context) (time.Duration, error) {
 	c, q := t.client, &t.key
-	ctx, cancel := context.WithTimeout(ctx, reservation.RenewPause(assumed))
-	defer cancel()
 	reply, err := c.command(ctx, "RL.EXPLAIN", q.subject, q.appendAttributes(nil, t.opts)...)
 	if err != nil {
-		return assumed, err
+		return 0, err
 	}
 	scopes, err := reply.ToArray()
 	if err != nil {
-		return assumed, err
+		return 0, err
 	}
 	lease := reservation.IDLease
 	for _, scope := range scopes {
 		policy, err := c.decidingPolicy(ctx, scope)
 		if err != nil {
-			return assumed, err
+			return 0, err
 		}
 		lease = min(lease, reservation.LeaseOf(policy.limit.Algorithm == Concurrency, policy.limit.Window))
 	}
