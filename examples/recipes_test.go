@@ -1,7 +1,6 @@
 package examples_test
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -76,6 +75,20 @@ func recipes() []recipe {
 	}
 }
 
+// waitForLimiter keeps a recipe from failing open, so that each request is sent once and must get the right
+// answer. TestRecipesChargeOnce has the default timeout.
+const waitForLimiter = "LIMITER_TIMEOUT_MS=30000"
+
+// expectStatus sends a GET request, checks its status, and returns the headers.
+func expectStatus(t *testing.T, want int, url string, fields ...string) http.Header {
+	t.Helper()
+	status, header := sendRequest(t, http.MethodGet, url, fields...)
+	if status != want {
+		t.Errorf("%.80s with %.80q: status %d, want %d", url, fields, status, want)
+	}
+	return header
+}
+
 // TestRecipes checks that each application denies requests over the limit, and allows requests
 // while rlserver is down.
 func TestRecipes(t *testing.T) {
@@ -87,40 +100,31 @@ func TestRecipes(t *testing.T) {
 			limiter := startServer(t)
 			redis(t, limiter.addr, "RL.POLICY.SET", "all", "LIMIT", "3", "WINDOW", "1h")
 			addCustomers(t, limiter.addr)
-			addr := r.start(t, limiter.addr)
+			addr := r.start(t, limiter.addr, waitForLimiter)
 
 			items := "http://" + addr + "/items"
-			for _, key := range []string{"ada-secret", "bob-secret"} {
-				var denial http.Header
-				passed := 0
-				// On a busy machine, a decision may time out and let an extra request through.
-				eventually(t, "a denial", func() bool {
-					status, h := sendRequest(t, http.MethodGet, items, "X-Api-Key", key)
-					if status == http.StatusOK {
-						passed++
-					}
-					denial = h
-					return status == http.StatusTooManyRequests
-				})
-				seconds, err := strconv.Atoi(denial.Get("Retry-After"))
-				if passed < 3 || err != nil || seconds < 1 || seconds > 3600 {
-					t.Errorf("%s: %d requests passed before %v", key, passed, denial)
+			for _, key := range []string{"ada-secret", "bob-secret", ""} {
+				for range 3 {
+					expectStatus(t, http.StatusOK, items, "X-Api-Key", key)
+				}
+				denial := expectStatus(t, http.StatusTooManyRequests, items, "X-Api-Key", key)
+				if seconds, err := strconv.Atoi(denial.Get("Retry-After")); err != nil || seconds < 1 || seconds > 3600 {
+					t.Errorf("%s: the denial has %v", key, denial)
 				}
 			}
-			// A missing, unknown or oversized API key, or an oversized path, must not bypass the
+			// An unknown or oversized API key, or an oversized path, must not bypass the
 			// limit of the client's address.
 			for what, sent := range map[string][2]string{
-				"no key":          {"", ""},
 				"an invented key": {"", "eve"},
 				"a long key":      {"", strings.Repeat("k", 1000)},
 				"a long path":     {"/" + strings.Repeat("p", 3000), ""},
 				"escaped dots":    {"/%2e%2e/items", ""},
 			} {
-				eventually(t, "a denial of "+what, func() bool {
-					status, _ := sendRequest(t, http.MethodGet, items+sent[0], "X-Api-Key", sent[1])
-					refused := status == http.StatusBadRequest || status == http.StatusRequestURITooLong
-					return status == http.StatusTooManyRequests || refused && sent[0] != ""
-				})
+				status, _ := sendRequest(t, http.MethodGet, items+sent[0], "X-Api-Key", sent[1])
+				refused := status == http.StatusBadRequest || status == http.StatusRequestURITooLong
+				if status != http.StatusTooManyRequests && (!refused || sent[0] == "") {
+					t.Errorf("%s: status %d, want a denial", what, status)
+				}
 			}
 			r.checkSpellings(t, limiter.addr, addr)
 			// Only the plain spelling of a path gets its exemption.
@@ -130,17 +134,11 @@ func TestRecipes(t *testing.T) {
 				"//items":         http.StatusTooManyRequests,
 				"/admin/../items": http.StatusTooManyRequests,
 			} {
-				eventually(t, fmt.Sprint("status ", want, " for ", path), func() bool {
-					status, _ := sendRequest(t, http.MethodGet, "http://"+addr+path, "X-Api-Key", "ada-secret")
-					return status == want
-				})
+				expectStatus(t, want, "http://"+addr+path, "X-Api-Key", "ada-secret")
 			}
 			redis(t, limiter.addr, "RL.POLICY.DEL", "items")
 			limiter.kill()
-			eventually(t, "an allowed request while rlserver is down", func() bool {
-				status, _ := sendRequest(t, http.MethodGet, items, "X-Api-Key", "ada-secret")
-				return status == http.StatusOK
-			})
+			expectStatus(t, http.StatusOK, items, "X-Api-Key", "ada-secret")
 		})
 	}
 }
@@ -166,10 +164,7 @@ func (r recipe) checkSpellings(t *testing.T, limiter, addr string) {
 		{"/items", "Token mallory-secret\xa0", http.StatusTooManyRequests},
 		{"/items", "ada-secret bob-secret", http.StatusBadRequest},
 	} {
-		eventually(t, fmt.Sprintf("status %d for %s with %q", c.want, c.path, c.key), func() bool {
-			status, _ := sendRequest(t, http.MethodGet, "http://"+addr+c.path, "X-Api-Key", c.key)
-			return status == c.want
-		})
+		expectStatus(t, c.want, "http://"+addr+c.path, "X-Api-Key", c.key)
 	}
 	redis(t, limiter, "RL.POLICY.DEL", "open")
 }
@@ -194,7 +189,7 @@ func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 	}
 	addr := servertest.FreeAddr(t)
 	if r.command == nil {
-		startNginx(t, folder, addr, limiter)
+		startNginx(t, folder, addr, limiter, slices.Contains(env, waitForLimiter))
 	} else {
 		_, port, _ := strings.Cut(addr, ":")
 		start(t, folder, append(env, "PORT="+port, "RLSERVER="+limiter), r.command...)
@@ -204,7 +199,7 @@ func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 }
 
 // startNginx runs the nginx recipe with its addresses replaced by those of the test.
-func startNginx(t *testing.T, folder, addr, limiter string) {
+func startNginx(t *testing.T, folder, addr, limiter string, waits bool) {
 	t.Helper()
 	upstream := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(upstream.Close)
@@ -220,6 +215,9 @@ func startNginx(t *testing.T, folder, addr, limiter string) {
 			t.Fatalf("nginx.conf has no %s", old)
 		}
 		conf = strings.ReplaceAll(conf, old, replacement)
+	}
+	if waits {
+		conf = strings.Replace(conf, "set_timeout(50)", "set_timeout(30000)", 1)
 	}
 	dir := t.TempDir()
 	// Make the directory readable for the nginx workers, which run as a different user.

@@ -26,18 +26,19 @@ func TestSpringKeepsLimiting(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
 	addr := servertest.FreeAddr(t)
-	site := "http://" + springRecipe().start(t, addr, "SERVER_FORWARDHEADERSSTRATEGY=native")
+	site := "http://" + springRecipe().start(t, addr, "SERVER_FORWARDHEADERSSTRATEGY=native", waitForLimiter)
 	expect := func(want int, path string, fields ...string) {
 		t.Helper()
-		eventually(t, http.StatusText(want)+" for "+path, func() bool {
-			status, _ := sendRequest(t, http.MethodGet, site+path, fields...)
-			return status == want
-		})
+		expectStatus(t, want, site+path, fields...)
 	}
 	for range 2 {
 		expect(http.StatusOK, "/items/7")
 		limiter := startServer(t, "--addr", addr)
 		redis(t, addr, "RL.POLICY.SET", "item", "LIMIT", "0", "ENDPOINT", "GET /items/*")
+		eventually(t, "the application to connect", func() bool {
+			status, _ := sendRequest(t, http.MethodGet, site+"/items/1")
+			return status == http.StatusTooManyRequests
+		})
 		for _, path := range []string{"/items/7", "/items;v=1/7", "/%69tems/7", "/items/.", "/items/.."} {
 			expect(http.StatusTooManyRequests, path)
 		}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -155,15 +156,16 @@ func (p *project) runManual(t *testing.T, language string, command ...string) {
 	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t)})
 	noError(t, err)
 	defer func() { noError(t, server.Close()) }()
+	// The limiter waits for the server, so that only its decision can give the expected output.
+	waits := map[string]string{"python": ", timeout=30", "js": ", { timeoutMs: 30000 }"}[language]
 	var program strings.Builder
 	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
 	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, "docs/python-and-node.md")
 	for _, block := range example.FindAllStringSubmatch(manual, -1) {
-		program.WriteString(strings.ReplaceAll(block[1], "127.0.0.1:7379", server.Addr()))
+		program.WriteString(strings.ReplaceAll(block[1], `"127.0.0.1:7379"`, strconv.Quote(server.Addr())+waits))
 	}
 	got := servertest.Run(t, p.command(append(command, program.String())...))
-	timedOut := strings.Contains(got.Stderr, "failing open") // the default timeout is short for a busy machine
-	if got.Exit != 0 || !timedOut && !strings.HasSuffix(strings.ToLower(got.Stdout), "true 99\n") {
+	if got.Exit != 0 || strings.Contains(got.Stderr, "failing open") || !strings.HasSuffix(strings.ToLower(got.Stdout), "true 99\n") {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -44,11 +44,11 @@ func apply(t *testing.T, node *harness.Server, kind string, args ...string) {
 
 // nginxWith returns the edits that replace the parameter client=address, and make nginx pass more headers on.
 func nginxWith(parameters string) []string {
-	return append(patient(), "client=address", parameters, "X-Forwarded-For $remote_addr;", `
+	return []string{"client=address", parameters, "X-Forwarded-For $remote_addr;", `
 		X-Forwarded-For $proxy_add_x_forwarded_for;
 		proxy_set_header CF-Connecting-IP $http_cf_connecting_ip;
 		proxy_set_header X-User $http_x_user;
-		proxy_set_header X-Tier $http_x_tier;`)
+		proxy_set_header X-Tier $http_x_tier;`}
 }
 
 // balanced is a site behind a balancer that reports the visitor's address in a header.
@@ -116,10 +116,12 @@ func (b balanced) checkForgeries(t *testing.T) {
 // TestTrustedBalancer makes the changes that docs/forward-auth.md lists for Caddy and Traefik.
 func TestTrustedBalancer(t *testing.T) {
 	t.Parallel()
-	edits := append(patient(), "client=address", "client=address&trusted=10.0.0.0/8,"+balancer,
-		"transport http {", "trusted_proxies "+balancer+"\ntransport http {",
+	edits := []string{
+		"client=address", "client=address&trusted=10.0.0.0/8," + balancer,
+		"transport http {", "trusted_proxies " + balancer + "\ntransport http {",
 		"trustForwardHeader: false", "trustForwardHeader: true",
-		"  web:", "  web:\n    forwardedHeaders: {trustedIPs: ["+balancer+"]}")
+		"  web:", "  web:\n    forwardedHeaders: {trustedIPs: [" + balancer + "]}",
+	}
 	for name, p := range map[string]proxy{"caddy": caddy(), "recent caddy": recentCaddy(), "traefik": traefik()} {
 		t.Run(name, func(t *testing.T) {
 			servertest.Need(t, p.probe...)

@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // checkDecisions checks what all proxies do while rlserver runs with the policies of startNode.
@@ -28,7 +26,7 @@ func checkAllowed(t *testing.T, s *site) {
 		{line: "POST /pages/1", body: strings.Repeat("text ", 800)},
 		{line: "DELETE /pages/1", headers: []string{"Authorization: Bearer ada", "Origin: https://shop.example"}},
 	} {
-		got := s.decided(t, r)
+		got := s.send(t, r)
 		if got.status != http.StatusOK || got.app.Line != r.line || got.app.BodyHash != hash(r.body) || got.header.Get("Retry-After") != "" {
 			t.Errorf("%s: got %d %v %.200s", r.line, got.status, got.header, got.body)
 		}
@@ -42,15 +40,14 @@ func checkAllowed(t *testing.T, s *site) {
 			t.Errorf("%s: the application got Authorization %q, want %q", r.line, sent, want)
 		}
 	}
-	servertest.Eventually(t, "a request takes one unit", func() bool {
-		remaining := func() int {
-			n, _ := strconv.Atoi(s.limits(s.decided(t, request{line: "GET /pages/1"})).Get("X-RateLimit-Remaining"))
-			return n
-		}
-		before := remaining()
-		return remaining() == before-1
-	})
-	expectLimits(t, s, s.decided(t, request{line: "GET /login", host: "GOLD.example.:8080"}), "gold-host", "1000")
+	remaining := func() int {
+		n, _ := strconv.Atoi(s.limits(s.send(t, request{line: "GET /pages/1"})).Get("X-RateLimit-Remaining"))
+		return n
+	}
+	if before, after := remaining(), remaining(); after != before-1 {
+		t.Errorf("a request left %d of %d units", after, before)
+	}
+	expectLimits(t, s, s.send(t, request{line: "GET /login", host: "GOLD.example.:8080"}), "gold-host", "1000")
 }
 
 func checkDenied(t *testing.T, s *site) {
@@ -81,7 +78,7 @@ func checkNoPolicy(t *testing.T, s *site) {
 
 func checkForbidden(t *testing.T, s *site) {
 	t.Helper()
-	got := s.decided(t, request{line: "GET /private"})
+	got := s.send(t, request{line: "GET /private"})
 	if got.status != http.StatusForbidden || !got.passed() || got.header.Get("Retry-After") != "" {
 		t.Errorf("got %d %v %s, want the application's 403", got.status, got.header, got.body)
 	}
@@ -147,7 +144,7 @@ func checkLargeHeaders(t *testing.T, s *site) {
 			{line: "GET /login?" + strings.Repeat("\xff", size)},
 			{line: "GET /login", host: strings.Repeat("h", size)},
 		} {
-			if got := s.decided(t, r); got.passed() {
+			if got := s.send(t, r); got.passed() {
 				t.Errorf("a request of %d bytes reached the application", size)
 			}
 		}

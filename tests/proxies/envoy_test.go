@@ -78,8 +78,8 @@ func expectStatus(t *testing.T, s *site, r request, status int) response {
 func TestEnvoyWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
-	open := envoy().start(t, node.GRPCAddr)
-	closed := envoy().start(t, node.GRPCAddr, failClosed()...)
+	open := envoy().withTimeouts().start(t, node.GRPCAddr)
+	closed := envoy().withTimeouts().start(t, node.GRPCAddr, failClosed()...)
 	expectDecisions := func(when string) {
 		for _, s := range []*site{open, closed} {
 			servertest.Eventually(t, "a denial "+when, func() bool {
@@ -108,17 +108,17 @@ func TestEnvoyWithoutAnswers(t *testing.T) {
 func TestEnvoyWithWrongPassword(t *testing.T) {
 	t.Parallel()
 	node := startEnvoyNode(t, servertest.FreeAddr(t), "another-password")
-	open := envoy().start(t, node.GRPCAddr, patient()...)
+	open := envoy().start(t, node.GRPCAddr)
 	expectNoLimits(t, open, expectStatus(t, open, login(), http.StatusOK))
 	_, status := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/v1/status", "ops", "ops-secret")
 	if !strings.Contains(status, "refused the user proxy from 127.0.0.1 on --grpc-addr") {
 		t.Errorf("the status lacks the refused login: %.500s", status)
 	}
-	checkWrongPassword(t, envoy().start(t, node.GRPCAddr, append(patient(), failClosed()...)...))
+	checkWrongPassword(t, envoy().start(t, node.GRPCAddr, failClosed()...))
 
 	// The health checks have no password.
 	right := strings.TrimPrefix(basic("proxy:another-password"), "Authorization: Basic ")
-	edits := slices.Concat(patient(), onlyHealthy(), []string{"cHJveHk6Y2hhbmdlLW1l", right})
+	edits := slices.Concat(onlyHealthy(), []string{"cHJveHk6Y2hhbmdlLW1l", right})
 	s := envoy().start(t, node.GRPCAddr, edits...)
 	expectStatus(t, s, login(), http.StatusTooManyRequests)
 }
@@ -138,7 +138,7 @@ func TestEnvoyWithTLS(t *testing.T) {
 		"another name":      {[]string{authority, files.CA, "localhost", "other"}, http.StatusInternalServerError},
 	} {
 		t.Run(name, func(t *testing.T) {
-			edits := slices.Concat(patient(), failClosed(), onlyHealthy(), enable(t, "transport_socket", c.edits...))
+			edits := slices.Concat(failClosed(), onlyHealthy(), enable(t, "transport_socket", c.edits...))
 			expectStatus(t, envoy().start(t, node.GRPCAddr, edits...), login(), c.want)
 		})
 	}
@@ -149,7 +149,7 @@ func TestEnvoyAPIKeys(t *testing.T) {
 	servertest.Need(t, envoy().probe...)
 	node := startWithCustomer(t)
 	applyExampleDomain(t, node)
-	s := envoy().start(t, node.GRPCAddr, patient()...)
+	s := envoy().start(t, node.GRPCAddr)
 	keyedSite{s, "X-Api-Key", ""}.check(t)
 
 	got := s.send(t, request{line: "GET /", headers: keys("", "s3cret-1")})
@@ -167,7 +167,7 @@ func TestBlockedVisitorNeverPassesEnvoy(t *testing.T) {
 	const address = "- remote_address: {}"
 	const path = `- request_headers: {header_name: ":path", descriptor_key: copy}`
 	copies := []string{address, address + strings.Repeat("\n"+strings.Repeat(" ", 28)+path, 2)}
-	s := envoy().start(t, node.GRPCAddr, slices.Concat(patient(), enable(t, "- hits_addend"), copies)...)
+	s := envoy().start(t, node.GRPCAddr, slices.Concat(enable(t, "- hits_addend"), copies)...)
 
 	for _, r := range []request{
 		{line: "GET /login?" + strings.Repeat("x", 60_000)},
@@ -254,7 +254,7 @@ func TestEnvoyTokenBudget(t *testing.T) {
 	t.Parallel()
 	day := time.Now().UTC().Day()
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
-	s := envoy().start(t, node.GRPCAddr, append(patient(), enable(t, "- hits_addend")...)...)
+	s := envoy().start(t, node.GRPCAddr, enable(t, "- hits_addend")...)
 	// No policy applies to /free, so the headers are those of the budget.
 	ask := func(key, query string) response {
 		got := s.send(t, request{line: "GET /free?" + query, headers: keys(key)})

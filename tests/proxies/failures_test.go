@@ -8,11 +8,6 @@ import (
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
-// patient returns the edits that keep a proxy from failing open because the machine is busy.
-func patient() []string {
-	return []string{"200ms", "30s", "timeout: 0.2s", "timeout: 30s", "timeout: 1s", "timeout: 30s"}
-}
-
 // checkLateTurn checks that an answer which a leaky bucket delays beyond the proxy's timeout does
 // not switch off the limits of other requests.
 func checkLateTurn(t *testing.T, s *site) {

@@ -33,7 +33,7 @@ func TestAPIKeys(t *testing.T) {
 	for name, p := range proxies {
 		t.Run(name, func(t *testing.T) {
 			servertest.Need(t, p.probe...)
-			s := p.start(t, startWithCustomer(t).HTTPAddr, patient()...)
+			s := p.start(t, startWithCustomer(t).HTTPAddr)
 			keyedSite{s, "X-Api-Key", ""}.check(t)
 		})
 		if name == "traefik" {
@@ -41,7 +41,7 @@ func TestAPIKeys(t *testing.T) {
 		}
 		t.Run(name+" with Authorization", func(t *testing.T) {
 			servertest.Need(t, p.probe...)
-			s := p.start(t, startWithCustomer(t).HTTPAddr, append(patient(), bearerEdits()...)...)
+			s := p.start(t, startWithCustomer(t).HTTPAddr, bearerEdits()...)
 			keyedSite{s, "Authorization", "Bearer "}.check(t)
 			s.expect(t, request{line: "GET /api", headers: []string{"X-Api-Key: s3cret-1"}}, http.StatusTooManyRequests)
 		})

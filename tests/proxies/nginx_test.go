@@ -24,7 +24,7 @@ func TestNginxUpload(t *testing.T) {
 	node := startNode(t, servertest.FreeAddr(t), examplePassword)
 	s := nginx().start(t, node.HTTPAddr, "location / {", "location / { client_max_body_size 100m; client_body_temp_path body;")
 	upload := request{line: "POST /pages/1", body: strings.Repeat("x", 2<<20)}
-	if got := s.decided(t, upload); got.status != http.StatusOK || got.app.BodyHash != hash(upload.body) {
+	if got := s.send(t, upload); got.status != http.StatusOK || got.app.BodyHash != hash(upload.body) {
 		t.Errorf("got %d %.200s, want the application's response", got.status, got.body)
 	}
 	s.expect(t, request{line: "POST /login", body: upload.body}, http.StatusTooManyRequests)
@@ -56,7 +56,7 @@ func TestNginxInternalRedirects(t *testing.T) {
 		// The name becomes part of a path in the configuration.
 		t.Run(strings.ReplaceAll(location, "$", ""), func(t *testing.T) {
 			location = strings.ReplaceAll("root ROOT; "+location, "ROOT", root)
-			s := nginx().start(t, node.HTTPAddr, append(patient(), nginxPass, location)...)
+			s := nginx().start(t, node.HTTPAddr, nginxPass, location)
 			remaining := func() int {
 				got := s.send(t, request{line: "GET /pages/a/"})
 				if got.status != http.StatusOK || got.body != "the page" {
@@ -77,7 +77,7 @@ func TestNginxInternalRedirects(t *testing.T) {
 
 	// A page for errors is often the application itself, which then serves the original path.
 	t.Run("after a denial", func(t *testing.T) {
-		s := nginx().start(t, node.HTTPAddr, append(patient(), "location / {", "location / { error_page 403 = /index.php;")...)
+		s := nginx().start(t, node.HTTPAddr, "location / {", "location / { error_page 403 = /index.php;")
 		s.expect(t, request{line: "GET /login"}, http.StatusForbidden)
 	})
 }

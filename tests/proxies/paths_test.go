@@ -19,9 +19,7 @@ func TestLoosePaths(t *testing.T) {
 			c.Expect(t, "RL.POLICY.SET login LIMIT 1 WINDOW 1h ENDPOINT /api/login PER client,endpoint", ":")
 			c.Expect(t, "RL.POLICY.SET cafe LIMIT 0 ENDPOINT /caf%C3%A9", ":")
 			s := p.start(t, node.HTTPAddr)
-			servertest.Eventually(t, "the limit is used up", func() bool {
-				return s.send(t, request{line: "POST /api/login"}).status == http.StatusTooManyRequests
-			})
+			expectStatus(t, s, request{line: "POST /api/login"}, http.StatusOK)
 
 			for _, path := range []string{
 				"/API/LOGIN", "/api/login/", "/api%2Flogin", "/api%2flogin", "/api/login;x=1", "/Api;v=1%2fLogin;x/",
@@ -31,7 +29,7 @@ func TestLoosePaths(t *testing.T) {
 			}
 			for _, path := range []string{"/free/..;/api/login", "/free%2F..;x%2Fapi/login", "/api%2Fx/../login"} {
 				// A proxy that resolves dot segments itself may pass on a harmless path.
-				got := s.decided(t, request{line: "POST " + path})
+				got := s.send(t, request{line: "POST " + path})
 				if got.status != http.StatusBadRequest && got.app.Line != "POST /login" {
 					t.Errorf("%s: got %d %.200s, want 400", path, got.status, got.body)
 				}

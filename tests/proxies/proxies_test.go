@@ -24,16 +24,18 @@ func TestNginxAndCaddy(t *testing.T) {
 			node := startNode(t, servertest.FreeAddr(t), examplePassword)
 			s := p.start(t, node.HTTPAddr)
 			checkDecisions(t, s)
-			t.Run("a late turn", func(t *testing.T) { checkLateTurn(t, s) })
-			t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, p.start(t, node.HTTPAddr, patient()...)) })
+			hasty := p.withTimeouts().start(t, node.HTTPAddr)
+			t.Run("a late turn", func(t *testing.T) { checkLateTurn(t, hasty) })
+			t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, s) })
 
 			t.Run("rlserver hangs", func(t *testing.T) {
 				node.Signal(t, syscall.SIGSTOP)
 				defer node.Signal(t, syscall.SIGCONT)
-				servertest.Eventually(t, "a request passes", func() bool { return s.send(t, request{line: "GET /login"}).passed() })
-				checkOpen(t, s)
+				checkOpen(t, hasty)
 			})
-			s.expect(t, request{line: "GET /login"}, http.StatusTooManyRequests)
+			servertest.Eventually(t, "the proxy asks rlserver again", func() bool {
+				return hasty.send(t, request{line: "GET /login"}).status == http.StatusTooManyRequests
+			})
 
 			node.Stop(t)
 			t.Run("rlserver is down", func(t *testing.T) { checkOpen(t, s) })

@@ -92,7 +92,7 @@ func TestReplayDeniesTheSameRequests(t *testing.T) {
 				apply(t, node, "envoy", servertest.WriteFile(t, "shop.yaml", "domain: shop\npolicies: true\n"))
 				limiter = node.GRPCAddr
 			}
-			compareWithReplay(t, p.start(t, limiter, append(patient(), p.edits...)...), args)
+			compareWithReplay(t, p.start(t, limiter, p.edits...), args)
 		})
 	}
 }
@@ -102,10 +102,12 @@ func TestReplayBehindABalancer(t *testing.T) {
 	t.Parallel()
 	const trusted = "10.0.0.0/8," + balancer
 	policies := servertest.WriteFile(t, "limits.yaml", "policies: [{name: all, limit: 5, window: 1d}]")
-	edits := append(patient(), "client=address", "client=address&trusted="+trusted,
-		"auto_https off", "auto_https off\nservers {\ntrusted_proxies static "+balancer+"\n}",
+	edits := []string{
+		"client=address", "client=address&trusted=" + trusted,
+		"auto_https off", "auto_https off\nservers {\ntrusted_proxies static " + balancer + "\n}",
 		"trustForwardHeader: false", "trustForwardHeader: true",
-		"  web:", "  web:\n    forwardedHeaders: {trustedIPs: ["+balancer+"]}")
+		"  web:", "  web:\n    forwardedHeaders: {trustedIPs: [" + balancer + "]}",
+	}
 	for _, name := range []string{"recent caddy", "traefik common"} {
 		t.Run(name, func(t *testing.T) {
 			p := loggingProxies()[name]

@@ -168,7 +168,7 @@ func TestSmallService(t *testing.T) {
 		servertest.Need(t, envoy().probe...)
 		node := startSmallService(t)
 		applyExampleDomain(t, node)
-		s := envoy().start(t, node.GRPCAddr, append(patient(), enable(t, "xff_num_trusted_hops")...)...)
+		s := envoy().start(t, node.GRPCAddr, enable(t, "xff_num_trusted_hops")...)
 		checkVisits(t, s, node)
 	})
 }

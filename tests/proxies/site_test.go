@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,23 +24,23 @@ import (
 
 // proxy describes how to run the configuration in one folder of examples/proxies.
 type proxy struct {
-	name      string   // of the folder
-	probe     []string // the program, and the argument that prints its version
-	args      []string
-	failsOpen bool
-	socket    string // the Unix socket on which an edit makes it listen, or ""
+	name     string   // of the folder
+	probe    []string // the program, and the argument that prints its version
+	args     []string
+	timesOut bool   // see withTimeouts
+	socket   string // the Unix socket on which an edit makes it listen, or ""
 }
 
 func nginx() proxy {
 	return proxy{
-		name: "nginx", probe: []string{"nginx", "-v"}, failsOpen: true,
+		name: "nginx", probe: []string{"nginx", "-v"},
 		// Without a master process, no worker can outlive the test.
 		args: []string{"-p", ".", "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off; master_process off; pid nginx.pid;"},
 	}
 }
 
 func caddy() proxy {
-	return proxy{name: "caddy", probe: []string{"caddy", "version"}, args: []string{"run", "--config", "Caddyfile"}, failsOpen: true}
+	return proxy{name: "caddy", probe: []string{"caddy", "version"}, args: []string{"run", "--config", "Caddyfile"}}
 }
 
 // recentCaddy is a later version than Debian's, which refuses more requests before it sends them.
@@ -55,9 +56,16 @@ func traefik() proxy {
 
 func envoy() proxy {
 	return proxy{
-		name: "envoy", probe: []string{"../../.cache/envoy/envoy/_bin/envoy", "--version"}, failsOpen: true,
+		name: "envoy", probe: []string{"../../.cache/envoy/envoy/_bin/envoy", "--version"},
 		args: []string{"-c", "envoy.yaml", "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"},
 	}
+}
+
+// withTimeouts keeps the example's short timeouts, for a test of a late answer. In other tests the proxy
+// waits for rlserver, so that each request is sent once and must get the right answer.
+func (p proxy) withTimeouts() proxy {
+	p.timesOut = true
+	return p
 }
 
 // site is a running proxy with an application behind it.
@@ -81,6 +89,9 @@ func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
 	t.Cleanup(app.Close)
 	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }
 	portValue := func(addr string) string { return "port_value: " + strings.TrimPrefix(port(addr), ":") }
+	if !p.timesOut {
+		edits = slices.Concat(edits, []string{"200ms", "30s", "timeout: 0.2s", "timeout: 30s", "timeout: 1s", "timeout: 30s"})
+	}
 	p.copyFiles(t, dir, strings.NewReplacer(append(edits,
 		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()), ":9379", port(limiter),
 		portValue(":8080"), portValue(s.addr), portValue(":10379"), portValue(limiter),
@@ -255,21 +266,10 @@ func (s *site) send(t *testing.T, r request) response {
 	return got
 }
 
-// decided sends a request that a policy matches. On a busy machine, the proxy may time out and
-// fail open, so decided repeats the request until it is counted or refused.
-func (s *site) decided(t *testing.T, r request) (got response) {
-	t.Helper()
-	servertest.Eventually(t, fmt.Sprintf("%.80s is counted or refused", r.line), func() bool {
-		got = s.send(t, r)
-		return !s.failsOpen || !got.passed() || s.limits(got).Get("RateLimit") != ""
-	})
-	return got
-}
-
-// expect is like decided, and checks that the proxy refuses the request with the given status.
+// expect is like send, and checks that the proxy refuses the request with the given status.
 func (s *site) expect(t *testing.T, r request, status int) response {
 	t.Helper()
-	got := s.decided(t, r)
+	got := s.send(t, r)
 	if got.status != status || got.passed() {
 		t.Errorf("%.80s with %.80q: got %d %.200s, want %d from the proxy", r.line, r.headers, got.status, got.body, status)
 	}

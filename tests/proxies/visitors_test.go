@@ -32,11 +32,11 @@ func TestVisitorTable(t *testing.T) {
 			switch name {
 			case "envoy":
 				applyExampleDomain(t, node)
-				s = p.start(t, node.GRPCAddr, patient()...)
+				s = p.start(t, node.GRPCAddr)
 			case "nginx recipe":
 				s = startRecipe(t, node)
 			default:
-				s = p.start(t, node.HTTPAddr, patient()...)
+				s = p.start(t, node.HTTPAddr)
 			}
 			for _, v := range table.Requests {
 				// The examples send no client, tier or attribute, and checkHiddenKeys repeats a header.

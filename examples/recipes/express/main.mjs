@@ -2,7 +2,8 @@
 import express from "express";
 import { expressLimit, Limiter } from "rlserver";
 
-const limiter = new Limiter(process.env.RLSERVER ?? "127.0.0.1:7379");
+const timeoutMs = Number(process.env.LIMITER_TIMEOUT_MS ?? 50);
+const limiter = new Limiter(process.env.RLSERVER ?? "127.0.0.1:7379", { timeoutMs });
 const app = express();
 app.use(expressLimit(limiter, { apiKeyHeader: "X-Api-Key" }));
 app.get("/items", (_request, response) => response.json(["a", "b"]));

@@ -7,7 +7,8 @@ from fastapi import FastAPI
 from rlserver import AsyncLimiter
 from rlserver.asgi import RateLimitMiddleware
 
-limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379"))
+timeout = int(os.environ.get("LIMITER_TIMEOUT_MS", "50")) / 1000
+limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379"), timeout=timeout)
 app = FastAPI()
 app.add_middleware(RateLimitMiddleware, limiter=limiter, api_key_header="X-Api-Key")
 

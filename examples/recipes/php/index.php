@@ -8,11 +8,12 @@
 function decide(string $client, string $uri, string $key): array|false|null
 {
     [$host, $port] = explode(':', getenv('RLSERVER') ?: '127.0.0.1:7379');
+    $timeout = (getenv('LIMITER_TIMEOUT_MS') ?: 50) / 1000;
     $limiter = new Redis();
     try {
-        // Reuse a persistent connection, and give up on a decision after 50 ms.
-        $limiter->pconnect($host, (int) $port, 0.05);
-        $limiter->setOption(Redis::OPT_READ_TIMEOUT, 0.05);
+        // Reuse a persistent connection, and give up on a decision after the timeout.
+        $limiter->pconnect($host, (int) $port, $timeout);
+        $limiter->setOption(Redis::OPT_READ_TIMEOUT, $timeout);
         $reply = $limiter->rawCommand('RL.CHECK', $client, 'URI', $uri, 'APIKEY', $key);
         return $reply ?: (preg_match('/URI|APIKEY/', $limiter->getLastError() ?? '') ? false : null);
     } catch (RedisException) {

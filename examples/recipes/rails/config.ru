@@ -25,10 +25,11 @@ class Limiter
   private
 
   # Returns the reply of RL.CHECK, :refused if the path or the key is ambiguous or too long, or nil after
-  # another error or 50 ms. Each thread has its own connection.
+  # another error or the timeout. Each thread has its own connection.
   def decide(client, uri, key)
     host, port = ENV.fetch("RLSERVER", "127.0.0.1:7379").split(":")
-    redis = Thread.current[:limiter] ||= Redis.new(host: host, port: port.to_i, timeout: 0.05, reconnect_attempts: 0)
+    timeout = Float(ENV.fetch("LIMITER_TIMEOUT_MS", 50)) / 1000
+    redis = Thread.current[:limiter] ||= Redis.new(host: host, port: port.to_i, timeout: timeout, reconnect_attempts: 0)
     redis.call("RL.CHECK", client, "URI", uri, "APIKEY", key)
   rescue Redis::BaseError => e
     :refused if e.message.match?(/URI|APIKEY/) # otherwise rlserver is unavailable, so allow the request

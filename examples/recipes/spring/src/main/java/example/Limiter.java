@@ -33,16 +33,17 @@ class Limiter {
 
     private static final Logger LOG = LoggerFactory.getLogger(Limiter.class);
     private static final ProtocolKeyword CHECK = () -> "RL.CHECK".getBytes(StandardCharsets.US_ASCII);
-    private static final long TIMEOUT_MS = 50;
     private static final Decision UNAVAILABLE = new Decision(true, -1, 0);
     // The errors that a visitor can cause. They must not pass as an outage.
     private static final Pattern BAD_REQUEST = Pattern.compile("ERR (URI|ADDRESS|client)\\b");
 
     private final RedisClient redis;
+    private final long timeoutMs;
     private final AtomicReference<RedisException> lastFailure = new AtomicReference<>();
     private volatile StatefulRedisConnection<String, String> connection;
 
-    Limiter(@Value("${RLSERVER:127.0.0.1:7379}") String server) {
+    Limiter(@Value("${RLSERVER:127.0.0.1:7379}") String server, @Value("${LIMITER_TIMEOUT_MS:50}") long timeoutMs) {
+        this.timeoutMs = timeoutMs;
         RedisURI uri = RedisURI.create(server.contains("://") ? server : "redis://" + server);
         uri.setTimeout(Duration.ofSeconds(2)); // for the handshake and PING
         redis = RedisClient.create(uri);
@@ -63,7 +64,7 @@ class Limiter {
         var args = new CommandArgs<>(StringCodec.UTF8).addKey(client).addValues("ADDRESS", address, "URI", uri);
         try {
             var pending = current.async().dispatch(CHECK, new ArrayOutput<>(StringCodec.UTF8), args);
-            List<Object> reply = LettuceFutures.awaitOrCancel(pending, TIMEOUT_MS, TimeUnit.MILLISECONDS);
+            List<Object> reply = LettuceFutures.awaitOrCancel(pending, timeoutMs, TimeUnit.MILLISECONDS);
             long remaining = (long) reply.get(1) > 0 ? (long) reply.get(2) : -1;
             return new Decision((long) reply.get(0) == 1, remaining, (long) reply.get(3));
         } catch (RedisException e) {
