@@ -39,6 +39,7 @@ require (
 require (
 	github.com/gaissmai/bart v0.30.0
 	github.com/hashicorp/go-immutable-radix/v2 v2.1.0
+	golang.org/x/sync v0.23.0
 )
 
 require (

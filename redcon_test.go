@@ -1,7 +1,7 @@
 package rlserver
 
 import (
-	"net"
+	"io"
 	"os/exec"
 	"strings"
 	"sync/atomic"
@@ -19,8 +19,7 @@ import (
 // serveRedcon runs a redcon server until the test ends, and returns its address.
 func serveRedcon(t *testing.T, handler redcon.Handler) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", anyPort)
-	noError(t, err)
+	listener := servertest.ListenOn(t, anyPort)
 	var open atomic.Int64
 	accepted := func(redcon.Conn) bool { open.Add(1); return true }
 	closed := func(redcon.Conn, error) { open.Add(-1) }
@@ -44,6 +43,35 @@ func redisCLI(t *testing.T, addr, lines string) string {
 	out, err := cmd.CombinedOutput()
 	noError(t, err)
 	return strings.Join(strings.Fields(string(out)), " ")
+}
+
+// askRESP sends one command, and formats the reply as redisCLI does. It also works in simulated time.
+func askRESP(t *testing.T, addr, command string) string {
+	t.Helper()
+	conn, err := servertest.SocketsOf(t).Dial(t.Context(), "tcp", addr)
+	noError(t, err)
+	defer conn.Close()
+	_, err = io.WriteString(conn, command+"\r\n")
+	noError(t, err)
+	var received []byte
+	for chunk := make([]byte, 4096); ; {
+		n, err := conn.Read(chunk)
+		noError(t, err)
+		received = append(received, chunk[:n]...)
+		if size, reply := redcon.ReadNextRESP(received); size > 0 {
+			return strings.Join(wordsOf(reply), " ")
+		}
+	}
+}
+
+func wordsOf(reply redcon.RESP) (words []string) {
+	if reply.Type != redcon.Array {
+		return strings.Fields(reply.String())
+	}
+	for element := range reply.ForEach {
+		words = append(words, wordsOf(element)...)
+	}
+	return words
 }
 
 func TestHandlerBesideOwnCommands(t *testing.T) {

@@ -71,7 +71,7 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 	return startOn(ctx, options, node.SystemPlatform())
 }
 
-// startOn is Start with the clocks and timeouts of platform.
+// startOn is Start with the clocks and sockets of platform.
 func startOn(ctx context.Context, options Options, platform node.Platform) (*Server, error) {
 	s := &Server{}
 	s.log, s.stopLog = node.LimitRepeats(cmp.Or(options.Logger, slog.New(slog.DiscardHandler)).Handler())

@@ -44,18 +44,22 @@ func startServer(t *testing.T, options Options) *Server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	s, err := startOn(ctx, options, node.Platform{ForwardTimeout: servertest.Timeout})
+	var platform node.Platform
+	if servertest.Network(t) != nil {
+		sockets := servertest.SocketsOf(t)
+		platform = node.Platform{Listen: sockets.Listen, Dial: sockets.Dial, Boottime: servertest.Boottime}
+	}
+	s, err := startOn(ctx, options, platform)
 	noError(t, err)
 	t.Cleanup(func() { noError(t, s.Close()) })
 	return s
 }
 
-// clusterFlags returns the flags of members and gateways. They make a missing reply an
-// error, and let a busy machine keep its leases and its leader.
+// clusterFlags returns the flags of members and gateways. They make a missing reply an error.
 func clusterFlags(t *testing.T, more ...string) []string {
 	t.Helper()
 	secret := servertest.WriteFile(t, "secret", "the secret of all gateways")
-	return append(more, "--gateway-secret-file="+secret, "--on-error=error", "--raft-multiplier=3")
+	return append(more, "--gateway-secret-file="+secret, "--on-error=error")
 }
 
 func memberFlags(t *testing.T, name, findCluster string) []string {
@@ -228,31 +232,33 @@ func TestShutdownCommandStopsOnlyTheServer(t *testing.T) {
 
 func TestThreeMembersAndAGateway(t *testing.T) {
 	leaks.Check(t)
-	expectNoFiles(t)
-	a := startMember(t, "a", "--bootstrap-expect=1")
-	b, c := startMember(t, "b", "--join="+a.BusAddr()), startMember(t, "c", "--join="+a.BusAddr())
-	gateway := startGateway(t, b)
-	slots := serveRedcon(t, a.Handler(AccessAdmin, nil))
-	servertest.Eventually(t, "c owns slots", func() bool { return strings.Contains(redisCLI(t, slots, "RL.SLOT.LIST"), " c ") })
+	servertest.Simulate(t, func(t *testing.T) {
+		expectNoFiles(t)
+		a := startMember(t, "a", "--bootstrap-expect=1")
+		b, c := startMember(t, "b", "--join="+a.BusAddr()), startMember(t, "c", "--join="+a.BusAddr())
+		gateway := startGateway(t, b)
+		slots := serveRedcon(t, a.Handler(AccessAdmin, nil))
+		servertest.Eventually(t, "c owns slots", func() bool { return strings.Contains(askRESP(t, slots, "RL.SLOT.LIST"), " c ") })
 
-	_, err := c.SetPolicy(t.Context(), policy.Policy{Name: "p", Limit: 10, Window: int64(year)})
-	noError(t, err)
-	if _, err := gateway.DeletePolicy(t.Context(), "p"); err == nil || !strings.Contains(err.Error(), "send this to a member") {
-		t.Errorf("a change on a gateway: %v", err)
-	}
-	for i, s := range []*Server{a, b, c, gateway} {
-		servertest.Eventually(t, "the policy arrives", func() bool { return len(s.Policies()) == 1 })
-		for key := range 30 {
-			expectRemaining(t, s, fmt.Sprint(key), int64(9-i))
-			if d, err := s.Check(t.Context(), Request{Client: fmt.Sprint(key)}); err != nil || d.Remaining != int64(9-i) {
-				t.Fatalf("server %d, client %d: %+v, %v", i, key, d, err)
+		_, err := c.SetPolicy(t.Context(), policy.Policy{Name: "p", Limit: 10, Window: int64(year)})
+		noError(t, err)
+		if _, err := gateway.DeletePolicy(t.Context(), "p"); err == nil || !strings.Contains(err.Error(), "send this to a member") {
+			t.Errorf("a change on a gateway: %v", err)
+		}
+		for i, s := range []*Server{a, b, c, gateway} {
+			servertest.Eventually(t, "the policy arrives", func() bool { return len(s.Policies()) == 1 })
+			for key := range 30 {
+				expectRemaining(t, s, fmt.Sprint(key), int64(9-i))
+				if d, err := s.Check(t.Context(), Request{Client: fmt.Sprint(key)}); err != nil || d.Remaining != int64(9-i) {
+					t.Fatalf("server %d, client %d: %+v, %v", i, key, d, err)
+				}
 			}
 		}
-	}
-	noError(t, c.Close())
-	for key := range 30 {
-		expectRemaining(t, a, fmt.Sprint(key), 5)
-	}
+		noError(t, c.Close())
+		for key := range 30 {
+			expectRemaining(t, a, fmt.Sprint(key), 5)
+		}
+	})
 }
 
 func TestPolicyChanges(t *testing.T) {
@@ -392,35 +398,37 @@ func TestRecordChanges(t *testing.T) {
 
 // A gateway knows the records, also behind a redcon handler, but changes none.
 func TestRecordsOnAGateway(t *testing.T) {
-	member, ctx := startMember(t, "a", "--bootstrap-expect=1"), t.Context()
-	gateway := startGateway(t, member)
-	_, err := member.SetPolicy(ctx, policy.Policy{Name: "quota", Tier: "pro", Limit: 5, Months: 12, Algorithm: limit.FixedWindow})
-	noError(t, err)
-	_, err = member.SetRecord(ctx, keyed(t, "acme", "pro", "secret"))
-	noError(t, err)
-	servertest.Eventually(t, "the gateway has the record", func() bool { _, ok := gateway.Record("acme"); return ok })
-	if d, err := gateway.Check(ctx, Request{Client: "visitor", APIKey: "secret"}, Cost(3)); err != nil || d.Remaining != 2 {
-		t.Errorf("got %+v, %v", d, err)
-	}
-	_, refusal := gateway.DeletePolicy(ctx, "quota")
-	if _, err := gateway.DeleteRecord(ctx, "acme"); err == nil || err.Error() != refusal.Error() {
-		t.Errorf("got %v, want %v", err, refusal)
-	}
-
-	admin := serveRedcon(t, gateway.Handler(AccessAdmin, nil))
-	user := serveRedcon(t, member.Handler(AccessDecide, nil))
-	for _, test := range []struct{ addr, command, want string }{
-		{admin, "RL.REFUND visitor 1 POLICY quota APIKEY secret", "1 3"},
-		{admin, "RL.INSPECT visitor POLICY quota APIKEY secret", "key acme"},
-		{admin, "RL.CLIENT.LIST", "0 name acme"},
-		{admin, "RL.CLIENT.SET acme TIER free", refusal.Error()},
-		{admin, "RL.GRANT acme 1 POLICY quota", refusal.Error()},
-		{user, "RL.CHECK visitor APIKEY secret", "1 5 2 0"},
-		{user, "RL.CLIENT.GET acme", "tier pro"},
-		{user, "RL.CLIENT.SET acme TIER free", "NOPERM"},
-	} {
-		if got := redisCLI(t, test.addr, test.command); !strings.Contains(got, test.want) {
-			t.Errorf("%s: got %q, want %q", test.command, got, test.want)
+	servertest.Simulate(t, func(t *testing.T) {
+		member, ctx := startMember(t, "a", "--bootstrap-expect=1"), t.Context()
+		gateway := startGateway(t, member)
+		_, err := member.SetPolicy(ctx, policy.Policy{Name: "quota", Tier: "pro", Limit: 5, Months: 12, Algorithm: limit.FixedWindow})
+		noError(t, err)
+		_, err = member.SetRecord(ctx, keyed(t, "acme", "pro", "secret"))
+		noError(t, err)
+		servertest.Eventually(t, "the gateway has the record", func() bool { _, ok := gateway.Record("acme"); return ok })
+		if d, err := gateway.Check(ctx, Request{Client: "visitor", APIKey: "secret"}, Cost(3)); err != nil || d.Remaining != 2 {
+			t.Errorf("got %+v, %v", d, err)
 		}
-	}
+		_, refusal := gateway.DeletePolicy(ctx, "quota")
+		if _, err := gateway.DeleteRecord(ctx, "acme"); err == nil || err.Error() != refusal.Error() {
+			t.Errorf("got %v, want %v", err, refusal)
+		}
+
+		admin := serveRedcon(t, gateway.Handler(AccessAdmin, nil))
+		user := serveRedcon(t, member.Handler(AccessDecide, nil))
+		for _, test := range []struct{ addr, command, want string }{
+			{admin, "RL.REFUND visitor 1 POLICY quota APIKEY secret", "1 3"},
+			{admin, "RL.INSPECT visitor POLICY quota APIKEY secret", "key acme"},
+			{admin, "RL.CLIENT.LIST", "0 name acme"},
+			{admin, "RL.CLIENT.SET acme TIER free", refusal.Error()},
+			{admin, "RL.GRANT acme 1 POLICY quota", refusal.Error()},
+			{user, "RL.CHECK visitor APIKEY secret", "1 5 2 0"},
+			{user, "RL.CLIENT.GET acme", "tier pro"},
+			{user, "RL.CLIENT.SET acme TIER free", "NOPERM"},
+		} {
+			if got := askRESP(t, test.addr, test.command); !strings.Contains(got, test.want) {
+				t.Errorf("%s: got %q, want %q", test.command, got, test.want)
+			}
+		}
+	})
 }

@@ -124,6 +124,7 @@ func TestAPIKeyInUndo(t *testing.T) {
 
 // TestAPIKeyInCluster checks that a key finds its bucket, although the client routes by the address.
 func TestAPIKeyInCluster(t *testing.T) {
+	servertest.Long(t)
 	t.Parallel()
 	nodes := newCluster(t, "--redirect")
 	c := newClient(t, client.Options{Addrs: []string{nodes[0].addr, nodes[1].addr}})

@@ -10,11 +10,13 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/client"
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // TestCluster checks that the client keeps working when one of three nodes dies and restarts at a
 // new address.
 func TestCluster(t *testing.T) {
+	servertest.Long(t)
 	t.Parallel()
 	for name, flags := range map[string][]string{"forwarding": nil, "redirecting": {"--redirect"}} {
 		t.Run(name, func(t *testing.T) {
@@ -69,6 +71,7 @@ func TestCluster(t *testing.T) {
 // TestRoutesToOwner checks that each request goes directly to the key's owner once slot ownership
 // is stable.
 func TestRoutesToOwner(t *testing.T) {
+	servertest.Long(t)
 	t.Parallel()
 	nodes := newCluster(t)
 	var addrs []string

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/client"
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 var fleetTime = flag.Duration("fleet", 2*time.Second, "duration of each load test")
@@ -84,6 +85,7 @@ func (o *outcome) expectWithin(t *testing.T, limit client.Limit) {
 // nodes use --on-error closed, so a node that stalls on a busy machine cannot cause extra requests
 // to be allowed.
 func TestFleet(t *testing.T) {
+	servertest.Long(t)
 	t.Parallel()
 	nodes := newCluster(t, "--on-error", "closed")
 	for _, mode := range []struct {

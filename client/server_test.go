@@ -33,14 +33,15 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) (code int, err error) {
-	if bin, err = os.MkdirTemp("", "rlserver-client-"); err != nil {
+	dir, err := os.MkdirTemp("", "rlserver-client-")
+	if err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(bin)) }()
-	if err := servertest.BuildServer("..", bin); err != nil {
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if bin, err = servertest.BuildServer(".."); err != nil {
 		return 0, err
 	}
-	examples := &server{dir: bin, addr: "127.0.0.1:0"}
+	examples := &server{dir: dir, addr: "127.0.0.1:0"}
 	if err := examples.run(); err != nil {
 		return 0, err
 	}

@@ -7,38 +7,41 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // The callback of a forwarded request may forward another one while Close waits
 // for it. Nodes and gateways share this code.
 func TestCloseWithRunningCallback(t *testing.T) {
-	m := newMember(t, "n1").start(bootstrapAlone).ready()
-	other := newMember(t, "n2").start(join(m)).ready()
-	p, err := m.peer(other.ID())
-	if err != nil {
-		t.Fatal(err)
-	}
-	running, locked := make(chan struct{}), make(chan bool, 1)
-	callback := func([]byte, error) {
-		close(running)
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		closing := false
-		for ; !closing && ctx.Err() == nil; background.Sleep(ctx, pollEvery) {
-			// Check that Close leaves m.mu free: a callback needs it to forward a request.
-			if m.mu.TryLock() {
-				closing = len(m.peers) == 0
-				m.mu.Unlock()
-			}
+	servertest.Simulate(t, func(t *testing.T) {
+		m := newMember(t, "n1").start(bootstrapAlone).ready()
+		other := newMember(t, "n2").start(join(m)).ready()
+		p, err := m.peer(other.ID())
+		if err != nil {
+			t.Fatal(err)
 		}
-		locked <- closing
-	}
-	eventually(t, "a connection", func() bool { return p.control.Start(callWrite, nil, time.Hour, callback) == nil })
-	<-running
-	m.close()
-	if !<-locked {
-		t.Error("Close holds the lock of the peers while it waits for a callback")
-	}
+		running, locked := make(chan struct{}), make(chan bool, 1)
+		callback := func([]byte, error) {
+			close(running)
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			closing := false
+			for ; !closing && ctx.Err() == nil; background.Sleep(ctx, pollEvery) {
+				// Check that Close leaves m.mu free: a callback needs it to forward a request.
+				if m.mu.TryLock() {
+					closing = len(m.peers) == 0
+					m.mu.Unlock()
+				}
+			}
+			locked <- closing
+		}
+		eventually(t, "a connection", func() bool { return p.control.Start(callWrite, nil, time.Hour, callback) == nil })
+		<-running
+		m.close()
+		if !<-locked {
+			t.Error("Close holds the lock of the peers while it waits for a callback")
+		}
+	})
 }
 
 func TestFinishWithPausedReplica(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
@@ -25,63 +26,65 @@ func replaceDomains(t *testing.T, store envoyconfig.Store, text string, keep boo
 }
 
 func TestDomains(t *testing.T) {
-	first, second := newMember(t, "n1"), newMember(t, "n2")
-	first.shared, second.shared = true, true
-	first.start(acceptGateways(t), bootstrapAlone).ready()
-	second.start(acceptGateways(t), join(first)).ready()
-	gateway := openGateway(t, "g", first.addr)
-	<-gateway.Registered()
+	servertest.Simulate(t, func(t *testing.T) {
+		first, second := newMember(t, "n1"), newMember(t, "n2")
+		first.shared, second.shared = true, true
+		first.start(acceptGateways(t), bootstrapAlone).ready()
+		second.start(acceptGateways(t), join(first)).ready()
+		gateway := openGateway(t, "g", first.addr)
+		<-gateway.Registered()
 
-	// Neither an empty nor a refused first set prevents a rollback.
-	if err := replaceDomains(t, second.Domains(), "[]", false); err != nil {
-		t.Fatal(err)
-	}
-	err := replaceDomains(t, second.Domains(), "domain: a\n#"+strings.Repeat("x", envoyconfig.MaxBytes), false)
-	if _, refused := errors.AsType[*raftfsm.RefusedError](err); !refused || first.raft.View().UsedLevel() > raftfsm.Level {
-		t.Fatalf("too large a set: %v; the cluster uses level %d", err, first.raft.View().UsedLevel())
-	}
-	if err := replaceDomains(t, gateway.Domains(), "domain: a\n", false); err == nil || !strings.Contains(err.Error(), "a gateway cannot make changes") {
-		t.Errorf("a change at a gateway: %v", err)
-	}
-
-	for _, step := range []struct {
-		text string
-		keep bool
-		want string
-	}{
-		{"domain: b\n", false, "domain: b\n"},
-		{"domain: a\n", true, "domain: a\n---\ndomain: b\n"},
-		{"[]", false, "[]\n"},
-	} {
-		if err := replaceDomains(t, second.Domains(), step.text, step.keep); err != nil {
+		// Neither an empty nor a refused first set prevents a rollback.
+		if err := replaceDomains(t, second.Domains(), "[]", false); err != nil {
 			t.Fatal(err)
 		}
-		done := make(chan struct{})
-		first.Domains().Latest(func(latest *envoyconfig.Set, err error) {
-			defer close(done)
-			if err != nil || latest.Text() != step.want || second.Domains().View().Text() != step.want {
-				t.Errorf("after %q, the domains are %q (%v), want %q on both members", step.text, latest.Text(), err, step.want)
-			}
-		})
-		<-done
-		eventually(t, "the domains at the gateway", func() bool { return gateway.Domains().View().Text() == step.want })
-	}
-	if used := first.raft.View().UsedLevel(); used != raftfsm.DomainLevel {
-		t.Errorf("the cluster uses level %d", used)
-	}
+		err := replaceDomains(t, second.Domains(), "domain: a\n#"+strings.Repeat("x", envoyconfig.MaxBytes), false)
+		if _, refused := errors.AsType[*raftfsm.RefusedError](err); !refused || first.raft.View().UsedLevel() > raftfsm.Level {
+			t.Fatalf("too large a set: %v; the cluster uses level %d", err, first.raft.View().UsedLevel())
+		}
+		if err := replaceDomains(t, gateway.Domains(), "domain: a\n", false); err == nil || !strings.Contains(err.Error(), "a gateway cannot make changes") {
+			t.Errorf("a change at a gateway: %v", err)
+		}
 
-	// A gateway prevents only the policies that it cannot read, whichever member it subscribes to.
-	cost, err := policy.ReadOne([]byte(`{"limit": 1, "window": "1s", "cost": "tokens"}`), "p", limit.Bounds{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, level := range []uint64{raftfsm.ReservationLevel, raftfsm.Level} {
-		first.subscribers.old[level].Store(&seenGateway{"old", first.now().Add(time.Hour)})
-		if err := replaceDomains(t, second.Domains(), "domain: a\n", false); err != nil {
-			t.Errorf("domains with a gateway of level %d: %v", level, err)
+		for _, step := range []struct {
+			text string
+			keep bool
+			want string
+		}{
+			{"domain: b\n", false, "domain: b\n"},
+			{"domain: a\n", true, "domain: a\n---\ndomain: b\n"},
+			{"[]", false, "[]\n"},
+		} {
+			if err := replaceDomains(t, second.Domains(), step.text, step.keep); err != nil {
+				t.Fatal(err)
+			}
+			done := make(chan struct{})
+			first.Domains().Latest(func(latest *envoyconfig.Set, err error) {
+				defer close(done)
+				if err != nil || latest.Text() != step.want || second.Domains().View().Text() != step.want {
+					t.Errorf("after %q, the domains are %q (%v), want %q on both members", step.text, latest.Text(), err, step.want)
+				}
+			})
+			<-done
+			eventually(t, "the domains at the gateway", func() bool { return gateway.Domains().View().Text() == step.want })
 		}
-		if err := second.checkReaders(raftfsm.PolicySet{Rule: cost}); (err != nil) != (level < raftfsm.ReservationLevel) {
-			t.Errorf("COST with a gateway of level %d: %v", level, err)
+		if used := first.raft.View().UsedLevel(); used != raftfsm.DomainLevel {
+			t.Errorf("the cluster uses level %d", used)
 		}
-	}
+
+		// A gateway prevents only the policies that it cannot read, whichever member it subscribes to.
+		cost, err := policy.ReadOne([]byte(`{"limit": 1, "window": "1s", "cost": "tokens"}`), "p", limit.Bounds{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, level := range []uint64{raftfsm.ReservationLevel, raftfsm.Level} {
+			first.subscribers.old[level].Store(&seenGateway{"old", first.now().Add(time.Hour)})
+			if err := replaceDomains(t, second.Domains(), "domain: a\n", false); err != nil {
+				t.Errorf("domains with a gateway of level %d: %v", level, err)
+			}
+			if err := second.checkReaders(raftfsm.PolicySet{Rule: cost}); (err != nil) != (level < raftfsm.ReservationLevel) {
+				t.Errorf("COST with a gateway of level %d: %v", level, err)
+			}
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -53,27 +54,29 @@ func TestDrainWhenOthersAreGone(t *testing.T) {
 // Drain hands over all other slots even if one member is out of memory and one slot is too large to
 // send.
 func TestDrainPastFullNode(t *testing.T) {
-	all, startAll := newPeers(t)
-	for _, m := range all {
-		m.moves = true
-	}
-	startAll()
-	all[1].full.Store(true)
-	view := all[0].raft.View()
-	number, last := view.NodeNumber(all[0].ID()), 0
-	for slot := range raftfsm.Slots {
-		if owner, _ := view.OwnerNumber(uint16(slot)); owner == number {
-			last = slot
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		for _, m := range all {
+			m.moves = true
 		}
-	}
-	all[0].large.Store(int64(last) + 1) // the highest slot is the first to be handed over
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- all[0].Drain(ctx) }()
-	eventually(t, "only one slot to remain", func() bool { return all[2].Owned(all[0].ID()) == 1 })
-	all[0].large.Store(0)
-	cancel()
-	if err := <-done; err == nil {
-		t.Error("Drain succeeded despite the oversized slot")
-	}
+		startAll()
+		all[1].full.Store(true)
+		view := all[0].raft.View()
+		number, last := view.NodeNumber(all[0].ID()), 0
+		for slot := range raftfsm.Slots {
+			if owner, _ := view.OwnerNumber(uint16(slot)); owner == number {
+				last = slot
+			}
+		}
+		all[0].large.Store(int64(last) + 1) // the highest slot is the first to be handed over
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- all[0].Drain(ctx) }()
+		eventually(t, "only one slot to remain", func() bool { return all[2].Owned(all[0].ID()) == 1 })
+		all[0].large.Store(0)
+		cancel()
+		if err := <-done; err == nil {
+			t.Error("Drain succeeded despite the oversized slot")
+		}
+	})
 }

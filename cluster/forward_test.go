@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -90,90 +91,91 @@ func slotOf(m *member) uint16 {
 // Each request reaches the owner of its slot and gets its own reply. The circuit breaker opens for
 // an unresponsive owner and closes when the owner recovers.
 func TestAsk(t *testing.T) {
-	all, startAll := newPeers(t)
-	all[1].forwardTimeout = 0 // the default, so that its circuit breaker opens soon
-	startAll()
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	release := make(chan struct{})
-	free := make(chan struct{})
-	close(free)
-	var slots []uint16
-	const longs = 3 * maxCallBytes / 1000
-	long := make(chan string, longs)
-	for i, m := range all {
-		stuck := free
-		if i == 2 {
-			stuck = release
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		startAll()
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		release := make(chan struct{})
+		free := make(chan struct{})
+		close(free)
+		var slots []uint16
+		const longs = 3 * maxCallBytes / 1000
+		long := make(chan string, longs)
+		for i, m := range all {
+			stuck := free
+			if i == 2 {
+				stuck = release
+			}
+			// Pass wait=true, because echo.Settle blocks.
+			m.ServeDecisions(func(bool, int) Answerer { return echo{m.name, stuck, long} }, true)
+			slots = append(slots, slotOf(m))
 		}
-		// Pass wait=true, because echo.Settle blocks.
-		m.ServeDecisions(func(bool, int) Answerer { return echo{m.name, stuck, long} }, true)
-		slots = append(slots, slotOf(m))
-	}
-	sender := all[0]
+		sender := all[0]
 
-	var many []uint16
-	var texts, want []string
-	for i := range 900 {
-		text := fmt.Sprint("-", i)
-		want = append(want, all[i%2].name+text)
-		many, texts = append(many, slots[i%2]), append(texts, text)
-	}
-	texts[7], want[7] = "no", "not executed"
-	a := newRequests(many, texts...)
-	sender.Ask(a)
-	for i, got := range a.wait(t) {
-		if got != want[i] {
-			t.Errorf("request %d: got %q, want %q", i, got, want[i])
+		var many []uint16
+		var texts, want []string
+		for i := range 900 {
+			text := fmt.Sprint("-", i)
+			want = append(want, all[i%2].name+text)
+			many, texts = append(many, slots[i%2]), append(texts, text)
 		}
-	}
-
-	// Requests stay in order even if they need several calls.
-	many, texts = nil, nil
-	for i := range longs {
-		many, texts = append(many, slots[1]), append(texts, fmt.Sprintf("%01000d", i))
-	}
-	a = newRequests(many, texts...)
-	sender.Ask(a)
-	a.wait(t)
-	for i := range longs {
-		if got := <-long; got != texts[i] {
-			t.Fatalf("request %s arrived at position %d", strings.TrimLeft(got, "0"), i)
+		texts[7], want[7] = "no", "not executed"
+		a := newRequests(many, texts...)
+		sender.Ask(a)
+		for i, got := range a.wait(t) {
+			if got != want[i] {
+				t.Errorf("request %d: got %q, want %q", i, got, want[i])
+			}
 		}
-	}
 
-	// If the slot's owner panics while executing a request, the sender gets "outcome unknown",
-	// whether the owner is local or remote. A remote owner also closes the connection.
-	panics := newRequests(slots[:2], "panic", "panic")
-	sender.Ask(panics)
-	if got := panics.wait(t); got[0] != "unknown" || got[1] != "unknown" {
-		t.Errorf("results after panics: %q, want unknown", got)
-	}
-	eventually(t, "another connection", func() bool {
-		got := newRequests(slots[1:2], "x")
-		sender.Ask(got)
-		return got.wait(t)[0] == "n2x"
-	})
+		// Requests stay in order even if they need several calls.
+		many, texts = nil, nil
+		for i := range longs {
+			many, texts = append(many, slots[1]), append(texts, fmt.Sprintf("%01000d", i))
+		}
+		a = newRequests(many, texts...)
+		sender.Ask(a)
+		a.wait(t)
+		for i := range longs {
+			if got := <-long; got != texts[i] {
+				t.Fatalf("request %s arrived at position %d", strings.TrimLeft(got, "0"), i)
+			}
+		}
 
-	sender = all[1]
-	p, err := sender.peer(all[2].ID())
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the breaker to open", func() bool {
-		got := newRequests(slots[2:], "x")
-		sender.Ask(got)
-		return got.wait(t)[0] == "not executed" && !p.breaker.closed()
+		// If the slot's owner panics while executing a request, the sender gets "outcome unknown",
+		// whether the owner is local or remote. A remote owner also closes the connection.
+		panics := newRequests(slots[:2], "panic", "panic")
+		sender.Ask(panics)
+		if got := panics.wait(t); got[0] != "unknown" || got[1] != "unknown" {
+			t.Errorf("results after panics: %q, want unknown", got)
+		}
+		eventually(t, "another connection", func() bool {
+			got := newRequests(slots[1:2], "x")
+			sender.Ask(got)
+			return got.wait(t)[0] == "n2x"
+		})
+
+		sender = all[1]
+		p, err := sender.peer(all[2].ID())
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the breaker to open", func() bool {
+			got := newRequests(slots[2:], "x")
+			sender.Ask(got)
+			return got.wait(t)[0] == "not executed" && !p.breaker.closed()
+		})
+		// Unblock the third node, so that its circuit breaker closes and stays closed.
+		close(release)
+		eventually(t, "the breaker to close", func() bool {
+			got := newRequests(slots[2:], "x")
+			sender.Ask(got)
+			return got.wait(t)[0] == "n3x"
+		})
+		if n := p.breaker.failures.Load(); n != 0 {
+			t.Errorf("%d failures are counted after an answer", n)
+		}
 	})
-	// Unblock the third node, so that its circuit breaker closes and stays closed.
-	close(release)
-	eventually(t, "the breaker to close", func() bool {
-		got := newRequests(slots[2:], "x")
-		sender.Ask(got)
-		return got.wait(t)[0] == "n3x"
-	})
-	if n := p.breaker.failures.Load(); n != 0 {
-		t.Errorf("%d failures are counted after an answer", n)
-	}
 }
 
 // Only consecutive unanswered calls open the circuit breaker; refused calls do not.

@@ -35,8 +35,8 @@ const callCopy byte = 1
 // handOver moves slots from this node to another member. If it fails, this node serves the slots
 // again. Only one handover runs at a time.
 func (n *Node) handOver(l *leaseLoop, to raftfsm.Member, slots []raftfsm.SlotVersion) error {
-	l.moving.Lock()
-	defer l.moving.Unlock()
+	l.moving <- struct{}{}
+	defer func() { <-l.moving }()
 	begun := n.cfg.Now()
 	for _, s := range slots {
 		// After a restart, a slot must not move until newer data has been fetched from its replica.

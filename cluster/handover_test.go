@@ -7,83 +7,89 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/lease"
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
 // If a handover is stuck, a request for its slot fails after about one second, both on the owner
 // and on a forwarding node.
 func TestRequestTimesOutInStuckHandover(t *testing.T) {
-	all, startAll := newPeers(t)
-	all[1].forwardTimeout = handoverWait * 9 / 10 // too short, unless the owner asks for more time
-	startAll()
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	free := make(chan struct{})
-	close(free)
-	for _, m := range all {
-		m.ServeDecisions(func(bool, int) Answerer { return echo{name: m.name, stuck: free} }, false)
-	}
-	slot := slotOf(all[0])
-	_, version := all[0].raft.View().OwnerNumber(slot)
-	still := []lease.SlotVersion{{Slot: slot, Version: version}}
-	all[0].leases.Load().close(still)
-	for _, m := range all[:2] {
-		begun := time.Now()
-		q := newRequests([]uint16{slot}, "x")
-		m.Ask(q)
-		if got := q.wait(t)[0]; got != "not executed" {
-			t.Errorf("%s: %q", m.name, got)
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		startAll()
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		free := make(chan struct{})
+		close(free)
+		for _, m := range all {
+			m.ServeDecisions(func(bool, int) Answerer { return echo{name: m.name, stuck: free} }, false)
 		}
-		if took := time.Since(begun); took < handoverWait || took > 2*handoverWait {
-			t.Errorf("%s answers after %s", m.name, took)
+		slot := slotOf(all[0])
+		_, version := all[0].raft.View().OwnerNumber(slot)
+		still := []lease.SlotVersion{{Slot: slot, Version: version}}
+		all[0].leases.Load().close(still)
+		for _, m := range all[:2] {
+			begun := time.Now()
+			q := newRequests([]uint16{slot}, "x")
+			m.Ask(q)
+			if got := q.wait(t)[0]; got != "not executed" {
+				t.Errorf("%s: %q", m.name, got)
+			}
+			if took := time.Since(begun); took < handoverWait || took > 2*handoverWait {
+				t.Errorf("%s answers after %s", m.name, took)
+			}
 		}
-	}
+	})
 }
 
 // A manual move returns at its deadline even if the handover is stuck, as it would be without a
 // Raft majority.
 func TestManualMoveTimesOut(t *testing.T) {
-	all, startAll := newPeers(t)
-	all[0].moves = true
-	startAll()
-	l := all[0].leases.Load()
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	l.moving.Lock()
-	defer l.moving.Unlock()
-	_, batch, _ := nextManualBatch(all[0].raft.View(), slotOf(all[0]), slotOf(all[0]), all[1].ID())
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	if err := all[0].requestMove(ctx, all[0].ID(), moveRequest{all[1].ID(), batch}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("%v", err)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		all[0].moves = true
+		startAll()
+		l := all[0].leases.Load()
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		l.moving <- struct{}{}
+		defer func() { <-l.moving }()
+		_, batch, _ := nextManualBatch(all[0].raft.View(), slotOf(all[0]), slotOf(all[0]), all[1].ID())
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		if err := all[0].requestMove(ctx, all[0].ID(), moveRequest{all[1].ID(), batch}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 // The receiver of a handover does not redirect clients to the old owner until the handover has
 // ended. The old owner may learn the result first and redirect them back.
 func TestNoRedirectLoopDuringHandover(t *testing.T) {
-	all, startAll := newPeers(t)
-	for _, m := range all {
-		m.moves = true
-	}
-	startAll()
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	from, to, slot := all[0], all[1], slotOf(all[0])
-	eventually(t, "clients to be sent to the owner", func() bool { return to.Redirect(slot) == "n1.example:7379" })
-	version := from.Owner(slot).Version
-	moving := []lease.SlotVersion{{Slot: slot, Version: version}}
-	if _, err := to.storeCopy(lease.NodeID(from.ID()), &lease.Copy{Epoch: from.raft.Epoch(), Digest: digest(nil), Slots: moving}); err != nil {
-		t.Fatal(err)
-	}
-	if got := to.Redirect(slot); got != "" {
-		t.Errorf("clients are sent to %s, which may send them back", got)
-	}
-	if got := all[2].Redirect(slot); got != "n1.example:7379" {
-		t.Errorf("the third node sends clients to %q", got)
-	}
-	err := from.proposeMove(raftfsm.AbortMove{From: from.ID(), FromEpoch: from.raft.Epoch(), Slots: logSlots(moving)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "redirects to resume after the aborted handover", func() bool { return to.Redirect(slot) == "n1.example:7379" })
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		for _, m := range all {
+			m.moves = true
+		}
+		startAll()
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		from, to, slot := all[0], all[1], slotOf(all[0])
+		eventually(t, "clients to be sent to the owner", func() bool { return to.Redirect(slot) == "n1.example:7379" })
+		version := from.Owner(slot).Version
+		moving := []lease.SlotVersion{{Slot: slot, Version: version}}
+		if _, err := to.storeCopy(lease.NodeID(from.ID()), &lease.Copy{Epoch: from.raft.Epoch(), Digest: digest(nil), Slots: moving}); err != nil {
+			t.Fatal(err)
+		}
+		if got := to.Redirect(slot); got != "" {
+			t.Errorf("clients are sent to %s, which may send them back", got)
+		}
+		if got := all[2].Redirect(slot); got != "n1.example:7379" {
+			t.Errorf("the third node sends clients to %q", got)
+		}
+		err := from.proposeMove(raftfsm.AbortMove{From: from.ID(), FromEpoch: from.raft.Epoch(), Slots: logSlots(moving)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "redirects to resume after the aborted handover", func() bool { return to.Redirect(slot) == "n1.example:7379" })
+	})
 }
 
 // hooked is an Answerer that runs a function before it answers each request.

@@ -40,9 +40,6 @@ type member struct {
 	large  atomic.Int64 // 1 + the number of a slot that is too large to send; 0 if there is none
 	close  func()
 
-	forwardTimeout time.Duration // long, unless the test is about it
-	multiplier     int
-
 	receiving atomic.Pointer[func()] // if set, it is called for each incoming handover
 }
 
@@ -57,7 +54,7 @@ func listen(t *testing.T) net.Listener {
 // newMember returns a node that has not been started.
 func newMember(t *testing.T, name string) *member {
 	t.Helper()
-	return &member{t: t, dir: filepath.Join(t.TempDir(), "data"), name: name, forwardTimeout: servertest.Timeout, multiplier: 1}
+	return &member{t: t, dir: filepath.Join(t.TempDir(), "data"), name: name}
 }
 
 // start runs the node on a free port.
@@ -72,7 +69,7 @@ func (m *member) startOn(ln net.Listener, change ...func(*BusConfig)) *member {
 	b := &BusConfig{
 		Listener: ln, Addr: m.addr, Credentials: credentials(m.t, secret),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+			return servertest.SocketsOf(m.t).Dial(ctx, "tcp", addr)
 		},
 	}
 	for _, c := range change {
@@ -87,11 +84,9 @@ func (m *member) open(b *BusConfig) {
 	m.fatal = make(chan error, 1)
 	cfg := Config{
 		Dir: m.dir, Name: m.name, Addr: m.name + ".example:7379", Voters: 3, Bus: b, Shared: m.shared, AutoReplace: m.auto,
-		Bounds: limit.Bounds{MaxLog: 1000}, Multiplier: m.multiplier, Now: time.Now, Boottime: testBoottime(), Rand: rand.Reader,
+		Bounds: limit.Bounds{MaxLog: 1000}, Multiplier: 1, Now: time.Now, Boottime: testBoottime(), Rand: rand.Reader,
 		Log:   slog.New(slog.NewTextHandler(testOutput{m.t, m.name}, nil)),
 		Fatal: func(err error) { m.fatal <- err },
-
-		ForwardTimeout: m.forwardTimeout,
 	}
 	if m.moves {
 		isLarge := func(slot uint16) bool { return int64(slot) == m.large.Load()-1 }
@@ -267,16 +262,6 @@ func waitLeader(t *testing.T, all []*member) (leader *member, others []*member) 
 		return leader != nil
 	})
 	return leader, others
-}
-
-// listenOn opens a listener on an address that the test has just released.
-func listenOn(t *testing.T, addr string) net.Listener {
-	t.Helper()
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ln
 }
 
 // testBoottime returns a monotonic clock in nanoseconds that starts at 1.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,7 +32,7 @@ type leaseLoop struct {
 	marks        [slots]slotMarks
 	slotsChanged chan struct{} // wakes prepare after slot owners have changed
 	waiters      slotWaiters   // requests that wait for a handover
-	moving       sync.Mutex    // held during a handover
+	moving       chan struct{} // semaphore for the one running handover
 	lapses       atomic.Uint64 // how often the lease expired unintentionally
 	stopped      atomic.Bool   // set by Cease: the node gives up its lease
 	margins      *margins
@@ -82,6 +81,7 @@ const maxTakeOvers = 16
 func newLeaseLoop(n *Node) *leaseLoop {
 	l := &leaseLoop{n: n, cfg: n.leaseConfig(), inbox: make(chan leaseMessage, inboxSize), slotsChanged: make(chan struct{}, 1), margins: newMargins()}
 	l.notifier.observer, l.waiters.bySlot = n.cfg.Serving, map[uint16]chan struct{}{}
+	l.moving = make(chan struct{}, 1)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
 	l.current.Store(&leaseState{view: newLeaseView(n.raft.View())})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/cluster/lease"
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -90,14 +91,16 @@ func TestSlotsAreOwned(t *testing.T) {
 // A standalone node that becomes a member has buckets in all slots. So it owns all slots at first,
 // even if it starts together with its peers.
 func TestStandaloneNodeBecomesMember(t *testing.T) {
-	all, startAll := newPeers(t)
-	all[0].open(nil)
-	all[0].ready()
-	all[0].close()
-	startAll()
-	if n := all[2].Owned(all[0].ID()); n != raftfsm.Slots {
-		t.Errorf("the formerly standalone node owns %d slots, want all", n)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		all, startAll := newPeers(t)
+		all[0].open(nil)
+		all[0].ready()
+		all[0].close()
+		startAll()
+		if n := all[2].Owned(all[0].ID()); n != raftfsm.Slots {
+			t.Errorf("the formerly standalone node owns %d slots, want all", n)
+		}
+	})
 }
 
 // A drained node without replicas receives no slots in a takeover.

@@ -3,17 +3,21 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // The data lost in a takeover is counted even if the failed node has already registered again.
 func TestLossesOfRestartedNode(t *testing.T) {
-	all := startThree(t)
-	back := all[1].ID()
-	all[0].losses.record(back, time.Now(), time.Second, News{Buckets: 1, Units: 7})
-	all[0].reportLosses([LostAll + 1]int{LostLast: 3}, map[string]bool{back: true})
-	if got := all[0].Losses(); got != (Losses{TakenOver: 3, Units: 7}) {
-		t.Errorf("%+v", got)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startThree(t)
+		back := all[1].ID()
+		all[0].losses.record(back, time.Now(), time.Second, News{Buckets: 1, Units: 7})
+		all[0].reportLosses([LostAll + 1]int{LostLast: 3}, map[string]bool{back: true})
+		if got := all[0].Losses(); got != (Losses{TakenOver: 3, Units: 7}) {
+			t.Errorf("%+v", got)
+		}
+	})
 }
 
 // The estimated loss is the dead node's changes per second multiplied by its replication lag.

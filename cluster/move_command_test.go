@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -15,7 +16,6 @@ func startMoving(t *testing.T) []*member {
 	all, startAll := newPeers(t)
 	for _, m := range all {
 		m.moves = true
-		m.multiplier = 2 // several of these clusters move all their slots at once, in one process
 	}
 	startAll()
 	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
@@ -53,39 +53,41 @@ func TestMoveIsDisturbed(t *testing.T) {
 		}, "another command turned rebalancing on"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			all := startMoving(t)
-			n1, n2, n3 := all[0], all[1], all[2]
-			disturb := sync.OnceFunc(func() {
-				if err := test.disturb(n1, n2, n3); err != nil {
-					t.Error(err)
+			servertest.Simulate(t, func(t *testing.T) {
+				all := startMoving(t)
+				n1, n2, n3 := all[0], all[1], all[2]
+				disturb := sync.OnceFunc(func() {
+					if err := test.disturb(n1, n2, n3); err != nil {
+						t.Error(err)
+					}
+				})
+				n3.receiving.Store(&disturb)
+				err := n1.moveAllTo(n3)()
+				if test.want != "" {
+					if err == nil || !strings.Contains(err.Error(), test.want) {
+						t.Errorf("got %v, want %q", err, test.want)
+					}
+					return
+				}
+				view := n1.raft.View()
+				if err != nil || view.Owned(n3.ID()) != raftfsm.Slots || view.Balance != raftfsm.BalanceRests {
+					t.Errorf("got %v, with %d slots on n3 and rebalancing mode %d", err, view.Owned(n3.ID()), view.Balance)
 				}
 			})
-			n3.receiving.Store(&disturb)
-			err := n1.moveAllTo(n3)()
-			if test.want != "" {
-				if err == nil || !strings.Contains(err.Error(), test.want) {
-					t.Errorf("got %v, want %q", err, test.want)
-				}
-				return
-			}
-			view := n1.raft.View()
-			if err != nil || view.Owned(n3.ID()) != raftfsm.Slots || view.Balance != raftfsm.BalanceRests {
-				t.Errorf("got %v, with %d slots on n3 and rebalancing mode %d", err, view.Owned(n3.ID()), view.Balance)
-			}
 		})
 	}
 }
 
 // Two moves of the same slots to different nodes both end.
 func TestOpposedMovesEnd(t *testing.T) {
-	t.Parallel()
-	all := startMoving(t)
-	for _, result := range []func() error{all[0].moveAllTo(all[1]), all[0].moveAllTo(all[2])} {
-		if err := result(); err != nil && !strings.Contains(err.Error(), "slots were not moved") {
-			t.Error(err)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startMoving(t)
+		for _, result := range []func() error{all[0].moveAllTo(all[1]), all[0].moveAllTo(all[2])} {
+			if err := result(); err != nil && !strings.Contains(err.Error(), "slots were not moved") {
+				t.Error(err)
+			}
 		}
-	}
+	})
 }
 
 func TestMoveProgress(t *testing.T) {

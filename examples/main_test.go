@@ -18,8 +18,8 @@ import (
 // testTimeout is a generous limit for operations that should finish immediately.
 const testTimeout = 30 * time.Second
 
-// bin is the directory of the server and example binaries, which are built once for all tests.
-var bin string
+// The directories of the examples and the server, which are built once for all tests.
+var bin, serverDir string
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -35,7 +35,10 @@ func run(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(bin)) }()
-	if err := errors.Join(servertest.BuildServer("..", bin), servertest.Build(".", "./...", bin)); err != nil {
+	if serverDir, err = servertest.BuildServer(".."); err != nil {
+		return 0, err
+	}
+	if err := servertest.Build(".", "./...", bin); err != nil {
 		return 0, err
 	}
 	return m.Run(), nil
@@ -94,7 +97,7 @@ type server struct {
 
 func startServer(t *testing.T, flags ...string) server {
 	t.Helper()
-	s := servertest.New(bin, t.TempDir(), flags...)
+	s := servertest.New(serverDir, t.TempDir(), flags...)
 	p := launch(t, s.Cmd, s.Log)
 	select {
 	case <-s.Ready:

@@ -15,10 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// network connects the nodes of a test over loopback and can simulate partitions.
+// network connects the nodes of a test and can simulate partitions.
 type network struct {
 	t     *testing.T
 	mu    sync.Mutex
@@ -47,7 +48,9 @@ func (s *testStream) DialTimeout(target string, timeout time.Duration) (net.Conn
 	if refused {
 		return nil, errors.New("cut off")
 	}
-	conn, err := net.DialTimeout("tcp", addr, timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	conn, err := servertest.SocketsOf(s.net.t).Dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -98,10 +101,7 @@ type testNode struct {
 // start opens the node in its directory, at a new address.
 func (w *network) start(dir, name string) *testNode {
 	w.t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	ln := servertest.ListenOn(w.t, "127.0.0.1:0")
 	tn := &testNode{w: w, dir: dir, name: name, addr: ln.Addr().String(), fatal: make(chan error, 1)}
 	cfg := testConfig(dir, name, tn.fatal)
 	cfg.BusAddr = tn.addr
@@ -111,6 +111,7 @@ func (w *network) start(dir, name string) *testNode {
 		return &testStream{ln, w, own}, nil
 	}
 	cfg.Forward = w.forward(func() string { return id })
+	var err error
 	if tn.Node, err = Open(cfg); err != nil {
 		w.t.Fatal(err)
 	}
@@ -241,148 +242,158 @@ func (tn *testNode) limit(name string) int {
 }
 
 func TestStandalone(t *testing.T) {
-	dir, fatal := t.TempDir(), make(chan error, 1)
-	open := func() *Node {
-		n, err := Open(testConfig(dir, "n1", fatal))
-		if err != nil {
+	servertest.Simulate(t, func(t *testing.T) {
+		dir, fatal := t.TempDir(), make(chan error, 1)
+		open := func() *Node {
+			n, err := Open(testConfig(dir, "n1", fatal))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := n.Register(t.Context(), 1, 1e9); err != nil {
+				t.Fatal(err)
+			}
+			return n
+		}
+		n := open()
+		if err := n.Ready(); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.Register(t.Context(), 1, 1e9); err != nil {
+		tn := &testNode{Node: n, w: &network{t: t}}
+		tn.mustSet("a", 5)
+		eventually(t, "a cluster id", func() bool { return isID(n.View().Cluster) })
+		if _, err := Open(testConfig(dir, "n2", fatal)); err == nil || !strings.Contains(err.Error(), "is in use by another process") {
+			t.Errorf("the directory was opened twice: %v", err)
+		}
+		id, epoch, cluster := n.ID(), n.Epoch(), n.View().Cluster
+		if err := n.Snapshot(t.Context()); err != nil {
+			t.Error(err)
+		}
+		tn.mustSet("b", 6)
+		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return n
-	}
-	n := open()
-	if err := n.Ready(); err != nil {
-		t.Fatal(err)
-	}
-	tn := &testNode{Node: n, w: &network{t: t}}
-	tn.mustSet("a", 5)
-	eventually(t, "a cluster id", func() bool { return isID(n.View().Cluster) })
-	if _, err := Open(testConfig(dir, "n2", fatal)); err == nil || !strings.Contains(err.Error(), "is in use by another process") {
-		t.Errorf("the directory was opened twice: %v", err)
-	}
-	id, epoch, cluster := n.ID(), n.Epoch(), n.View().Cluster
-	if err := n.Snapshot(t.Context()); err != nil {
-		t.Error(err)
-	}
-	tn.mustSet("b", 6)
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	n = open()
-	tn.Node = n
-	if n.ID() != id || n.Epoch() <= epoch || n.View().Cluster != cluster || tn.limit("a") != 5 || tn.limit("b") != 6 || !n.View().Votes(id) {
-		t.Errorf("%s %d %+v", n.ID(), n.Epoch(), n.View())
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if len(fatal) > 0 {
-		t.Error(<-fatal)
-	}
+		n = open()
+		tn.Node = n
+		if n.ID() != id || n.Epoch() <= epoch || n.View().Cluster != cluster || tn.limit("a") != 5 || tn.limit("b") != 6 || !n.View().Votes(id) {
+			t.Errorf("%s %d %+v", n.ID(), n.Epoch(), n.View())
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if len(fatal) > 0 {
+			t.Error(<-fatal)
+		}
+	})
 }
 
 func TestThreeNodes(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	for i, tn := range all {
-		tn.mustSet(fmt.Sprintf("p%d", i), i+1)
-	}
-	for i := range all {
-		for _, tn := range all {
-			eventually(t, "the policy everywhere", func() bool { return tn.limit(fmt.Sprintf("p%d", i)) == i+1 })
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		for i, tn := range all {
+			tn.mustSet(fmt.Sprintf("p%d", i), i+1)
 		}
-	}
-	leader, others := awaitLeader(t, all)
-	leader.kill()
-	for i, tn := range others {
-		tn.mustSet("after", i+10)
-	}
-	restarted := w.start(leader.dir, leader.name)
-	for _, tn := range others {
-		restarted.Heard(tn.ID(), tn.addr)
-		tn.Heard(restarted.ID(), restarted.addr)
-	}
-	w.register(restarted)
-	if restarted.limit("after") != 11 || restarted.limit("p0") != 1 {
-		t.Errorf("after %d, p0 %d", restarted.limit("after"), restarted.limit("p0"))
-	}
-	restarted.mustSet("p0", 100)
-	if m, _ := others[0].View().Named(restarted.name); m.Epoch == 0 || m.ID != restarted.ID() {
-		t.Errorf("%+v", m)
-	}
+		for i := range all {
+			for _, tn := range all {
+				eventually(t, "the policy everywhere", func() bool { return tn.limit(fmt.Sprintf("p%d", i)) == i+1 })
+			}
+		}
+		leader, others := awaitLeader(t, all)
+		leader.kill()
+		for i, tn := range others {
+			tn.mustSet("after", i+10)
+		}
+		restarted := w.start(leader.dir, leader.name)
+		for _, tn := range others {
+			restarted.Heard(tn.ID(), tn.addr)
+			tn.Heard(restarted.ID(), restarted.addr)
+		}
+		w.register(restarted)
+		if restarted.limit("after") != 11 || restarted.limit("p0") != 1 {
+			t.Errorf("after %d, p0 %d", restarted.limit("after"), restarted.limit("p0"))
+		}
+		restarted.mustSet("p0", 100)
+		if m, _ := others[0].View().Named(restarted.name); m.Epoch == 0 || m.ID != restarted.ID() {
+			t.Errorf("%+v", m)
+		}
+	})
 }
 
 // With more policies, leader and followers all write Raft snapshots less often.
 func TestSnapshotThresholdGrows(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	const parts, each = 10, snapshotEntries / 8
-	for part := range parts {
-		c := PolicyReplace{Keep: true}
-		for i := range each {
-			c.Rules = append(c.Rules, rule(t, fmt.Sprintf("p%d-%06d", part, i), `"limit": 1, "window": "1s"`))
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		const parts, each = 10, snapshotEntries / 8
+		for part := range parts {
+			c := PolicyReplace{Keep: true}
+			for i := range each {
+				c.Rules = append(c.Rules, rule(t, fmt.Sprintf("p%d-%06d", part, i), `"limit": 1, "window": "1s"`))
+			}
+			if _, err := all[0].Propose(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if _, err := all[0].Propose(t.Context(), c); err != nil {
-			t.Fatal(err)
+		for _, tn := range all {
+			eventually(t, "a higher threshold everywhere", func() bool { return tn.raft.ReloadableConfig().SnapshotThreshold == parts*each })
 		}
-	}
-	for _, tn := range all {
-		eventually(t, "a higher threshold everywhere", func() bool { return tn.raft.ReloadableConfig().SnapshotThreshold == parts*each })
-	}
+	})
 }
 
 // Latest on a follower returns all committed changes, and fails while the follower is partitioned.
 func TestLatest(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	leader, others := awaitLeader(t, all)
-	behind := others[0]
-	for limit := 1; limit <= 5; limit++ {
-		leader.mustSet("p", limit)
-		view, err := behind.Latest(t.Context())
-		if err != nil {
-			t.Fatal(err)
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		leader, others := awaitLeader(t, all)
+		behind := others[0]
+		for limit := 1; limit <= 5; limit++ {
+			leader.mustSet("p", limit)
+			view, err := behind.Latest(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := view.Policies.Get("p"); got == nil || int(got.Limit) != limit {
+				t.Errorf("%+v, want a limit of %d", got, limit)
+			}
 		}
-		if got := view.Policies.Get("p"); got == nil || int(got.Limit) != limit {
-			t.Errorf("%+v, want a limit of %d", got, limit)
+		w.setCut(behind.ID(), true)
+		if view, err := behind.Latest(t.Context()); !errors.Is(err, policy.ErrNotWritten) || errors.Is(err, policy.ErrOutcomeUnknown) {
+			t.Errorf("cut off: %v %v", view, err)
 		}
-	}
-	w.setCut(behind.ID(), true)
-	if view, err := behind.Latest(t.Context()); !errors.Is(err, policy.ErrNotWritten) || errors.Is(err, policy.ErrOutcomeUnknown) {
-		t.Errorf("cut off: %v %v", view, err)
-	}
+	})
 }
 
 // The cluster recovers after all nodes are killed and restart at new addresses.
 func TestRestartAtNewAddresses(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	all[1].mustSet("a", 7)
-	for _, tn := range all {
-		tn.kill()
-	}
-	var again []*testNode
-	for _, tn := range all {
-		again = append(again, w.start(tn.dir, tn.name))
-	}
-	for _, tn := range again {
-		for _, other := range again {
-			tn.Heard(other.ID(), other.addr)
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		all[1].mustSet("a", 7)
+		for _, tn := range all {
+			tn.kill()
 		}
-	}
-	w.register(again...)
-	for _, tn := range again {
-		if tn.limit("a") != 7 || tn.View().Cluster == "" {
-			t.Errorf("%+v", tn.View())
+		var again []*testNode
+		for _, tn := range all {
+			again = append(again, w.start(tn.dir, tn.name))
 		}
-		eventually(t, "the new address", func() bool {
-			m, _ := again[0].View().Named(tn.name)
-			return m.BusAddr == tn.addr
-		})
-	}
-	again[2].mustSet("a", 8)
+		for _, tn := range again {
+			for _, other := range again {
+				tn.Heard(other.ID(), other.addr)
+			}
+		}
+		w.register(again...)
+		for _, tn := range again {
+			if tn.limit("a") != 7 || tn.View().Cluster == "" {
+				t.Errorf("%+v", tn.View())
+			}
+			eventually(t, "the new address", func() bool {
+				m, _ := again[0].View().Named(tn.name)
+				return m.BusAddr == tn.addr
+			})
+		}
+		again[2].mustSet("a", 8)
+	})
 }
 
 // join starts a new node and adds it to the cluster through an existing member.
@@ -398,161 +409,171 @@ func (w *network) join(member *testNode, dir, name string) *testNode {
 }
 
 func TestJoinPromoteRemove(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(1)
-	all[0].mustSet("a", 3)
-	for i := 2; i <= 4; i++ {
-		all = append(all, w.join(all[len(all)-1], t.TempDir(), fmt.Sprintf("n%d", i)))
-		if got := all[len(all)-1].limit("a"); got != 3 {
-			t.Errorf("n%d has limit %d", i, got)
-		}
-	}
-	first, fourth := all[0], all[3]
-	votes := func(node *testNode) string {
-		var names []string
-		for _, m := range node.View().Members() {
-			if node.View().Votes(m.ID) {
-				names = append(names, m.Name)
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(1)
+		all[0].mustSet("a", 3)
+		for i := 2; i <= 4; i++ {
+			all = append(all, w.join(all[len(all)-1], t.TempDir(), fmt.Sprintf("n%d", i)))
+			if got := all[len(all)-1].limit("a"); got != 3 {
+				t.Errorf("n%d has limit %d", i, got)
 			}
 		}
-		return strings.Join(names, " ")
-	}
-	eventually(t, "three voters", func() bool { return votes(first) == "n1 n2 n3" && votes(fourth) == "n1 n2 n3" })
+		first, fourth := all[0], all[3]
+		votes := func(node *testNode) string {
+			var names []string
+			for _, m := range node.View().Members() {
+				if node.View().Votes(m.ID) {
+					names = append(names, m.Name)
+				}
+			}
+			return strings.Join(names, " ")
+		}
+		eventually(t, "three voters", func() bool { return votes(first) == "n1 n2 n3" && votes(fourth) == "n1 n2 n3" })
 
-	// After a dead voter is removed, the leader promotes the non-voter.
-	all[1].kill()
-	if err := fourth.Remove(t.Context(), "n2"); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the next voter", func() bool { return votes(first) == "n1 n3 n4" })
-	if _, ok := fourth.View().Named("n2"); ok {
-		t.Error("n2 is still a member")
-	}
-	// The removed node can rejoin only after NodeAdd.
-	restarted := w.start(all[1].dir, "n2")
-	restarted.Heard(first.ID(), first.addr)
-	var refused *RefusedError
-	if err := first.Admit(t.Context(), restarted.ID(), restarted.addr); !errors.As(err, &refused) || !strings.Contains(err.Error(), "was removed from the cluster") {
-		t.Errorf("Admit of a removed node: %v", err)
-	}
-	if _, err := fourth.Propose(t.Context(), NodeAdd{"n2"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := fourth.Admit(t.Context(), restarted.ID(), restarted.addr); err != nil {
-		t.Fatal(err)
-	}
-	w.register(restarted)
-	if err := first.Promote(t.Context(), "n2"); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "four voters", func() bool { return votes(restarted) == "n1 n2 n3 n4" })
-	if err := first.Promote(t.Context(), "nobody"); !errors.As(err, &refused) {
-		t.Errorf("Promote of an unknown member: %v", err)
-	}
-	leader, others := awaitLeader(t, []*testNode{first, all[2], fourth, restarted})
-	if err := others[0].Remove(t.Context(), leader.name); !errors.As(err, &refused) || !strings.Contains(err.Error(), "cannot remove the leader") {
-		t.Errorf("the leader was removed: %v", err)
-	}
+		// After a dead voter is removed, the leader promotes the non-voter.
+		all[1].kill()
+		if err := fourth.Remove(t.Context(), "n2"); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the next voter", func() bool { return votes(first) == "n1 n3 n4" })
+		if _, ok := fourth.View().Named("n2"); ok {
+			t.Error("n2 is still a member")
+		}
+		// The removed node can rejoin only after NodeAdd.
+		restarted := w.start(all[1].dir, "n2")
+		restarted.Heard(first.ID(), first.addr)
+		var refused *RefusedError
+		if err := first.Admit(t.Context(), restarted.ID(), restarted.addr); !errors.As(err, &refused) || !strings.Contains(err.Error(), "was removed from the cluster") {
+			t.Errorf("Admit of a removed node: %v", err)
+		}
+		if _, err := fourth.Propose(t.Context(), NodeAdd{"n2"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := fourth.Admit(t.Context(), restarted.ID(), restarted.addr); err != nil {
+			t.Fatal(err)
+		}
+		w.register(restarted)
+		if err := first.Promote(t.Context(), "n2"); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "four voters", func() bool { return votes(restarted) == "n1 n2 n3 n4" })
+		if err := first.Promote(t.Context(), "nobody"); !errors.As(err, &refused) {
+			t.Errorf("Promote of an unknown member: %v", err)
+		}
+		leader, others := awaitLeader(t, []*testNode{first, all[2], fourth, restarted})
+		if err := others[0].Remove(t.Context(), leader.name); !errors.As(err, &refused) || !strings.Contains(err.Error(), "cannot remove the leader") {
+			t.Errorf("the leader was removed: %v", err)
+		}
+	})
 }
 
 // Removing a node that still owns slots fails. The error must name the slots as the cause, not a
 // missing majority.
 func TestRemoveWhileSlotsMove(t *testing.T) {
-	w := newNetwork(t)
-	first := w.bootstrap(1)[0]
-	second := w.join(first, t.TempDir(), "n2")
-	if _, err := first.Propose(t.Context(), Assign{second.ID(), []Range{{0, 9}}}); err != nil {
-		t.Fatal(err)
-	}
-	err := second.Remove(t.Context(), "n2")
-	if want := "not done within 2.5s: 10 slots of n2 are still moving to other nodes: try again; nothing was changed"; !errors.Is(err, policy.ErrNotWritten) || err.Error() != want {
-		t.Errorf("%v, want %s", err, want)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		first := w.bootstrap(1)[0]
+		second := w.join(first, t.TempDir(), "n2")
+		if _, err := first.Propose(t.Context(), Assign{second.ID(), []Range{{0, 9}}}); err != nil {
+			t.Fatal(err)
+		}
+		err := second.Remove(t.Context(), "n2")
+		if want := "not done within 2.5s: 10 slots of n2 are still moving to other nodes: try again; nothing was changed"; !errors.Is(err, policy.ErrNotWritten) || err.Error() != want {
+			t.Errorf("%v, want %s", err, want)
+		}
+	})
 }
 
 // Propose refuses an entry type that an older member cannot read. Once the Raft log contains such
 // an entry, older versions cannot register.
 func TestOlderMembers(t *testing.T) {
-	n := newNetwork(t).bootstrap(1)[0]
-	older := Register{Member{ID: nodeID(1), Name: "older", Level: Level - 1, Lease: 1}}
-	if _, err := n.Propose(t.Context(), older); err != nil {
-		t.Fatal(err)
-	}
-	newest := SetBalance{BalancePaused}
-	var refused *RefusedError
-	if _, err := n.Propose(t.Context(), newest); !errors.As(err, &refused) || err.Error() != "node older is too old for set-balance: upgrade it (it has feature level 2, and needs 3)" {
-		t.Errorf("Propose with an older member: %v", err)
-	}
-	if n.View().Balance == BalancePaused {
-		t.Error("the refused command was applied")
-	}
-	if _, err := n.Propose(t.Context(), PolicyDelete{Name: "a"}); err != nil {
-		t.Errorf("Propose of a command that all members can read: %v", err)
-	}
-	upgraded := older
-	upgraded.Level, upgraded.Count = Level, 1
-	for _, c := range []Command{upgraded, newest} {
-		if _, err := n.Propose(t.Context(), c); err != nil {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := newNetwork(t).bootstrap(1)[0]
+		older := Register{Member{ID: nodeID(1), Name: "older", Level: Level - 1, Lease: 1}}
+		if _, err := n.Propose(t.Context(), older); err != nil {
 			t.Fatal(err)
 		}
-	}
-	older.Count = 2
-	if _, err := n.Propose(t.Context(), older); !errors.As(err, &refused) || err.Error() != "the cluster has entries of feature level 3, which this node (level 2) cannot read: upgrade it" {
-		t.Errorf("Register after a downgrade: %v", err)
-	}
+		newest := SetBalance{BalancePaused}
+		var refused *RefusedError
+		if _, err := n.Propose(t.Context(), newest); !errors.As(err, &refused) || err.Error() != "node older is too old for set-balance: upgrade it (it has feature level 2, and needs 3)" {
+			t.Errorf("Propose with an older member: %v", err)
+		}
+		if n.View().Balance == BalancePaused {
+			t.Error("the refused command was applied")
+		}
+		if _, err := n.Propose(t.Context(), PolicyDelete{Name: "a"}); err != nil {
+			t.Errorf("Propose of a command that all members can read: %v", err)
+		}
+		upgraded := older
+		upgraded.Level, upgraded.Count = Level, 1
+		for _, c := range []Command{upgraded, newest} {
+			if _, err := n.Propose(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		older.Count = 2
+		if _, err := n.Propose(t.Context(), older); !errors.As(err, &refused) || err.Error() != "the cluster has entries of feature level 3, which this node (level 2) cannot read: upgrade it" {
+			t.Errorf("Register after a downgrade: %v", err)
+		}
+	})
 }
 
 // A node cannot register under the name of another member.
 func TestNameIsTaken(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(1)
-	tn := w.start(t.TempDir(), "n1")
-	if err := all[0].Admit(t.Context(), tn.ID(), tn.addr); err != nil {
-		t.Fatal(err)
-	}
-	tn.Heard(all[0].ID(), all[0].addr)
-	var refused *RefusedError
-	if err := tn.Register(t.Context(), 1, 1e9); !errors.As(err, &refused) || !strings.Contains(err.Error(), "the name n1 belongs to node") {
-		t.Error(err)
-	}
-	if err := tn.Ready(); err == nil {
-		t.Error("the refused node is ready")
-	}
-	// The node never registered a name, so Remove needs its id.
-	if err := all[0].Remove(t.Context(), tn.ID()); err != nil {
-		t.Error(err)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(1)
+		tn := w.start(t.TempDir(), "n1")
+		if err := all[0].Admit(t.Context(), tn.ID(), tn.addr); err != nil {
+			t.Fatal(err)
+		}
+		tn.Heard(all[0].ID(), all[0].addr)
+		var refused *RefusedError
+		if err := tn.Register(t.Context(), 1, 1e9); !errors.As(err, &refused) || !strings.Contains(err.Error(), "the name n1 belongs to node") {
+			t.Error(err)
+		}
+		if err := tn.Ready(); err == nil {
+			t.Error("the refused node is ready")
+		}
+		// The node never registered a name, so Remove needs its id.
+		if err := all[0].Remove(t.Context(), tn.ID()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Without a majority, a write times out and its error shows whether it may still be applied. The
 // existing state remains readable.
 func TestNoMajority(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	all[0].mustSet("a", 1)
-	leader, others := awaitLeader(t, all)
-	for _, tn := range others {
-		eventually(t, "policy a on all nodes", func() bool { return tn.limit("a") == 1 })
-		w.setCut(tn.ID(), true)
-	}
-	// The partitioned leader appends the write to its own Raft log, where it may still be committed
-	// later. So the error must say that the outcome is unknown.
-	if err := leader.set("a", 2); !errors.Is(err, policy.ErrOutcomeUnknown) || errors.Is(err, policy.ErrNotWritten) {
-		t.Errorf("at the leader: %v", err)
-	}
-	if err := others[0].set("a", 3); !errors.Is(err, policy.ErrNotWritten) {
-		t.Errorf("at a follower: %v", err)
-	}
-	if got := others[0].limit("a"); got != 1 {
-		t.Errorf("limit of policy a = %d, want 1", got)
-	}
-	if err := others[0].Ready(); err != nil {
-		t.Errorf("the node is no longer ready: %v", err)
-	}
-	for _, tn := range others {
-		w.setCut(tn.ID(), false)
-	}
-	eventually(t, "a write", func() bool { return others[1].set("a", 4) == nil })
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		all[0].mustSet("a", 1)
+		leader, others := awaitLeader(t, all)
+		for _, tn := range others {
+			eventually(t, "policy a on all nodes", func() bool { return tn.limit("a") == 1 })
+			w.setCut(tn.ID(), true)
+		}
+		// The partitioned leader appends the write to its own Raft log, where it may still be committed
+		// later. So the error must say that the outcome is unknown.
+		if err := leader.set("a", 2); !errors.Is(err, policy.ErrOutcomeUnknown) || errors.Is(err, policy.ErrNotWritten) {
+			t.Errorf("at the leader: %v", err)
+		}
+		if err := others[0].set("a", 3); !errors.Is(err, policy.ErrNotWritten) {
+			t.Errorf("at a follower: %v", err)
+		}
+		if got := others[0].limit("a"); got != 1 {
+			t.Errorf("limit of policy a = %d, want 1", got)
+		}
+		if err := others[0].Ready(); err != nil {
+			t.Errorf("the node is no longer ready: %v", err)
+		}
+		for _, tn := range others {
+			w.setCut(tn.ID(), false)
+		}
+		eventually(t, "a write", func() bool { return others[1].set("a", 4) == nil })
+	})
 }
 
 func recoverDir(dir string) (id string, err error) {
@@ -562,52 +583,54 @@ func recoverDir(dir string) (id string, err error) {
 // After two of three nodes are permanently lost, Recover turns the survivor into a new cluster with
 // the same policies and slot owners.
 func TestRecover(t *testing.T) {
-	w := newNetwork(t)
-	all := w.bootstrap(3)
-	all[0].mustSet("a", 1)
-	eventually(t, "policy a on all nodes", func() bool { return all[2].limit("a") == 1 })
-	if _, err := all[0].Propose(t.Context(), Assign{all[0].ID(), []Range{{0, 9}}}); err != nil {
-		t.Fatal(err)
-	}
-	takeover := TakeOver{Node: all[0].ID(), Epoch: all[0].Epoch(), Targets: []string{all[2].ID()}}
-	for _, tn := range all[1:] {
-		takeover.Witnesses = append(takeover.Witnesses, Witness{tn.ID(), tn.Epoch()})
-	}
-	all[0].kill()
-	if _, err := all[2].Propose(t.Context(), takeover); err != nil {
-		t.Fatal(err)
-	}
-	slot := all[2].View().Slot(0)
-	for _, tn := range all[1:] {
-		tn.kill()
-	}
-	previous := all[2].View().Cluster
-	id, err := recoverDir(all[2].dir)
-	if err != nil || id != all[2].ID() {
-		t.Fatal(id, err)
-	}
-	restarted := w.start(all[2].dir, "n3")
-	w.register(restarted)
-	if restarted.limit("a") != 1 || !restarted.View().Votes(id) || len(restarted.View().Voters) != 1 {
-		t.Errorf("%+v", restarted.View())
-	}
-	if got := restarted.View().Slot(0); got != slot || got.Owner != id {
-		t.Errorf("slot 0 is %+v, was %+v", got, slot)
-	}
-	if cluster := restarted.Cluster(); cluster == previous || !isID(cluster) || restarted.View().Cluster != cluster {
-		t.Errorf("cluster id after Recover is %s, was %s", cluster, previous)
-	}
-	restarted.mustSet("a", 2)
-	// A new node replaces a lost node under the same name.
-	if err := restarted.Remove(t.Context(), "n1"); err != nil {
-		t.Fatal(err)
-	}
-	w.join(restarted, t.TempDir(), "n1").mustSet("a", 3)
-	nowhere := filepath.Join(t.TempDir(), "typo")
-	if _, err := recoverDir(nowhere); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a directory that does not exist was recovered: %v", err)
-	}
-	if _, err := os.Stat(nowhere); err == nil {
-		t.Error("Recover created the missing directory")
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		all := w.bootstrap(3)
+		all[0].mustSet("a", 1)
+		eventually(t, "policy a on all nodes", func() bool { return all[2].limit("a") == 1 })
+		if _, err := all[0].Propose(t.Context(), Assign{all[0].ID(), []Range{{0, 9}}}); err != nil {
+			t.Fatal(err)
+		}
+		takeover := TakeOver{Node: all[0].ID(), Epoch: all[0].Epoch(), Targets: []string{all[2].ID()}}
+		for _, tn := range all[1:] {
+			takeover.Witnesses = append(takeover.Witnesses, Witness{tn.ID(), tn.Epoch()})
+		}
+		all[0].kill()
+		if _, err := all[2].Propose(t.Context(), takeover); err != nil {
+			t.Fatal(err)
+		}
+		slot := all[2].View().Slot(0)
+		for _, tn := range all[1:] {
+			tn.kill()
+		}
+		previous := all[2].View().Cluster
+		id, err := recoverDir(all[2].dir)
+		if err != nil || id != all[2].ID() {
+			t.Fatal(id, err)
+		}
+		restarted := w.start(all[2].dir, "n3")
+		w.register(restarted)
+		if restarted.limit("a") != 1 || !restarted.View().Votes(id) || len(restarted.View().Voters) != 1 {
+			t.Errorf("%+v", restarted.View())
+		}
+		if got := restarted.View().Slot(0); got != slot || got.Owner != id {
+			t.Errorf("slot 0 is %+v, was %+v", got, slot)
+		}
+		if cluster := restarted.Cluster(); cluster == previous || !isID(cluster) || restarted.View().Cluster != cluster {
+			t.Errorf("cluster id after Recover is %s, was %s", cluster, previous)
+		}
+		restarted.mustSet("a", 2)
+		// A new node replaces a lost node under the same name.
+		if err := restarted.Remove(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		w.join(restarted, t.TempDir(), "n1").mustSet("a", 3)
+		nowhere := filepath.Join(t.TempDir(), "typo")
+		if _, err := recoverDir(nowhere); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("a directory that does not exist was recovered: %v", err)
+		}
+		if _, err := os.Stat(nowhere); err == nil {
+			t.Error("Recover created the missing directory")
+		}
+	})
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // noop stands for any entry that is not a configuration.
@@ -55,6 +57,7 @@ func TestElectionDuringChangeOfVoters(t *testing.T) {
 // One node fails at any moment of a change of voters that the leader x has begun. In every state that
 // Raft can reach, the others elect a voter, keep the committed entries, and commit new ones.
 func TestElectionInEveryLogState(t *testing.T) {
+	servertest.Long(t)
 	move := []string{"x a b (c)", "x a b c", "x a (b) c", noop}
 	demotion := move[1:]
 	for _, test := range []struct {
@@ -90,20 +93,22 @@ func TestElectionInEveryLogState(t *testing.T) {
 // A non-voter that has won an election passes the leadership on, even if it knows that its demotion
 // is committed.
 func TestLeaderWithoutVoteStepsDown(t *testing.T) {
-	all := newNetwork(t).bootstrap(4)
-	awaitLeader(t, all)
-	nonvoter := all[3]
-	won := make(chan raft.Observation, 1)
-	nonvoter.raft.RegisterObserver(raft.NewObserver(won, false, func(o *raft.Observation) bool {
-		return o.Data == raft.Leader
-	}))
-	eventually(t, "the non-voter to lead", func() bool {
-		if len(won) == 0 && nonvoter.Leader() != "" && nonvoter.raft.State() == raft.Follower {
-			nonvoter.trans.startElection(raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax})
-		}
-		return len(won) == 1
+	servertest.Simulate(t, func(t *testing.T) {
+		all := newNetwork(t).bootstrap(4)
+		awaitLeader(t, all)
+		nonvoter := all[3]
+		won := make(chan raft.Observation, 1)
+		nonvoter.raft.RegisterObserver(raft.NewObserver(won, false, func(o *raft.Observation) bool {
+			return o.Data == raft.Leader
+		}))
+		eventually(t, "the non-voter to lead", func() bool {
+			if len(won) == 0 && nonvoter.Leader() != "" && nonvoter.raft.State() == raft.Follower {
+				nonvoter.trans.startElection(raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax})
+			}
+			return len(won) == 1
+		})
+		eventually(t, "a voter to lead", func() bool { return nonvoter.View().Votes(nonvoter.Leader()) })
 	})
-	eventually(t, "a voter to lead", func() bool { return nonvoter.View().Votes(nonvoter.Leader()) })
 }
 
 // logState is what one node has of the leader's Raft log.

@@ -126,8 +126,10 @@ func (n *Node) server(ctx context.Context, id string) (raft.Server, bool, error)
 // admit adds a node to the Raft configuration as a non-voter. For a node that is already in the
 // configuration, admit only records the bus address, which may have changed.
 func (n *Node) admit(ctx context.Context, id, busAddr string) error {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
+	if err := n.membersMu.lock(ctx); err != nil {
+		return err
+	}
+	defer n.membersMu.unlock()
 	if name, removed := n.View().Removed(id); removed {
 		return &RefusedError{fmt.Sprintf(removedFormat, name, id, name)}
 	}
@@ -139,8 +141,10 @@ func (n *Node) admit(ctx context.Context, id, busAddr string) error {
 }
 
 func (n *Node) promote(ctx context.Context, id string) error {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
+	if err := n.membersMu.lock(ctx); err != nil {
+		return err
+	}
+	defer n.membersMu.unlock()
 	s, ok, err := n.server(ctx, id)
 	switch {
 	case err != nil:
@@ -205,8 +209,10 @@ func (n *Node) configurationIndex() (uint64, error) {
 // member record, and stops replicating the Raft log to it. In this order, an interrupted removal
 // never leaves a non-member with slots or a vote.
 func (n *Node) remove(ctx context.Context, id string) (Result, error) {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
+	if err := n.membersMu.lock(ctx); err != nil {
+		return Result{}, err
+	}
+	defer n.membersMu.unlock()
 	if id == n.id && len(n.View().Members()) == 1 {
 		return Result{}, &RefusedError{"this node is the only member"}
 	}

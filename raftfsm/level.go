@@ -206,8 +206,10 @@ func (n *Node) useLevel(ctx context.Context, level uint64, feature string) error
 	if n.View().level >= level {
 		return nil
 	}
-	n.registerMu.Lock()
-	defer n.registerMu.Unlock()
+	if err := n.registerMu.lock(ctx); err != nil {
+		return err
+	}
+	defer n.registerMu.unlock()
 	// Wait until all entries already in the Raft log are applied, so that the check below sees the
 	// feature level of every member that has registered.
 	if err := await(ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {

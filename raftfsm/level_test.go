@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -77,40 +78,42 @@ func TestOldMembersAndNewFeaturesExcludeEachOther(t *testing.T) {
 func TestLeaderProtectsOldMembers(t *testing.T) { forEachLevel(t, testLeaderProtectsOldMembers) }
 
 func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
-	t.Helper()
-	n := newNetwork(t).bootstrap(1)[0]
-	serve := func(id uint64, c Command) bool {
-		r, err := n.apply(t.Context(), Encode(requestID(id), c))
-		return err == nil && r.Refusal == Done
-	}
-	checkLog := func() {
+	servertest.Simulate(t, func(t *testing.T) {
 		t.Helper()
-		entries, _ := n.fsm.entriesAfter(n.Epoch())
-		for _, e := range entries {
-			if e.level >= level {
-				t.Fatalf("entry %d has level %d", e.index, e.level)
+		n := newNetwork(t).bootstrap(1)[0]
+		serve := func(id uint64, c Command) bool {
+			r, err := n.apply(t.Context(), Encode(requestID(id), c))
+			return err == nil && r.Refusal == Done
+		}
+		checkLog := func() {
+			t.Helper()
+			entries, _ := n.fsm.entriesAfter(n.Epoch())
+			for _, e := range entries {
+				if e.level >= level {
+					t.Fatalf("entry %d has level %d", e.index, e.level)
+				}
 			}
 		}
-	}
-	serve(1, registerAt(level-1))
-	for _, c := range levelCommands(t, level) {
-		serve(2, c)
-		checkLog()
-	}
-	for id := uint64(3); id < 60; id += 3 {
-		serve(id, registerAt(BuildLevel))
-		var used bool
-		var wg sync.WaitGroup
-		wg.Go(func() { used = serve(id+1, UseLevel{level}) })
-		registered := serve(id+2, registerAt(level-1))
-		if wg.Wait(); used == registered {
-			t.Fatalf("used: %t, registered: %t; want exactly one", used, registered)
+		serve(1, registerAt(level-1))
+		for _, c := range levelCommands(t, level) {
+			serve(2, c)
+			checkLog()
 		}
-		if used {
-			return
+		for id := uint64(3); id < 60; id += 3 {
+			serve(id, registerAt(BuildLevel))
+			var used bool
+			var wg sync.WaitGroup
+			wg.Go(func() { used = serve(id+1, UseLevel{level}) })
+			registered := serve(id+2, registerAt(level-1))
+			if wg.Wait(); used == registered {
+				t.Fatalf("used: %t, registered: %t; want exactly one", used, registered)
+			}
+			if used {
+				return
+			}
+			checkLog()
 		}
-		checkLog()
-	}
+	})
 }
 
 func TestOldGateway(t *testing.T) {
@@ -161,43 +164,45 @@ func TestOldGatewayWithDomains(t *testing.T) {
 // The node-id file names a level as soon as the node shows it. The domains and the line survive
 // Recover, and a line with a level that this build lacks stops it.
 func TestLevelNote(t *testing.T) {
-	w := newNetwork(t)
-	n := w.bootstrap(1)[0]
-	note := func(level uint64) string {
-		return fmt.Sprintf("%s\nthis directory needs feature level %d: upgrade this node\n", n.ID(), level)
-	}
-	check := func(want string) {
-		t.Helper()
-		if text, err := os.ReadFile(nodeIDPath(n.dir)); err != nil || string(text) != want {
-			t.Fatalf("node-id holds %q (%v), want %q", text, err, want)
+	servertest.Simulate(t, func(t *testing.T) {
+		w := newNetwork(t)
+		n := w.bootstrap(1)[0]
+		note := func(level uint64) string {
+			return fmt.Sprintf("%s\nthis directory needs feature level %d: upgrade this node\n", n.ID(), level)
 		}
-	}
-	check(n.ID() + "\n")
-	for _, level := range []uint64{ReservationLevel, DomainLevel} {
-		_, err := n.Propose(t.Context(), levelCommands(t, level)[1])
+		check := func(want string) {
+			t.Helper()
+			if text, err := os.ReadFile(nodeIDPath(n.dir)); err != nil || string(text) != want {
+				t.Fatalf("node-id holds %q (%v), want %q", text, err, want)
+			}
+		}
+		check(n.ID() + "\n")
+		for _, level := range []uint64{ReservationLevel, DomainLevel} {
+			_, err := n.Propose(t.Context(), levelCommands(t, level)[1])
+			must(t, err)
+			check(note(level))
+		}
+		want := versions(n.View())
+		n.NoteLevel(ReservationLevel) // must not lower the level
+		n.kill()
+		_, err := recoverDir(n.dir)
 		must(t, err)
-		check(note(level))
-	}
-	want := versions(n.View())
-	n.NoteLevel(ReservationLevel) // must not lower the level
-	n.kill()
-	_, err := recoverDir(n.dir)
-	must(t, err)
-	n = w.start(n.dir, n.name)
-	if got := versions(n.View()); got != want || got == "" || n.NotedLevel() != DomainLevel {
-		t.Errorf("after Recover, the domains are %q at level %d, want %q", got, n.NotedLevel(), want)
-	}
-	n.kill()
-	check(note(DomainLevel))
-
-	must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(BuildLevel+1)), 0o600))
-	_, openErr := Open(testConfig(n.dir, n.name, n.fatal))
-	_, recoverErr := recoverDir(n.dir)
-	for _, err := range []error{openErr, recoverErr} {
-		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
-			t.Errorf("a directory of a later release: %v", err)
+		n = w.start(n.dir, n.name)
+		if got := versions(n.View()); got != want || got == "" || n.NotedLevel() != DomainLevel {
+			t.Errorf("after Recover, the domains are %q at level %d, want %q", got, n.NotedLevel(), want)
 		}
-	}
+		n.kill()
+		check(note(DomainLevel))
+
+		must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(BuildLevel+1)), 0o600))
+		_, openErr := Open(testConfig(n.dir, n.name, n.fatal))
+		_, recoverErr := recoverDir(n.dir)
+		for _, err := range []error{openErr, recoverErr} {
+			if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
+				t.Errorf("a directory of a later release: %v", err)
+			}
+		}
+	})
 }
 
 func TestUseLevelOfLaterRelease(t *testing.T) {

@@ -32,8 +32,8 @@ type Node struct {
 	ready      atomic.Bool            // set when Ready first succeeds, and never cleared
 	leading    atomic.Bool            // this node is the leader and has applied all earlier entries
 	cluster    atomic.Pointer[string] // cluster id as saved in the cluster-id file
-	membersMu  sync.Mutex             // serializes changes of the Raft configuration
-	registerMu sync.RWMutex           // blocks registrations during useLevel and retire
+	membersMu  writeLock              // serializes changes of the Raft configuration
+	registerMu writeLock              // blocks registrations during useLevel and retire
 
 	note levelNote
 
@@ -54,7 +54,7 @@ func Open(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, busAddrs: map[string]string{}}
+	n := &Node{cfg: cfg, busAddrs: map[string]string{}, membersMu: newWriteLock(), registerMu: newWriteLock()}
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.fsm = NewFSM(n.reportFatal)
 	if err := n.open(); err != nil {

@@ -367,8 +367,10 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 	case UseLevel: // useLevel has already appended this entry
 		return Result{Index: n.View().Index}, nil
 	case Register:
-		n.registerMu.RLock()
-		defer n.registerMu.RUnlock()
+		if err := n.registerMu.share(ctx); err != nil {
+			return Result{}, err
+		}
+		defer n.registerMu.unshare()
 	}
 	return n.commit(ctx, entry)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -117,13 +118,15 @@ func TestOldGatewayWithRecords(t *testing.T) {
 }
 
 func TestLeaderDeletesEndedGrants(t *testing.T) {
-	n := newNetwork(t).bootstrap(1)[0]
-	for client, end := range map[string]int64{"ended": 1, "running": 9e18} {
-		_, err := n.Propose(t.Context(), GrantSet{policy.Grant{Client: client, Bucket: "b", Units: 1, End: end}})
-		must(t, err)
-	}
-	eventually(t, "one grant is deleted", func() bool { return n.View().Policies.Records().GrantCount() == 1 })
-	if len(n.View().Policies.Records().Grants("running")) != 1 {
-		t.Error("the wrong grant was deleted")
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		n := newNetwork(t).bootstrap(1)[0]
+		for client, end := range map[string]int64{"ended": 1, "running": 9e18} {
+			_, err := n.Propose(t.Context(), GrantSet{policy.Grant{Client: client, Bucket: "b", Units: 1, End: end}})
+			must(t, err)
+		}
+		eventually(t, "one grant is deleted", func() bool { return n.View().Policies.Records().GrantCount() == 1 })
+		if len(n.View().Policies.Records().Grants("running")) != 1 {
+			t.Error("the wrong grant was deleted")
+		}
+	})
 }

@@ -76,12 +76,16 @@ func (n *Node) Expire(ctx context.Context, id string) error {
 // delete the member. If it is interrupted, the node stays a member, so that a later call finishes
 // the work or the node is admitted again.
 func (n *Node) retire(ctx context.Context, id string, c Command) (Result, error) {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
+	if err := n.membersMu.lock(ctx); err != nil {
+		return Result{}, err
+	}
+	defer n.membersMu.unlock()
 	// Block registrations and apply those in the Raft log, so that the member stays down after the
 	// check.
-	n.registerMu.Lock()
-	defer n.registerMu.Unlock()
+	if err := n.registerMu.lock(ctx); err != nil {
+		return Result{}, err
+	}
+	defer n.registerMu.unlock()
 	if err := await(ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {
 		return Result{}, err
 	}

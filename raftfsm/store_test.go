@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 // A hung disk call is reported exactly once, when the injected clock passes the timeout.
@@ -306,6 +308,7 @@ func TestCheckIntactLogs(t *testing.T) {
 // checkLog must detect a flipped bit in a key of a branch page. Otherwise bbolt could panic on its
 // own goroutine while opening the file, and crash the process.
 func TestDamagedBranches(t *testing.T) {
+	servertest.Long(t)
 	dir := t.TempDir()
 	bolt, err := openStore(dir)
 	if err != nil {

@@ -17,8 +17,10 @@ const lostAfter = 5 * time.Second
 // adjustVoters takes at most one step towards a full set of healthy voters. It promotes a member if
 // there are too few voters, and moves the votes of stopping and dead voters.
 func (n *Node) adjustVoters(ctx context.Context) error {
-	n.membersMu.Lock()
-	defer n.membersMu.Unlock()
+	if err := n.membersMu.lock(ctx); err != nil {
+		return err
+	}
+	defer n.membersMu.unlock()
 	servers, err := n.servers(ctx)
 	if err != nil {
 		return err

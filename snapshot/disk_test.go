@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
 )
@@ -401,6 +402,7 @@ func TestTornTail(t *testing.T) {
 // If a snapshot or journal is truncated at any byte, the server loads the data before the cut and
 // reports an unclean shutdown. A second start loads the same data.
 func TestFilesCutAtEveryByte(t *testing.T) {
+	servertest.Long(t)
 	s := startServer(t, newMemFS(), start)
 	for _, a := range []limit.Algorithm{limit.TokenBucket, limit.SlidingLog} {
 		s.take(t, a.String(), a, 1, start)

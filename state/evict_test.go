@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -200,6 +201,7 @@ func TestFloodWithOneHashTag(t *testing.T) {
 // Under every algorithm, an exhausted bucket survives a flood of keys that use one unit each, even
 // if the flood's spec refills more slowly.
 func TestFloodUnderEveryAlgorithm(t *testing.T) {
+	servertest.Long(t)
 	flood := 60_000
 	if quick() {
 		flood = 20_000

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -249,6 +250,7 @@ func TestSweepLocksInBatches(t *testing.T) {
 
 // Sweeping a flood of one-time keys releases their heap memory, even in slots that keep other keys.
 func TestSweepReleasesMemory(t *testing.T) {
+	servertest.Long(t)
 	keys := 1_000_000
 	if quick() {
 		keys = 100_000

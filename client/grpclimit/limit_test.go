@@ -111,8 +111,8 @@ func TestNoDecision(t *testing.T) {
 // startServer runs an rlserver until the test ends.
 func startServer(t *testing.T) client.Options {
 	t.Helper()
-	bin := t.TempDir()
-	if err := servertest.BuildServer("../..", bin); err != nil {
+	bin, err := servertest.BuildServer("../..")
+	if err != nil {
 		t.Fatal(err)
 	}
 	server := servertest.New(bin, t.TempDir())

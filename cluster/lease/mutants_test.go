@@ -1,6 +1,10 @@
 package lease
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+)
 
 // mutants returns variants of the protocol that each break one safety rule. A mutant names a
 // scenario if only that scenario exposes it. The rule numbers refer to DESIGN.md.
@@ -46,6 +50,7 @@ func mutants() []struct {
 // TestMutants checks the simulator itself: breaking any one safety rule must violate an invariant
 // within 150 seeds.
 func TestMutants(t *testing.T) {
+	servertest.Long(t)
 	const within = 150
 	for _, m := range mutants() {
 		t.Run(m.name, func(t *testing.T) {

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"os"
+
 	"github.com/rlserver/rlserver/internal/faultinject"
 	"github.com/rlserver/rlserver/internal/node"
 )
@@ -12,6 +14,6 @@ func withFaults(p node.Platform) node.Platform {
 	faultinject.Install(faultinject.Hooks{
 		Now: &p.Now, Boottime: &p.Boottime, Serving: &p.Serving, Storing: &p.Storing, Files: &p.Files,
 		ForwardTimeout: &p.ForwardTimeout,
-	})
+	}, os.Getenv)
 	return p
 }

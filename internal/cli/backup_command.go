@@ -46,7 +46,7 @@ func runBackup(ctx context.Context, args []string, p Process) error {
 	if len(files) != 1 || files[0] == "" || files[0] == "-" {
 		return fmt.Errorf("want the name of one file, got %q; see rlserver backup --help", strings.Join(files, " "))
 	}
-	if err := server.open(flags, p.getenv); err != nil {
+	if err := server.open(flags, p.shell()); err != nil {
 		return err
 	}
 	defer server.close()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"time"
 )
 
@@ -14,6 +15,9 @@ type Process struct {
 	LookupEnv      func(name string) (string, bool)
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
+
+	// Dial connects to the server of --url. nil means the operating system's network.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 func (p Process) getenv(name string) string {
@@ -21,7 +25,7 @@ func (p Process) getenv(name string) string {
 	return value
 }
 
-func (p Process) shell() shell { return shell{p.getenv, p.Stdin, p.Stdout} }
+func (p Process) shell() shell { return shell{p.getenv, p.Stdin, p.Stdout, p.Dial} }
 
 // subcommand gets the arguments after its name, and returns its exit code.
 type subcommand func(ctx context.Context, args []string, p Process) int

@@ -91,7 +91,7 @@ func exportClients(ctx context.Context, args []string, sh shell) error {
 	case *format != "csv":
 		return fmt.Errorf("--format must be csv or jsonl, got %q", *format)
 	}
-	if err := server.open(fs, sh.getenv); err != nil {
+	if err := server.open(fs, sh); err != nil {
 		return err
 	}
 	defer server.close()

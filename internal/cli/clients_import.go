@@ -67,7 +67,7 @@ func importClients(ctx context.Context, args []string, sh shell, tick ticker, st
 	if len(files) != 1 {
 		return fmt.Errorf("want one FILE, or - for standard input, got %d", len(files))
 	}
-	if err := im.server.open(fs, sh.getenv); err != nil {
+	if err := im.server.open(fs, sh); err != nil {
 		return err
 	}
 	defer im.server.close()

@@ -124,7 +124,7 @@ func (h *recordHost) run(t *testing.T, stdin string, words ...string) outcome {
 	}
 	var stdout, stderr strings.Builder
 	args := append([]string{words[0], "--url", h.url}, words[1:]...)
-	code := clientsCommand(t.Context(), args, shell{getenv, strings.NewReader(stdin), &stdout}, tick, &stderr)
+	code := clientsCommand(t.Context(), args, shell{getenv, strings.NewReader(stdin), &stdout, nil}, tick, &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

@@ -54,7 +54,7 @@ func watchCluster(ctx context.Context, args []string, getenv func(string) string
 	case isSet(fs, "url") && (isSet(fs, "addr") || isSet(fs, "tls")):
 		return errors.New("--url excludes --addr and --tls: use either the admin server or the Redis address")
 	case isSet(fs, "url"):
-		if err := server.open(fs, getenv); err != nil {
+		if err := server.open(fs, shell{getenv: getenv}); err != nil {
 			return err
 		}
 		defer server.close()

@@ -72,7 +72,7 @@ func applyDomains(ctx context.Context, args []string, sh shell, tick ticker, std
 	case watch && slices.Contains(a.paths, "-"):
 		err = errors.New("--watch needs files or directories, not standard input")
 	default:
-		err = a.server.open(fs, sh.getenv)
+		err = a.server.open(fs, sh)
 	}
 	if err != nil {
 		return applyError(err)

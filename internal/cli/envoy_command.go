@@ -83,7 +83,7 @@ func exportDomains(ctx context.Context, args []string, sh shell) error {
 	if len(words) > 0 {
 		return fmt.Errorf("unexpected argument %q; to write a file, redirect the output: > FILE", words[0])
 	}
-	if err := server.open(fs, sh.getenv); err != nil {
+	if err := server.open(fs, sh); err != nil {
 		return err
 	}
 	defer server.close()

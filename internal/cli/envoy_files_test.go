@@ -11,7 +11,7 @@ import (
 func envoyCheck(t *testing.T, stdin string, words ...string) outcome {
 	t.Helper()
 	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout}
+	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout, nil}
 	code := envoyCommand(t.Context(), append([]string{"check"}, words...), sh, nil, &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }

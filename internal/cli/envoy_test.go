@@ -56,7 +56,7 @@ func (h *policyHost) envoy(t *testing.T, stdin string, words ...string) outcome 
 
 func (h *policyHost) envoyWith(ctx context.Context, tick ticker, stdin string, words ...string) outcome {
 	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout}
+	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout, nil}
 	code := envoyCommand(ctx, append(words, "--url", h.url), sh, tick, &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }

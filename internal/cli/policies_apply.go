@@ -54,7 +54,7 @@ func applyPolicies(ctx context.Context, args []string, sh shell, stderr io.Write
 	}
 	var file policyFile
 	var result applyResult
-	if err = server.open(fs, sh.getenv); err == nil {
+	if err = server.open(fs, sh); err == nil {
 		defer server.close()
 		file, err = readPolicyFile(files[0], sh.stdin, anyBounds())
 	}

@@ -59,9 +59,9 @@ func (r *adminClient) flags(fs *flag.FlagSet) {
 
 // open validates all flags, reads the password and certificate files, and creates the HTTP client.
 // It sends no request.
-func (r *adminClient) open(fs *flag.FlagSet, getenv func(string) string) error {
+func (r *adminClient) open(fs *flag.FlagSet, sh shell) error {
 	target, err1 := parseAdminURL(r.url)
-	err2 := r.readPassword(fs, getenv)
+	err2 := r.readPassword(fs, sh.getenv)
 	var err3 error
 	if r.timeout <= 0 {
 		err3 = fmt.Errorf("--timeout must be more than 0, got %s", r.timeout)
@@ -81,6 +81,7 @@ func (r *adminClient) open(fs *flag.FlagSet, getenv func(string) string) error {
 	r.endpoint = target.JoinPath(r.resource.path).String()
 	r.http = &http.Client{
 		Transport: &http.Transport{
+			DialContext:     sh.dial,
 			TLSClientConfig: security,
 			// Let the server reject a request before the body is uploaded.
 			ExpectContinueTimeout: 3 * time.Second,

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/policy"
@@ -16,6 +17,7 @@ type shell struct {
 	getenv func(string) string
 	stdin  io.Reader
 	stdout io.Writer
+	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // policiesCommand runs `rlserver policies`. It returns one of the exit codes listed in

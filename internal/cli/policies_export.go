@@ -49,7 +49,7 @@ func exportPolicies(ctx context.Context, args []string, sh shell, stderr io.Writ
 	case *format != "yaml":
 		return fmt.Errorf("export: --format must be yaml or json, got %q", *format)
 	}
-	if err := server.open(fs, sh.getenv); err != nil {
+	if err := server.open(fs, sh); err != nil {
 		return fmt.Errorf("export: %w", err)
 	}
 	defer server.close()

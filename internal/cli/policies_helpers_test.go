@@ -142,7 +142,7 @@ type outcome struct {
 func runPolicyWords(t *testing.T, environment map[string]string, stdin string, words ...string) outcome {
 	t.Helper()
 	var stdout, stderr strings.Builder
-	sh := shell{func(name string) string { return environment[name] }, strings.NewReader(stdin), &stdout}
+	sh := shell{func(name string) string { return environment[name] }, strings.NewReader(stdin), &stdout, nil}
 	code := policiesCommand(t.Context(), words, sh, &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }

@@ -31,7 +31,7 @@ func TestApplyInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	h.policies.silent, h.policies.replaced = true, interrupt
 	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(document("a 1")), &stdout}
+	sh := shell{func(string) string { return "" }, strings.NewReader(document("a 1")), &stdout, nil}
 	code := policiesCommand(ctx, []string{"apply", "--url", h.url, "-"}, sh, &stderr)
 	outcome{code, stdout.String(), stderr.String()}.expect(t, 2, "", "interrupted before the response arrived")
 }

@@ -53,7 +53,7 @@ func (c *remote) wrongArguments(want string, words []string) error {
 
 // call sends q and decodes the response as decode does. Then it prints the response with show, or as JSON.
 func (c *remote) call(ctx context.Context, q request, proof string, result any, show func()) error {
-	if err := c.server.open(c.flags, c.getenv); err != nil {
+	if err := c.server.open(c.flags, c.shell()); err != nil {
 		return err
 	}
 	defer c.server.close()

@@ -57,7 +57,7 @@ func (c *remote) reset(ctx context.Context, args []string) error {
 
 // checkNarrowReset fails if the server would reset more than the subject's policy, as release 0.3.0 does.
 func (c *remote) checkNarrowReset(ctx context.Context, about adminapi.Subject) error {
-	if err := c.server.open(c.flags, c.getenv); err != nil {
+	if err := c.server.open(c.flags, c.shell()); err != nil {
 		return err
 	}
 	defer c.server.close()

@@ -80,7 +80,7 @@ func runRestore(ctx context.Context, args []string, p Process, now func() time.T
 		return fmt.Errorf("want one FILE, or --buckets and directories, got %q; see rlserver restore --help",
 			strings.Join(paths, " "))
 	}
-	if err := x.server.open(flags, p.getenv); err != nil {
+	if err := x.server.open(flags, p.shell()); err != nil {
 		return err
 	}
 	defer x.server.close()

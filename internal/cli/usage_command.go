@@ -52,7 +52,7 @@ func runUsage(ctx context.Context, args []string, sh shell) error {
 		return err
 	}
 	server.resource = resource{"/v1/usage/" + url.PathEscape(words[0]), "buckets", "usage needs the ACL category @read"}
-	if err := server.open(fs, sh.getenv); err != nil {
+	if err := server.open(fs, sh); err != nil {
 		return err
 	}
 	defer server.close()

@@ -46,7 +46,7 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 			return ""
 		}
 		var stdout, stderr strings.Builder
-		err := runUsage(t.Context(), append(words, "--url", "http://"+addr), shell{getenv, nil, &stdout})
+		err := runUsage(t.Context(), append(words, "--url", "http://"+addr), shell{getenv, nil, &stdout, nil})
 		return outcome{exitCode("usage", err, &stderr), stdout.String(), stderr.String()}
 	}
 }

@@ -1,8 +1,10 @@
 // Package faultinject lets a test disturb and observe a server process through
-// environment variables. Only a server built with -tags faultinject links it.
+// environment variables. Only tests, and a server built with -tags faultinject, link it.
 package faultinject
 
 import (
+	"bufio"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
@@ -39,16 +41,18 @@ type Hooks struct {
 	Files    *func(dir string) snapshot.FS
 
 	ForwardTimeout *time.Duration
+	Simulated      bool // the node runs in the process of a test, in simulated time
 }
 
-// Install lengthens the timeout of forwarded requests, and replaces the hooks that the environment
-// asks for. It panics if a variable is invalid.
-func Install(h Hooks) {
-	if os.Getenv(Impatient) == "" {
+// Install replaces the hooks that the environment asks for, and lengthens the timeout of forwarded requests
+// unless the node is simulated. It panics if a variable is invalid. A simulated node must call ended at its end.
+func Install(h Hooks, getenv func(string) string) (ended func() error) {
+	ended = func() error { return nil }
+	if !h.Simulated && getenv(Impatient) == "" {
 		*h.ForwardTimeout = forwardTimeout
 	}
 	host, rate := *h.Boottime, int64(0)
-	if text := os.Getenv(ClockRate); text != "" {
+	if text := getenv(ClockRate); text != "" {
 		rate = must(strconv.ParseInt(text, 10, 64))
 		*h.Boottime = func() int64 {
 			t := host()
@@ -56,20 +60,22 @@ func Install(h Hooks) {
 		}
 		*h.Now = drifting(*h.Now, rate)
 	}
-	if text := os.Getenv(WallSteps); text != "" {
+	if text := getenv(WallSteps); text != "" {
 		*h.Now = stepping(*h.Now, text)
 	}
-	kill := killer(os.Getenv(KillFile))
+	kill := killer(getenv(KillFile))
 	if kill != "" {
 		files := *h.Files
 		*h.Files = func(dir string) snapshot.FS { return killFS{files(dir), kill} }
 		*h.Storing = func() { kill.at(PointLog) }
 	}
-	if name := os.Getenv(ServedFile); name != "" {
+	if name := getenv(ServedFile); name != "" {
 		file := must(os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_APPEND|os.O_EXCL, 0o600))
-		r := recorder{file, host, *h.Boottime, rate, kill}
+		r := recorder{bufio.NewWriter(file), h.Simulated, host, *h.Boottime, rate, kill}
+		ended = func() error { return errors.Join(r.file.Flush(), file.Close()) }
 		*h.Serving = &cluster.Serving{Slot: r.slot, Lease: r.lease}
 	}
+	return ended
 }
 
 func drifting(now func() time.Time, rate int64) func() time.Time {

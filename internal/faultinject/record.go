@@ -1,8 +1,8 @@
 package faultinject
 
 import (
+	"bufio"
 	"encoding/binary"
-	"os"
 )
 
 // Record notes that the server started or stopped serving a slot, or that its lease changed. Tests
@@ -19,16 +19,23 @@ type Record struct {
 }
 
 type recorder struct {
-	file      *os.File
+	file      *bufio.Writer
+	simulated bool
 	host, own func() int64
 	rate      int64 // how much faster the server's clock runs than the host's, in parts per million
 	kill      killer
 }
 
-// write appends a record to the file without buffering, because the process may be killed at any
-// time.
+// write appends a record to the file. It does so at once, because a process may be killed at any time. Only
+// a simulated node's slots wait for its next lease, which saves thousands of writes.
 func (r recorder) write(record Record) {
-	must(r.file.Write(must(binary.Append(nil, binary.LittleEndian, record))))
+	must(r.file.Write(must(binary.Append(r.file.AvailableBuffer(), binary.LittleEndian, record))))
+	if r.simulated && record.Version != 0 {
+		return
+	}
+	if err := r.file.Flush(); err != nil {
+		panic(err)
+	}
 }
 
 func (r recorder) slot(slot uint16, version uint64, serves bool) {

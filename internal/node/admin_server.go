@@ -52,7 +52,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	listener, err := listen(ctx, "admin-addr", cfg.AdminAddr)
+	listener, err := n.listen(ctx, "admin-addr", cfg.AdminAddr)
 	if errors.Is(err, system.ErrAddrInUse) && !cfg.IsSet("admin-addr") {
 		log.Warn("no status page and no metrics: the address is in use", "admin-addr", cfg.AdminAddr, "remedy", "--admin-addr")
 		return nil, nil

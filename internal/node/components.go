@@ -61,10 +61,10 @@ type role struct {
 // open builds the components. The client listeners come first, so that an error there
 // stops the start before any file is touched.
 func (n *Node) open(ctx context.Context) (err error) {
-	if n.listeners, err = openListeners(ctx, n.cfg); err != nil {
+	if n.listeners, err = n.openListeners(ctx); err != nil {
 		return err
 	}
-	if err := n.proxies.listen(ctx, n.cfg.HTTPAddr, n.cfg.GRPCAddr); err != nil {
+	if err := n.listenForProxies(ctx); err != nil {
 		return err
 	}
 	var r role

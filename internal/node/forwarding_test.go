@@ -15,15 +15,18 @@ import (
 // A forwarded decision allocates nothing on the sending node, on the bus or on the owner. Only
 // crypto/tls allocates, once for each read from a socket, however many requests that read returns.
 func TestForwardingDoesNotAllocate(t *testing.T) {
+	servertest.Long(t)
 	if raceDetector {
 		t.Skip("sync.Pool drops values under the race detector")
 	}
-	a := startNode(t, Options{}, memberArgs(t, "a", "--addr", anyPort, "--bootstrap-expect", "1")...)
+	// The network in memory allocates, so this test runs in real time.
+	patient := Options{Platform: Platform{ForwardTimeout: testTimeout}}
+	a := startNode(t, patient, memberArgs(t, "a", "--addr", anyPort, "--bootstrap-expect", "1", "--raft-multiplier=5")...)
 	expectReply(t, a, "RL.SLOT.REBALANCE OFF", "+OK")
 	expectReply(t, a, "RL.POLICY.SET p LIMIT 1000000 WINDOW 100d", ":")
 	expectReply(t, a, "RL.POLICY.SET q LIMIT 1000000 WINDOW 100d TIER two SCOPE second PER -", ":")
-	b := startNode(t, Options{}, memberArgs(t, "b", "--addr", anyPort, "--join", a.BusAddr())...)
-	gateway := startNode(t, Options{}, gatewayArgs(t, a.BusAddr(), "--addr", anyPort)...)
+	b := startNode(t, patient, memberArgs(t, "b", "--addr", anyPort, "--join", a.BusAddr(), "--raft-multiplier=5")...)
+	gateway := startNode(t, patient, gatewayArgs(t, a.BusAddr(), "--addr", anyPort, "--raft-multiplier=5")...)
 	servertest.Eventually(t, "a and b reach each other", func() bool { return a.member.Alive(b.member.ID()) && b.member.Alive(a.member.ID()) })
 	expectReply(t, a, fmt.Sprintf("RL.SLOT.MOVE %d %[1]d b", state.Slot([]byte("ofB"))), "+OK")
 

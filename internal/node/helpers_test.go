@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 const (
@@ -35,7 +35,11 @@ func testConfig(t *testing.T, args ...string) *config.Config {
 // launchNode starts a node without waiting for it, and closes it when the test ends.
 func launchNode(t *testing.T, opts Options, args ...string) *Node {
 	t.Helper()
-	opts.Platform.ForwardTimeout = testTimeout
+	if servertest.Network(t) != nil {
+		sockets := servertest.SocketsOf(t)
+		opts.Platform.Listen, opts.Platform.Dial = sockets.Listen, sockets.Dial
+		opts.Platform.Boottime = servertest.Boottime
+	}
 	n, err := Start(t.Context(), testConfig(t, args...), opts)
 	noError(t, err)
 	t.Cleanup(func() { _ = n.Close() })
@@ -77,7 +81,7 @@ func expectReply(t *testing.T, n *Node, command, want string) {
 // replyStart sends an inline command, and returns the first size bytes of the reply.
 func replyStart(t *testing.T, n *Node, command string, size int) (string, error) {
 	t.Helper()
-	conn, err := net.Dial("tcp", n.Addr())
+	conn, err := servertest.SocketsOf(t).Dial(t.Context(), "tcp", n.Addr())
 	noError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	noError(t, conn.SetDeadline(time.Now().Add(testTimeout)))

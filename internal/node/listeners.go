@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 
-	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
@@ -18,26 +17,26 @@ type clientListeners struct {
 
 // openListeners listens on --addr and --tls-addr. The caller must close the result,
 // even after an error.
-func openListeners(ctx context.Context, cfg *config.Config) (c clientListeners, err error) {
-	if c.plain, err = listen(ctx, "addr", cfg.Addr); err != nil {
+func (n *Node) openListeners(ctx context.Context) (c clientListeners, err error) {
+	if c.plain, err = n.listen(ctx, "addr", n.cfg.Addr); err != nil {
 		return c, err
 	}
-	if c.tls, err = listen(ctx, "tls-addr", cfg.TLSAddr); err != nil {
+	if c.tls, err = n.listen(ctx, "tls-addr", n.cfg.TLSAddr); err != nil {
 		return c, err
 	}
 	if c.tls != nil {
-		c.tls = tls.NewListener(c.tls, cfg.ServerTLS())
+		c.tls = tls.NewListener(c.tls, n.cfg.ServerTLS())
 	}
 	return c, nil
 }
 
 // listen opens a TCP listener on addr, or returns nil if addr is empty. flag is the name of the
 // command-line flag to mention in an error.
-func listen(ctx context.Context, flag, addr string) (net.Listener, error) {
+func (n *Node) listen(ctx context.Context, flag, addr string) (net.Listener, error) {
 	if addr == "" {
 		return nil, nil
 	}
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	listener, err := n.opts.Platform.Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on %s (--%s): %w", addr, flag, err)
 	}

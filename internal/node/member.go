@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"sync"
@@ -85,10 +84,10 @@ func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, handover
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
-		Fatal: func(err error) { n.fatal <- err },
+		Fatal: n.Fail,
 	}
 	if c.Shared {
-		if c.Bus, err = openBus(ctx, &cfg.Cluster, cfg.Addr, n.log); err != nil {
+		if c.Bus, err = n.openBus(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -100,9 +99,10 @@ func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, handover
 }
 
 // openBus listens for connections from other nodes, and returns the settings for this traffic (the
-// bus). addr is the value of --addr, from which the default bus address is derived.
-func openBus(ctx context.Context, c *config.Cluster, addr string, log *slog.Logger) (*cluster.BusConfig, error) {
-	addr, err := c.BusAddr(addr)
+// bus).
+func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
+	c := &n.cfg.Cluster
+	addr, err := c.BusAddr(n.cfg.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func openBus(ctx context.Context, c *config.Cluster, addr string, log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
-	listener, err := listen(ctx, "bus-addr", addr)
+	listener, err := n.listen(ctx, "bus-addr", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +118,14 @@ func openBus(ctx context.Context, c *config.Cluster, addr string, log *slog.Logg
 		Listener:    listener,
 		Addr:        cmp.Or(c.AnnounceBusAddr, listener.Addr().String()),
 		Credentials: credentials,
-		Dial:        dialBus,
-		Events:      busEvents(log),
+		Dial:        n.dialBus,
+		Events:      busEvents(n.log),
 		Join:        c.Join(),
 		Peers:       c.Peers(),
 		Found:       c.BootstrapsAlone(),
 	}, nil
 }
 
-func dialBus(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+func (n *Node) dialBus(ctx context.Context, addr string) (net.Conn, error) {
+	return n.opts.Platform.Dial(ctx, "tcp", addr)
 }

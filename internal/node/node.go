@@ -34,7 +34,7 @@ type Node struct {
 	requestStop   context.CancelFunc
 	running       context.Context
 	endRunning    context.CancelFunc
-	fatal         chan error // receives at most one error from the cluster
+	fatal         chan error // see Fail
 	ready         chan struct{}
 	done          chan struct{}
 	err           error // why the node failed; valid after done
@@ -104,6 +104,14 @@ func (n *Node) WaitReady(ctx context.Context) error {
 
 // Stop begins an orderly shutdown, as the command SHUTDOWN does. It does not wait.
 func (n *Node) Stop() { n.requestStop() }
+
+// Fail ends the node with a fatal error: it hands over no slots and writes no final snapshot. It does not wait.
+func (n *Node) Fail(err error) {
+	select {
+	case n.fatal <- err:
+	default: // an earlier error ends the node
+	}
+}
 
 // Running returns a context for background work. The context ends when the node fails, or when it
 // begins to shut down after any --shutdown-delay.

@@ -69,13 +69,14 @@ type proxyServers struct {
 
 func (p *proxyServers) ports() []*proxyPort { return []*proxyPort{&p.http, &p.grpc} }
 
-// listen opens --http-addr and --grpc-addr. The caller must call shutdown, even after an error.
-func (p *proxyServers) listen(ctx context.Context, httpAddr, grpcAddr string) (err error) {
+// listenForProxies opens --http-addr and --grpc-addr. The caller must shut n.proxies down, even after an error.
+func (n *Node) listenForProxies(ctx context.Context) (err error) {
+	p := &n.proxies
 	p.http.protocol, p.grpc.protocol = "http", "grpc"
-	if p.http.listener, err = listen(ctx, "http-addr", httpAddr); err != nil {
+	if p.http.listener, err = n.listen(ctx, "http-addr", n.cfg.HTTPAddr); err != nil {
 		return err
 	}
-	p.grpc.listener, err = listen(ctx, "grpc-addr", grpcAddr)
+	p.grpc.listener, err = n.listen(ctx, "grpc-addr", n.cfg.GRPCAddr)
 	return err
 }
 

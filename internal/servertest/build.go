@@ -11,10 +11,25 @@ import (
 	"time"
 )
 
-// BuildServer is Build for the server with fault injection. Its forwarded requests do not time out
-// on a busy machine. root is the directory of the root module.
-func BuildServer(root, dir string, flags ...string) error {
-	return Build(root, "./cmd/rlserver", dir, append([]string{"-tags=faultinject"}, flags...)...)
+// BuildServer returns the directory of the server with fault injection, whose forwarded requests do not
+// time out on a busy machine. All test packages share it: the first to lock the directory links the binary,
+// and the others find it up to date. root is the directory of the root module.
+func BuildServer(root string, flags ...string) (dir string, err error) {
+	if dir, err = filepath.Abs(filepath.Join(root, ".cache", "test-server"+strings.Join(flags, ""))); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return "", err
+	}
+	lock, err := os.Open(dir)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := lockFile(lock); err != nil {
+		return "", err
+	}
+	return dir, Build(root, "./cmd/rlserver", dir, append([]string{"-tags=faultinject"}, flags...)...)
 }
 
 // Build runs go build on packages of the module in the directory module, and writes the binaries to
@@ -32,7 +47,7 @@ func Build(module, packages, dir string, flags ...string) error {
 		}
 		return string(out), nil
 	}
-	if _, err := goCommand("build", "-o", dir+string(filepath.Separator)); err != nil {
+	if _, err := goCommand("build", "-ldflags=-w", "-o", dir+string(filepath.Separator)); err != nil {
 		return err
 	}
 

@@ -8,6 +8,12 @@ import (
 	"testing"
 )
 
+// HTTPClient returns a client for the test's network that leaves no connection open.
+func HTTPClient(t *testing.T) *http.Client {
+	t.Helper()
+	return &http.Client{Transport: &http.Transport{DialContext: SocketsOf(t).Dial, DisableKeepAlives: true}}
+}
+
 // HTTPGet fetches a URL, with basic authentication unless user is empty.
 func HTTPGet(t *testing.T, url, user, password string) (status int, body string) {
 	t.Helper()
@@ -17,11 +23,10 @@ func HTTPGet(t *testing.T, url, user, password string) (status int, body string)
 	if err != nil {
 		t.Fatal(err)
 	}
-	request.Close = true
 	if user != "" {
 		request.SetBasicAuth(user, password)
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := HTTPClient(t).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,8 +46,7 @@ func ExpectPut(t *testing.T, url, body string, status int, want string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Close = true
-	reply, err := http.DefaultClient.Do(req)
+	reply, err := HTTPClient(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

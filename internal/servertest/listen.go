@@ -12,6 +12,9 @@ import (
 // ephemeral range.
 func Listen(tb testing.TB) net.Listener {
 	tb.Helper()
+	if Network(tb) != nil { // it repeats no port
+		return ListenOn(tb, "127.0.0.1:0")
+	}
 	const first, last = 30_100, 32_700
 	for tries := 0; ; tries++ {
 		ln, err := reserve(tb, fmt.Sprintf("127.0.0.1:%d", first+rand.IntN(last-first)))
@@ -22,6 +25,16 @@ func Listen(tb testing.TB) net.Listener {
 			tb.Fatal(err)
 		}
 	}
+}
+
+// ListenOn listens on an address of the test's network.
+func ListenOn(tb testing.TB, addr string) net.Listener {
+	tb.Helper()
+	ln, err := SocketsOf(tb).Listen(tb.Context(), "tcp", addr)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return ln
 }
 
 // reserve listens on the TCP address addr, and holds the UDP port of the same number until the test

@@ -10,9 +10,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -22,7 +20,7 @@ import (
 // Runs of spaces count as one.
 func expectRun(t *testing.T, n *harness.Node, command string, exit int, patterns ...string) {
 	t.Helper()
-	r := servertest.Run(t, harness.ServerCommand(t, append(strings.Fields(command), "--url", "http://"+n.AdminAddr)...))
+	r := harness.Run(t, append(strings.Fields(command), "--url", "http://"+n.AdminAddr)...)
 	output := regexp.MustCompile(" +").ReplaceAllString(r.Stdout+r.Stderr, " ")
 	matched := !strings.Contains(output, "\r") // progress is only for a terminal
 	for _, pattern := range patterns {
@@ -40,8 +38,7 @@ func standalone(t *testing.T, flags ...string) *harness.Node {
 	return n
 }
 
-// newCluster starts nodes that share the slots from the beginning. Its long timeouts keep a node on a busy
-// machine from losing its slots.
+// newCluster starts nodes that share the slots from the beginning.
 func newCluster(t *testing.T, size int) (nodes []*harness.Node) {
 	t.Helper()
 	var peers []string
@@ -50,7 +47,7 @@ func newCluster(t *testing.T, size int) (nodes []*harness.Node) {
 	}
 	for i, bus := range peers {
 		n := harness.NewNode(t, fmt.Sprint("n", i+1))
-		n.Flags = harness.ProxyFlags("--raft-multiplier", "3", "--on-error", "error")
+		n.Flags = harness.ProxyFlags("--on-error", "error")
 		nodes = append(nodes, n.Start(t, "--bus-addr", bus, "--peers", strings.Join(peers, ","), "--bootstrap-expect", fmt.Sprint(size)))
 	}
 	for _, n := range nodes {
@@ -60,8 +57,8 @@ func newCluster(t *testing.T, size int) (nodes []*harness.Node) {
 	return nodes
 }
 
-// midMonth returns an anchor whose window neither ends nor begins during a test.
-var midMonth = sync.OnceValue(func() string { return time.Now().UTC().AddDate(0, 0, -10).Format(time.DateOnly) })
+// midMonth is an anchor whose window neither ends nor begins during a simulated test.
+const midMonth = "1999-12-15"
 
 // quotas maps commands without COST to the units that they have used.
 type quotas map[string]int
@@ -69,7 +66,7 @@ type quotas map[string]int
 // monthlyQuotas returns 600 buckets of a policy.
 func monthlyQuotas(t *testing.T, n *harness.Node) quotas {
 	t.Helper()
-	expectReply(t, n, "RL.POLICY.SET monthly LIMIT 100 WINDOW 1mo ALGO fixed-window TIER pro ANCHOR "+midMonth(), ":")
+	expectReply(t, n, "RL.POLICY.SET monthly LIMIT 100 WINDOW 1mo ALGO fixed-window TIER pro ANCHOR "+midMonth, ":")
 	q := quotas{}
 	for i := range 600 {
 		q[fmt.Sprintf("RL.CHECK customer%d TIER pro", i)] = 1 + i%100
@@ -110,7 +107,7 @@ func askEnvoy(t *testing.T, n *harness.Node, want string) {
 	call := `{"domain": "edge", "descriptors": [{"entries": [{"key": "user", "value": "eve"}]}]}`
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.HTTPAddr+"/json", strings.NewReader(call))
 	r.Close = true
-	response, err := http.DefaultClient.Do(r)
+	response, err := servertest.HTTPClient(t).Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +124,7 @@ func fill(t *testing.T, nodes []*harness.Node) quotas {
 	q := monthlyQuotas(t, n)
 	servertest.ExpectPut(t, "http://"+n.AdminAddr+"/v1/envoy",
 		"domain: edge\ncharge: allowed\ndescriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 9, algo: token-bucket}}]", 200, "")
-	expectReply(t, n, "RL.CLIENT.SET acme TIER pro APIKEY secret ANCHOR "+midMonth(), ":")
+	expectReply(t, n, "RL.CLIENT.SET acme TIER pro APIKEY secret ANCHOR "+midMonth, ":")
 	expectReply(t, n, "RL.GRANT acme 50 POLICY monthly", "[")
 	expectReply(t, n, "RL.POLICY.SET login LIMIT 1 WINDOW 10ms PENALTY 1h TIER login", ":")
 	expectReply(t, n, "RL.POLICY.SET exact LIMIT 100 WINDOW 366d ONLOSS empty TIER exact FORCE", ":")
@@ -148,151 +145,155 @@ func fill(t *testing.T, nodes []*harness.Node) quotas {
 }
 
 func TestBackupUnderLoadRestoresIntoOneNodeAndFive(t *testing.T) {
-	servertest.Long(t)
-	t.Parallel()
-	three := newCluster(t, 3)
-	q := fill(t, three)
-	file := filepath.Join(t.TempDir(), "backup")
-	const busy = "RL.ALLOW busy 1000000000 366d ALGO sliding-window"
-	load := harness.StartLoad(t, three, 4, busy)
-	servertest.Eventually(t, "load", func() bool { return load.Allowed.Load() > 100 })
-	before := load.Allowed.Load()
-	expectRun(t, three[1], "backup "+file, 0, "4 policies, 1 domain, 1 client, 1 grant, 706 buckets")
-	after, _ := load.Stop()
-	load.ExpectNoErrors()
-	if info, err := os.Stat(file); err != nil || runtime.GOOS != "windows" && info.Mode() != 0o600 {
-		t.Errorf("the file: %v, %v", info, err)
-	}
-
-	t.Log("without a majority, the earlier file stays")
-	three[0].Kill(t)
-	three[2].Kill(t)
-	expectRun(t, three[1], "backup "+file, 1, "was not written")
-	three[1].Kill(t)
-	if all, _ := os.ReadDir(filepath.Dir(file)); len(all) != 1 {
-		t.Errorf("the directory has %v", all)
-	}
-
-	verify := func(n *harness.Node) {
-		harness.WaitPolicy(t, []*harness.Node{n}, "monthly")
-		expectRun(t, n, "restore "+file, 0, "policies 0 0 4", "domains 0 0 1", "clients 0 0 1", "grants 0 0 1", "buckets 0 [01] 70[56] 0")
-		q.check(t, n)
-		askEnvoy(t, n, `"limitRemaining":7`)
-		expectReply(t, n, "RL.CHECK guesser TIER login", "[:0 ")
-		expectReply(t, n, "RL.CHECK mallory", "[:0 ")
-		expectReply(t, n, "RL.CHECK bank TIER exact", "[:0 :100 :0 ")
-		expectReply(t, n, "RL.CHECK other-bank TIER exact", "[:1 :100 :99 ")
-		expectReply(t, n, "RL.ALLOW tokens 100 366d ID job COST 10 END", "[:1 :100 :90 ")
-		var left int64
-		if _, err := fmt.Sscanf(n.Do(t, busy+" COST 0"), "[:1 :1000000000 :%d", &left); err != nil || 1e9-left < before || 1e9-left > after {
-			t.Errorf("the busy key has %d used units, want %d to %d (%v)", 1e9-left, before, after, err)
+	servertest.Simulate(t, func(t *testing.T) {
+		three := newCluster(t, 3)
+		q := fill(t, three)
+		file := filepath.Join(t.TempDir(), "backup")
+		const busy = "RL.ALLOW busy 1000000000 366d ALGO sliding-window"
+		load := harness.StartLoad(t, three, 4, busy)
+		servertest.Eventually(t, "load", func() bool { return load.Allowed.Load() > 100 })
+		before := load.Allowed.Load()
+		expectRun(t, three[1], "backup "+file, 0, "4 policies, 1 domain, 1 client, 1 grant, 706 buckets")
+		after, _ := load.Stop()
+		load.ExpectNoErrors()
+		if info, err := os.Stat(file); err != nil || runtime.GOOS != "windows" && info.Mode() != 0o600 {
+			t.Errorf("the file: %v, %v", info, err)
 		}
-	}
-	one := standalone(t)
-	expectRun(t, one, "restore "+file, 0, "policies 4 0 0", "buckets 706 0 0", "1 strict bucket starts empty")
-	verify(one)
 
-	t.Log("five nodes, while the last one receives its slots")
-	five := newCluster(t, 4)
-	five = append(five, harness.NewNode(t, "n5").Start(t, append(five[0].Flags, "--join", five[0].BusAddr)...))
-	five[4].ExpectReady(t)
-	servertest.Eventually(t, "the first handover", func() bool { return five[4].SlotsOwned(t) > 0 })
-	expectRun(t, five[4], "restore "+file, 0, "policies 4 0 0")
-	verify(five[3])
+		t.Log("without a majority, the earlier file stays")
+		three[0].Kill(t)
+		three[2].Kill(t)
+		expectRun(t, three[1], "backup "+file, 1, "was not written")
+		three[1].Kill(t)
+		if all, _ := os.ReadDir(filepath.Dir(file)); len(all) != 1 {
+			t.Errorf("the directory has %v", all)
+		}
+
+		verify := func(n *harness.Node) {
+			harness.WaitPolicy(t, []*harness.Node{n}, "monthly")
+			expectRun(t, n, "restore "+file, 0, "policies 0 0 4", "domains 0 0 1", "clients 0 0 1", "grants 0 0 1", "buckets 0 [01] 70[56] 0")
+			q.check(t, n)
+			askEnvoy(t, n, `"limitRemaining":7`)
+			expectReply(t, n, "RL.CHECK guesser TIER login", "[:0 ")
+			expectReply(t, n, "RL.CHECK mallory", "[:0 ")
+			expectReply(t, n, "RL.CHECK bank TIER exact", "[:0 :100 :0 ")
+			expectReply(t, n, "RL.CHECK other-bank TIER exact", "[:1 :100 :99 ")
+			expectReply(t, n, "RL.ALLOW tokens 100 366d ID job COST 10 END", "[:1 :100 :90 ")
+			var left int64
+			if _, err := fmt.Sscanf(n.Do(t, busy+" COST 0"), "[:1 :1000000000 :%d", &left); err != nil || 1e9-left < before || 1e9-left > after {
+				t.Errorf("the busy key has %d used units, want %d to %d (%v)", 1e9-left, before, after, err)
+			}
+		}
+		one := standalone(t)
+		expectRun(t, one, "restore "+file, 0, "policies 4 0 0", "buckets 706 0 0", "1 strict bucket starts empty")
+		verify(one)
+
+		t.Log("five nodes, while the last one receives its slots")
+		five := newCluster(t, 4)
+		five = append(five, harness.NewNode(t, "n5").Start(t, append(five[0].Flags, "--join", five[0].BusAddr)...))
+		five[4].ExpectReady(t)
+		servertest.Eventually(t, "the first handover", func() bool { return five[4].SlotsOwned(t) > 0 })
+		expectRun(t, five[4], "restore "+file, 0, "policies 4 0 0")
+		verify(five[3])
+	})
 }
 
 // Each node that stops hands its slots to the others, so no directory has the slots that it began with.
 func TestRestoreDirectoriesOfNodesStoppedInTurn(t *testing.T) {
-	servertest.Long(t)
-	t.Parallel()
-	old := newCluster(t, 3)
-	q := monthlyQuotas(t, old[0])
-	harness.WaitPolicy(t, old, "monthly")
-	q.charge(t, old[0])
-	command := "restore --buckets"
-	for _, n := range old {
-		n.Stop(t)
-		command += " " + filepath.Join(n.Dir, "buckets")
-	}
-	nodes := newCluster(t, 3)
-	monthlyQuotas(t, nodes[0])
-	harness.WaitPolicy(t, nodes, "monthly")
-	expectRun(t, nodes[1], command, 0, "buckets 600 0 0 0 0 0")
-	q.check(t, nodes[2])
+	servertest.Simulate(t, func(t *testing.T) {
+		old := newCluster(t, 3)
+		q := monthlyQuotas(t, old[0])
+		harness.WaitPolicy(t, old, "monthly")
+		q.charge(t, old[0])
+		command := "restore --buckets"
+		for _, n := range old {
+			n.Stop(t)
+			command += " " + filepath.Join(n.Dir, "buckets")
+		}
+		nodes := newCluster(t, 3)
+		monthlyQuotas(t, nodes[0])
+		harness.WaitPolicy(t, nodes, "monthly")
+		expectRun(t, nodes[1], command, 0, "buckets 600 0 0 0 0 0")
+		q.check(t, nodes[2])
+	})
 }
 
 func TestRestoreMergesOrForces(t *testing.T) {
-	n, file := standalone(t), filepath.Join(t.TempDir(), "backup")
-	set := func(commands ...string) {
-		for _, command := range commands {
-			if reply := n.Do(t, command); strings.HasPrefix(reply, "-") {
-				t.Fatalf("%s: %s", command, reply)
+	servertest.Simulate(t, func(t *testing.T) {
+		n, file := standalone(t), filepath.Join(t.TempDir(), "backup")
+		set := func(commands ...string) {
+			for _, command := range commands {
+				if reply := n.Do(t, command); strings.HasPrefix(reply, "-") {
+					t.Fatalf("%s: %s", command, reply)
+				}
 			}
 		}
-	}
-	set("RL.POLICY.SET api LIMIT 5 WINDOW 1h", "RL.POLICY.SET gone LIMIT 0 CLIENT x", "RL.POLICY.SET ban LIMIT 0 CLIENT y",
-		"RL.CLIENT.SET acme TIER free", "RL.ALLOW more 100 366d COST 10", "RL.ALLOW less 100 366d COST 10")
-	expectRun(t, n, "backup "+file, 0)
-	set("RL.POLICY.SET api LIMIT 6 WINDOW 1h", "RL.POLICY.DEL gone", "RL.POLICY.SET ban LIMIT 0 CLIENT y EXPIRES 1h",
-		"RL.POLICY.SET newer LIMIT 0 CLIENT z", "RL.CLIENT.SET acme TIER pro",
-		"RL.ALLOW more 100 366d COST 5", "RL.RESET less", "RL.ALLOW less 100 366d COST 1", "RL.ALLOW new 100 366d")
-	expect := func(more, less int, policies map[string]int, tier string) {
-		t.Helper()
-		quotas{"RL.ALLOW more 100 366d": more, "RL.ALLOW less 100 366d": less, "RL.ALLOW new 100 366d": 1}.check(t, n)
-		n.ExpectPolicies(t, policies)
-		if got := n.Do(t, "RL.CLIENT.GET acme"); !strings.Contains(got, "tier "+tier) {
-			t.Errorf("the client is %s, want the tier %s", got, tier)
+		set("RL.POLICY.SET api LIMIT 5 WINDOW 1h", "RL.POLICY.SET gone LIMIT 0 CLIENT x", "RL.POLICY.SET ban LIMIT 0 CLIENT y",
+			"RL.CLIENT.SET acme TIER free", "RL.ALLOW more 100 366d COST 10", "RL.ALLOW less 100 366d COST 10")
+		expectRun(t, n, "backup "+file, 0)
+		set("RL.POLICY.SET api LIMIT 6 WINDOW 1h", "RL.POLICY.DEL gone", "RL.POLICY.SET ban LIMIT 0 CLIENT y EXPIRES 1h",
+			"RL.POLICY.SET newer LIMIT 0 CLIENT z", "RL.CLIENT.SET acme TIER pro",
+			"RL.ALLOW more 100 366d COST 5", "RL.RESET less", "RL.ALLOW less 100 366d COST 1", "RL.ALLOW new 100 366d")
+		expect := func(more, less int, policies map[string]int, tier string) {
+			t.Helper()
+			quotas{"RL.ALLOW more 100 366d": more, "RL.ALLOW less 100 366d": less, "RL.ALLOW new 100 366d": 1}.check(t, n)
+			n.ExpectPolicies(t, policies)
+			if got := n.Do(t, "RL.CLIENT.GET acme"); !strings.Contains(got, "tier "+tier) {
+				t.Errorf("the client is %s, want the tier %s", got, tier)
+			}
 		}
-	}
-	careful := []string{
-		`policy "api" differs, and stays as it is: LIMIT 6 -> 5`, `client "acme" differs, and stays`,
-		"policies 1 0 0 2 0 0", "buckets 0 1 0 1 0 0",
-	}
-	expectRun(t, n, "restore --dry-run "+file, 0, append(careful, "Nothing was changed")...)
-	expectRun(t, n, "restore --dry-run --force "+file, 0, "policies 1 2 0 0 0 0", "buckets 0 2 0 0 0 0")
-	expect(15, 1, map[string]int{"api": 6, "ban": 0, "newer": 0}, "pro")
-	expectRun(t, n, "restore "+file, 0, careful...)
-	expect(15, 10, map[string]int{"api": 6, "ban": 0, "gone": 0, "newer": 0}, "pro")
-	expectRun(t, n, "restore --force "+file, 0, `policy "ban" differs, and the backup's version wins: no EXPIRES`)
-	expect(10, 10, map[string]int{"api": 5, "ban": 0, "gone": 0, "newer": 0}, "free")
-	expectRun(t, n, "restore "+file, 0, "policies 0 0 3 0 0 0", "buckets 0 0 2 0 0 0")
-	if log := n.Log.String(); !strings.Contains(log, `"action":"restore","user":"default"`) {
-		t.Errorf("the log has no restore:\n%s", log)
-	}
+		careful := []string{
+			`policy "api" differs, and stays as it is: LIMIT 6 -> 5`, `client "acme" differs, and stays`,
+			"policies 1 0 0 2 0 0", "buckets 0 1 0 1 0 0",
+		}
+		expectRun(t, n, "restore --dry-run "+file, 0, append(careful, "Nothing was changed")...)
+		expectRun(t, n, "restore --dry-run --force "+file, 0, "policies 1 2 0 0 0 0", "buckets 0 2 0 0 0 0")
+		expect(15, 1, map[string]int{"api": 6, "ban": 0, "newer": 0}, "pro")
+		expectRun(t, n, "restore "+file, 0, careful...)
+		expect(15, 10, map[string]int{"api": 6, "ban": 0, "gone": 0, "newer": 0}, "pro")
+		expectRun(t, n, "restore --force "+file, 0, `policy "ban" differs, and the backup's version wins: no EXPIRES`)
+		expect(10, 10, map[string]int{"api": 5, "ban": 0, "gone": 0, "newer": 0}, "free")
+		expectRun(t, n, "restore "+file, 0, "policies 0 0 3 0 0 0", "buckets 0 0 2 0 0 0")
+		if log := n.Log.String(); !strings.Contains(log, `"action":"restore","user":"default"`) {
+			t.Errorf("the log has no restore:\n%s", log)
+		}
+	})
 }
 
 func TestDamagedBackupChangesNothing(t *testing.T) {
-	source, target, dir := standalone(t), standalone(t, "--max-log", "10"), t.TempDir()
-	file, copied := filepath.Join(dir, "backup"), filepath.Join(dir, "copy")
-	monthlyQuotas(t, source).charge(t, source)
-	expectReply(t, source, "RL.POLICY.SET log LIMIT 11 WINDOW 1s ALGO sliding-log TIER x", ":")
-	expectRun(t, source, "backup "+file, 0)
-	source.Stop(t)
-	if err := os.CopyFS(copied, os.DirFS(source.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	snapshots, _ := filepath.Glob(filepath.Join(copied, "buckets", "*.snapshot"))
-	for path, command := range map[string]string{file: "restore " + file, snapshots[0]: "restore --buckets " + copied} {
-		intact, err := os.ReadFile(path)
-		if err != nil {
+	servertest.Simulate(t, func(t *testing.T) {
+		source, target, dir := standalone(t), standalone(t, "--max-log", "10"), t.TempDir()
+		file, copied := filepath.Join(dir, "backup"), filepath.Join(dir, "copy")
+		monthlyQuotas(t, source).charge(t, source)
+		expectReply(t, source, "RL.POLICY.SET log LIMIT 11 WINDOW 1s ALGO sliding-log TIER x", ":")
+		expectRun(t, source, "backup "+file, 0)
+		source.Stop(t)
+		if err := os.CopyFS(copied, os.DirFS(source.Dir)); err != nil {
 			t.Fatal(err)
 		}
-		flipped := bytes.Clone(intact)
-		flipped[len(flipped)-100] ^= 1
-		for _, damaged := range [][]byte{intact[:len(intact)-1], intact[:len(intact)/2], flipped, nil} {
-			servertest.ReplaceFile(t, path, damaged)
-			expectRun(t, target, command, 1, filepath.Base(path)+".* (damaged|incomplete)", "Nothing was changed")
-			if now, _ := os.ReadFile(path); !bytes.Equal(now, damaged) {
-				t.Errorf("%s was changed", path)
+		snapshots, _ := filepath.Glob(filepath.Join(copied, "buckets", "*.snapshot"))
+		for path, command := range map[string]string{file: "restore " + file, snapshots[0]: "restore --buckets " + copied} {
+			intact, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
 			}
+			flipped := bytes.Clone(intact)
+			flipped[len(flipped)-100] ^= 1
+			for _, damaged := range [][]byte{intact[:len(intact)-1], intact[:len(intact)/2], flipped, nil} {
+				servertest.ReplaceFile(t, path, damaged)
+				expectRun(t, target, command, 1, filepath.Base(path)+".* (damaged|incomplete)", "Nothing was changed")
+				if now, _ := os.ReadFile(path); !bytes.Equal(now, damaged) {
+					t.Errorf("%s was changed", path)
+				}
+			}
+			servertest.ReplaceFile(t, path, intact)
 		}
-		servertest.ReplaceFile(t, path, intact)
-	}
-	expectRun(t, target, "restore "+copied, 1, "add --buckets")
-	expectRun(t, target, "restore --buckets "+copied+" "+t.TempDir(), 1, "no .snapshot or .journal")
-	expectRun(t, target, "backup "+snapshots[0], 1, "exists and is not a backup")
-	expectRun(t, target, "backup "+dir, 1, "is a directory")
-	expectRun(t, target, "backup "+filepath.Join(dir, "empty"), 0, "0 policies, 0 domains, 0 clients, 0 grants, 0 buckets")
+		expectRun(t, target, "restore "+copied, 1, "add --buckets")
+		expectRun(t, target, "restore --buckets "+copied+" "+t.TempDir(), 1, "no .snapshot or .journal")
+		expectRun(t, target, "backup "+snapshots[0], 1, "exists and is not a backup")
+		expectRun(t, target, "backup "+dir, 1, "is a directory")
+		expectRun(t, target, "backup "+filepath.Join(dir, "empty"), 0, "0 policies, 0 domains, 0 clients, 0 grants, 0 buckets")
 
-	expectRun(t, target, "restore "+file, 2, `policy "log" cannot be restored: LIMIT must be at most 10 `, "buckets 600 0")
+		expectRun(t, target, "restore "+file, 2, `policy "log" cannot be restored: LIMIT must be at most 10 `, "buckets 600 0")
+	})
 }

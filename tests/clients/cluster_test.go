@@ -80,7 +80,7 @@ func startCluster(t *testing.T, flags ...string) []string {
 	if err := os.Symlink(script, link); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(bin, filepath.Join(home, "bin")); err != nil {
+	if err := os.Symlink(serverDir, filepath.Join(home, "bin")); err != nil {
 		t.Fatal(err)
 	}
 	port := clusterPort(t)

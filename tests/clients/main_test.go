@@ -11,9 +11,8 @@ import (
 	"github.com/rlserver/rlserver/internal/servertest"
 )
 
-// bin is the directory of the binaries that all tests share: rlserver and the Go and C client
-// programs.
-var bin string
+// The directories of the binaries that all tests share: the Go and C client programs, and rlserver.
+var bin, serverDir string
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -29,7 +28,7 @@ func run(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(bin)) }()
-	if err := servertest.BuildServer("../..", bin); err != nil {
+	if serverDir, err = servertest.BuildServer("../.."); err != nil {
 		return 0, err
 	}
 	if err := servertest.Build(".", "./go/...", bin); err != nil {

@@ -16,7 +16,7 @@ import (
 func startServer(t *testing.T, flags ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	s := servertest.New(bin, dir, append([]string{"--drain-timeout", "1s"}, flags...)...)
+	s := servertest.New(serverDir, dir, append([]string{"--drain-timeout", "1s"}, flags...)...)
 	s.Dir = dir
 	p := servertest.Start(t, s.Cmd)
 	select {

@@ -15,61 +15,52 @@ import (
 // denied requests must never cause a denial for another client of the site, and only allowed
 // requests may stay charged to the site's bucket.
 func TestDeniedChecksSpareOtherClients(t *testing.T) {
-	servertest.Long(t)
-	all := harness.BalancedNodes(t)
-	ask := func(line string) string { return all[0].Do(t, line) }
-	ask("RL.POLICY.SET sites LIMIT 1000000 WINDOW 366d PER site SCOPE sites")
-	ask("RL.POLICY.SET teams LIMIT 50 WINDOW 1s PER team SCOPE teams")
-	harness.WaitPolicy(t, all, "teams")
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.BalancedNodes(t)
+		ask := func(line string) string { return all[0].Do(t, line) }
+		ask("RL.POLICY.SET sites LIMIT 1000000 WINDOW 366d PER site SCOPE sites")
+		ask("RL.POLICY.SET teams LIMIT 50 WINDOW 1s PER team SCOPE teams")
+		harness.WaitPolicy(t, all, "teams")
 
-	ask("RL.CHECK nobody ATTR site s")
-	site, team := inspectedOwner(ask("RL.INSPECT nobody POLICY sites ATTR site s")), ""
-	for i := 0; team == ""; i++ { // find a team whose bucket is on another node than the site's
-		name := fmt.Sprint("team", i)
-		ask("RL.CHECK nobody ATTR team " + name)
-		if inspectedOwner(ask("RL.INSPECT nobody POLICY teams ATTR team "+name)) != site {
-			team = name
+		ask("RL.CHECK nobody ATTR site s")
+		site, team := inspectedOwner(ask("RL.INSPECT nobody POLICY sites ATTR site s")), ""
+		for i := 0; team == ""; i++ { // find a team whose bucket is on another node than the site's
+			name := fmt.Sprint("team", i)
+			ask("RL.CHECK nobody ATTR team " + name)
+			if inspectedOwner(ask("RL.INSPECT nobody POLICY teams ATTR team "+name)) != site {
+				team = name
+			}
 		}
-	}
 
-	denied := harness.StartLoad(t, all, 64, "RL.CHECK crowd ATTR site s ATTR team "+team)
-	stranger, err := harness.TryDial(all[1].Addr, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stranger.Close()
-	passed, unsure := int64(1), int64(0) // the setup has already charged the site's bucket once
-	for time.Since(denied.Begun) < 3*time.Second {
-		reply, err := stranger.Try("RL.CHECK stranger ATTR site s")
-		switch {
-		case err != nil:
+		denied := harness.StartLoad(t, all, 64, "RL.CHECK crowd ATTR site s ATTR team "+team)
+		stranger, err := harness.TryDial(t, all[1].Addr, nil)
+		if err != nil {
 			t.Fatal(err)
-		case strings.HasPrefix(reply, "[:1 "):
-			passed++
-		case strings.HasSuffix(reply, ":2]"):
-			// The reply is a fallback: on a busy machine, the bucket's owner may answer too late. Whether
-			// the owner charged the request is unknown.
-			unsure++
-		default:
-			t.Fatalf("the other client gets %s", reply)
 		}
-	}
-	crowd, _ := denied.Stop()
-	denied.ExpectNoErrors()
-	passed += crowd
-	t.Logf("the other client passed %d times, and was not answered in time %d times", passed-crowd-1, unsure)
+		defer stranger.Close()
+		passed := int64(1) // the setup has already charged the site's bucket once
+		for time.Since(denied.Begun) < 3*time.Second {
+			reply, err := stranger.Try("RL.CHECK stranger ATTR site s")
+			switch {
+			case err != nil:
+				t.Fatal(err)
+			case strings.HasPrefix(reply, "[:1 "):
+				passed++
+			default:
+				t.Fatalf("the other client gets %s", reply)
+			}
+		}
+		crowd, _ := denied.Stop()
+		denied.ExpectNoErrors()
+		passed += crowd
+		t.Logf("the other client passed %d times", passed-crowd-1)
 
-	// A denied request may have taken a unit from the site's bucket. That charge is undone shortly
-	// after the reply, so wait until the count is right.
-	servertest.Eventually(t, "the used units equal the allowed requests", func() bool {
-		var left, lost int64
-		for _, n := range all {
-			info := n.Do(t, "INFO ratelimit")
-			lost += harness.NumberAfter(info, "lost_give_backs:") + harness.NumberAfter(info, "decisions_unknown:")
-		}
-		left = harness.NumberAfter(ask("RL.INSPECT nobody POLICY sites ATTR site s"), "remaining :")
-		used := 1_000_000 - left
-		return used >= passed && used <= passed+lost
+		// A denied request may have taken a unit from the site's bucket. That charge is undone shortly
+		// after the reply, so wait until the count is right.
+		servertest.Eventually(t, "the used units equal the allowed requests", func() bool {
+			left := harness.NumberAfter(ask("RL.INSPECT nobody POLICY sites ATTR site s"), "remaining :")
+			return 1_000_000-left == passed
+		})
 	})
 }
 

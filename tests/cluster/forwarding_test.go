@@ -10,29 +10,22 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// longTimeouts returns flags that triple the timeouts between nodes. Without them, a node that stalls
-// on a busy machine may lose its lease, or fail a handover.
-func longTimeouts() []string { return []string{"--raft-multiplier", "3"} }
-
-// defaultTimeouts returns the flags for a test of how long a failure lasts. Without them, the nodes
-// have long timeouts under the race detector.
-func defaultTimeouts() []string { return []string{"--raft-multiplier", "1"} }
-
 // TestFiftyConnections checks that a limit of 100 requests a second holds for the whole cluster when
 // 50 connections, spread over all nodes, request the same key.
 func TestFiftyConnections(t *testing.T) {
-	t.Parallel()
-	all := harness.BalancedNodes(t)
-	for _, algorithm := range []string{"token-bucket", "sliding-log", "sliding-window"} {
-		c := harness.StartLoad(t, all, 50, "RL.ALLOW fifty:"+algorithm+" 100 1s ALGO "+algorithm)
-		c.After(3 * time.Second)
-		allowed, took := c.Stop()
-		c.ExpectNoErrors()
-		most := int64(100 + 100*took.Seconds() + 1)
-		if allowed > most || allowed < 200 {
-			t.Errorf("%s: %d passed in %s, at most %d may", algorithm, allowed, took, most)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.BalancedNodes(t)
+		for _, algorithm := range []string{"token-bucket", "sliding-log", "sliding-window"} {
+			c := harness.StartLoad(t, all, 50, "RL.ALLOW fifty:"+algorithm+" 100 1s ALGO "+algorithm)
+			c.After(3 * time.Second)
+			allowed, took := c.Stop()
+			c.ExpectNoErrors()
+			most := int64(100 + 100*took.Seconds() + 1)
+			if allowed > most || allowed < 200 {
+				t.Errorf("%s: %d passed in %s, at most %d may", algorithm, allowed, took, most)
+			}
 		}
-	}
+	})
 }
 
 // TestOwnerDies kills the node that owns three strict buckets (ONLOSS empty: no units after a data
@@ -40,43 +33,44 @@ func TestFiftyConnections(t *testing.T) {
 // and requests for another key must get no errors.
 func TestOwnerDies(t *testing.T) {
 	servertest.Long(t)
-	t.Parallel()
-	all := harness.BalancedNodes(t, defaultTimeouts()...)
-	algorithms := []string{"token-bucket", "sliding-log", "sliding-window"}
-	strict := map[string]*harness.Load{}
-	for _, algorithm := range algorithms {
-		all[0].Do(t, fmt.Sprintf("RL.POLICY.SET %s LIMIT 50 WINDOW 1s ALGO %s CLIENT {vault}%s ONERROR closed ONLOSS empty", algorithm, algorithm, algorithm))
-		harness.WaitPolicy(t, all, algorithm)
-	}
-	for _, algorithm := range algorithms {
-		strict[algorithm] = harness.StartLoad(t, all, 50, "RL.CHECK {vault}"+algorithm)
-	}
-	other := harness.StartLoad(t, all, 6, "RL.ALLOW other 1000 1s")
-	other.After(time.Second)
-	var owner []string
-	servertest.Eventually(t, "a node reports the owner of the strict keys", func() bool {
-		reply, err := all[1].Try("RL.INSPECT {vault}token-bucket POLICY token-bucket")
-		owner = strings.Fields(strings.Trim(reply, "[]"))
-		return err == nil && strings.HasPrefix(reply, "[")
-	})
-	dead := all[0]
-	for _, n := range all {
-		for i, word := range owner {
-			if word == "owner" && i+1 < len(owner) && owner[i+1] == n.Name {
-				dead = n
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.BalancedNodes(t)
+		algorithms := []string{"token-bucket", "sliding-log", "sliding-window"}
+		strict := map[string]*harness.Load{}
+		for _, algorithm := range algorithms {
+			all[0].Do(t, fmt.Sprintf("RL.POLICY.SET %s LIMIT 50 WINDOW 1s ALGO %s CLIENT {vault}%s ONERROR closed ONLOSS empty", algorithm, algorithm, algorithm))
+			harness.WaitPolicy(t, all, algorithm)
+		}
+		for _, algorithm := range algorithms {
+			strict[algorithm] = harness.StartLoad(t, all, 50, "RL.CHECK {vault}"+algorithm)
+		}
+		other := harness.StartLoad(t, all, 6, "RL.ALLOW other 1000 1s")
+		other.After(time.Second)
+		var owner []string
+		servertest.Eventually(t, "a node reports the owner of the strict keys", func() bool {
+			reply, err := all[1].Try("RL.INSPECT {vault}token-bucket POLICY token-bucket")
+			owner = strings.Fields(strings.Trim(reply, "[]"))
+			return err == nil && strings.HasPrefix(reply, "[")
+		})
+		dead := all[0]
+		for _, n := range all {
+			for i, word := range owner {
+				if word == "owner" && i+1 < len(owner) && owner[i+1] == n.Name {
+					dead = n
+				}
 			}
 		}
-	}
-	dead.Kill(t)
-	other.After(6 * time.Second)
-	for _, algorithm := range algorithms {
-		c := strict[algorithm]
-		allowed, took := c.Stop()
-		c.ExpectNoErrors()
-		if most := int64(50 + 50*took.Seconds() + 1); allowed > most || allowed < 60 {
-			t.Errorf("%s: %d passed in %s, at most %d may", algorithm, allowed, took, most)
+		dead.Kill(t)
+		other.After(6 * time.Second)
+		for _, algorithm := range algorithms {
+			c := strict[algorithm]
+			allowed, took := c.Stop()
+			c.ExpectNoErrors()
+			if most := int64(50 + 50*took.Seconds() + 1); allowed > most || allowed < 60 {
+				t.Errorf("%s: %d passed in %s, at most %d may", algorithm, allowed, took, most)
+			}
 		}
-	}
-	other.Stop()
-	other.ExpectNoErrors()
+		other.Stop()
+		other.ExpectNoErrors()
+	})
 }

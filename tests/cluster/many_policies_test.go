@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -16,89 +15,87 @@ import (
 // maximum length. All must reach every node without causing a Raft leader election. A field that is
 // too long must get a short error.
 func TestClusterManyPolicies(t *testing.T) {
-	const many = 10_000
-	nodes := harness.ThreeNodes(t)
-	leader, others := harness.WaitLeader(t, nodes...)
-	var set strings.Builder
-	set.WriteString("policies:\n")
-	for i := range many {
-		fmt.Fprintf(&set, "  - {name: p%05d, limit: %d, window: 1m, client: c%05d}\n", i, i+1, i)
-	}
-	begun := time.Now()
-	through := others[0]
-	got := servertest.Run(t, harness.ServerCommand(t, "policies", "apply", "--url", "http://"+through.AdminAddr, servertest.WriteFile(t, "limits.yaml", set.String())))
-	if got.Exit != 0 || !strings.HasSuffix(got.Stdout, fmt.Sprintf("\n%d added, 0 changed, 0 deleted\n", many)) {
-		t.Fatalf("exit %d: %s", got.Exit, got.Stderr)
-	}
-	t.Logf("%d policies in %d bytes took %s", many, set.Len(), time.Since(begun))
-	for _, n := range nodes {
-		servertest.Eventually(t, "all policies on "+n.Name, func() bool { return n.Status(t)["policies"] == fmt.Sprint(many) })
-		if !n.HasPolicy("p09999", many) {
-			t.Errorf("%s lacks the last", n.Name)
+	servertest.Simulate(t, func(t *testing.T) {
+		const many = 10_000
+		nodes := harness.ThreeNodes(t)
+		leader, others := harness.WaitLeader(t, nodes...)
+		var set strings.Builder
+		set.WriteString("policies:\n")
+		for i := range many {
+			fmt.Fprintf(&set, "  - {name: p%05d, limit: %d, window: 1m, client: c%05d}\n", i, i+1, i)
 		}
-	}
+		through := others[0]
+		got := harness.Run(t, "policies", "apply", "--url", "http://"+through.AdminAddr, servertest.WriteFile(t, "limits.yaml", set.String()))
+		if got.Exit != 0 || !strings.HasSuffix(got.Stdout, fmt.Sprintf("\n%d added, 0 changed, 0 deleted\n", many)) {
+			t.Fatalf("exit %d: %s", got.Exit, got.Stderr)
+		}
+		for _, n := range nodes {
+			servertest.Eventually(t, "all policies on "+n.Name, func() bool { return n.Status(t)["policies"] == fmt.Sprint(many) })
+			if !n.HasPolicy("p09999", many) {
+				t.Errorf("%s lacks the last", n.Name)
+			}
+		}
 
-	long := strings.Repeat("x", 512)
-	var attrs strings.Builder
-	for i := range 16 {
-		fmt.Fprintf(&attrs, " ATTR %s%02d %s", long[:62], i, long)
-	}
-	longest := fmt.Sprintf("RL.POLICY.SET %s LIMIT 1 WINDOW 1s CLIENT %s TIER %s ENDPOINT /%s SCOPE %s%s", long[:128], long, long, long[1:], long[:64], &attrs)
-	through.Do(t, longest)
-	for _, n := range nodes {
-		servertest.Eventually(t, "the longest policy on "+n.Name, func() bool {
-			reply, err := n.Try("RL.POLICY.GET " + long[:128])
-			return err == nil && strings.Contains(reply, "client "+long)
-		})
-	}
-	for _, size := range []int{513, 60_000, 1 << 20} {
-		reply, err := through.Try("RL.POLICY.SET huge LIMIT 1 WINDOW 1s ENDPOINT /" + strings.Repeat("x", size))
-		if (errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)) && size == 1<<20 {
-			continue // the server closed the connection before the whole command was sent
+		long := strings.Repeat("x", 512)
+		var attrs strings.Builder
+		for i := range 16 {
+			fmt.Fprintf(&attrs, " ATTR %s%02d %s", long[:62], i, long)
 		}
-		if err != nil || !strings.HasPrefix(reply, "-ERR ") || len(reply) > 500 {
-			t.Errorf("an endpoint of %d bytes: %.200s %v", size, reply, err)
+		longest := fmt.Sprintf("RL.POLICY.SET %s LIMIT 1 WINDOW 1s CLIENT %s TIER %s ENDPOINT /%s SCOPE %s%s", long[:128], long, long, long[1:], long[:64], &attrs)
+		through.Do(t, longest)
+		for _, n := range nodes {
+			servertest.Eventually(t, "the longest policy on "+n.Name, func() bool {
+				reply, err := n.Try("RL.POLICY.GET " + long[:128])
+				return err == nil && strings.Contains(reply, "client "+long)
+			})
 		}
-	}
-	if after, _ := harness.WaitLeader(t, nodes...); after != leader {
-		t.Errorf("%s led, now %s does", leader.Name, after.Name)
-	}
-	for _, n := range nodes {
-		if strings.Contains(n.Log.String(), "starting election") {
-			t.Errorf("%s began an election", n.Name)
+		for _, size := range []int{513, 60_000, 1 << 20} {
+			reply, err := through.Try("RL.POLICY.SET huge LIMIT 1 WINDOW 1s ENDPOINT /" + strings.Repeat("x", size))
+			if err != nil || !strings.HasPrefix(reply, "-ERR ") || len(reply) > 500 {
+				t.Errorf("an endpoint of %d bytes: %.200s %v", size, reply, err)
+			}
 		}
-	}
+		if after, _ := harness.WaitLeader(t, nodes...); after != leader {
+			t.Errorf("%s led, now %s does", leader.Name, after.Name)
+		}
+		for _, n := range nodes {
+			if strings.Contains(n.Log.String(), "starting election") {
+				t.Errorf("%s began an election", n.Name)
+			}
+		}
+	})
 }
 
 // TestSingleNodeRestarts checks that a standalone node keeps its policies across kills and
 // clean stops.
 func TestSingleNodeRestarts(t *testing.T) {
-	t.Parallel()
-	n := harness.NewNode(t, "n1")
-	n.SecretFile = ""
-	n.Start(t).ExpectReady(t)
-	limits := map[string]int{}
-	var sum, slowest time.Duration
-	const rounds = 20
-	for round := range rounds {
-		name := fmt.Sprintf("p%d", round)
-		limits[name] = round + 1
-		n.SetPolicy(t, name, round+1)
-		if round%2 == 0 {
-			n.Kill(t)
-		} else {
-			n.Signal(t, syscall.SIGTERM)
-			if err := n.Wait(t); err != nil {
-				t.Error(err)
-			}
-		}
-		begun := time.Now()
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "n1")
+		n.SecretFile = ""
 		n.Start(t).ExpectReady(t)
-		took := time.Since(begun)
-		if sum, slowest = sum+took, max(slowest, took); took > 10*time.Second {
-			t.Errorf("it took %s to be ready", took)
+		limits := map[string]int{}
+		var sum, slowest time.Duration
+		const rounds = 20
+		for round := range rounds {
+			name := fmt.Sprintf("p%d", round)
+			limits[name] = round + 1
+			n.SetPolicy(t, name, round+1)
+			if round%2 == 0 {
+				n.Kill(t)
+			} else {
+				n.Signal(t, syscall.SIGTERM)
+				if err := n.Wait(t); err != nil {
+					t.Error(err)
+				}
+			}
+			begun := time.Now()
+			n.Start(t).ExpectReady(t)
+			took := time.Since(begun)
+			if sum, slowest = sum+took, max(slowest, took); took > 10*time.Second {
+				t.Errorf("it took %s to be ready", took)
+			}
+			n.ExpectPolicies(t, limits)
 		}
-		n.ExpectPolicies(t, limits)
-	}
-	t.Logf("ready after %s in the mean, %s at most", sum/rounds, slowest)
+		t.Logf("ready after %s in the mean, %s at most", sum/rounds, slowest)
+	})
 }

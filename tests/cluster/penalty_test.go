@@ -34,48 +34,49 @@ func expectPenalty(t *testing.T, n *harness.Node, client string, want bool) {
 }
 
 func TestPenaltySurvivesRestart(t *testing.T) {
-	t.Parallel()
-	n := harness.NewNode(t, "n1")
-	n.SecretFile = ""
-	n.Start(t).ExpectReady(t)
-	n.Do(t, penaltyPolicy)
-	startPenalty(t, n, "mallory")
-	startPenalty(t, n, "released")
-	n.Do(t, "RL.RESET released POLICY *")
-	n.Stop(t)
-	n.Start(t).ExpectReady(t)
-	expectPenalty(t, n, "mallory", true)
-	expectPenalty(t, n, "released", false)
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "n1")
+		n.SecretFile = ""
+		n.Start(t).ExpectReady(t)
+		n.Do(t, penaltyPolicy)
+		startPenalty(t, n, "mallory")
+		startPenalty(t, n, "released")
+		n.Do(t, "RL.RESET released POLICY *")
+		n.Stop(t)
+		n.Start(t).ExpectReady(t)
+		expectPenalty(t, n, "mallory", true)
+		expectPenalty(t, n, "released", false)
+	})
 }
 
 // A penalty that started through a gateway survives a handover, and then the death of its owner.
 func TestPenaltyChangesOwner(t *testing.T) {
-	servertest.Long(t)
-	t.Parallel()
-	all := harness.BalancedNodes(t, append(withGateways(t), longTimeouts()...)...)
-	leader, followers := harness.WaitLeader(t, all...)
-	survivor, victim := followers[0], followers[1]
-	leader.Do(t, penaltyPolicy)
-	gateway := startGateway(t, "g1", leader)
-	client := (&harness.Cluster{Nodes: all}).ClientOf(t, survivor)
-	startPenalty(t, gateway, client)
-
-	leader.Do(t, fmt.Sprintf("RL.SLOT.MOVE %d %[1]d %s", state.Slot([]byte(client)), victim.Name))
-	if reply := leader.Do(t, "RL.INSPECT "+client+" POLICY p"); inspectedOwner(reply) != victim.Name || !strings.Contains(reply, "penalty_ms") {
-		t.Fatalf("after the handover to %s: %s", victim.Name, reply)
-	}
-	harness.WaitReplicated(t, servertest.Timeout, all...)
-	victim.Kill(t)
-	for _, n := range []*harness.Node{leader, survivor, gateway} {
-		expectPenalty(t, n, client, true)
-	}
-
-	// One of the two nodes forwards its reset.
-	for _, n := range []*harness.Node{leader, survivor} {
-		if reply := n.Do(t, "RL.RESET "+client+" POLICY *"); reply != ":1" {
-			t.Errorf("the reset through %s: %s", n.Name, reply)
-		}
-		expectPenalty(t, gateway, client, false)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.BalancedNodes(t, withGateways(t)...)
+		leader, followers := harness.WaitLeader(t, all...)
+		survivor, victim := followers[0], followers[1]
+		leader.Do(t, penaltyPolicy)
+		gateway := startGateway(t, "g1", leader)
+		client := (&harness.Cluster{Nodes: all}).ClientOf(t, survivor)
 		startPenalty(t, gateway, client)
-	}
+
+		leader.Do(t, fmt.Sprintf("RL.SLOT.MOVE %d %[1]d %s", state.Slot([]byte(client)), victim.Name))
+		if reply := leader.Do(t, "RL.INSPECT "+client+" POLICY p"); inspectedOwner(reply) != victim.Name || !strings.Contains(reply, "penalty_ms") {
+			t.Fatalf("after the handover to %s: %s", victim.Name, reply)
+		}
+		harness.WaitReplicated(t, servertest.Timeout, all...)
+		victim.Kill(t)
+		for _, n := range []*harness.Node{leader, survivor, gateway} {
+			expectPenalty(t, n, client, true)
+		}
+
+		// One of the two nodes forwards its reset.
+		for _, n := range []*harness.Node{leader, survivor} {
+			if reply := n.Do(t, "RL.RESET "+client+" POLICY *"); reply != ":1" {
+				t.Errorf("the reset through %s: %s", n.Name, reply)
+			}
+			expectPenalty(t, gateway, client, false)
+			startPenalty(t, gateway, client)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -32,7 +31,7 @@ func importRecords(t *testing.T, n *harness.Node, count int) {
 		fmt.Fprintf(&text, "c%[1]d,free,key-of-c%[1]d\n", i)
 	}
 	file := servertest.WriteFile(t, "clients.csv", text.String())
-	got := servertest.Run(t, harness.ServerCommand(t, "clients", "import", "--url", "http://"+n.AdminAddr, file))
+	got := harness.Run(t, "clients", "import", "--url", "http://"+n.AdminAddr, file)
 	if got.Exit != 0 {
 		t.Fatalf("%+v", got)
 	}
@@ -67,87 +66,82 @@ func expectUsage(t *testing.T, client, policy string, limit, used, granted int, 
 // TestPlansInCluster uses a client's quota through all nodes and a gateway in turn, while its grant and
 // its plan change.
 func TestPlansInCluster(t *testing.T) {
-	servertest.Long(t)
-	t.Parallel()
-	members := harness.BalancedNodes(t, slices.Concat(withGateways(t), longTimeouts())...)
-	all := append([]*harness.Node{startGateway(t, "g1", members[0], "--on-error", "closed")}, members...)
-	applyPatiently(t, members[0], plansFile())
-	change := func(n *harness.Node, command string) {
-		n.Do(t, command)
-		catchUp(t, n, all...)
-	}
-	allowed := func(client string, requests int) (count int) {
-		for i := range requests {
-			if strings.HasPrefix(all[i%len(all)].Do(t, "RL.CHECK nobody APIKEY key-of-"+client), "[:1 ") {
-				count++
+	servertest.Simulate(t, func(t *testing.T) {
+		members := harness.BalancedNodes(t, withGateways(t)...)
+		all := append([]*harness.Node{startGateway(t, "g1", members[0], "--on-error", "closed")}, members...)
+		apply(t, members[0], plansFile())
+		change := func(n *harness.Node, command string) {
+			n.Do(t, command)
+			catchUp(t, n, all...)
+		}
+		allowed := func(client string, requests int) (count int) {
+			for i := range requests {
+				if strings.HasPrefix(all[i%len(all)].Do(t, "RL.CHECK nobody APIKEY key-of-"+client), "[:1 ") {
+					count++
+				}
+			}
+			return count
+		}
+		client := (&harness.Cluster{Nodes: members}).ClientOf(t, members[2])
+		change(members[0], "RL.CLIENT.SET "+client+" TIER free APIKEY key-of-"+client)
+		if got := allowed(client, 20); got != 10 {
+			t.Errorf("the free plan allowed %d requests, want 10", got)
+		}
+
+		t.Log("a grant counts once, however often it is sent and wherever it is used")
+		for _, n := range members {
+			change(n, "RL.GRANT "+client+" 5 POLICY free")
+		}
+		if got := allowed(client, 40); got != 5 {
+			t.Errorf("a grant of 5 allowed %d requests", got)
+		}
+		expectUsage(t, client, "free", 15, 15, 5, all...)
+
+		t.Log("a change of plan keeps the used units and the grant")
+		change(members[1], "RL.CLIENT.SET "+client+" TIER pro")
+		expectUsage(t, client, "pro", 105, 15, 5, all...)
+		if got := allowed(client, 120); got != 90 {
+			t.Errorf("the pro plan allowed %d more requests, want 90", got)
+		}
+
+		t.Log("policies apply leaves the record alone, even if it deletes the client's policy")
+		record := members[0].Do(t, "RL.CLIENT.GET "+client)
+		apply(t, members[1], "policies: [{name: other, tier: other, limit: 1, window: 1s}]")
+		catchUp(t, members[1], all...)
+		for _, n := range all {
+			if now := n.Do(t, "RL.CLIENT.GET "+client); now != record {
+				t.Errorf("%s: the record changed from %s to %s", n.Name, record, now)
 			}
 		}
-		return count
-	}
-	client := (&harness.Cluster{Nodes: members}).ClientOf(t, members[2])
-	change(members[0], "RL.CLIENT.SET "+client+" TIER free APIKEY key-of-"+client)
-	if got := allowed(client, 20); got != 10 {
-		t.Errorf("the free plan allowed %d requests, want 10", got)
-	}
-
-	t.Log("a grant counts once, however often it is sent and wherever it is used")
-	for _, n := range members {
-		change(n, "RL.GRANT "+client+" 5 POLICY free")
-	}
-	if got := allowed(client, 40); got != 5 {
-		t.Errorf("a grant of 5 allowed %d requests", got)
-	}
-	expectUsage(t, client, "free", 15, 15, 5, all...)
-
-	t.Log("a change of plan keeps the used units and the grant")
-	change(members[1], "RL.CLIENT.SET "+client+" TIER pro")
-	expectUsage(t, client, "pro", 105, 15, 5, all...)
-	if got := allowed(client, 120); got != 90 {
-		t.Errorf("the pro plan allowed %d more requests, want 90", got)
-	}
-
-	t.Log("policies apply leaves the record alone, even if it deletes the client's policy")
-	record := members[0].Do(t, "RL.CLIENT.GET "+client)
-	applyPatiently(t, members[1], "policies: [{name: other, tier: other, limit: 1, window: 1s}]")
-	catchUp(t, members[1], all...)
-	for _, n := range all {
-		if now := n.Do(t, "RL.CLIENT.GET "+client); now != record {
-			t.Errorf("%s: the record changed from %s to %s", n.Name, record, now)
-		}
-	}
+	})
 }
 
 // TestGatewayGetsRecordsAsChanges checks that a change does not send all records to a gateway again.
 func TestGatewayGetsRecordsAsChanges(t *testing.T) {
-	t.Parallel()
-	const records = 20_000
-	n := harness.NewNode(t, "n1").Start(t, append(withGateways(t), "--bootstrap-expect", "1")...)
-	n.ExpectReady(t)
-	applyPatiently(t, n, plansFile())
-	importRecords(t, n, records)
-	g := startGateway(t, "g1", n)
-	catchUp(t, n, g)
-	bytesRead := func() int64 {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", g.Cmd.Process.Pid))
-		if err != nil {
-			servertest.Missing(t, "a count of the bytes that a process reads: %v", err)
-		}
-		return harness.NumberAfter(string(text), "rchar:")
-	}
-	before := bytesRead()
-	for _, command := range []string{"RL.CLIENT.SET c1 TIER pro", "RL.GRANT c1 5 POLICY pro", "RL.CLIENT.DEL c2"} {
-		n.Do(t, command)
+	servertest.Simulate(t, func(t *testing.T) {
+		const records = 20_000
+		n := harness.NewNode(t, "n1").Start(t, append(withGateways(t), "--bootstrap-expect", "1")...)
+		n.ExpectReady(t)
+		apply(t, n, plansFile())
+		importRecords(t, n, records)
+		g := startGateway(t, "g1", n)
 		catchUp(t, n, g)
-	}
-	const allKeys = records * 32 // bytes of their hashes
-	if read := bytesRead() - before; before < allKeys || read >= allKeys {
-		t.Errorf("the gateway read %d bytes for all records, and %d for three changes", before, read)
-	}
-	expectUsage(t, "nobody APIKEY key-of-c1", "pro", 105, 0, 5, g)
-	expectUsage(t, "nobody APIKEY key-of-c3", "free", 10, 0, 0, g)
-	if reply := g.Do(t, "RL.USAGE nobody APIKEY key-of-c2"); reply != "[]" {
-		t.Errorf("the key of a deleted record: %s", reply)
-	}
+		bytesRead := func() int64 { return servertest.Network(t).Sent(n.IP, g.IP) }
+		before := bytesRead()
+		for _, command := range []string{"RL.CLIENT.SET c1 TIER pro", "RL.GRANT c1 5 POLICY pro", "RL.CLIENT.DEL c2"} {
+			n.Do(t, command)
+			catchUp(t, n, g)
+		}
+		const allKeys = records * 32 // bytes of their hashes
+		if read := bytesRead() - before; before < allKeys || read >= allKeys {
+			t.Errorf("the gateway read %d bytes for all records, and %d for three changes", before, read)
+		}
+		expectUsage(t, "nobody APIKEY key-of-c1", "pro", 105, 0, 5, g)
+		expectUsage(t, "nobody APIKEY key-of-c3", "free", 10, 0, 0, g)
+		if reply := g.Do(t, "RL.USAGE nobody APIKEY key-of-c2"); reply != "[]" {
+			t.Errorf("the key of a deleted record: %s", reply)
+		}
+	})
 }
 
 // storedClients returns the records and grants of n, and the records that their present and former keys select.
@@ -176,80 +170,81 @@ func snapshotIndex(n *harness.Node) (newest int64) {
 // TestRecordsSurvive takes records and grants through the failures that policies survive.
 func TestRecordsSurvive(t *testing.T) {
 	servertest.Long(t)
-	t.Parallel()
-	members := harness.ThreeNodes(t, slices.Concat(withGateways(t), longTimeouts())...)
-	var want string
-	change := func(n *harness.Node, commands ...string) {
-		for _, command := range commands {
-			n.Do(t, command)
+	servertest.Simulate(t, func(t *testing.T) {
+		members := harness.ThreeNodes(t, withGateways(t)...)
+		var want string
+		change := func(n *harness.Node, commands ...string) {
+			for _, command := range commands {
+				n.Do(t, command)
+			}
+			want = storedClients(t, n)
 		}
-		want = storedClients(t, n)
-	}
-	expect := func(nodes ...*harness.Node) {
-		t.Helper()
-		for _, n := range nodes {
-			servertest.Eventually(t, "the records on "+n.Name, func() bool { return storedClients(t, n) == want })
+		expect := func(nodes ...*harness.Node) {
+			t.Helper()
+			for _, n := range nodes {
+				servertest.Eventually(t, "the records on "+n.Name, func() bool { return storedClients(t, n) == want })
+			}
 		}
-	}
-	killAndRestartAll := func() {
+		killAndRestartAll := func() {
+			for _, n := range members {
+				n.Kill(t)
+			}
+			members[0].Start(t).ExpectUnready(t)
+			for _, n := range members[1:] {
+				n.Start(t, "--join", members[0].BusAddr)
+			}
+			for _, n := range members {
+				n.ExpectReady(t)
+			}
+		}
+		apply(t, members[0], plansFile())
+		change(members[0],
+			"RL.CLIENT.SET acme TIER free ATTR region eu APIKEY first ANCHOR "+monthsAgo(3),
+			"RL.CLIENT.SET globex TIER pro APIKEY second",
+			"RL.GRANT acme 5 POLICY free")
+
+		t.Log("all nodes are killed, and replay the Raft log")
+		killAndRestartAll()
+		expect(members...)
+
+		t.Log("a node misses so much that it needs a Raft snapshot")
+		leader, followers := harness.WaitLeader(t, members...)
+		behind := followers[0]
+		behind.Kill(t)
+		const trailingLogs = 10_240 // entries that a node keeps after a Raft snapshot
+		enough := appliedIndex(t, leader) + trailingLogs + 100
+		change(leader, "RL.CLIENT.DEL globex", "RL.CLIENT.SET acme APIKEY third", "RL.GRANT acme 7 POLICY free")
+		load := harness.StartLoad(t, []*harness.Node{leader}, 50, "RL.CLIENT.SET ballast ATTR a "+strings.Repeat("x", 400))
+		servertest.Within(t, 4*servertest.Timeout, "Raft snapshots", func() bool {
+			return snapshotIndex(leader) > enough && snapshotIndex(followers[1]) > enough
+		})
+		load.Stop()
+		catchUp(t, leader, followers[1])
+		change(leader)
+		behind.Start(t, "--join", leader.BusAddr).ExpectReady(t)
+		expect(behind)
+		if got := snapshotIndex(behind); got <= enough {
+			t.Errorf("%s caught up without the leader's Raft snapshot: its newest is at %d", behind.Name, got)
+		}
+
+		t.Log("all nodes are killed, and start from their Raft snapshots")
+		killAndRestartAll()
+		expect(members...)
+
+		t.Log("the majority is lost, and a new node and a gateway join the survivor")
 		for _, n := range members {
 			n.Kill(t)
 		}
-		members[0].Start(t).ExpectUnready(t)
-		for _, n := range members[1:] {
-			n.Start(t, "--join", members[0].BusAddr)
+		if got := harness.Run(t, "cluster", "recover", "--dir", behind.Dir); got.Exit != 0 {
+			t.Fatalf("%+v", got)
 		}
-		for _, n := range members {
-			n.ExpectReady(t)
-		}
-	}
-	applyPatiently(t, members[0], plansFile())
-	change(members[0],
-		"RL.CLIENT.SET acme TIER free ATTR region eu APIKEY first ANCHOR "+monthsAgo(3),
-		"RL.CLIENT.SET globex TIER pro APIKEY second",
-		"RL.GRANT acme 5 POLICY free")
-
-	t.Log("all nodes are killed, and replay the Raft log")
-	killAndRestartAll()
-	expect(members...)
-
-	t.Log("a node misses so much that it needs a Raft snapshot")
-	leader, followers := harness.WaitLeader(t, members...)
-	behind := followers[0]
-	behind.Kill(t)
-	const trailingLogs = 10_240 // entries that a node keeps after a Raft snapshot
-	enough := appliedIndex(t, leader) + trailingLogs + 100
-	change(leader, "RL.CLIENT.DEL globex", "RL.CLIENT.SET acme APIKEY third", "RL.GRANT acme 7 POLICY free")
-	load := harness.StartLoad(t, []*harness.Node{leader}, 50, "RL.CLIENT.SET ballast ATTR a "+strings.Repeat("x", 400))
-	servertest.Within(t, 4*servertest.Timeout, "Raft snapshots", func() bool {
-		return snapshotIndex(leader) > enough && snapshotIndex(followers[1]) > enough
-	})
-	load.Stop()
-	catchUp(t, leader, followers[1])
-	change(leader)
-	behind.Start(t, "--join", leader.BusAddr).ExpectReady(t)
-	expect(behind)
-	if got := snapshotIndex(behind); got <= enough {
-		t.Errorf("%s caught up without the leader's Raft snapshot: its newest is at %d", behind.Name, got)
-	}
-
-	t.Log("all nodes are killed, and start from their Raft snapshots")
-	killAndRestartAll()
-	expect(members...)
-
-	t.Log("the majority is lost, and a new node and a gateway join the survivor")
-	for _, n := range members {
-		n.Kill(t)
-	}
-	if got := servertest.Run(t, harness.ServerCommand(t, "cluster", "recover", "--dir", behind.Dir)); got.Exit != 0 {
-		t.Fatalf("%+v", got)
-	}
-	behind.Start(t).ExpectReady(t)
-	joined := harness.NewNode(t, "n4")
-	joined.Start(t, slices.Concat(behind.Flags, []string{"--join", behind.BusAddr})...).ExpectReady(t)
-	gateway := startGateway(t, "g1", joined)
-	expect(behind, joined, gateway)
-	servertest.Eventually(t, "the grant in a decision", func() bool {
-		return strings.HasPrefix(gateway.Do(t, "RL.CHECK nobody APIKEY third PEEK"), "[:1 :17 ")
+		behind.Start(t).ExpectReady(t)
+		joined := harness.NewNode(t, "n4")
+		joined.Start(t, slices.Concat(behind.Flags, []string{"--join", behind.BusAddr})...).ExpectReady(t)
+		gateway := startGateway(t, "g1", joined)
+		expect(behind, joined, gateway)
+		servertest.Eventually(t, "the grant in a decision", func() bool {
+			return strings.HasPrefix(gateway.Do(t, "RL.CHECK nobody APIKEY third PEEK"), "[:1 :17 ")
+		})
 	})
 }

@@ -25,28 +25,28 @@ func unitsLeft(t *testing.T, n *harness.Node, key string) int {
 // TestTakeoverKeepsBuckets kills and restarts two nodes, one after the other. Each time, the other
 // nodes take over the dead node's slots from their replicas, and no bucket may regain used units.
 func TestTakeoverKeepsBuckets(t *testing.T) {
-	servertest.Long(t)
-	t.Parallel()
-	all := harness.BalancedNodes(t, defaultTimeouts()...)
-	harness.WaitReplicated(t, 10*time.Second, all...)
-	for i := range 300 {
-		all[0].Do(t, fmt.Sprintf("RL.ALLOW key%d 1000 366d COST 100", i))
-	}
-	harness.WaitReplicated(t, 10*time.Second, all...)
-	for round, dead := range []*harness.Node{all[1], all[2]} {
-		dead.Kill(t)
-		survivor := all[0]
-		servertest.Eventually(t, "an owner of each slot", func() bool {
-			reply, err := survivor.Try("RL.SLOT.LIST")
-			return err == nil && !strings.Contains(reply, " "+dead.Name+" ")
-		})
-		for i := range 300 {
-			if left := unitsLeft(t, survivor, fmt.Sprintf("key%d", i)); left > 900 {
-				t.Fatalf("after %d deaths %d units of key%d remain, want 900", round+1, left, i)
-			}
-		}
-		t.Logf("each slot has a replica again after %s", harness.WaitReplicated(t, 10*time.Second, all[0], all[2-round]))
-		dead.Start(t, "--join", survivor.BusAddr, "--on-error", "closed").ExpectReady(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.BalancedNodes(t)
 		harness.WaitReplicated(t, 10*time.Second, all...)
-	}
+		for i := range 300 {
+			all[0].Do(t, fmt.Sprintf("RL.ALLOW key%d 1000 366d COST 100", i))
+		}
+		harness.WaitReplicated(t, 10*time.Second, all...)
+		for round, dead := range []*harness.Node{all[1], all[2]} {
+			dead.Kill(t)
+			survivor := all[0]
+			servertest.Eventually(t, "an owner of each slot", func() bool {
+				reply, err := survivor.Try("RL.SLOT.LIST")
+				return err == nil && !strings.Contains(reply, " "+dead.Name+" ")
+			})
+			for i := range 300 {
+				if left := unitsLeft(t, survivor, fmt.Sprintf("key%d", i)); left > 900 {
+					t.Fatalf("after %d deaths %d units of key%d remain, want 900", round+1, left, i)
+				}
+			}
+			t.Logf("each slot has a replica again after %s", harness.WaitReplicated(t, 10*time.Second, all[0], all[2-round]))
+			dead.Start(t, "--join", survivor.BusAddr, "--on-error", "closed").ExpectReady(t)
+			harness.WaitReplicated(t, 10*time.Second, all...)
+		}
+	})
 }

@@ -44,3 +44,13 @@ func TestClusterWatch(t *testing.T) {
 		t.Errorf("nobody there: %+v", got)
 	}
 }
+
+func TestClusterWatchRefusesAGateway(t *testing.T) {
+	t.Parallel()
+	n := harness.NewNode(t, "n1").Start(t, append(withGateways(t), "--bootstrap-expect", "1")...)
+	n.ExpectReady(t)
+	got := harness.Run(t, "cluster", "watch", "--addr", startGateway(t, "g1", n).Addr)
+	if got.Exit != 1 || !strings.Contains(got.Stderr, "connect to a member") {
+		t.Errorf("%+v", got)
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"reflect"
 	"regexp"
@@ -71,23 +70,21 @@ func install(t *testing.T, servers []*harness.Server, cases ...testCase) (prefix
 }
 
 // run makes the calls of c, through each of the transports in turn. It returns the first difference,
-// or "". disturbed is true if a window ended during the run or an owner did not answer.
-func (c *testCase) run(t *testing.T, prefix string, transports []transport) (difference string, disturbed bool) {
+// or "". It does not begin late in a second, so that no window ends meanwhile.
+func (c *testCase) run(t *testing.T, prefix string, transports []transport) (difference string) {
 	t.Helper()
-	shortest, start := time.Minute, time.Now()
+	if left := time.Until(time.Now().Truncate(time.Second).Add(time.Second)); left < time.Second/4 {
+		<-time.After(left)
+	}
 	for i, step := range c.Steps {
-		if strings.Contains(fmt.Sprint(step.Response), "SECOND") {
-			shortest = time.Second
-		}
 		request := domainInRequest.ReplaceAll(step.Request, []byte("${1}"+prefix+"${2}"))
 		status, response := transports[i%len(transports)](t, request)
 		if status != step.Status || step.Response != nil && !reflect.DeepEqual(withoutResets(response), step.Response) {
 			want, _ := json.Marshal(step.Response)
-			return fmt.Sprintf("step %d: %.1000s\n got %d %s\nwant %d %s", i+1, request, status, response, step.Status, want),
-				status == http.StatusServiceUnavailable || !time.Now().Truncate(shortest).Equal(start.Truncate(shortest))
+			return fmt.Sprintf("step %d: %.1000s\n got %d %s\nwant %d %s", i+1, request, status, response, step.Status, want)
 		}
 	}
-	return "", false
+	return ""
 }
 
 // withoutResets parses a response and deletes durationUntilReset, which depends on the time. It
@@ -119,12 +116,7 @@ func runCases(t *testing.T, admin *harness.Server, through ...*harness.Server) {
 			transports = append(transports, connect(t, s))
 		}
 		for i, prefix := range install(t, servers, cases...) {
-			difference, disturbed := cases[i].run(t, prefix, transports)
-			for retries := 0; disturbed && retries < 5; retries++ {
-				t.Logf("repeating %s over %s: %s", cases[i].Name, name, difference)
-				difference, disturbed = cases[i].run(t, install(t, servers, cases[i])[0], transports)
-			}
-			if difference != "" {
+			if difference := cases[i].run(t, prefix, transports); difference != "" {
 				t.Errorf("%s over %s: %s", cases[i].Name, name, difference)
 			}
 		}
@@ -132,47 +124,49 @@ func runCases(t *testing.T, admin *harness.Server, through ...*harness.Server) {
 }
 
 func TestLoneNode(t *testing.T) {
-	t.Parallel()
-	n := harness.NewNode(t, "lone")
-	n.SecretFile, n.Flags = "", harness.ProxyFlags()
-	n.Start(t).ExpectReady(t)
-	t.Run("cases", func(t *testing.T) { runCases(t, n.Server, n.Server) })
-	t.Run("large requests", func(t *testing.T) { testLargeRequests(t, n.Server) })
-	t.Run("example", func(t *testing.T) { testExampleDomain(t, n.Server) })
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "lone")
+		n.SecretFile, n.Flags = "", harness.ProxyFlags()
+		n.Start(t).ExpectReady(t)
+		runCases(t, n.Server, n.Server)
+		testLargeRequests(t, n.Server)
+		testExampleDomain(t, n.Server)
 
-	excess := chargeExcess(t, n.Server)
-	n.Stop(t)
-	n.Start(t).ExpectReady(t)
-	excess.expect(t, n.Server, "after a restart")
+		excess := chargeExcess(t, n.Server)
+		n.Stop(t)
+		n.Start(t).ExpectReady(t)
+		excess.expect(t, n.Server, "after a restart")
+	})
 }
 
 func TestCluster(t *testing.T) {
-	t.Parallel()
-	flags := clusterFlags(t)
-	nodes := harness.BalancedNodes(t, flags...)
-	gateway := &harness.Node{Name: "gateway", Dir: t.TempDir(), Flags: flags}
-	gateway.Start(t, "--role", "gateway", "--join", nodes[0].BusAddr).ExpectReady(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		flags := clusterFlags(t)
+		nodes := harness.BalancedNodes(t, flags...)
+		gateway := &harness.Node{Name: "gateway", Dir: t.TempDir(), Flags: flags}
+		gateway.Start(t, "--role", "gateway", "--join", nodes[0].BusAddr).ExpectReady(t)
 
-	var all []*harness.Server
-	for i, n := range append([]*harness.Node{gateway}, nodes...) {
-		all = append(all, n.Server)
-		t.Run(n.Name, func(t *testing.T) { runCases(t, nodes[i%len(nodes)].Server, n.Server) })
-	}
-	t.Run("large requests", func(t *testing.T) { testLargeRequests(t, nodes[0].Server, gateway.Server) })
-	t.Run("in turn", func(t *testing.T) { runCases(t, nodes[0].Server, all...) })
+		var all []*harness.Server
+		for i, n := range append([]*harness.Node{gateway}, nodes...) {
+			all = append(all, n.Server)
+			runCases(t, nodes[i%len(nodes)].Server, n.Server)
+		}
+		testLargeRequests(t, nodes[0].Server, gateway.Server)
+		runCases(t, nodes[0].Server, all...)
 
-	excess := chargeExcess(t, nodes[0].Server)
-	nodes[2].Stop(t)
-	excess.expect(t, nodes[1].Server, "after a handover")
+		excess := chargeExcess(t, nodes[0].Server)
+		nodes[2].Stop(t)
+		excess.expect(t, nodes[1].Server, "after a handover")
 
-	t.Run("restart and crash", func(t *testing.T) {
-		servertest.Long(t)
+		t.Log("restart and crash")
 		nodes[2].Start(t, "--join", nodes[0].BusAddr).ExpectReady(t)
 		harness.WaitBalanced(t, nodes)
 		excess.expect(t, nodes[2].Server, "on the restarted node")
 
 		harness.WaitReplicated(t, servertest.Timeout, nodes...)
 		nodes[1].Kill(t)
+		harness.WaitBalanced(t, []*harness.Node{nodes[0], nodes[2]})
+		harness.WaitReplicated(t, servertest.Timeout, nodes[0], nodes[2])
 		excess.expect(t, gateway.Server, "after a takeover")
 	})
 }

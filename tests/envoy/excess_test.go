@@ -5,12 +5,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -23,21 +21,14 @@ type excess struct{ domain string }
 // chargeExcess applies a new domain and charges its buckets.
 func chargeExcess(t *testing.T, s *harness.Server) excess {
 	t.Helper()
-	const window, testTime = 365 * 24 * 3600, 300 // seconds
-	if left := window - time.Now().Unix()%window; left < testTime {
-		t.Skip("the yearly window is about to end")
+	prefix := install(t, []*harness.Server{s}, testCase{
+		Config: "domain: excess\ndescriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 10}}]",
+	})[0]
+	e := excess{prefix + "excess"}
+	if status, _ := overGRPC(t, s)(t, e.request(`"hitsAddend": 25`)); status != http.StatusTooManyRequests {
+		t.Fatalf("got status %d, want OVER_LIMIT", status)
 	}
-	for range 5 {
-		prefix := install(t, []*harness.Server{s}, testCase{
-			Config: "domain: excess\ndescriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 10}}]",
-		})[0]
-		e := excess{prefix + "excess"}
-		if status, _ := overGRPC(t, s)(t, e.request(`"hitsAddend": 25`)); status == http.StatusTooManyRequests {
-			return e
-		}
-	}
-	t.Fatal("no call was answered with OVER_LIMIT")
-	return excess{}
+	return e
 }
 
 // request returns a request for all buckets. It adds the given fields to each descriptor.
@@ -57,12 +48,7 @@ func (e excess) expect(t *testing.T, s *harness.Server, when string) {
 		`"hitsAddend": 0`: "OVER_LIMIT, 0 of 10 left",
 		`"hitsAddend": 0, "limit": {"unit": "YEAR", "requestsPerUnit": 100}`: "OK, 75 of 100 left",
 	} {
-		var text []byte
-		servertest.Eventually(t, "an answer of all owners "+when, func() bool {
-			var status int
-			status, text = overJSON(t, s)(t, e.request(fields))
-			return status != http.StatusServiceUnavailable
-		})
+		_, text := overJSON(t, s)(t, e.request(fields))
 		var response rls.RateLimitResponse
 		if err := protojson.Unmarshal(text, &response); err != nil || len(response.GetStatuses()) != excessBuckets {
 			t.Fatalf("%s: %s, %v", when, text, err)

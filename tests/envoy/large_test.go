@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -34,12 +33,7 @@ descriptors:
 				for key, want := range map[string]int{"other": http.StatusOK, "blocked": http.StatusTooManyRequests} {
 					request := fmt.Appendf(nil, `{"domain": "%slarge", "descriptors": [%s {"entries": [{"key": %q}]}]}`,
 						prefixes[i%2], descriptors, key)
-					var status int
-					var response []byte
-					servertest.Eventually(t, "an answer of all owners", func() bool {
-						status, response = send(t, request)
-						return status != http.StatusServiceUnavailable
-					})
+					status, response := send(t, request)
 					if status != want || !strings.Contains(string(response), "currentLimit") {
 						t.Errorf("%d bytes over %s: got %d %.200s, want %d with statuses", len(request), name, status, response, want)
 					}

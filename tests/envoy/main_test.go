@@ -4,9 +4,11 @@ package envoy_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"testing"
 
@@ -36,7 +38,7 @@ func overJSON(_ *testing.T, s *harness.Server) transport {
 			t.Fatal(err)
 		}
 		req.Close = true
-		reply, err := http.DefaultClient.Do(req)
+		reply, err := servertest.HTTPClient(t).Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +53,10 @@ func overJSON(_ *testing.T, s *harness.Server) transport {
 
 func overGRPC(t *testing.T, s *harness.Server) transport {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+s.GRPCAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	sockets := servertest.SocketsOf(t)
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return sockets.Dial(ctx, "tcp", addr) }
+	conn, err := grpc.NewClient("passthrough:///"+s.GRPCAddr,
+		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +79,7 @@ func overGRPC(t *testing.T, s *harness.Server) transport {
 // apply runs "rlserver envoy apply --keep" with a file.
 func apply(t *testing.T, s *harness.Server, path string) servertest.Result {
 	t.Helper()
-	result := servertest.Run(t, harness.ServerCommand(t, "envoy", "apply", "--keep", "--url", "http://"+s.AdminAddr, path))
+	result := harness.Run(t, "envoy", "apply", "--keep", "--url", "http://"+s.AdminAddr, path)
 	if result.Exit != 0 {
 		t.Fatalf("rlserver envoy apply: %+v", result)
 	}
@@ -96,10 +101,10 @@ func waitForDomain(t *testing.T, s *harness.Server, domain string) {
 	})
 }
 
-// clusterFlags returns the flags for the nodes and gateways of a cluster. If an owner answers late
-// on a busy machine, the call fails with 503, so that a test can distinguish that from a wrong answer.
+// clusterFlags returns the flags for the nodes and gateways of a cluster. If an owner does not answer,
+// the call fails with 503.
 func clusterFlags(t *testing.T) []string {
 	t.Helper()
 	secret := servertest.WriteFile(t, "gateway-secret", "fedcba9876543210fedcba9876543210\n")
-	return harness.ProxyFlags("--gateway-secret-file", secret, "--on-error", "error", "--raft-multiplier", "3")
+	return harness.ProxyFlags("--gateway-secret-file", secret, "--on-error", "error")
 }

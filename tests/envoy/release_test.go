@@ -3,10 +3,12 @@ package envoy_test
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"fmt"
 	"io/fs"
-	"net/http"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,7 +41,12 @@ type operator struct {
 
 func newOperator(t *testing.T, addr string, replies *strings.Builder) operator {
 	t.Helper()
-	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}, ForceSingleClient: true, DisableCache: true})
+	client, err := rueidis.NewClient(rueidis.ClientOption{
+		InitAddress: []string{addr}, ForceSingleClient: true, DisableCache: true, DisableRetry: true,
+		DialCtxFn: func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
+			return servertest.SocketsOf(t).Dial(ctx, "tcp", addr)
+		},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,78 +94,71 @@ type releaseCase struct{ domain, descriptor, listed, typed string }
 
 // TestFindAndRelease lists, inspects and resets buckets through other nodes than the one that Envoy calls.
 func TestFindAndRelease(t *testing.T) {
-	t.Parallel()
-	flags := append(clusterFlags(t), "--log-level", "debug")
-	nodes := harness.BalancedNodes(t, flags...)
-	gateway := &harness.Node{Name: "gateway", Dir: t.TempDir(), Flags: flags}
-	gateway.Start(t, "--role", "gateway", "--join", nodes[0].BusAddr).ExpectReady(t)
-	apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml",
-		"domain: plain"+releaseRules+"---\ndomain: checked\npolicies: true"+releaseRules))
-	var shown strings.Builder
-	var operators []operator
-	for _, n := range append([]*harness.Node{gateway}, nodes...) {
-		waitForDomain(t, n.Server, "checked")
-		operators = append(operators, newOperator(t, n.Addr, &shown))
-	}
-	ask := func(domain, descriptor string) (status int) {
-		servertest.Eventually(t, "an answer of the owner", func() bool {
-			status, _ = overJSON(t, nodes[0].Server)(t, fmt.Appendf(nil, `{"domain": %q, "descriptors": [%s]}`, domain, descriptor))
-			return status != http.StatusServiceUnavailable
-		})
-		return status
-	}
-	entry := func(key, value string) string {
-		return fmt.Sprintf(`{"entries": [{"key": %q, "value": %q}]}`, key, value)
-	}
-	user := func(name string) string {
-		return fmt.Sprintf(`{"entries": [{"key": "plan", "value": "free"}, {"key": "user", "value": %q}]}`, name)
-	}
-	long := strings.Repeat("x", 2000)
-	cases := []releaseCase{
-		{"plain", user("ada"), "plan=free user=ada", "plan=free user=ada"},
-		{"plain", user(`b "#1-0123456789abcdef`), `plan=free user="b \"#1-0123456789abcdef"`, ""},
-		{"plain", user(long), "plan=free user=xxx", ""},
-		{"plain", entry("file", "/a/1"), "file=/a/*", "file=/a/2"},
-		{"plain", entry("a b", "c"), "a b=c #", ""},
-		{"plain", `{"entries": [{"key": "own", "value": "x"}], "limit": {"unit": "YEAR", "requestsPerUnit": 1}}`, "own=x #", ""},
-		{"plain", entry("api_key", "canary-plain"), "api_key=" + hashed("canary-plain"), "api_key=canary-plain"},
-		{"plain", entry("api_key", "canary-named"), "api_key=" + hashed("canary-named"), ""},
-		{"plain", entry("Authorization", "Bearer canary"+long), "Authorization=" + hashed("canary"+long), ""},
-		{"checked", entry("api_key", "canary-unstored"), "api_key=" + hashed("canary-unstored"), "api_key=canary-unstored"},
-		{"checked", entry("Authorization", "Bearer canary-unstored"), "Authorization=" + hashed("canary-unstored"), "Authorization=canary-unstored"},
-	}
-	for _, c := range cases {
-		ask(c.domain, c.descriptor)
-		ask(c.domain, c.descriptor)
-	}
-	// release returns what a visitor and the operators see before and after a reset through admin.
-	release := func(admin operator, c releaseCase, name string) string {
-		inspect := func(o operator) bool {
-			return strings.Contains(fmt.Sprint(o.do("RL.INSPECT", name, "POLICY", "envoy:"+c.domain)), "remaining:0")
+	servertest.Simulate(t, func(t *testing.T) {
+		flags := append(clusterFlags(t), "--log-level", "debug")
+		nodes := harness.BalancedNodes(t, flags...)
+		gateway := &harness.Node{Name: "gateway", Dir: t.TempDir(), Flags: flags}
+		gateway.Start(t, "--role", "gateway", "--join", nodes[0].BusAddr).ExpectReady(t)
+		apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml",
+			"domain: plain"+releaseRules+"---\ndomain: checked\npolicies: true"+releaseRules))
+		var shown strings.Builder
+		var operators []operator
+		for _, n := range append([]*harness.Node{gateway}, nodes...) {
+			waitForDomain(t, n.Server, "checked")
+			operators = append(operators, newOperator(t, n.Addr, &shown))
 		}
-		return fmt.Sprintln(inspect(operators[0]), inspect(admin), admin.do("RL.RESET", name, "POLICY", "envoy:"+c.domain),
-			inspect(admin), ask(c.domain, c.descriptor), ask(c.domain, c.descriptor))
-	}
-	for i, c := range cases {
-		listed := operators[i%len(operators)].denied(c.domain, c.listed)
-		for _, name := range []string{listed, cmp.Or(c.typed, listed)} {
-			for _, admin := range operators[1:] { // one of them is the owner
-				const want = "true true (integer 1) false 200 429\n"
-				got := release(admin, c, name)
-				for retries := 0; got != want && retries < 3; retries++ { // an owner may answer late on a busy machine
-					t.Logf("repeating %.100s after %s", name, got)
-					got = release(admin, c, name)
-				}
-				if got != want {
-					t.Fatalf("%.100s: got %s, want %s", name, got, want)
+		ask := func(domain, descriptor string) (status int) {
+			status, _ = overJSON(t, nodes[0].Server)(t, fmt.Appendf(nil, `{"domain": %q, "descriptors": [%s]}`, domain, descriptor))
+			return status
+		}
+		entry := func(key, value string) string {
+			return fmt.Sprintf(`{"entries": [{"key": %q, "value": %q}]}`, key, value)
+		}
+		user := func(name string) string {
+			return fmt.Sprintf(`{"entries": [{"key": "plan", "value": "free"}, {"key": "user", "value": %q}]}`, name)
+		}
+		long := strings.Repeat("x", 2000)
+		cases := []releaseCase{
+			{"plain", user("ada"), "plan=free user=ada", "plan=free user=ada"},
+			{"plain", user(`b "#1-0123456789abcdef`), `plan=free user="b \"#1-0123456789abcdef"`, ""},
+			{"plain", user(long), "plan=free user=xxx", ""},
+			{"plain", entry("file", "/a/1"), "file=/a/*", "file=/a/2"},
+			{"plain", entry("a b", "c"), "a b=c #", ""},
+			{"plain", `{"entries": [{"key": "own", "value": "x"}], "limit": {"unit": "YEAR", "requestsPerUnit": 1}}`, "own=x #", ""},
+			{"plain", entry("api_key", "canary-plain"), "api_key=" + hashed("canary-plain"), "api_key=canary-plain"},
+			{"plain", entry("api_key", "canary-named"), "api_key=" + hashed("canary-named"), ""},
+			{"plain", entry("Authorization", "Bearer canary"+long), "Authorization=" + hashed("canary"+long), ""},
+			{"checked", entry("api_key", "canary-unstored"), "api_key=" + hashed("canary-unstored"), "api_key=canary-unstored"},
+			{"checked", entry("Authorization", "Bearer canary-unstored"), "Authorization=" + hashed("canary-unstored"), "Authorization=canary-unstored"},
+		}
+		for _, c := range cases {
+			ask(c.domain, c.descriptor)
+			ask(c.domain, c.descriptor)
+		}
+		// release returns what a visitor and the operators see before and after a reset through admin.
+		release := func(admin operator, c releaseCase, name string) string {
+			inspect := func(o operator) bool {
+				return strings.Contains(fmt.Sprint(o.do("RL.INSPECT", name, "POLICY", "envoy:"+c.domain)), "remaining:0")
+			}
+			return fmt.Sprintln(inspect(operators[0]), inspect(admin), admin.do("RL.RESET", name, "POLICY", "envoy:"+c.domain),
+				inspect(admin), ask(c.domain, c.descriptor), ask(c.domain, c.descriptor))
+		}
+		for i, c := range cases {
+			listed := operators[i%len(operators)].denied(c.domain, c.listed)
+			for _, name := range []string{listed, cmp.Or(c.typed, listed)} {
+				for _, admin := range operators[1:] { // one of them is the owner
+					const want = "true true (integer 1) false 200 429\n"
+					if got := release(admin, c, name); got != want {
+						t.Fatalf("%.100s: got %s, want %s", name, got, want)
+					}
 				}
 			}
 		}
-	}
 
-	operators[0].expect("[1 ", "RL.REFUND", "file=/a/1", "1", "POLICY", "envoy:plain")
-	t.Run("mistakes", func(t *testing.T) { testReleaseMistakes(t, newOperator(t, nodes[1].Addr, &shown)) })
-	t.Run("in a transaction", func(t *testing.T) {
+		operators[0].expect("[1 ", "RL.REFUND", "file=/a/1", "1", "POLICY", "envoy:plain")
+		testReleaseMistakes(t, newOperator(t, nodes[1].Addr, &shown))
+
+		t.Log("in a transaction")
 		name := operators[1].denied("plain", "a b=c #")
 		for _, n := range nodes {
 			c := harness.Dial(t, n.Addr, nil)
@@ -169,18 +169,18 @@ func TestFindAndRelease(t *testing.T) {
 				t.Errorf("got %s", got)
 			}
 		}
-	})
-	t.Run("secrets", func(t *testing.T) {
+
+		t.Log("secrets")
 		ask("plain", `{"entries": [{"key": "plan", "value": "free"}, {"key": "authorization", "value": "canary"}]}`)
 		nodes[0].ExpectLog(t, "an Envoy descriptor has no rule")
 		expectNoSecrets(t, append(nodes, gateway), &shown)
-	})
-	changed := apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml", "domain: plain\npolicies: true\non_error: error"+releaseRules))
-	for _, warning := range []string{"counts by API key or authorization start again", "error acts as closed"} {
-		if !strings.Contains(changed.Stderr, warning) {
-			t.Errorf("no warning that %s: %+v", warning, changed)
+		changed := apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml", "domain: plain\npolicies: true\non_error: error"+releaseRules))
+		for _, warning := range []string{"counts by API key or authorization start again", "error acts as closed"} {
+			if !strings.Contains(changed.Stderr, warning) {
+				t.Errorf("no warning that %s: %+v", warning, changed)
+			}
 		}
-	}
+	})
 }
 
 // TestReleaseNeedsAllKeys checks that a key pattern, which a bucket's name could match, reaches no bucket.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/faultinject"
 	"github.com/rlserver/rlserver/internal/servertest"
@@ -58,19 +59,21 @@ func (s *testCluster) expectOneLost(t *testing.T) {
 // TestFaultClockTooFast checks that every node reports a clock that drifts too much.
 func TestFaultClockTooFast(t *testing.T) {
 	servertest.Long(t)
-	t.Parallel()
-	s := newTestCluster(t, func(i int, n *harness.Node) {
-		if i == 0 {
-			n.Env = []string{faultinject.ClockRate + "=30000"}
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, func(i int, n *harness.Node) {
+			if i == 0 {
+				n.Env = []string{faultinject.ClockRate + "=30000"}
+			}
+		})
+		for _, n := range s.Nodes {
+			servertest.Eventually(t, n.Name+" reports clock drift", func() bool {
+				<-time.After(time.Second) // the estimate needs many seconds, and each scrape is costly
+				_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
+				_, metrics, _ = strings.Cut(metrics, "\nrlserver_clock_drift_ratio ")
+				var ratio float64
+				_, err := fmt.Sscan(metrics, &ratio)
+				return err == nil && ratio > rho/2
+			})
 		}
 	})
-	for _, n := range s.Nodes {
-		servertest.Eventually(t, n.Name+" reports clock drift", func() bool {
-			_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
-			_, metrics, _ = strings.Cut(metrics, "\nrlserver_clock_drift_ratio ")
-			var ratio float64
-			_, err := fmt.Sscan(metrics, &ratio)
-			return err == nil && ratio > rho/2
-		})
-	}
 }

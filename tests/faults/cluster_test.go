@@ -42,7 +42,7 @@ func newTestCluster(t *testing.T, prepare func(i int, n *harness.Node), flags ..
 // newTestClusterOf is like newTestCluster, with the given number of nodes.
 func newTestClusterOf(t *testing.T, size int, prepare func(i int, n *harness.Node), flags ...string) *testCluster {
 	t.Helper()
-	s := &testCluster{served: harness.ServedFolder(t), now: harness.Boottime}
+	s := &testCluster{served: harness.ServedFolder(t), now: harness.Clock(t)}
 	network := fmt.Sprintf("127.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254)) // random, so that parallel tests do not collide
 	for i := range size {
 		n := harness.NewNode(t, fmt.Sprintf("n%d", i+1)).RecordServed(s.served)

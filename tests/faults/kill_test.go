@@ -12,6 +12,7 @@ import (
 // TestFaultOwnerKilled kills a follower and then the leader under load. Their slots are
 // taken over, no unit is allowed twice, and both rejoin.
 func TestFaultOwnerKilled(t *testing.T) {
+	servertest.Long(t)
 	t.Parallel()
 	s := newTestCluster(t, nil)
 	s.policy(t, strictly)
@@ -40,21 +41,22 @@ func TestFaultOwnerKilled(t *testing.T) {
 // share of the limit on its own while the owner does not answer. None of 50 connections gets an
 // error reply, and at most twice the limit is allowed.
 func TestFaultSharesPass(t *testing.T) {
-	t.Parallel()
-	s := newTestCluster(t, nil)
-	s.policy(t, "ONERROR local")
-	victim := s.Others(s.leader(t))[0]
-	slots := s.SlotsOf(t, victim)
-	begun := time.Now()
-	load := call(t, s.Nodes, 50, "RL.CHECK "+s.ClientOf(t, victim))
-	servertest.Eventually(t, "the burst is used up", func() bool { return load.ownerDecisions() > 100 })
-	since := s.failNode(t, victim, syscall.SIGKILL)
-	s.expectServed(t, victim, since, slots)
-	<-time.After(time.Second)
-	load.stopAndCheck(t, false)
-	limit := testLimit + testLimit*time.Since(begun).Seconds()
-	t.Logf("%d passed, %.0f are the limit", len(load.passed), limit)
-	if float64(len(load.passed)) > 2*limit {
-		t.Error("that is more than twice as many")
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, "ONERROR local")
+		victim := s.Others(s.leader(t))[0]
+		slots := s.SlotsOf(t, victim)
+		begun := time.Now()
+		load := call(t, s.Nodes, 50, "RL.CHECK "+s.ClientOf(t, victim))
+		servertest.Eventually(t, "the burst is used up", func() bool { return load.ownerDecisions() > 100 })
+		since := s.failNode(t, victim, syscall.SIGKILL)
+		s.expectServed(t, victim, since, slots)
+		<-time.After(time.Second)
+		load.stopAndCheck(t, false)
+		limit := testLimit + testLimit*time.Since(begun).Seconds()
+		t.Logf("%d passed, %.0f are the limit", len(load.passed), limit)
+		if float64(len(load.passed)) > 2*limit {
+			t.Error("that is more than twice as many")
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -44,46 +45,52 @@ func partitionableCluster(t *testing.T) *testCluster {
 // TestFaultRolesIsolated isolates the leader, and then a follower. Neither takes the
 // leadership when it returns, and both receive the writes that they missed.
 func TestFaultRolesIsolated(t *testing.T) {
-	needsMinutes(t)
-	s := partitionableCluster(t)
-	limits := map[string]int{"each": testLimit}
-	for round := range 4 {
-		leader := s.leader(t)
-		victim := leader
-		if round%2 == 1 {
-			victim = s.Others(leader)[0]
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, strictly)
+		limits := map[string]int{"each": testLimit}
+		for round := range 4 {
+			leader := s.leader(t)
+			victim := leader
+			if round%2 == 1 {
+				victim = s.Others(leader)[0]
+			}
+			s.isolate(t, victim)
+			now, _ := harness.WaitLeader(t, s.Others(victim)...)
+			name := fmt.Sprintf("p%d", round)
+			limits[name] = round + 1
+			now.SetPolicy(t, name, round+1)
+			s.heal(t)
+			servertest.Eventually(t, "all know the leader again", func() bool { return victim.Status(t)["leader"] == now.Name })
+			servertest.Always(t, 2*time.Second, "it still leads", func() bool { return victim.Status(t)["leader"] == now.Name })
+			for _, n := range s.Nodes {
+				n.ExpectPolicies(t, limits)
+			}
+			harness.WaitBalanced(t, s.Nodes)
 		}
-		s.isolate(t, victim)
-		now, _ := harness.WaitLeader(t, s.Others(victim)...)
-		name := fmt.Sprintf("p%d", round)
-		limits[name] = round + 1
-		now.SetPolicy(t, name, round+1)
-		s.heal(t)
-		servertest.Eventually(t, "all know the leader again", func() bool { return victim.Status(t)["leader"] == now.Name })
-		servertest.Always(t, 2*time.Second, "it still leads", func() bool { return victim.Status(t)["leader"] == now.Name })
-		for _, n := range s.Nodes {
-			n.ExpectPolicies(t, limits)
-		}
-		harness.WaitBalanced(t, s.Nodes)
-	}
+	})
 }
 
 // TestFaultOneWay drops the packets from one node to another, but not those in the opposite
 // direction, for each of the six directions in turn. The rate limit must hold throughout.
 func TestFaultOneWay(t *testing.T) {
-	needsMinutes(t)
-	s := partitionableCluster(t)
-	for _, to := range s.Nodes {
-		for _, from := range s.Others(to) {
-			load := call(t, s.Nodes, 12, "RL.CHECK "+s.ClientOf(t, to))
-			cut(t, to, from)
-			<-time.After(4 * time.Second)
-			s.heal(t)
-			harness.WaitBalanced(t, s.Nodes)
-			t.Logf("nothing came from %s to %s", from.Name, to.Name)
-			load.stopAndCheck(t, true)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, strictly)
+		for _, to := range s.Nodes {
+			for _, from := range s.Others(to) {
+				load := call(t, s.Nodes, 12, "RL.CHECK "+s.ClientOf(t, to))
+				cut(t, to, from)
+				<-time.After(4 * time.Second)
+				s.heal(t)
+				harness.WaitBalanced(t, s.Nodes)
+				t.Logf("nothing came from %s to %s", from.Name, to.Name)
+				load.stopAndCheck(t, true)
+			}
 		}
-	}
+	})
 }
 
 // TestFaultBadNetwork drops 30% of all packets, and then limits each link to 1 Mbit/s, while slots
@@ -141,22 +148,25 @@ func (s *testCluster) rebalance(t *testing.T) {
 // happen, and the rate limit must hold. Requests forwarded to the key's owner time out, so the
 // forwarding node denies them itself.
 func TestFaultDelay(t *testing.T) {
-	needsMinutes(t)
-	s := newTestCluster(t, func(_ int, n *harness.Node) {
-		relayFor(t, n, &relay{late: 100 * time.Millisecond, jitter: 75 * time.Millisecond})
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, strictly)
+		before := s.term(t)
+		load := call(t, s.Nodes, 12, "RL.CHECK anybody")
+		for range 400 {
+			s.delayAll(t, func() time.Duration { return 25*time.Millisecond + rand.N(150*time.Millisecond) })
+			<-time.After(50 * time.Millisecond)
+		}
+		load.stopAndCheck(t, true)
+		fell, asked := load.fallbackCounts()
+		elections := s.term(t) - before
+		t.Logf("%d of %d requests were answered without their owner, there were %d elections", fell, asked, elections)
+		if elections > 3 {
+			t.Error("the leader changed too often")
+		}
+		harness.WaitBalanced(t, s.Nodes)
 	})
-	s.policy(t, strictly)
-	before := s.term(t)
-	load := call(t, s.Nodes, 12, "RL.CHECK anybody")
-	<-time.After(20 * time.Second)
-	load.stopAndCheck(t, true)
-	fell, asked := load.fallbackCounts()
-	elections := s.term(t) - before
-	t.Logf("%d of %d requests were answered without their owner, there were %d elections", fell, asked, elections)
-	if elections > 3 {
-		t.Error("the leader changed too often")
-	}
-	harness.WaitBalanced(t, s.Nodes)
 }
 
 // TestFaultSlowWays sets 20,000 policies at once over connections of 1 Mbit/s. Their
@@ -196,24 +206,24 @@ func (s *testCluster) term(t *testing.T) (term int) {
 // TestFaultRollingRestart restarts each node as soon as the previous one is ready.
 // Clients see no interruption.
 func TestFaultRollingRestart(t *testing.T) {
-	needsMinutes(t)
-	s := newTestCluster(t, nil)
-	s.policy(t, strictly)
-	load := call(t, s.Nodes, 12, "RL.CHECK anybody")
-	for _, n := range s.Nodes {
-		n.Signal(t, syscall.SIGTERM)
-		if err := n.Wait(t); err != nil {
-			t.Errorf("%s: %v", n.Name, err)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, strictly)
+		load := call(t, s.Nodes, 12, "RL.CHECK anybody")
+		for _, n := range s.Nodes {
+			n.Signal(t, syscall.SIGTERM)
+			if err := n.Wait(t); err != nil {
+				t.Errorf("%s: %v", n.Name, err)
+			}
+			n.Start(t).ExpectReady(t)
 		}
-		n.Start(t).ExpectReady(t)
-	}
-	harness.WaitBalanced(t, s.Nodes)
-	fell, asked := load.fallbackCounts()
-	t.Logf("%d of %d requests were answered without their owner", fell, asked)
-	if fell > asked/100 {
-		t.Error("that is more than one in a hundred")
-	}
-	load.stopAndCheck(t, true)
+		harness.WaitBalanced(t, s.Nodes)
+		if fell, asked := load.fallbackCounts(); fell > 0 {
+			t.Errorf("%d of %d requests were answered without their owner", fell, asked)
+		}
+		load.stopAndCheck(t, true)
+	})
 }
 
 // TestFaultHalfOpen opens many bus connections that send nothing or garbage. When they

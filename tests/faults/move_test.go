@@ -23,8 +23,8 @@ type moveTest struct {
 	load                   *callers
 }
 
-// newMoveTest stores enough buckets that a move of all slots outlasts a takeover. The node other is the
-// leader if otherLeads is true; else the node through is.
+// newMoveTest makes a move of all slots outlast a takeover: by slow links or many buckets. The node other
+// is the leader if otherLeads is true; else the node through is.
 func newMoveTest(t *testing.T, otherLeads bool) *moveTest {
 	t.Helper()
 	s := &moveTest{testCluster: newTestCluster(t, nil)}
@@ -34,22 +34,10 @@ func newMoveTest(t *testing.T, otherLeads bool) *moveTest {
 		s.through, s.other = s.other, s.through
 	}
 	s.policy(t, strictly)
-	c, prefix := harness.Dial(t, s.through.Addr, nil), strings.Repeat("k", 400)
-	for batch := range 100 {
-		var pipeline strings.Builder
-		for i := range 500 {
-			pipeline.WriteString(harness.Encode(fmt.Sprintf("RL.ALLOW %s-%d-%d 10 1d", prefix, batch, i)))
-		}
-		err := c.SetDeadline(time.Now().Add(servertest.Timeout))
-		if err == nil {
-			_, err = fmt.Fprint(c, pipeline.String())
-		}
-		for i := 0; i < 500 && err == nil; i++ {
-			_, err = c.Reply()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+	if servertest.Network(t) != nil {
+		s.delayAll(t, func() time.Duration { return 20 * time.Millisecond })
+	} else {
+		harness.Dial(t, s.through.Addr, nil).Repeat(t, 50_000, "RL.ALLOW "+strings.Repeat("k", 400)+"# 10 1d")
 	}
 	s.load = call(t, []*harness.Node{s.through}, 4, "RL.CHECK "+s.ClientOf(t, s.other))
 	return s
@@ -88,17 +76,30 @@ func (s *moveTest) expectMoved(t *testing.T, reply string) {
 	s.load.stopAndCheck(t, true)
 }
 
+// withSignal runs a test that sends sig: in simulated time, unless it pauses a process.
+func withSignal(t *testing.T, sig syscall.Signal, test func(*testing.T)) {
+	t.Helper()
+	if sig != syscall.SIGSTOP {
+		servertest.Simulate(t, test)
+		return
+	}
+	needsMinutes(t)
+	test(t)
+}
+
 // TestFaultMoveOutlastsNode fails a node whose slots are part of a running move. The move completes.
 func TestFaultMoveOutlastsNode(t *testing.T) {
-	needsMinutes(t)
+	servertest.Long(t)
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGTERM} {
 		for _, leads := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader %t", sig, leads), func(t *testing.T) {
-				s := newMoveTest(t, leads)
-				reply := s.start(t, s.through, s.target)
-				s.failNode(t, s.other, sig)
-				s.expectMoved(t, reply())
-				s.end(t, s.other, sig)
+				withSignal(t, sig, func(t *testing.T) {
+					s := newMoveTest(t, leads)
+					reply := s.start(t, s.through, s.target)
+					s.failNode(t, s.other, sig)
+					s.expectMoved(t, reply())
+					s.end(t, s.other, sig)
+				})
 			})
 		}
 	}
@@ -106,18 +107,20 @@ func TestFaultMoveOutlastsNode(t *testing.T) {
 
 // TestFaultMoveLosesTarget fails the target of a running move. The reply names it.
 func TestFaultMoveLosesTarget(t *testing.T) {
-	needsMinutes(t)
+	servertest.Long(t)
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGTERM} {
 		t.Run(sig.String(), func(t *testing.T) {
-			s := newMoveTest(t, false)
-			reply := s.start(t, s.through, s.target)
-			s.failNode(t, s.target, sig)
-			if got := reply(); !strings.Contains(got, s.target.Name+" accepts no slots") {
-				t.Error(got)
-			}
-			harness.WaitBalanced(t, s.Others(s.target))
-			s.load.stopAndCheck(t, true)
-			s.end(t, s.target, sig)
+			withSignal(t, sig, func(t *testing.T) {
+				s := newMoveTest(t, false)
+				reply := s.start(t, s.through, s.target)
+				s.failNode(t, s.target, sig)
+				if got := reply(); !strings.Contains(got, s.target.Name+" accepts no slots") {
+					t.Error(got)
+				}
+				harness.WaitBalanced(t, s.Others(s.target))
+				s.load.stopAndCheck(t, true)
+				s.end(t, s.target, sig)
+			})
 		})
 	}
 }
@@ -155,24 +158,28 @@ func TestFaultMoveLosesMajority(t *testing.T) {
 
 // TestFaultMoveWhileNodeJoins adds a node during a move. The move completes.
 func TestFaultMoveWhileNodeJoins(t *testing.T) {
-	needsMinutes(t)
-	s := newMoveTest(t, false)
-	reply := s.start(t, s.through, s.target)
-	harness.NewNode(t, "n4").RecordServed(s.served).Start(t, "--join", s.through.BusAddr)
-	if got := reply(); got != "+OK" {
-		t.Error(got)
-	}
-	s.load.stopAndCheck(t, true)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newMoveTest(t, false)
+		reply := s.start(t, s.through, s.target)
+		harness.NewNode(t, "n4").RecordServed(s.served).Start(t, "--join", s.through.BusAddr)
+		if got := reply(); got != "+OK" {
+			t.Error(got)
+		}
+		s.load.stopAndCheck(t, true)
+	})
 }
 
 // TestFaultOpposedMoves moves all slots to two nodes at once. Both moves end.
 func TestFaultOpposedMoves(t *testing.T) {
-	needsMinutes(t)
-	s := newMoveTest(t, false)
-	for _, reply := range []func() string{s.start(t, s.through, s.target), s.start(t, s.target, s.other)} {
-		if got := reply(); got != "+OK" && !strings.Contains(got, "slots were not moved") {
-			t.Error(got)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newMoveTest(t, false)
+		for _, reply := range []func() string{s.start(t, s.through, s.target), s.start(t, s.target, s.other)} {
+			if got := reply(); got != "+OK" && !strings.Contains(got, "slots were not moved") {
+				t.Error(got)
+			}
 		}
-	}
-	s.load.stopAndCheck(t, true)
+		s.load.stopAndCheck(t, true)
+	})
 }

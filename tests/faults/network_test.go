@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -46,6 +48,12 @@ func filter(t *testing.T, n *harness.Node, rules ...string) {
 // cut drops all packets from the given nodes to n.
 func cut(t *testing.T, n *harness.Node, from ...*harness.Node) {
 	t.Helper()
+	if network := servertest.Network(t); network != nil {
+		for _, other := range from {
+			network.Cut(other.IP, n.IP)
+		}
+		return
+	}
 	var rules []string
 	for _, other := range from {
 		rules = append(rules, "ip saddr "+other.Host+" drop")
@@ -53,9 +61,13 @@ func cut(t *testing.T, n *harness.Node, from ...*harness.Node) {
 	filter(t, n, rules...)
 }
 
-// isolate cuts a node off in both directions. Clients in its namespace still reach it.
+// isolate cuts a node off in both directions. Only simulated clients still reach it.
 func (s *testCluster) isolate(t *testing.T, n *harness.Node) {
 	t.Helper()
+	if servertest.Network(t) != nil {
+		n.Isolate(t, s.Nodes...)
+		return
+	}
 	filter(t, n, `iifname "eth0" drop`)
 	for _, other := range s.Others(n) {
 		cut(t, other, n)
@@ -65,7 +77,21 @@ func (s *testCluster) isolate(t *testing.T, n *harness.Node) {
 // heal lets all nodes reach each other.
 func (s *testCluster) heal(t *testing.T) {
 	t.Helper()
+	if network := servertest.Network(t); network != nil {
+		network.Heal()
+		return
+	}
 	for _, n := range s.Nodes {
 		filter(t, n)
+	}
+}
+
+// delayAll sets the delay of every link between simulated nodes.
+func (s *testCluster) delayAll(t *testing.T, delay func() time.Duration) {
+	t.Helper()
+	for _, from := range s.Nodes {
+		for _, to := range s.Others(from) {
+			servertest.Network(t).Delay(from.IP, to.IP, delay())
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package faults_test
 
 import (
-	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -10,13 +9,12 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// relay is a TCP proxy that delays or throttles the connections from other nodes to one node.
+// relay is a TCP proxy that throttles the connections from other nodes to one node.
 type relay struct {
 	to string
 
-	late, jitter time.Duration // delay in each direction: late ± jitter
-	perByte      time.Duration // limits the bandwidth of each connection; 0 for no limit
-	trickles     atomic.Bool   // if set, each connection delivers one byte a second to the node
+	perByte  time.Duration // limits the bandwidth of each connection; 0 for no limit
+	trickles atomic.Bool   // if set, each connection delivers one byte a second to the node
 }
 
 // relayFor starts the proxy r on the bus address at which other nodes connect to n. It makes n
@@ -58,15 +56,9 @@ func (r *relay) join(from net.Conn) {
 
 const relayChunk = 4 << 10
 
-// delayedChunk is a chunk of data with its delivery time.
-type delayedChunk struct {
-	text []byte
-	due  time.Time
-}
-
 // copyStream copies one direction until either side closes. Data in flight may then be lost.
 func (r *relay) copyStream(from, to net.Conn, trickles *atomic.Bool) {
-	parcels := make(chan delayedChunk, 256)
+	parcels := make(chan []byte, 256)
 	go func() {
 		defer close(parcels)
 		for {
@@ -75,26 +67,21 @@ func (r *relay) copyStream(from, to net.Conn, trickles *atomic.Bool) {
 			if err != nil {
 				return
 			}
-			due := time.Now().Add(r.late)
-			if r.jitter > 0 {
-				due = due.Add(rand.N(2*r.jitter) - r.jitter)
-			}
-			parcels <- delayedChunk{text[:size], due}
+			parcels <- text[:size]
 			if r.perByte > 0 {
 				<-time.After(time.Duration(size) * r.perByte)
 			}
 		}
 	}()
 	for p := range parcels {
-		<-time.After(time.Until(p.due))
 		var err error
-		for trickles != nil && trickles.Load() && len(p.text) > 0 && err == nil {
-			_, err = to.Write(p.text[:1])
-			p.text = p.text[1:]
+		for trickles != nil && trickles.Load() && len(p) > 0 && err == nil {
+			_, err = to.Write(p[:1])
+			p = p[1:]
 			<-time.After(time.Second)
 		}
 		if err == nil {
-			_, err = to.Write(p.text)
+			_, err = to.Write(p)
 		}
 		if err != nil {
 			from.Close() // stops the reading goroutine, which then ends this loop

@@ -16,16 +16,13 @@ import (
 )
 
 // newPod returns a node with the flags of the first node, an empty directory, and the cluster's
-// address number i, counted from 0. w is nil if the cluster uses loopback addresses.
-func (s *testCluster) newPod(t *testing.T, w *network, name string, i int) *harness.Node {
+// address number i, counted from 0.
+func (s *testCluster) newPod(t *testing.T, name string, i int) *harness.Node {
 	t.Helper()
 	first := s.Nodes[0]
 	n := harness.NewNode(t, name).RecordServed(s.served)
 	n.Suffix = "-added"
 	n.Flags, n.Host = first.Flags, fmt.Sprintf("%s.%d", first.Host[:strings.LastIndex(first.Host, ".")], i+1)
-	if w != nil {
-		w.attach(t, i, n)
-	}
 	return n
 }
 
@@ -53,16 +50,22 @@ func copies(nodes []*harness.Node) (all []*harness.Node) {
 	return all
 }
 
-// expectWhole waits until the nodes are the only members of the given cluster, and report nothing
-// on which an alert of deploy/prometheus depends.
+// wholeStatus returns fields of RL.CLUSTER.STATUS that cause no alert of deploy/prometheus.
+func wholeStatus(members int) map[string]string {
+	size := fmt.Sprint(members)
+	return map[string]string{
+		"state": "ok", "members": size, "members_alive": size, "voters": "3", "voters_alive": "3",
+		"slots_without_replica": "0", "slots_to_move": "0",
+	}
+}
+
+// expectWhole waits until the nodes are the only members of the given cluster, and have the wholeStatus.
 func expectWhole(t *testing.T, cluster string, nodes []*harness.Node) {
 	t.Helper()
-	size := fmt.Sprint(len(nodes))
+	whole := wholeStatus(len(nodes))
+	whole["cluster"] = cluster
 	for _, n := range nodes {
-		for field, want := range map[string]string{
-			"cluster": cluster, "state": "ok", "members": size, "members_alive": size, "voters": "3", "voters_alive": "3",
-			"slots_without_replica": "0", "slots_to_move": "0",
-		} {
+		for field, want := range whole {
 			servertest.Within(t, 4*servertest.Timeout, n.Name+" has "+field+" "+want, func() bool { return n.Status(t)[field] == want })
 		}
 	}
@@ -80,90 +83,96 @@ func expectWaiting(t *testing.T, n *harness.Node, why string) {
 	}
 }
 
-// TestFaultReplace restarts the leader with an empty directory. With make test-faults, it then does
-// the same to each node in turn.
+// TestFaultReplace restarts the leader with an empty directory, and then each node in turn.
 func TestFaultReplace(t *testing.T) {
 	servertest.Long(t)
-	t.Parallel()
-	s := newTestCluster(t, nil, "--auto-replace")
-	s.policy(t, strictly)
-	victims := []*harness.Node{s.leader(t)}
-	if os.Getenv(allFaults) != "" {
-		victims = append(victims, s.Nodes...)
-	}
-	cluster := victims[0].Status(t)["cluster"]
-	for _, victim := range victims {
-		load := call(t, copies(s.Others(victim)), 4, "RL.CHECK "+s.ClientOf(t, victim))
-		servertest.Eventually(t, "the burst is used up", func() bool { return load.ownerDecisions() > testLimit })
-		wipe(t, victim)
-		victim.ExpectReady(t)
-		expectWhole(t, cluster, s.Nodes)
-		load.stopAndCheck(t, true)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace")
+		s.policy(t, strictly)
+		victims := append([]*harness.Node{s.leader(t)}, s.Nodes...)
+		cluster := victims[0].Status(t)["cluster"]
+		for _, victim := range victims {
+			load := call(t, copies(s.Others(victim)), 4, "RL.CHECK "+s.ClientOf(t, victim))
+			servertest.Eventually(t, "the burst is used up", func() bool { return load.ownerDecisions() > testLimit })
+			wipe(t, victim)
+			victim.ExpectReady(t)
+			expectWhole(t, cluster, s.Nodes)
+			load.stopAndCheck(t, true)
+		}
+	})
 }
 
 // TestFaultReplaceLiving starts a second node with the leader's name. It must wait until the leader
 // is paused or cut off. When the old node returns, it must exit, even if its successor is down.
 func TestFaultReplaceLiving(t *testing.T) {
-	needsMinutes(t)
-	for _, fault := range []string{"paused", "cut off"} {
-		t.Run(fault, func(t *testing.T) {
-			w := newNetwork(t)
-			s := newTestCluster(t, func(i int, n *harness.Node) { w.attach(t, i, n) }, "--auto-replace")
-			s.policy(t, strictly)
-			old := s.leader(t)
-			cluster, stay := old.Status(t)["cluster"], s.Others(old)
-			load := call(t, copies(s.Nodes), 8, "RL.CHECK "+s.ClientOf(t, old))
-			next := s.newPod(t, w, old.Name, 3).Start(t)
-			expectWaiting(t, next, "it is still running")
-			expectWhole(t, cluster, s.Nodes)
+	t.Run("paused", func(t *testing.T) {
+		needsMinutes(t)
+		replaceLiving(t, true)
+	})
+	t.Run("cut off", func(t *testing.T) {
+		servertest.Simulate(t, func(t *testing.T) { replaceLiving(t, false) })
+	})
+}
 
-			s.Nodes = append(s.Nodes, next)
-			if fault == "paused" {
-				old.Signal(t, syscall.SIGSTOP)
-			} else {
-				s.isolate(t, old)
-			}
-			next.ExpectReady(t)
-			expectWhole(t, cluster, append(stay, next))
-			old.Signal(t, syscall.SIGCONT)
-			s.heal(t)
-			old.ExpectExit(t, old.Name)
-			load.stopAndCheck(t, true)
+func replaceLiving(t *testing.T, paused bool) {
+	t.Helper()
+	s := newTestCluster(t, nil, "--auto-replace")
+	s.policy(t, strictly)
+	old := s.leader(t)
+	cluster, stay := old.Status(t)["cluster"], s.Others(old)
+	load := call(t, copies(s.Nodes), 8, "RL.CHECK "+s.ClientOf(t, old))
+	next := s.newPod(t, old.Name, 3).Start(t)
+	expectWaiting(t, next, "it is still running")
+	expectWhole(t, cluster, s.Nodes)
 
-			id := next.Status(t)["id"]
-			next.Kill(t)
-			old.Start(t).ExpectExit(t, "was removed from its cluster")
-			next.Start(t).ExpectReady(t)
-			if now := next.Status(t)["id"]; now != id {
-				t.Errorf("the successor was node %s, and is node %s", id, now)
-			}
-		})
+	s.Nodes = append(s.Nodes, next)
+	if paused {
+		old.Signal(t, syscall.SIGSTOP)
+	} else {
+		s.isolate(t, old)
+	}
+	next.ExpectReady(t)
+	expectWhole(t, cluster, append(stay, next))
+	if paused {
+		old.Signal(t, syscall.SIGCONT)
+	} else {
+		s.heal(t)
+	}
+	old.ExpectExit(t, old.Name)
+	load.stopAndCheck(t, true)
+
+	id := next.Status(t)["id"]
+	next.Kill(t)
+	old.Start(t).ExpectExit(t, "was removed from its cluster")
+	next.Start(t).ExpectReady(t)
+	if now := next.Status(t)["id"]; now != id {
+		t.Errorf("the successor was node %s, and is node %s", id, now)
 	}
 }
 
 // TestFaultReplaceMajority empties two of three directories. The two nodes must not create a
 // cluster, whether or not they reach the third.
 func TestFaultReplaceMajority(t *testing.T) {
-	needsMinutes(t)
-	w := newNetwork(t)
-	s := newTestCluster(t, func(i int, n *harness.Node) { w.attach(t, i, n) }, "--auto-replace")
-	s.isolate(t, s.Nodes[2])
-	wipe(t, s.Nodes[:2]...)
-	<-time.After(6 * time.Second) // twice the time for which new nodes wait before they bootstrap
-	s.heal(t)
-	for _, n := range s.Nodes[:2] {
-		expectWaiting(t, n, "the cluster has no leader")
-		if cluster := n.Status(t)["cluster"]; cluster != "" {
-			t.Errorf("%s is in cluster %s", n.Name, cluster)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace")
+		s.isolate(t, s.Nodes[2])
+		wipe(t, s.Nodes[:2]...)
+		<-time.After(6 * time.Second) // twice the time for which new nodes wait before they bootstrap
+		s.heal(t)
+		for _, n := range s.Nodes[:2] {
+			expectWaiting(t, n, "the cluster has no leader")
+			if cluster := n.Status(t)["cluster"]; cluster != "" {
+				t.Errorf("%s is in cluster %s", n.Name, cluster)
+			}
 		}
-	}
+	})
 }
 
 // grow adds the nodes n4 and n5, which are not in --peers, and returns them.
-func (s *testCluster) grow(t *testing.T, w *network) []*harness.Node {
+func (s *testCluster) grow(t *testing.T) []*harness.Node {
 	t.Helper()
-	added := []*harness.Node{s.newPod(t, w, "n4", 3).Start(t), s.newPod(t, w, "n5", 4).Start(t)}
+	added := []*harness.Node{s.newPod(t, "n4", 3).Start(t), s.newPod(t, "n5", 4).Start(t)}
 	for _, n := range added {
 		n.ExpectReady(t)
 	}
@@ -212,97 +221,103 @@ func useUp(t *testing.T, through *harness.Node, key string) (expectEmpty func(on
 // --auto-remove has removed the two. A bucket that was used up meanwhile must stay empty.
 func TestFaultScale(t *testing.T) {
 	servertest.Long(t)
-	t.Parallel()
-	s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "1s")
-	s.policy(t, strictly)
-	first, cluster := s.Nodes[0], s.Nodes[0].Status(t)["cluster"]
-	added := s.grow(t, nil)
-	load := call(t, copies(s.Nodes[:3]), 4, "RL.CHECK "+s.ClientOf(t, added[0]))
-	key := s.ClientOf(t, added[1])
-	first.Do(t, "RL.ALLOW "+key+" 2 24h")
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "1s")
+		s.policy(t, strictly)
+		first, cluster := s.Nodes[0], s.Nodes[0].Status(t)["cluster"]
+		added := s.grow(t)
+		load := call(t, copies(s.Nodes[:3]), 4, "RL.CHECK "+s.ClientOf(t, added[0]))
+		key := s.ClientOf(t, added[1])
+		first.Do(t, "RL.ALLOW "+key+" 2 24h")
 
-	stopTogether(t, added)
-	expectWhole(t, cluster, s.Nodes[:3])
-	expectEmpty := useUp(t, first, key)
-	startTogether(t, added...)
-	expectWhole(t, cluster, s.Nodes)
-	expectEmpty(added[1])
-	load.stopAndCheck(t, true)
+		stopTogether(t, added)
+		expectWhole(t, cluster, s.Nodes[:3])
+		expectEmpty := useUp(t, first, key)
+		startTogether(t, added...)
+		expectWhole(t, cluster, s.Nodes)
+		expectEmpty(added[1])
+		load.stopAndCheck(t, true)
+	})
 }
 
 // TestFaultScaleCutOff covers the other ways to leave and return: before the removal, after a
 // removal during a partition and a change of leader, and after an operator's removal.
 func TestFaultScaleCutOff(t *testing.T) {
-	needsMinutes(t)
-	w := newNetwork(t)
-	s := newTestCluster(t, func(i int, n *harness.Node) { w.attach(t, i, n) }, "--auto-replace", "--auto-remove", "5s")
-	s.policy(t, strictly)
-	cluster := s.Nodes[0].Status(t)["cluster"]
-	added := s.grow(t, w)
-	load := call(t, copies(s.Nodes[:3]), 6, "RL.CHECK "+s.ClientOf(t, added[1]))
-	stopTogether(t, added)
-	startTogether(t, added...)
-	expectWhole(t, cluster, s.Nodes)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "5s")
+		s.policy(t, strictly)
+		cluster := s.Nodes[0].Status(t)["cluster"]
+		added := s.grow(t)
+		load := call(t, copies(s.Nodes[:3]), 6, "RL.CHECK "+s.ClientOf(t, added[1]))
+		stopTogether(t, added)
+		startTogether(t, added...)
+		expectWhole(t, cluster, s.Nodes)
 
-	leader := s.leader(t)
-	away := added[1]
-	if away == leader {
-		away = added[0]
-	}
-	rest, key := s.Others(away), s.ClientOf(t, away)
-	away.Do(t, "RL.ALLOW "+key+" 2 24h")
-	begun := time.Now()
-	filter(t, away, `iifname "eth0" drop`)
-	leader.Kill(t)
-	leader.Start(t).ExpectReady(t)
-	expectWhole(t, cluster, rest)
-	if took := time.Since(begun); took < 5*time.Second {
-		t.Errorf("%s was removed after %s", away.Name, took)
-	}
-	expectEmpty := useUp(t, rest[0], key)
-	s.heal(t)
-	expectWhole(t, cluster, s.Nodes)
-	expectEmpty(away)
-	load.end()
-	for reply := range load.wrong {
-		if strings.HasPrefix(reply, "-LOADING ") { // the restarted leader
-			delete(load.wrong, reply)
+		leader := s.leader(t)
+		away := added[1]
+		if away == leader {
+			away = added[0]
 		}
-	}
-	load.stopAndCheck(t, true)
+		rest, key := s.Others(away), s.ClientOf(t, away)
+		away.Do(t, "RL.ALLOW "+key+" 2 24h")
+		begun := time.Now()
+		s.isolate(t, away)
+		leader.Kill(t)
+		leader.Start(t).ExpectReady(t)
+		expectWhole(t, cluster, rest)
+		if took := time.Since(begun); took < 5*time.Second {
+			t.Errorf("%s was removed after %s", away.Name, took)
+		}
+		expectEmpty := useUp(t, rest[0], key)
+		s.heal(t)
+		expectWhole(t, cluster, s.Nodes)
+		expectEmpty(away)
+		load.end()
+		for reply := range load.wrong {
+			if strings.HasPrefix(reply, "-LOADING ") { // the restarted leader
+				delete(load.wrong, reply)
+			}
+		}
+		load.stopAndCheck(t, true)
 
-	stopTogether(t, []*harness.Node{away})
-	rest[0].Do(t, "RL.NODE.REMOVE "+away.Name)
-	away.Start(t).ExpectExit(t, "was removed from its cluster")
+		stopTogether(t, []*harness.Node{away})
+		rest[0].Do(t, "RL.NODE.REMOVE "+away.Name)
+		away.Start(t).ExpectExit(t, "was removed from its cluster")
+	})
 }
 
 // TestFaultScaleVoters scales down and up after the votes have moved to the two nodes that stop.
 func TestFaultScaleVoters(t *testing.T) {
-	needsMinutes(t)
-	s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "1s")
-	cluster := s.Nodes[0].Status(t)["cluster"]
-	added := s.grow(t, nil)
-	stopTogether(t, s.Nodes[:2])
-	startTogether(t, s.Nodes[:2]...)
-	expectWhole(t, cluster, s.Nodes)
-	if voters, _ := split(t, added); len(voters) != 2 {
-		t.Fatalf("%d of the added nodes vote, want 2", len(voters))
-	}
-	stopTogether(t, added)
-	expectWhole(t, cluster, s.Nodes[:3])
-	startTogether(t, added...)
-	expectWhole(t, cluster, s.Nodes)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace", "--auto-remove", "1s")
+		cluster := s.Nodes[0].Status(t)["cluster"]
+		added := s.grow(t)
+		stopTogether(t, s.Nodes[:2])
+		startTogether(t, s.Nodes[:2]...)
+		expectWhole(t, cluster, s.Nodes)
+		if voters, _ := split(t, added); len(voters) != 2 {
+			t.Fatalf("%d of the added nodes vote, want 2", len(voters))
+		}
+		stopTogether(t, added)
+		expectWhole(t, cluster, s.Nodes[:3])
+		startTogether(t, added...)
+		expectWhole(t, cluster, s.Nodes)
+	})
 }
 
 // TestFaultReplaceAllPeers empties the directories of all nodes in --peers, while two other members
 // keep theirs. The three must not create a second cluster.
 func TestFaultReplaceAllPeers(t *testing.T) {
-	needsMinutes(t)
-	s := newTestCluster(t, nil, "--auto-replace")
-	s.grow(t, nil)
-	wipe(t, s.Nodes[:3]...)
-	<-time.After(6 * time.Second) // twice the time for which new nodes wait before they bootstrap
-	for _, n := range s.Nodes[:3] {
-		expectWaiting(t, n, "the cluster has no leader")
-	}
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace")
+		s.grow(t)
+		wipe(t, s.Nodes[:3]...)
+		<-time.After(6 * time.Second) // twice the time for which new nodes wait before they bootstrap
+		for _, n := range s.Nodes[:3] {
+			expectWaiting(t, n, "the cluster has no leader")
+		}
+	})
 }

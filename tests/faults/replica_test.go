@@ -16,99 +16,102 @@ import (
 )
 
 // lossBound is how long before a node's crash a charge may have been acknowledged and still be lost.
-// Older charges must have reached the replica. The bound is the replication interval of 50 ms, plus
-// scheduling delays on a busy machine.
-const lossBound = 100*time.Millisecond + 200*time.Millisecond
+// Older charges must have reached the replica. The bound is twice the replication interval.
+const lossBound = 100 * time.Millisecond
 
 // TestFaultReplicaTakesOver kills each node in turn while its keys are charged through other nodes.
-// Charges older than 300 ms (lossBound) survive, strict buckets (ONLOSS empty) never exceed their
+// Charges older than 100 ms (lossBound) survive, strict buckets (ONLOSS empty) never exceed their
 // limit, and every slot soon has a complete replica again. RLSERVER_TEST_KILLS sets the number of
 // kills.
 func TestFaultReplicaTakesOver(t *testing.T) {
 	servertest.Long(t)
-	s := newTestCluster(t, nil)
-	s.policy(t, strictly)
-	harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
-	var lost, again []time.Duration
-	var lostUnits, estimated int
-	for i := range harness.KillCount(t) {
-		victim := s.Nodes[i%3]
-		slots := s.SlotsOf(t, victim)
-		strict := call(t, s.Nodes, 6, "RL.CHECK "+s.ClientOf(t, victim))
-		counters := make([]*harness.Counter, 8)
-		var counting sync.WaitGroup
-		for n := range counters {
-			c := &harness.Counter{Key: keyIn(slots, fmt.Sprintf("%d-%d", i, n))}
-			counters[n] = c
-			counting.Go(func() { c.Run(s.Others(victim)[n%2].Addr) })
-		}
-		servertest.Eventually(t, "units of all keys were taken", func() bool { return strict.ownerDecisions() > 10*testLimit })
-		killed := time.Now()
-		since := s.failNode(t, victim, syscall.SIGKILL)
-		counting.Wait()
-		s.expectServed(t, victim, since, slots)
-		for _, c := range counters {
-			before, units := lostBefore(t, c, killed, s.Others(victim)[0])
-			lost, lostUnits = append(lost, before), lostUnits+units
-		}
-		for _, n := range s.Others(victim) {
-			estimated += reportedLostUnits(n)
-		}
-		again = append(again, harness.WaitReplicated(t, 10*time.Second, s.Others(victim)...))
-		victim.Start(t).ExpectReady(t)
-		harness.WaitBalanced(t, s.Nodes)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, strictly)
 		harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
-		strict.stopAndCheck(t, true)
-	}
-	slices.Sort(lost)
-	t.Logf("%d keys lost the last %s before the kill, half of them at most %s; their slots had new replicas after %s at most",
-		len(lost), lost[len(lost)-1].Round(time.Millisecond), lost[len(lost)/2].Round(time.Millisecond), slices.Max(again).Round(time.Millisecond))
-	t.Logf("they lost %d units; the logs say that about %d of all keys are lost", lostUnits, estimated)
-	if estimated == 0 {
-		t.Error("no log reports lost units")
-	}
-	if worst := lost[len(lost)-1]; worst > lossBound {
-		t.Errorf("what was answered %s before the kill is lost", worst)
-	}
+		var lost, again []time.Duration
+		var lostUnits, estimated int
+		for i := range harness.KillCount(t) {
+			victim := s.Nodes[i%3]
+			slots := s.SlotsOf(t, victim)
+			strict := call(t, s.Nodes, 6, "RL.CHECK "+s.ClientOf(t, victim))
+			counters := make([]*harness.Counter, 8)
+			var counting sync.WaitGroup
+			for n := range counters {
+				c := &harness.Counter{Key: keyIn(slots, fmt.Sprintf("%d-%d", i, n))}
+				counters[n] = c
+				counting.Go(func() { c.Run(t, s.Others(victim)[n%2].Addr) })
+			}
+			servertest.Eventually(t, "units of all keys were taken", func() bool { return strict.ownerDecisions() > 10*testLimit })
+			killed := time.Now()
+			since := s.failNode(t, victim, syscall.SIGKILL)
+			counting.Wait()
+			s.expectServed(t, victim, since, slots)
+			for _, c := range counters {
+				before, units := lostBefore(t, c, killed, s.Others(victim)[0])
+				lost, lostUnits = append(lost, before), lostUnits+units
+			}
+			for _, n := range s.Others(victim) {
+				estimated += reportedLostUnits(n)
+			}
+			again = append(again, harness.WaitReplicated(t, 10*time.Second, s.Others(victim)...))
+			victim.Start(t).ExpectReady(t)
+			harness.WaitBalanced(t, s.Nodes)
+			harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
+			strict.stopAndCheck(t, true)
+		}
+		slices.Sort(lost)
+		t.Logf("%d keys lost the last %s before the kill, half of them at most %s; their slots had new replicas after %s at most",
+			len(lost), lost[len(lost)-1].Round(time.Millisecond), lost[len(lost)/2].Round(time.Millisecond), slices.Max(again).Round(time.Millisecond))
+		t.Logf("they lost %d units; the logs say that about %d of all keys are lost", lostUnits, estimated)
+		if estimated == 0 {
+			t.Error("no log reports lost units")
+		}
+		if worst := lost[len(lost)-1]; worst > lossBound {
+			t.Errorf("what was answered %s before the kill is lost", worst)
+		}
+	})
 }
 
 // TestFaultOwnerComesBack kills a node and restarts it at once, usually before other nodes take over
 // its slots. The replicas of these slots supply the charges that had not reached its disk.
 func TestFaultOwnerComesBack(t *testing.T) {
 	servertest.Long(t)
-	s := newTestCluster(t, nil)
-	s.policy(t, loosely)
-	harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
-	for i := range harness.KillCount(t) {
-		victim := s.Nodes[i%3]
-		slots := s.SlotsOf(t, victim)
-		counters := make([]*harness.Counter, 8)
-		var counting sync.WaitGroup
-		for n := range counters {
-			c := &harness.Counter{Key: keyIn(slots, fmt.Sprintf("back%d-%d", i, n))}
-			counters[n] = c
-			counting.Go(func() { c.Run(s.Others(victim)[n%2].Addr) })
-		}
-		load := call(t, s.Nodes, 6, "RL.CHECK "+s.ClientOf(t, victim))
-		servertest.Eventually(t, "units of all keys were taken", func() bool { return load.ownerDecisions() > 500 })
-		killed := time.Now()
-		s.failNode(t, victim, syscall.SIGKILL)
-		victim.Start(t)
-		counting.Wait()
-		victim.ExpectReady(t)
-		harness.WaitBalanced(t, s.Nodes)
-		worst := time.Duration(0)
-		for _, c := range counters {
-			before, _ := lostBefore(t, c, killed, s.Others(victim)[0])
-			worst = max(worst, before)
-		}
-		t.Logf("the last %s are lost; taken from replicas: %t", worst.Round(time.Millisecond), strings.Contains(victim.Log.String(), "restored newer buckets from a replica"))
-		if worst > lossBound {
-			t.Errorf("what was answered %s before the kill is lost", worst)
-		}
-		load.stopAndCheck(t, false)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		s.policy(t, loosely)
 		harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
-	}
+		for i := range harness.KillCount(t) {
+			victim := s.Nodes[i%3]
+			slots := s.SlotsOf(t, victim)
+			counters := make([]*harness.Counter, 8)
+			var counting sync.WaitGroup
+			for n := range counters {
+				c := &harness.Counter{Key: keyIn(slots, fmt.Sprintf("back%d-%d", i, n))}
+				counters[n] = c
+				counting.Go(func() { c.Run(t, s.Others(victim)[n%2].Addr) })
+			}
+			load := call(t, s.Nodes, 6, "RL.CHECK "+s.ClientOf(t, victim))
+			servertest.Eventually(t, "units of all keys were taken", func() bool { return load.ownerDecisions() > 500 })
+			killed := time.Now()
+			s.failNode(t, victim, syscall.SIGKILL)
+			victim.Start(t)
+			counting.Wait()
+			victim.ExpectReady(t)
+			harness.WaitBalanced(t, s.Nodes)
+			worst := time.Duration(0)
+			for _, c := range counters {
+				before, _ := lostBefore(t, c, killed, s.Others(victim)[0])
+				worst = max(worst, before)
+			}
+			t.Logf("the last %s are lost; taken from replicas: %t", worst.Round(time.Millisecond), strings.Contains(victim.Log.String(), "restored newer buckets from a replica"))
+			if worst > lossBound {
+				t.Errorf("what was answered %s before the kill is lost", worst)
+			}
+			load.stopAndCheck(t, false)
+			harness.WaitReplicated(t, 10*time.Second, s.Nodes...)
+		}
+	})
 }
 
 // keyIn returns a key that starts with name and hashes to one of the slots.

@@ -80,52 +80,56 @@ func startTogether(t *testing.T, nodes ...*harness.Node) {
 // TestFaultVotesMove stops two of three voters, the leader first. When they have returned, it kills
 // a voter, which returns with a Raft log in which it still votes.
 func TestFaultVotesMove(t *testing.T) {
-	t.Parallel()
-	s := newVoteTest(t, nil)
-	leader := s.leader(t)
-	voters, _ := split(t, s.except(leader))
-	leader.Stop(t)
-	voters[0].Stop(t)
-	s.expectVoters(t, 3, s.except(leader, voters[0]))
-	startTogether(t, leader, voters[0])
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newVoteTest(t, nil)
+		leader := s.leader(t)
+		voters, _ := split(t, s.except(leader))
+		leader.Stop(t)
+		voters[0].Stop(t)
+		s.expectVoters(t, 3, s.except(leader, voters[0]))
+		startTogether(t, leader, voters[0])
 
-	voters[1].Kill(t)
-	s.expectVoters(t, 3, s.except(voters[1]))
-	startTogether(t, voters[1])
-	s.expectVoters(t, 3, s.except(voters[1]))
-	s.load.stopAndCheck(t, true)
+		voters[1].Kill(t)
+		s.expectVoters(t, 3, s.except(voters[1]))
+		startTogether(t, voters[1])
+		s.expectVoters(t, 3, s.except(voters[1]))
+		s.load.stopAndCheck(t, true)
+	})
 }
 
 // TestFaultVotersStopTogether stops two voters at once, then all nodes at once, then all nodes one
 // by one. Each time the cluster must return to three voters by itself.
 func TestFaultVotersStopTogether(t *testing.T) {
 	servertest.Long(t)
-	s := newVoteTest(t, nil)
-	leader := s.leader(t)
-	voters, _ := split(t, s.except(leader))
-	stopTogether(t, []*harness.Node{leader, voters[0]})
-	s.expectVoters(t, 3, s.except(leader, voters[0]))
-	startTogether(t, leader, voters[0])
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newVoteTest(t, nil)
+		leader := s.leader(t)
+		voters, _ := split(t, s.except(leader))
+		stopTogether(t, []*harness.Node{leader, voters[0]})
+		s.expectVoters(t, 3, s.except(leader, voters[0]))
+		startTogether(t, leader, voters[0])
 
-	stopTogether(t, s.Nodes)
-	startTogether(t, s.Nodes...)
-	s.expectVoters(t, 3, s.Nodes)
+		stopTogether(t, s.Nodes)
+		startTogether(t, s.Nodes...)
+		s.expectVoters(t, 3, s.Nodes)
 
-	for _, n := range s.Nodes {
-		n.Stop(t)
-	}
-	// The last three nodes have the votes, so the first two must wait for them. Meanwhile they would
-	// answer the load with LOADING errors.
-	s.load.stopAndCheck(t, true)
-	for _, n := range s.Nodes[:2] {
-		n.Start(t).ExpectUnready(t)
-	}
-	startTogether(t, s.Nodes[2:]...)
-	for _, n := range s.Nodes[:2] {
-		n.ExpectReady(t)
-	}
-	s.load = call(t, s.Nodes, 5, "RL.CHECK everybody")
-	s.expectVoters(t, 3, s.Nodes[2:])
+		for _, n := range s.Nodes {
+			n.Stop(t)
+		}
+		// The last three nodes have the votes, so the first two must wait for them. Meanwhile they would
+		// answer the load with LOADING errors.
+		s.load.stopAndCheck(t, true)
+		for _, n := range s.Nodes[:2] {
+			n.Start(t).ExpectUnready(t)
+		}
+		startTogether(t, s.Nodes[2:]...)
+		for _, n := range s.Nodes[:2] {
+			n.ExpectReady(t)
+		}
+		s.load = call(t, s.Nodes, 5, "RL.CHECK everybody")
+		s.expectVoters(t, 3, s.Nodes[2:])
+	})
 }
 
 // TestFaultRollingRestartKeepsVoters checks that a rolling restart keeps the number of voters, also
@@ -134,18 +138,20 @@ func TestFaultRollingRestartKeepsVoters(t *testing.T) {
 	servertest.Long(t)
 	for _, want := range []int{1, 3} {
 		t.Run(strconv.Itoa(want), func(t *testing.T) {
-			s := newVoteTest(t, nil, "--voters", strconv.Itoa(want))
-			for _, count := range []int{want, want + 1} {
-				if _, others := split(t, s.Nodes); count > want {
-					s.Nodes[0].Do(t, "RL.NODE.PROMOTE "+others[0].Name)
+			servertest.Simulate(t, func(t *testing.T) {
+				s := newVoteTest(t, nil, "--voters", strconv.Itoa(want))
+				for _, count := range []int{want, want + 1} {
+					if _, others := split(t, s.Nodes); count > want {
+						s.Nodes[0].Do(t, "RL.NODE.PROMOTE "+others[0].Name)
+					}
+					for _, n := range s.Nodes {
+						n.Stop(t)
+						s.expectVoters(t, count, s.except(n))
+						startTogether(t, n)
+					}
 				}
-				for _, n := range s.Nodes {
-					n.Stop(t)
-					s.expectVoters(t, count, s.except(n))
-					startTogether(t, n)
-				}
-			}
-			s.load.stopAndCheck(t, true)
+				s.load.stopAndCheck(t, true)
+			})
 		})
 	}
 }
@@ -154,28 +160,29 @@ func TestFaultRollingRestartKeepsVoters(t *testing.T) {
 // promoted a replacement, then the replacement itself.
 func TestFaultVoteMovesInPartition(t *testing.T) {
 	servertest.Long(t)
-	w := newNetwork(t)
-	s := newVoteTest(t, func(i int, n *harness.Node) { w.attach(t, i, n) })
-	for _, cutLeader := range []bool{true, false} {
-		leader := s.leader(t)
-		voters, _ := split(t, s.except(leader))
-		for line, _ := leader.Log.Take("promoting a member to voter"); line != nil; {
-			line, _ = leader.Log.Take("promoting a member to voter") // skip earlier promotions
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newVoteTest(t, nil)
+		for _, cutLeader := range []bool{true, false} {
+			leader := s.leader(t)
+			voters, _ := split(t, s.except(leader))
+			for line, _ := leader.Log.Take("promoting a member to voter"); line != nil; {
+				line, _ = leader.Log.Take("promoting a member to voter") // skip earlier promotions
+			}
+			voters[0].Signal(t, syscall.SIGTERM)
+			promoted, victim := harness.LogField(leader.ExpectLog(t, "promoting a member to voter"), "node"), leader
+			if !cutLeader {
+				victim = s.Nodes[slices.IndexFunc(s.Nodes, func(n *harness.Node) bool { return n.Name == promoted })]
+			}
+			s.isolate(t, victim)
+			if err := voters[0].Wait(t); err != nil {
+				t.Fatal(err)
+			}
+			startTogether(t, voters[0])
+			s.expectVoters(t, 3, s.except(victim))
+			s.heal(t)
+			s.expectVoters(t, 3, s.Nodes)
+			harness.WaitBalanced(t, s.Nodes)
 		}
-		voters[0].Signal(t, syscall.SIGTERM)
-		promoted, victim := harness.LogField(leader.ExpectLog(t, "promoting a member to voter"), "node"), leader
-		if !cutLeader {
-			victim = s.Nodes[slices.IndexFunc(s.Nodes, func(n *harness.Node) bool { return n.Name == promoted })]
-		}
-		s.isolate(t, victim)
-		if err := voters[0].Wait(t); err != nil {
-			t.Fatal(err)
-		}
-		startTogether(t, voters[0])
-		s.expectVoters(t, 3, s.except(victim))
-		s.heal(t)
-		s.expectVoters(t, 3, s.Nodes)
-		harness.WaitBalanced(t, s.Nodes)
-	}
-	s.load.stopAndCheck(t, true)
+		s.load.stopAndCheck(t, true)
+	})
 }

@@ -1,17 +1,17 @@
-// Package harness runs cmd/rlserver as processes for the tests below tests/:
-// single servers, clusters, client load, small disks and network namespaces.
-// Every process ends with its test.
+// Package harness runs servers for the tests below tests/: single servers, clusters, client load,
+// small disks and network namespaces. Every server ends with its test.
+//
+// Inside servertest.Simulate, servers and subcommands run in the test's process, with the default
+// timeouts. Otherwise they are processes of cmd/rlserver.
 //
 // Helpers that unit tests or other modules need too are in internal/servertest.
 package harness
 
 import (
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/servertest"
@@ -33,28 +33,11 @@ func Binary(t *testing.T) string {
 	return filepath.Join(dir, "rlserver")
 }
 
-// build builds the server into a directory that all test packages share. The first package to lock
-// the directory links the binary, and the others find it up to date.
 func build() (dir string, err error) {
-	name, flags := "test-server", []string{}
 	if Race() {
-		name, flags = "test-server-race", append(flags, "-race")
+		return servertest.BuildServer(root, "-race")
 	}
-	if dir, err = filepath.Abs(filepath.Join(root, ".cache", name)); err != nil {
-		return "", err
-	}
-	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return "", err
-	}
-	lock, err := os.Open(dir)
-	if err != nil {
-		return "", err
-	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return "", err
-	}
-	return dir, servertest.BuildServer(root, dir, flags...)
+	return servertest.BuildServer(root)
 }
 
 // Race reports whether the tests and the server run under the race detector.

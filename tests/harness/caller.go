@@ -30,7 +30,7 @@ func Protocols() []string { return []string{"http", "grpc"} }
 // NewCaller returns a Caller for one of the Protocols. It uses TLS unless secure is nil.
 func (s *Server) NewCaller(t *testing.T, protocol string, secure *tls.Config) *Caller {
 	t.Helper()
-	transport := &http.Transport{TLSClientConfig: secure.Clone(), Protocols: new(http.Protocols)}
+	transport := &http.Transport{DialContext: servertest.SocketsOf(t).Dial, TLSClientConfig: secure.Clone(), Protocols: new(http.Protocols)}
 	c := &Caller{client: &http.Client{Transport: transport, Timeout: servertest.Timeout}, url: "http://", grpc: protocol == "grpc"}
 	if secure != nil {
 		c.url = "https://"

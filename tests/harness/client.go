@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ type Client struct {
 // Dial opens a connection that closes with the test. If secure is nil, it uses no TLS.
 func Dial(t *testing.T, addr string, secure *tls.Config) *Client {
 	t.Helper()
-	c, err := TryDial(addr, secure)
+	c, err := TryDial(t, addr, secure)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,8 +34,13 @@ func Dial(t *testing.T, addr string, secure *tls.Config) *Client {
 }
 
 // TryDial is like Dial, but returns its error. The caller closes the connection.
-func TryDial(addr string, secure *tls.Config) (*Client, error) {
-	conn, err := net.DialTimeout("tcp", addr, servertest.Timeout)
+func TryDial(t *testing.T, addr string, secure *tls.Config) (*Client, error) {
+	t.Helper()
+	return dial(servertest.SocketsOf(t), addr, secure)
+}
+
+func dial(sockets servertest.Sockets, addr string, secure *tls.Config) (*Client, error) {
+	conn, err := sockets.Dial(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

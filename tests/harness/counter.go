@@ -21,8 +21,9 @@ type Counter struct {
 const Yearly = " 1000000 366d"
 
 // Run charges the key through the server at addr, until a request fails or is denied.
-func (c *Counter) Run(addr string) {
-	conn, err := TryDial(addr, nil)
+func (c *Counter) Run(t *testing.T, addr string) {
+	t.Helper()
+	conn, err := TryDial(t, addr, nil)
 	if err != nil {
 		return
 	}
@@ -32,6 +33,7 @@ func (c *Counter) Run(addr string) {
 			return
 		}
 		c.Answered = append(c.Answered, time.Now())
+		pace(t)
 	}
 }
 

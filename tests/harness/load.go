@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// Load is a set of clients that repeat one command as fast as they can.
+// Load is a set of clients that repeat one command as fast as pace lets them.
 type Load struct {
 	t        *testing.T
 	stop     chan struct{}
+	end      func() // closes stop, and waits for the clients
 	wait     sync.WaitGroup
 	Begun    time.Time
 	Allowed  atomic.Int64
@@ -25,6 +26,10 @@ type Load struct {
 func StartLoad(t *testing.T, nodes []*Node, n int, command string) *Load {
 	t.Helper()
 	c := &Load{t: t, stop: make(chan struct{}), Begun: time.Now()}
+	c.end = sync.OnceFunc(func() {
+		close(c.stop)
+		c.wait.Wait()
+	})
 	addrs := make([]string, len(nodes))
 	for i, node := range nodes {
 		addrs[i] = node.Addr
@@ -32,6 +37,7 @@ func StartLoad(t *testing.T, nodes []*Node, n int, command string) *Load {
 	for i := range n {
 		c.wait.Go(func() { c.run(addrs, i, command) })
 	}
+	t.Cleanup(c.end)
 	return c
 }
 
@@ -47,10 +53,11 @@ func (l *Load) run(addrs []string, i int, command string) {
 		case <-l.stop:
 			return
 		default:
+			pace(l.t)
 		}
 		if conn == nil {
 			var err error
-			if conn, err = TryDial(addrs[i%len(addrs)], nil); err != nil {
+			if conn, err = TryDial(l.t, addrs[i%len(addrs)], nil); err != nil {
 				i++
 				continue
 			}
@@ -80,8 +87,7 @@ func (l *Load) After(d time.Duration) { <-time.After(d - time.Since(l.Begun)) }
 
 // Stop ends the load, and returns the number of allowed requests and the duration.
 func (l *Load) Stop() (allowed int64, took time.Duration) {
-	close(l.stop)
-	l.wait.Wait()
+	l.end()
 	took = time.Since(l.Begun)
 	l.t.Logf("%d of %d passed in %s, the slowest answer took %s", l.Allowed.Load(), l.Answered.Load(), took.Round(time.Millisecond), time.Duration(l.longest.Load()).Round(time.Millisecond))
 	return l.Allowed.Load(), took

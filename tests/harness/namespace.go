@@ -53,7 +53,7 @@ func (ns *Namespace) wrap(cmd *exec.Cmd) {
 	cmd.Path = "/usr/bin/nsenter"
 }
 
-// Dial calls TryDial inside the namespace.
+// Dial connects from inside the namespace.
 func (ns *Namespace) Dial(addr string) (*Client, error) {
 	type made struct {
 		client *Client
@@ -67,7 +67,7 @@ func (ns *Namespace) Dial(addr string) (*Client, error) {
 			all <- made{nil, err}
 			return
 		}
-		c, err := TryDial(addr, nil)
+		c, err := dial(servertest.RealSockets(), addr, nil)
 		all <- made{c, err}
 	}()
 	m := <-all

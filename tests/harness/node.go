@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -42,6 +43,9 @@ type Node struct {
 	Suffix string   // added to Name in those records, to tell two nodes with one name apart
 	runs   int      // number of starts
 	Env    []string // additional environment for every start
+
+	IP      string             // the address on which the node listens; set by the first start
+	sockets servertest.Sockets // of the test that first started the node
 }
 
 // NewNode makes a node that does not run yet.
@@ -54,9 +58,10 @@ func NewNode(t *testing.T, name string) *Node {
 func (n *Node) Start(t *testing.T, more ...string) *Node {
 	t.Helper()
 	more = append(slices.Clone(n.Flags), more...)
-	if Race() && n.SecretFile != "" { // a slow member would lose its lease or leader; later flags override this one
-		more = append([]string{"--raft-multiplier", "3"}, more...)
+	if n.runs == 0 {
+		n.sockets, n.IP = servertest.SocketsOf(t), cmp.Or(n.Host, newIP(t))
 	}
+	anyPort := n.IP + ":0"
 	if n.Host != "" {
 		more = append(more, "--addr", n.Host+":7379", "--bus-addr", n.Host+":17379", "--admin-addr", n.Host+":8379")
 	}
@@ -68,29 +73,23 @@ func (n *Node) Start(t *testing.T, more ...string) *Node {
 		n.Env = append(n.Env, "RLSERVER_PASSWORD=another-"+networkPassword, "RLSERVER_ADMIN_PASSWORD="+networkPassword)
 	}
 	if n.SecretFile != "" {
-		more = append([]string{"--cluster-secret-file", n.SecretFile, "--bus-addr", "127.0.0.1:0"}, more...)
+		more = append([]string{"--cluster-secret-file", n.SecretFile, "--bus-addr", anyPort}, more...)
 	}
-	cmd := ServerCommand(t, append([]string{
-		"--dir", n.Dir, "--node-name", n.Name, "--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0",
-		"--log-format", "json", "--log-level", "info", "--drain-timeout", "5s",
-	}, more...)...)
-	cmd.Env = append(cmd.Env, n.Env...)
-	var atEnd []func()
+	l := launch{ip: n.IP, env: slices.Clone(n.Env), namespace: n.Namespace}
+	l.args = append([]string{
+		"--dir", n.Dir, "--node-name", n.Name, "--addr", anyPort, "--admin-addr", anyPort,
+		"--log-format", "json", "--log-level", "info",
+	}, more...)
 	if n.runs++; n.Served != "" {
-		record := fmt.Sprintf("%s/%s_%d", n.Served, n.Name+n.Suffix, n.runs)
-		cmd.Env = append(cmd.Env, faultinject.ServedFile+"="+record)
-		atEnd = append(atEnd, func() {
-			if err := recordExit(record); err != nil {
+		record, now := fmt.Sprintf("%s/%s_%d", n.Served, n.Name+n.Suffix, n.runs), Clock(t)
+		l.env = append(l.env, faultinject.ServedFile+"="+record)
+		l.atEnd = append(l.atEnd, func() {
+			if err := recordExit(record, now()); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	if n.Namespace != nil {
-		n.Namespace.wrap(cmd)
-	}
-	s := &Server{Log: NewServerLog()}
-	cmd.Stderr = s.Log
-	s.Process = servertest.Start(t, cmd, atEnd...)
+	s := l.start(t)
 	n.Server = s
 	t.Cleanup(func() { s.stopAtCleanup(t, n.Name) })
 	return n
@@ -103,6 +102,9 @@ func (s *Server) stopAtCleanup(t *testing.T, name string) {
 	select {
 	case <-s.Exited:
 	default:
+		if s.simulated != nil {
+			break // it is killed, because handing over its slots would take longer than most tests
+		}
 		s.Signal(t, syscall.SIGCONT)
 		s.Signal(t, syscall.SIGTERM)
 		if err := s.Wait(t); err != nil {
@@ -142,7 +144,7 @@ func (n *Node) Kill(t *testing.T) {
 func (n *Node) ExpectExit(t *testing.T, why string) {
 	t.Helper()
 	_ = n.Wait(t) // the exit code is checked below
-	if code := n.Cmd.ProcessState.ExitCode(); code != 1 || !strings.Contains(n.Log.String(), why) {
+	if code := n.exitCode(); code != 1 || !strings.Contains(n.Log.String(), why) {
 		t.Errorf("%s ended with code %d, want 1 and %q\n%s", n.Name, code, why, n.Log)
 	}
 }
@@ -150,7 +152,7 @@ func (n *Node) ExpectExit(t *testing.T, why string) {
 // Connect connects to the node, from ClientNamespace if that is set.
 func (n *Node) Connect() (*Client, error) {
 	if n.ClientNamespace == nil {
-		return TryDial(n.Addr, nil)
+		return dial(n.sockets, n.Addr, nil)
 	}
 	c, err := n.ClientNamespace.Dial(n.Addr)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
-// span is the interval [from, to) in readings of Boottime.
+// span is the interval [from, to) in readings of Clock.
 type span struct{ from, to int64 }
 
 // Ownership is an interval in which a node could decide requests for a slot's keys, because it had
@@ -42,7 +42,7 @@ func (n *Node) RecordServed(folder string) *Node {
 // At the end of the test, it checks that every slot was served, and never by two nodes at once.
 func ServedFolder(t *testing.T) string {
 	t.Helper()
-	if runtime.GOOS != "linux" {
+	if runtime.GOOS != "linux" && servertest.Network(t) == nil {
 		servertest.Missing(t, "Linux, for a clock that all nodes share")
 	}
 	folder := t.TempDir()
@@ -89,7 +89,7 @@ func FindOverlaps(slots [][]Ownership) (doubles []string, unserved int) {
 // recordExit appends a record to the served-slots file of an exited process, to mark its lease as
 // ended now. Otherwise, if the node restarted and handed a slot over before the old lease expired,
 // the dead process and the new owner would seem to serve the slot at once.
-func recordExit(path string) error {
+func recordExit(path string, now int64) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // the process exited before it could serve
@@ -100,7 +100,7 @@ func recordExit(path string) error {
 	if err != nil {
 		return err
 	}
-	exit := faultinject.Record{At: Boottime()}
+	exit := faultinject.Record{At: now}
 	// Cut off an incomplete last record, which remains if a kill interrupted its write.
 	partial := info.Size() % int64(binary.Size(exit))
 	return errors.Join(file.Truncate(info.Size()-partial), binary.Write(file, binary.LittleEndian, exit), file.Close())
@@ -187,7 +187,7 @@ func leaseUntil(all []span, one faultinject.Record) []span {
 }
 
 // ServedAfter returns how long a takeover took: from the failure of the node named gone, at the
-// Boottime reading since, until other nodes served all the given slots. If a slot is still not
+// Clock reading since, until other nodes served all the given slots. If a slot is still not
 // served, ok is false.
 func ServedAfter(slots [][]Ownership, gone string, since int64, which []uint16) (longest time.Duration, ok bool) {
 	for _, slot := range which {

@@ -30,6 +30,9 @@ func MakeCerts(t *testing.T) (dir string) {
 // the caller's RLSERVER_ variables.
 func ServerCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
+	if servertest.Network(t) != nil {
+		t.Fatal("a process cannot run in simulated time: use Run, StartServer or a Node")
+	}
 	cmd := exec.Command(Binary(t), args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RLSERVER_") }),
 		"GORACE=atexit_sleep_ms=0")
@@ -37,13 +40,15 @@ func ServerCommand(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Server is an rlserver process. Its addresses are set when it is ready.
+// Server is an rlserver process, or its simulation. Its addresses are set when it is ready.
 type Server struct {
 	*servertest.Process
 
 	Log                               *ServerLog
 	Addr, TLSAddr, AdminAddr, BusAddr string // "off" for a disabled listener
 	HTTPAddr, GRPCAddr                string // "off" without ProxyFlags
+
+	simulated *simulation // nil for a real process
 }
 
 // ProxyFlags returns the flags that open --http-addr and --grpc-addr on free ports, followed by more.
@@ -55,17 +60,49 @@ func ProxyFlags(more ...string) []string {
 // cleanly at the end of the test.
 func StartServer(t *testing.T, args ...string) *Server {
 	t.Helper()
-	return StartCommand(t, ServerCommand(t, append([]string{
-		"--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-format", "json", "--log-level", "debug", "--drain-timeout", "5s",
-	}, args...)...))
+	l := launch{ip: "127.0.0.1"}
+	l.args = append([]string{"--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-format", "json", "--log-level", "debug"}, args...)
+	return l.start(t).awaitReady(t)
 }
 
 // StartCommand is like StartServer for a prepared command, which must log JSON.
 func StartCommand(t *testing.T, cmd *exec.Cmd) *Server {
 	t.Helper()
+	return startProcess(t, cmd).awaitReady(t)
+}
+
+// launch describes one start of a server.
+type launch struct {
+	args, env []string
+	ip        string     // the source of a simulated server's connections
+	namespace *Namespace // nil for the host
+	atEnd     []func()   // called when the server has ended
+}
+
+// start starts the server, and does not wait for it.
+func (l launch) start(t *testing.T) *Server {
+	t.Helper()
+	if servertest.Network(t) != nil {
+		return l.simulate(t)
+	}
+	cmd := ServerCommand(t, append([]string{"--drain-timeout", "5s"}, l.args...)...)
+	cmd.Env = append(cmd.Env, l.env...)
+	if l.namespace != nil {
+		l.namespace.wrap(cmd)
+	}
+	return startProcess(t, cmd, l.atEnd...)
+}
+
+func startProcess(t *testing.T, cmd *exec.Cmd, atEnd ...func()) *Server {
+	t.Helper()
 	s := &Server{Log: NewServerLog()}
 	cmd.Stderr = s.Log
-	s.Process = servertest.Start(t, cmd)
+	s.Process = servertest.Start(t, cmd, atEnd...)
+	return s
+}
+
+func (s *Server) awaitReady(t *testing.T) *Server {
+	t.Helper()
 	ready := s.ExpectLog(t, "ready")
 	s.Addr, s.TLSAddr, s.AdminAddr = ready["addr"].(string), ready["tls-addr"].(string), ready["admin-addr"].(string)
 	s.BusAddr, s.HTTPAddr, s.GRPCAddr = LogField(ready, "bus-addr"), LogField(ready, "http-addr"), LogField(ready, "grpc-addr")
@@ -85,9 +122,21 @@ func (s *Server) Stop(t *testing.T) {
 // Signal sends a signal with servertest.Signal, unless the process has exited.
 func (s *Server) Signal(t *testing.T, sig syscall.Signal) {
 	t.Helper()
+	if s.simulated != nil {
+		s.simulated.signal(t, sig)
+		return
+	}
 	if err := servertest.Signal(s.Cmd.Process, sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		t.Fatal(err)
 	}
+}
+
+// exitCode returns the exit code of a server that has ended, or -1 if it was killed.
+func (s *Server) exitCode() int {
+	if s.simulated != nil {
+		return s.simulated.exitCode
+	}
+	return s.Cmd.ProcessState.ExitCode()
 }
 
 // ExpectLog waits for the next log line with this message and returns it.

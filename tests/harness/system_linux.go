@@ -15,9 +15,9 @@ func mountTmpfs(dir string, bytes int) error {
 	return unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", bytes))
 }
 
-// Boottime returns the nanoseconds since the host booted. All processes share this clock, so the
+// boottime returns the nanoseconds since the host booted. All processes share this clock, so the
 // times that different nodes record can be compared.
-func Boottime() int64 {
+func boottime() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		panic(err)

@@ -13,5 +13,5 @@ func enterNetworkNamespace(*os.File) error { return errors.ErrUnsupported }
 
 func mountTmpfs(string, int) error { return errors.ErrUnsupported }
 
-// Boottime returns 0, because servers share a clock only on Linux.
-func Boottime() int64 { return 0 }
+// boottime returns 0, because servers share a clock only on Linux.
+func boottime() int64 { return 0 }

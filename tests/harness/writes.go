@@ -45,12 +45,17 @@ func StartWriterAt(t *testing.T, n *Node, next int) *PolicyWriter {
 				return
 			default:
 				w.write(c)
+				pace(t)
 			}
 			if w.Wrong != "" {
 				return
 			}
 		}
 	}()
+	t.Cleanup(func() {
+		c.Close()
+		<-w.Done
+	})
 	return w
 }
 

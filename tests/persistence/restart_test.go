@@ -113,6 +113,7 @@ func TestFlushedWithSyncAlways(t *testing.T) {
 // charges of the last second, plus 500 ms for a busy machine. A clean stop must lose nothing.
 // RLSERVER_TEST_KILLS sets the number of kills (default 2).
 func TestKilledUnderLoad(t *testing.T) {
+	servertest.Long(t)
 	const askers, room = 4, 500 * time.Millisecond
 	dir, seed := t.TempDir(), rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -126,7 +127,7 @@ func TestKilledUnderLoad(t *testing.T) {
 		var counting sync.WaitGroup
 		for i := range all {
 			all[i].Key = fmt.Sprintf("k%d-%d", kill, i)
-			counting.Go(func() { all[i].Run(s.Addr) })
+			counting.Go(func() { all[i].Run(t, s.Addr) })
 		}
 		<-time.After(time.Duration(rng.Int64N(int64(2500 * time.Millisecond))))
 		killed := time.Now()

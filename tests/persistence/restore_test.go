@@ -47,52 +47,53 @@ func backup(t *testing.T, key string) (dir string) {
 // grows into a cluster, and on a node that creates a new cluster. The restored bucket must keep its
 // used units each time, and also when its slot then moves to another node.
 func TestBackupOfACluster(t *testing.T) {
-	t.Parallel()
-	expect := func(n *harness.Node) {
-		t.Helper()
-		if got := n.Do(t, "RL.ALLOW restored 10 30d COST 0"); !strings.HasPrefix(got, "[:1 :10 :7 ") {
-			t.Errorf("%s: %s", n.Name, got)
+	servertest.Simulate(t, func(t *testing.T) {
+		expect := func(n *harness.Node) {
+			t.Helper()
+			if got := n.Do(t, "RL.ALLOW restored 10 30d COST 0"); !strings.HasPrefix(got, "[:1 :10 :7 ") {
+				t.Errorf("%s: %s", n.Name, got)
+			}
 		}
-	}
-	restore := func(n *harness.Node) *harness.Node {
-		dir := filepath.Join(n.Dir, "buckets")
-		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup(t, "restored")))); err != nil {
-			t.Fatal(err)
+		restore := func(n *harness.Node) *harness.Node {
+			dir := filepath.Join(n.Dir, "buckets")
+			if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup(t, "restored")))); err != nil {
+				t.Fatal(err)
+			}
+			return n
 		}
-		return n
-	}
-	stop := func(n *harness.Node) {
-		n.Signal(t, syscall.SIGTERM)
-		if err := n.Wait(t); err != nil {
-			t.Error(err)
+		stop := func(n *harness.Node) {
+			n.Signal(t, syscall.SIGTERM)
+			if err := n.Wait(t); err != nil {
+				t.Error(err)
+			}
 		}
-	}
 
-	n := restore(harness.NewNode(t, "grows"))
-	secret := n.SecretFile
-	n.SecretFile = ""
-	n.Start(t).ExpectReady(t)
-	expect(n)
-	stop(n)
-	restore(n).Start(t).ExpectReady(t) // this time the node already has a Raft log
-	stop(n)
-	n.SecretFile = secret
-	n.Start(t).ExpectReady(t)
-	expect(n)
+		n := restore(harness.NewNode(t, "grows"))
+		secret := n.SecretFile
+		n.SecretFile = ""
+		n.Start(t).ExpectReady(t)
+		expect(n)
+		stop(n)
+		restore(n).Start(t).ExpectReady(t) // this time the node already has a Raft log
+		stop(n)
+		n.SecretFile = secret
+		n.Start(t).ExpectReady(t)
+		expect(n)
 
-	founder, second := restore(harness.NewNode(t, "founds")), restore(harness.NewNode(t, "joins"))
-	founder.Start(t, "--bootstrap-expect", "1").ExpectReady(t)
-	expect(founder)
-	second.Start(t, "--join", founder.BusAddr).ExpectReady(t)
-	// When the second node becomes a voter, the founder has no lease until that node grants one. A
-	// request in between would get the fallback, which does not charge the bucket.
-	servertest.Within(t, servertest.Timeout, "a lease from both voters", func() bool {
-		return strings.Contains(founder.Do(t, "RL.CLUSTER.STATUS"), "held for ")
+		founder, second := restore(harness.NewNode(t, "founds")), restore(harness.NewNode(t, "joins"))
+		founder.Start(t, "--bootstrap-expect", "1").ExpectReady(t)
+		expect(founder)
+		second.Start(t, "--join", founder.BusAddr).ExpectReady(t)
+		// When the second node becomes a voter, the founder has no lease until that node grants one. A
+		// request in between would get the fallback, which does not charge the bucket.
+		servertest.Within(t, servertest.Timeout, "a lease from both voters", func() bool {
+			return strings.Contains(founder.Do(t, "RL.CLUSTER.STATUS"), "held for ")
+		})
+		founder.Do(t, "RL.ALLOW restored 10 30d COST 2")
+		founder.Do(t, "RL.NODE.DRAIN founds")
+		servertest.Within(t, 2*servertest.Timeout, "all slots with the second", func() bool { return second.SlotsOwned(t) == state.Slots })
+		if got := second.Do(t, "RL.ALLOW restored 10 30d COST 0"); !strings.HasPrefix(got, "[:1 :10 :5 ") {
+			t.Errorf("%s: %s", second.Name, got)
+		}
 	})
-	founder.Do(t, "RL.ALLOW restored 10 30d COST 2")
-	founder.Do(t, "RL.NODE.DRAIN founds")
-	servertest.Within(t, 2*servertest.Timeout, "all slots with the second", func() bool { return second.SlotsOwned(t) == state.Slots })
-	if got := second.Do(t, "RL.ALLOW restored 10 30d COST 0"); !strings.HasPrefix(got, "[:1 :10 :5 ") {
-		t.Errorf("%s: %s", second.Name, got)
-	}
 }

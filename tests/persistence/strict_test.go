@@ -52,8 +52,9 @@ type admissions struct {
 
 // ask sends RL.CHECK for random clients and records the allowed requests, until the connection
 // fails.
-func (a *admissions) ask(addr string, names []string, rng *rand.Rand) {
-	c, err := harness.TryDial(addr, nil)
+func (a *admissions) ask(t *testing.T, addr string, names []string, rng *rand.Rand) {
+	t.Helper()
+	c, err := harness.TryDial(t, addr, nil)
 	if err != nil {
 		return
 	}
@@ -97,7 +98,7 @@ func TestStrictKeysKilled(t *testing.T) {
 		var asking sync.WaitGroup
 		for range askers {
 			own := rand.New(rand.NewPCG(rng.Uint64(), 1))
-			asking.Go(func() { passed.ask(s.Addr, names, own) })
+			asking.Go(func() { passed.ask(t, s.Addr, names, own) })
 		}
 		<-time.After(time.Duration(rng.Int64N(int64(1800 * time.Millisecond))))
 		killServer(t, s)

@@ -88,7 +88,7 @@ func TestAccess(t *testing.T) {
 // or "WRONGPASS" if that is the expected result (want).
 func allowedTo(t *testing.T, addr string, secure *tls.Config, auth, want string) string {
 	t.Helper()
-	c, err := harness.TryDial(addr, secure)
+	c, err := harness.TryDial(t, addr, secure)
 	if err != nil {
 		return "TLS"
 	}

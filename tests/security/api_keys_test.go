@@ -53,67 +53,69 @@ APIKEY canary-key`
 // TestNothingShowsAPIKeys uses keys on three nodes, so that commands are forwarded too. No reply,
 // SLOWLOG, log or file may contain one.
 func TestNothingShowsAPIKeys(t *testing.T) {
-	nodes := harness.BalancedNodes(t, "--log-level", "debug")
-	nodes[0].Do(t, "RL.POLICY.SET quota TIER pro LIMIT 100 WINDOW 1y ALGO fixed-window")
-	const clients = 12 // enough for each node to own some
-	for i := range clients {
-		nodes[0].Do(t, fmt.Sprintf("RL.CLIENT.SET customer-%d TIER pro APIKEY canary-key-%d", i, i))
-	}
-	surfaces := map[string]string{}
-	for _, n := range nodes {
-		servertest.Eventually(t, "the node has all records", func() bool {
-			return harness.NumberAfter(n.Do(t, "INFO ratelimit"), "client_records:") == clients
-		})
-		c := harness.Dial(t, n.Addr, nil)
-		do := func(command, want string) {
-			t.Helper()
-			reply := c.Do(t, command)
-			surfaces[n.Name+" replies"] += reply + "\n"
-			if !strings.Contains(reply, want) {
-				t.Errorf("%s: got %s, want %s", command, reply, want)
+	servertest.Simulate(t, func(t *testing.T) {
+		nodes := harness.BalancedNodes(t, "--log-level", "debug")
+		nodes[0].Do(t, "RL.POLICY.SET quota TIER pro LIMIT 100 WINDOW 1y ALGO fixed-window")
+		const clients = 12 // enough for each node to own some
+		for i := range clients {
+			nodes[0].Do(t, fmt.Sprintf("RL.CLIENT.SET customer-%d TIER pro APIKEY canary-key-%d", i, i))
+		}
+		surfaces := map[string]string{}
+		for _, n := range nodes {
+			servertest.Eventually(t, "the node has all records", func() bool {
+				return harness.NumberAfter(n.Do(t, "INFO ratelimit"), "client_records:") == clients
+			})
+			c := harness.Dial(t, n.Addr, nil)
+			do := func(command, want string) {
+				t.Helper()
+				reply := c.Do(t, command)
+				surfaces[n.Name+" replies"] += reply + "\n"
+				if !strings.Contains(reply, want) {
+					t.Errorf("%s: got %s, want %s", command, reply, want)
+				}
+			}
+			do("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 1000", "OK")
+			for i := range clients {
+				key, name := fmt.Sprintf(" APIKEY canary-key-%d", i), fmt.Sprintf("customer-%d", i)
+				do("RL.CLIENT.SET "+name+key, ":")
+				do("RL.CHECK visitor COST 3"+key, "quota")
+				do("RL.EXPLAIN visitor"+key, "record "+name)
+				do("RL.USAGE visitor"+key, "used :3")
+				do("RL.REFUND visitor 1 POLICY quota"+key, "[:1 :98]")
+				do("RL.INSPECT visitor POLICY quota"+key, "key "+name)
+				do("RL.RESET visitor POLICY quota"+key, ":1")
+				do("RL.RESET visitor POLICY *"+key, ":0")
+			}
+			for command := range strings.SplitSeq(misplacedKeys, "\n") {
+				do(command, "-ERR")
+			}
+			do("RL.CHECK visitor APIKEY "+strings.Repeat("canary", 1000), "-ERR")
+			do("RL.CHECK visitor TIER pro APIKEY canary-invented", "quota")
+			do("SLOWLOG GET -1", "RL.EXPLAIN visitor APIKEY (redacted)")
+			do("RL.CLIENT.LIST", "api_key_hash")
+			do("RL.TOP ASKED POLICY *", "[")
+			do("CLIENT LIST", "addr=")
+			do("INFO everything", "errorstat_ERR")
+			do("RL.SAVE", "")
+			surfaces[n.Name+" protocol errors"] = protocolErrors(t, n.Addr)
+			for _, path := range []string{"/", "/metrics"} {
+				_, surfaces[n.Name+path] = servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
 			}
 		}
-		do("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 1000", "OK")
-		for i := range clients {
-			key, name := fmt.Sprintf(" APIKEY canary-key-%d", i), fmt.Sprintf("customer-%d", i)
-			do("RL.CLIENT.SET "+name+key, ":")
-			do("RL.CHECK visitor COST 3"+key, "quota")
-			do("RL.EXPLAIN visitor"+key, "record "+name)
-			do("RL.USAGE visitor"+key, "used :3")
-			do("RL.REFUND visitor 1 POLICY quota"+key, "[:1 :98]")
-			do("RL.INSPECT visitor POLICY quota"+key, "key "+name)
-			do("RL.RESET visitor POLICY quota"+key, ":1")
-			do("RL.RESET visitor POLICY *"+key, ":0")
+		hash := sha256.Sum256([]byte("canary-key-0"))
+		for _, n := range nodes {
+			n.Kill(t)
+			surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), readAll(t, n.Dir)
+			if !strings.Contains(surfaces[n.Name+" files"], string(hash[:])) || !strings.Contains(n.Log.String(), "DEBUG") {
+				t.Errorf("%s: the files lack the key's hash, or the log lacks debug lines", n.Name)
+			}
 		}
-		for command := range strings.SplitSeq(misplacedKeys, "\n") {
-			do(command, "-ERR")
+		for surface, text := range surfaces {
+			if i := strings.Index(text, "canary"); i >= 0 {
+				t.Errorf("%s: a key is shown: %q", surface, text[max(0, i-100):i+len("canary")])
+			}
 		}
-		do("RL.CHECK visitor APIKEY "+strings.Repeat("canary", 1000), "-ERR")
-		do("RL.CHECK visitor TIER pro APIKEY canary-invented", "quota")
-		do("SLOWLOG GET -1", "RL.EXPLAIN visitor APIKEY (redacted)")
-		do("RL.CLIENT.LIST", "api_key_hash")
-		do("RL.TOP ASKED POLICY *", "[")
-		do("CLIENT LIST", "addr=")
-		do("INFO everything", "errorstat_ERR")
-		do("RL.SAVE", "")
-		surfaces[n.Name+" protocol errors"] = protocolErrors(t, n.Addr)
-		for _, path := range []string{"/", "/metrics"} {
-			_, surfaces[n.Name+path] = servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
-		}
-	}
-	hash := sha256.Sum256([]byte("canary-key-0"))
-	for _, n := range nodes {
-		n.Kill(t)
-		surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), readAll(t, n.Dir)
-		if !strings.Contains(surfaces[n.Name+" files"], string(hash[:])) || !strings.Contains(n.Log.String(), "DEBUG") {
-			t.Errorf("%s: the files lack the key's hash, or the log lacks debug lines", n.Name)
-		}
-	}
-	for surface, text := range surfaces {
-		if i := strings.Index(text, "canary"); i >= 0 {
-			t.Errorf("%s: a key is shown: %q", surface, text[max(0, i-100):i+len("canary")])
-		}
-	}
+	})
 }
 
 // protocolErrors returns the replies to malformed commands with a key.

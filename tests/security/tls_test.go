@@ -29,7 +29,7 @@ func TestTLSVersionAndResumption(t *testing.T) {
 			ours.MinVersion, ours.MaxVersion = version, version
 			ours.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 			for range 2 {
-				c, err := harness.TryDial(s.TLSAddr, ours)
+				c, err := harness.TryDial(t, s.TLSAddr, ours)
 				if (err == nil) != want {
 					t.Fatalf("%s: %v", tls.VersionName(version), err)
 				}
@@ -71,7 +71,7 @@ func TestCertificateSwappedUnderLoad(t *testing.T) {
 					return
 				default:
 				}
-				c, err := harness.TryDial(s.TLSAddr, ours)
+				c, err := harness.TryDial(t, s.TLSAddr, ours)
 				if err != nil {
 					t.Error(err)
 					return
@@ -164,7 +164,7 @@ func TestAdminTLS(t *testing.T) {
 		{"no certificate", ca.ClientConfig(), false},
 		{"plain", nil, false},
 	} {
-		c, err := harness.TryDial(s.AdminAddr, test.config)
+		c, err := harness.TryDial(t, s.AdminAddr, test.config)
 		if err != nil {
 			t.Fatal(err)
 		}

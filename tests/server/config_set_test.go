@@ -83,7 +83,7 @@ func TestConfigSetCounts(t *testing.T) {
 	s.ExpectLog(t, "connection closed")
 
 	c.Expect(t, "CONFIG SET max-clients 1", "+OK")
-	if _, err := harness.TryDial(s.Addr, nil); err == nil {
+	if _, err := harness.TryDial(t, s.Addr, nil); err == nil {
 		s.ExpectLog(t, "connection refused")
 	}
 	c.Expect(t, "CONFIG SET maxclients 10", "+OK")

@@ -20,7 +20,7 @@ func TestFewFiles(t *testing.T) {
 	}
 	first := harness.Dial(t, s.Addr, nil)
 	for range 100 {
-		if c, err := harness.TryDial(s.Addr, nil); err == nil {
+		if c, err := harness.TryDial(t, s.Addr, nil); err == nil {
 			t.Cleanup(func() { _ = c.Close() })
 		}
 	}

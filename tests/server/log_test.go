@@ -49,7 +49,7 @@ func TestBlockedLogReader(t *testing.T) {
 	// server's queue of unwritten log lines.
 	const connections = 3000
 	for range connections {
-		other, err := harness.TryDial(s.Addr, nil)
+		other, err := harness.TryDial(t, s.Addr, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

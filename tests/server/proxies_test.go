@@ -126,29 +126,31 @@ func TestProxyDrain(t *testing.T) {
 // TestProxiesOnGateway checks that a gateway replies 503 until it has joined its cluster, and then
 // charges the cluster's buckets.
 func TestProxiesOnGateway(t *testing.T) {
-	secret, bus := servertest.WriteFile(t, "gateway", "a secret for gateways\n"), servertest.FreeAddr(t)
-	gateway := harness.NewNode(t, "gateway")
-	gateway.SecretFile = ""
-	gateway.Start(t, harness.ProxyFlags("--role", "gateway", "--join", bus, "--gateway-secret-file", secret, "--on-error", "error")...).ExpectUnready(t)
-	web, envoy := gateway.NewCaller(t, "http", nil), gateway.NewCaller(t, "grpc", nil)
-	web.Expect(t, http.StatusServiceUnavailable)
-	envoy.Expect(t, http.StatusServiceUnavailable)
-	if status, body := servertest.HTTPGet(t, "http://"+gateway.HTTPAddr+"/healthcheck", "", ""); status != http.StatusInternalServerError {
-		t.Errorf("/healthcheck: %d %s", status, body)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		secret, bus := servertest.WriteFile(t, "gateway", "a secret for gateways\n"), servertest.FreeAddr(t)
+		gateway := harness.NewNode(t, "gateway")
+		gateway.SecretFile = ""
+		gateway.Start(t, harness.ProxyFlags("--role", "gateway", "--join", bus, "--gateway-secret-file", secret, "--on-error", "error")...).ExpectUnready(t)
+		web, envoy := gateway.NewCaller(t, "http", nil), gateway.NewCaller(t, "grpc", nil)
+		web.Expect(t, http.StatusServiceUnavailable)
+		envoy.Expect(t, http.StatusServiceUnavailable)
+		if status, body := servertest.HTTPGet(t, "http://"+gateway.HTTPAddr+"/healthcheck", "", ""); status != http.StatusInternalServerError {
+			t.Errorf("/healthcheck: %d %s", status, body)
+		}
 
-	member := harness.NewNode(t, "n1").Start(t, "--bootstrap-expect", "1", "--bus-addr", bus, "--gateway-secret-file", secret)
-	member.ExpectReady(t)
-	gateway.ExpectReady(t)
-	servertest.ExpectPut(t, "http://"+member.AdminAddr+"/v1/envoy", harness.CallerDomain, http.StatusOK, "edge")
-	for algorithm, c := range map[string]*harness.Caller{"token-bucket": web, "fixed-window": envoy} {
-		servertest.Eventually(t, "a decision of the "+algorithm, func() bool {
-			status, _ := c.Decide()
-			_, metrics := servertest.HTTPGet(t, "http://"+gateway.AdminAddr+"/metrics", "", "")
-			return status == http.StatusOK && !strings.Contains(metrics, `{algorithm="`+algorithm+`",outcome="allowed"} 0`)
-		})
-	}
-	if _, metrics := servertest.HTTPGet(t, "http://"+member.AdminAddr+"/metrics", "", ""); strings.Contains(metrics, "\nrlserver_keys 0\n") {
-		t.Error("the member has no bucket")
-	}
+		member := harness.NewNode(t, "n1").Start(t, "--bootstrap-expect", "1", "--bus-addr", bus, "--gateway-secret-file", secret)
+		member.ExpectReady(t)
+		gateway.ExpectReady(t)
+		servertest.ExpectPut(t, "http://"+member.AdminAddr+"/v1/envoy", harness.CallerDomain, http.StatusOK, "edge")
+		for algorithm, c := range map[string]*harness.Caller{"token-bucket": web, "fixed-window": envoy} {
+			servertest.Eventually(t, "a decision of the "+algorithm, func() bool {
+				status, _ := c.Decide()
+				_, metrics := servertest.HTTPGet(t, "http://"+gateway.AdminAddr+"/metrics", "", "")
+				return status == http.StatusOK && !strings.Contains(metrics, `{algorithm="`+algorithm+`",outcome="allowed"} 0`)
+			})
+		}
+		if _, metrics := servertest.HTTPGet(t, "http://"+member.AdminAddr+"/metrics", "", ""); strings.Contains(metrics, "\nrlserver_keys 0\n") {
+			t.Error("the member has no bucket")
+		}
+	})
 }
