@@ -350,7 +350,7 @@ func percentiles(all []time.Duration) string {
 func TestFaultSoak(t *testing.T) {
 	text := os.Getenv(soakFor)
 	if text == "" {
-		t.Skip("it takes half an hour: make soak runs it")
+		t.Skip("it takes minutes: make test-faults runs it")
 	}
 	long, err := time.ParseDuration(text)
 	if err != nil {
