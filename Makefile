@@ -9,7 +9,8 @@ MAKEFLAGS += --no-builtin-rules --warn-undefined-variables
 ARGS ?=
 VERSION ?= $(shell sed -n 's/^[[:space:]]*version = "\(.*\)"$$/\1/p' cmd/rlserver/version.go)
 FUZZTIME ?=
-SOAK ?=
+SOAK ?= 5m
+SEEDS ?= 2000
 # What make dist builds, and the directory that it writes to.
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 FORMATS ?= archive deb rpm wheel npm
@@ -52,19 +53,22 @@ dist: $(if $(filter deb rpm,$(FORMATS)),$(TOOLS)/nfpm) ## write archives, checks
 	@VERSION='$(VERSION)' STAMP='$(STAMP)' NFPM='$(CURDIR)/$(TOOLS)/nfpm' scripts/dist '$(DIST)' '$(TARGETS)' '$(FORMATS)'
 
 .PHONY: test
-test: $(TOOLS)/gotestsum ## test every package and a three-node cluster; needs only Go and redis-cli
+test: $(TOOLS)/gotestsum ## test every package, and clusters in simulated time; needs only Go and redis-cli
 	@scripts/install-test-deps --short
 	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test "$(filter-out $(CLIENT_MODULES),$(MODULES))" -short -shuffle=on -timeout=30m
 
-.PHONY: test-all
-test-all: $(TOOLS)/gotestsum $(TOOLS)/nfpm ## also run the long tests, and install and test other languages, browsers and proxies
+.PHONY: test-deps
+test-deps: $(TOOLS)/gotestsum $(TOOLS)/nfpm
 	@scripts/install-test-deps
+
+.PHONY: test-all
+test-all: test-deps ## also run the long tests, and install and test other languages, browsers and proxies
 	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test-all "$(MODULES)" -shuffle=on -timeout=30m
 
 .PHONY: test-faults
-test-faults: ## test crashes, partitions and disk faults for 20 minutes (select with ARGS='-run TestFaultOneWay')
+test-faults: ## test pauses, packet loss and disk faults of real processes, and random ones for SOAK=5m (select with ARGS='-run TestFaultSoak')
 	@scripts/install-test-deps
-	RLSERVER_TEST_FAULTS=1 RLSERVER_TEST_SOAK=5m go test ./tests/faults -count=1 -timeout 60m -v -run TestFault $(ARGS)
+	RLSERVER_TEST_FAULTS=1 RLSERVER_TEST_SOAK=$(SOAK) go test ./tests/faults -count=1 -timeout 0 -v -run TestFault $(ARGS)
 
 .PHONY: test-deploy
 test-deploy: ## run the image, the Compose file and the Helm chart without a container engine (needs root and micromamba)
@@ -72,9 +76,12 @@ test-deploy: ## run the image, the Compose file and the Helm chart without a con
 	CI=true RLSERVER_TEST_DEPLOY=1 go test ./tests/deploy -count=1 -timeout 30m -v $(ARGS)
 
 .PHONY: soak
-soak: ## inject random faults for SOAK=30m (RLSERVER_TEST_SEED repeats a run)
-	@scripts/install-test-deps
-	RLSERVER_TEST_SOAK=$(or $(SOAK),30m) go test ./tests/faults -count=1 -timeout 0 -v -run TestFaultSoak
+soak: ## run SEEDS=2000 random schedules of faults in simulated time (RLSERVER_TEST_SEED sets the first)
+	RLSERVER_TEST_SEEDS=$(SEEDS) GOGC=400 go test ./tests/faults -count=1 -timeout 0 -run TestRandomFaults $(ARGS)
+
+.PHONY: release-check
+release-check: export TEST_RELEASE_CHECK = 1
+release-check: test-all fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)
@@ -167,11 +174,6 @@ vuln: $(TOOLS)/govulncheck ## check for known vulnerabilities (contacts vuln.go.
 .PHONY: tools
 tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck apidiff nfpm) ## build all pinned tools and print their paths
 	@ls $^
-
-# Fills the build cache for vet, lint, apidiff and race. .ci/run calls it while the long tests wait.
-.PHONY: precompile
-precompile: $(TOOLS)/golangci-lint $(TOOLS)/apidiff vet
-	CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
 
 .PHONY: clean
 clean: ## delete binaries and caches

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -272,6 +273,7 @@ func isHalted(reply any) bool {
 }
 
 func TestDamagedSnapshots(t *testing.T) {
+	servertest.Long(t)
 	m := newMachine(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 30 {

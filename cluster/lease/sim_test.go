@@ -5,6 +5,8 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/servertest"
 )
 
 var simSeed = flag.Uint64("sim.seed", 0, "run only this simulator seed")
@@ -25,6 +27,7 @@ func simSeeds(t *testing.T) uint64 {
 
 // TestSimulation simulates one minute of faults per seed and checks the invariants.
 func TestSimulation(t *testing.T) {
+	servertest.Long(t)
 	first, last := uint64(1), simSeeds(t)
 	if *simSeed != 0 {
 		first, last = *simSeed, *simSeed

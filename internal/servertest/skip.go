@@ -16,6 +16,15 @@ func Long(t *testing.T) {
 	}
 }
 
+// BeforeRelease leaves a test to make release-check. Call it if the test is slow, seldom finds anything,
+// and guards no promise of compatibility.
+func BeforeRelease(t *testing.T) {
+	t.Helper()
+	if os.Getenv("TEST_RELEASE_CHECK") == "" {
+		t.Skip("make release-check runs it")
+	}
+}
+
 // Need checks that a tool is installed by running probe, such as "curl --version". If the probe
 // fails, Need skips the test, or fails it with CI=true. A test that needs any program other than
 // redis-cli is also skipped under -short.

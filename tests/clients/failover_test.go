@@ -19,6 +19,7 @@ import (
 // TestClientsSurviveNodeLoss drains, and later kills, the node through which the cluster clients
 // connected. Each client must then get decisions for all keys again.
 func TestClientsSurviveNodeLoss(t *testing.T) {
+	servertest.BeforeRelease(t)
 	t.Parallel()
 	var installed []client
 	for _, c := range clusteredClients() {

@@ -25,12 +25,13 @@ type call struct {
 }
 
 func TestSnippetsChargeOnce(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	calls := []call{{"allow", "user:7", 1}, {"pipeline", "user:9", 3}, {"transaction", "EXEC", 1}, {"check", "RL.CHECK", 1}}
 	loseReplies(t, slices.DeleteFunc(clients(), func(c client) bool { return c.noFaults }), calls, startServer(t))
 }
 
 func TestClusterSnippetsChargeOnce(t *testing.T) {
+	servertest.BeforeRelease(t)
 	ports := startCluster(t, "--raft-multiplier", "4")
 	waitForSlotMap(t, ports)
 	var nodes []string

@@ -72,6 +72,7 @@ func chargeAndRefund(t *testing.T, n *harness.Node, key string) (end func()) {
 // match the limit. Each client's commands must keep their order, and the slots must stay on the node
 // that received them last.
 func TestSlotMove(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		all := harness.BalancedNodes(t)
 		slot := int(state.Slot([]byte("moving")))
@@ -219,6 +220,7 @@ func TestAllStop(t *testing.T) {
 // TestLastOwnerStops cleanly restarts the only node that accepts slots, under load. The node must
 // lose no charge. Even a strict bucket, which a data loss would empty, keeps its remaining units.
 func TestLastOwnerStops(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		nodes := harness.BalancedNodes(t)
 		for _, n := range nodes[1:] {

@@ -51,6 +51,7 @@ func TestClusterLeaderKilled(t *testing.T) {
 // the first node's address. Once two run, they have the policies and accept writes. Then the third
 // node rejoins.
 func TestClusterAllKilled(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		nodes := harness.ThreeNodes(t)
 		for round, first := range nodes {

@@ -88,7 +88,7 @@ func libraries(t *testing.T) (found []string) {
 }
 
 func TestFromGitWithoutTags(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	trackSources(t)
 	packages := libraries(t)
 	if !strings.Contains(strings.Join(packages, " "), "/client/grpclimit") {
