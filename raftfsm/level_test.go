@@ -78,8 +78,8 @@ func TestOldMembersAndNewFeaturesExcludeEachOther(t *testing.T) {
 func TestLeaderProtectsOldMembers(t *testing.T) { forEachLevel(t, testLeaderProtectsOldMembers) }
 
 func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
+	t.Helper()
 	servertest.Simulate(t, func(t *testing.T) {
-		t.Helper()
 		n := newNetwork(t).bootstrap(1)[0]
 		serve := func(id uint64, c Command) bool {
 			r, err := n.apply(t.Context(), Encode(requestID(id), c))

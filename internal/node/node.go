@@ -105,7 +105,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 // Stop begins an orderly shutdown, as the command SHUTDOWN does. It does not wait.
 func (n *Node) Stop() { n.requestStop() }
 
-// Fail ends the node with a fatal error: it hands over no slots and writes no final snapshot. It does not wait.
+// Fail reports a fatal error. Unless the node is stopping already, it ends without handovers or a final snapshot.
 func (n *Node) Fail(err error) {
 	select {
 	case n.fatal <- err:

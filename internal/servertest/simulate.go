@@ -21,7 +21,7 @@ var networks sync.Map //nolint:gochecknoglobals // a testing.T has no room for v
 // A goroutine that waits for a mutex, a real socket or a process stops the clock.
 func Simulate(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { //nolint:thelper // the body of a test
+	synctest.Test(t, func(t *testing.T) {
 		networks.Store(t, memnet.New())
 		t.Cleanup(func() {
 			// The clock stops with the test. Let the ends of closed connections arrive first.

@@ -67,24 +67,21 @@ func limitedCallers() []limitedCaller {
 // passes sends the caller's request to a node, and reports whether the bucket's owner has allowed it.
 func (c limitedCaller) passes(t *testing.T, n *harness.Node) (allowed bool) {
 	t.Helper()
-	servertest.Eventually(t, "an answer of the owner to "+c.request, func() bool {
-		if strings.HasPrefix(c.request, "RL.") {
-			reply, _ := n.Try(c.request)
-			allowed = strings.HasPrefix(reply, "[:1 ")
-			return strings.HasPrefix(reply, "[:")
-		}
-		words := strings.Fields(c.request)
-		var entries []string
-		for _, word := range words[1:] {
-			key, value, _ := strings.Cut(word, "=")
-			entries = append(entries, fmt.Sprintf(`{"key": %q, "value": %q}`, key, value))
-		}
-		call := fmt.Appendf(nil, `{"domain": %q, "descriptors": [{"entries": [%s]}]}`, words[0], strings.Join(entries, ","))
-		status, _ := overJSON(t, n.Server)(t, call)
-		allowed = status == http.StatusOK
-		return status != http.StatusServiceUnavailable
-	})
-	return allowed
+	if strings.HasPrefix(c.request, "RL.") {
+		return strings.HasPrefix(n.Do(t, c.request), "[:1 ")
+	}
+	words := strings.Fields(c.request)
+	var entries []string
+	for _, word := range words[1:] {
+		key, value, _ := strings.Cut(word, "=")
+		entries = append(entries, fmt.Sprintf(`{"key": %q, "value": %q}`, key, value))
+	}
+	call := fmt.Appendf(nil, `{"domain": %q, "descriptors": [{"entries": [%s]}]}`, words[0], strings.Join(entries, ","))
+	status, body := overJSON(t, n.Server)(t, call)
+	if status != http.StatusOK && status != http.StatusTooManyRequests {
+		t.Fatalf("%s: %d %s", c.request, status, body)
+	}
+	return status == http.StatusOK
 }
 
 // statusPage is the status page of a node in a browser.
@@ -134,7 +131,7 @@ func TestFindAndReleaseInBrowser(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
 	browser := chromium.Start(t)
-	nodes := harness.BalancedNodes(t, clusterFlags(t)...)
+	nodes := harness.BalancedNodes(t, append(clusterFlags(t), "--raft-multiplier", "3")...)
 	servertest.ExpectPut(t, "http://"+nodes[0].AdminAddr+"/v1/policies", pagePolicies, http.StatusOK, "+ anyone")
 	apply(t, nodes[0].Server, servertest.WriteFile(t, "domains.yaml",
 		"domain: plain"+pageRules+"---\ndomain: checked\npolicies: true"+pageRules))

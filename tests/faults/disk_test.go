@@ -244,64 +244,66 @@ func (s *testCluster) expiredLeases(t *testing.T) (sum int) {
 // outdated bucket files: intact, truncated or corrupted. The charges made while the node was down
 // survive, whichever node owns the slots afterwards.
 func TestFaultOldBuckets(t *testing.T) {
-	needsMinutes(t)
-	const keys, limit = 200, 1000
-	s := newTestCluster(t, nil)
-	victim := s.Nodes[0]
-	take := func(through *harness.Node, cost int) (left []int) {
-		c := harness.Dial(t, through.Addr, nil)
-		for i := range keys {
-			reply := c.Do(t, fmt.Sprintf("RL.ALLOW old-%d %d 366d COST %d", i, limit, cost))
-			var allowed, capacity, remaining int
-			if _, err := fmt.Sscanf(reply, "[:%d :%d :%d ", &allowed, &capacity, &remaining); err != nil || allowed != 1 || capacity != limit {
-				t.Fatalf("old-%d: %s", i, reply)
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		const keys, limit = 200, 1000
+		s := newTestCluster(t, nil)
+		victim := s.Nodes[0]
+		take := func(through *harness.Node, cost int) (left []int) {
+			c := harness.Dial(t, through.Addr, nil)
+			for i := range keys {
+				reply := c.Do(t, fmt.Sprintf("RL.ALLOW old-%d %d 366d COST %d", i, limit, cost))
+				var allowed, capacity, remaining int
+				if _, err := fmt.Sscanf(reply, "[:%d :%d :%d ", &allowed, &capacity, &remaining); err != nil || allowed != 1 || capacity != limit {
+					t.Fatalf("old-%d: %s", i, reply)
+				}
+				left = append(left, remaining)
 			}
-			left = append(left, remaining)
+			return left
 		}
-		return left
-	}
-	random := rand.New(rand.NewPCG(1, 2))
-	for _, damage := range []struct {
-		name string
-		do   func([]byte) []byte
-	}{
-		{"as they were", func(b []byte) []byte { return b }},
-		{"torn", func(b []byte) []byte { return b[:len(b)-len(b)/3] }},
-		{"full of garbage", func(b []byte) []byte {
-			for i := range len(b) / 50 {
-				b[i*50+random.IntN(50)] ^= 0x55
-			}
-			return b
-		}},
-	} {
-		take(victim, 5)
-		victim.Do(t, "RL.SAVE")
-		take(victim, 1) // not in the snapshot: these charges reach the journal, or the kill loses them
-		slots := s.SlotsOf(t, victim)
-		since := s.failNode(t, victim, syscall.SIGKILL)
-		s.expectServed(t, victim, since, slots)
-		servertest.Eventually(t, "the other nodes own all slots", func() bool { return s.Nodes[1].Status(t)["members_alive"] == "2" })
-		left := take(s.Nodes[1], 10)
+		random := rand.New(rand.NewPCG(1, 2))
+		for _, damage := range []struct {
+			name string
+			do   func([]byte) []byte
+		}{
+			{"as they were", func(b []byte) []byte { return b }},
+			{"torn", func(b []byte) []byte { return b[:len(b)-len(b)/3] }},
+			{"full of garbage", func(b []byte) []byte {
+				for i := range len(b) / 50 {
+					b[i*50+random.IntN(50)] ^= 0x55
+				}
+				return b
+			}},
+		} {
+			take(victim, 5)
+			victim.Do(t, "RL.SAVE")
+			take(victim, 1) // not in the snapshot: these charges reach the journal, or the kill loses them
+			slots := s.SlotsOf(t, victim)
+			since := s.failNode(t, victim, syscall.SIGKILL)
+			s.expectServed(t, victim, since, slots)
+			servertest.Eventually(t, "the other nodes own all slots", func() bool { return s.Nodes[1].Status(t)["members_alive"] == "2" })
+			left := take(s.Nodes[1], 10)
 
-		files, err := filepath.Glob(filepath.Join(victim.Dir, "buckets", "*"))
-		if err != nil || len(files) < 2 {
-			t.Fatalf("%q, %v", files, err)
-		}
-		for _, file := range files {
-			data, err := os.ReadFile(file)
-			if err == nil {
-				err = os.WriteFile(file, damage.do(data), 0o600)
+			files, err := filepath.Glob(filepath.Join(victim.Dir, "buckets", "*"))
+			if err != nil || len(files) < 2 {
+				t.Fatalf("%q, %v", files, err)
 			}
-			if err != nil {
-				t.Fatal(err)
+			for _, file := range files {
+				data, err := os.ReadFile(file)
+				if err == nil {
+					err = os.WriteFile(file, damage.do(data), 0o600)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			victim.Start(t).ExpectReady(t)
+			harness.WaitBalanced(t, s.Nodes)
+			for i, now := range take(victim, 0) {
+				if now != left[i] {
+					t.Errorf("files %s: of old-%d %d remain, and %d did before", damage.name, i, now, left[i])
+				}
 			}
 		}
-		victim.Start(t).ExpectReady(t)
-		harness.WaitBalanced(t, s.Nodes)
-		for i, now := range take(victim, 0) {
-			if now != left[i] {
-				t.Errorf("files %s: of old-%d %d remain, and %d did before", damage.name, i, now, left[i])
-			}
-		}
-	}
+	})
 }

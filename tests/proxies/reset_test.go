@@ -27,6 +27,8 @@ func TestResetIsTheBoundary(t *testing.T) {
 		anchor := boundary.Format("2006-01-02T15:04")
 		ops.Expect(t, fmt.Sprintf("RL.POLICY.SET per-%s LIMIT 1 ALGO fixed-window WINDOW %[1]s ANCHOR %s ENDPOINT /%[1]s", window, anchor), ":")
 	}
+	c := harness.Dial(t, gateway.Addr, nil)
+	servertest.Eventually(t, "the gateway has the policies", func() bool { return c.Do(t, "RL.POLICY.GET per-1d") != "nil" })
 	limiter, err := client.New(client.Options{Addrs: []string{gateway.Addr}, Timeout: servertest.Timeout})
 	if err != nil {
 		t.Fatal(err)
@@ -46,20 +48,16 @@ func TestResetIsTheBoundary(t *testing.T) {
 		},
 	} {
 		for _, window := range windows {
-			// A slow reply makes the header late, and the gateway may not have the policy yet.
-			servertest.Eventually(t, name+" reports the end of "+window, func() bool {
-				visitors++
-				exact := true
-				for range 3 {
-					header := ask(fmt.Sprintf("10.0.%d.%d", visitors/256, visitors%256), "/"+window)
-					reset, err := strconv.ParseInt(header.Get("X-RateLimit-Reset"), 10, 64)
-					if err == nil && reset < boundary.Unix() {
-						t.Fatalf("%s, %s: the reset is %d, before the boundary %d", name, window, reset, boundary.Unix())
-					}
-					exact = exact && reset == boundary.Unix()
+			visitors++
+			begun := time.Now()
+			for range 3 {
+				text := ask(fmt.Sprint("10.0.0.", visitors), "/"+window).Get("X-RateLimit-Reset")
+				// The header is exact if the reply takes less than 250 ms. It is never early.
+				latest := boundary.Add(time.Since(begun) + 755*time.Millisecond).Unix()
+				if reset, _ := strconv.ParseInt(text, 10, 64); reset < boundary.Unix() || reset > latest {
+					t.Errorf("%s, %s: the reset is %q, want %d to %d", name, window, text, boundary.Unix(), latest)
 				}
-				return exact
-			})
+			}
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (f *features) addCustomers(t *testing.T, bin binaries, n *node, prefix stri
 	expect("RL.CHECK visitor TIER @-networks ADDRESS 192.0.2.9 COST 2000", "1 0 0 0 0 "+prefix+"-partners")
 
 	list := servertest.WriteFile(t, prefix+".txt", "198.51.100.0/25\n198.51.100.200\n2001:db8:bad::/48\n")
-	run(t, bin.released, "block", "--from", list, "--url", n.adminURL(t))
+	run(t, bin.released, "block", "--from", list, "--name", prefix, "--url", n.adminURL(t))
 	expect("RL.CHECK visitor ADDRESS 198.51.100.7", "0 0 0 -1")
 	expect("RL.CHECK 2001:db8:bad::1", "0 0 0 -1")
 
