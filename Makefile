@@ -5,6 +5,11 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-builtin-rules --warn-undefined-variables
 
+# Compile with the settings of a release. The server, tests, tools and the earlier releases
+# then share one compilation of each dependency.
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+export CGO_ENABLED := 0
+
 # Optional variables, as in: make run ARGS='--addr 127.0.0.1:7400', make fuzz FUZZTIME=1h.
 ARGS ?=
 VERSION ?= $(shell sed -n 's/^[[:space:]]*version = "\(.*\)"$$/\1/p' cmd/rlserver/version.go)
@@ -46,7 +51,7 @@ cluster-down: ## stop that cluster and keep its data
 
 .PHONY: build
 build: ## build bin/rlserver (VERSION=1.2.3 sets its version)
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(STAMP)' -o bin/rlserver ./cmd/rlserver
+	go build -ldflags '$(STAMP)' -o bin/rlserver ./cmd/rlserver
 
 .PHONY: dist
 dist: $(if $(filter deb rpm,$(FORMATS)),$(TOOLS)/nfpm) ## write archives, checksums and packages for Linux, Python and Node.js to dist/ (select with TARGETS=linux/amd64)

@@ -41,6 +41,9 @@ func Build(module, packages, dir string, flags ...string) error {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(ctx, "go", slices.Concat(args, flags, []string{"-buildvcs=false", packages})...)
 		cmd.Dir, cmd.Stderr = module, &stderr
+		if slices.Contains(flags, "-race") {
+			cmd.Env = append(cmd.Environ(), "CGO_ENABLED=1")
+		}
 		out, err := cmd.Output()
 		if err != nil {
 			return "", fmt.Errorf("%s: %w\n%s", cmd, err, &stderr)
