@@ -169,9 +169,10 @@ func TestBackupUnderLoadRestoresIntoOneNodeAndFive(t *testing.T) {
 			t.Errorf("the directory has %v", all)
 		}
 
-		verify := func(n *harness.Node) {
+		verify := func(n *harness.Node, sameAndKept string) {
 			harness.WaitPolicy(t, []*harness.Node{n}, "monthly")
-			expectRun(t, n, "restore "+file, 0, "policies 0 0 4", "domains 0 0 1", "clients 0 0 1", "grants 0 0 1", "buckets 0 [01] 70[56] 0")
+			expectRun(t, n, "restore "+file, 0, "policies 0 0 4", "domains 0 0 1", "clients 0 0 1", "grants 0 0 1",
+				"buckets 0 [01] "+sameAndKept+" 0 0")
 			q.check(t, n)
 			askEnvoy(t, n, `"limitRemaining":7`)
 			expectReply(t, n, "RL.CHECK guesser TIER login", "[:0 ")
@@ -186,7 +187,7 @@ func TestBackupUnderLoadRestoresIntoOneNodeAndFive(t *testing.T) {
 		}
 		one := standalone(t)
 		expectRun(t, one, "restore "+file, 0, "policies 4 0 0", "buckets 706 0 0", "1 strict bucket starts empty")
-		verify(one)
+		verify(one, "70[56] 0")
 
 		t.Log("five nodes, while the last one receives its slots")
 		five := newCluster(t, 4)
@@ -194,7 +195,8 @@ func TestBackupUnderLoadRestoresIntoOneNodeAndFive(t *testing.T) {
 		five[4].ExpectReady(t)
 		servertest.Eventually(t, "the first handover", func() bool { return five[4].SlotsOwned(t) > 0 })
 		expectRun(t, five[4], "restore "+file, 0, "policies 4 0 0")
-		verify(five[3])
+		// A bucket earns no units in transit, so after a handover it may have less left than the backup.
+		verify(five[3], `\d+ \d+`)
 	})
 }
 
