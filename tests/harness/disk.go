@@ -48,7 +48,9 @@ func FillDisk(t *testing.T, dir string, leave int64) (free func()) {
 		t.Fatal(err)
 	}
 	name := filepath.Join(at, "ballast")
-	if err := os.WriteFile(name, make([]byte, int64(disk.Bavail)*int64(disk.Bsize)-leave), 0o600); err != nil {
+	if leave == 0 { // the server may have used some of the space since it was measured
+		FillFile(t, name)
+	} else if err := os.WriteFile(name, make([]byte, int64(disk.Bavail)*int64(disk.Bsize)-leave), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return func() {
