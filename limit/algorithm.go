@@ -30,6 +30,10 @@ type algorithm struct {
 	// take returns the bucket after charging n units. n is positive.
 	take func(spec params, b counts, now, n int64) counts
 
+	// add returns the bucket after charging the newest n units of other. n is between 1 and the units that
+	// other uses, rounded up.
+	add func(spec params, b, other counts, now, n int64) counts
+
 	// refund returns the bucket after refunding up to n units, and the number refunded. n is
 	// between 1 and the used units, rounded up. refund is nil if the algorithm has no refunds.
 	refund func(spec params, b counts, now, n int64) (counts, int64)

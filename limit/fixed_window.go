@@ -35,6 +35,7 @@ var fixedWindow = algorithm{
 		return b, n
 	},
 	release:  windowRelease,
+	add:      fixedAdd,
 	giveBack: windowGiveBack(fixedNow),
 	withUsage: func(spec params, now, whole, _, _ int64) counts {
 		return counts{A: fixedStart(spec, now), B: whole}

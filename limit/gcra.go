@@ -9,7 +9,7 @@ package limit
 // stored state is never rounded.
 //
 // C is the debt: the most units that may count as used beyond the capacity. Only requests with an ID
-// create debt. A clock that goes back also lengthens the backlog, so the backlog alone would not show
+// and Add create debt. A clock that goes back also lengthens the backlog, so the backlog alone would not show
 // whether there is debt.
 //
 // A may overflow. Only A - now is used, and that difference fits an int64.

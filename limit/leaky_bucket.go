@@ -13,6 +13,7 @@ var leakyBucket = algorithm{
 	fullIn:    gcraFullIn,
 	take:      gcraTake,
 	release:   func(_ params, b counts, _, _, _ int64) counts { return b },
+	add:       gcraAdd,
 	giveBack:  queueGiveBack,
 	withUsage: gcraWithUsage,
 }

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"iter"
+	"math"
 	"sort"
 )
 
@@ -204,6 +205,24 @@ func (l *Log) push(at, units, limit int64) {
 	sum := l.sumBefore(l.n) + units
 	l.n++
 	*l.entry(l.n - 1) = logEntry{at: at, sum: sum}
+}
+
+// merge inserts the newest n units of other, which must exist, at their times.
+func (l *Log) merge(other *Log, n int64) {
+	first := other.lastAbove(n - 1)
+	later := l.After(other.at(first))
+	l.n = l.firstAfter(other.at(first))
+	next := 0
+	restoreUntil := func(t int64) {
+		for ; next < later.n && later.at(next) <= t; next++ {
+			l.Add(later.at(next), later.unitsFrom(next)-later.unitsFrom(next+1))
+		}
+	}
+	for i := first; i < other.n; i++ {
+		restoreUntil(other.at(i))
+		l.Add(other.at(i), min(other.unitsFrom(i), n)-other.unitsFrom(i+1))
+	}
+	restoreUntil(math.MaxInt64)
 }
 
 // drop removes the newest n units, which must exist. It also removes trailing entries with no

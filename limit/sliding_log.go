@@ -40,6 +40,7 @@ var slidingLog = algorithm{
 		b.Log.release(later, n)
 		return b
 	},
+	add:      logAdd,
 	giveBack: logGiveBack,
 	withUsage: func(spec params, now, whole, _, _ int64) counts {
 		l := new(Log)

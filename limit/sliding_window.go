@@ -28,6 +28,7 @@ var slidingWindow = algorithm{
 		return b, n
 	},
 	release:  windowRelease,
+	add:      slidingAdd,
 	giveBack: windowGiveBack(slidingNow),
 	withUsage: func(spec params, now, whole, _, _ int64) counts {
 		return counts{A: aligned(now, spec.Window), B: whole}

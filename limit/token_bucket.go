@@ -13,6 +13,7 @@ var tokenBucket = algorithm{
 	take:      gcraTake,
 	refund:    gcraRefund,
 	release:   gcraRelease,
+	add:       gcraAdd,
 	giveBack:  gcraGiveBack,
 	withUsage: gcraWithUsage,
 }
