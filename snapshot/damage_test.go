@@ -108,7 +108,7 @@ func TestUnknownKinds(t *testing.T) {
 	if !errors.Is(f.err, io.EOF) || f.reader.Counts().Skipped != 1 {
 		t.Errorf("%v, %+v", f.err, f.reader.Counts())
 	}
-	for _, kind := range []byte{0, kindHeader, kindSlot2 + 1, firstSkippable - 1} {
+	for _, kind := range []byte{0, kindHeader, kindSlot3 + 1, firstSkippable - 1} {
 		f := read(bytes.NewReader(fileWithSection(kind, []byte("to come"))), sameClock)
 		var sectionErr *SectionError
 		if !errors.As(f.err, &sectionErr) || sectionErr.Kind != kind || !errors.Is(f.err, ErrUnknownKind) {

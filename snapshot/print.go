@@ -70,7 +70,7 @@ func (p printer) all(file *damagedFile) error {
 		s, err := r.Next()
 		switch {
 		case err == nil:
-			p.slot(s, r.format2)
+			p.slot(s, r.format)
 			file.last = new(infoOf(s, r.sectionStart, r.offset))
 		case errors.Is(err, io.EOF):
 			p.end(r)
@@ -99,7 +99,7 @@ func (p printer) damaged(file *damagedFile, r *Reader, cause error) error {
 			if s, err := l.read(file.input, file.header, info.pos); err != nil {
 				p.printf("%v\n", err)
 			} else {
-				p.slot(s, l.format2)
+				p.slot(s, l.format)
 			}
 		}
 		l.counts.Sections += int64(g.next.marks)
@@ -111,10 +111,10 @@ func (p printer) damaged(file *damagedFile, r *Reader, cause error) error {
 	return nil
 }
 
-func (p printer) slot(s *Slot, format2 bool) {
+func (p printer) slot(s *Slot, format int) {
 	p.printf("slot %d, version %d, sequence %d, written %s", s.Slot, s.Version, s.Sequence, formatTime(s.Written))
-	if format2 {
-		p.printf(", format 2")
+	if format > 1 {
+		p.printf(", format %d", format)
 	}
 	if s.LossAt != 0 {
 		p.printf(", counts lost %s before", time.Duration(s.Written-s.LossAt))
@@ -146,6 +146,9 @@ func (p printer) record(r *state.Record, now int64) {
 		p.printf(": %d of %d remain, full in %s\n",
 			limit.Remaining(r.Spec, &r.Bucket, now), r.Spec.Capacity(), time.Duration(limit.FullIn(r.Spec, &r.Bucket, now)))
 		p.ids(r.Bucket.Reservations, now)
+		for _, b := range r.Bases {
+			p.printf("    %d used before slot version %d\n", limit.Used(b.Spec, &b.Bucket, now), b.Version)
+		}
 	}
 }
 

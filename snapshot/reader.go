@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ type Reader struct {
 
 	payload []byte
 	decoder decoder // decodes payload
-	format2 bool    // the current section is a kindSlot2, which allows request IDs, for example
+	format  int     // of the current slot section
 	slot    Slot
 	specs   []limit.Spec
 	partial partialBucket
@@ -50,7 +51,11 @@ type decoder struct{ wire.Reader }
 // NewReader reads the header and returns a Reader for the remaining sections. Invalid input yields
 // ErrNotSnapshot, ErrVersion or a *SectionError. A corrupt header cannot be skipped.
 func NewReader(r io.Reader, clock Clock) (*Reader, error) {
-	rd := &Reader{r: bufio.NewReaderSize(r, fullSection), clock: clock}
+	size := fullSection
+	if message, ok := r.(*bytes.Reader); ok {
+		size = min(size, message.Len())
+	}
+	rd := &Reader{r: bufio.NewReaderSize(r, size), clock: clock}
 	var prefix [len(magic) + 1]byte
 	n, err := io.ReadFull(rd.r, prefix[:])
 	switch {
@@ -137,8 +142,8 @@ func (r *Reader) decodeSection(kind byte, read func(*decoder) error) error {
 	r.decoder = decoder{wire.NewReader(r.payload)}
 	d := &r.decoder
 	switch kind {
-	case kindSlot, kindSlot2:
-		r.format2 = kind == kindSlot2
+	case kindSlot, kindSlot2, kindSlot3:
+		r.format = formatOf(kind)
 		return read(d)
 	case kindClean:
 		r.clean = true

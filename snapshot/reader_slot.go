@@ -57,7 +57,7 @@ func (r *Reader) readSpecs(d *decoder) {
 	r.specs = r.specs[:0]
 	for range n {
 		spec := d.spec()
-		if needsFormat2(spec) && !r.format2 {
+		if needsFormat2(spec) && r.format < 2 {
 			d.Fail(errors.New("a spec needs format 2"))
 		}
 		if d.Err() != nil {
@@ -71,13 +71,17 @@ func (r *Reader) readSpecs(d *decoder) {
 // are collected in r.partial until the last one is read.
 func (r *Reader) readRecord(d *decoder, now int64) {
 	flags := d.Byte()
+	if flags&^flagDebt == flagsBase && r.format >= 3 {
+		r.readBase(d, flags, now)
+		return
+	}
 	record := state.Record{
 		Policy: flags&flagPolicy != 0,
 		Strict: flags&flagStrict != 0,
 		Gone:   flags&flagGone != 0,
 		All:    flags&flagAll != 0,
 	}
-	if flags&format2Flags != 0 && !r.format2 || record.All && !record.Gone || record.Gone && flags >= flagMore {
+	if flags&format2Flags != 0 && r.format < 2 || record.All && !record.Gone || record.Gone && flags >= flagMore {
 		d.Fail(errors.New("unknown flags"))
 		return
 	}
@@ -93,13 +97,9 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		r.add(d, record)
 		return
 	}
-	i := d.Uvarint()
-	if i >= uint64(len(r.specs)) {
-		d.Fail(errors.New("spec index out of range"))
-		return
-	}
-	record.Spec = r.specs[i]
+	record.Spec = r.readSpecIndex(d)
 	switch {
+	case d.Err() != nil:
 	case flags&flagDebt != 0 && !storesDebt(record.Spec):
 		d.Fail(errors.New("only a token or leaky bucket stores its debt"))
 	case record.Spec.Algorithm == limit.SlidingLog || flags&flagIDs != 0:
@@ -110,6 +110,15 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		record.Bucket = d.bucket(record.Spec, flags, now)
 		r.add(d, record)
 	}
+}
+
+func (r *Reader) readSpecIndex(d *decoder) limit.Spec {
+	i := d.Uvarint()
+	if i >= uint64(len(r.specs)) {
+		d.Fail(errors.New("spec index out of range"))
+		return limit.Spec{}
+	}
+	return r.specs[i]
 }
 
 // partialBucket accumulates a bucket that can span several records.

@@ -36,7 +36,7 @@ const sumSize = 4 // bytes of a section's checksum
 // frame returns the bounds of the payload that a section at the given position declares. They may
 // exceed the data.
 func (s *search) frame(at int) (from, to int, ok bool) {
-	if at >= len(s.data) || s.data[at] < kindHeader || s.data[at] > kindSlot2 {
+	if at >= len(s.data) || s.data[at] < kindHeader || s.data[at] > kindSlot3 {
 		return 0, 0, false
 	}
 	length, size := binary.Uvarint(s.data[at+1:])
@@ -153,7 +153,7 @@ func (s *search) skipDamaged(at int, runs []*run) (inside int, adjacent bool) {
 func (s *search) endsAt(at, end int) bool {
 	const longestLength = 3 // bytes that encode maxSection
 	for from := at + 2; from <= at+1+longestLength; from++ {
-		if s.verified(kindSlot, from, end-sumSize) || s.verified(kindSlot2, from, end-sumSize) {
+		if to := end - sumSize; s.verified(kindSlot, from, to) || s.verified(kindSlot2, from, to) || s.verified(kindSlot3, from, to) {
 			return true
 		}
 	}
@@ -172,7 +172,7 @@ func (s *search) declaredEnd(at int, runs []*run) (end int, ok bool) {
 	if next > 0 && (runs[next-1].to >= end && end <= len(s.data) || runs[next-1].ended) {
 		return 0, false
 	}
-	s.heads.format2 = s.data[at] == kindSlot2
+	s.heads.format = formatOf(s.data[at])
 	return end, s.heads.readUpToRecords(&decoder{wire.NewReader(s.data[from:min(to, len(s.data))])}) == nil
 }
 

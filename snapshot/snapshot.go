@@ -11,13 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/rlserver/rlserver/state"
 )
 
-// Version is the version byte at the start of a file or stream. Format 2, which adds request IDs
-// among other things, keeps this byte and uses a new kind of section. So older readers still accept
-// all data that does not need format 2.
+// Version is the version byte at the start of a file or stream. Formats 2 and 3 keep this byte, and use
+// new kinds of sections. So older readers still accept all data that needs neither.
 const Version = 1
 
 const magic = "RLSNAP"
@@ -30,10 +30,14 @@ const (
 	kindClean      = 3
 	kindEnd        = 4
 	kindSlot2      = 5 // a slot with request IDs, debt, concurrency limits or calendars
+	kindSlot3      = 6 // like kindSlot2, and with bases
 	firstSkippable = 128
 )
 
-func isSlot(kind byte) bool { return kind == kindSlot || kind == kindSlot2 }
+// formatOf returns the format of a kind of slot section, or 0 for any other kind.
+func formatOf(kind byte) int { return slices.Index([]byte{kindSlot, kindSlot2, kindSlot3}, kind) + 1 }
+
+func isSlot(kind byte) bool { return formatOf(kind) > 0 }
 
 // Size limits of the format, in bytes.
 const (

@@ -37,7 +37,7 @@ type Writer struct {
 	err     error      // first write error
 
 	// The remaining fields hold the slot section that is being built.
-	kind          byte // section kind: kindSlot, or kindSlot2 once a record needs the newer format
+	kind          byte // section kind: kindSlot, until a record needs a newer format
 	head          []byte
 	records       []byte
 	specs         []byte
@@ -104,6 +104,9 @@ func (w *Writer) record(s *Slot, r *state.Record) {
 		w.beginRecord(r, flags)
 		w.records = appendBucket(w.records, &r.Spec, &r.Bucket, s.Written)
 	}
+	for i := range r.Bases {
+		w.base(&r.Bases[i], s.Written)
+	}
 }
 
 // parts encodes a bucket with a sliding log or request IDs into the current section. It splits a
@@ -168,7 +171,7 @@ func flagsOf(r *state.Record) (flags byte) {
 func (w *Writer) beginRecord(r *state.Record, flags byte) {
 	w.count++
 	if flags&format2Flags != 0 {
-		w.kind = kindSlot2
+		w.kind = max(w.kind, kindSlot2)
 	}
 	w.records = append(w.records, flags)
 	if flags&flagAll != 0 {
@@ -191,7 +194,7 @@ func (w *Writer) spec(spec limit.Spec) uint64 {
 		w.specIndexes[spec] = n
 		w.specs = appendSpec(w.specs, spec)
 		if needsFormat2(spec) {
-			w.kind = kindSlot2
+			w.kind = max(w.kind, kindSlot2)
 		}
 	}
 	w.lastSpec, w.lastSpecIndex = spec, n

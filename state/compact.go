@@ -26,6 +26,8 @@ func (s *Store) move(sl *slot, old *entry) {
 	sl.setExtra(e, sl.extra(old))
 	s.markDirty(sl, e, sl.dirtyFor(old))
 	sl.redirectTakes(old, e)
+	s.setBases(sl, e, s.basesOf(sl, old))
+	s.setBases(sl, old, nil)
 	sl.remove(at.hash, old)
 	sl.open = e.chunk
 }

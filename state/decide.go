@@ -138,7 +138,7 @@ func (s *Store) decideNew(q *decideArgs, reserved int64) (d limit.Decision, need
 		size += specBytes
 	}
 	s.memory.adjust(size - reserved)
-	s.insertEntry(q, id, &b, s.collect)
+	s.keepBase(q.slot, s.insertEntry(q, id, &b, s.collect), nil, q.now)
 	return d, 0, nil
 }
 
@@ -203,6 +203,9 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 			return 0, nil
 		}
 		return 0, ErrNoRoom
+	}
+	if !q.req.Peek {
+		s.keepBase(q.slot, e, &b, q.now)
 	}
 	var taken bool
 	*d, taken = limit.DecideSince(*stored, q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, q.req)

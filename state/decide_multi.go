@@ -237,12 +237,13 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, er
 		if p.entry == nil {
 			b := p.initialBucket()
 			out[i], _ = limit.Decide(p.spec, p.spec, &b, p.now, p.req)
-			s.insertEntry(&p.decideArgs, p.id, &b, s.collect)
+			s.keepBase(p.slot, s.insertEntry(&p.decideArgs, p.id, &b, s.collect), nil, p.now)
 			grown += newBytes(len(p.key), &b)
 			t.recordTake(p, &b)
 			continue
 		}
 		b := p.slot.bucket(p.entry)
+		s.keepBase(p.slot, p.entry, &b, p.now)
 		before := stateBytes(&b)
 		stored := s.specs.at(p.entry.bits)
 		out[i], _ = limit.DecideSince(*stored, p.spec, &b, s.since(p.entry, stored, &p.spec, p.now), p.now, p.req)

@@ -225,6 +225,7 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 	}
 	counter := s.keyCounter(sl, e.policy())
 	sl.redirectTakes(e, nil)
+	s.setBases(sl, e, nil)
 	if sl.remove(h, e); sl.keys == 0 {
 		s.filledLike(sl).remove(sl.number)
 	}

@@ -30,12 +30,17 @@ func (e *entry) isPenalty() bool {
 	return e.policy() && bytes.HasPrefix(e.key(), []byte(penaltyPrefix))
 }
 
-// penaltyLeft returns the nanoseconds until the penalty e ends, or 0 if it has ended. length is the
-// policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of e.
-func (s *Store) penaltyLeft(sl *slot, e *entry, length, now int64) int64 {
-	spec := s.specs.at(e.bits)
-	elapsed := spec.Burst*spec.Window - s.fullIn(sl, e, now)
+func (r *Record) isPenalty() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(penaltyPrefix)) }
+
+// penaltyLeft returns the nanoseconds until the penalty b ends, or 0 if it has ended. length is the
+// policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of b.
+func penaltyLeft(spec limit.Spec, b *limit.Bucket, length, now int64) int64 {
+	elapsed := spec.Burst*spec.Window - limit.FullIn(spec, b, now)
 	return max(min(spec.Window, length)-elapsed, 0)
+}
+
+func (s *Store) penaltyLeft(sl *slot, e *entry, length, now int64) int64 {
+	return penaltyLeft(*s.specs.at(e.bits), new(sl.bucket(e)), length, now)
 }
 
 // applyPenalty turns d, the result of a peek at p's bucket, into a denial if a penalty is running.

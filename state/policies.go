@@ -52,6 +52,22 @@ func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.
 	}
 }
 
+// PeekCopy is a peek at this node's copy of a policy's bucket, or else of an RL.ALLOW key, whoever owns it.
+// It starts no penalty, and waits for no transaction.
+func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) limit.Decision {
+	req.Peek = true
+	t := multiDecide{parts: []part{{penalty: ask.Penalty}}}
+	q := &t.parts[0].decideArgs
+	if s.setPolicyArgs(q, ask, nil, &req, now); !ofPolicy {
+		q.address = s.locate(ask.Key)
+	}
+	q.slot.mu.Lock()
+	defer q.slot.mu.Unlock()
+	var out [1]limit.Decision
+	_, _, _ = s.peekAll(&t, out[:]) // only a charge can fail
+	return out[0]
+}
+
 // RefundPolicy is like Refund, for a policy bucket.
 func (s *Store) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
 	return s.refund(nil, s.locatePolicy(slot, key), n, now)
@@ -65,6 +81,7 @@ func (s *Store) ResetPolicy(ask Ask, now int64) bool { return s.resetPolicy(nil,
 func (s *Store) resetPolicy(holder *Held, ask *Ask, now int64) bool {
 	var q decideArgs
 	s.setPolicyArgs(&q, ask, holder, &limit.Request{}, now)
+	s.markReset(&q.address)
 	used := s.fillPolicy(&q)
 	return s.endPenalty(holder, &q.address, ask.Penalty, now) || used
 }

@@ -10,6 +10,7 @@ type Record struct {
 	Strict bool // the bucket is protected from eviction and emptied after a data loss
 	Spec   limit.Spec
 	Bucket limit.Bucket // may omit ended request IDs that earlier records had; Install merges them
+	Bases  []Base       // by ascending version; only while the slot has gaps
 
 	// Gone means that the key was deleted. Spec and Bucket are unset.
 	Gone bool
@@ -40,26 +41,33 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
-// It is meant for backups, and so first moves each bucket to the anchor of its client.
+// It is meant for backups, and so first moves each bucket to the anchor of its client. It leaves out bases and
+// marks, because their slot versions mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
 	return s.recordsAt(slot, pos, now, true, visit)
 }
 
-func (s *Store) recordsAt(slot uint16, pos uint64, now int64, followAnchors bool, visit Visit) (next uint64, more bool) {
+func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, visit Visit) (next uint64, more bool) {
 	sl := &s.slots[slot%Slots]
 	b := s.getBatch()
 	defer s.putBatch(b)
 	sl.mu.Lock()
 	b.reset(sl)
 	next, more = sl.gather(pos, b, func(e *entry) {
-		if followAnchors {
+		if forBackup {
+			if e.isMark() {
+				return
+			}
 			s.followAnchor(sl, e, now)
 		}
-		if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
+		if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) {
 			b.add(s, sl, e, now, 0)
 		}
 	})
 	sl.mu.Unlock()
+	for i := 0; forBackup && i < len(b.records); i++ {
+		b.records[i].Bases = nil
+	}
 	if len(b.records) > 0 || b.lossAt != 0 {
 		visit(b.lossAt, b.records)
 	}
@@ -186,6 +194,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	r := &b.records[len(b.records)-1] // filled in place, which saves a copy
 	r.Key, r.Policy, r.Strict = b.copyKey(e.key()), e.policy(), e.strict()
 	r.Spec = *s.specs.at(e.bits)
+	r.Bases = s.basesOf(sl, e)
 	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
@@ -204,7 +213,7 @@ func (b *batch) copyKey(key []byte) []byte {
 }
 
 // Install applies records from disk or from another node, in order: each creates, replaces or
-// deletes buckets. It copies keys and IDs but takes ownership of logs. The changes are marked dirty
+// deletes buckets. It copies keys and IDs but takes ownership of logs and bases. The changes are marked dirty
 // for all collectors except those in source, which already have them.
 //
 // dropped is the number of records that did not fit in memory. If one of them is strict, Install
@@ -240,7 +249,8 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 
 // unused reports whether r is a full bucket that need not be stored.
 func (r *Record) unused(now int64) bool {
-	return !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now)
+	return !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now) &&
+		!basesInUse(r.Bases, now)
 }
 
 // locateRecord returns the address of a record's bucket. For an RL.ALLOW key it computes the slot
@@ -287,13 +297,15 @@ func (r *Record) withOwnIDs(now int64) Record {
 }
 
 // mostBytes returns the memory that r takes if its key and its spec are new.
-func (r *Record) mostBytes() int64 { return newBytes(len(r.Key), &r.Bucket) + specBytes }
+func (r *Record) mostBytes() int64 {
+	return newBytes(len(r.Key), &r.Bucket) + specBytes + bytesOfBases(r.Bases)
+}
 
 // installLocked is install for a result of withOwnIDs. The caller has locked the slot, and has reserved
 // r.mostBytes.
 func (s *Store) installLocked(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
 	b, reserved := r.Bucket, r.mostBytes()
-	size := reserved - specBytes
+	size := newBytes(len(r.Key), &b)
 	q := decideArgs{address: at, now: now, strict: r.Strict}
 	e := at.slot.find(&at)
 	id, added, ok := s.specs.acquire(r.Spec)
@@ -329,6 +341,10 @@ func (s *Store) installLocked(at address, r *Record, now int64, collectors Colle
 		s.markDirty(at.slot, e, collectors)
 	}
 	e.bits |= installedFlag
+	s.setBases(at.slot, e, r.Bases)
+	if r.isMark() {
+		s.ensureGaps(at.slot) // so that SetGaps looks for it
+	}
 	s.memory.adjust(size - reserved)
 	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true
 }

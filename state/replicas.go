@@ -43,6 +43,9 @@ func (s *Store) Lacking(n int, take func(slot uint16) bool) {
 	}
 }
 
+// Evicted reports whether a replica has lost buckets to eviction.
+func (s *Store) Evicted(slot uint16) bool { return s.evictedSlots.has(slot % Slots) }
+
 func (s *Store) isReplica(slot uint16) bool {
 	sl := &s.slots[slot%Slots]
 	sl.mu.Lock()

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 
 	"github.com/rlserver/rlserver/limit"
@@ -68,7 +67,7 @@ func (r *Record) compareLeft(spec limit.Spec, b *limit.Bucket, now int64) int {
 	// The limit may have changed since the backup, so r is read as the next request would read it. The spec
 	// of a penalty only encodes its length.
 	common := spec
-	penalty := r.Policy && bytes.HasPrefix(r.Key, []byte(penaltyPrefix))
+	penalty := r.isPenalty()
 	if penalty {
 		common = r.Spec
 	}

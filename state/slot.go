@@ -46,7 +46,7 @@ type slot struct {
 	takes    *[]takeRecord // recent charges that GiveBack can undo, oldest first; may be nil
 	tree     btree.Map[item, struct{}]
 	deleted  deletions
-	_        [8]byte
+	gaps     *slotGaps // nil unless a takeover may have left counts on other nodes
 }
 
 // item is an element of a slot's tree: an entry's position, followed by its number in the slab. The

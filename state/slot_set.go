@@ -8,8 +8,9 @@ import (
 // slotSet is a set of slots that is safe for concurrent use.
 type slotSet [Slots / 64]atomic.Uint64
 
-func (l *slotSet) add(slot uint16)    { l[slot/64].Or(1 << (slot % 64)) }
-func (l *slotSet) remove(slot uint16) { l[slot/64].And(^(1 << (slot % 64))) }
+func (l *slotSet) add(slot uint16)      { l[slot/64].Or(1 << (slot % 64)) }
+func (l *slotSet) has(slot uint16) bool { return l[slot/64].Load()&(1<<(slot%64)) != 0 }
+func (l *slotSet) remove(slot uint16)   { l[slot/64].And(^(1 << (slot % 64))) }
 
 func (l *slotSet) len() (n int) {
 	for i := range l {

@@ -87,7 +87,9 @@ type Store struct {
 	top     *topk.Table
 	maxIDs  int64
 	collect Collector // the collectors for which changes are tracked
-	_       [64]byte
+
+	gapSlots atomic.Int32 // the number of slots whose field gaps is set
+	_        [64]byte
 
 	// These fields are written when buckets are created or deleted, or a setting changes.
 	memory         memory
@@ -173,7 +175,7 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
 // recent data loss: without its entry, it would count as emptied.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) {
+	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) {
 		return false
 	}
 	if sl.lossAt == 0 || !e.strict() {
@@ -200,6 +202,7 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	}
 	before := at.slot.bytes(e)
 	b := at.slot.bucket(e)
+	s.keepBase(at.slot, e, &b, now)
 	refunded, remaining, err = limit.Refund(*s.specs.at(e.bits), &b, now, n)
 	if err != nil {
 		return 0, 0, true, err
@@ -219,6 +222,7 @@ func (s *Store) Reset(key []byte, now int64) bool {
 }
 
 func (s *Store) reset(holder *Held, at address, now int64) bool {
+	s.markReset(&at)
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
 	e := at.slot.find(&at)

@@ -106,6 +106,7 @@ func (s *Store) Flush() (n int64) {
 		if s.isReplica(uint16(i)) {
 			continue // skip replica slots: their owner flushes them and replicates the result
 		}
+		s.mark(&s.slots[i], []byte(flushMark))
 		before := r.Deleted
 		s.deleteIf(&s.slots[i], &r, &slice, func(e *entry) bool { return !e.policy() })
 		if r.Deleted > before {
