@@ -39,6 +39,9 @@ const (
 	TypeRecordsChange Type = 19 // changes the records of clients atomically
 	TypeGrantSet      Type = 20
 	typeGrantsExpire  Type = 21 // deletes grants that have ended
+
+	typeCopiesReturned Type = 22
+	typeSetZone        Type = 23
 )
 
 // kind describes one type of Raft log entry.
@@ -74,6 +77,9 @@ func kinds() map[Type]kind {
 		TypeRecordsChange: {"records-change", CallerLevel, readAs(readRecordsChange)},
 		TypeGrantSet:      {"grant-set", CallerLevel, readAs(readGrantSet)},
 		typeGrantsExpire:  {"grants-expire", CallerLevel, readAs(readGrantsExpire)},
+
+		typeCopiesReturned: {"copies-returned", GapLevel, readAs(readCopiesReturned)},
+		typeSetZone:        {"set-zone", GapLevel, readAs(readSetZone)},
 	}
 }
 

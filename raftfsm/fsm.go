@@ -29,6 +29,8 @@ type state struct {
 	policies    *policy.View
 	domains     *envoyconfig.Set
 	slots       *slotTable
+	gaps        gapTable
+	zones       map[string]string // by node id
 	balance     Balance
 	requests    requests
 }
@@ -61,6 +63,8 @@ type View struct {
 	members map[string]Member
 	removed map[string]string
 	slots   *slotTable
+	gaps    gapTable
+	zones   map[string]string
 
 	oldest          *Member                 // member with the lowest feature level; nil if all support BuildLevel
 	policiesRequire func() (uint64, string) // calls policiesRequire for all policies; cached
@@ -146,6 +150,7 @@ func (f *FSM) publish() {
 	view := &View{
 		Index: s.index, Cluster: s.cluster, Policies: s.policies, Voters: s.voters, VotersIndex: s.votersIndex, Balance: s.balance,
 		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(), Domains: s.domains,
+		gaps: s.gaps, zones: s.zones,
 	}
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
 		view.policiesRequire = last.policiesRequire
@@ -226,7 +231,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(indexedEntry{index: log.Index, entry: log.Data, level: level}, false)
+	f.keepRecent(indexedEntry{index: log.Index, entry: log.Data, level: level, optional: optionalForGateways(command)}, false)
 	return result
 }
 

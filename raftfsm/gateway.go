@@ -41,6 +41,20 @@ type indexedEntry struct {
 	entry  []byte // nil if the entry only advances the index
 	level  uint64 // feature level that a gateway needs to apply the entry
 	voters bool   // entry is the new list of voters, not a command
+
+	optional bool // a gateway below level only advances its index
+}
+
+// optionalForGateways reports whether an old gateway can do without a command. These come during a takeover,
+// when the gateway must not be busy with reading the full state.
+func optionalForGateways(c Command) bool {
+	switch c := c.(type) {
+	case UseLevel:
+		return c.Level == GapLevel
+	case CopiesReturned, SetZone:
+		return true
+	}
+	return false
 }
 
 // Limits of the recentEntries buffer. A gateway that lags further behind receives the full state.
@@ -108,7 +122,7 @@ func (n *Node) TellLevel(w *bufio.Writer, index, level uint64) (upTo uint64, err
 
 func (f *FSM) sendUpdates(w *bufio.Writer, index, level uint64) (upTo uint64, err error) {
 	entries, ok := f.entriesAfter(index)
-	if !ok || slices.ContainsFunc(entries, func(e indexedEntry) bool { return e.level > level }) {
+	if !ok || slices.ContainsFunc(entries, func(e indexedEntry) bool { return e.level > level && !e.optional }) {
 		view := f.View()
 		if feature := view.UnreadablePolicy(level); feature != "" {
 			return 0, errors.Join(&RefusedError{"the gateway cannot read " + feature}, w.WriteByte(msgUpgrade), w.Flush())
@@ -120,12 +134,18 @@ func (f *FSM) sendUpdates(w *bufio.Writer, index, level uint64) (upTo uint64, er
 		// Report at most the gateway's own feature level, because it rejects a state with a higher
 		// one.
 		s.level = min(s.level, level)
+		if level < GapLevel {
+			s.gaps, s.zones = gapTable{}, nil
+		}
 		if level < DomainLevel {
 			s.domains = nil // such a gateway does not serve Envoy, and would reject the section
 		}
 		return view.Index, s.write(w)
 	}
 	for _, e := range entries {
+		if e.level > level {
+			e.entry = nil
+		}
 		kind := msgEntry
 		if e.voters {
 			kind = msgVoters
@@ -150,7 +170,7 @@ func (v *View) state() *state {
 	return &state{
 		index: v.Index, cluster: v.Cluster, level: v.level, members: v.members, removed: v.removed,
 		voters: v.Voters, votersIndex: v.VotersIndex, policies: v.Policies, slots: v.slots, balance: v.Balance, requests: newRequests(),
-		domains: v.Domains,
+		domains: v.Domains, gaps: v.gaps, zones: v.zones,
 	}
 }
 

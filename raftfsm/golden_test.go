@@ -59,6 +59,9 @@ func golden(t *testing.T) map[string]Command {
 		}),
 		"grant-set-1":     GrantSet{policy.Grant{Client: "acme", Bucket: "month", Units: 5000, From: 1e18, End: 2e18}},
 		"grants-expire-1": grantsExpire{2e18},
+
+		"copies-returned-1": CopiesReturned{nodeID(1), []SlotVersion{{5, 6}}, []Stamp{{4, Unfinished | 9}}},
+		"set-zone-1":        SetZone{nodeID(1), "eu-west-1a"},
 	}
 }
 

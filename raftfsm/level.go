@@ -27,10 +27,13 @@ const (
 	// CallerLevel is the first feature level that supports client records, grants, domains with the word
 	// policies, and policies with lists, EXEMPT, PREFIX4, PREFIX6, BUCKET or a path segment such as login*.
 	CallerLevel = 6
+
+	// GapLevel is the first feature level that supports failure zones, and at which takeovers open Gaps.
+	GapLevel = 7
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
-	BuildLevel = CallerLevel
+	BuildLevel = GapLevel
 )
 
 // The names of features in error messages.
@@ -85,6 +88,8 @@ func Requires(c Command) (level uint64, feature string) {
 		level, feature = domainsRequire(c.Domains)
 	case NodeExpire:
 		level, feature = DomainLevel, "--auto-remove"
+	case SetZone:
+		level, feature = GapLevel, "--failure-zone"
 	case RecordsChange:
 		level, feature = CallerLevel, recordFeature
 	case GrantSet:

@@ -28,6 +28,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 	return append([]Command{UseLevel{level}}, map[uint64][]Command{
 		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
 		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
+		GapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
 		CallerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},

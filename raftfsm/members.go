@@ -166,6 +166,8 @@ func (c NodeRemove) apply(s *state, index uint64) Result {
 		return refuse("node %s (%s) owns %d slots: stop it, and try again after other nodes have taken them over", m.Name, c.ID, n)
 	}
 	delete(s.mutableMembers(), c.ID)
+	s.giveUp(m)
+	s.setZone(c.ID, "")
 	s.removed = maps.Clone(s.removed)
 	s.removed[c.ID] = m.Name
 	return Result{Version: index, Existed: true}

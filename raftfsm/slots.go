@@ -277,6 +277,7 @@ func (s *state) reassignSlots(from string, targets []string, index uint64) {
 	if s.slots.owned(from) == 0 {
 		return
 	}
+	s.openGaps(from, index)
 	slots := s.mutableSlots()
 	number := slots.number(from)
 	owned := make([]int, len(targets))

@@ -44,6 +44,8 @@ func sections() []section {
 		{3, (*state).saveRemoved, (*state).restoreRemoved},
 		{6, (*state).saveOwners, (*state).restoreOwners},
 		{7, (*state).saveReplicas, (*state).restoreReplicas},
+		{12, (*state).saveGaps, (*state).restoreGaps},
+		{13, (*state).saveZones, (*state).restoreZones},
 		{8, (*state).saveBalance, (*state).restoreBalance},
 		{9, (*state).saveDomains, (*state).restoreDomains},
 		{4, (*state).savePolicies, (*state).restorePolicies},

@@ -57,7 +57,7 @@ func (n *Node) describeServers(servers []raft.Server, view *View) []votes.Node {
 		m, _ := view.Member(string(s.ID))
 		node := votes.Node{
 			ID: string(s.ID), Epoch: m.Epoch, Votes: view.Votes(string(s.ID)), Leads: string(s.ID) == n.id,
-			Stopping: m.Leaves, Draining: m.Drains,
+			Stopping: m.Leaves, Draining: m.Drains, Zone: view.Zone(m.ID),
 		}
 		if node.Leads {
 			// After a restart, the Raft log still shows the stop of the previous run.
@@ -85,19 +85,25 @@ func (n *Node) describeServers(servers []raft.Server, view *View) []votes.Node {
 // neither wait for that nor complete it as the leader.
 func handsOverVotes(view *View) bool { return view.Level() >= DomainLevel }
 
-// replacing reports whether the voters of view include the replacement of a voter that was stopping
-// or down.
+// replacing reports whether the voters of view include the replacement of a voter that was stopping,
+// down or in a crowded zone.
 func (n *Node) replacing(view *View) bool {
 	return view.VotersIndex != 0 && n.fsm.replacedAt.Load() == view.VotersIndex
 }
 
 // noteReplacement records whether the latest change of voters added a voter while one of the
-// previous voters was stopping or down. Every node derives this from the Raft log, so a new leader
-// can complete the move of a vote.
+// previous voters was stopping or down, or to spread the votes over the zones. Every node derives this from
+// the Raft log, so a new leader can complete the move of a vote.
 func (f *FSM) noteReplacement(previous []string) {
-	away := func(id string) bool { return f.state.members[id].Epoch == 0 || f.state.members[id].Leaves }
-	if len(f.state.voters) > len(previous) && slices.ContainsFunc(previous, away) {
-		f.replacedAt.Store(f.state.votersIndex)
+	s := f.state
+	var before []votes.Node
+	for _, id := range previous {
+		before = append(before, votes.Node{Zone: s.zones[id]})
+	}
+	away := func(id string) bool { return s.members[id].Epoch == 0 || s.members[id].Leaves }
+	spreads := func(id string) bool { return !slices.Contains(previous, id) && votes.Spreads(before, s.zones[id]) }
+	if len(s.voters) > len(previous) && (slices.ContainsFunc(previous, away) || slices.ContainsFunc(s.voters, spreads)) {
+		f.replacedAt.Store(s.votersIndex)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 // Node describes a server of the Raft configuration, as the leader sees it.
 type Node struct {
 	ID    string
+	Zone  string // the failure zone, or empty
 	Epoch uint64 // Raft log index of the node's registration; 0 if it is down or has never registered
 
 	Votes    bool
@@ -36,8 +37,8 @@ const (
 )
 
 // Next returns the leader's next step and the node to which it applies. want is the least number of
-// voters. replacing is true if the last change added a voter while another was stopping or down.
-// It distinguishes a move that is half done from an extra voter that an operator has promoted.
+// voters. replacing is true if the last change added a voter while another was stopping or down, or one
+// that Spreads. It distinguishes a move that is half done from an extra voter that an operator has promoted.
 func Next(nodes []Node, want int, replacing bool) (Action, Node) {
 	var voters, spares []Node
 	for _, n := range nodes {
@@ -53,9 +54,11 @@ func Next(nodes []Node, want int, replacing bool) (Action, Node) {
 	if len(spares) == 0 {
 		return None, Node{}
 	}
+	staying := slices.DeleteFunc(slices.Clone(voters), func(n Node) bool { return !n.healthy() })
 	// The oldest registration belongs to the node that has run longest without a failure.
 	spare := slices.MinFunc(spares, func(a, b Node) int {
-		return cmp.Or(compare(a.Draining, b.Draining), cmp.Compare(a.Epoch, b.Epoch))
+		crowd := cmp.Compare(inZone(staying, a.Zone), inZone(staying, b.Zone))
+		return cmp.Or(compare(a.Draining, b.Draining), crowd, cmp.Compare(a.Epoch, b.Epoch))
 	})
 	// If a voter is about to stop, the majority may not last until a dead voter counts as lost.
 	leaving := slices.ContainsFunc(voters, Node.leaving)
@@ -66,8 +69,32 @@ func Next(nodes []Node, want int, replacing bool) (Action, Node) {
 		return shrink(voters)
 	case lost, leaving, len(voters) < want:
 		return Promote, spare
+	case len(staying) == len(voters) && !spare.Draining && Spreads(voters, spare.Zone):
+		return Promote, spare
 	}
 	return None, Node{}
+}
+
+// Spreads reports whether moving a vote to a node in zone would spread the votes more evenly. That is
+// unknown while a zone is missing, as it is just after a node's first start.
+func Spreads(voters []Node, zone string) bool {
+	most := 0
+	for _, n := range voters {
+		if n.Zone == "" {
+			return false
+		}
+		most = max(most, inZone(voters, n.Zone))
+	}
+	return zone != "" && inZone(voters, zone)+1 < most
+}
+
+func inZone(nodes []Node, zone string) (count int) {
+	for _, n := range nodes {
+		if zone != "" && n.Zone == zone {
+			count++
+		}
+	}
+	return count
 }
 
 // shrink returns the step that takes away the least useful vote, if the other voters that answer
@@ -76,6 +103,7 @@ func shrink(voters []Node) (Action, Node) {
 	slices.SortFunc(voters, func(a, b Node) int {
 		return cmp.Or(
 			compare(b.Epoch == 0, a.Epoch == 0), compare(b.Lost, a.Lost), compare(b.Stopping, a.Stopping),
+			cmp.Compare(inZone(voters, b.Zone), inZone(voters, a.Zone)),
 			compare(a.Leads, b.Leads), compare(a.Current, b.Current), cmp.Compare(b.Epoch, a.Epoch),
 		)
 	})

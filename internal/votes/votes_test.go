@@ -7,13 +7,13 @@ import (
 
 // parse returns nodes named a, b, c and so on, in the order of their registration. Each word
 // describes one node: v votes, l leads, s is stopping, b is behind or silent, d is down, x is lost,
-// and r is draining.
+// and r is draining. A capital letter is the zone.
 func parse(text string) (nodes []Node) {
 	for i, word := range strings.Fields(text) {
 		has := func(letters string) bool { return strings.ContainsAny(word, letters) }
 		n := Node{
 			ID: "abcdefg"[i : i+1], Votes: has("vl"), Leads: has("l"), Current: !has("bdx"),
-			Stopping: has("s"), Draining: has("r"), Lost: has("x"),
+			Stopping: has("s"), Draining: has("r"), Lost: has("x"), Zone: strings.Trim(word, "vlsbdxr-"),
 		}
 		if !has("dx") {
 			n.Epoch = uint64(i + 1)
@@ -49,6 +49,11 @@ func TestNext(t *testing.T) {
 		{"a voter is lost", "l v vx -", 3, false, Demote, "c"},
 		{"a voter is down and another stops", "l vs vd -", 3, false, Demote, "c"},
 		{"a silent voter may still have a lease", "l v vb -", 3, false, None, ""},
+		{"a zone has two votes", "lA vA vB B C", 3, false, Promote, "e"},
+		{"the crowded zone gives one up", "lA vA vB B vC", 3, true, Demote, "b"},
+		{"two zones cannot do better", "lA vA vB B A", 3, false, None, ""},
+		{"a zone is not known yet", "lA vA v C", 3, false, None, ""},
+		{"a vote stays in its zone", "lA vB vsC A C", 3, false, Promote, "e"},
 		{"extra voters stay", "l v v v v -", 3, false, None, ""},
 		{"an extra vote moves too", "l v v v vx -", 3, false, Promote, "f"},
 		{"an extra vote without a non-voter", "l v v v vs", 3, false, None, ""},
