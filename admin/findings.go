@@ -23,12 +23,13 @@ func (f *findings) add(topic, node, problem, action string) {
 }
 
 // judge returns the findings, the most serious first. slots is the number of all slots.
-func judge(status *adminapi.Status, report *activity.Report, slots int64) []adminapi.Finding {
+func judge(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
 	f := findings{}
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
 		f.judgeFallbacks(status, slots)
 		f.judgeMembers(status, report)
+		f.judgeCounts(risks)
 	}
 	for i := range report.Health {
 		f.judgeNode(&report.Health[i], status.Leader != "")

@@ -179,6 +179,13 @@ func metrics() []metric {
 			read:   byName(func(r *reading) []Count { return r.Fallbacks }),
 		},
 		{
+			name: "rlserver_fallback_units_total", kind: counter,
+			help: "Units that fallbacks allowed: charged afterwards, dropped for lack of memory, left to the next call " +
+				"with their ID, or not sent again because the owner may have them.",
+			labels: []label{{"outcome", "`charged`, `dropped`, `reserved`, `unknown`"}},
+			read:   byName(func(r *reading) []Count { return r.FallbackUnits }),
+		},
+		{
 			name: "rlserver_keys_too_long_total", kind: counter,
 			help: "Requests refused for exceeding --max-key.",
 			read: scalar(func(r *reading) uint64 { return r.KeysTooLong }),
@@ -512,7 +519,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_without_replica", kind: gauge,
-			help: "Owned slots without a replica. A takeover would lose their buckets.",
+			help: "Owned slots without a replica. After a takeover, they lack their counts until this node returns.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Unfollowed }),
 		},
 		{
@@ -526,8 +533,44 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lost_units_total", kind: counter,
-			help: "Estimated units lost in takeovers, which may be allowed again.",
+			help: "Estimated units missing after takeovers, which may be allowed again unless their node returns.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
+		},
+		{
+			name: "rlserver_slots_awaiting_counts", kind: gauge,
+			help:   "Slots of the cluster that wait for a failed node, and lack all counts or at most the last.",
+			labels: []label{{"node", "awaited node"}, {"counts", "`all`, `last`"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, a := range r.Cluster.Risks.Awaited {
+					yield(float64(a.All), a.Node, "all")
+					yield(float64(a.Last), a.Node, "last")
+				}
+			},
+		},
+		{
+			name: "rlserver_slots_given_up_total", kind: counter,
+			help: "Slots whose counts were given up since the cluster began, because no copy can return.",
+			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
+		},
+		{
+			name: "rlserver_zone_slots_with_both_copies", kind: gauge,
+			help:   "Slots of the cluster whose owner and replica are in one zone.",
+			labels: []label{{"zone", "failure zone"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, z := range r.Cluster.Risks.Zones {
+					yield(float64(z.BothCopies), z.Name)
+				}
+			},
+		},
+		{
+			name: "rlserver_zone_holds_majority", kind: gauge,
+			help:   "1 if the voters outside a zone are no majority.",
+			labels: []label{{"zone", "failure zone"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, z := range r.Cluster.Risks.Zones {
+					yield(float64(oneIf(z.Majority)), z.Name)
+				}
+			},
 		},
 		{
 			name: "rlserver_replica_keys", kind: gauge,

@@ -1,6 +1,9 @@
 package admin
 
-import "github.com/rlserver/rlserver/limit"
+import (
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/limit"
+)
 
 // Node provides the statistics that the admin server shows. Its methods must be safe for concurrent
 // use. They must also be cheap, because every scrape and page view calls them.
@@ -44,6 +47,7 @@ type Snapshot struct {
 	KeysTooLong, LogsTooLarge uint64         // requests refused for exceeding --max-key and --max-log
 	Remembered                uint64         // requests denied from a cached denial, without asking the key's owner
 	Fallbacks                 []Count        // decisions made while the key's owner was unavailable, by ONERROR mode
+	FallbackUnits             []Count        // units that those decisions allowed, by what became of them
 	Commands                  []CommandCount // at most one entry per known command
 	Errors                    []Count        // error replies by code; the Node must limit the number of codes
 
@@ -165,6 +169,8 @@ type Cluster struct {
 	Rebalance string      // as in RL.CLUSTER.STATUS
 	Lapses    uint64      // times that this node's lease (its right to serve its slots) expired
 	Drift     float64     // largest relative difference between this node's clock rate and a member's
+
+	Risks activity.Risks
 }
 
 // SlotRange is a range of consecutive hash slots with the same owner.

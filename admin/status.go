@@ -49,7 +49,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 		})
 		at = at.Add(activity.Step)
 	}
-	status.Findings = judge(&status, report, snapshot.Slots)
+	status.Findings = judge(&status, report, snapshot.Slots, &c.Risks)
 	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
 	return status
 }

@@ -12,8 +12,8 @@ type downRun struct {
 }
 
 // removeDown removes the members that have been down for Config.AutoRemove, if this node is the
-// leader. It removes no voter, and no member while any slot lacks an owner, because that member's
-// disk may hold the only copy of the slot.
+// leader. It removes no voter, and no member while a slot lacks an owner or awaits all its counts from that
+// member, because its disk may hold the only copy of the slot.
 //
 // Every node measures the time on its own clock, from when it first saw the member both declared
 // down and silent. So a new leader continues the count, and never removes a member early.
@@ -35,6 +35,9 @@ func (n *Node) removeDown() {
 		}
 		n.downSince[run] = since
 		if now.Sub(since) < n.cfg.AutoRemove || !n.raft.Leading() || view.Votes(m.ID) || len(freeSlots(view)) > 0 {
+			continue
+		}
+		if awaitedFrom(view, m).All > 0 {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, n.scaled(serveTimeout))

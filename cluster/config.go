@@ -18,6 +18,7 @@ type Config struct {
 	Dir    string // directory for the node's identity, Raft log and Raft snapshots
 	Name   string // name chosen by the operator
 	Addr   string // host:port at which Redis clients reach this node
+	Zone   string // the failure zone, or empty
 	Voters int    // target number of Raft voters
 	Bus    *BusConfig
 
@@ -33,6 +34,9 @@ type Config struct {
 	Shared bool
 	// Counts gives access to the buckets of each slot. If it is nil, slots are not replicated.
 	Counts Counts
+
+	// Copies adds the counts of failed nodes when they return. If it is nil, they are discarded.
+	Copies copies
 	// Copy encodes the buckets of slots that this node has stopped serving in order to hand them
 	// over. On the new owner, Receive stores the buckets under the given slot versions; it must
 	// fail unless all of them are in memory and on disk. If the functions are nil, slots are never

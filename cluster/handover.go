@@ -181,6 +181,11 @@ func (n *Node) storeCopy(from lease.NodeID, c *lease.Copy) (r lease.Receipt, err
 			return r, errors.New(reason)
 		}
 	}
+	for _, s := range c.Slots {
+		if n.awaited(s.Slot) {
+			return r, fmt.Errorf("this node has yet to return its counts of slot %d", s.Slot)
+		}
+	}
 	if digest(c.Counts) != c.Digest {
 		return r, errors.New("the handover data has a wrong checksum")
 	}

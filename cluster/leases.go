@@ -196,6 +196,10 @@ func (l *leaseLoop) prepare() {
 		dead := map[string]bool{}
 		for slot := range uint16(slots) {
 			owner, version := s.view.view.OwnerNumber(slot)
+			if copies := l.n.cfg.Copies; copies != nil {
+				gaps := s.view.view.Gaps(slot)
+				copies.SetGaps(slot, version, gaps, gaps.Awaits(string(l.cfg.Self)))
+			}
 			if s.self == 0 || owner != s.self {
 				prepared[slot] = 0
 				l.release(slot, s)
@@ -381,7 +385,7 @@ func (l *leaseLoop) takeOver(t lease.TakeOver) {
 		command.Witnesses = append(command.Witnesses, raftfsm.Witness{ID: string(w.Node), Epoch: w.Epoch})
 	}
 	name := l.n.nameOf(string(t.Node))
-	_, err := l.n.raft.Propose(l.n.ctx, command)
+	err := l.n.proposeTakeOver(l.n.ctx, command)
 	switch {
 	case err == nil:
 		l.n.cfg.Log.Warn("an unresponsive node was declared down", "node", name, "epoch", t.Epoch)

@@ -96,6 +96,8 @@ func (n *Node) Status() []Field {
 		{"rebalance", balance},
 		{"slots_to_move", strconv.Itoa(toMove)},
 		{"feature_level_used", number(view.UsedLevel())},
+		{"slots_awaiting_counts", strconv.Itoa(slotsWithGaps(view))},
+		{"failure_zone", view.Zone(n.raft.ID())},
 	}
 }
 

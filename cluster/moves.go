@@ -173,6 +173,9 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 		number := view.NodeNumber(self)
 		// Take the highest slots, so that the remaining ones stay contiguous.
 		for slot := slots - 1; slot >= 0 && len(all) < min(t.count, moveBatch); slot-- {
+			if view.Gaps(uint16(slot)).Awaits(to.ID) {
+				continue
+			}
 			weight, ok := large[uint16(slot)]
 			if owner, version := view.OwnerNumber(uint16(slot)); owner == number && (!ok || n.cfg.Weigh(uint16(slot)) < weight*9/10) {
 				all = append(all, raftfsm.SlotVersion{Slot: uint16(slot), Version: version})
@@ -325,6 +328,6 @@ func (n *Node) ForceWithdraw(name string, done func(error)) {
 			return &raftfsm.RefusedError{Reason: "this node is still running: stop it and send the command to another node"}
 		}
 		targets := l.takeoverTargets(lease.NodeID(m.ID))
-		return n.propose(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
+		return n.proposeTakeOver(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
 	})
 }

@@ -143,6 +143,7 @@ func (n *Node) step() bool {
 	if n.raft.Epoch() == 0 || n.bus != nil && n.leases.Load() == nil {
 		n.start(statuses)
 	}
+	n.recordZone()
 	n.assign()
 	n.removeDown()
 	if !n.ready.Load() {
@@ -247,6 +248,9 @@ func (n *Node) startLeases() {
 		r := newReplicator(n)
 		n.replicas.Store(r)
 		n.loops.Go(r.run)
+	}
+	if n.cfg.Copies != nil {
+		n.loops.Go(n.returnCopies)
 	}
 	n.serveLane("the stream lane", n.streamLane, n.handleStream, callLimits())
 	n.serveLane("the lease lane", n.leaseLane, l.handle, bus.DefaultCallLimits())

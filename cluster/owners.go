@@ -55,6 +55,13 @@ func (n *Node) Holds(slot uint16, version uint64) bool {
 	return s.self != 0 && owner == s.self && now == version && l.marks[slot].frozen.Load() != version
 }
 
+// HasCopy reports whether this node keeps the buckets of a slot: as its owner or replica, or until it has
+// returned them.
+func (n *Node) HasCopy(slot uint16) bool {
+	s := n.raft.View().Slot(slot)
+	return s.Owner == n.ID() || s.Replica == n.ID() || n.awaited(slot)
+}
+
 // Owner returns the current owner of a slot.
 func (n *forwarder) Owner(slot uint16) Owner {
 	view := n.log.View()

@@ -13,7 +13,7 @@ import (
 )
 
 // Call kinds on the stream lane, the connection that carries buckets between members. See also
-// callCopy.
+// callCopy and callReturn.
 const (
 	// callChanges sends changed buckets to a replica. The request is the replication lag in ms and
 	// data for Counts.Follow. The reply lists the slots that must be sent again in full.
@@ -26,12 +26,14 @@ const (
 // catchUpTime is how long a starting node waits for newer data from its replicas.
 const catchUpTime = time.Second
 
-// handleStream handles the calls that transfer buckets: a handover, changes for this replica, or a
+// handleStream handles the calls that transfer buckets: a handover, a returning copy, changes for this replica, or a
 // restarted node's request for newer data.
 func (n *Node) handleStream(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
 	switch {
 	case kind == callCopy:
 		n.receiveCopy(from, kind, payload, reply)
+	case kind == callReturn && n.cfg.Copies != nil:
+		n.receiveReturn(from, payload, reply)
 	case kind == callChanges && n.cfg.Counts != nil:
 		n.applyChanges(from.Peer().Node, payload, reply)
 	case kind == callNewer && n.cfg.Counts != nil:
@@ -43,14 +45,14 @@ func (n *Node) handleStream(from *bus.Conn, kind byte, payload []byte, reply bus
 }
 
 // applyChanges stores the changed buckets that an owner sent to this replica. It ignores slots that
-// the sender no longer owns according to the Raft log.
+// the sender no longer owns according to the Raft log, and those whose copy this node has yet to return.
 func (n *Node) applyChanges(from string, part []byte, reply bus.Reply) {
 	lag, size := binary.Uvarint(part)
 	view := n.raft.View()
 	owner, _ := view.Member(from)
 	missing, news, err := n.cfg.Counts.Follow(part[max(size, 0):], owner.Epoch, func(slot uint16, version uint64) bool {
 		s := n.raft.View().Slot(slot)
-		return s.Owner == from && s.Version == version
+		return s.Owner == from && s.Version == version && !n.awaited(slot)
 	})
 	if err != nil {
 		reply.Refuse(err.Error())

@@ -18,7 +18,7 @@ type replicaPlan struct {
 // planReplicas spreads the replicas of a node's slots evenly over the other members that accept
 // slots, or over all that are up if none does. An existing replica keeps up to an eighth more than
 // its share, because a new replica must be sent all buckets of the slot. Replicas get consecutive
-// slots, so that a takeover leaves few ranges.
+// slots, so that a takeover leaves few ranges. Members in the node's own zone are the last resort.
 func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 	p := &replicaPlan{view: view}
 	p.self, _ = view.Member(self)
@@ -31,6 +31,7 @@ func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 		}
 		slices.Sort(p.peers)
 	}
+	p.peers = preferOtherZones(view, self, p.peers)
 	if len(p.peers) == 0 || p.self.Epoch == 0 || view.Level() < raftfsm.ReplicaLevel {
 		return p
 	}
@@ -59,7 +60,12 @@ func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 	}
 	for i, piece := range raftfsm.Cut(free, has) {
 		for _, slot := range piece {
-			give(slot, i)
+			// A node must return its copy before it gets a new one. Until then, the present replica stays.
+			if !view.Gaps(slot).Awaits(p.peers[i]) {
+				give(slot, i)
+			} else if peer, ok := peers[view.ReplicaNumber(slot)]; ok {
+				give(slot, peer)
+			}
 		}
 	}
 	return p

@@ -23,6 +23,7 @@ type Cluster struct {
 	peers           string
 	bootstrapExpect int
 	Voters          int
+	FailureZone     string
 	AutoReplace     bool
 	AutoRemove      time.Duration // 0 means never
 	secretFile      string

@@ -113,10 +113,12 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that create the cluster: 1, or the "+
 		"number of --peers; needed only for the first start")
 	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; other nodes take over the votes of those that stop or die")
+	fs.StringVar(&c.FailureZone, "failure-zone", "", "`name` shared by nodes that may fail together; a slot's owner and "+
+		"replica, and the voters, are kept in different zones")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "if --dir is empty, replace the member with this node's name "+
 		"once it is down; also lets a node outside --peers wait for the cluster")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+
-		"and has neither slots nor a vote; 0 means never")
+		"and has no slots, no vote and no slot's only copy; 0 means never")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "", "`file` whose first line is the members' secret (at "+
 		"least 16 bytes); without this or --bus-cert, the node is standalone")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1, "`factor` for Raft and cluster timeouts, for slow networks")

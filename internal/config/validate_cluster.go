@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"time"
 
 	"github.com/rlserver/rlserver/policy"
@@ -33,6 +34,9 @@ func (c *Cluster) validate(addr string) (errs []error) {
 	if c.AutoRemove != 0 && c.AutoRemove < time.Second {
 		bad("--auto-remove must be 0 (never) or at least 1s, got %s", c.AutoRemove)
 	}
+	if !regexp.MustCompile(`^[A-Za-z0-9._-]{0,63}$`).MatchString(c.FailureZone) {
+		bad("--failure-zone may have at most 63 letters, digits, dots, hyphens and underscores, got %q", c.FailureZone)
+	}
 	peers := len(splitList(c.peers))
 	switch {
 	case c.join != "" && c.peers != "":
@@ -47,6 +51,9 @@ func (c *Cluster) validate(addr string) (errs []error) {
 	if c.secretFile == "" && c.busCert == "" {
 		if c.gatewayFile != "" {
 			bad("--gateway-secret-file needs --cluster-secret-file, or --role gateway: a standalone node has no gateways")
+		}
+		if c.FailureZone != "" {
+			bad("--failure-zone needs --cluster-secret-file or --bus-cert: a standalone node has no replicas")
 		}
 		if c.Redirect {
 			bad("--redirect needs --cluster-secret-file or --bus-cert: a standalone node cannot redirect clients")
@@ -96,6 +103,7 @@ func (c *Cluster) validateGateway() []error {
 		{"peers", c.peers != ""},
 		{"bootstrap-expect", c.bootstrapExpect != 0},
 		{"redirect", c.Redirect},
+		{"failure-zone", c.FailureZone != ""},
 		{"auto-replace", c.AutoReplace},
 		{"auto-remove", c.AutoRemove != 0},
 	} {

@@ -1,6 +1,10 @@
 package decide
 
-import "github.com/rlserver/rlserver/limit"
+import (
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+)
 
 // checkRemote decides k if another node owns at least one of the buckets. It returns a
 // cached denial if one applies, and otherwise queues a request for each remote owner. Just after a
@@ -151,6 +155,12 @@ func (m *remoteCheck) Finish(now int64) (*Result, Pending, error) {
 	}
 	if m.clientErr != nil {
 		return nil, nil, m.clientErr
+	}
+	if source == SourceFallback && !slices.ContainsFunc(m.decisions, isDenial) {
+		m.noteUnpaid(now)
+		for _, part := range m.parts.inUse() {
+			part.noteUnpaid(now)
+		}
 	}
 	for _, part := range m.parts.inUse() {
 		if !part.remote && !part.fellBack {

@@ -56,6 +56,18 @@ type Forwarding struct {
 	OnError      policy.OnError // the fallback mode, unless a policy has its own
 	FallbackKeys KeyOps         // the buckets of policy.OnErrorLocal
 	Nodes        func() int64   // number of nodes by which OnErrorLocal divides a limit
+
+	// Both are nil on a gateway.
+	Copies  CopyStore
+	HasCopy func(slot uint16) bool // whether Copies has the buckets of a slot
+}
+
+func (f *Forwarding) hasCopy(slot uint16) bool { return f.HasCopy != nil && f.HasCopy(slot) }
+
+// CopyStore is what the fallback needs of the buckets that this node owns or replicates; see state.Store.
+type CopyStore interface {
+	PeekCopy(bucket *policy.Ask, ofPolicy bool, req limit.Request, now int64) limit.Decision
+	Add(slot uint16, r *state.Record, now int64) error
 }
 
 // Forwarder sends requests to the owners of their slots, without waiting.

@@ -80,7 +80,7 @@ func (p *Pipeline) AllowLost(key []byte, spec limit.Spec, req limit.Request, now
 		return nil, p.e.SlotLost()
 	}
 	k := &p.beginCheck(checkOptions{}).check
-	k.setKey(0, 0, key, &spec, &req)
+	k.setKey(p.e.cfg.Ownership.Slot(key), 0, key, &spec, &req)
 	if err := p.e.replaceOwner(k, now, ErrSlotLost); err != nil {
 		return nil, err
 	}

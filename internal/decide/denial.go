@@ -40,6 +40,18 @@ type deniedTraffic struct {
 	unreported atomic.Int64 // denials from the cache that the owner does not know of
 }
 
+// newDenial returns the denial for an owner's reply. It shares b's key.
+func newDenial(b remoteBucket, req limit.Request, decision limit.Decision, sent, now int64) denial {
+	d := denial{
+		ref: *b.ref, policyVersion: b.policyVersion, slotVersion: b.slotVersion, units: unitsNeeded(b.ref.Request(req)),
+		decision: decision, expires: sent + denialTime, fullAt: now + decision.ResetMS*millisecond,
+	}
+	if wait := decision.WaitMS * millisecond; wait >= 0 {
+		d.expires, d.allowedAt = sent+min(denialTime, wait), now+wait
+	}
+	return d
+}
+
 func (d *denial) matches(b *remoteBucket) bool {
 	return d.policyVersion == b.policyVersion && d.slotVersion == b.slotVersion && d.ref.Slot == b.ref.Slot &&
 		d.ref.Spec == b.ref.Spec && d.ref.Strict == b.ref.Strict && bytes.Equal(d.ref.Key, b.ref.Key)
@@ -53,12 +65,14 @@ func (d *denial) covers(units int64) bool {
 }
 
 // decide returns the decision that the bucket's owner would send for req now: the cached denial,
-// adjusted for the elapsed time and req's cost. d.covers must be true for the units that req needs.
+// adjusted for the elapsed time and req's cost. Unless d covers that cost, the wait is the cached one.
 func (d *denial) decide(req limit.Request, now int64) limit.Decision {
 	out := d.decision
 	switch units := unitsNeeded(req); {
 	case units > out.Limit:
 		out.WaitMS = -1
+	case !d.covers(units):
+		out.WaitMS = max(ceilMS(d.allowedAt-now), 1)
 	case d.allowedAt > 0:
 		out.WaitMS = max(ceilMS(d.allowedAt+timeToEarn(d.ref.Spec, units-d.units)-now), 1)
 	}

@@ -82,14 +82,7 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 	if b.ref.Penalty != 0 && !b.ref.Trial {
 		return // a client's peek starts no penalty, so the next real request must reach the owner
 	}
-	req = b.ref.Request(req)
-	d := &denial{
-		ref: *b.ref, policyVersion: b.policyVersion, slotVersion: b.slotVersion, units: unitsNeeded(req),
-		decision: decision, expires: sent + denialTime, fullAt: now + decision.ResetMS*millisecond,
-	}
-	if wait := decision.WaitMS * millisecond; wait >= 0 {
-		d.expires, d.allowedAt = sent+min(denialTime, wait), now+wait
-	}
+	d := new(newDenial(b, req, decision, sent, now))
 	entries, set, tag := c.set(b.ref.Key)
 	if sent < c.returnedAt[set].Load() {
 		return
@@ -151,7 +144,7 @@ func (c *denialCache) deleteKey(key []byte, now int64) {
 	c.deleteFunc(key, func(d *denial) bool { return bytes.Equal(d.ref.Key, key) })
 }
 
-// DeleteAllDenials empties the denial cache.
+// DeleteAllDenials empties the denial cache, and forgets the last denials.
 func (e *Engine) DeleteAllDenials() {
 	if e.denials == nil {
 		return
@@ -159,4 +152,5 @@ func (e *Engine) DeleteAllDenials() {
 	for i := range e.denials.entries {
 		e.denials.entries[i].Store(nil)
 	}
+	e.lastDenials.visitAll(func(*row[denial]) bool { return true })
 }

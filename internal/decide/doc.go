@@ -15,7 +15,8 @@
 //     at a gate (gate.go).
 //  3. Otherwise the node forwards the request (check_remote.go, owner_request.go),
 //     and the owner decides (forward_server.go).
-//  4. If the owner does not answer, the fallback decides (fallback.go).
+//  4. If the owner does not answer, the fallback decides (fallback.go), and the
+//     owner is charged later (fallback_charge.go).
 //  5. Before a reply is sent, the node confirms that it still owns the slots that it
 //     used (confirm.go). Otherwise two owners could allow the same units.
 //

@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 const (
@@ -42,6 +43,11 @@ type Engine struct {
 	denials           *denialCache // nil on a standalone node
 	id                uint64       // random nonzero ID of this Engine, used as TakeID.By
 
+	// What the fallback knows, and what it has allowed. Both are nil on a standalone node.
+	lastDenials  *bucketTable[denial]
+	unpaid       *bucketTable[state.Record]
+	denialSweeps atomic.Uint64
+
 	counters        counters
 	policyCounts    policyCounts
 	tops            policyTops
@@ -62,6 +68,8 @@ func New(cfg Config) *Engine {
 	e.starting.pending, e.loading.pending = cfg.Starting, cfg.Loading
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}
+		e.lastDenials = newBucketTable[denial](nil)
+		e.unpaid = newBucketTable(func(r *state.Record) { e.countUnits(UnitsDropped, r) })
 	}
 	return e
 }

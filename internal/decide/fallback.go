@@ -3,6 +3,7 @@ package decide
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -15,8 +16,8 @@ const closedWaitMS = 100
 // fallBack decides all buckets of k without their owner, which failed with cause. Each bucket uses the
 // fallback mode (ONERROR) of its policy, or otherwise the server's. The first error is the client's.
 func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
-	for i, rule := range k.rules {
-		d, err := e.fallback(e.fallbackMode(k, rule), &k.buckets[i], k.req, now, cause)
+	for i := range k.rules {
+		d, err := e.fallback(k, i, now, cause)
 		k.decisions[i], first = d, cmp.Or(first, err)
 	}
 	return first
@@ -26,7 +27,11 @@ func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
 // its reply, or the caller waits no longer. It also updates the statistics.
 func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 	e.countFallbacks(k, cause)
-	return e.fallBack(k, now, cause)
+	err := e.fallBack(k, now, cause)
+	if err == nil && !slices.ContainsFunc(k.decisions, isDenial) {
+		e.noteUnpaid(k, cause, now)
+	}
+	return err
 }
 
 func (e *Engine) fallbackMode(k *check, rule *policy.Rule) policy.OnError {
@@ -47,10 +52,11 @@ func (e *Engine) WithoutError(mode policy.OnError) policy.OnError {
 	return mode
 }
 
-// fallback decides a request for which the bucket's owner gave no decision. Depending on mode, it
+// fallback decides k's bucket i, whose owner gave no decision. Depending on its mode, it
 // allows, denies, returns an error, or uses a local bucket with this node's share of the limit.
-func (e *Engine) fallback(mode policy.OnError, bucket *policy.Ask, req limit.Request, now int64, cause error) (limit.Decision, error) {
-	req = bucket.Request(req)
+func (e *Engine) fallback(k *check, i int, now int64, cause error) (limit.Decision, error) {
+	mode, bucket := e.fallbackMode(k, k.rules[i]), &k.buckets[i]
+	req := bucket.Request(k.req)
 	if err := noFallback(req, cause); err != nil {
 		if req.End && (mode == policy.OnErrorDefault || mode == policy.OnErrorLocal) {
 			// An earlier fallback may have made the reservation in the local bucket, so end it
@@ -74,13 +80,25 @@ func (e *Engine) fallback(mode policy.OnError, bucket *policy.Ask, req limit.Req
 		denied.WaitMS = -1
 		return denied, nil
 	}
-	share := shareOf(bucket.Spec, e.cfg.Forwarding.Nodes())
+	known, remaining := e.known(k, i, now)
+	if known != nil {
+		return *known, nil
+	}
+	share := shareOf(withCapacity(bucket.Spec, remaining), e.cfg.Forwarding.Nodes())
 	if unitsNeeded(req) > share.Burst {
 		// The cost exceeds this node's share of the limit. Deny it only for now, because the key's
 		// owner has the whole limit and may allow it later.
 		return denied, nil
 	}
 	return e.cfg.Forwarding.FallbackKeys.Decide(bucket.Key, share, req, now)
+}
+
+// withCapacity returns spec for only the units that remain. A token or leaky bucket keeps its rate.
+func withCapacity(spec limit.Spec, remaining int64) limit.Spec {
+	if spec.Burst = max(remaining, 1); spec.Algorithm > limit.LeakyBucket {
+		spec.Limit = spec.Burst
+	}
+	return spec
 }
 
 // shareOf returns the limit that one node enforces while a bucket's owner is unavailable: the rate
@@ -106,6 +124,13 @@ func (r *ownerRequest) countFallback() Source {
 	}
 	r.e.countFallbacks(&r.check, r.err)
 	return SourceFallback
+}
+
+// noteUnpaid is Engine.noteUnpaid if the fallback has decided r.
+func (r *ownerRequest) noteUnpaid(now int64) {
+	if r.fellBack {
+		r.e.noteUnpaid(&r.check, r.err, now)
+	}
 }
 
 func (e *Engine) countFallbacks(k *check, cause error) {

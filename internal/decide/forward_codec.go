@@ -23,7 +23,8 @@ const (
 	opOverdraw byte = 5 // a wireRequest with one fixed window, charged even beyond its limit
 	opSubtract byte = 6 // a wireRequest with one bucket, and the units to refund as its cost
 
-	opScan byte = 7 // a scanCursor and a key prefix; owners before 0.3.0 refuse it
+	opScan   byte = 7 // a scanCursor and a key prefix; owners before 0.3.0 refuse it
+	opCharge byte = 8 // a bucket with the units that a fallback allowed; owners before 0.4.0 refuse it
 )
 
 // hasDecisions reports whether the reply to op has one decision for each bucket.

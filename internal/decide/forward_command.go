@@ -102,6 +102,7 @@ type CommandReply ownerRequest
 func (p *Pipeline) ForwardCommand(cmd *Command, changedKey []byte) *CommandReply {
 	r := p.newRequest(opCommand, &policy.Ask{Slot: cmd.Slot, Key: changedKey}, checkOptions{charges: changedKey != nil})
 	r.ownKey(&r.buckets[0])
+	r.resets = r.charges && !bytes.EqualFold(cmd.Args[0], []byte("RL.REFUND"))
 	r.data = cmd.append(r.data[:0])
 	p.queue.add(r)
 	return (*CommandReply)(r)

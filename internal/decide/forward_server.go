@@ -66,6 +66,8 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 	switch op {
 	case opReportDenials:
 		return b, f.countDenials(body)
+	case opCharge:
+		return b, f.charge(body)
 	case opScan:
 		return f.scan(b, body)
 	}

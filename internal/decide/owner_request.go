@@ -28,6 +28,7 @@ type exchange struct {
 	sent int64
 	id   state.TakeID
 
+	resets    bool // the command makes its bucket full
 	fallsBack bool // the fallback decides if the owner does not
 	retries   bool // if a slot has moved, next repeats the request, so the fallback is not needed
 
@@ -130,8 +131,10 @@ func (r *ownerRequest) readNewerPolicies(b []byte) error {
 // the gate at once, because other pipelines depend on them.
 func (r *ownerRequest) complete(err error) {
 	r.deleteDenialsIfUnitsReturn() // even after an error, because the owner may have executed the request
+	r.forgetIfUnitsReturned(err)
 	if err == nil {
 		r.cacheDenials()
+		r.rememberDenials()
 	} else {
 		r.err = classify(err, r.charges)
 		// An owner's error arrives as text, so errors.Is cannot find ErrNotOwner.

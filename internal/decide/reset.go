@@ -22,10 +22,11 @@ func (p *Pipeline) Reset(b *NamedBucket, now int64) (changed bool, _ *CommandRep
 }
 
 func (p *Pipeline) reset(b *NamedBucket, local bool, now int64) (changed bool, _ *CommandReply) {
-	switch {
-	case !local:
+	if !local {
 		return false, p.forwardChange(b, "admin", []byte("RL.RESET"), b.Name)
-	case b.Rule == nil:
+	}
+	p.e.forget(&b.Ref, true)
+	if b.Rule == nil {
 		return p.keys.Reset(b.Name, now), nil
 	}
 	return p.policies.ResetPolicy(b.Ref, now), nil

@@ -36,6 +36,23 @@ func (c *Counter) Reset() {
 	}
 }
 
+// UnitFate says what became of units that a fallback allowed.
+type UnitFate int
+
+// The values of UnitFate.
+const (
+	UnitsCharged  UnitFate = iota // the owner has added them
+	UnitsDropped                  // there was no memory for them
+	UnitsReserved                 // their request has an ID, whose next call charges them
+	UnitsUnknown                  // the owner may have charged them
+	unitFates
+)
+
+// String returns the label of the fate in the metrics.
+func (f UnitFate) String() string {
+	return [unitFates]string{"charged", "dropped", "reserved", "unknown"}[f]
+}
+
 // Stats holds the counts since the start of an Engine.
 type Stats struct {
 	// Allowed and Denied count decisions by algorithm, without peeks and cost 0. Blocks and
@@ -44,6 +61,7 @@ type Stats struct {
 
 	CachedDenials   uint64
 	Fallbacks       [policy.OnErrorError + 1]uint64 // by mode
+	FallbackUnits   [unitFates]uint64               // by UnitFate
 	UnknownOutcomes uint64                          // requests that may have been charged
 	LostGiveBacks   uint64                          // buckets that stay charged for a denied request
 	KeysTooLong     uint64                          // requests over Config.MaxKey
@@ -65,6 +83,7 @@ type counters struct {
 		_               [48]byte // pads the lane to two cache lines
 	}
 	cachedDenials Counter
+	fallbackUnits [unitFates]atomic.Uint64
 	fallbacks     [policy.OnErrorError + 1]atomic.Uint64
 
 	unknownOutcomes, lostGiveBacks, keysTooLong, logsTooLarge atomic.Uint64
@@ -101,6 +120,9 @@ func (e *Engine) Stats() Stats {
 			s.Allowed[a] += c.decisions[lane].allowed[a].Load()
 			s.Denied[a] += c.decisions[lane].denied[a].Load()
 		}
+	}
+	for fate := range s.FallbackUnits {
+		s.FallbackUnits[fate] = c.fallbackUnits[fate].Load()
 	}
 	for mode := range s.Fallbacks {
 		s.Fallbacks[mode] = c.fallbacks[mode].Load()

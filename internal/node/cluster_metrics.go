@@ -7,6 +7,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/internal/activity"
 )
 
 // clusterSnapshot describes a member's cluster for the admin server.
@@ -71,6 +72,13 @@ func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	}
 	c.Slots = adminSlotRanges(g.Slots())
 	return c
+}
+
+func (c *components) risks() activity.Risks {
+	if c.gateway != nil {
+		return c.gateway.Risks()
+	}
+	return c.member.Risks()
 }
 
 func leaseInfo(l cluster.LeaseInfo, known bool) admin.Lease {

@@ -1,7 +1,11 @@
 package node
 
 import (
+	"context"
+	"time"
+
 	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
@@ -35,6 +39,15 @@ func (n *Node) startForwarding() {
 	n.member.ServeDecisions(func(member bool, requests int) cluster.Answerer {
 		return n.dispatcher.Answering(member, requests, n.now())
 	}, n.cfg.Sync == snapshot.SyncAlways)
+}
+
+// chargeInterval is how often a node tries to send the units that its fallback has allowed to their owners.
+const chargeInterval = 250 * time.Millisecond
+
+func (n *Node) chargeFallbacks(ctx context.Context) {
+	for background.Sleep(ctx, chargeInterval) {
+		n.engine.ChargeFallbacks(ctx)
+	}
 }
 
 // forwarder adapts the cluster to decide.Forwarder.

@@ -34,7 +34,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
 		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
 	})
-	member, err := n.openCluster(ctx, slots, slotstore.NewHandover(persister))
+	member, err := n.openCluster(ctx, slots, persister)
 	if err != nil {
 		return r, err
 	}
@@ -63,6 +63,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	r.engine.Keys, r.commands.Buckets = owned, owned
 	r.engine.Forwarding = n.forwarding(member, n.fallback)
 	r.engine.Forwarding.InHandover = member.Moves
+	r.engine.Forwarding.Copies, r.engine.Forwarding.HasCopy = n.buckets, member.HasCopy
 	r.commands.Sharing = &commands.Sharing{}
 	if cfg.Cluster.Redirect {
 		r.commands.Sharing.Redirect = member.Redirect
@@ -74,13 +75,14 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 //
 // A member with neither a client listener nor --announce-addr registers an empty client
 // address. Other members then forward requests for its slots instead of replying MOVED.
-func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, handover *slotstore.Handover) (member *cluster.Node, err error) {
+func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, persister *slotstore.Persister) (member *cluster.Node, err error) {
 	cfg, platform := n.cfg, n.opts.Platform
+	handover := slotstore.NewHandover(persister)
 	c := cluster.Config{
 		Dir: cfg.Cluster.Dir, Name: cfg.NodeName, Addr: cmp.Or(cfg.Cluster.AnnounceAddr, n.Addr()),
 		Voters: cfg.Cluster.Voters, Multiplier: cfg.Cluster.RaftMultiplier, Bounds: cfg.Bounds(),
-		AutoReplace: cfg.Cluster.AutoReplace, AutoRemove: cfg.Cluster.AutoRemove,
-		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots},
+		AutoReplace: cfg.Cluster.AutoReplace, AutoRemove: cfg.Cluster.AutoRemove, Zone: cfg.Cluster.FailureZone,
+		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots}, Copies: slotstore.NewCopies(persister),
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,

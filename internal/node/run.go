@@ -101,6 +101,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 		})
 	})
 	n.tasks.Go(func() { n.trackActivity(ctx) })
+	n.tasks.Go(func() { n.chargeFallbacks(ctx) })
 	if n.fallback != nil {
 		n.tasks.Go(func() { sweep(ctx, n.fallback, n.now, func(int64, int64) {}) })
 	}
@@ -113,6 +114,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 
 // announceReady logs the node's addresses and mode, and wakes WaitReady.
 func (n *Node) announceReady() {
+	n.stats.givenUp.begin(n.risks().GivenUp)
 	warnOfPolicies(n.policies.View(), n.log)
 	attrs := []any{
 		"addr", orOff(addrOf(n.listeners.plain)), "tls-addr", orOff(n.TLSAddr()), "http-addr", orOff(n.HTTPAddr()), "grpc-addr", orOff(n.GRPCAddr()),

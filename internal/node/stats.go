@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp/server"
@@ -26,6 +27,7 @@ type nodeStats struct {
 	latency         admin.Latency // how long decisions take
 	refused, closed reasonCounts
 	replies         replyCounts
+	givenUp         givenUpWatch
 	acceptErrors    atomic.Uint64
 	panics          atomic.Uint64
 	authFailures    atomic.Uint64 // failed logins of Redis clients
@@ -80,6 +82,9 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	for _, how := range []policy.OnError{policy.OnErrorClosed, policy.OnErrorError, policy.OnErrorLocal, policy.OnErrorOpen} {
 		s.Fallbacks = append(s.Fallbacks, admin.Count{Name: config.FallbackName(how), N: engine.Fallbacks[how]})
 	}
+	for fate, n := range engine.FallbackUnits {
+		s.FallbackUnits = append(s.FallbackUnits, admin.Count{Name: decide.UnitFate(fate).String(), N: n})
+	}
 	if ns.node.member != nil {
 		s.Cluster = clusterSnapshot(ns.node.member, ns.node.cfg.Cluster.Mode())
 		s.Cluster.Copies = buckets.Copies
@@ -90,6 +95,8 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	if ns.node.gateway != nil {
 		s.Cluster, s.SlotsOwned = gatewaySnapshot(ns.node.gateway), 0
 	}
+	s.Cluster.Risks = ns.node.risks()
+	s.Cluster.Risks.GivenUpLately = ns.givenUp.lately(s.Cluster.Risks.GivenUp, ns.node.now())
 	if ns.node.persister != nil {
 		s.Disk = diskMetrics(ns.node.persister)
 		s.Handovers = ns.node.handovers.metrics()

@@ -79,6 +79,7 @@ func (n *Node) drain() {
 		n.log.Warn("closed client connections that did not finish in time", "err", err)
 	}
 	others.Wait()
+	n.engine.ChargeFallbacks(ctx)
 	if err := n.admin.shutdown(ctx); err != nil {
 		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
 	}

@@ -37,6 +37,7 @@ func NewBackupOwner(p *Persister, ownership Ownership, enableIDs func() error, i
 
 var (
 	errNotServed     = errors.New("it has no lease, or the slot is moving")
+	errMemoryFull    = errors.New("its memory for buckets is full: raise --max-memory")
 	errMalformedStep = errors.New("it cannot decode the request")
 )
 
@@ -153,7 +154,7 @@ func (o *BackupOwner) restoreSection(section *snapshot.Slot, options backup.Opti
 	for _, record := range section.Records {
 		outcome, err := o.buckets.Restore(section.Slot, record, now, options)
 		if err != nil {
-			return errors.New("its memory for buckets is full: raise --max-memory")
+			return errMemoryFull
 		}
 		report.CountBucket(outcome, record.Strict)
 	}

@@ -20,6 +20,7 @@ type Store struct {
 	incoming   [state.Slots]uint64 // epoch (ID of one start) of the node handing the slot to this one, or 0
 	receivedAt [state.Slots]int64  // when another node last sent data, in Unix nanoseconds
 	empty      [state.Slots]bool   // no data has arrived since Release cleared the slot
+	awaited    map[uint16]awaitedCopy
 }
 
 // New returns a Store for buckets. now returns Unix nanoseconds. Load blocks
@@ -28,7 +29,10 @@ func New(buckets *state.Store, now func() int64) *Store {
 	for slot := range uint16(state.Slots) {
 		buckets.Rest(state.ForReplica, slot) // track no changes for replicas: none exists yet
 	}
-	return &Store{loader: loader{buckets: buckets, now: now, opened: make(chan struct{})}}
+	return &Store{
+		loader:  loader{buckets: buckets, now: now, opened: make(chan struct{})},
+		awaited: map[uint16]awaitedCopy{},
+	}
 }
 
 // open takes each slot's version and sequence number from the files found on disk, and unblocks
@@ -53,19 +57,23 @@ func (s *Store) Prepare(slot uint16, is raftfsm.Slot) (lost cluster.Loss) {
 	s.incoming[slot], s.empty[slot] = 0, false
 	had := s.stamp(slot)
 	switch {
+	case !is.GoesOn(had.Version) && s.awaited[slot].gaps.Need(had, raftfsm.Stamp{}):
+		lost = cluster.LostLast // the other copies add what this one lacks
 	case !is.GoesOn(had.Version):
 		s.clearSlot(slot)
 		lost = cluster.LostAll
 	case is.LacksLast(had.Version):
 		lost = cluster.LostLast
 	}
-	if lost != cluster.LostNothing {
-		s.buckets.Lose(slot, s.now())
-	}
 	s.buckets.SetCopy(slot, false)
 	begun := had.Begin(is.Version)
 	s.sequences[slot].Store(begun.Sequence)
 	s.versions[slot].Store(begun.Version)
+	if lost != cluster.LostNothing {
+		s.buckets.Lose(slot, max(s.now(), s.buckets.LossAt(slot)+1)) // the journal gets the new version with it
+	} else if had.Version == 0 {
+		s.buckets.Anew(state.ForDisk, slot) // on disk, version 0 would mean that this node has no copy
+	}
 	return lost
 }
 
@@ -75,8 +83,8 @@ func (s *Store) Prepare(slot uint16, is raftfsm.Slot) (lost cluster.Loss) {
 const keepUnassigned = int64(time.Minute)
 
 // Release implements cluster.Counts. It deletes the local buckets of a slot that another node owns.
-// It keeps them if this node is the replica, is receiving the slot in a handover, or has received
-// data for it in the last minute (keepUnassigned).
+// It keeps them if this node is the replica, has yet to return them, is receiving the slot in a handover, or
+// has received data for it in the last minute (keepUnassigned).
 func (s *Store) Release(slot uint16, version, epoch uint64, isReplica bool) {
 	s.Load(slot)
 	s.mu.Lock()
@@ -95,7 +103,7 @@ func (s *Store) Release(slot uint16, version, epoch uint64, isReplica bool) {
 		return
 	}
 	s.buckets.SetCopy(slot, true)
-	if isReplica || recent {
+	if _, awaited := s.awaited[slot]; awaited || isReplica || recent {
 		return
 	}
 	s.versions[slot].Store(0)

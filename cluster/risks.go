@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/raftfsm"
+)
+
+// Risks returns which counts of the whole cluster are missing, and which one zone could take with it.
+func (n *forwarder) Risks() activity.Risks {
+	view := n.log.View()
+	r := activity.Risks{Zones: zoneRisks(view)}
+	r.GivenUp, r.GivenUpFrom = view.GivenUp()
+	for _, m := range view.Members() {
+		if a := awaitedFrom(view, m); a.All+a.Last > 0 {
+			r.Awaited = append(r.Awaited, a)
+		}
+	}
+	return r
+}
+
+func awaitedFrom(view *raftfsm.View, m raftfsm.Member) activity.Awaited {
+	a := activity.Awaited{Node: m.Name}
+	for _, gaps := range view.AllGaps() {
+		switch {
+		case !gaps.Awaits(m.ID):
+		case gaps.LackCopy():
+			a.All++
+		default:
+			a.Last++
+		}
+	}
+	return a
+}
+
+func slotsWithGaps(view *raftfsm.View) (count int) {
+	for range view.AllGaps() {
+		count++
+	}
+	return count
+}

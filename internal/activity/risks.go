@@ -1,0 +1,25 @@
+package activity
+
+// Risks describes the counts that a cluster lacks or could lose at once.
+type Risks struct {
+	Awaited []Awaited // by node name
+	Zones   []Zone    // by name
+
+	GivenUp       uint64 // slots whose counts were given up, since the cluster began
+	GivenUpLately uint64 // those that this process has seen in the last hour or so
+	GivenUpFrom   string // the node that was last awaited in vain
+}
+
+// Awaited counts the slots that wait for the copy of one node.
+type Awaited struct {
+	Node string
+	All  int // slots that are served without their earlier counts
+	Last int // slots that go on from another copy, and may lack only the last changes
+}
+
+// Zone says what the loss of a failure zone would take.
+type Zone struct {
+	Name       string
+	BothCopies int  // slots whose owner and replica are in the zone
+	Majority   bool // the voters outside the zone are no majority
+}

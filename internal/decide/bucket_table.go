@@ -1,0 +1,142 @@
+package decide
+
+import (
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	tableBytes   = 16 << 20 // the memory of one bucketTable
+	tableShards  = 16
+	tableSamples = 8   // rows that one eviction compares
+	rowBytes     = 320 // a row without its key and its log, and its share of the map
+)
+
+// bucketTable holds a value for each of some buckets, in bounded memory. If that is full, it evicts the
+// values that end first, so short windows make room for long ones. It is safe for concurrent use.
+type bucketTable[V any] struct {
+	seed    maphash.Seed
+	evicted func(*V) // may be nil
+
+	rows   atomic.Int64
+	hashes [1 << 14]atomic.Int32 // rows by hash, so that most lookups of other buckets take no lock
+	shards [tableShards]tableShard[V]
+}
+
+type tableShard[V any] struct {
+	mu    sync.Mutex
+	rows  map[bucketID]*row[V]
+	bytes int64
+}
+
+type bucketID struct {
+	slot uint16
+	key  string
+}
+
+type row[V any] struct {
+	value V
+	until int64 // when the value stops to matter
+	extra int64 // its bytes beyond rowBytes
+	id    bucketID
+}
+
+func (r *row[V]) bytes() int64 { return rowBytes + int64(len(r.id.key)) + r.extra }
+
+func newBucketTable[V any](evicted func(*V)) *bucketTable[V] {
+	return &bucketTable[V]{seed: maphash.MakeSeed(), evicted: evicted}
+}
+
+func (t *bucketTable[V]) count(hash uint64) *atomic.Int32 {
+	return &t.hashes[hash%uint64(len(t.hashes))]
+}
+
+// put calls change, under a lock, with the row of a bucket. A new row has the zero value.
+func (t *bucketTable[V]) put(slot uint16, key []byte, change func(*row[V])) {
+	hash := maphash.Bytes(t.seed, key)
+	s := &t.shards[hash%tableShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.rows[bucketID{slot, string(key)}]
+	if r == nil {
+		if s.rows == nil {
+			s.rows = map[bucketID]*row[V]{}
+		}
+		r = &row[V]{id: bucketID{slot, string(key)}}
+		s.rows[r.id] = r
+		t.rows.Add(1)
+		t.count(hash).Add(1)
+	} else {
+		s.bytes -= r.bytes()
+	}
+	change(r)
+	for s.bytes += r.bytes(); s.bytes > tableBytes/tableShards; {
+		first := s.firstToEnd(r) // if that is r, the shard fits again
+		if t.remove(s, first); t.evicted != nil {
+			t.evicted(&first.value)
+		}
+	}
+}
+
+// firstToEnd compares first with a sample of the rows.
+func (s *tableShard[V]) firstToEnd(first *row[V]) *row[V] {
+	left := tableSamples
+	for _, r := range s.rows {
+		if r.until < first.until {
+			first = r
+		}
+		if left--; left == 0 {
+			break
+		}
+	}
+	return first
+}
+
+func (t *bucketTable[V]) remove(s *tableShard[V], r *row[V]) {
+	if delete(s.rows, r.id); len(s.rows) == 0 {
+		s.rows = nil // a map never shrinks
+	}
+	s.bytes -= r.bytes()
+	t.rows.Add(-1)
+	t.count(maphash.String(t.seed, r.id.key)).Add(-1)
+}
+
+// visit calls use, under a lock, if a bucket has a row. It deletes the row if use returns true.
+func (t *bucketTable[V]) visit(slot uint16, key []byte, use func(*row[V]) (remove bool)) {
+	if t.rows.Load() == 0 {
+		return
+	}
+	hash := maphash.Bytes(t.seed, key)
+	if t.count(hash).Load() == 0 {
+		return
+	}
+	s := &t.shards[hash%tableShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.rows[bucketID{slot, string(key)}]; r != nil && use(r) {
+		t.remove(s, r)
+	}
+}
+
+func (t *bucketTable[V]) delete(slot uint16, key []byte) {
+	t.visit(slot, key, func(*row[V]) bool { return true })
+}
+
+// visitAll is visit for all rows.
+func (t *bucketTable[V]) visitAll(use func(*row[V]) (remove bool)) {
+	for i := range t.shards {
+		t.visitShard(i, use)
+	}
+}
+
+func (t *bucketTable[V]) visitShard(i int, use func(*row[V]) (remove bool)) {
+	s := &t.shards[i%tableShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.rows {
+		if use(r) {
+			t.remove(s, r)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package decide
+
+import (
+	"errors"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// The fallback mode local knows a bucket from this node's copy of its slot, and from its owner's last denial.
+
+// known returns the denial of k's bucket i if this node knows that the owner would deny. Otherwise it
+// returns at most how many units remain, which is the capacity if nothing is known.
+func (e *Engine) known(k *check, i int, now int64) (denied *limit.Decision, remaining int64) {
+	bucket := &k.buckets[i]
+	req := bucket.Request(k.req)
+	remaining = bucket.Spec.Capacity()
+	if f := e.cfg.Forwarding; f.hasCopy(bucket.Slot) {
+		d := f.Copies.PeekCopy(bucket, !k.keyed, req, now)
+		if isDenial(d) {
+			return &d, 0
+		}
+		remaining = min(remaining, d.Remaining+allowedUnits(req, d))
+	}
+	e.lastDenials.visit(bucket.Slot, bucket.Key, func(r *row[denial]) bool {
+		switch last := &r.value; {
+		case now >= r.until || last.policyVersion != k.rules[i].Version || last.ref.Spec != bucket.Spec:
+		case unitsNeeded(req) > last.remaining(now):
+			denied = new(last.decide(req, now))
+		default:
+			remaining = min(remaining, last.remaining(now))
+		}
+		return false
+	})
+	return denied, remaining
+}
+
+// allowedUnits returns the units that the decision d gives to req.
+func allowedUnits(req limit.Request, d limit.Decision) int64 {
+	if req.AtMost || isDenial(d) {
+		return d.Allowed
+	}
+	return req.Cost
+}
+
+// rememberDenials keeps the owner's denials that outlast the denial cache, and forgets a bucket's denial
+// once the owner has units again.
+func (r *ownerRequest) rememberDenials() {
+	for i := range r.decisions {
+		switch bucket, d := &r.buckets[i], &r.decisions[i]; {
+		case d.Allowed == 0 && d.WaitMS > denialTime/millisecond && bucket.Spec.Algorithm != limit.Concurrency:
+			r.e.rememberDenial(r.remoteBucket(i), r.req, *d, r.sent)
+		case d.Allowed > 0 && r.e.lastDenials.rows.Load() > 0 && (d.Remaining > 0 || bucket.Request(r.req).Cost > 0):
+			r.e.lastDenials.delete(bucket.Slot, bucket.Key)
+		}
+	}
+}
+
+func (e *Engine) rememberDenial(b remoteBucket, req limit.Request, d limit.Decision, sent int64) {
+	last := newDenial(b, req, d, sent, e.cfg.Clock())
+	last.ref.Key = nil // the row has it
+	e.lastDenials.put(b.ref.Slot, b.ref.Key, func(r *row[denial]) {
+		r.value, r.until = last, last.allowedAt
+	})
+}
+
+// forgetIfUnitsReturned forgets what a completed request may have made wrong. One that was not executed
+// changes nothing, or the first call with an ID would end what the fallback knows.
+func (r *ownerRequest) forgetIfUnitsReturned(err error) {
+	if !r.req.End && (r.op != opCommand || !r.charges) || errors.Is(err, ErrNotExecuted) {
+		return
+	}
+	for i := range r.buckets {
+		r.e.forget(&r.buckets[i], r.resets)
+	}
+}
+
+// forget deletes the last denial of a bucket. After a reset, the fallback's units are not charged either.
+func (e *Engine) forget(bucket *policy.Ask, reset bool) {
+	if e.cfg.Forwarding == nil {
+		return
+	}
+	if e.lastDenials.delete(bucket.Slot, bucket.Key); reset {
+		e.unpaid.delete(bucket.Slot, bucket.Key)
+	}
+}
+
+// sweepDenials deletes some of the last denials that have ended, or whose bucket this node owns by now.
+func (e *Engine) sweepDenials(now int64) {
+	e.lastDenials.visitShard(int(e.denialSweeps.Add(1)%tableShards), func(r *row[denial]) bool {
+		return now >= r.until || e.Serves(r.id.slot)
+	})
+}
