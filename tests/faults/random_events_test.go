@@ -85,6 +85,9 @@ func (r *randomRun) end(n *harness.Node, sig syscall.Signal) {
 	default:
 	}
 	r.note("%s is %s", n.Name, sig)
+	if sig == syscall.SIGKILL {
+		r.crashes = append(r.crashes, time.Now())
+	}
 	n.Signal(r.t, sig)
 	r.down[n] = true
 }

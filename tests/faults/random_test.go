@@ -23,7 +23,7 @@ const (
 
 // TestRandomFaults draws faults and changes of members for a simulated cluster under traffic: of three
 // nodes for an odd seed, and of five for an even one. No slot may have two owners, no strict limit may be
-// exceeded, no acknowledged write may be lost, and the cluster must heal.
+// exceeded, no acknowledged write may be lost, no count may be lost or doubled, and the cluster must heal.
 //
 // A seed fixes the draws, but neither Raft's timeouts nor the order of goroutines, so a failure may need
 // -count to show again.
@@ -46,7 +46,9 @@ func TestRandomFaults(t *testing.T) {
 					r.drawEvent()
 				}
 				r.pause()
-				r.traffic.stopAndCheck(append(r.repair(), r.gateway))
+				members := r.repair()
+				r.traffic.stopAndCheck(append(members, r.gateway))
+				r.traffic.checkCounts(members[0], r.crashes, len(members) == len(r.Nodes))
 			})
 		})
 	}
@@ -58,10 +60,10 @@ type randomRun struct {
 
 	t       *testing.T
 	random  *rand.Rand
-	flags   []string // of all nodes and the gateway
 	gateway *harness.Node
 	traffic *traffic
 	events  []string
+	crashes []time.Time
 
 	down     map[*harness.Node]bool // crashed, or told to stop
 	unwanted map[*harness.Node]bool // its removal was asked for, with whatever result
@@ -71,17 +73,14 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	t.Helper()
 	r := &randomRun{
 		t: t, random: rand.New(rand.NewPCG(seed, 1)),
-		flags: []string{"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32))},
-		down:  map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{},
+		down: map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{},
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("%s=%d %s=1 draws these events:\n%s", soakSeed, seed, seedCount, strings.Join(r.events, "\n"))
 		}
 	})
-	r.testCluster = newTestClusterOf(t, 5-2*int(seed%2), nil, r.flags...)
-	r.gateway = &harness.Node{Name: "gateway", Dir: t.TempDir(), Host: servertest.Network(t).NewAddr(), Flags: r.joinFlags()}
-	r.gateway.Start(t, "--role", "gateway").ExpectReady(t)
+	r.testCluster, r.gateway = newClusterWithGateway(t, 5-2*int(seed%2))
 	r.traffic = startTraffic(t, r.processes())
 	return r
 }
@@ -93,7 +92,7 @@ func (r *randomRun) joinFlags() []string {
 	for _, n := range r.Nodes {
 		buses = append(buses, n.Host+":17379")
 	}
-	return append([]string{"--join", strings.Join(buses, ",")}, r.flags...)
+	return append(slices.Clone(r.gateway.Flags), "--join", strings.Join(buses, ","))
 }
 
 func (r *randomRun) note(format string, args ...any) {

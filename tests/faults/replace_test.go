@@ -55,7 +55,7 @@ func wholeStatus(members int) map[string]string {
 	size := fmt.Sprint(members)
 	return map[string]string{
 		"state": "ok", "members": size, "members_alive": size, "voters": "3", "voters_alive": "3",
-		"slots_without_replica": "0", "slots_to_move": "0",
+		"slots_without_replica": "0", "slots_to_move": "0", "slots_awaiting_counts": "0",
 	}
 }
 

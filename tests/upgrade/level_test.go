@@ -84,7 +84,7 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("an old node joins a cluster of new nodes")
 	restart(t, bin.current, n1)
-	awaitStatus(t, n2, "feature_level", "6")
+	awaitStatus(t, n2, "feature_level", "7")
 	start(t, bin.released, n3)
 	settle(t, nodes)
 	checkOldMember("n3", n1, n2, newGateway)
