@@ -222,14 +222,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} slots of {{ $labels.instance }} have no replica"
-          description: If this node fails, the buckets in these slots are lost. A replica normally appears within seconds if another node is up and the cluster has a leader.
+          description: If this node fails, these slots lack their counts until it returns. A replica normally appears within seconds if another node is up and the cluster has a leader.
 
       - alert: RlserverCountsLost
         expr: increase(rlserver_slots_taken_over_total{counts="lost"}[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} took over slots without their buckets"
-          description: The owner and the replica failed together, or there was no replica. The affected keys restarted with full buckets, or with empty buckets under ONLOSS empty.
+          description: The owner and the replica failed together, or there was no replica. The affected keys restarted with full buckets, or with empty buckets under ONLOSS empty. Start the nodes that rlserver status names, and their counts are added.
 
       - alert: RlserverOutcomesUnknown
         expr: increase(rlserver_decisions_replaced_total[5m]) > 0

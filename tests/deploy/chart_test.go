@@ -69,6 +69,19 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
+func TestChartZones(t *testing.T) {
+	needHelm(t)
+	const label = "topology.kubernetes.io/zone"
+	pod := render(t, ownSecrets)[statefulSet].at("spec.template.spec")
+	if pod.text("topologySpreadConstraints.0.topologyKey") != label || strings.Contains(pod.text("containers"), "FAILURE_ZONE") {
+		t.Errorf("by default, the pods should be spread and have no zone: %s", pod)
+	}
+	env := render(t, ownSecrets+"--set failureZoneLabel="+label)[statefulSet].at("spec.template.spec.containers.0.env")
+	if got := env.named("RLSERVER_FAILURE_ZONE").text("valueFrom.fieldRef.fieldPath"); got != "metadata.labels['"+label+"']" {
+		t.Errorf("the zone comes from %s", got)
+	}
+}
+
 func TestReplicasChangeOnlyThePeers(t *testing.T) {
 	needHelm(t)
 	var first string

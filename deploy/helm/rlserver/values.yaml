@@ -28,8 +28,13 @@ resources:
 shutdownDelaySeconds: 5
 drainTimeoutSeconds: 20
 
-# The cluster forgets a node that has been down for this long, as after scaling down.
+# The cluster forgets a node that has been down for this long, as after scaling down, unless its disk has
+# the only copy of some counts.
 autoRemove: 1m
+
+# The label of each pod that becomes its --failure-zone, such as topology.kubernetes.io/zone, which
+# Kubernetes copies from the machine since 1.35. A pod without the label has no zone.
+failureZoneLabel: ""
 
 # More flags of the server, such as {log-level: debug, on-error: closed}.
 settings: {}
@@ -99,6 +104,7 @@ nodeSelector: {}
 tolerations: []
 # If empty, the pods prefer different machines.
 affinity: {}
+# If empty, the pods prefer different zones.
 topologySpreadConstraints: []
 priorityClassName: ""
 clusterDomain: cluster.local

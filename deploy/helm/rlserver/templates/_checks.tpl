@@ -11,7 +11,7 @@
 
 {{- $own := concat
   (list "addr" "admin-addr" "http-addr" "grpc-addr" "bus-addr" "announce-bus-addr" "node-name" "dir" "role")
-  (list "join" "peers" "bootstrap-expect" "max-memory" "shutdown-delay" "drain-timeout" "auto-remove")
+  (list "join" "peers" "bootstrap-expect" "max-memory" "shutdown-delay" "drain-timeout" "auto-remove" "failure-zone")
   (list "password" "password-file" "admin-password" "admin-password-file" "acl-file")
   (list "cluster-secret-file" "gateway-secret-file" "admin-tls" "tls-cert" "tls-key" "tls-ca") -}}
 {{- range $name, $_ := .Values.settings -}}

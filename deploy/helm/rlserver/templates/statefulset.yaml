@@ -39,9 +39,16 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "rlserver.selector" . | nindent 20 }}
         {{- end }}
-      {{- with .Values.topologySpreadConstraints }}
-      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "rlserver.selector" . | nindent 14 }}
+        {{- end }}
       containers:
         - name: rlserver
           {{- include "rlserver.container" . | nindent 10 }}
@@ -61,6 +68,10 @@ spec:
               value: $(RLSERVER_NODE_NAME).{{ include "rlserver.podDomain" . }}:7379
             - name: RLSERVER_ANNOUNCE_BUS_ADDR
               value: $(RLSERVER_NODE_NAME).{{ include "rlserver.podDomain" . }}:17379
+            {{- with .Values.failureZoneLabel }}
+            - name: RLSERVER_FAILURE_ZONE
+              valueFrom: {fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" . | quote }}}}
+            {{- end }}
             - {name: RLSERVER_AUTO_REPLACE, value: "true"}
             - {name: RLSERVER_AUTO_REMOVE, value: {{ quote .Values.autoRemove }}}
             - {name: RLSERVER_MAX_MEMORY, value: {{ $maxMemory }}mb}
