@@ -231,6 +231,36 @@ groups:
           summary: "{{ $labels.instance }} took over slots without their buckets"
           description: The owner and the replica failed together, or there was no replica. The affected keys restarted with full buckets, or with empty buckets under ONLOSS empty. Start the nodes that rlserver status names, and their counts are added.
 
+      - alert: RlserverCountsAwaited
+        expr: max by (job, node) (rlserver_slots_awaiting_counts{counts="all"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} slots await their counts from {{ $labels.node }}"
+          description: Their clients can use their units again. Start that node with its directory. RL.NODE.REMOVE gives the counts up.
+
+      - alert: RlserverCountsGivenUp
+        expr: delta((max by (job) (rlserver_slots_given_up_total))[15m:1m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "the counts of some slots were given up"
+          description: The last node with a copy was removed, or had lost its buckets. Load the latest backup with rlserver restore.
+
+      - alert: RlserverZoneCrowded
+        expr: max by (job, zone) (rlserver_zone_slots_with_both_copies + rlserver_zone_holds_majority) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the cluster depends on zone {{ $labels.zone }}"
+          description: It holds both copies of some slots, or the voters have no majority without it. Run members in at least three zones.
+
+      - alert: RlserverFallbackUnitsDropped
+        expr: increase(rlserver_fallback_units_total{outcome="dropped"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot charge all units that its fallback allowed"
+          description: The outage concerned more buckets than the node can remember. Those with short windows were dropped first.
+
       - alert: RlserverOutcomesUnknown
         expr: increase(rlserver_decisions_replaced_total[5m]) > 0
         labels: { severity: warning }

@@ -83,6 +83,11 @@ tests:
       - { series: 'rlserver_cluster_members_alive{job="rlserver",instance="b"}', values: "2x60" }
       - { series: 'rlserver_slots_without_replica{job="rlserver",instance="b"}', values: "9x60" }
       - { series: 'rlserver_slots_taken_over_total{job="rlserver",instance="b",counts="lost"}', values: "0+1x60" }
+      - { series: 'rlserver_slots_awaiting_counts{job="rlserver",instance="b",node="c",counts="all"}', values: "9x60" }
+      - { series: 'rlserver_slots_given_up_total{job="rlserver",instance="b"}', values: "0+1x60" }
+      - { series: 'rlserver_zone_slots_with_both_copies{job="rlserver",instance="b",zone="z"}', values: "0x60" }
+      - { series: 'rlserver_zone_holds_majority{job="rlserver",instance="b",zone="z"}', values: "1x60" }
+      - { series: 'rlserver_fallback_units_total{job="rlserver",instance="b",outcome="dropped"}', values: "0+1x60" }
       - { series: 'rlserver_keys_too_long_total{job="rlserver",instance="b"}', values: "0+1x60" }
       - { series: 'rlserver_logs_too_large_total{job="rlserver",instance="b"}', values: "0+1x60" }
       - { series: 'rlserver_tls_handshake_failures_total{job="rlserver",instance="b",door="redis"}', values: "0+7x60" }
@@ -125,6 +130,10 @@ tests:
           - { labels: '{alertname="RlserverReplicaLags"}', value: 1 }
           - { labels: '{alertname="RlserverNoReplica"}', value: 1 }
           - { labels: '{alertname="RlserverCountsLost"}', value: 1 }
+          - { labels: '{alertname="RlserverCountsAwaited"}', value: 1 }
+          - { labels: '{alertname="RlserverCountsGivenUp"}', value: 1 }
+          - { labels: '{alertname="RlserverZoneCrowded"}', value: 1 }
+          - { labels: '{alertname="RlserverFallbackUnitsDropped"}', value: 1 }
           - { labels: '{alertname="RlserverOutcomesUnknown"}', value: 1 }
           - { labels: '{alertname="RlserverKeysTooLong"}', value: 1 }
           - { labels: '{alertname="RlserverLogsTooLarge"}', value: 1 }

@@ -121,7 +121,10 @@ func TestMetricsAreExported(t *testing.T) {
 	c.Expect(t, "RL.CHECK somebody", "[:1 ") // a policy's metrics appear only after it has decided
 	_, body := servertest.HTTPGet(t, "http://"+s.AdminAddr+"/metrics", "", "")
 	names := regexp.MustCompile("(?m)^\\| `(rlserver_[a-z_]+)`").FindAllStringSubmatch(string(page), -1)
-	others := []string{"rlserver_replica_lag_seconds", "rlserver_lease_margin_seconds"} // exported only in a cluster of several nodes
+	others := []string{ // exported only in a cluster of several nodes
+		"rlserver_replica_lag_seconds", "rlserver_lease_margin_seconds", "rlserver_slots_awaiting_counts",
+		"rlserver_zone_slots_with_both_copies", "rlserver_zone_holds_majority",
+	}
 	for _, name := range names {
 		if !slices.Contains(others, name[1]) && !strings.Contains(body, "# TYPE "+name[1]+" ") {
 			t.Errorf("%s is not exported", name[1])
