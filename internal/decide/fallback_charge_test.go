@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -32,5 +33,26 @@ func TestUnpaidUnitsPreferLongWindows(t *testing.T) {
 	dropped := e.Stats().FallbackUnits[UnitsDropped]
 	if kept[limit.MaxWindow] != quotas || dropped != 2*(flood-kept[second]) || bytes > tableBytes || e.unpaid.rows.Load() != 0 {
 		t.Errorf("kept %v in %d bytes, and dropped %d units", kept, bytes, dropped)
+	}
+}
+
+// The encoding is part of the bus protocol. An owner refuses every part of it.
+func TestChargeBytes(t *testing.T) {
+	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: 5, Burst: 5, Window: second}
+	request := encodeCharge(&snapshot.Slot{Slot: 7, Records: []state.Record{{Key: []byte("k"), Policy: true, Spec: spec, Bucket: limit.Bucket{B: 9}}}})
+	if got := fmt.Sprintf("%x", request); got != "08524c534e41500101030000007fe12295021407000000000104058094ebdc030501016b00000914896bc6" {
+		t.Errorf("the request is %s", got)
+	}
+	store, err := state.New(state.Config{Hash: func([]byte) uint64 { return 0 }, Rand: func() uint64 { return 0 }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var call ForwardedCall
+	New(Config{Ownership: Standalone{}, Forwarding: &Forwarding{Copies: store}}).BeginForwarded(&call, 1, 0)
+	for n := range len(request) + 1 {
+		_, err := call.Execute(nil, request[:n])
+		if whole := n == len(request); (err == nil) != whole || (store.Stats().PolicyKeys == 1) != whole {
+			t.Errorf("%d bytes: %v, %+v", n, err, store.Stats())
+		}
 	}
 }

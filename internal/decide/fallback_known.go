@@ -61,6 +61,9 @@ func (e *Engine) rememberDenial(b remoteBucket, req limit.Request, d limit.Decis
 	last.ref.Key = nil // the row has it
 	e.lastDenials.put(b.ref.Slot, b.ref.Key, func(r *row[denial]) {
 		r.value, r.until = last, last.allowedAt
+		if refillsSteadily(b.ref) { // its remaining units stay known after the wait
+			r.until = last.fullAt
+		}
 	})
 }
 

@@ -87,8 +87,10 @@ func TestOutageIsNotFree(t *testing.T) {
 }
 
 func TestFallbackIsChargedAfterTakeover(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		s, gateway := newClusterWithGateway(t, 3)
+		s.Nodes[0].Do(t, "RL.POLICY.SET small SCOPE other TIER small PER tier LIMIT 1 WINDOW 1s")
 		q := s.newQuotas(t, 300, "ONERROR open")
 		harness.WaitPolicy(t, []*harness.Node{gateway}, "quota")
 		q.useAll(gateway, 7)
@@ -97,12 +99,16 @@ func TestFallbackIsChargedAfterTakeover(t *testing.T) {
 		synctest.Wait() // the connections end, so that no outcome is unknown
 		for _, n := range []*harness.Node{gateway, s.Nodes[0]} {
 			q.send(n, "RL.CHECK %s PEEK")
+			q.send(n, "RL.CHECK %s TIER small COST 2") // the other scope denies
 			q.useAll(n, 5)
-			q.use(n, quotaLimit) // only the fallback allows this
+			q.send(n, "RL.CHECK %s COST 1 ID "+n.Name) // END lowers it to 0
+			q.use(n, quotaLimit)                       // only the fallback allows this
 		}
 		expectAllServed(t, s.Nodes[:2]...)
 		startTogether(t, s.Nodes[2])
 		s.expectHealed(t)
+		q.send(gateway, "RL.CHECK %s COST 0 END ID gateway")
+		q.send(gateway, "RL.CHECK %s COST 0 END ID n1")
 		if slices.Max(q.used) != 17+2*quotaLimit {
 			t.Errorf("at most %d units were allowed", slices.Max(q.used))
 		}
@@ -175,11 +181,15 @@ func TestFallbackForgetsOutdatedDenials(t *testing.T) {
 		member.Do(t, "RL.POLICY.SET other CLIENT changed LIMIT 200 WINDOW 30d")
 		member.Do(t, "RL.RESET allowed POLICY quota")
 		servertest.Eventually(t, "the reset", func() bool { return strings.HasPrefix(c.Do(t, "RL.CHECK allowed"), "[:1 ") })
+		c.Expect(t, "RL.ALLOW tokens 100 200s COST 100", "[:1 ")
+		c.Expect(t, "RL.ALLOW tokens 100 200s", "[:0 ")
 		s.loseMajority(t)
 		for _, client := range outdated {
 			c.Expect(t, "RL.CHECK "+client, "[:1 ")
 		}
 		c.Expect(t, "RL.CHECK denied ID b", "[:0 :100 :0 ")
 		c.Expect(t, "RL.CHECK denied COST 3", "[:0 :100 :0 ")
+		servertest.Eventually(t, "a new token", func() bool { return strings.HasPrefix(c.Do(t, "RL.ALLOW tokens 100 200s"), "[:1 ") })
+		c.Expect(t, "RL.ALLOW tokens 100 200s", "[:0 ")
 	})
 }
