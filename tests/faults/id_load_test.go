@@ -154,7 +154,7 @@ func maxOverlap(all []hold) (most int) {
 // charged twice. A request's final cost is never below what it reserved, so a data loss on the
 // server can only lower the used units, and causes no false alarm.
 type ledger struct {
-	peak int64 // the most used units so far; 0 before the first request
+	total int64 // the cost of all requests so far, even of those that a takeover lacks; 0 before the first
 	// late is how many extra used units the checks tolerate: the cost of finished requests that had
 	// an unanswered call. Such a call may still reach the server after its ID was lost or has
 	// expired, and is then charged again.
@@ -168,10 +168,10 @@ func (l *ledger) request(c *idCaller, id string) bool {
 	// Repeat a reservation whose ID is old enough to have been replicated: it must not be charged
 	// again. A new ID would prove little, because a crash usually loses it together with its charge.
 	long := c.call(" ID long COST 1000")
-	if l.peak > 0 && long.used > l.peak+l.late {
-		c.t.Errorf("%s: repeating a reservation raised the used units from %d to %d", c.command, l.peak, long.used)
+	if l.total > 0 && long.used > l.total+l.late {
+		c.t.Errorf("%s: repeating a reservation raised the used units from %d to %d", c.command, l.total, long.used)
 	}
-	begun, before, unanswered := time.Now(), long.used, c.unanswered
+	begun, before, unanswered := time.Now(), max(l.total, long.used), c.unanswered
 	for _, cost := range []int64{3, 3, final, final} {
 		words := fmt.Sprint(id, " COST ", cost)
 		if cost == final {
@@ -187,7 +187,7 @@ func (l *ledger) request(c *idCaller, id string) bool {
 		if reply.used > before+cost+l.late+expired*final {
 			c.t.Errorf("%s%s: the used units rose from %d to %d", c.command, words, before, reply.used)
 		}
-		l.peak = max(l.peak, before+cost, reply.used)
+		l.total = max(l.total, before+cost, reply.used)
 	}
 	if c.unanswered > unanswered {
 		l.late += final

@@ -24,6 +24,7 @@ func (s *testCluster) loseTwo(t *testing.T) (alive, dead []*harness.Node) {
 }
 
 func TestCountsReturnAfterTwoNodesFail(t *testing.T) {
+	servertest.Long(t)
 	simulatedAndReal(t, func(t *testing.T, clients int) {
 		s := newTestClusterOf(t, 5, nil)
 		q := s.newQuotas(t, clients, loosely)
@@ -40,6 +41,7 @@ func TestCountsReturnAfterTwoNodesFail(t *testing.T) {
 }
 
 func TestCountsReturnAfterPowerCut(t *testing.T) {
+	servertest.Long(t)
 	simulatedAndReal(t, func(t *testing.T, clients int) {
 		s := newTestClusterOf(t, 5, nil)
 		q := s.newQuotas(t, clients, loosely)
@@ -77,6 +79,7 @@ func TestCountsReturnAfterTwoTakeovers(t *testing.T) {
 
 // The owner goes on while it cannot reach a replica, which then takes over with its old copy.
 func TestOlderCopyHidesNoNewerOne(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestClusterOf(t, 5, nil)
 		nodes := slices.Concat(split(t, s.Nodes))
@@ -102,6 +105,7 @@ func TestOlderCopyHidesNoNewerOne(t *testing.T) {
 
 // The replica has a refund that the owner's disk lacks.
 func TestOlderCopyUndoesNoRefund(t *testing.T) {
+	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestCluster(t, nil, "--sync", "1m")
 		q := s.newQuotas(t, 100, loosely)

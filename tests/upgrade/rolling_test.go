@@ -26,7 +26,8 @@ func testRolling(t *testing.T, bin binaries) {
 	setPolicies(t, nodes[0], "released")
 	// The "wide" buckets keep spare units, so a lost charge is visible. The "tight" ones run empty
 	// early, so they test that the limit holds.
-	buckets := slices.Concat(newBuckets(t, nodes[0], "wide", 1000), newBuckets(t, nodes[0], "tight", 10))
+	wide := newBuckets(t, nodes[0], "wide", 1000)
+	buckets := slices.Concat(wide, newBuckets(t, nodes[0], "tight", 10))
 	buckets = append(buckets, newStrictBucket(t, nodes[0]))
 	used := useFeatures(t, bin, nodes[0], "rolling")
 	buckets = append(buckets, used.buckets...)
@@ -132,6 +133,24 @@ func testRolling(t *testing.T, bin binaries) {
 		chargeAll(t, old, buckets)
 		checkBuckets(t, []*node{old}, buckets)
 	}
+	checkFirstTakeover(t, bin, nodes, gatewayOf(t, "oldest", nodes, flags...), wide)
+}
+
+// checkFirstTakeover checks that a crash begins feature level 7, which an old gateway need not have.
+func checkFirstTakeover(t *testing.T, bin binaries, nodes []*node, gateway *node, buckets []*bucket) {
+	t.Helper()
+	start(t, bin.released, gateway)
+	nodes[2].retry(t, "RL.SAVE")
+	stop(t, syscall.SIGKILL, nodes[2])
+	awaitStatus(t, nodes[0], "slots_awaiting_counts", "546[12]")
+	awaitStatus(t, nodes[0], "feature_level_used", "7")
+	checkPolicies(t, []*node{gateway}, changePolicy(t, nodes[0]))
+	restart(t, bin.released, gateway) // it gets a state with gaps
+	checkCannotStart(t, bin.released, nodes[2], "upgrade")
+	start(t, bin.current, nodes[2])
+	awaitStatus(t, nodes[0], "slots_awaiting_counts", "0")
+	settle(t, nodes)
+	checkBuckets(t, []*node{gateway}, buckets)
 }
 
 // checkTop checks that RL.TOP works on n, and reports the released node as missing if it is too old.
