@@ -92,6 +92,7 @@ func TestDashboard(t *testing.T) {
 // dashboard or an alert.
 func TestDeployedMetricsExist(t *testing.T) {
 	node := newFakeNode()
+	node.set(func(n *fakeNode) { n.snapshot.Cluster.Risks = someRisks() })
 	body, _ := get(t, serve(t, withPolicies(node, PolicyCount{Name: "login"}))+"/metrics")
 	exported := make(map[string]bool)
 	for _, line := range strings.Split(body, "\n") {

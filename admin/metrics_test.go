@@ -86,8 +86,7 @@ func TestScrape(t *testing.T) {
 		n.snapshot.Cluster = Cluster{Leader: "b", Applied: 12345, Members: []Member{
 			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true},
 		}, Followers: []Follower{{"c", 0.05}}}
-		n.snapshot.Cluster.Risks = activity.Risks{Awaited: []activity.Awaited{{Node: "c"}}, Zones: []activity.Zone{{Name: "z"}}}
-		n.snapshot.FallbackUnits = []Count{{"charged", 6}}
+		n.snapshot.Cluster.Risks = someRisks()
 	})
 	url := serve(t, withPolicies(node, PolicyCount{Name: "login"}))
 	lines := scrape(t, url)
@@ -300,4 +299,8 @@ func TestRefusalsAreCounted(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
+}
+
+func someRisks() activity.Risks {
+	return activity.Risks{Awaited: []activity.Awaited{{Node: "c"}}, Zones: []activity.Zone{{Name: "z"}}}
 }

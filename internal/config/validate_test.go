@@ -103,6 +103,18 @@ func TestRedirectNeedsCluster(t *testing.T) {
 	}
 }
 
+func TestFailureZoneIsChecked(t *testing.T) {
+	for args, want := range map[string]string{
+		"--failure-zone a":                "--failure-zone needs --cluster-secret-file",
+		"--failure-zone a --role gateway": "--failure-zone cannot be combined with --role gateway",
+		"--failure-zone $(ZONE)":          `hyphens and underscores, got "$(ZONE)"`,
+	} {
+		if _, err := Parse(strings.Fields(args), environ(nil), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
+
 func TestShutdownDelayIsNotNegative(t *testing.T) {
 	_, err := Parse([]string{"--shutdown-delay", "-1s"}, environ(nil), io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "must not be negative") {

@@ -52,7 +52,7 @@ func TestFaultOwnerPaused(t *testing.T) {
 }
 
 // TestFaultOwnerReturns pauses a node until other nodes have taken over its slots, and then resumes
-// it. The node discards its outdated buckets and redirects clients to the slots' new owners.
+// it. The node returns its counts and redirects clients to the slots' new owners.
 func TestFaultOwnerReturns(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
@@ -64,7 +64,8 @@ func TestFaultOwnerReturns(t *testing.T) {
 	}
 	since := s.failNode(t, victim, syscall.SIGSTOP)
 	s.expectServed(t, victim, since, slots)
-	left := s.take(t, key, 50)
+	s.take(t, key, 50) // the replica may lack the first charge
+	const left = 850
 	victim.Signal(t, syscall.SIGCONT)
 	servertest.Eventually(t, "the node that returned knows the new owners of its keys", func() bool {
 		reply, _ := victim.Try("RL.ALLOW " + key + " 1000 300d COST 0") // after an error, the poll tries again

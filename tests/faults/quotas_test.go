@@ -3,6 +3,7 @@ package faults_test
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,7 +63,7 @@ func (q *quotas) send(n *harness.Node, format string) (replies []string) {
 // use asks for units of every quota, and returns the clients that got them.
 func (q *quotas) use(n *harness.Node, cost int) (passed []int) {
 	q.t.Helper()
-	for i, reply := range q.send(n, fmt.Sprint("RL.CHECK %s COST ", cost)) {
+	for i, reply := range q.send(n, "RL.CHECK %s COST "+strconv.Itoa(cost)) {
 		if strings.HasPrefix(reply, "[:1 ") {
 			q.used[i] += cost
 			passed = append(passed, i)

@@ -261,6 +261,7 @@ func TestFaultScaleCutOff(t *testing.T) {
 		}
 		rest, key := s.Others(away), s.ClientOf(t, away)
 		away.Do(t, "RL.ALLOW "+key+" 2 24h")
+		settle(t, s.Nodes...) // otherwise away may have the only copy of a slot, and is not removed
 		begun := time.Now()
 		s.isolate(t, away)
 		leader.Kill(t)

@@ -18,12 +18,12 @@ func TestDeletingStrictPolicyFreesMemory(t *testing.T) {
 	cmd.Env = append(cmd.Env, faultinject.ClockRate+"=100000000") // speeds up the server's clock: a minute passes in 0.6 s
 	c := harness.Dial(t, harness.StartCommand(t, cmd).Addr, nil)
 	c.Do(t, "RL.POLICY.SET strict LIMIT 5 WINDOW 365d ONERROR closed ONLOSS empty FORCE")
-	for i := 0; ; i++ {
-		if reply := c.Do(t, fmt.Sprintf("RL.CHECK client-%d COST 5", i)); strings.HasPrefix(reply, "[:0") {
+	for i := 0; ; i++ { // long names need few round trips
+		if reply := c.Do(t, fmt.Sprintf("RL.CHECK %0480d COST 5", i)); strings.HasPrefix(reply, "[:0") {
 			break
 		}
 	}
-	const other = "RL.ALLOW other 5 1m"
+	other := "RL.ALLOW " + strings.Repeat("o", 512) + " 5 1m"
 	c.Expect(t, other, "-ERR no room")
 	c.Do(t, "RL.POLICY.DEL strict")
 	servertest.Eventually(t, "others find room", func() bool { return strings.HasPrefix(c.Do(t, other), "[:1") })

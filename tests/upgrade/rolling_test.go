@@ -140,6 +140,7 @@ func testRolling(t *testing.T, bin binaries) {
 func checkFirstTakeover(t *testing.T, bin binaries, nodes []*node, gateway *node, buckets []*bucket) {
 	t.Helper()
 	start(t, bin.released, gateway)
+	settle(t, nodes)
 	nodes[2].retry(t, "RL.SAVE")
 	stop(t, syscall.SIGKILL, nodes[2])
 	awaitStatus(t, nodes[0], "slots_awaiting_counts", "546[12]")
