@@ -27,7 +27,7 @@ func (w *Writer) base(b *state.Base, now int64) {
 // first part of that record was lost.
 func (r *Reader) readBase(d *decoder, flags byte, now int64) {
 	b := state.Base{Version: d.Uvarint()}
-	if b.Spec = r.readSpecIndex(d); d.Err() != nil {
+	if r.readSpecIndex(d, &b.Spec); d.Err() != nil {
 		return
 	}
 	if b.Spec.Algorithm == limit.SlidingLog {

@@ -94,10 +94,10 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		d.Require(len(record.Key) <= maxKey)
 	}
 	if record.Gone {
-		r.add(d, record)
+		r.add(d, &record)
 		return
 	}
-	record.Spec = r.readSpecIndex(d)
+	r.readSpecIndex(d, &record.Spec)
 	switch {
 	case d.Err() != nil:
 	case flags&flagDebt != 0 && !storesDebt(record.Spec):
@@ -108,17 +108,16 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		d.Fail(errors.New("only a sliding log or request IDs can span several records"))
 	default:
 		record.Bucket = d.bucket(record.Spec, flags, now)
-		r.add(d, record)
+		r.add(d, &record)
 	}
 }
 
-func (r *Reader) readSpecIndex(d *decoder) limit.Spec {
-	i := d.Uvarint()
-	if i >= uint64(len(r.specs)) {
+func (r *Reader) readSpecIndex(d *decoder, spec *limit.Spec) {
+	if i := d.Uvarint(); i < uint64(len(r.specs)) {
+		*spec = r.specs[i]
+	} else {
 		d.Fail(errors.New("spec index out of range"))
-		return limit.Spec{}
 	}
-	return r.specs[i]
 }
 
 // partialBucket accumulates a bucket that can span several records.
@@ -176,7 +175,7 @@ func (r *Reader) readPart(d *decoder, record *state.Record, flags byte, now int6
 	}
 	record.Bucket.Log, record.Bucket.Reservations = p.log, d.reservations(record.Spec, p.ids, now)
 	r.partial = partialBucket{}
-	r.add(d, *record)
+	r.add(d, record)
 }
 
 // dropPartial discards any incomplete bucket and counts it as lost.
@@ -187,8 +186,8 @@ func (r *Reader) dropPartial() {
 	}
 }
 
-func (r *Reader) add(d *decoder, record state.Record) {
+func (r *Reader) add(d *decoder, record *state.Record) {
 	if d.Err() == nil {
-		r.slot.Records = append(r.slot.Records, record)
+		r.slot.Records = append(r.slot.Records, *record)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"slices"
 
 	"github.com/rlserver/rlserver/state"
 )
@@ -35,7 +34,17 @@ const (
 )
 
 // formatOf returns the format of a kind of slot section, or 0 for any other kind.
-func formatOf(kind byte) int { return slices.Index([]byte{kindSlot, kindSlot2, kindSlot3}, kind) + 1 }
+func formatOf(kind byte) int {
+	switch kind {
+	case kindSlot:
+		return 1
+	case kindSlot2:
+		return 2
+	case kindSlot3:
+		return 3
+	}
+	return 0
+}
 
 func isSlot(kind byte) bool { return formatOf(kind) > 0 }
 

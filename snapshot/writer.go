@@ -41,9 +41,10 @@ type Writer struct {
 	head          []byte
 	records       []byte
 	specs         []byte
-	specIndexes   map[limit.Spec]uint64
-	lastSpec      limit.Spec // spec of the previous record, cached to avoid most map lookups
-	lastSpecIndex uint64     // index of lastSpec in the section's spec table
+	specCount     uint64
+	specIndexes   map[limit.Spec]uint64 // lacks a section's first spec until it has a second
+	lastSpec      limit.Spec            // spec of the previous record, cached to avoid most map lookups
+	lastSpecIndex uint64                // index of lastSpec in the section's spec table
 	count         int64
 }
 
@@ -188,10 +189,15 @@ func (w *Writer) spec(spec limit.Spec) uint64 {
 	if spec == w.lastSpec {
 		return w.lastSpecIndex
 	}
+	if w.specCount == 1 {
+		w.specIndexes[w.lastSpec] = 0
+	}
 	n, ok := w.specIndexes[spec]
 	if !ok {
-		n = uint64(len(w.specIndexes))
-		w.specIndexes[spec] = n
+		if n = w.specCount; n > 0 {
+			w.specIndexes[spec] = n
+		}
+		w.specCount++
 		w.specs = appendSpec(w.specs, spec)
 		if needsFormat2(spec) {
 			w.kind = max(w.kind, kindSlot2)
@@ -215,7 +221,7 @@ func (w *Writer) flush(s *Slot, minSize int) {
 		loss = 1 + uint64(max(s.Written-s.LossAt, 0))
 	}
 	head = binary.AppendUvarint(head, loss)
-	head = binary.AppendUvarint(head, uint64(len(w.specIndexes)))
+	head = binary.AppendUvarint(head, w.specCount)
 	w.head = head
 	w.section(w.kind, head, w.specs, w.records)
 	w.counts.Records += w.count
@@ -225,7 +231,10 @@ func (w *Writer) flush(s *Slot, minSize int) {
 // resetSection clears the buffers for the next slot section.
 func (w *Writer) resetSection() {
 	w.records, w.specs, w.count = w.records[:0], w.specs[:0], 0
-	clear(w.specIndexes)
+	if w.specCount > 1 {
+		clear(w.specIndexes)
+	}
+	w.specCount = 0
 	w.lastSpec, w.kind = limit.Spec{}, kindSlot
 }
 

@@ -274,8 +274,10 @@ func (s *Store) uninstall(at address, collectors Collector) {
 // install stores one record, calling lock to lock its slot. It returns the number by which the
 // bucket's available units fell, or false if the record does not fit in memory.
 func (s *Store) install(at address, r *Record, now int64, collectors Collector, lock func()) (reduction int64, ok bool) {
-	own := r.withOwnIDs(now)
-	reserved := own.mostBytes()
+	if r.Bucket.Reservations != nil {
+		r = new(r.withOwnIDs(now))
+	}
+	reserved := r.mostBytes()
 	if !s.memory.reserve(reserved) {
 		cost := usedShare(limit.Remaining(r.Spec, &r.Bucket, now), r.Spec.Capacity(), limit.FullIn(r.Spec, &r.Bucket, now))
 		if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash, cost}) {
@@ -284,7 +286,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector, 
 	}
 	lock()
 	defer at.slot.mu.Unlock()
-	return s.installLocked(at, &own, now, collectors)
+	return s.installLocked(at, r, now, collectors)
 }
 
 // withOwnIDs returns r with a copy of its request IDs, which the store may keep.
@@ -308,7 +310,7 @@ func (s *Store) installLocked(at address, r *Record, now int64, collectors Colle
 	size := newBytes(len(r.Key), &b)
 	q := decideArgs{address: at, now: now, strict: r.Strict}
 	e := at.slot.find(&at)
-	id, added, ok := s.specs.acquire(r.Spec)
+	id, added, ok := s.specs.acquireFor(e, &r.Spec)
 	if !ok {
 		s.memory.adjust(-reserved)
 		return 0, false

@@ -58,6 +58,16 @@ func (t *specTable) acquire(spec limit.Spec) (id uint32, added, ok bool) {
 	return t.add(spec)
 }
 
+// acquireFor is acquire for the next spec of e, which may be nil. It saves the lookup if the spec stays, as
+// it does in nearly every update of a replica.
+func (t *specTable) acquireFor(e *entry, spec *limit.Spec) (id uint32, added, ok bool) {
+	if e == nil || *t.at(e.bits) != *spec {
+		return t.acquire(*spec)
+	}
+	t.record(e.bits).refs.Add(1)
+	return e.bits & (maxSpecs - 1), false, true
+}
+
 func (t *specTable) add(spec limit.Spec) (id uint32, added, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
