@@ -91,6 +91,7 @@ func TestFallbackIsChargedAfterTakeover(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		s, gateway := newClusterWithGateway(t, 3)
 		s.Nodes[0].Do(t, "RL.POLICY.SET small SCOPE other TIER small PER tier LIMIT 1 WINDOW 1s")
+		s.Nodes[0].Do(t, "RL.POLICY.SET wide SCOPE other TIER wide PER tier LIMIT 9999 WINDOW 1s ONERROR open")
 		q := s.newQuotas(t, 300, "ONERROR open")
 		harness.WaitPolicy(t, []*harness.Node{gateway}, "quota")
 		q.useAll(gateway, 7)
@@ -100,7 +101,7 @@ func TestFallbackIsChargedAfterTakeover(t *testing.T) {
 		for _, n := range []*harness.Node{gateway, s.Nodes[0]} {
 			q.send(n, "RL.CHECK %s PEEK")
 			q.send(n, "RL.CHECK %s TIER small COST 2") // the other scope denies
-			q.useAll(n, 5)
+			q.useAll(n, 5, "TIER wide")
 			q.send(n, "RL.CHECK %s COST 1 ID "+n.Name) // END lowers it to 0
 			q.use(n, quotaLimit)                       // only the fallback allows this
 		}

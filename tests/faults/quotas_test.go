@@ -3,7 +3,6 @@ package faults_test
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -61,9 +60,9 @@ func (q *quotas) send(n *harness.Node, format string) (replies []string) {
 }
 
 // use asks for units of every quota, and returns the clients that got them.
-func (q *quotas) use(n *harness.Node, cost int) (passed []int) {
+func (q *quotas) use(n *harness.Node, cost int, words ...string) (passed []int) {
 	q.t.Helper()
-	for i, reply := range q.send(n, "RL.CHECK %s COST "+strconv.Itoa(cost)) {
+	for i, reply := range q.send(n, fmt.Sprintf("RL.CHECK %%s COST %d %s", cost, strings.Join(words, " "))) {
 		if strings.HasPrefix(reply, "[:1 ") {
 			q.used[i] += cost
 			passed = append(passed, i)
@@ -72,9 +71,9 @@ func (q *quotas) use(n *harness.Node, cost int) (passed []int) {
 	return passed
 }
 
-func (q *quotas) useAll(n *harness.Node, cost int) {
+func (q *quotas) useAll(n *harness.Node, cost int, words ...string) {
 	q.t.Helper()
-	if passed := len(q.use(n, cost)); passed != len(q.used) {
+	if passed := len(q.use(n, cost, words...)); passed != len(q.used) {
 		q.t.Fatalf("%d of %d clients got %d units through %s", passed, len(q.used), cost, n.Name)
 	}
 }
