@@ -20,43 +20,45 @@ type seenPolicies struct {
 // changed since the last call, it visits all policy buckets and moves them to their new schedules. So
 // the interval between two calls is the precision of a change's time. Calls must not run concurrently.
 func (s *Store) FollowSchedules(view *policy.View, now int64) {
+	seen := &seenPolicies{view, now}
 	if last := s.seen.Load(); last != nil && last.view.LastReschedule() != view.LastReschedule() {
 		var slice timeSlice
 		for i := range s.slots {
 			for pos, more := uint64(0), true; more; {
-				pos, more = s.rescheduleBatch(&s.slots[i], pos, view, now)
+				pos, more = s.rescheduleBatch(&s.slots[i], pos, seen)
 				slice.yieldIfDue()
 			}
 		}
 	}
-	s.seen.Store(&seenPolicies{view, now})
+	s.seen.Store(seen)
 }
 
-// rescheduleBatch moves the next buckets of a slot, from position pos, to the schedules in view.
-func (s *Store) rescheduleBatch(sl *slot, pos uint64, view *policy.View, now int64) (next uint64, more bool) {
+// rescheduleBatch moves the next buckets of a slot, from position pos, to the schedules in seen.
+func (s *Store) rescheduleBatch(sl *slot, pos uint64, seen *seenPolicies) (next uint64, more bool) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.policies == 0 {
 		return 0, false
 	}
-	return sl.walk(pos, walkBatch, func(_ uint64, e *entry) { s.reschedule(sl, e, view, now) })
+	return sl.walk(pos, walkBatch, func(_ uint64, e *entry) { s.reschedule(sl, e, seen, seen.at) })
 }
 
 // followAnchor moves e to a new anchor of its client without waiting for its next use. A backup needs
 // that, because its records do not say when their anchors changed.
 func (s *Store) followAnchor(sl *slot, e *entry, now int64) {
-	if seen := s.seen.Load(); seen != nil && e.charged(now) < seen.at {
-		s.reschedule(sl, e, seen.view, now)
+	if seen := s.seen.Load(); seen != nil {
+		s.reschedule(sl, e, seen, now)
 	}
 }
 
-// reschedule moves e to its schedule in view. It leaves e to its next charge if the spec table is full.
-func (s *Store) reschedule(sl *slot, e *entry, view *policy.View, now int64) {
-	if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow {
+// reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or
+// if e was written since and so may know newer policies.
+func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
+	if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow || e.charged(now) >= seen.at {
 		return
 	}
 	stored := *s.specs.at(e.bits)
-	spec, _, ok := view.Schedule(e.key())
+	spec, _, ok := seen.view.Schedule(e.key())
 	if !ok || !limit.Reschedules(stored, spec) {
 		return
 	}

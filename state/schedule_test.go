@@ -89,6 +89,20 @@ func TestOlderScheduleReturnsNoUnits(t *testing.T) {
 	}
 }
 
+// A client gets its anchor and is charged while FollowSchedules visits the buckets for an earlier change.
+func TestVisitSparesNewerBuckets(t *testing.T) {
+	q := &monthlyQuota{t: t, s: newStore(t, func(c *Config) { c.Collect = ForReplica }), view: new(policy.View)}
+	q.follow(january(4))
+	q.anchor("2027-01-10T12:00")
+	visited, begun := q.view, january(5)
+	q.anchorClient("2027-01-25T12:00", begun+int64(time.Millisecond))
+	q.decide(100, begun+int64(time.Millisecond))
+	q.s.FollowSchedules(visited, begun)
+	if d := q.decide(1, january(20)); d.Allowed != 0 {
+		t.Errorf("got %+v, want a denial until January 25", d)
+	}
+}
+
 func TestFollowSchedules(t *testing.T) {
 	// The client uses all units on January 5. Each case ends on January 20.
 	for name, test := range map[string]struct {
