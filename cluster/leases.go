@@ -380,7 +380,7 @@ func (l *leaseLoop) takeOver(t lease.TakeOver) {
 		// has newer data than its replicas.
 		return
 	}
-	command := raftfsm.TakeOver{Node: string(t.Node), Epoch: t.Epoch, Targets: l.takeoverTargets(t.Node)}
+	command := raftfsm.TakeOver{Node: string(t.Node), Epoch: t.Epoch, Targets: l.takeoverTargets(t.Node, t.Silent...)}
 	for _, w := range t.Witnesses {
 		command.Witnesses = append(command.Witnesses, raftfsm.Witness{ID: string(w.Node), Epoch: w.Epoch})
 	}
@@ -397,7 +397,10 @@ func (l *leaseLoop) takeOver(t lease.TakeOver) {
 // takeoverTargets returns the IDs of the members that may receive a failed node's slots. It prefers
 // responsive members that accept slots or replicate that node. Without any, it returns all other
 // members that are up.
-func (l *leaseLoop) takeoverTargets(except lease.NodeID) (ids []string) {
+//
+// A silent member still counts as alive for a while. If it got slots, its own takeover would follow, and
+// the slots would await counts that it never had.
+func (l *leaseLoop) takeoverTargets(except lease.NodeID, silent ...lease.Suspect) (ids []string) {
 	var up []string
 	followers := l.n.raft.View().Followers(string(except))
 	for _, m := range l.n.Members() {
@@ -405,7 +408,8 @@ func (l *leaseLoop) takeoverTargets(except lease.NodeID) (ids []string) {
 			continue
 		}
 		up = append(up, m.ID)
-		if m.Alive && (m.Takes() || followers[m.ID] > 0) {
+		responds := m.Alive && !slices.Contains(silent, lease.Suspect{Node: lease.NodeID(m.ID), Epoch: m.Epoch})
+		if responds && (m.Takes() || followers[m.ID] > 0) {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -6,6 +6,7 @@ package lease
 type leader struct {
 	cfg      Config
 	nextPoll int64
+	silent   []Suspect // the suspects of the last poll
 	cases    map[NodeID]*takeoverCase
 }
 
@@ -74,7 +75,7 @@ func (l *leader) propose(now int64, node NodeID, c *takeoverCase, view Replicate
 		return
 	}
 	c.proposed, c.nextTry = true, now+l.cfg.Lease
-	out.TakeOvers = append(out.TakeOvers, TakeOver{Node: node, Epoch: c.epoch, Witnesses: witnesses})
+	out.TakeOvers = append(out.TakeOvers, TakeOver{Node: node, Epoch: c.epoch, Witnesses: witnesses, Silent: l.silent})
 }
 
 // observe deletes the takeover votes against nodes whose epoch (registration) has since ended.

@@ -91,6 +91,7 @@ type TakeOver struct {
 	Node      NodeID
 	Epoch     uint64
 	Witnesses []Witness
+	Silent    []Suspect // nodes that may be taken over next, and so should get no slots
 }
 
 // Witness is one vote for a takeover: a voter that refuses the failed node all further lease

@@ -194,7 +194,8 @@ func (n *Node) poll(now int64, out *Output) {
 	if n.view == nil {
 		return
 	}
-	p := Poll{Suspects: n.leader.suspects(now, n.view, n.lastRequest)}
+	n.leader.silent = n.leader.suspects(now, n.view, n.lastRequest)
+	p := Poll{Suspects: n.leader.silent}
 	if len(p.Suspects) == 0 && !n.wantVoterChange {
 		return
 	}

@@ -57,6 +57,26 @@ func TestCountsReturnAfterPowerCut(t *testing.T) {
 	})
 }
 
+// A node that is cut off still looks alive when the slots of one that died just before are taken over.
+func TestSilentNodeGetsNoSlots(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestClusterOf(t, 5, nil)
+		s.newQuotas(t, 300, loosely).useAll(s.Nodes[0], 7)
+		settle(t, s.Nodes...)
+		alive, dead := split(t, s.Nodes)
+		dead[0].Kill(t)
+		<-time.After(200 * time.Millisecond) // one renewal of the lease, which fixes the order of the takeovers
+		s.isolate(t, dead[1])
+		expectAllServed(t, alive...)
+		startTogether(t, dead[0])
+		servertest.Within(t, servedWithin, "a copy of every slot", func() bool {
+			return strings.Contains(adminGet(t, alive[0], "/metrics"),
+				fmt.Sprintf(`rlserver_slots_awaiting_counts{counts="all",node=%q} 0`, dead[1].Name))
+		})
+	})
+}
+
 // The second node dies before the slots that it has taken over have a replica again.
 func TestCountsReturnAfterTwoTakeovers(t *testing.T) {
 	simulatedAndReal(t, func(t *testing.T, clients int) {
