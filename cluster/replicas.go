@@ -202,10 +202,11 @@ func (s *replicaStream) round(p *replicaPlan) {
 		}
 		ok = len(missing) > 0 && s.sendSlots(missing, true) || done
 	}
-	if s.complete == p && ok {
+	s.commitReplica(p, begun)
+	// Until the Raft log names this replica, a takeover would use the former one, which gets no more changes.
+	if ok && s.complete == p && s.committed.Load() == p {
 		s.syncedAt.Store(begun)
 	}
-	s.commitReplica(p, begun)
 }
 
 // claim locks a slot so that only this stream sends its buckets, and reports whether it succeeded.
@@ -321,7 +322,9 @@ func (s *replicaStream) commitReplica(p *replicaPlan, now int64) {
 	}
 	s.r.n.loops.Go(func() {
 		defer s.committing.Store(false)
-		if _, err := s.r.n.raft.Propose(s.ctx, c); err != nil && s.ctx.Err() == nil {
+		_, err := s.r.n.raft.Propose(s.ctx, c)
+		// A refusal only means that the plan is outdated, and the next one should not wait.
+		if _, refused := errors.AsType[*raftfsm.RefusedError](err); err != nil && !refused && s.ctx.Err() == nil {
 			s.r.n.cfg.Log.Debug("cannot record the replica in the Raft log; retrying", "slots", len(c.Slots), "err", err)
 			background.Sleep(s.ctx, s.r.n.scaled(commitEvery))
 		}
