@@ -59,12 +59,13 @@ func TestFaultOwnerReturns(t *testing.T) {
 	s := newTestCluster(t, nil, "--redirect")
 	victim := s.Others(s.leader(t))[0]
 	key, slots := s.ClientOf(t, victim), s.SlotsOf(t, victim)
-	if left := s.take(t, key, 100); left != 900 {
+	if left := take(t, s.Nodes, key, 100); left != 900 {
 		t.Fatalf("%d remain of 1000 after 100", left)
 	}
 	since := s.failNode(t, victim, syscall.SIGSTOP)
 	s.expectServed(t, victim, since, slots)
-	s.take(t, key, 50) // the replica may lack the first charge
+	// A request to the paused node would have an unknown outcome. The replica may lack the first charge.
+	take(t, s.Others(victim), key, 50)
 	const left = 850
 	victim.Signal(t, syscall.SIGCONT)
 	servertest.Eventually(t, "the node that returned knows the new owners of its keys", func() bool {
@@ -81,17 +82,17 @@ func TestFaultOwnerReturns(t *testing.T) {
 		}
 		return back || strings.HasPrefix(reply, "-MOVED ")
 	})
-	harness.WaitBalanced(t, s.Nodes)
-	if now := s.take(t, key, 0); now != left {
+	s.expectHealed(t)
+	if now := take(t, s.Nodes, key, 0); now != left {
 		t.Errorf("%d remain after its return, %d before", now, left)
 	}
 }
 
-// take charges a key on its owner, and returns the remaining units.
-func (s *testCluster) take(t *testing.T, key string, cost int) (left int) {
+// take charges a key on its owner, which is one of the nodes, and returns the remaining units.
+func take(t *testing.T, nodes []*harness.Node, key string, cost int) (left int) {
 	t.Helper()
 	servertest.Eventually(t, "somebody counts "+key, func() bool {
-		for _, n := range s.Nodes {
+		for _, n := range nodes {
 			if reply, err := n.Try(fmt.Sprintf("RL.ALLOW %s 1000 300d COST %d", key, cost)); err == nil {
 				if _, err = fmt.Sscanf(reply, "[:1 :1000 :%d ", &left); err == nil {
 					return true
