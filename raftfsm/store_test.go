@@ -362,8 +362,8 @@ func TestUnknownEntryHaltsNode(t *testing.T) {
 	if err := n.Register(t.Context(), 1, 1e9); err != nil {
 		t.Fatal(err)
 	}
-	before := n.View()
-	_ = n.raft.Apply(append([]byte{99, 1}, make([]byte, 16)...), time.Second).Error()
+	entry := n.raft.Apply(append([]byte{99, 1}, make([]byte, 16)...), 0)
+	_ = entry.Error()
 	var unknown *UnknownEntryError
 	if err := <-fatal; !errors.As(err, &unknown) || unknown.Type != 99 {
 		t.Error(err)
@@ -371,8 +371,8 @@ func TestUnknownEntryHaltsNode(t *testing.T) {
 	if _, err := n.Propose(t.Context(), NodeAdd{"x"}); err == nil {
 		t.Error("Propose succeeded after the halt")
 	}
-	if n.View().Index > before.Index+1 {
-		t.Errorf("%+v", n.View())
+	if applied := n.View().Index; applied >= entry.Index() {
+		t.Errorf("entry %d was applied after the halt at %d", applied, entry.Index())
 	}
 	if err := n.Close(); err != nil {
 		t.Error(err)
