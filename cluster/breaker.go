@@ -44,7 +44,6 @@ func (n *forwarder) probe(p *peer) {
 		return
 	}
 	n.spawn(func() {
-		defer p.breaker.probing.Store(false)
 		every := time.NewTicker(n.scaled(probeEvery))
 		defer every.Stop()
 		answered := make(chan bool, 1)
@@ -53,6 +52,7 @@ func (n *forwarder) probe(p *peer) {
 				answered <- err == nil
 			})
 			if errors.Is(err, bus.ErrClosed) || err == nil && <-answered {
+				p.breaker.probing.Store(false) // first, so that the next failure can start another loop
 				p.breaker.failures.Store(breakAfter - 1)
 				return
 			}

@@ -193,7 +193,6 @@ func (p *ownerCall) send(view *raftfsm.View) {
 	member, _ := view.Member(id)
 	to, err := n.peer(id)
 	if err == nil && !to.breaker.closed() {
-		n.probe(to)
 		err = errors.New("it has not answered recently")
 	}
 	if err == nil {
@@ -215,7 +214,9 @@ func (p *ownerCall) fail(err error) {
 // handleReply processes the owner's reply or the call's error. It runs on the connection's
 // goroutine and must not block.
 func (p *ownerCall) handleReply(answer []byte, err error) {
-	p.peer.breaker.record(err)
+	if p.peer.breaker.record(err); !p.peer.breaker.closed() {
+		p.batch.forwarder.probe(p.peer)
+	}
 	switch {
 	case err == nil:
 		p.read(answer)

@@ -165,13 +165,14 @@ func TestAsk(t *testing.T) {
 			sender.Ask(got)
 			return got.wait(t)[0] == "not executed" && !p.breaker.closed()
 		})
-		// Unblock the third node, so that its circuit breaker closes and stays closed.
+		// Unblock the third node, so that its circuit breaker closes without a further request.
 		close(release)
-		eventually(t, "the breaker to close", func() bool {
-			got := newRequests(slots[2:], "x")
-			sender.Ask(got)
-			return got.wait(t)[0] == "n3x"
-		})
+		eventually(t, "the breaker to close", p.breaker.closed)
+		answered := newRequests(slots[2:], "x")
+		sender.Ask(answered)
+		if reply := answered.wait(t)[0]; reply != "n3x" {
+			t.Errorf("the first request afterwards got %q", reply)
+		}
 		if n := p.breaker.failures.Load(); n != 0 {
 			t.Errorf("%d failures are counted after an answer", n)
 		}
