@@ -98,6 +98,19 @@ func TestLeaseRepliesKeepMemberAlive(t *testing.T) {
 	})
 }
 
+// Just after a machine has booted, its clock is close to 0, which also stands for "no reply yet". A
+// member that counted as alive then would be refused as a copy of itself, because its run is unknown.
+func TestMemberWithoutReplyIsNotAlive(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startThree(t)
+		eventually(t, "a status reply", func() bool { return all[0].Alive(all[1].ID()) })
+		justBooted := &Node{forwarder: forwarder{multiplier: 1, now: func() time.Time { return time.Unix(0, 1) }}}
+		if justBooted.alive(&peer{control: all[0].knownPeer(all[1].ID()).control}) {
+			t.Error("a connected member is alive before its first reply")
+		}
+	})
+}
+
 func TestPeersBootstrapTogether(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		var lns []string

@@ -45,7 +45,8 @@ func (n *Node) monotonicNow() time.Time { return time.Unix(0, n.cfg.Boottime()) 
 // alive reports whether the peer is connected and has responded within aliveFor.
 func (n *Node) alive(p *peer) bool {
 	_, connected := p.control.Peer()
-	return connected && n.now().UnixNano()-p.lastReply.Load() < n.scaled(aliveFor).Nanoseconds()
+	last := p.lastReply.Load()
+	return connected && last != 0 && n.now().UnixNano()-last < n.scaled(aliveFor).Nanoseconds()
 }
 
 // knownPeer returns the peer with this node ID, or nil if there is none.
