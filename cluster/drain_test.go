@@ -13,42 +13,46 @@ import (
 // If all nodes stop, Drain returns ErrNobody on each of them instead of waiting, and every node
 // keeps its slots.
 func TestAllDrain(t *testing.T) {
-	all := startSharded(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	first := make(chan error, 2)
-	for _, m := range all[:2] {
-		go func() { first <- m.Drain(ctx) }()
-	}
-	eventually(t, "two nodes to start draining", func() bool { return len(acceptingMembers(all[2].raft.View())) == 1 })
-	if err := all[2].Drain(ctx); !errors.Is(err, ErrNobody) {
-		t.Errorf("Drain on the last node: %v", err)
-	}
-	for range 2 {
-		if err := <-first; !errors.Is(err, ErrNobody) {
-			t.Errorf("%v", err)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		first := make(chan error, 2)
+		for _, m := range all[:2] {
+			go func() { first <- m.Drain(ctx) }()
 		}
-	}
-	for _, m := range all {
-		if n := all[0].Owned(m.ID()); n < raftfsm.Slots/3 {
-			t.Errorf("%s has %d slots", m.name, n)
+		eventually(t, "two nodes to start draining", func() bool { return len(acceptingMembers(all[2].raft.View())) == 1 })
+		if err := all[2].Drain(ctx); !errors.Is(err, ErrNobody) {
+			t.Errorf("Drain on the last node: %v", err)
 		}
-	}
+		for range 2 {
+			if err := <-first; !errors.Is(err, ErrNobody) {
+				t.Errorf("%v", err)
+			}
+		}
+		for _, m := range all {
+			if n := all[0].Owned(m.ID()); n < raftfsm.Slots/3 {
+				t.Errorf("%s has %d slots", m.name, n)
+			}
+		}
+	})
 }
 
 // Drain returns before its deadline if the other members die without announcing a stop.
 func TestDrainWhenOthersAreGone(t *testing.T) {
-	all := startSharded(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- all[0].Drain(ctx) }()
-	eventually(t, "one node to start draining", func() bool { return len(acceptingMembers(all[0].raft.View())) == 2 })
-	all[1].close()
-	all[2].close()
-	if err := <-done; !errors.Is(err, ErrNobody) {
-		t.Errorf("%v", err)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- all[0].Drain(ctx) }()
+		eventually(t, "one node to start draining", func() bool { return len(acceptingMembers(all[0].raft.View())) == 2 })
+		all[1].close()
+		all[2].close()
+		if err := <-done; !errors.Is(err, ErrNobody) {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 // Drain hands over all other slots even if one member is out of memory and one slot is too large to

@@ -107,32 +107,34 @@ func (h hooked) Answer(b, request []byte) ([]byte, error) {
 // first request runs. The second request must wait again instead of failing as if the slot's owner
 // were unavailable.
 func TestConsecutiveHandovers(t *testing.T) {
-	all := startSharded(t)
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	owner, slot := all[0], slotOf(all[0])
-	l := owner.leases.Load()
-	moving := []lease.SlotVersion{{Slot: slot, Version: owner.Owner(slot).Version}}
-	free := make(chan struct{})
-	close(free)
-	answerer := hooked{echo{name: owner.name, stuck: free}, func(request string) {
-		if request == "a" {
-			l.close(moving)
-		}
-	}}
-	owner.ServeDecisions(func(bool, int) Answerer { return answerer }, false)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		owner, slot := all[0], slotOf(all[0])
+		l := owner.leases.Load()
+		moving := []lease.SlotVersion{{Slot: slot, Version: owner.Owner(slot).Version}}
+		free := make(chan struct{})
+		close(free)
+		answerer := hooked{echo{name: owner.name, stuck: free}, func(request string) {
+			if request == "a" {
+				l.close(moving)
+			}
+		}}
+		owner.ServeDecisions(func(bool, int) Answerer { return answerer }, false)
 
-	l.close(moving)
-	q := newRequests([]uint16{slot, slot}, "a", "b")
-	all[1].Ask(q)
-	for answered := range 2 {
-		eventually(t, "a request to wait for the handover", func() bool {
-			l.waiters.mu.Lock()
-			defer l.waiters.mu.Unlock()
-			return len(q.done) == 2 || len(q.done) == answered && l.waiters.bySlot[slot] != nil
-		})
-		l.reopen(moving)
-	}
-	if got := q.wait(t); got[0] != "n1a" || got[1] != "n1b" {
-		t.Errorf("got %q, want both requests answered by n1", got)
-	}
+		l.close(moving)
+		q := newRequests([]uint16{slot, slot}, "a", "b")
+		all[1].Ask(q)
+		for answered := range 2 {
+			eventually(t, "a request to wait for the handover", func() bool {
+				l.waiters.mu.Lock()
+				defer l.waiters.mu.Unlock()
+				return len(q.done) == 2 || len(q.done) == answered && l.waiters.bySlot[slot] != nil
+			})
+			l.reopen(moving)
+		}
+		if got := q.wait(t); got[0] != "n1a" || got[1] != "n1b" {
+			t.Errorf("got %q, want both requests answered by n1", got)
+		}
+	})
 }

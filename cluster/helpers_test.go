@@ -81,6 +81,9 @@ func (m *member) startOn(ln net.Listener, change ...func(*BusConfig)) *member {
 
 func (m *member) open(b *BusConfig) {
 	m.t.Helper()
+	if servertest.Network(m.t) == nil {
+		m.t.Fatal("use servertest.Simulate: on the real clock, a busy machine exceeds the default timeouts")
+	}
 	m.fatal = make(chan error, 1)
 	cfg := Config{
 		Dir: m.dir, Name: m.name, Addr: m.name + ".example:7379", Voters: 3, Bus: b, Shared: m.shared, AutoReplace: m.auto,

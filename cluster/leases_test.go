@@ -62,30 +62,32 @@ func newPeers(t *testing.T) (all []*member, startAll func()) {
 // Three nodes own equal shares of the slots. The survivors take over the slots of a dead node,
 // which owns none when it returns.
 func TestSlotsAreOwned(t *testing.T) {
-	all := startSharded(t)
-	eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-	for _, m := range all {
-		if got := all[0].Owned(m.ID()); got < 5461 || got > 5462 {
-			t.Errorf("%s owns %d slots", m.name, got)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
+		for _, m := range all {
+			if got := all[0].Owned(m.ID()); got < 5461 || got > 5462 {
+				t.Errorf("%s owns %d slots", m.name, got)
+			}
 		}
-	}
-	leader, others := waitLeader(t, all)
-	dead := others[1]
-	dead.close()
-	rest := []*member{leader, others[0]}
-	eventually(t, "the others to serve every slot", func() bool { return servedSlots(t, rest) == raftfsm.Slots })
-	if m, _ := leader.raft.View().Member(dead.ID()); m.Epoch != 0 {
-		t.Error("the dead node has an epoch")
-	}
-	dead.start().ready()
-	eventually(t, "the restarted node's lease", func() bool { return dead.MayAnswer() })
-	if n := servedSlots(t, append(rest, dead)); n != raftfsm.Slots || dead.Owned(dead.ID()) != 0 {
-		t.Errorf("%d slots are served, the node that came back owns %d", n, dead.Owned(dead.ID()))
-	}
-	// A takeover also works if the dead node is the Raft leader.
-	leader.close()
-	rest = []*member{others[0], dead}
-	eventually(t, "the others to serve every slot", func() bool { return servedSlots(t, rest) == raftfsm.Slots })
+		leader, others := waitLeader(t, all)
+		dead := others[1]
+		dead.close()
+		rest := []*member{leader, others[0]}
+		eventually(t, "the others to serve every slot", func() bool { return servedSlots(t, rest) == raftfsm.Slots })
+		if m, _ := leader.raft.View().Member(dead.ID()); m.Epoch != 0 {
+			t.Error("the dead node has an epoch")
+		}
+		dead.start().ready()
+		eventually(t, "the restarted node's lease", func() bool { return dead.MayAnswer() })
+		if n := servedSlots(t, append(rest, dead)); n != raftfsm.Slots || dead.Owned(dead.ID()) != 0 {
+			t.Errorf("%d slots are served, the node that came back owns %d", n, dead.Owned(dead.ID()))
+		}
+		// A takeover also works if the dead node is the Raft leader.
+		leader.close()
+		rest = []*member{others[0], dead}
+		eventually(t, "the others to serve every slot", func() bool { return servedSlots(t, rest) == raftfsm.Slots })
+	})
 }
 
 // A standalone node that becomes a member has buckets in all slots. So it owns all slots at first,
@@ -105,17 +107,19 @@ func TestStandaloneNodeBecomesMember(t *testing.T) {
 
 // A drained node without replicas receives no slots in a takeover.
 func TestDrainedNodeTakesNothingOver(t *testing.T) {
-	all := startSharded(t)
-	done := make(chan error, 1)
-	all[0].SetDrain("n3", true, func(err error) { done <- err })
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "n3 to be alive", func() bool { return all[0].Alive(all[2].ID()) })
-	got := all[0].leases.Load().takeoverTargets(lease.NodeID(all[1].ID()))
-	if !slices.Equal(got, []string{all[0].ID()}) {
-		t.Errorf("%d nodes take over, want the first", len(got))
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		done := make(chan error, 1)
+		all[0].SetDrain("n3", true, func(err error) { done <- err })
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "n3 to be alive", func() bool { return all[0].Alive(all[2].ID()) })
+		got := all[0].leases.Load().takeoverTargets(lease.NodeID(all[1].ID()))
+		if !slices.Equal(got, []string{all[0].ID()}) {
+			t.Errorf("%d nodes take over, want the first", len(got))
+		}
+	})
 }
 
 // Free slots are distributed evenly, in as few ranges as possible.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -84,49 +85,53 @@ func (l *testLog) ranges() (n int) {
 // Each member that accepts slots replicates one range. The plan changes only when the membership
 // does.
 func TestPlanReplicas(t *testing.T) {
-	l := newLog(t)
-	l.apply(raftfsm.Assign{Owner: l.id("a"), Slots: []raftfsm.Range{{First: 0, Last: slots - 1}}})
-	if n := l.commitPlan("a"); n != 0 {
-		t.Errorf("%d slots of a standalone node have a replica", n)
-	}
-	expect := func(what string, copies, most int, want map[string]int) {
-		t.Helper()
-		if n := l.commitPlan("a"); n < copies || n > most {
-			t.Errorf("%s: %d slots are copied, want %d to %d", what, n, copies, most)
+	servertest.Simulate(t, func(t *testing.T) {
+		l := newLog(t)
+		l.apply(raftfsm.Assign{Owner: l.id("a"), Slots: []raftfsm.Range{{First: 0, Last: slots - 1}}})
+		if n := l.commitPlan("a"); n != 0 {
+			t.Errorf("%d slots of a standalone node have a replica", n)
 		}
-		got := l.slotsByReplica("a")
-		for name, least := range want {
-			if got[name] < least {
-				t.Errorf("%s: %v, want at least %v", what, got, want)
+		expect := func(what string, copies, most int, want map[string]int) {
+			t.Helper()
+			if n := l.commitPlan("a"); n < copies || n > most {
+				t.Errorf("%s: %d slots are copied, want %d to %d", what, n, copies, most)
+			}
+			got := l.slotsByReplica("a")
+			for name, least := range want {
+				if got[name] < least {
+					t.Errorf("%s: %v, want at least %v", what, got, want)
+				}
+			}
+			if n := l.commitPlan("a"); n != 0 {
+				t.Errorf("%s: %d slots are copied again", what, n)
+			}
+			if n := l.ranges(); n > len(want) {
+				t.Errorf("%s: the replicas form %d ranges, want %d", what, n, len(want))
 			}
 		}
-		if n := l.commitPlan("a"); n != 0 {
-			t.Errorf("%s: %d slots are copied again", what, n)
-		}
-		if n := l.ranges(); n > len(want) {
-			t.Errorf("%s: the replicas form %d ranges, want %d", what, n, len(want))
-		}
-	}
-	l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.Level}})
-	expect("one other", slots, slots, map[string]int{"b": slots})
-	l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("c"), Name: "c", Level: raftfsm.Level}})
-	expect("two others", slots/3, slots/2, map[string]int{"b": slots / 3, "c": slots / 3})
-	l.apply(raftfsm.NodeDrain{ID: l.id("b"), Leaves: true})
-	expect("one leaves", slots/3, 2*slots/3, map[string]int{"c": slots})
-	l.apply(raftfsm.NodeDrain{ID: l.id("c"), Drains: true})
-	expect("none takes slots", 0, slots, map[string]int{"b": slots / 3, "c": slots / 3})
-	l.apply(raftfsm.TakeOver{Node: l.id("b"), Epoch: l.epoch("b"), Forced: true})
-	expect("one is down", 0, slots, map[string]int{"c": slots})
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.Level}})
+		expect("one other", slots, slots, map[string]int{"b": slots})
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("c"), Name: "c", Level: raftfsm.Level}})
+		expect("two others", slots/3, slots/2, map[string]int{"b": slots / 3, "c": slots / 3})
+		l.apply(raftfsm.NodeDrain{ID: l.id("b"), Leaves: true})
+		expect("one leaves", slots/3, 2*slots/3, map[string]int{"c": slots})
+		l.apply(raftfsm.NodeDrain{ID: l.id("c"), Drains: true})
+		expect("none takes slots", 0, slots, map[string]int{"b": slots / 3, "c": slots / 3})
+		l.apply(raftfsm.TakeOver{Node: l.id("b"), Epoch: l.epoch("b"), Forced: true})
+		expect("one is down", 0, slots, map[string]int{"c": slots})
+	})
 }
 
 // No replicas are planned while a member runs a version without replication.
 func TestNoReplicasForOldNodes(t *testing.T) {
-	l := newLog(t)
-	l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.ReplicaLevel - 1}})
-	l.apply(raftfsm.Assign{Owner: l.id("a"), Slots: []raftfsm.Range{{First: 0, Last: slots - 1}}})
-	if n := l.commitPlan("a"); n != 0 {
-		t.Errorf("%d slots", n)
-	}
+	servertest.Simulate(t, func(t *testing.T) {
+		l := newLog(t)
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.ReplicaLevel - 1}})
+		l.apply(raftfsm.Assign{Owner: l.id("a"), Slots: []raftfsm.Range{{First: 0, Last: slots - 1}}})
+		if n := l.commitPlan("a"); n != 0 {
+			t.Errorf("%d slots", n)
+		}
+	})
 }
 
 // Followers may be called on a starting node, before its replica streams exist.
