@@ -1,0 +1,30 @@
+// Package history describes the changes that operators have made, and how to reverse them.
+package history
+
+// Entrance is the way by which a change reached the server.
+type Entrance string
+
+// The entrances.
+const (
+	RESP     Entrance = "resp"
+	HTTP     Entrance = "http" // the admin server, which also serves the subcommands and the status page
+	Embedded Entrance = "embedded"
+)
+
+// Origin says who made a change, when and how.
+type Origin struct {
+	Time     int64 // Unix nanoseconds
+	User     string
+	Entrance Entrance
+	Action   string // such as "set policy" or "block"
+	// Writes of one user with the same Batch, unless it is empty, are one change, such as the parts of an import.
+	Batch string
+}
+
+// Erased is a bucket that a reset has refilled.
+type Erased struct {
+	Policy string // empty for a key of RL.ALLOW
+	Bucket string // as it is shown, so without an API key
+	Client string // what a key pattern must match; empty if the bucket has no client
+	Units  int64  // the used units; -1 if they are not known
+}
