@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // audit logs a change that r asked for, with its user and address. err is nil if the change was made.
@@ -22,7 +24,7 @@ func (s *Server) audit(r *http.Request, action string, err error, attrs ...any) 
 // userName returns the name of the authenticated user of r.
 func (s *Server) userName(r *http.Request) string {
 	if user, _, ok := r.BasicAuth(); ok && s.cfg.Access != nil {
-		return readable(user)
+		return display.Readable(user)
 	}
 	return "default"
 }
@@ -41,7 +43,7 @@ func (e *auditEntry) addNames(key string, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	text := readable(strings.Join(names[:min(len(names), most)], ", "))
+	text := display.Readable(strings.Join(names[:min(len(names), most)], ", "))
 	if len(names) > most {
 		text += fmt.Sprintf(" and %d more", len(names)-most)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -37,7 +38,7 @@ func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, e
 				strings.TrimSpace(body.For))
 		}
 		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
-		entry.add("until", formatTime(end))
+		entry.add("until", display.Time(end))
 	}
 	stored, err := q.block(ctx, body, end)
 	entry.addNames("stored", stored)
@@ -62,13 +63,13 @@ func (q *inquiry) blockResult(n int64) []string {
 		return append(all, q.describeOutcome(n)...)
 	}
 	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
-	who := readable(describeMatch(newest))
+	who := display.Readable(display.Conditions(newest))
 	if newest.Attrs != nil {
 		who += ", and the same as CLIENT"
 	}
 	all[0] += " It names " + who + "."
 	if newest.Temporary() {
-		all = append(all, "It ends at "+formatTime(newest.Expires)+".")
+		all = append(all, "It ends at "+display.Time(newest.Expires)+".")
 	} else {
 		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
 			"add it to your file, apply with --keep, or block for a time.")
@@ -76,7 +77,7 @@ func (q *inquiry) blockResult(n int64) []string {
 	all = append(all, q.describeOutcome(n)...)
 	for _, other := range q.blocking() {
 		if outlasts(other.rule.Expires, newest.Expires) {
-			rule := readable(q.describeRule(&other))
+			rule := display.Readable(q.describeRule(&other))
 			all = append(all, fmt.Sprintf("The policy %s blocks it for longer (%s).", other.policyName(), rule))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // The size of the chart in SVG units, as in overview.html. The browser scales it to fit the page.
@@ -41,7 +42,7 @@ func newChart(history []adminapi.Point) chart {
 		Denied:  line(func(p adminapi.Point) float64 { return p.Denied }),
 	}
 	for i := intervals; i >= 0; i-- {
-		label := formatCount(int64(tick) * int64(i))
+		label := display.Count(int64(tick) * int64(i))
 		if tick < 1 {
 			label = strconv.FormatFloat(tick*float64(i), 'g', 2, 64)
 		}

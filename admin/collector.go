@@ -3,6 +3,8 @@ package admin
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // collector exports the metrics table to Prometheus. It reads the node's statistics once per
@@ -52,7 +54,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		}
 		m.read(&r, func(value float64, labels ...string) {
 			for i := range labels {
-				labels[i] = readable(labels[i]) // label values must be valid UTF-8
+				labels[i] = display.Readable(labels[i]) // label values must be valid UTF-8
 			}
 			sample, err := prometheus.NewConstMetric(desc, m.kind.valueType(), value, labels...)
 			if err != nil {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // refusals counts refused HTTP requests by the check that failed. A wrong password counts in both
@@ -176,7 +178,7 @@ func (s *Server) recordAuthFailure(r *http.Request) {
 	if s.cfg.AuthFailed != nil {
 		s.cfg.AuthFailed(user, r.RemoteAddr)
 	}
-	s.cfg.Log.Warn("authentication over HTTP failed", "user", readable(user[:min(len(user), maxLogged)]), "addr", r.RemoteAddr)
+	s.cfg.Log.Warn("authentication over HTTP failed", "user", display.Readable(user[:min(len(user), maxLogged)]), "addr", r.RemoteAddr)
 }
 
 // permissions returns what the sender of r may access, and whether r has Basic credentials. A

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -119,5 +120,18 @@ func BenchmarkObserve(b *testing.B) {
 	var l Latency
 	for b.Loop() {
 		l.Observe(3, 1200, 1)
+	}
+}
+
+func TestFormatBound(t *testing.T) {
+	for got, want := range map[string]string{
+		formatBound(10 * time.Microsecond):           "10 µs",
+		formatBound(2500 * time.Microsecond):         "2.5 ms",
+		formatBound(time.Second):                     "1 s",
+		strconv.Itoa(int(latencyBounds()[4]) / 1000): "250",
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

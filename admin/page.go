@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 //go:embed web
@@ -30,9 +31,9 @@ type page struct {
 
 func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"count": formatCount[int64], "events": formatCount[uint64], "bytes": formatBytes, "rate": formatRate,
-		"readable": readable, "ranking": func(counts string, rows []keyRow) ranking { return ranking{counts, rows} },
-		"seconds": func(n int64) string { return formatDuration(time.Duration(n) * time.Second) },
+		"count": display.Count[int64], "events": display.Count[uint64], "bytes": display.Bytes, "rate": display.Rate,
+		"readable": display.Readable, "ranking": func(counts string, rows []keyRow) ranking { return ranking{counts, rows} },
+		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
 	}).ParseFS(web, "web/*.html"))
 }
 

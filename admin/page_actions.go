@@ -14,6 +14,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // clientPath is the prefix of the routes to which the forms of release 0.2.0 post.
@@ -153,7 +154,7 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request, do action, entry *a
 
 // logged returns the subject's attributes for the log.
 func (q *inquiry) logged() []any {
-	name := readable(q.withoutSecret(cmp.Or(q.client(), q.name)))
+	name := display.Readable(q.withoutSecret(cmp.Or(q.client(), q.name)))
 	if q.kind == kindClient || q.kind == kindAddress {
 		return []any{"client", name}
 	}
@@ -194,7 +195,7 @@ func (s *Server) refuseOnGateway() error {
 	}
 	var members []string
 	for _, m := range cluster.Members {
-		members = append(members, readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
+		members = append(members, display.Readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
 	}
 	return problemf(http.StatusBadRequest,
 		"a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -56,7 +56,7 @@ func (s *Server) newClientPanel(r *http.Request, q search, typedKey bool, report
 		err = found.find(r.Context(), report)
 	}
 	if err != nil {
-		name := readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
+		name := display.Readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
 		return &clientPanel{Explanation: adminapi.Explanation{Name: name}, Err: err.Error()}
 	}
 	p := &clientPanel{Explanation: found.explanation(), inquiry: found}
@@ -100,9 +100,6 @@ func resultOf(r *http.Request, panel *clientPanel) string {
 	return strings.Join(panel.inquiry.result(r.URL.Query().Get("done"), int64(n)), " ")
 }
 
-// formatWait formats a wait in milliseconds, rounded up to whole seconds.
-func formatWait(ms int64) string { return formatDuration(time.Duration((ms+999)/1000) * time.Second) }
-
 // blockList is the status page's table of current blocks.
 type blockList struct {
 	Rows []blockRow
@@ -136,12 +133,12 @@ func newBlockList(policies *policy.View, now int64, visitor Visitor) (list block
 	}
 	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
 	for _, rule := range blocks[:min(len(blocks), topShown)] {
-		row := blockRow{Who: readable(cmp.Or(describeMatch(rule), "all requests")), Policy: readable(rule.Name)}
+		row := blockRow{Who: display.Readable(cmp.Or(display.Conditions(rule), "all requests")), Policy: display.Readable(rule.Name)}
 		if subject := subjectOfBlock(rule); !subject.empty() {
 			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), subject.url("/")
 		}
 		if rule.Expires != 0 {
-			row.Left, row.End = formatWait((rule.Expires-now)/1e6), formatTime(rule.Expires)
+			row.Left, row.End = display.Wait((rule.Expires-now)/1e6), display.Time(rule.Expires)
 		}
 		list.Rows = append(list.Rows, row)
 	}

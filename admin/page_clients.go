@@ -11,6 +11,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 const (
@@ -63,7 +64,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 			break
 		}
 		row := clientRow{
-			Name: readable(record.Name), Link: adminapi.Subject{Client: record.Name}.URL("/"), Tier: readable(record.Tier),
+			Name: display.Readable(record.Name), Link: adminapi.Subject{Client: record.Name}.URL("/"), Tier: display.Readable(record.Tier),
 		}
 		if s.cfg.ClientUsage != nil {
 			usage, err := s.cfg.ClientUsage(ctx, record.Name)
@@ -75,7 +76,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 
 func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, visitor Visitor) {
 	page, err := s.cfg.Usage(ctx, name, from)
-	if v.Policy = readable(name); err != nil {
+	if v.Policy = display.Readable(name); err != nil {
 		v.Err = err.Error()
 		return
 	}
@@ -85,11 +86,11 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from str
 	}
 	all := slices.DeleteFunc(page.Usage, func(u activity.Usage) bool { return !visitor.sees(u.Client) })
 	slices.SortFunc(all, func(a, b activity.Usage) int {
-		return cmp.Or(cmp.Compare(shareOf(b.Used, b.Limit), shareOf(a.Used, a.Limit)), cmp.Compare(a.Bucket, b.Bucket))
+		return cmp.Or(cmp.Compare(display.Share(b.Used, b.Limit), display.Share(a.Used, a.Limit)), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for _, u := range all[:min(len(all), bucketsShown)] {
 		link := topSubject(activity.Top{Policy: u.Policy, Bucket: u.Bucket, Client: u.Client}).URL("/")
-		v.Rows = append(v.Rows, clientRow{Name: readable(u.Bucket), Link: link, Usage: []activity.Usage{u}})
+		v.Rows = append(v.Rows, clientRow{Name: display.Readable(u.Bucket), Link: link, Usage: []activity.Usage{u}})
 	}
 	v.More = int64(len(all) - len(v.Rows))
 }

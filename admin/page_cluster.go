@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -66,7 +67,7 @@ func (s *Server) newNodesView(snapshot *Snapshot, nodes []adminapi.Node) *nodesV
 			row.Lease, row.BadLease = c.Members[i].Lease.describe(n.Alive && n.Slots > 0)
 		}
 		for _, f := range c.Followers {
-			if readable(f.Node) == n.Name {
+			if display.Readable(f.Node) == n.Name {
 				row.Behind = time.Duration(f.Lag * float64(time.Second)).Round(time.Millisecond).String()
 			}
 		}
@@ -93,7 +94,7 @@ func algorithmRows(s *Snapshot) (rows []algorithmRow) {
 		o := s.decisionsOf(a)
 		if total := o.Allowed + o.Denied; total > 0 {
 			rows = append(rows, algorithmRow{
-				a.String(), formatCount(o.Allowed), formatCount(o.Denied), formatPercent(float64(o.Denied) / float64(total)),
+				a.String(), display.Count(o.Allowed), display.Count(o.Denied), display.Percent(float64(o.Denied) / float64(total)),
 			})
 		}
 	}
@@ -137,7 +138,7 @@ func newSlotBar(c *Cluster) *slotBar {
 	}
 	s.AltText = "Hash slots by owner; all have an owner"
 	if unowned := c.unownedSlots(); unowned > 0 {
-		s.AltText = fmt.Sprintf("Hash slots by owner; %s have no owner", formatCount(unowned))
+		s.AltText = fmt.Sprintf("Hash slots by owner; %s have no owner", display.Count(unowned))
 	}
 	return s
 }

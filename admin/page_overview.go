@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // overview is the first view of the status page: is it healthy, what is happening, and who is denied.
@@ -30,7 +31,7 @@ func newOverview(status *adminapi.Status, denied iter.Seq[adminapi.TopRow]) *ove
 		Denied: keyRows(denied, func(r adminapi.TopRow) bool { return !r.Shadow }),
 	}
 	if r := status.Rates; r.Denied > 0 {
-		o.DeniedPercent = formatPercent(r.Denied / (r.Allowed + r.Denied))
+		o.DeniedPercent = display.Percent(r.Denied / (r.Allowed + r.Denied))
 	}
 	var unknown []string
 	for _, n := range status.Nodes {
@@ -57,7 +58,7 @@ func newOverview(status *adminapi.Status, denied iter.Seq[adminapi.TopRow]) *ove
 func clusterTiles(status *adminapi.Status) []tile {
 	var members, alive, voters, serving int
 	for _, n := range status.Nodes {
-		if n.Role == roleGateway {
+		if n.Role == adminapi.RoleGateway {
 			continue
 		}
 		members++
@@ -65,7 +66,7 @@ func clusterTiles(status *adminapi.Status) []tile {
 		voters += oneIf(n.Votes)
 		serving += oneIf(n.Serves && n.Slots > 0)
 	}
-	leader := tile{Topic: adminapi.TopicLeader, Value: status.Leader, About: plural(voters, "voter")}
+	leader := tile{Topic: adminapi.TopicLeader, Value: status.Leader, About: display.Plural(voters, "voter")}
 	if status.Leader == "" {
 		leader.Value = "none"
 	}
@@ -74,13 +75,13 @@ func clusterTiles(status *adminapi.Status) []tile {
 	case serving == 0 && status.Mode != "standalone" && status.Cluster != "":
 		fallbacks.Value, fallbacks.About = "all", "no owner can serve"
 	case status.Rates.Fallbacks > 0:
-		fallbacks.Value = formatRate(status.Rates.Fallbacks) + "/s"
+		fallbacks.Value = display.Rate(status.Rates.Fallbacks) + "/s"
 	case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == fallbacks.Topic }):
 		fallbacks.Value, fallbacks.About = "some", "not all slots are served"
 	}
 	return []tile{leader, {
 		Topic: adminapi.TopicMembers, Value: fmt.Sprintf("%d of %d up", alive, members),
-		About: plural(len(status.Nodes)-members, "gateway"),
+		About: display.Plural(len(status.Nodes)-members, "gateway"),
 	}, fallbacks}
 }
 
@@ -94,11 +95,11 @@ func resourceTiles(nodes []adminapi.Node) []tile {
 		}
 		if n.Figures.Disk == adminapi.DiskFailing {
 			failing++
-			disk.Value, disk.About = "full or failing", "on "+plural(failing, "node")
+			disk.Value, disk.About = "full or failing", "on "+display.Plural(failing, "node")
 		}
-		if share := shareOf(n.Figures.MemoryBytes, n.Figures.MemoryLimit); share > fullest {
+		if share := display.Share(n.Figures.MemoryBytes, n.Figures.MemoryLimit); share > fullest {
 			fullest = share
-			memory.Value, memory.About = formatPercent(share)+" %", "on the fullest node"
+			memory.Value, memory.About = display.Percent(share)+" %", "on the fullest node"
 		}
 	}
 	return []tile{disk, memory}
@@ -109,13 +110,6 @@ func oneIf(b bool) int {
 		return 1
 	}
 	return 0
-}
-
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
 }
 
 // keyRow is a row in a list of the most denied or most requested buckets and keys.

@@ -2,14 +2,12 @@ package admin
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -61,7 +59,7 @@ func newPoliciesView(report *activity.Report, policies *policy.View, now int64, 
 		rows = append(rows, row)
 	}
 	for _, r := range report.Rules {
-		row := rateRow{Name: r.Rule, About: "domain " + readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
+		row := rateRow{Name: r.Rule, About: "domain " + display.Readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
 		if r.Shadow {
 			row.Mode = "shadow"
 		}
@@ -82,92 +80,12 @@ func newRateList(rows []rateRow) rateList {
 	for i := range shown {
 		row := &shown[i]
 		if row.rule != nil {
-			row.About = readable(describeRule(row.rule))
+			row.About = display.Readable(display.Rule(row.rule))
 			if !row.rule.Exempt && !row.rule.Blocks() {
 				row.Link = "/clients?usage=" + url.QueryEscape(row.Name)
 			}
 		}
-		row.Name = readable(row.Name)
+		row.Name = display.Readable(row.Name)
 	}
 	return rateList{shown, int64(len(rows) - len(shown))}
-}
-
-// describeRule returns a one-line summary of a policy: its limit, how it assigns buckets, and which
-// requests it matches.
-func describeRule(r *policy.Rule) string {
-	var b strings.Builder
-	b.WriteString(describeLimit(r))
-	if r.Expires != 0 {
-		fmt.Fprintf(&b, ", until %s", formatTime(r.Expires))
-	}
-	if where := describeMatch(r); where != "" {
-		fmt.Fprintf(&b, "; for %s", where)
-	}
-	if r.Scope != "" && !r.Exempt {
-		fmt.Fprintf(&b, "; scope %s", r.Scope)
-	}
-	if r.Priority == policy.MaxPriority {
-		b.WriteString("; highest priority")
-	} else if r.Priority != 0 {
-		fmt.Fprintf(&b, "; priority %d", r.Priority)
-	}
-	return b.String()
-}
-
-// describeLimit describes a policy's limit and how it assigns buckets.
-func describeLimit(r *policy.Rule) string {
-	switch {
-	case r.Blocks():
-		return "block"
-	case r.Exempt && r.Scope == "":
-		return "exempt from all limits, not from blocks"
-	case r.Exempt:
-		return "exempt from scope " + r.Scope
-	}
-	var b strings.Builder
-	if r.Algorithm == limit.Concurrency {
-		fmt.Fprintf(&b, "%s at once, lease %s", formatCount(r.Limit), r.WindowText())
-	} else {
-		fmt.Fprintf(&b, "%s per %s", formatCount(r.Limit), r.WindowText())
-	}
-	if r.Anchor != "" {
-		fmt.Fprintf(&b, " from %s", r.Anchor)
-	}
-	if r.Zone != "" {
-		fmt.Fprintf(&b, " in %s", r.Zone)
-	}
-	if r.Cost != "" {
-		fmt.Fprintf(&b, ", cost from %s", r.Cost)
-	}
-	if r.Spec.Burst != r.Limit {
-		fmt.Fprintf(&b, ", burst %s", formatCount(r.Spec.Burst))
-	}
-	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
-	if name := r.BucketName(); name != r.Name {
-		fmt.Fprintf(&b, ", bucket %s", name)
-	}
-	if r.Prefix4 != 0 {
-		fmt.Fprintf(&b, ", IPv4 by /%d", r.Prefix4)
-	}
-	if r.Prefix6 != 0 {
-		fmt.Fprintf(&b, ", IPv6 by /%d", r.Prefix6)
-	}
-	if r.Penalty != 0 {
-		fmt.Fprintf(&b, ", penalty %s", limit.FormatWindow(r.Penalty))
-	}
-	return b.String()
-}
-
-// describeMatch lists the conditions of a policy. It returns "" if the policy matches all requests.
-func describeMatch(r *policy.Rule) string { return strings.Join(r.Conditions(), ", ") }
-
-// describePer describes a policy's PER fields, which determine the requests that share a bucket.
-func describePer(per []string) string {
-	switch {
-	case per == nil:
-		return "per client"
-	case len(per) == 0:
-		return "one shared bucket"
-	}
-	return "per " + strings.Join(per, " and ")
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -129,7 +130,7 @@ func TestDescribeRule(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := describeRule(rule); got != test.want {
+		if got := display.Rule(rule); got != test.want {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
 	}

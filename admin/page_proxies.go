@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // routeRow is a row in the table of HTTP and gRPC replies.
@@ -30,8 +32,8 @@ func routeRows(replies []ReplyCount) (rows []routeRow) {
 		}
 		total += c.N
 		row := &rows[len(rows)-1]
-		row.Replies = formatCount(total)
-		row.Statuses = append(row.Statuses, statusCell{c.Status, formatCount(c.N), c.Status >= http.StatusInternalServerError})
+		row.Replies = display.Count(total)
+		row.Statuses = append(row.Statuses, statusCell{c.Status, display.Count(c.N), c.Status >= http.StatusInternalServerError})
 	}
 	return rows
 }

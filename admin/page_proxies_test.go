@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 func TestPageShowsProxies(t *testing.T) {
@@ -18,7 +20,7 @@ func TestPageShowsProxies(t *testing.T) {
 			}
 		}
 	}
-	expect(true, `envoy-grpc</th><td class="number">`+formatCount(uint64(1230)), `"status">429: 30<`, `"status bad">500: 2<`)
+	expect(true, `envoy-grpc</th><td class="number">`+display.Count(uint64(1230)), `"status">429: 30<`, `"status bad">500: 2<`)
 
 	node.set(func(n *fakeNode) { n.snapshot.Proxies = Proxies{} })
 	expect(false, "HTTP and gRPC")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -17,7 +18,7 @@ const hashDigits = 8
 func recordRows(records *policy.Records, client string, now int64) (rows []adminapi.RecordRow) {
 	add := func(name, value string) {
 		if value != "" {
-			rows = append(rows, adminapi.RecordRow{Name: name, Value: readable(value)})
+			rows = append(rows, adminapi.RecordRow{Name: name, Value: display.Readable(value)})
 		}
 	}
 	if record, ok := records.Get(client); ok {
@@ -30,7 +31,7 @@ func recordRows(records *policy.Records, client string, now int64) (rows []admin
 	}
 	for _, g := range records.Grants(client) {
 		if g.End > now {
-			add("grant", fmt.Sprintf("%s more units of %s until %s", formatCount(g.Units), g.Bucket, formatTime(g.End)))
+			add("grant", fmt.Sprintf("%s more units of %s until %s", display.Count(g.Units), g.Bucket, display.Time(g.End)))
 		}
 	}
 	return rows

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // This file has the status page's part of a reset: its buttons, the confirmation of a quota, and the result.
@@ -41,7 +42,7 @@ func (q *inquiry) newResetOffers(r *http.Request, s search) (offers resetOffers)
 		case row.isQuota() && row.named && asksToConfirm(r):
 			offers.Confirmation = q.newConfirmation(r.Context(), row, s)
 		case row.isQuota() && query != "":
-			link := quotaLink{row.policyName(), readable(row.Name.Bucket), "/?" + query + "&confirm=reset"}
+			link := quotaLink{row.policyName(), display.Readable(row.Name.Bucket), "/?" + query + "&confirm=reset"}
 			offers.Quotas = append(offers.Quotas, link)
 		case row.isQuota():
 		case row.named:
@@ -104,7 +105,7 @@ func (q *inquiry) readRefilled(query url.Values) {
 		rule := q.view.Get(name)
 		known := name == keyPolicy || q.domain(name) != nil && q.visitor.sees("") || rule != nil && q.visitor.seesPolicy(rule)
 		if err == nil && known {
-			q.refilled = append(q.refilled, adminapi.RefilledBucket{Policy: readable(name), Used: used})
+			q.refilled = append(q.refilled, adminapi.RefilledBucket{Policy: display.Readable(name), Used: used})
 		}
 	}
 	q.refilled = q.refilled[:min(len(q.refilled), topShown)]

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -67,7 +68,7 @@ func TestKeysOnThePage(t *testing.T) {
 
 func strangeNames() (names []string) {
 	for _, k := range strangeKeys() {
-		names = append(names, readable(k.Key))
+		names = append(names, display.Readable(k.Key))
 	}
 	return names
 }
@@ -159,7 +160,7 @@ func TestConcurrencyDecisionsAreCounted(t *testing.T) {
 	if got := s.decisions(); got != (Outcomes{Allowed: 53, Denied: 21}) {
 		t.Errorf("totals are %+v, want 53 allowed and 21 denied", got)
 	}
-	want := algorithmRow{"concurrency", "3", "1", formatPercent(0.25)}
+	want := algorithmRow{"concurrency", "3", "1", display.Percent(0.25)}
 	if rows := algorithmRows(s); len(rows) != 2 || rows[1] != want {
 		t.Errorf("rows are %v, want fixed-window and %v", rows, want)
 	}

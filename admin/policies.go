@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/limit"
@@ -77,7 +78,7 @@ func withRef(
 ) changeHandler {
 	return func(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
 		ref := parseRef(r)
-		entry.add("policy", readable(ref.name))
+		entry.add("policy", display.Readable(ref.name))
 		return change(w, r, ref)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/recordjson"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/policy"
@@ -76,7 +77,7 @@ func (h recordHandlers) logName(change apiHandler) changeHandler {
 		err := change(w, r)
 		name := r.PathValue("name")
 		if _, exists := h.policies.View().Records().Get(name); exists || err == nil {
-			entry.add("client", readable(name))
+			entry.add("client", display.Readable(name))
 		}
 		return err
 	}

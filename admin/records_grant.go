@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/recordjson"
@@ -85,7 +86,7 @@ func (h recordHandlers) grant(w http.ResponseWriter, r *http.Request, want admin
 		grants.Set(want.Client, want.Policy, want.Units, done)
 	})
 	if result.Bucket != "" || errors.Is(err, policy.ErrOutcomeUnknown) { // it may have been stored
-		entry.add("client", readable(want.Client), "bucket", readable(cmp.Or(result.Bucket, want.Policy)), "units", want.Units)
+		entry.add("client", display.Readable(want.Client), "bucket", display.Readable(cmp.Or(result.Bucket, want.Policy)), "units", want.Units)
 	}
 	if err != nil {
 		return err

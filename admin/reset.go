@@ -14,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -229,7 +230,7 @@ func (q *inquiry) refill(ctx context.Context, rows []foundRow) (first error) {
 
 func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
 	b := adminapi.RefilledBucket{
-		Policy: r.policyName(), Bucket: readable(q.withoutSecret(r.Name.Bucket)),
+		Policy: r.policyName(), Bucket: display.Readable(q.withoutSecret(r.Name.Bucket)),
 		Used: r.Used, Limit: r.Decision.Limit, Penalized: r.Penalized,
 	}
 	if r.Unknown {
@@ -241,7 +242,7 @@ func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
 	if sharing := q.view.Sharing(r.rule.BucketName()); len(sharing) > 1 {
 		for _, rule := range sharing {
 			if q.visitor.seesPolicy(rule) && len(b.SharedBy) < topShown {
-				b.SharedBy = append(b.SharedBy, readable(rule.Name))
+				b.SharedBy = append(b.SharedBy, display.Readable(rule.Name))
 			}
 		}
 	}
@@ -279,7 +280,7 @@ func (q *inquiry) resetResult(n int64) []string {
 }
 
 func refilledSentence(b *adminapi.RefilledBucket) string {
-	name, used := b.Policy, formatCount(b.Used)
+	name, used := b.Policy, display.Count(b.Used)
 	if b.Bucket != "" {
 		name += ", bucket " + b.Bucket
 	}
@@ -287,7 +288,7 @@ func refilledSentence(b *adminapi.RefilledBucket) string {
 		return name + ": its owner did not say how many units were used."
 	}
 	if b.Limit > 0 {
-		used += " of " + formatCount(b.Limit)
+		used += " of " + display.Count(b.Limit)
 	}
 	text := name + ": " + used + " units were used"
 	if b.Penalized {

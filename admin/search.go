@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -61,7 +62,7 @@ func (s search) empty() bool            { return adminapi.Subject(s).Empty() }
 func (s search) editable() *search {
 	s.Client = cmp.Or(s.Client, s.Range)
 	for _, value := range []*string{&s.Client, &s.Tier, &s.Endpoint, &s.Attrs} {
-		if readable(*value) != strings.ReplaceAll(*value, `\`, `\\`) {
+		if display.Readable(*value) != strings.ReplaceAll(*value, `\`, `\\`) {
 			*value = ""
 		}
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/findings"
 )
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
@@ -30,7 +32,7 @@ func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
 func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.Status {
 	c := &snapshot.Cluster
 	status := adminapi.Status{
-		Node: readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: readable(c.Leader),
+		Node: display.Readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: display.Readable(c.Leader),
 		Nodes: listNodes(c, report), Moves: []adminapi.Move{}, SlotsToMove: c.ToMove, Rebalance: c.Rebalance,
 		Rates: adminapi.Rates{Allowed: report.Allowed, Denied: report.Denied, Fallbacks: report.Fallbacks},
 	}
@@ -38,7 +40,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 		status.Nodes[0].Slots = snapshot.SlotsOwned // it has them all, although its Raft log assigns none
 	}
 	for _, m := range c.Moves {
-		status.Moves = append(status.Moves, adminapi.Move{From: readable(m.From), To: readable(m.To), Slots: m.Slots})
+		status.Moves = append(status.Moves, adminapi.Move{From: display.Readable(m.From), To: display.Readable(m.To), Slots: m.Slots})
 	}
 	at, steps := report.History(now)
 	for _, step := range steps {
@@ -49,7 +51,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 		})
 		at = at.Add(activity.Step)
 	}
-	status.Findings = judge(&status, report, snapshot.Slots, &c.Risks)
+	status.Findings = findings.Judge(&status, report, snapshot.Slots, &c.Risks)
 	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
 	return status
 }
@@ -60,7 +62,7 @@ func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
 	for i := range c.Members {
 		m := &c.Members[i]
 		n := adminapi.Node{
-			Name: readable(m.Name), Addr: readable(m.Addr), Role: m.role(),
+			Name: display.Readable(m.Name), Addr: display.Readable(m.Addr), Role: m.role(),
 			Alive: m.Alive, Votes: m.Votes, Draining: m.Drains, Slots: m.Slots,
 			Serves: m.Lease.Held || !m.Lease.Known && c.Leader != "", // a gateway does not know the leases
 		}
@@ -72,7 +74,7 @@ func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
 		nodes, listed[m.Name] = append(nodes, n), true
 	}
 	for i := range rest {
-		n := adminapi.Node{Name: readable(rest[i].Node), Role: roleGateway, Alive: true, Figures: figuresOf(&rest[i])}
+		n := adminapi.Node{Name: display.Readable(rest[i].Node), Role: adminapi.RoleGateway, Alive: true, Figures: figuresOf(&rest[i])}
 		if !rest[i].Gateway {
 			n.Role = "nonvoter" // it is still joining
 		}
@@ -80,17 +82,15 @@ func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
 	}
 	for _, name := range slices.Concat(report.Nodes, report.Missing) {
 		if !listed[name] {
-			nodes, listed[name] = append(nodes, adminapi.Node{Name: readable(name), Role: roleGateway, Alive: true}), true
+			nodes, listed[name] = append(nodes, adminapi.Node{Name: display.Readable(name), Role: adminapi.RoleGateway, Alive: true}), true
 		}
 	}
 	return nodes
 }
 
-const roleGateway = "gateway"
-
 func figuresOf(h *activity.Health) *adminapi.Figures {
 	f := &adminapi.Figures{
-		Version: readable(h.Version), UptimeSeconds: (h.Now - h.StartedAt) / int64(time.Second),
+		Version: display.Readable(h.Version), UptimeSeconds: (h.Now - h.StartedAt) / int64(time.Second),
 		Keys: h.Keys, MemoryBytes: h.Memory, MemoryLimit: h.MemoryLimit, Connections: h.Connections,
 		Disk: adminapi.DiskOK, Fallbacks: h.Recent.Fallbacks,
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // This file says which actions would have an effect on a subject, and what an action has left.
@@ -18,7 +19,7 @@ func (q *inquiry) offerBlock() adminapi.Offer {
 		return adminapi.Offer{Why: "No block is possible: " + err.Error() + "."}
 	}
 	if e := q.exemption(blocks[0], q.identified(nil)); e != nil {
-		return adminapi.Offer{Why: "A block would have no effect: the exemption " + readable(e.Name) +
+		return adminapi.Offer{Why: "A block would have no effect: the exemption " + display.Readable(e.Name) +
 			" lifts its scope. Change or delete that policy first."}
 	}
 	// Any word matches a policy for all clients, so only its buckets in use tell what it is.
@@ -38,10 +39,10 @@ func (q *inquiry) whyNoBlock(name string) string {
 	case name == "":
 		return "RL.ALLOW ignores policies, so only the application can refuse a key"
 	case domain != nil && !domain.Policies:
-		return readable(name) + " ignores policies; give the domain policies: true, or a rule for this value " +
+		return display.Readable(name) + " ignores policies; give the domain policies: true, or a rule for this value " +
 			"with requests_per_unit: 0"
 	}
-	return readable(name) + " counts by other values than a client or an address; a policy with LIMIT 0 " +
+	return display.Readable(name) + " counts by other values than a client or an address; a policy with LIMIT 0 " +
 		"and a condition such as ATTR user ada blocks those"
 }
 
@@ -104,7 +105,7 @@ func (q *inquiry) result(action string, n int64) []string {
 		return nil
 	}
 	for _, block := range q.blocking() {
-		rule := readable(q.describeRule(&block))
+		rule := display.Readable(q.describeRule(&block))
 		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), rule))
 	}
 	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {

@@ -8,13 +8,14 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/limit"
 )
 
 // explanation describes what find has found.
 func (q *inquiry) explanation() adminapi.Explanation {
 	e := adminapi.Explanation{
-		Kind: q.kind, Name: readable(q.withoutSecret(q.name)), Notes: append(q.wordNotes(), q.notes...),
+		Kind: q.kind, Name: display.Readable(q.withoutSecret(q.name)), Notes: append(q.wordNotes(), q.notes...),
 		Block: q.offerBlock(), Unblock: q.offerUnblock(), Reset: q.offerReset(),
 	}
 	e.Outcome, e.Verdict = verdict(q.kind, q.rows)
@@ -73,7 +74,7 @@ func (q *inquiry) wordNotes() (notes []string) {
 		notes = append(notes, "This name starts or ends with a space.")
 	}
 	if q.assumed != "" && !slices.ContainsFunc(q.rows, func(r foundRow) bool { return r.named && r.unmet }) {
-		notes = append(notes, "This explains a request with "+readable(q.assumed)+".")
+		notes = append(notes, "This explains a request with "+display.Readable(q.assumed)+".")
 	}
 	switch network, ok := address.ParseRange(q.word); {
 	case q.secret != "":
@@ -145,16 +146,13 @@ func namesOf(rows []foundRow) string {
 			names = append(names, name)
 		}
 	}
-	if len(names) > topShown {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:topShown], ", "), len(names)-topShown)
-	}
-	return strings.Join(names, ", ")
+	return display.List(names, topShown)
 }
 
 // keyPolicy stands for the policy of a key of RL.ALLOW.
 const keyPolicy = "RL.ALLOW"
 
-func (r *foundRow) policyName() string { return readable(cmp.Or(r.Name.Policy, keyPolicy)) }
+func (r *foundRow) policyName() string { return display.Readable(cmp.Or(r.Name.Policy, keyPolicy)) }
 
 // again says when a row that denies allows a request again.
 func (r *foundRow) again() string {
@@ -162,18 +160,18 @@ func (r *foundRow) again() string {
 	case r.Decision.WaitMS < 0:
 		return "never"
 	case r.AtMost:
-		return "within " + formatWait(r.Decision.WaitMS)
+		return "within " + display.Wait(r.Decision.WaitMS)
 	}
-	return "in " + formatWait(r.Decision.WaitMS)
+	return "in " + display.Wait(r.Decision.WaitMS)
 }
 
 func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 	d := r.Decision
 	row := adminapi.ExplainedRow{
-		Policy: r.policyName(), Bucket: readable(q.withoutSecret(r.Name.Bucket)),
-		Query: q.queryOf(r), Rule: readable(q.describeRule(r)),
+		Policy: r.policyName(), Bucket: display.Readable(q.withoutSecret(r.Name.Bucket)),
+		Query: q.queryOf(r), Rule: display.Readable(q.describeRule(r)),
 		State: "allows", Denies: r.denies(), Limit: d.Limit, Remaining: d.Remaining,
-		Left: formatCount(d.Remaining) + " of " + formatCount(d.Limit), Again: "now",
+		Left: display.Count(d.Remaining) + " of " + display.Count(d.Limit), Again: "now",
 		Shadow: r.Shadow, Other: r.other, Shared: r.shared, Quota: r.isQuota(), Resets: r.used() && q.reaches(r),
 	}
 	if d.Limit == 0 {
@@ -203,13 +201,13 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 func (q *inquiry) describeRule(r *foundRow) (text string) {
 	switch {
 	case r.rule != nil && q.visitor.seesPolicy(r.rule):
-		text = describeRule(r.rule)
+		text = display.Rule(r.rule)
 	case r.rule != nil:
-		text = describeLimit(r.rule) + "; for this and other clients"
+		text = display.Limit(r.rule) + "; for this and other clients"
 	case r.Spec == limit.Spec{}:
 		text = "each request brings its limit"
 	default:
-		text = fmt.Sprintf("%s per %s, %s", formatCount(r.Spec.Limit), limit.FormatWindow(r.Spec.Window), r.Spec.Algorithm)
+		text = fmt.Sprintf("%s per %s, %s", display.Count(r.Spec.Limit), limit.FormatWindow(r.Spec.Window), r.Spec.Algorithm)
 	}
 	if r.lifted {
 		text += "; lifted by an exemption"

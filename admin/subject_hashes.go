@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/httprate"
 	"github.com/rlserver/rlserver/internal/input"
@@ -83,7 +84,7 @@ func (q *inquiry) domains() []*envoyconfig.Domain {
 func (q *inquiry) unsearchable() string {
 	var all []string
 	add := func(name string, fields []string) {
-		all = append(all, fmt.Sprintf("%s (by %s)", readable(name), readable(strings.Join(fields, ", "))))
+		all = append(all, fmt.Sprintf("%s (by %s)", display.Readable(name), display.Readable(strings.Join(fields, ", "))))
 	}
 	record, _ := q.view.Records().Get(q.client())
 	lacksKey := len(record.Keys) > 0 && q.secret == ""
@@ -102,10 +103,7 @@ func (q *inquiry) unsearchable() string {
 			}
 		}
 	}
-	if len(all) > topShown {
-		return fmt.Sprintf("%s and %d more", strings.Join(all[:topShown], ", "), len(all)-topShown)
-	}
-	return strings.Join(all, ", ")
+	return display.List(all, topShown)
 }
 
 // lacksValue reports whether rule can apply to the client, and counts by a value that neither about nor the

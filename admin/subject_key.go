@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
@@ -105,7 +106,7 @@ func (q *inquiry) keyNote() string {
 	if _, ok := q.view.Records().Get(q.client()); !ok || q.secret == "" && !q.typedKey {
 		return ""
 	}
-	note := "It is an API key of the client " + readable(q.client()) + "."
+	note := "It is an API key of the client " + display.Readable(q.client()) + "."
 	if q.typedKey {
 		return "No record has this name. " + note + " A name can stay in the history of a shell or a browser, " +
 			"so give a key with --api-key-file, or in the page's field API key."

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -39,7 +40,7 @@ func (s *Server) getTop(w http.ResponseWriter, r *http.Request) error {
 	}
 	top := adminapi.Top{Rows: []adminapi.TopRow{}, Missing: []string{}}
 	for _, node := range report.Missing {
-		top.Missing = append(top.Missing, readable(node))
+		top.Missing = append(top.Missing, display.Readable(node))
 	}
 	for row := range topRows(&report, by, policies, visitorOf(r)) {
 		if top.Rows = append(top.Rows, row); int64(len(top.Rows)) == count {
@@ -77,7 +78,7 @@ func topRows(report *activity.Report, by string, policies *policy.View, visitor 
 				continue
 			}
 			if !yield(adminapi.TopRow{
-				Name: readable(top.Bucket), Policy: readable(top.Policy), Count: top.Count,
+				Name: display.Readable(top.Bucket), Policy: display.Readable(top.Policy), Count: top.Count,
 				Shadow: top.Shadow || rule != nil && rule.Mode == policy.Shadow,
 				Query:  topSubject(top).Query().Encode(),
 			}) {

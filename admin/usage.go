@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 )
 
@@ -36,7 +37,7 @@ func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one
-			u.Bucket = readable(u.Bucket)
+			u.Bucket = display.Readable(u.Bucket)
 		}
 		shown = append(shown, u)
 	}

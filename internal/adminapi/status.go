@@ -109,3 +109,6 @@ type TopRow struct {
 	Shadow bool   `json:"shadow,omitempty"` // the policy or rule only counts what it would deny
 	Query  string `json:"query"`            // the URL query, without "?", that finds it at /v1/explain and at /
 }
+
+// RoleGateway is the Role of a Node that is no member.
+const RoleGateway = "gateway"

@@ -1,12 +1,12 @@
-package admin
+package findings
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // maxHostsShown is the number of addresses that a finding lists.
@@ -25,7 +25,7 @@ func (f *findings) judgeRefusals(h *activity.Health) {
 		groups[caller] = append(groups[caller], r)
 	}
 	for _, caller := range order {
-		f.add(adminapi.TopicServer, readable(h.Node), describeRefusals(groups[caller], h.Now),
+		f.add(adminapi.TopicServer, display.Readable(h.Node), describeRefusals(groups[caller], h.Now),
 			"Correct the caller's login or its rights. Until then, its requests may pass without a limit.")
 	}
 }
@@ -40,18 +40,15 @@ func describeRefusals(group []activity.Refusal, now int64) string {
 		count += r.Count
 		last = max(last, r.Last)
 	}
-	from := strings.Join(hosts[:min(len(hosts), maxHostsShown)], ", ")
-	if len(hosts) > maxHostsShown {
-		from += fmt.Sprintf(" and %d more", len(hosts)-maxHostsShown)
-	}
+	from := display.List(hosts, maxHostsShown)
 	caller, who := group[0].Caller, "a caller"
 	if caller.User != "" {
 		who = "the user " + caller.User
 	}
 	times := "once,"
 	if count > 1 {
-		times = formatCount(count) + " times, last"
+		times = display.Count(count) + " times, last"
 	}
 	ago := time.Duration(max(now-last, 0)).Truncate(time.Second)
-	return readable(fmt.Sprintf("refused %s from %s %s: %s (%s %s ago)", who, from, caller.Entrance, caller.Why, times, ago))
+	return display.Readable(fmt.Sprintf("refused %s from %s %s: %s (%s %s ago)", who, from, caller.Entrance, caller.Why, times, ago))
 }

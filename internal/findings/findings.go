@@ -1,4 +1,5 @@
-package admin
+// Package findings judges the health of a cluster.
+package findings
 
 import (
 	"fmt"
@@ -7,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // fullMemory is the share of --max-memory from which a node needs attention, as in the alert
@@ -22,8 +24,8 @@ func (f *findings) add(topic, node, problem, action string) {
 	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action})
 }
 
-// judge returns the findings, the most serious first. slots is the number of all slots.
-func judge(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
+// Judge returns the findings, the most serious first. slots is the number of all slots.
+func Judge(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
 	f := findings{}
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
@@ -64,7 +66,7 @@ func (f *findings) judgeFallbacks(status *adminapi.Status, slots int64) {
 			" reaches no owner that can serve its slots", action)
 	case unserved > 0:
 		f.add(adminapi.TopicFallbacks, "", fmt.Sprintf("Decisions for %s of %s slots are fallbacks: no owner can serve them",
-			formatCount(unserved), formatCount(slots)), action)
+			display.Count(unserved), display.Count(slots)), action)
 	case status.Rates.Fallbacks > 0:
 		f.add(adminapi.TopicFallbacks, "", "Some decisions of the last 10 seconds were fallbacks",
 			"If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause.")
@@ -79,9 +81,9 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 			"Start a majority of the voters, or repair their network.")
 	}
 	for _, n := range status.Nodes {
-		silent := slices.ContainsFunc(report.Missing, func(name string) bool { return readable(name) == n.Name })
+		silent := slices.ContainsFunc(report.Missing, func(name string) bool { return display.Readable(name) == n.Name })
 		switch {
-		case n.Role == roleGateway:
+		case n.Role == adminapi.RoleGateway:
 		case !n.Alive:
 			f.add(adminapi.TopicMembers, n.Name, "is down or unreachable", revive)
 		case silent:
@@ -95,15 +97,15 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 }
 
 func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
-	name := readable(h.Node)
+	name := display.Readable(h.Node)
 	state := func(topic, why, problem, action string) {
 		if why != "" {
-			f.add(topic, name, problem+": "+readable(why), action)
+			f.add(topic, name, problem+": "+display.Readable(why), action)
 		}
 	}
 	recent := func(topic string, n uint64, problem, action string) {
 		if n > 0 {
-			f.add(topic, name, problem+" ("+formatCount(n)+" in the last minute)", action)
+			f.add(topic, name, problem+" ("+display.Count(n)+" in the last minute)", action)
 		}
 	}
 	state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
@@ -118,8 +120,8 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 	const moreMemory = "Raise --max-memory, or find the source of the keys."
 	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
 	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)
-	if share := shareOf(h.Memory, h.MemoryLimit); share >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
-		f.add(adminapi.TopicMemory, name, "uses "+formatPercent(share)+" % of its memory for keys", moreMemory)
+	if share := display.Share(h.Memory, h.MemoryLimit); share >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
+		f.add(adminapi.TopicMemory, name, "uses "+display.Percent(share)+" % of its memory for keys", moreMemory)
 	}
 	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
 	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
@@ -130,5 +132,3 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Read its log, and raise the limit of file descriptors.")
 	f.judgeRefusals(h)
 }
-
-func shareOf(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }

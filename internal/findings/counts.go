@@ -1,10 +1,11 @@
-package admin
+package findings
 
 import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 // judgeCounts reports the counts that are missing, and those that one zone could take with it.
@@ -12,25 +13,25 @@ func (f *findings) judgeCounts(r *activity.Risks) {
 	for _, a := range r.Awaited {
 		const action = "Start it with its directory, and its counts are added. If it runs, read its log. RL.NODE.REMOVE gives them up."
 		if a.All > 0 {
-			f.add(adminapi.TopicMembers, readable(a.Node), "has the counts of "+plural(a.All, "slot")+
+			f.add(adminapi.TopicMembers, display.Readable(a.Node), "has the counts of "+display.Plural(a.All, "slot")+
 				", whose clients can use their units again meanwhile", action)
 		} else {
-			f.add(adminapi.TopicMembers, readable(a.Node), "may have the last counts of "+plural(a.Last, "slot")+
+			f.add(adminapi.TopicMembers, display.Readable(a.Node), "may have the last counts of "+display.Plural(a.Last, "slot")+
 				", which go on from another copy", action)
 		}
 	}
 	if r.GivenUpLately > 0 {
 		f.add(adminapi.TopicMembers, "", fmt.Sprintf("The counts of %s were given up, because %s was removed or had lost them",
-			plural(int(r.GivenUpLately), "slot"), readable(r.GivenUpFrom)),
+			display.Plural(int(r.GivenUpLately), "slot"), display.Readable(r.GivenUpFrom)),
 			"Their clients can use their units again. Load the latest backup with rlserver restore. This finding ends after an hour.")
 	}
 	for _, z := range r.Zones {
 		if z.BothCopies > 0 {
-			f.add(adminapi.TopicMembers, "", "Zone "+readable(z.Name)+" holds both copies of "+plural(z.BothCopies, "slot"),
+			f.add(adminapi.TopicMembers, "", "Zone "+display.Readable(z.Name)+" holds both copies of "+display.Plural(z.BothCopies, "slot"),
 				"If this lasts, start or undrain a member with another --failure-zone.")
 		}
 		if z.Majority {
-			f.add(adminapi.TopicLeader, "", "Without zone "+readable(z.Name)+", the voters have no majority",
+			f.add(adminapi.TopicLeader, "", "Without zone "+display.Readable(z.Name)+", the voters have no majority",
 				"If this lasts, run members in at least three zones, each with its --failure-zone.")
 		}
 	}

@@ -1,4 +1,5 @@
-package admin
+// Package display formats names, numbers and policies for operators.
+package display
 
 import (
 	"fmt"
@@ -8,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// readable escapes a binary key for display. Printable characters stay, a backslash is doubled, and
+// Readable escapes a binary key for display. Printable characters stay, a backslash is doubled, and
 // the rest becomes an escape such as \n, \x00 or \u202e. Text direction marks and zero-width
 // characters are escaped too, so they cannot make one key look like another.
-func readable(key string) string {
+func Readable(key string) string {
 	var b strings.Builder
 	for len(key) > 0 {
 		r, size := utf8.DecodeRuneInString(key)
@@ -33,8 +34,8 @@ func readable(key string) string {
 	return b.String()
 }
 
-// formatCount formats n with commas between thousands. Negative numbers become 0.
-func formatCount[N int64 | uint64](n N) string {
+// Count formats n with commas between thousands. Negative numbers become 0.
+func Count[N int64 | uint64](n N) string {
 	digits := strconv.FormatUint(uint64(max(n, 0)), 10)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
@@ -42,17 +43,17 @@ func formatCount[N int64 | uint64](n N) string {
 	return digits
 }
 
-// formatRate formats a rate with one decimal below 100, and otherwise as an integer.
-func formatRate(perSecond float64) string {
+// Rate formats a rate with one decimal below 100, and otherwise as an integer.
+func Rate(perSecond float64) string {
 	if perSecond > 0 && perSecond < 99.95 {
 		return strconv.FormatFloat(perSecond, 'f', 1, 64)
 	}
-	return formatCount(uint64(perSecond + 0.5))
+	return Count(uint64(perSecond + 0.5))
 }
 
-// formatPercent formats a fraction from 0 to 1 as a percentage. It never rounds to 0 or 100, and
+// Percent formats a fraction from 0 to 1 as a percentage. It never rounds to 0 or 100, and
 // returns "< 0.1" or "> 99.9" instead.
-func formatPercent(share float64) string {
+func Percent(share float64) string {
 	switch {
 	case share > 0 && share < 0.001:
 		return "< 0.1"
@@ -62,8 +63,8 @@ func formatPercent(share float64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(share*100, 'f', 1, 64), ".0")
 }
 
-// formatBytes formats a size such as "1.5 GB". Units are powers of 1,024, as in --max-memory.
-func formatBytes(bytes int64) string {
+// Bytes formats a size such as "1.5 GB". Units are powers of 1,024, as in --max-memory.
+func Bytes(bytes int64) string {
 	units := []string{"bytes", "KB", "MB", "GB", "TB"}
 	value := float64(max(bytes, 0))
 	for value >= 1024 && len(units) > 1 {
@@ -76,8 +77,8 @@ func formatBytes(bytes int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', decimals, 64), ".0") + " " + units[0]
 }
 
-// formatDuration formats d in its two largest units, such as "3d 4h", "12m 5s" or "8s".
-func formatDuration(d time.Duration) string {
+// Duration formats d in its two largest units, such as "3d 4h", "12m 5s" or "8s".
+func Duration(d time.Duration) string {
 	units := []struct {
 		name string
 		unit time.Duration
@@ -96,5 +97,27 @@ func formatDuration(d time.Duration) string {
 	return "0s"
 }
 
-// formatTime formats Unix nanoseconds as a date and time in UTC.
-func formatTime(at int64) string { return time.Unix(0, at).UTC().Format(time.DateTime) + " UTC" }
+// Time formats Unix nanoseconds as a date and time in UTC.
+func Time(at int64) string { return time.Unix(0, at).UTC().Format(time.DateTime) + " UTC" }
+
+// Wait formats a wait in milliseconds, rounded up to whole seconds.
+func Wait(ms int64) string { return Duration(time.Duration((ms+999)/1000) * time.Second) }
+
+// Plural formats a number with a noun, such as "2 slots".
+func Plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// Share returns the fraction of limit that is used.
+func Share(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }
+
+// List joins the first names, at most the given number, and says how many more there are.
+func List(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}

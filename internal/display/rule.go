@@ -1,0 +1,89 @@
+package display
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Rule returns a one-line summary of a policy: its limit, how it assigns buckets, and which
+// requests it matches.
+func Rule(r *policy.Rule) string {
+	var b strings.Builder
+	b.WriteString(Limit(r))
+	if r.Expires != 0 {
+		fmt.Fprintf(&b, ", until %s", Time(r.Expires))
+	}
+	if where := Conditions(r); where != "" {
+		fmt.Fprintf(&b, "; for %s", where)
+	}
+	if r.Scope != "" && !r.Exempt {
+		fmt.Fprintf(&b, "; scope %s", r.Scope)
+	}
+	if r.Priority == policy.MaxPriority {
+		b.WriteString("; highest priority")
+	} else if r.Priority != 0 {
+		fmt.Fprintf(&b, "; priority %d", r.Priority)
+	}
+	return b.String()
+}
+
+// Limit describes a policy's limit and how it assigns buckets.
+func Limit(r *policy.Rule) string {
+	switch {
+	case r.Blocks():
+		return "block"
+	case r.Exempt && r.Scope == "":
+		return "exempt from all limits, not from blocks"
+	case r.Exempt:
+		return "exempt from scope " + r.Scope
+	}
+	var b strings.Builder
+	if r.Algorithm == limit.Concurrency {
+		fmt.Fprintf(&b, "%s at once, lease %s", Count(r.Limit), r.WindowText())
+	} else {
+		fmt.Fprintf(&b, "%s per %s", Count(r.Limit), r.WindowText())
+	}
+	if r.Anchor != "" {
+		fmt.Fprintf(&b, " from %s", r.Anchor)
+	}
+	if r.Zone != "" {
+		fmt.Fprintf(&b, " in %s", r.Zone)
+	}
+	if r.Cost != "" {
+		fmt.Fprintf(&b, ", cost from %s", r.Cost)
+	}
+	if r.Spec.Burst != r.Limit {
+		fmt.Fprintf(&b, ", burst %s", Count(r.Spec.Burst))
+	}
+	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
+	if name := r.BucketName(); name != r.Name {
+		fmt.Fprintf(&b, ", bucket %s", name)
+	}
+	if r.Prefix4 != 0 {
+		fmt.Fprintf(&b, ", IPv4 by /%d", r.Prefix4)
+	}
+	if r.Prefix6 != 0 {
+		fmt.Fprintf(&b, ", IPv6 by /%d", r.Prefix6)
+	}
+	if r.Penalty != 0 {
+		fmt.Fprintf(&b, ", penalty %s", limit.FormatWindow(r.Penalty))
+	}
+	return b.String()
+}
+
+// Conditions lists the conditions of a policy. It returns "" if the policy matches all requests.
+func Conditions(r *policy.Rule) string { return strings.Join(r.Conditions(), ", ") }
+
+// describePer describes a policy's PER fields, which determine the requests that share a bucket.
+func describePer(per []string) string {
+	switch {
+	case per == nil:
+		return "per client"
+	case len(per) == 0:
+		return "one shared bucket"
+	}
+	return "per " + strings.Join(per, " and ")
+}
