@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/rlserver/rlserver/internal/cli"
@@ -50,9 +51,11 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	case "check":
 		args = rest
 	}
-	cfg, err := config.Parse(args, lookupEnv, stdout)
+	var help strings.Builder
+	cfg, err := config.Parse(args, lookupEnv, &help)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
+		fmt.Fprint(stdout, cli.Overview(), &help)
 		return 0
 	case err != nil:
 		return cli.Report(stderr, err)

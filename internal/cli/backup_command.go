@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -19,11 +18,7 @@ import (
 	"github.com/rlserver/rlserver/snapshot"
 )
 
-const backupUsage = `rlserver backup: save everything that a node or cluster knows in one file
-
-Usage: rlserver backup [flags] FILE
-
-Asks any node for the policies, Envoy domains, clients, grants and buckets of
+const backupHelp = `Asks any node for the policies, Envoy domains, clients, grants and buckets of
 its whole cluster. Decisions go on. Only its owner can read FILE. It replaces
 an earlier backup only once it is complete. If a slot cannot be read, the
 command fails and leaves no file.
@@ -32,36 +27,21 @@ Example:
   rlserver backup limits.backup
 `
 
-const backupRights = "backup and restore need the ACL category @admin and the key pattern ~*"
-
-// runBackup runs `rlserver backup`.
-func runBackup(ctx context.Context, args []string, p Process) error {
-	server := adminClient{resource: resource{"/v1/backup", "backup", backupRights}}
-	flags := flag.NewFlagSet("rlserver backup", flag.ContinueOnError)
-	server.flags(flags)
-	files, err := parseFlags(flags, args, backupUsage, readExits, p.Stdout)
-	if err != nil {
-		return err
+func saveBackup(ctx context.Context, c *call) error {
+	if len(c.words) != 1 || c.words[0] == "" || c.words[0] == "-" {
+		return c.wrongArguments("the name of one file")
 	}
-	if len(files) != 1 || files[0] == "" || files[0] == "-" {
-		return fmt.Errorf("want the name of one file, got %q; see rlserver backup --help", strings.Join(files, " "))
-	}
-	if err := server.open(flags, p.shell()); err != nil {
-		return err
-	}
-	defer server.close()
+	q := request{method: http.MethodGet, path: "/v1/backup", wantType: backup.MediaType}
 	var saved tally
-	progress := newProgress(p.Stderr)
-	err = replaceBackup(files[0], func(file io.Writer) error {
-		return server.download(ctx, backup.MediaType, func(body io.Reader) error {
-			return saved.copy(file, body, progress)
-		})
+	progress := newProgress(c.Stderr)
+	err := replaceBackup(c.words[0], func(file io.Writer) error {
+		return c.server.download(ctx, q, func(body io.Reader) error { return saved.copy(file, body, progress) })
 	})
 	progress.clear()
 	if err != nil {
-		return fmt.Errorf("%w\n%s was not written", err, files[0])
+		return fmt.Errorf("%w\n%s was not written", err, c.words[0])
 	}
-	fmt.Fprintf(p.Stdout, "%s: %s\n", files[0], &saved)
+	fmt.Fprintf(c.Stdout, "%s: %s\n", c.words[0], &saved)
 	return nil
 }
 
@@ -112,34 +92,23 @@ func checkReplaceable(path string) error {
 	return nil
 }
 
-// download passes the body of the resource to use. --timeout limits each wait for data, not the whole.
-func (r *adminClient) download(ctx context.Context, mediaType string, use func(io.Reader) error) error {
+// download passes the body of the response to use. --timeout limits each wait for data, not the whole.
+func (r *adminClient) download(ctx context.Context, q request, use func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer silence.Stop()
-	req, err := r.newRequest(ctx, request{method: http.MethodGet})
+	body, err := r.stream(ctx, q, r.passwords)
 	if err != nil {
 		return err
 	}
-	response, err := r.http.Do(req)
-	if err != nil {
-		return r.transportError(err)
-	}
-	defer response.Body.Close() //nolint:errcheck // it was only read
-	switch {
-	case response.StatusCode != http.StatusOK:
-		text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status says enough without it
-		return r.statusError(response, text)
-	case response.Header.Get("Content-Type") != mediaType:
-		return r.unexpectedResponse(false)
-	}
+	defer body.Close() //nolint:errcheck // it was only read
 	return use(readerFunc(func(b []byte) (int, error) {
 		silence.Reset(r.timeout)
 		defer silence.Stop()
-		n, err := response.Body.Read(b)
+		n, err := body.Read(b)
 		if err != nil && !errors.Is(err, io.EOF) {
-			err = r.transportError(err)
+			err = r.transportError(q, err)
 		}
 		return n, err
 	}))

@@ -32,7 +32,7 @@ func runAgainst(t *testing.T, handle http.HandlerFunc, args ...string) outcome {
 	var stdout strings.Builder
 	var stderr fakeTerminal
 	noEnv := func(string) (string, bool) { return "", false }
-	code, _ := Run(t.Context(), append(args, "--url", server.URL), Process{noEnv, nil, &stdout, &stderr, nil})
+	code, _ := Run(t.Context(), append(args, "--url", server.URL), Process{LookupEnv: noEnv, Stdout: &stdout, Stderr: &stderr})
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

@@ -8,21 +8,14 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-const blockHelp = `rlserver block: deny a client, an address, a range or a whole blocklist
-
-Usage:
-  rlserver block [flags] WHO
-  rlserver block [flags] --from FILE
-
-WHO is a client, an address or a CIDR range. A script that does not control the
+const blockHelp = `WHO is a client, an address or a CIDR range. A script that does not control the
 name must use --client, because a client can be named like a range.
 
-FILE has an address or a range at the start of each line, as the lists of
-FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
+--from FILE has an address or a range at the start of each line, as the lists
+of FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
 file. It replaces the earlier list of the same name, and the reply counts the
 entries that came and went. With FILE, the default --timeout is 1m.
 
@@ -34,50 +27,51 @@ Examples:
   rlserver block --from drop.txt
 `
 
-// block runs `rlserver block`.
-func (c *remote) block(ctx context.Context, args []string) error {
+func block(c *call) action {
 	var who subjectFlags
 	var body adminapi.BlockRequest
 	who.register(c.flags)
 	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed",
 		notEmpty(&body.For))
-	c.flags.Var((*config.Bool)(&body.Shorten), "shorten", "use --for even if the earlier block would end later")
+	c.boolFlag(&body.Shorten, "shorten", "use --for even if the earlier block would end later")
 	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
 	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
-	c.flags.Var((*config.Bool)(&body.AllowWide), "allow-wide", "accept a range in the blocklist that looks cut off, "+
+	c.boolFlag(&body.AllowWide, "allow-wide", "accept a range in the blocklist that looks cut off, "+
 		"such as 203.0.113.0/2")
-	words, err := parseFlags(c.flags, args, blockHelp, policiesExits, c.Stdout)
-	if err != nil {
-		return err
+	return func(ctx context.Context) (err error) {
+		if who.List, err = listName(*from, *name); err != nil {
+			return err
+		}
+		return c.sendBlock(ctx, &who, body, *from)
 	}
-	if who.List, err = listName(*from, *name); err != nil {
-		return err
-	}
-	about, ok := who.subject(words)
+}
+
+func (c *call) sendBlock(ctx context.Context, who *subjectFlags, body adminapi.BlockRequest, from string) (err error) {
+	about, ok := who.subject(c.words)
 	if !ok {
-		return c.wrongArguments("one client, address or range, or else --from FILE", words)
+		return c.wrongArguments("one client, address or range, or else --from FILE")
 	}
 	if who.Policy != "" && who.Bucket == "" {
 		return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
 	}
-	if body.AllowWide && *from == "" {
+	if body.AllowWide && from == "" {
 		return errors.New("--allow-wide needs --from FILE; for one range, write --range")
 	}
 	if body.Shorten && body.For == "" {
 		return errors.New("--shorten needs --for; to end a block at once, use rlserver unblock")
 	}
-	if len(words) == 1 && isHuge(about.Range) {
+	if len(c.words) == 1 && isHuge(about.Range) {
 		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
 	}
-	if *from != "" {
-		if body.Addresses, err = c.loadBlocklist(*from, body.AllowWide); err != nil {
+	if from != "" {
+		if body.Addresses, err = c.loadBlocklist(from, body.AllowWide); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
 			fmt.Fprintf(c.Stdout, "Addresses and ranges for the list %s: %d.\n",
 				input.Visible(about.List), len(body.Addresses))
 		}
-		if !isSet(c.flags, "timeout") {
+		if !c.isSet("timeout") {
 			c.server.timeout = time.Minute // every node compiles the list before the response
 		}
 	}
@@ -105,13 +99,7 @@ func isHuge(text string) bool {
 	return ok && network.Bits() < 8 || address.CheckCutOff(text) != nil
 }
 
-const unblockHelp = `rlserver unblock: remove a block, and name whatever still blocks
-
-Usage:
-  rlserver unblock [flags] WHO
-  rlserver unblock [flags] --list NAME | --from FILE
-
-WHO is a client, an address or a CIDR range. A block that also applies to
+const unblockHelp = `WHO is a client, an address or a CIDR range. A block that also applies to
 others stays. To end a penalty or refill a bucket, use rlserver reset.
 
 Examples:
@@ -119,8 +107,7 @@ Examples:
   rlserver unblock --list drop
 `
 
-// unblock runs `rlserver unblock`.
-func (c *remote) unblock(ctx context.Context, args []string) error {
+func unblock(c *call) action {
 	var who subjectFlags
 	who.register(c.flags)
 	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
@@ -128,9 +115,7 @@ func (c *remote) unblock(ctx context.Context, args []string) error {
 		who.List, err = listName(path, "")
 		return err
 	})
-	about, err := c.parseSubject(&who, args, unblockHelp, policiesExits)
-	if err != nil {
-		return err
-	}
-	return c.act(ctx, postRequest(adminapi.UnblockPath, about.Query(), struct{}{}))
+	return c.withSubject(&who, func(ctx context.Context, about adminapi.Subject) error {
+		return c.act(ctx, postRequest(adminapi.UnblockPath, about.Query(), struct{}{}))
+	})
 }

@@ -36,7 +36,7 @@ func listName(from, name string) (string, error) {
 }
 
 // loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
-func (c *remote) loadBlocklist(path string, allowWide bool) ([]string, error) {
+func (c *call) loadBlocklist(path string, allowWide bool) ([]string, error) {
 	name, file, err := readArgument(path, c.Stdin)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (c *remote) loadBlocklist(path string, allowWide bool) ([]string, error) {
 	return all, nil
 }
 
-func (c *remote) warnOfEntries(warning string, entries []string) {
+func (c *call) warnOfEntries(warning string, entries []string) {
 	const named = 4
 	if len(entries) > 0 {
 		printWrapped(c.Stderr, "warning: ", warning+": "+strings.Join(entries[:min(len(entries), named)], ", "))

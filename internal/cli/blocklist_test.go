@@ -13,7 +13,7 @@ import (
 // load reads a blocklist from standard input, and returns its addresses or the error as text.
 func load(text string) (got, stderr string) {
 	var warnings strings.Builder
-	c := remote{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
+	c := call{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
 	all, err := c.loadBlocklist("-", false)
 	if err != nil {
 		return err.Error(), warnings.String()

@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,18 +11,13 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/recordfile"
 	"github.com/rlserver/rlserver/internal/recordjson"
 	"github.com/rlserver/rlserver/policy"
 )
 
-const importUsage = `rlserver clients import: add and change client records from a file
-
-Usage: rlserver clients import [flags] FILE
-
-FILE is CSV or JSON Lines; use - for standard input. It has this form:
+const importHelp = `FILE is CSV or JSON Lines; use - for standard input. It has this form:
 
   client,tier,api_key,anchor,attr.region
   acme,pro,first-secret,2026-01-31,eu
@@ -41,39 +34,30 @@ Examples:
 `
 
 const (
+	clientsPath   = "/v1/clients"
 	maxImportFile = 1 << 30 // bytes
 	maxBatchSize  = 1 << 20 // bytes of a request after which no further change is added
 )
 
 // importer runs one import.
 type importer struct {
-	retrier
+	*call
 
 	dryRun, replace bool
 	warnings        []string // of the server, without repeats
 }
 
-// importClients runs `rlserver clients import`.
-func importClients(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) error {
-	im := importer{retrier: retrier{server: adminClient{resource: clientsResource()}, tick: tick, stderr: stderr}}
-	fs := flag.NewFlagSet("rlserver clients import", flag.ContinueOnError)
-	im.server.flags(fs)
-	fs.Var((*config.Bool)(&im.dryRun), "dry-run", "check the file and count the changes, but change nothing")
-	fs.Var((*config.Bool)(&im.replace), "replace", "delete the records of the clients that the file does not name")
-	files, err := parsePoliciesFlags(fs, args, importUsage, sh.stdout)
+func importClients(c *call) action {
+	im := importer{call: c}
+	c.boolFlag(&im.dryRun, "dry-run", "check the file and count the changes, but change nothing")
+	c.boolFlag(&im.replace, "replace", "delete the records of the clients that the file does not name")
+	return im.run
+}
+
+func (im *importer) run(ctx context.Context) error {
+	plan, err := im.plan(ctx)
 	if err != nil {
 		return err
-	}
-	if len(files) != 1 {
-		return fmt.Errorf("want one FILE, or - for standard input, got %d", len(files))
-	}
-	if err := im.server.open(fs, sh); err != nil {
-		return err
-	}
-	defer im.server.close()
-	plan, err := im.plan(ctx, files[0], sh.stdin)
-	if err != nil {
-		return fmt.Errorf("%w\nNothing was changed", err)
 	}
 	format := "a dry run: %d to add, %d to change, %d to delete, %d unchanged\n"
 	if !im.dryRun {
@@ -82,27 +66,25 @@ func importClients(ctx context.Context, args []string, sh shell, tick ticker, st
 			return err
 		}
 	}
-	fmt.Fprintf(sh.stdout, format, plan.Added, plan.Changed, plan.Deleted, plan.Unchanged)
+	fmt.Fprintf(im.Stdout, format, plan.Added, plan.Changed, plan.Deleted, plan.Unchanged)
 	return nil
 }
 
-// plan reads the file at path and the server's records, and returns the changes if all can be made.
-func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (recordfile.Plan, error) {
-	name, file, err := readRecordFile(path, stdin, im.stderr)
+// plan reads the file and the server's records, and returns the changes if all can be made.
+func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
+	name, file, err := im.readRecordFile(im.words[0])
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
 	existing := (*policy.Records)(nil).Copy()
-	if err := im.server.eachRecord(ctx, im.do, true, existing.Put); err != nil {
+	if err := im.server.eachRecord(ctx, true, existing.Put); err != nil {
 		return recordfile.Plan{}, err
 	}
 	plan, err := file.Plan(existing, im.replace)
 	if err == nil {
 		err = im.checkRights(ctx, plan.Changes)
 	}
-	for _, warning := range im.warnings {
-		fmt.Fprintf(im.stderr, "warning: %s: %s\n", name, input.Visible(warning))
-	}
+	im.warn(name+": ", im.warnings)
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
@@ -110,15 +92,13 @@ func (im *importer) plan(ctx context.Context, path string, stdin io.Reader) (rec
 }
 
 // readRecordFile reads the file at path, or stdin if path is -, and prints its warnings.
-func readRecordFile(path string, stdin io.Reader, stderr io.Writer) (name string, _ *recordfile.File, _ error) {
-	name, raw, err := readLargeArgument(path, stdin)
+func (c *call) readRecordFile(path string) (name string, _ *recordfile.File, _ error) {
+	name, raw, err := readLargeArgument(path, c.Stdin)
 	if err != nil {
 		return "", nil, err
 	}
 	file, err := recordfile.Read(raw)
-	for _, note := range file.Notes {
-		fmt.Fprintf(stderr, "warning: %s: %s\n", name, note)
-	}
+	c.warn(name+": ", file.Notes)
 	if err != nil {
 		return "", nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -163,8 +143,8 @@ func (im *importer) checkRights(ctx context.Context, changes []*recordfile.Chang
 func (im *importer) write(ctx context.Context, changes []*recordfile.Change) error {
 	for done := 0; done < len(changes); {
 		n, _, err := im.sendBatch(ctx, changes[done:], false)
-		if err != nil && done == 0 && !im.unknown {
-			return fmt.Errorf("%w\nNothing was changed", err)
+		if err != nil && done == 0 && !im.server.unknown {
+			return err
 		}
 		if err != nil {
 			return unfinishedError{fmt.Errorf("%w\nThe import stopped after %d of %d changes. Run it again to finish it",
@@ -197,22 +177,18 @@ func (im *importer) sendBatch(
 		body = recordjson.AppendChange(append(body, before), &changes[n].RecordChange)
 		before = ','
 	}
-	response, err := im.do(ctx, request{
-		method:  http.MethodPatch,
+	q := request{
+		method: http.MethodPatch, path: clientsPath, retry: true,
 		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}},
 		body:    append(body, ']'),
 		changes: !dryRun,
-	})
-	if err != nil {
-		return 0, nil, err
 	}
 	var result struct {
 		Refused  []refusal
 		Warnings []string
 	}
-	if json.Unmarshal(response, &result) != nil || result.Refused == nil {
-		im.unknown = im.unknown || !dryRun
-		return 0, nil, im.server.unexpectedResponse(!dryRun)
+	if _, err := im.server.decode(ctx, q, "refused", &result); err != nil {
+		return 0, nil, err
 	}
 	im.warnings = append(im.warnings, result.Warnings...)
 	slices.Sort(im.warnings)

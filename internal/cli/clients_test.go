@@ -122,10 +122,8 @@ func (h *recordHost) run(t *testing.T, stdin string, words ...string) outcome {
 		}
 		return ""
 	}
-	var stdout, stderr strings.Builder
-	args := append([]string{words[0], "--url", h.url}, words[1:]...)
-	code := clientsCommand(t.Context(), args, shell{getenv, strings.NewReader(stdin), &stdout, nil}, tick, &stderr)
-	return outcome{code, stdout.String(), stderr.String()}
+	p := Process{LookupEnv: lookupWith(getenv), Stdin: strings.NewReader(stdin), tick: tick}
+	return runIn(t.Context(), p, "clients", append([]string{words[0], "--url", h.url}, words[1:]...)...)
 }
 
 func (o outcome) has(t *testing.T, code int, texts ...string) {

@@ -2,23 +2,15 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/policy"
 )
 
-const envoyApplyUsage = `rlserver envoy apply: replace a running server's domains with files
-
-Usage: rlserver envoy apply [flags] PATH...
-
-A PATH is a file, a directory, or - for standard input. A file is a Kubernetes
+const envoyApplyHelp = `A PATH is a file, a directory, or - for standard input. A file is a Kubernetes
 manifest with ConfigMaps, or has the form of envoyproxy/ratelimit:
 
   domain: shop
@@ -40,51 +32,35 @@ Examples:
   rlserver envoy apply --watch /etc/ratelimit/config
 `
 
+const envoyPath = "/v1/envoy"
+
 // watchInterval is the time between two readings of the files with --watch.
 const watchInterval = 2 * time.Second
 
 // domainApplier holds the arguments of `rlserver envoy apply`.
 type domainApplier struct {
-	server adminClient
-	opts   applyOptions
-	paths  []string
-	sh     shell
-	stderr io.Writer
+	*call
 
+	opts   applyOptions
 	warned []string // the last warnings of skipped files
 }
 
-// applyDomains runs `rlserver envoy apply`.
-func applyDomains(ctx context.Context, args []string, sh shell, tick ticker, stderr io.Writer) (err error) {
-	a := domainApplier{server: adminClient{resource: envoyResource()}, sh: sh, stderr: stderr}
-	fs := flag.NewFlagSet("rlserver envoy apply", flag.ContinueOnError)
-	a.server.flags(fs)
-	a.opts.flags(fs, "keep the domains that the files do not name")
+func applyDomains(c *call) action {
+	a := domainApplier{call: c}
+	a.opts.flags(c, "keep the domains that the files do not name")
 	var watch bool
-	fs.Var((*config.Bool)(&watch), "watch", "keep running, read the files every "+watchInterval.String()+
+	c.boolFlag(&watch, "watch", "keep running, read the files every "+watchInterval.String()+
 		" and apply them when they change; errors are only printed")
-	if a.paths, err = parsePoliciesFlags(fs, args, envoyApplyUsage, sh.stdout); err != nil {
-		return err
+	return func(ctx context.Context) error {
+		if !watch {
+			_, err := a.applyIfChanged(ctx, nil)
+			return err
+		}
+		if slices.Contains(c.words, "-") {
+			return errors.New("--watch needs files or directories, not standard input")
+		}
+		return a.watch(ctx, c.tick(watchInterval))
 	}
-	switch {
-	case len(a.paths) == 0:
-		err = errNoPath
-	case watch && slices.Contains(a.paths, "-"):
-		err = errors.New("--watch needs files or directories, not standard input")
-	default:
-		err = a.server.open(fs, sh)
-	}
-	if err != nil {
-		return applyError(err)
-	}
-	defer a.server.close()
-	if watch {
-		return a.watch(ctx, tick(watchInterval))
-	}
-	if _, err := a.applyIfChanged(ctx, nil); err != nil {
-		return applyError(err)
-	}
-	return nil
 }
 
 // watch applies the files now and, if they have changed, after every tick, until ctx ends. It
@@ -97,12 +73,12 @@ func (a *domainApplier) watch(ctx context.Context, ticks <-chan time.Time) error
 		settled, err = a.applyIfChanged(ctx, settled)
 		switch {
 		case ctx.Err() != nil && errors.Is(err, policy.ErrOutcomeUnknown):
-			return applyError(err)
+			return err
 		case err == nil || ctx.Err() != nil:
 			printed = ""
 		case err.Error() != printed:
 			printed = err.Error()
-			fmt.Fprintf(a.stderr, "rlserver envoy: %v\n", applyError(err))
+			a.report(err)
 		}
 		select {
 		case <-ctx.Done():
@@ -116,13 +92,13 @@ func (a *domainApplier) watch(ctx context.Context, ticks <-chan time.Time) error
 // if another attempt with them is useless, because they are applied or invalid. Otherwise it returns
 // nil, for example while the server is down.
 func (a *domainApplier) applyIfChanged(ctx context.Context, earlier []domainFile) (settled []domainFile, err error) {
-	files, err := readDomainFiles(a.paths, a.sh.stdin)
+	files, err := readDomainFiles(a.words, a.Stdin)
 	if err != nil || earlier != nil && slices.Equal(files, earlier) {
 		return files, err
 	}
-	chosen, skipped, err := chooseDomains(a.paths, files)
+	chosen, skipped, err := chooseDomains(a.words, files)
 	if !slices.Equal(skipped, a.warned) { // --watch comes here again while the server is down
-		printSkipped(a.stderr, skipped)
+		a.warn("skipped: ", skipped)
 		a.warned = skipped
 	}
 	if err != nil {
@@ -135,9 +111,9 @@ func (a *domainApplier) applyIfChanged(ctx context.Context, earlier []domainFile
 	if err != nil {
 		return nil, err
 	}
-	chosen.texts.printWarnings(a.stderr, result.Warnings)
+	chosen.texts.printWarnings(a.Stderr, result.Warnings)
 	changes := slices.Concat(marked("+ ", result.Added), marked("~ ", result.Changed), marked("- ", result.Deleted))
-	printChanges(a.sh.stdout, changes, a.opts.dryRun)
+	printChanges(a.Stdout, changes, a.opts.dryRun)
 	return files, nil
 }
 
@@ -162,16 +138,11 @@ func (a *domainApplier) protectDamaged(ctx context.Context, chosen *domainChoice
 type domainResult struct{ Added, Changed, Deleted, Warnings []string }
 
 func (a *domainApplier) send(ctx context.Context, texts domainTexts, opts applyOptions) (result domainResult, err error) {
-	response, err := a.server.do(ctx, opts.request(texts.join()))
-	switch {
-	case errors.Is(err, policy.ErrOutcomeUnknown):
-		return result, err
-	case err != nil:
-		return result, errors.New(texts.locateLines(err.Error()))
-	case json.Unmarshal(response, &result) != nil || result.Added == nil:
-		return result, a.server.unexpectedResponse(!opts.dryRun)
+	_, err = a.server.decode(ctx, opts.request(envoyPath, texts.join()), "added", &result)
+	if err != nil && !errors.Is(err, policy.ErrOutcomeUnknown) {
+		err = errors.New(texts.locateLines(err.Error()))
 	}
-	return result, nil
+	return result, err
 }
 
 // marked returns the names with mark before each one.

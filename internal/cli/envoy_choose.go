@@ -3,12 +3,10 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/input"
 )
 
 // domainChoice holds the texts that `rlserver envoy` takes from its files.
@@ -63,12 +61,6 @@ func describePaths(paths []string) string {
 		return text
 	}
 	return "standard input"
-}
-
-func printSkipped(w io.Writer, reasons []string) {
-	for _, reason := range reasons {
-		fmt.Fprintf(w, "warning: skipped: %s\n", input.Visible(reason))
-	}
 }
 
 func (c *domainChoice) take(texts domainTexts, domains []*envoyconfig.Domain) {

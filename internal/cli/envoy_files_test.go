@@ -10,10 +10,7 @@ import (
 // envoyCheck runs `rlserver envoy check`.
 func envoyCheck(t *testing.T, stdin string, words ...string) outcome {
 	t.Helper()
-	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout, nil}
-	code := envoyCommand(t.Context(), append([]string{"check"}, words...), sh, nil, &stderr)
-	return outcome{code, stdout.String(), stderr.String()}
+	return runIn(t.Context(), Process{Stdin: strings.NewReader(stdin)}, "envoy", append([]string{"check"}, words...)...)
 }
 
 func TestEnvoyAppliesAllFilesOfADirectory(t *testing.T) {

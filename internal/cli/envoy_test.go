@@ -55,10 +55,7 @@ func (h *policyHost) envoy(t *testing.T, stdin string, words ...string) outcome 
 }
 
 func (h *policyHost) envoyWith(ctx context.Context, tick ticker, stdin string, words ...string) outcome {
-	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(stdin), &stdout, nil}
-	code := envoyCommand(ctx, append(words, "--url", h.url), sh, tick, &stderr)
-	return outcome{code, stdout.String(), stderr.String()}
+	return runIn(ctx, Process{Stdin: strings.NewReader(stdin), tick: tick}, "envoy", append(words, "--url", h.url)...)
 }
 
 // writeTree writes files, given by name, into dir.

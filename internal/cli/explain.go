@@ -8,11 +8,7 @@ import (
 	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
-const explainHelp = `rlserver explain: show what limits or blocks someone, and until when
-
-Usage: rlserver explain [flags] WHO
-
-WHO is a client, an address, a range, another value of a policy's PER, a key of
+const explainHelp = `WHO is a client, an address, a range, another value of a policy's PER, a key of
 RL.ALLOW, a value in Envoy's descriptors, or what rlserver top lists. Nothing
 is charged. Give an API key with --api-key-file, so that it stays out of the
 shell's history and the list of processes.
@@ -26,35 +22,30 @@ Examples:
 
 const listFlagUsage = "in place of WHO: the `name` of a blocklist"
 
-// explain runs `rlserver explain`.
-func (c *remote) explain(ctx context.Context, args []string) error {
+func explain(c *call) action {
 	var who subjectFlags
 	who.register(c.flags)
 	who.registerRequest(c.flags)
 	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
-	about, err := c.parseSubject(&who, args, explainHelp, readExits)
-	if err != nil {
-		return err
-	}
-	var e adminapi.Explanation
-	q, err := who.withKey(getRequest(adminapi.ExplainPath, about.Query()), c.Stdin)
-	if err != nil {
-		return err
-	}
-	return c.call(ctx, q, "verdict", &e, func() { printExplanation(c.Stdout, &e) })
+	return c.withSubject(&who, func(ctx context.Context, about adminapi.Subject) error {
+		var e adminapi.Explanation
+		q, err := who.withKey(getRequest(adminapi.ExplainPath, about.Query()), c.Stdin)
+		if err != nil {
+			return err
+		}
+		return c.show(ctx, q, "verdict", &e, func() { printExplanation(c.Stdout, &e) })
+	})
 }
 
-// parseSubject parses the arguments of a command that is about one subject.
-func (c *remote) parseSubject(who *subjectFlags, args []string, help, exits string) (adminapi.Subject, error) {
-	words, err := parseFlags(c.flags, args, help, exits, c.Stdout)
-	if err != nil {
-		return adminapi.Subject{}, err
+// withSubject returns the action of a command that is about one subject.
+func (c *call) withSubject(who *subjectFlags, run func(context.Context, adminapi.Subject) error) action {
+	return func(ctx context.Context) error {
+		about, ok := who.subject(c.words)
+		if !ok {
+			return c.wrongArguments("one WHO, such as a client, an address or a key, or one flag in its place")
+		}
+		return run(ctx, about)
 	}
-	about, ok := who.subject(words)
-	if !ok {
-		return about, c.wrongArguments("one WHO, such as a client, an address or a key, or one flag in its place", words)
-	}
-	return about, nil
 }
 
 func printExplanation(w io.Writer, e *adminapi.Explanation) {

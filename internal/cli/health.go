@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,11 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-const healthUsage = `rlserver health: check the server on this machine
-
-Usage: rlserver health [--ready] [flags of the server]
-
-It asks the admin HTTP server, and exits with 0 if the server is healthy and
+const healthHelp = `It asks the admin HTTP server, and exits with 0 if the server is healthy and
 with 1 otherwise. It reads --admin-addr and the TLS settings as the server
 does: from flags, the environment and --config. It needs no password, and does
 not verify the server's certificate.
@@ -35,13 +29,8 @@ Examples:
   rlserver health --ready --config rlserver.conf
 `
 
-// checkHealth runs `rlserver health`.
-func checkHealth(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout io.Writer) error {
-	h, err := config.ParseHealth(args, lookupEnv)
-	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprint(stdout, healthUsage)
-		return nil
-	}
+func checkHealth(ctx context.Context, c *call) error {
+	h, err := config.ParseHealth(c.words, c.LookupEnv)
 	if err != nil {
 		return err
 	}
@@ -68,6 +57,6 @@ func checkHealth(ctx context.Context, args []string, lookupEnv func(string) (str
 	if text := strings.TrimSpace(string(body)); response.StatusCode != http.StatusOK || text != "ok" {
 		return fmt.Errorf("%s answers %d: %s", h.URL, response.StatusCode, input.Visible(text))
 	}
-	fmt.Fprintln(stdout, "ok")
+	fmt.Fprintln(c.Stdout, "ok")
 	return nil
 }

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -13,11 +15,7 @@ import (
 	"github.com/rlserver/rlserver/snapshot"
 )
 
-const inspectUsage = `rlserver inspect: print a backup, snapshot or journal as text
-
-Usage: rlserver inspect FILE
-
-FILE is from rlserver backup, or a .snapshot or .journal file from buckets/ in
+const inspectHelp = `FILE is from rlserver backup, or a .snapshot or .journal file from buckets/ in
 the data directory. The command only reads it, so the server can keep running.
 
 A backup is checked as for a restore; if it is damaged, the exit code is 1.
@@ -29,25 +27,19 @@ Examples:
   rlserver inspect rlserver-data/buckets/buckets-000042.snapshot
 `
 
-// inspect runs `rlserver inspect`. It only reads the file, so it is safe while the server runs.
-func inspect(args []string, stdout io.Writer) (err error) {
-	if len(args) != 1 {
-		return errors.New("want the name of one file; see rlserver inspect --help")
+func inspect(_ context.Context, c *call) (err error) {
+	if asksForHelp(c.words[0]) {
+		return flag.ErrHelp
 	}
-	switch args[0] {
-	case "help", "-h", "-help", "--help":
-		fmt.Fprint(stdout, inspectUsage)
-		return nil
-	}
-	file, err := os.Open(args[0])
+	file, err := os.Open(c.words[0])
 	if err != nil {
 		return err
 	}
 	defer file.Close() //nolint:errcheck // it was only read
-	out := bufio.NewWriter(stdout)
+	out := bufio.NewWriter(c.Stdout)
 	defer func() { err = errors.Join(err, out.Flush()) }()
 	if err := printFile(out, file); err != nil {
-		return fmt.Errorf("%s: %w", args[0], err)
+		return fmt.Errorf("%s: %w", c.words[0], err)
 	}
 	return nil
 }

@@ -54,3 +54,10 @@ func alignColumns(rows [][]string) []string {
 func printTable(w io.Writer, rows [][]string) {
 	fmt.Fprintln(w, strings.Join(alignColumns(rows), "\n"))
 }
+
+// printLines prints lines from a server, without their control characters.
+func printLines(w io.Writer, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, input.Visible(line))
+	}
+}

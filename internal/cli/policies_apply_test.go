@@ -116,6 +116,22 @@ func TestPolicyCommandLine(t *testing.T) {
 	}
 }
 
+const policiesUsage = `rlserver policies: check, apply or export a policy file
+
+Usage:
+  rlserver policies check [flags] FILE   validate the file without a server
+  rlserver policies apply [flags] FILE   replace the server's policies
+  rlserver policies export [flags]       print the server's policies
+
+Each command lists its flags with --help.
+
+Example:
+  rlserver policies export > policies.yaml
+  # Edit the file, preview the changes, then apply them.
+  rlserver policies apply --dry-run policies.yaml
+  rlserver policies apply policies.yaml
+` + writeExits
+
 func TestPolicyHelp(t *testing.T) {
 	for words, want := range map[string]string{
 		"--help":        "rlserver policies apply [flags] FILE",

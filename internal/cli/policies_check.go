@@ -2,10 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
@@ -13,42 +14,37 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-const checkUsage = `rlserver policies check: validate a policy file without a server
-
-Usage: rlserver policies check [flags] FILE
-
-FILE is YAML or JSON; use - for standard input. Warnings go to standard error
+const checkHelp = `FILE is YAML or JSON; use - for standard input. Warnings go to standard error
 and do not change the exit code.
 
 Example:
   rlserver policies check policies.yaml
 `
 
-// checkPolicies runs `rlserver policies check`.
-func checkPolicies(args []string, sh shell, stderr io.Writer) error {
-	fs := flag.NewFlagSet("rlserver policies check", flag.ContinueOnError)
-	var bounds limit.Bounds
-	maxLogFlag(fs, &bounds)
-	files, err := parseFlags(fs, args, checkUsage, readExits, sh.stdout)
-	if err != nil {
+func checkPolicies(c *call) action {
+	bounds := c.maxLogFlag()
+	return func(context.Context) error {
+		file, err := c.checkPolicyFile(c.words[0], *bounds)
+		if err == nil {
+			fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
+		}
 		return err
 	}
-	if len(files) != 1 {
-		return fmt.Errorf("check: want one FILE, or - for standard input, got %d", len(files))
-	}
-	file, err := readPolicyFile(files[0], sh.stdin, bounds)
-	if err != nil {
-		return fmt.Errorf("check: %w", err)
-	}
-	file.warnings = append(file.warnings, policy.Conflicts(file.policies)...)
-	file.printWarnings(stderr)
-	fmt.Fprintf(sh.stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
-	return nil
 }
 
-func maxLogFlag(fs *flag.FlagSet, bounds *limit.Bounds) {
-	config.IntVar(fs, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog,
+// checkPolicyFile reads a file that no server will see, and prints all warnings.
+func (c *call) checkPolicyFile(path string, bounds limit.Bounds) (policyFile, error) {
+	file, err := readPolicyFile(path, c.Stdin, bounds)
+	file.warnings = append(file.warnings, policy.Conflicts(file.policies)...)
+	file.printWarnings(c)
+	return file, err
+}
+
+func (c *call) maxLogFlag() *limit.Bounds {
+	var bounds limit.Bounds
+	config.IntVar(c.flags, &bounds.MaxLog, "max-log", limit.DefaultBounds().MaxLog,
 		"the server's --max-log: the largest limit of a sliding-log, in `units`")
+	return &bounds
 }
 
 // policyFile is a valid policy file.
@@ -87,15 +83,11 @@ func readArgument(path string, stdin io.Reader) (name string, file input.File, e
 }
 
 // printWarnings prints the file's warnings, and then those of the server that differ from them.
-func (f policyFile) printWarnings(w io.Writer, ofServer ...string) {
+func (f policyFile) printWarnings(c *call, ofServer ...string) {
 	printed := map[string]bool{}
 	for _, warning := range f.warnings {
 		printed[warning.String()] = true
-		fmt.Fprintf(w, "warning: %s: %s\n", f.name, warning)
+		fmt.Fprintf(c.Stderr, "warning: %s: %s\n", f.name, warning)
 	}
-	for _, warning := range ofServer {
-		if !printed[warning] {
-			fmt.Fprintf(w, "warning: %s: %s\n", f.name, input.Visible(warning))
-		}
-	}
+	c.warn(f.name+": ", slices.DeleteFunc(ofServer, func(warning string) bool { return printed[warning] }))
 }

@@ -141,9 +141,22 @@ type outcome struct {
 
 func runPolicyWords(t *testing.T, environment map[string]string, stdin string, words ...string) outcome {
 	t.Helper()
+	p := Process{Stdin: strings.NewReader(stdin), LookupEnv: lookupWith(func(name string) string { return environment[name] })}
+	return runIn(t.Context(), p, "policies", words...)
+}
+
+func lookupWith(getenv func(string) string) func(string) (string, bool) {
+	return func(name string) (string, bool) { return getenv(name), getenv(name) != "" }
+}
+
+// runIn runs a subcommand, and collects its output. By default, the environment is empty.
+func runIn(ctx context.Context, p Process, name string, words ...string) outcome {
 	var stdout, stderr strings.Builder
-	sh := shell{func(name string) string { return environment[name] }, strings.NewReader(stdin), &stdout, nil}
-	code := policiesCommand(t.Context(), words, sh, &stderr)
+	p.Stdout, p.Stderr = &stdout, &stderr
+	if p.LookupEnv == nil {
+		p.LookupEnv = func(string) (string, bool) { return "", false }
+	}
+	code, _ := Run(ctx, append([]string{name}, words...), p)
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

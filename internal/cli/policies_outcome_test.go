@@ -30,10 +30,8 @@ func TestApplyInterrupted(t *testing.T) {
 	h := hostPolicies(t, nil, nil)
 	ctx, interrupt := context.WithCancel(t.Context())
 	h.policies.silent, h.policies.replaced = true, interrupt
-	var stdout, stderr strings.Builder
-	sh := shell{func(string) string { return "" }, strings.NewReader(document("a 1")), &stdout, nil}
-	code := policiesCommand(ctx, []string{"apply", "--url", h.url, "-"}, sh, &stderr)
-	outcome{code, stdout.String(), stderr.String()}.expect(t, 2, "", "interrupted before the response arrived")
+	p := Process{Stdin: strings.NewReader(document("a 1"))}
+	runIn(ctx, p, "policies", "apply", "--url", h.url, "-").expect(t, 2, "", "interrupted before the response arrived")
 }
 
 // A lost connection or a proxy error gives an unknown outcome only if the policies were uploaded

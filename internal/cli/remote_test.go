@@ -297,11 +297,12 @@ func FuzzArgumentsFor(f *testing.F) {
 		if client == bucket || (policy == "") != (bucket == "") {
 			return
 		}
-		c := remote{flags: flag.NewFlagSet("", flag.ContinueOnError)}
+		c := call{flags: flag.NewFlagSet("", flag.ContinueOnError)}
 		var who subjectFlags
 		who.register(c.flags)
 		text := argumentsFor(want.Query().Encode())
-		if got, err := c.parseSubject(&who, splitQuoted(text), "", ""); got != want || err != nil {
+		err := c.parseFlags(splitQuoted(text))
+		if got, ok := who.subject(c.words); got != want || !ok || err != nil {
 			t.Errorf("%+v is printed as %s, and read as %+v, %v", want, text, got, err)
 		}
 	})

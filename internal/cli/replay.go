@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -20,14 +19,9 @@ import (
 	"github.com/rlserver/rlserver/internal/replay"
 	"github.com/rlserver/rlserver/internal/replay/accesslog"
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 )
 
-const replayUsage = `rlserver replay: show from access logs whom limits would deny
-
-Usage: rlserver replay [flags] LOG...
-
-It needs no server. Without --policies it compares candidate limits. A LOG is
+const replayHelp = `It needs no server. Without --policies it compares candidate limits. A LOG is
 in the common or combined format, Envoy's default format, or the JSON of nginx,
 Caddy, Traefik or Envoy, with or without gzip. Use - for standard input.
 
@@ -40,24 +34,22 @@ Examples:
 
 // replayCommand is one run of `rlserver replay`.
 type replayCommand struct {
-	Process
+	*call
 
 	options                 replay.Options
-	bounds                  limit.Bounds
+	bounds                  *limit.Bounds
 	policies, clients, html string // paths
-	logs                    []string
-	json                    bool
+	pathMode                string
 }
 
-func runReplay(ctx context.Context, args []string, p Process) error {
-	c := &replayCommand{Process: p}
-	if err := c.parse(args); err != nil {
+func (c *replayCommand) run(ctx context.Context) error {
+	if err := c.checkFlags(); err != nil {
 		return err
 	}
 	if err := errors.Join(c.checkPage(), c.readPolicies(), c.readClients()); err != nil {
 		return err
 	}
-	report, err := c.run(ctx)
+	report, err := c.replay(ctx)
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
@@ -67,35 +59,36 @@ func runReplay(ctx context.Context, args []string, p Process) error {
 	return errors.Join(c.print(report), c.writePage(report))
 }
 
-func (c *replayCommand) parse(args []string) (err error) {
-	o := &c.options
-	fs := flag.NewFlagSet("rlserver replay", flag.ContinueOnError)
+func replayLogs(base *call) action {
+	c := &replayCommand{call: base, bounds: base.maxLogFlag()}
+	o, fs := &c.options, c.flags
 	fs.Func("policies", "replay the policies of this `file`", onePath(&c.policies))
 	fs.Func("clients", "a `file` of client records, as for rlserver clients import", onePath(&c.clients))
 	fs.Func("html", "also write a page with charts to this `file`", onePath(&c.html))
-	fs.Var((*config.Bool)(&c.json), "json", "print the report as JSON")
+	c.boolFlag(&c.json, "json", "print the report as JSON")
 	fs.Var(&o.Fields, "field", "`NAME=FIELD` reads a value from this field of a JSON log, and can be repeated. "+
 		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host")
 	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)
-	paths := fs.String("paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
+	fs.StringVar(&c.pathMode, "paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
 	config.IntVar(fs, &o.Top, "top", 10, "list this `number` of clients and endpoints")
-	maxLogFlag(fs, &c.bounds)
-	if c.logs, err = parseFlags(fs, args, replayUsage, readExits, c.Stdout); err != nil {
-		return err
-	}
-	o.ExactPaths = *paths == "exact"
+	return c.run
+}
+
+func (c *replayCommand) checkFlags() error {
+	o := &c.options
+	o.ExactPaths = c.pathMode == "exact"
 	o.Candidates = c.html != ""
-	if len(c.logs) == 0 && !isTerminal(c.Stdin) {
-		c.logs = []string{"-"}
+	if len(c.words) == 0 && !isTerminal(c.Stdin) {
+		c.words = []string{"-"}
 	}
-	inputs := append([]string{c.policies, c.clients}, c.logs...)
+	inputs := append([]string{c.policies, c.clients}, c.words...)
 	switch {
-	case len(c.logs) == 0:
-		return errors.New("want a LOG, or - for standard input; see rlserver replay --help")
+	case len(c.words) == 0:
+		return c.wrongArguments("a LOG, or - for standard input")
 	case slices.Contains(inputs[slices.Index(inputs, "-")+1:], "-"):
 		return errors.New("only one file can come from standard input")
-	case !o.ExactPaths && *paths != "loose":
-		return fmt.Errorf("--paths must be loose or exact, got %q", *paths)
+	case !o.ExactPaths && c.pathMode != "loose":
+		return fmt.Errorf("--paths must be loose or exact, got %q", c.pathMode)
 	case o.Top < 1:
 		return fmt.Errorf("--top must be at least 1, got %d", o.Top)
 	}
@@ -139,15 +132,13 @@ func (c *replayCommand) readPolicies() error {
 	if c.policies == "" {
 		return nil
 	}
-	file, err := readPolicyFile(c.policies, c.Stdin, c.bounds)
+	file, err := c.checkPolicyFile(c.policies, *c.bounds)
 	if err != nil {
 		return err
 	}
 	if len(file.policies) == 0 {
 		return fmt.Errorf("%s has no policies; leave out --policies to compare candidate limits", file.name)
 	}
-	file.warnings = append(file.warnings, policy.Conflicts(file.policies)...)
-	file.printWarnings(c.Stderr)
 	c.options.Policies = file.policies
 	return nil
 }
@@ -156,7 +147,7 @@ func (c *replayCommand) readClients() error {
 	if c.clients == "" {
 		return nil
 	}
-	name, file, err := readRecordFile(c.clients, c.Stdin, c.Stderr)
+	name, file, err := c.readRecordFile(c.clients)
 	if err != nil {
 		return err
 	}
@@ -166,10 +157,10 @@ func (c *replayCommand) readClients() error {
 	return nil
 }
 
-func (c *replayCommand) run(ctx context.Context) (*replay.Report, error) {
+func (c *replayCommand) replay(ctx context.Context) (*replay.Report, error) {
 	var files []accesslog.File
 	var opened []os.FileInfo
-	for _, path := range c.logs {
+	for _, path := range c.words {
 		if path == "-" {
 			files = append(files, accesslog.File{Name: "standard input", Reader: c.Stdin})
 			continue
@@ -198,9 +189,7 @@ func (c *replayCommand) run(ctx context.Context) (*replay.Report, error) {
 }
 
 func (c *replayCommand) print(report *replay.Report) error {
-	for _, warning := range report.Warnings {
-		fmt.Fprintln(c.Stderr, "warning:", input.Visible(warning))
-	}
+	c.warn("", report.Warnings)
 	if c.json {
 		if report.Skipped > 0 {
 			fmt.Fprintf(c.Stderr, "warning: skipped lines: %d, first at %v\n", report.Skipped, report.FirstSkipped)

@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 
@@ -12,11 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-const resetHelp = `rlserver reset: refill someone's buckets, and end their penalties
-
-Usage: rlserver reset [flags] WHO
-
-WHO is as for rlserver explain. Without further flags, all of its buckets are
+const resetHelp = `WHO is as for rlserver explain. Without further flags, all of its buckets are
 refilled, also a month's quota. --policy reaches only that policy's bucket.
 --tier, --endpoint and --attr reach the buckets that such a request uses, but
 one with a window of a day or more only if its policy names or counts by them.
@@ -30,40 +24,33 @@ Examples:
   rlserver reset --policy envoy:edge --bucket 'plan=free user=ada'
 `
 
-// reset runs `rlserver reset`.
-func (c *remote) reset(ctx context.Context, args []string) error {
+func reset(c *call) action {
 	who := subjectFlags{strict: true}
 	who.register(c.flags)
 	who.registerRequest(c.flags)
-	about, err := c.parseSubject(&who, args, resetHelp, policiesExits)
-	if err != nil {
-		return err
-	}
-	query := about.Query()
-	if who.query != "" {
-		query, _ = url.ParseQuery(who.query) // as it is, so that the server refuses what it would ignore
-	}
-	q, err := who.withKey(postRequest(adminapi.ResetPath, query, struct{}{}), c.Stdin)
-	if err != nil {
-		return err
-	}
-	if about.Policy != "" && q.apiKey == "" {
-		if err := c.checkNarrowReset(ctx, about); err != nil {
+	return c.withSubject(&who, func(ctx context.Context, about adminapi.Subject) error {
+		query := about.Query()
+		if who.query != "" {
+			query, _ = url.ParseQuery(who.query) // as it is, so that the server refuses what it would ignore
+		}
+		q, err := who.withKey(postRequest(adminapi.ResetPath, query, struct{}{}), c.Stdin)
+		if err != nil {
 			return err
 		}
-	}
-	return c.act(ctx, q)
+		if about.Policy != "" && q.apiKey == "" {
+			if err := c.checkNarrowReset(ctx, about); err != nil {
+				return err
+			}
+		}
+		return c.act(ctx, q)
+	})
 }
 
 // checkNarrowReset fails if the server would reset more than the subject's policy, as release 0.3.0 does.
-func (c *remote) checkNarrowReset(ctx context.Context, about adminapi.Subject) error {
-	if err := c.server.open(c.flags, c.shell()); err != nil {
-		return err
-	}
-	defer c.server.close()
+func (c *call) checkNarrowReset(ctx context.Context, about adminapi.Subject) error {
 	var e adminapi.Explanation
 	_, err := c.server.decode(ctx, getRequest(adminapi.ExplainPath, about.Query()), "verdict", &e)
-	if refusal, ok := errors.AsType[*responseError](err); ok && refusal.code < http.StatusInternalServerError {
+	if isRefusal(err) {
 		return nil // 0.3.0 refuses the reset for the same reason, and a later release may allow only the reset
 	}
 	if err != nil {
@@ -82,9 +69,9 @@ func (c *remote) checkNarrowReset(ctx context.Context, about adminapi.Subject) e
 }
 
 // act sends a block, an unblock or a reset, and prints the result.
-func (c *remote) act(ctx context.Context, q request) error {
+func (c *call) act(ctx context.Context, q request) error {
 	var result adminapi.ActionResult
-	return c.call(ctx, q, "changed", &result, func() {
+	return c.show(ctx, q, "changed", &result, func() {
 		for _, message := range result.Messages {
 			printWrapped(c.Stdout, "", message)
 		}

@@ -5,30 +5,21 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/backup"
-	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
 )
 
-const restoreUsage = `rlserver restore: load a backup into a running node or cluster
-
-Usage:
-  rlserver restore [flags] FILE
-  rlserver restore [flags] --buckets DIR...
-
-The whole backup is checked first. What is missing is added. Policies, domains,
+const restoreHelp = `The whole backup is checked first. What is missing is added. Policies, domains,
 clients and grants that differ are named, and stay as they are. Of two copies
 of a bucket, the one with less left stays. Nothing is deleted, so a restore is
 safe under traffic, and can be repeated. A restored strict bucket starts empty.
@@ -53,46 +44,35 @@ type partSource func(use func(backup.Part) error) error
 
 // restoreRun is one run of `rlserver restore`.
 type restoreRun struct {
-	retrier
+	*call
 
 	options  backup.Options
-	stdout   io.Writer
 	progress progress
-	report   backup.Report
+	result   backup.Report
 }
 
-// runRestore runs `rlserver restore`.
-func runRestore(ctx context.Context, args []string, p Process, now func() time.Time, tick ticker) error {
-	x := restoreRun{retrier: retrier{tick: tick, stderr: p.Stderr}, stdout: p.Stdout, progress: newProgress(p.Stderr)}
-	x.server.resource = resource{"/v1/restore", "backup", backupRights}
-	x.server.ifUnknown = stoppedHalfway
-	flags := flag.NewFlagSet("rlserver restore", flag.ContinueOnError)
-	x.server.flags(flags)
+func restore(c *call) action {
+	x := restoreRun{call: c, progress: newProgress(c.Stderr)}
 	var fromDirs bool
-	flags.Var((*config.Bool)(&fromDirs), "buckets", "restore only buckets, from copies of the nodes' buckets/ directories")
-	flags.Var((*config.Bool)(&x.options.Force), "force", "let the backup's version win, also for buckets")
-	flags.Var((*config.Bool)(&x.options.DryRun), "dry-run", "show what would change, but change nothing")
-	paths, err := parseFlags(flags, args, restoreUsage, restoreExits, p.Stdout)
-	if err != nil {
-		return err
+	c.boolFlag(&fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
+	c.boolFlag(&x.options.Force, "force", "let the backup's version win, also for buckets")
+	c.boolFlag(&x.options.DryRun, "dry-run", "show what would change, but change nothing")
+	return func(ctx context.Context) error {
+		if len(c.words) == 0 || len(c.words) > 1 && !fromDirs {
+			return c.wrongArguments("one FILE, or --buckets and directories")
+		}
+		if fromDirs {
+			return x.run(ctx, func(use func(backup.Part) error) error {
+				return backup.ReadDirs(c.words, time.Now().UnixNano(), use)
+			})
+		}
+		file, err := openBackup(c.words[0])
+		if err != nil {
+			return err
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		return x.run(ctx, fileSource(file))
 	}
-	if len(paths) == 0 || len(paths) > 1 && !fromDirs {
-		return fmt.Errorf("want one FILE, or --buckets and directories, got %q; see rlserver restore --help",
-			strings.Join(paths, " "))
-	}
-	if err := x.server.open(flags, p.shell()); err != nil {
-		return err
-	}
-	defer x.server.close()
-	if fromDirs {
-		return x.run(ctx, func(use func(backup.Part) error) error { return backup.ReadDirs(paths, now().UnixNano(), use) })
-	}
-	file, err := openBackup(paths[0])
-	if err != nil {
-		return fmt.Errorf("%w\nNothing was changed", err)
-	}
-	defer file.Close() //nolint:errcheck // it was only read
-	return x.run(ctx, fileSource(file))
 }
 
 func openBackup(path string) (*os.File, error) {
@@ -141,15 +121,13 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 		})
 	}
 	x.progress.clear()
-	total := x.report.Total()
-	changed := x.unknown || !x.options.DryRun && total.Added+total.Replaced > 0
-	switch {
-	case errors.Is(err, policy.ErrOutcomeUnknown): // it says what to do
-		return err
-	case err != nil && changed:
+	total := x.result.Total()
+	changed := x.server.unknown || !x.options.DryRun && total.Added+total.Replaced > 0
+	if err != nil && changed && !errors.Is(err, policy.ErrOutcomeUnknown) { // which already says what to do
 		return unfinishedError{fmt.Errorf("%w\n%s", err, stoppedHalfway)}
-	case err != nil:
-		return fmt.Errorf("%w\nNothing was changed", err)
+	}
+	if err != nil {
+		return err
 	}
 	x.printReport()
 	if total.Refused == 0 {
@@ -171,47 +149,44 @@ func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
 	if err := w.End(); err != nil {
 		return err
 	}
-	q := request{method: http.MethodPut, body: body.Bytes(), bodyType: backup.MediaType, wantType: "application/json"}
-	q.query = url.Values{"force": {strconv.FormatBool(x.options.Force)}, "dry_run": {strconv.FormatBool(x.options.DryRun)}}
-	q.changes = p != nil && !x.options.DryRun
-	do := x.do
-	if p == nil || p.Kind == backup.KindBuckets { // the node itself waits for the owners of slots
-		do = x.server.do
+	q := request{
+		method: http.MethodPut, path: "/v1/restore",
+		query: url.Values{"force": {fmt.Sprint(x.options.Force)}, "dry_run": {fmt.Sprint(x.options.DryRun)}},
+		body:  body.Bytes(), bodyType: backup.MediaType, wantType: "application/json",
+		changes: p != nil && !x.options.DryRun,
+		retry:   p != nil && p.Kind != backup.KindBuckets, // the node itself waits for the owners of slots
 	}
-	response, err := do(ctx, q)
-	var report backup.Report
-	if err == nil && json.Unmarshal(response, &report) != nil {
-		err = x.server.unexpectedResponse(q.changes)
-	}
+	response, err := x.server.do(ctx, q)
 	if err != nil {
 		return err
 	}
-	x.answered = true
-	x.report.Add(&report)
-	x.progress.clear()
-	for _, note := range report.Notes {
-		fmt.Fprintln(x.stdout, input.Visible(note))
+	var report backup.Report
+	if json.Unmarshal(response, &report) != nil {
+		return x.server.unexpectedResponse(q)
 	}
+	x.result.Add(&report)
+	x.progress.clear()
+	printLines(x.Stdout, report.Notes)
 	return nil
 }
 
 func (x *restoreRun) printReport() {
-	r := &x.report
+	r := &x.result
 	row := func(kind string, c backup.Counts) []string {
 		return strings.Fields(fmt.Sprintln(kind, c.Added, c.Replaced, c.Same, c.Kept, c.Ended, c.Refused))
 	}
-	printTable(x.stdout, [][]string{
+	printTable(x.Stdout, [][]string{
 		{"KIND", "ADDED", "REPLACED", "SAME", "KEPT", "ENDED", "REFUSED"},
 		row("policies", r.Policies), row("domains", r.Domains), row("clients", r.Clients),
 		row("grants", r.Grants), row("buckets", r.Buckets),
 	})
 	if r.Emptied > 0 {
-		fmt.Fprintf(x.stdout, "%s empty.\n", amount(r.Emptied, "strict bucket starts", "strict buckets start"))
+		fmt.Fprintf(x.Stdout, "%s empty.\n", amount(r.Emptied, "strict bucket starts", "strict buckets start"))
 	}
 	if r.Total().Kept > 0 {
-		fmt.Fprintln(x.stdout, "Kept: the server's version differs, or its bucket has less left. --force replaces it.")
+		fmt.Fprintln(x.Stdout, "Kept: the server's version differs, or its bucket has less left. --force replaces it.")
 	}
 	if x.options.DryRun {
-		fmt.Fprintln(x.stdout, "This was a dry run. Nothing was changed.")
+		fmt.Fprintln(x.Stdout, "This was a dry run. Nothing was changed.")
 	}
 }

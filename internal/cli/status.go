@@ -10,11 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
-const statusHelp = `rlserver status: show whether the cluster is healthy, and what to do if not
-
-Usage: rlserver status [flags]
-
-Any node or gateway answers for the whole cluster.
+const statusHelp = `Any node or gateway answers for the whole cluster.
 
 Example:
   rlserver status --url https://10.0.0.1:8379 --password-file admin.secret
@@ -28,17 +24,9 @@ Exit codes:
 
 const statusPath = "/v1/status"
 
-// status runs `rlserver status`.
-func (c *remote) status(ctx context.Context, args []string) error {
-	words, err := parseFlags(c.flags, args, statusHelp, statusExits, c.Stdout)
-	if err != nil {
-		return err
-	}
-	if len(words) > 0 {
-		return c.wrongArguments("only flags, such as --url", words)
-	}
+func status(ctx context.Context, c *call) error {
 	var s adminapi.Status
-	err = c.call(ctx, getRequest(statusPath, nil), "needs_attention", &s, func() { printStatus(c.Stdout, &s) })
+	err := c.show(ctx, getRequest(statusPath, nil), "needs_attention", &s, func() { printStatus(c.Stdout, &s) })
 	if _, silent := errors.AsType[noResponseError](err); silent {
 		return fmt.Errorf("%w\nIf this node is down, start it, or ask another one with --url", err)
 	}

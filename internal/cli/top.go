@@ -11,11 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
-const topHelp = `rlserver top: list who is denied most, or who asks most
-
-Usage: rlserver top [flags]
-
-The counts are for the whole cluster and the last one to two minutes. They may
+const topHelp = `The counts are for the whole cluster and the last one to two minutes. They may
 be too low, but never too high.
 The column WHO is quoted for a shell: pass it to rlserver explain or reset.
 
@@ -24,24 +20,18 @@ Examples:
   rlserver top --by asked --policy login --count 5
 `
 
-// top runs `rlserver top`.
-func (c *remote) top(ctx context.Context, args []string) error {
+func top(c *call) action {
 	by := c.flags.String("by", "denied", "`requests` to count: denied or asked")
 	policy := c.flags.String("policy", "", "list only the buckets of this `policy`, or of envoy:DOMAIN")
 	count := c.flags.String("count", "10", "maximum `number` of rows")
-	words, err := parseFlags(c.flags, args, topHelp, readExits, c.Stdout)
-	if err != nil {
-		return err
+	return func(ctx context.Context) error {
+		query := url.Values{"by": {strings.ToLower(*by)}, "count": {*count}}
+		if *policy != "" {
+			query.Set("policy", *policy)
+		}
+		var top adminapi.Top
+		return c.show(ctx, getRequest("/v1/top", query), "rows", &top, func() { printTop(c.Stdout, &top, query.Get("by")) })
 	}
-	if len(words) > 0 {
-		return c.wrongArguments("only flags, such as --count", words)
-	}
-	query := url.Values{"by": {strings.ToLower(*by)}, "count": {*count}}
-	if *policy != "" {
-		query.Set("policy", *policy)
-	}
-	var top adminapi.Top
-	return c.call(ctx, getRequest("/v1/top", query), "rows", &top, func() { printTop(c.Stdout, &top, query.Get("by")) })
 }
 
 func printTop(w io.Writer, top *adminapi.Top, by string) {

@@ -45,9 +45,7 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 			}
 			return ""
 		}
-		var stdout, stderr strings.Builder
-		err := runUsage(t.Context(), append(words, "--url", "http://"+addr), shell{getenv, nil, &stdout, nil})
-		return outcome{exitCode("usage", err, &stderr), stdout.String(), stderr.String()}
+		return runIn(t.Context(), Process{LookupEnv: lookupWith(getenv)}, "usage", append(words, "--url", "http://"+addr)...)
 	}
 }
 

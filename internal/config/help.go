@@ -47,32 +47,7 @@ func FlagGroups() []FlagGroup {
 	return groups
 }
 
-const usageHeader = `rlserver: a rate limiter that speaks the Redis protocol
-
-Usage:
-  rlserver [flags]          run the server
-  rlserver check [flags]    validate the configuration and its files, then exit
-  rlserver health [flags]   exit with 0 if the running server is healthy
-  rlserver status           show whether the cluster is healthy, and what to do
-  rlserver top              list who is denied most, or who asks most
-  rlserver explain WHO      show what limits or blocks a client, address or key
-  rlserver block WHO        deny a client, an address, a range or a blocklist
-  rlserver unblock WHO      remove a block
-  rlserver reset WHO        refill someone's buckets, and end their penalties
-  rlserver grant ...        raise a client's limit until its window ends
-  rlserver policies ...     check, apply or export a policy file
-  rlserver replay LOG...    show from access logs whom limits would deny
-  rlserver clients ...      import or export client records and API keys
-  rlserver envoy ...        check, apply or export envoyproxy/ratelimit files
-  rlserver cluster ...      watch slots move, or recover from a lost majority
-  rlserver usage NAME       list how much each client has used of a limit
-  rlserver backup FILE      save a whole cluster in one file
-  rlserver restore FILE     load a backup into a running node or cluster
-  rlserver inspect FILE     print a backup, snapshot or journal as text
-
-Each command from health on has its own --help.
-
-Examples:
+const usageHeader = `Examples:
   # Run a local server. In a second terminal, allow a key 100 requests a minute.
   rlserver
   redis-cli -p 7379 RL.ALLOW user:42 100 1m
@@ -97,7 +72,7 @@ A flag such as --max-memory 64mb can also be set in the environment
 Flags override the environment, which overrides the file.
 `
 
-// usage prints the text of --help.
+// usage prints the server's part of --help, which follows the list of subcommands.
 func usage(w io.Writer) {
 	fmt.Fprint(w, usageHeader)
 	for _, group := range FlagGroups() {

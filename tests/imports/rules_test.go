@@ -61,6 +61,11 @@ func restrictions() []restriction {
 			why:     "resp writes replies with it and the root package offers a handler; its parser has no bounds, so no listener of ours uses it",
 		},
 		{
+			imports: []string{"github.com/redis/rueidis"},
+			not:     []string{"internal/cli", "cmd/rlserver"},
+			why:     "it would be a fifth of the server's binary",
+		},
+		{
 			imports: []string{"github.com/tidwall/btree"},
 			only:    []string{"state", "policy"},
 			why:     "only state stores buckets, and only policy stores policies",
@@ -123,6 +128,7 @@ func TestImports(t *testing.T) {
 func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 	const grpc, envoy, prometheus, otel = "google.golang.org/grpc", "github.com/envoyproxy", "github.com/prometheus", "go.opentelemetry.io"
 	for library, unwanted := range map[string][]string{
+		"./cmd/rlserver":       {"github.com/redis/rueidis"},
 		".":                    {grpc, envoy, otel},
 		"./client":             {grpc, envoy, prometheus, otel},
 		"./client/httplimit":   {grpc, envoy, prometheus, otel},

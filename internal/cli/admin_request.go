@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
@@ -20,37 +22,105 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// maxResponse is the size limit of a response body, in bytes.
-const maxResponse = 256 << 20
+const (
+	maxResponse = 256 << 20 // bytes of a response body
+	retryPause  = 500 * time.Millisecond
+	retryTime   = 30 * time.Second // for each request
+)
 
-// request is an HTTP request for the resource of an adminClient.
+// request is an HTTP request to the admin server.
 type request struct {
 	method   string
-	path     string // if not empty, the route to call instead of the resource
+	path     string // already escaped
 	query    url.Values
 	body     []byte
 	bodyType string // if not empty, the Content-Type of body
 	apiKey   string // if not empty, the key that stands for the subject's client
-	changes  bool   // the request may change the resource
+	changes  bool   // the request may change something
+	retry    bool   // repeat it for retryTime while the cluster has no leader or the server is gone
 
 	wantType string // if not empty, the Content-Type that a 200 response must have
 }
 
-// do sends a request and returns the body of a 200 response. Errors include advice for the user.
-// They wrap policy.ErrOutcomeUnknown if the server may have changed the resource.
-func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
-	if q.path != "" {
-		r = r.at(q.path)
+func getRequest(path string, query url.Values) request {
+	return request{method: http.MethodGet, path: path, query: query}
+}
+
+// postRequest returns a request that changes something. body is a type of adminapi.
+func postRequest(path string, query url.Values, body any) request {
+	text, _ := json.Marshal(body) // strings and integers cannot fail
+	return request{
+		method: http.MethodPost, path: path, query: query,
+		body: text, bodyType: "application/json", changes: true,
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	sent := &upload{rest: bytes.NewReader(q.body)}
-	req, err := r.newRequest(ctx, q)
+}
+
+// decode sends q, and decodes the response into result. A response without the field proof is from
+// another program.
+func (r *adminClient) decode(ctx context.Context, q request, proof string, result any) ([]byte, error) {
+	response, err := r.do(ctx, q)
 	if err != nil {
 		return nil, err
 	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(response, &fields) != nil || fields[proof] == nil || json.Unmarshal(response, result) != nil {
+		return nil, r.unexpectedResponse(q)
+	}
+	return response, nil
+}
+
+// do sends a request and returns the body of a 200 response. Errors include advice for the user.
+// They wrap policy.ErrOutcomeUnknown if the server may have changed something.
+func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
+	if !q.retry {
+		return r.doOnce(ctx, q)
+	}
+	giveUp := r.call.tick(retryTime)
+	for first := true; ; first = false {
+		response, err := r.doOnce(ctx, q)
+		if err == nil || !r.answered || isRefusal(err) {
+			return response, err
+		}
+		if first {
+			fmt.Fprintf(r.call.Stderr, "a request failed; retrying for %s\n", retryTime)
+		}
+		select {
+		case <-r.call.tick(retryPause):
+		case <-giveUp:
+			return nil, err
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	body, err := r.stream(ctx, q, r.passwords)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close() //nolint:errcheck // it was only read
+	text, err := io.ReadAll(io.LimitReader(body, maxResponse))
+	if err != nil {
+		return nil, r.unknownIf(q.changes, r.transportError(q, err))
+	}
+	return text, nil
+}
+
+// stream is like doOnce, but has no timeout, and leaves it to the caller to read and close the body.
+func (r *adminClient) stream(ctx context.Context, q request, passwords []string) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint(q)+"?"+q.query.Encode(), http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	if len(passwords) > 0 {
+		req.SetBasicAuth(r.user, passwords[0])
+	}
+	sent := &upload{rest: bytes.NewReader(q.body)}
 	if len(q.body) > 0 {
-		req.Body, req.ContentLength = sent, int64(len(q.body))
+		req.Body, req.ContentLength = io.NopCloser(sent), int64(len(q.body))
 		req.Header.Set("Expect", "100-continue")
 	}
 	if q.apiKey != "" {
@@ -61,41 +131,30 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 	}
 	response, err := r.http.Do(req)
 	if err != nil {
-		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(err)})
+		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(q, err)})
+	}
+	r.answered = true
+	if response.StatusCode == http.StatusOK && (q.wantType == "" || response.Header.Get("Content-Type") == q.wantType) {
+		return response.Body, nil
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
-	if response.StatusCode == http.StatusUnauthorized && len(r.passwords) > 1 {
+	switch {
+	case response.StatusCode == http.StatusOK:
+		return nil, r.unexpectedResponse(q)
+	case response.StatusCode == http.StatusUnauthorized && len(passwords) > 1:
 		// A server up to 0.2.0 counts the line end in its environment as part of the password.
-		other := *r
-		other.passwords = r.passwords[1:]
-		return other.do(ctx, q)
+		return r.stream(ctx, q, passwords[1:])
 	}
-	if response.StatusCode != http.StatusOK {
-		return nil, r.unknownIf(q.changes && sent.complete.Load() && !nothingChanged(response), r.statusError(response, text))
-	}
-	if err != nil {
-		return nil, r.unknownIf(q.changes, r.transportError(err))
-	}
-	if q.wantType != "" && response.Header.Get("Content-Type") != q.wantType {
-		return nil, r.unexpectedResponse(q.changes)
-	}
-	return text, nil
+	err = r.statusError(q, response)
+	return nil, r.unknownIf(q.changes && sent.complete.Load() && !nothingChanged(response), err)
 }
 
-// newRequest returns q with the user's credentials, and without its body.
-func (r *adminClient) newRequest(ctx context.Context, q request) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint+"?"+q.query.Encode(), http.NoBody)
-	if err == nil && len(r.passwords) > 0 {
-		req.SetBasicAuth(r.user, r.passwords[0])
-	}
-	return req, err
-}
+func (r *adminClient) endpoint(q request) string { return r.server.JoinPath(q.path).String() }
 
 // unexpectedResponse returns the error for a 200 response whose body is not in rlserver's format.
-func (r *adminClient) unexpectedResponse(changes bool) error {
-	return r.unknownIf(changes, fmt.Errorf("unexpected response from %s: check that --url is the server's "+
-		"--admin-addr and that the server is up to date", r.endpoint))
+func (r *adminClient) unexpectedResponse(q request) error {
+	return r.unknownIf(q.changes, fmt.Errorf("unexpected response from %s: check that --url is the server's "+
+		"--admin-addr and that the server is up to date", r.endpoint(q)))
 }
 
 // upload is a request body that records whether it was read to the end. The server changes nothing
@@ -114,23 +173,18 @@ func (u *upload) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close implements io.Closer.
-func (u *upload) Close() error { return nil }
-
 // unknownIf wraps err in policy.ErrOutcomeUnknown if the request was sent.
 func (r *adminClient) unknownIf(sent bool, err error) error {
 	if !sent {
 		return err
 	}
-	if r.ifUnknown != "" {
-		return fmt.Errorf("%w: %w\n%s", policy.ErrOutcomeUnknown, err, r.ifUnknown)
-	}
-	return fmt.Errorf("%w: %w\nThe %s were sent and may have taken effect, or may still do so. Check with "+
-		"--dry-run, or apply them again, which is safe", policy.ErrOutcomeUnknown, err, r.resource.items)
+	r.unknown = true
+	const advice = "The request was sent and may have taken effect. Check with rlserver explain, or repeat it"
+	return fmt.Errorf("%w: %w\n%s", policy.ErrOutcomeUnknown, err, cmp.Or(r.call.command.ifUnknown, advice))
 }
 
 // transportError explains why a request got no response, with advice for the user.
-func (r *adminClient) transportError(err error) error {
+func (r *adminClient) transportError(q request, err error) error {
 	if outer, ok := errors.AsType[*url.Error](err); ok {
 		// Unwrap the url.Error, because the messages below already name the URL.
 		err = outer.Err
@@ -140,9 +194,9 @@ func (r *adminClient) transportError(err error) error {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s: no answer within %s (--timeout)", r.endpoint, r.timeout)
+		return fmt.Errorf("%s: no answer within %s (--timeout)", r.endpoint(q), r.timeout)
 	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("%s: interrupted before the response arrived", r.endpoint)
+		return fmt.Errorf("%s: interrupted before the response arrived", r.endpoint(q))
 	case unverified:
 		hint = ": set --ca to the CA file for the server's certificate"
 	case isNet && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "certificate"):
@@ -152,7 +206,7 @@ func (r *adminClient) transportError(err error) error {
 	case errors.Is(err, system.ErrConnRefused):
 		hint = ": is the server running, and is --url its --admin-addr?"
 	}
-	return fmt.Errorf("%s: %w%s", r.endpoint, err, hint)
+	return fmt.Errorf("%s: %w%s", r.endpoint(q), err, hint)
 }
 
 // nothingChanged reports whether an error response proves that nothing was changed. Most 5xx
@@ -167,7 +221,8 @@ func nothingChanged(response *http.Response) bool {
 }
 
 // statusError describes a response other than 200, with advice for the user.
-func (r *adminClient) statusError(response *http.Response, text []byte) error {
+func (r *adminClient) statusError(q request, response *http.Response) error {
+	text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status says enough without it
 	var problem struct{ Detail string }
 	detail := string(text)
 	if json.Unmarshal(text, &problem) == nil && problem.Detail != "" {
@@ -185,7 +240,7 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	case status == http.StatusUnauthorized:
 		hint = fmt.Sprintf(": the server rejects user %q with this password", r.user)
 	case status == http.StatusForbidden:
-		hint = " (" + r.resource.rights + ")"
+		hint = " (" + r.rights + ")"
 	case status == http.StatusNotFound && problem.Detail != "": // the route exists, and has said what is missing
 	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
 		hint = ": check that --url is the server's --admin-addr and that the server is up to date"
@@ -194,7 +249,7 @@ func (r *adminClient) statusError(response *http.Response, text []byte) error {
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
 		hint = fmt.Sprintf(": redirects are not followed; you may need to point --url at the server of %q", response.Header.Get("Location"))
 	}
-	return &responseError{response.StatusCode, fmt.Sprintf("%s answers %d: %s%s", r.endpoint, response.StatusCode, detail, hint)}
+	return &responseError{response.StatusCode, fmt.Sprintf("%s answers %d: %s%s", r.endpoint(q), response.StatusCode, detail, hint)}
 }
 
 // noResponseError is a request that got no response.
@@ -209,3 +264,9 @@ type responseError struct {
 }
 
 func (e *responseError) Error() string { return e.text }
+
+// isRefusal reports whether err is a response that a repeated request would get again.
+func isRefusal(err error) bool {
+	response, ok := errors.AsType[*responseError](err)
+	return ok && response.code < http.StatusInternalServerError
+}

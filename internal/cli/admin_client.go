@@ -18,23 +18,8 @@ import (
 // same one.
 const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
 
-// resource is a set that the admin HTTP server can replace and export.
-type resource struct {
-	path   string
-	items  string // what the set holds, for messages
-	rights string // the ACL categories that its commands need, for messages
-}
-
-const applyRights = "apply needs the ACL category @admin, export needs @read"
-
-func policiesResource() resource { return resource{"/v1/policies", "policies", applyRights} }
-func envoyResource() resource    { return resource{"/v1/envoy", "domains", applyRights} }
-
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {
-	resource  resource
-	ifUnknown string // the advice after an unknown outcome; by default, that for an apply command
-
 	url          string
 	user         string
 	passwordFile string
@@ -42,9 +27,13 @@ type adminClient struct {
 	timeout      time.Duration
 
 	server    *url.URL // --url
-	endpoint  string   // the URL of the resource
 	passwords []string // the forms to try; without any, requests carry no credentials
 	http      *http.Client
+	call      *call
+	rights    string // what the user needs, for messages
+
+	answered bool // the server has answered a request, so --url is right
+	unknown  bool // a change may have been made without a confirmation
 }
 
 func (r *adminClient) flags(fs *flag.FlagSet) {
@@ -59,9 +48,10 @@ func (r *adminClient) flags(fs *flag.FlagSet) {
 
 // open validates all flags, reads the password and certificate files, and creates the HTTP client.
 // It sends no request.
-func (r *adminClient) open(fs *flag.FlagSet, sh shell) error {
+func (r *adminClient) open(c *call, rights string) error {
+	r.call, r.rights = c, rights
 	target, err1 := parseAdminURL(r.url)
-	err2 := r.readPassword(fs, sh.getenv)
+	err2 := r.readPassword()
 	var err3 error
 	if r.timeout <= 0 {
 		err3 = fmt.Errorf("--timeout must be more than 0, got %s", r.timeout)
@@ -78,10 +68,9 @@ func (r *adminClient) open(fs *flag.FlagSet, sh shell) error {
 			"server) or a tunnel to 127.0.0.1, or run this command on that machine", target.Host)
 	}
 	r.server = target
-	r.endpoint = target.JoinPath(r.resource.path).String()
 	r.http = &http.Client{
 		Transport: &http.Transport{
-			DialContext:     sh.dial,
+			DialContext:     c.Dial,
 			TLSClientConfig: security,
 			// Let the server reject a request before the body is uploaded.
 			ExpectContinueTimeout: 3 * time.Second,
@@ -89,14 +78,6 @@ func (r *adminClient) open(fs *flag.FlagSet, sh shell) error {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return nil
-}
-
-// at returns a client for another route of the same server, with the same connections. path is
-// already escaped.
-func (r *adminClient) at(path string) *adminClient {
-	other := *r
-	other.endpoint = r.server.JoinPath(path).String()
-	return &other
 }
 
 // onThisMachine reports whether host is a loopback address or an address of a local interface.
@@ -122,11 +103,11 @@ func parseAdminURL(text string) (*url.URL, error) {
 	return target, nil
 }
 
-func (r *adminClient) readPassword(fs *flag.FlagSet, getenv func(string) string) (err error) {
+func (r *adminClient) readPassword() (err error) {
 	if r.passwordFile != "" {
 		r.passwords = make([]string, 1)
 		r.passwords[0], err = config.ReadSecret(r.passwordFile)
-	} else if text := getenv(adminPasswordVariable); text != "" {
+	} else if text := r.call.getenv(adminPasswordVariable); text != "" {
 		r.passwords = config.PasswordForms(text)
 		err = config.CheckSecret(r.passwords[0], adminPasswordVariable)
 	}
@@ -136,14 +117,8 @@ func (r *adminClient) readPassword(fs *flag.FlagSet, getenv func(string) string)
 	if r.user == "" || strings.Contains(r.user, ":") {
 		return fmt.Errorf("--user must be a name without a colon, got %q", r.user)
 	}
-	if isSet(fs, "user") && len(r.passwords) == 0 {
+	if r.call.isSet("user") && len(r.passwords) == 0 {
 		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", adminPasswordVariable)
 	}
 	return nil
-}
-
-// isSet reports whether a flag was on the command line.
-func isSet(fs *flag.FlagSet, name string) (set bool) {
-	fs.Visit(func(f *flag.Flag) { set = set || f.Name == name })
-	return set
 }

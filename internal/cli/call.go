@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// call is one run of a command.
+type call struct {
+	Process
+
+	command *command
+	flags   *flag.FlagSet
+	words   []string // the arguments other than flags
+	server  adminClient
+	json    bool
+}
+
+// execute does what the command's row in the table says.
+func (c *call) execute(ctx context.Context) error {
+	cmd := c.command
+	if cmd.define == nil {
+		return c.missingMember()
+	}
+	if cmd.rights != "" {
+		c.server.flags(c.flags)
+	}
+	if cmd.json {
+		c.boolFlag(&c.json, "json", "print the server's response as JSON")
+	}
+	run := cmd.define(c)
+	if !cmd.rawArgs {
+		if err := c.parseFlags(c.words); err != nil {
+			return err
+		}
+	}
+	if cmd.check != nil {
+		if err := cmd.check(c); err != nil {
+			return err
+		}
+	}
+	if cmd.rights != "" {
+		if err := c.server.open(c, cmd.rights); err != nil {
+			return err
+		}
+		defer c.server.close()
+	}
+	return run(ctx)
+}
+
+// missingMember returns the error for the name of a group that none of its commands follows.
+func (c *call) missingMember() error {
+	c.words = c.words[:min(len(c.words), 1)]
+	if slices.ContainsFunc(c.words, asksForHelp) {
+		return flag.ErrHelp
+	}
+	var names []string
+	for _, member := range commandsIn(c.command.name + " ") {
+		names = append(names, strings.Fields(member.name)[1])
+	}
+	return c.wrongArguments(oneOf(names))
+}
+
+// oneOf joins two or more words as in "a, b or c".
+func oneOf(words []string) string {
+	last := len(words) - 1
+	return strings.Join(words[:last], ", ") + " or " + words[last]
+}
+
+func (c *call) boolFlag(value *bool, name, usage string) {
+	c.flags.Var((*config.Bool)(value), name, usage)
+}
+
+// parseFlags parses flags in any position, and leaves the other arguments in c.words.
+func (c *call) parseFlags(args []string) error {
+	if err := config.MissingValue(c.flags, args); err != nil {
+		return err
+	}
+	c.flags.SetOutput(io.Discard)
+	c.words = nil
+	for {
+		if err := c.flags.Parse(args); err != nil {
+			return fmt.Errorf("%w\n%s --help lists the flags", err, c.flags.Name())
+		}
+		if c.flags.NArg() == 0 {
+			return nil
+		}
+		c.words = append(c.words, c.flags.Arg(0))
+		args = c.flags.Args()[1:]
+	}
+}
+
+// isSet reports whether a flag was on the command line.
+func (c *call) isSet(name string) (set bool) {
+	c.flags.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
+}
+
+// wrongArguments returns the error for arguments other than those that want describes.
+func (c *call) wrongArguments(want string) error {
+	if len(c.words) > 0 {
+		want += fmt.Sprintf(", got %q", strings.Join(c.words, " "))
+	}
+	return fmt.Errorf("want %s; see %s --help", want, c.flags.Name())
+}
+
+// errPrinted makes a subcommand exit with 1. Its output has already said why.
+var errPrinted = errors.New("see the output")
+
+// report prints the command's error, if any, and returns the exit code for it.
+func (c *call) report(err error) int {
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		c.printHelp()
+		return 0
+	case errors.Is(err, errPrinted):
+		return 1
+	case err == nil || c.command.plainErrors:
+		return Report(c.Stderr, err)
+	}
+	fmt.Fprintf(c.Stderr, "rlserver %s: %v\n", strings.ReplaceAll(c.command.name, " ", ": "), err)
+	if errors.Is(err, policy.ErrOutcomeUnknown) {
+		return 2
+	}
+	if c.command.reassures {
+		fmt.Fprintln(c.Stderr, "Nothing was changed")
+	}
+	return 1
+}
+
+// warn prints each warning after prefix.
+func (c *call) warn(prefix string, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(c.Stderr, "warning: %s%s\n", prefix, input.Visible(warning))
+	}
+}
+
+// show sends q and decodes the response as adminClient.decode does. Then it prints it with asText, or as JSON.
+func (c *call) show(ctx context.Context, q request, proof string, result any, asText func()) error {
+	response, err := c.server.decode(ctx, q, proof, result)
+	if err != nil {
+		return err
+	}
+	if !c.json {
+		asText()
+		return nil
+	}
+	var indented bytes.Buffer
+	_ = json.Indent(&indented, bytes.TrimSpace(response), "", "  ") // decode has checked the syntax
+	for line := range strings.SplitSeq(indented.String(), "\n") {
+		fmt.Fprintln(c.Stdout, escapeUnprintable(line))
+	}
+	return nil
+}

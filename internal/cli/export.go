@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/recordfile"
+	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const exportHelp = `The output is a policy file for rlserver policies apply. Applying it unedited
+to the same server changes nothing. Temporary policies (those with EXPIRES)
+are left out, so that applying the file later cannot restore a lifted block.
+
+Example:
+  rlserver policies export > policies.yaml
+`
+
+// The items per request, which are the server's maximums.
+const (
+	policyPage = 1000
+	recordPage = 10_000
+)
+
+// exportPolicies prints nothing unless it has fetched all policies.
+func exportPolicies(c *call) action {
+	format := c.flags.String("format", "yaml", "`format` of the output: yaml or json")
+	return func(ctx context.Context) error {
+		write := policy.WriteYAML
+		if *format == "json" {
+			write = policy.WriteJSON
+		} else if *format != "yaml" {
+			return fmt.Errorf("--format must be yaml or json, got %q", *format)
+		}
+		set, err := c.server.policies(ctx)
+		if err != nil {
+			return err
+		}
+		permanent := slices.DeleteFunc(set, (*policy.Rule).Temporary)
+		if n := len(set) - len(permanent); n > 0 {
+			fmt.Fprintf(c.Stderr, "temporary policies are not exported (%d); RL.POLICY.LIST shows them\n", n)
+		}
+		return write(c.Stdout, permanent)
+	}
+}
+
+// policies reads all policies. It drops their versions, so that equal policies give equal files.
+func (r *adminClient) policies(ctx context.Context) (set []*policy.Rule, _ error) {
+	q := getRequest(policiesPath, url.Values{"count": {strconv.Itoa(policyPage)}})
+	err := r.eachPage(ctx, q, func(response []byte) (string, error) {
+		var page struct {
+			Policies []json.RawMessage
+			Next     string
+		}
+		if json.Unmarshal(response, &page) != nil || page.Policies == nil {
+			return "", r.unexpectedResponse(q)
+		}
+		for _, text := range page.Policies {
+			rule, err := policy.Reread(text)
+			if err != nil {
+				return "", fmt.Errorf("%s has a policy that this program cannot read; the server may be newer: %w",
+					r.endpoint(q), err)
+			}
+			set = append(set, rule)
+		}
+		return page.Next, nil
+	})
+	return set, err
+}
+
+// eachPage passes the pages of a sorted list to read, which returns where the next one starts, or "".
+func (r *adminClient) eachPage(ctx context.Context, q request, read func([]byte) (next string, _ error)) error {
+	for {
+		response, err := r.do(ctx, q)
+		if err != nil {
+			return err
+		}
+		next, err := read(response)
+		if err != nil || next == "" {
+			return err
+		}
+		if next <= q.query.Get("from") { // it would loop forever
+			return r.unexpectedResponse(q)
+		}
+		q.query.Set("from", next)
+	}
+}
+
+const clientsExportHelp = `The output is a file for rlserver clients import. It has the hashes of API
+keys, and no grants. Importing it unedited to the same server changes nothing.
+
+Example:
+  rlserver clients export > customers.csv
+`
+
+// exportClients prints nothing unless it has fetched all records.
+func exportClients(c *call) action {
+	format := c.flags.String("format", "csv", "`format` of the output: csv or jsonl")
+	return func(ctx context.Context) error {
+		write := recordfile.WriteCSV
+		if *format == "jsonl" {
+			write = recordfile.WriteJSONLines
+		} else if *format != "csv" {
+			return fmt.Errorf("--format must be csv or jsonl, got %q", *format)
+		}
+		var all []policy.Record
+		if err := c.server.eachRecord(ctx, false, func(r *policy.Record) { all = append(all, *r) }); err != nil {
+			return err
+		}
+		return write(c.Stdout, all)
+	}
+}
+
+// eachRecord passes all records to use, in name order and without versions. With latest, it waits for a
+// leader, and the records include every earlier change through any node; a gateway refuses that.
+func (r *adminClient) eachRecord(ctx context.Context, latest bool, use func(*policy.Record)) error {
+	q := getRequest(clientsPath, url.Values{"count": {strconv.Itoa(recordPage)}, "latest": {strconv.FormatBool(latest)}})
+	q.retry = latest
+	return r.eachPage(ctx, q, func(response []byte) (string, error) {
+		q.query.Del("latest") // the node has caught up
+		next, err := recordjson.ReadPage(response, use)
+		if err != nil {
+			return "", r.unexpectedResponse(q)
+		}
+		return next, nil
+	})
+}
+
+const envoyExportHelp = `The output has the YAML documents as they were applied, with their comments,
+sorted by domain. Applying it unedited to the same server changes nothing.
+
+Example:
+  rlserver envoy export > domains.yaml
+`
+
+func exportDomains(ctx context.Context, c *call) error {
+	text, err := c.server.do(ctx, request{method: http.MethodGet, path: envoyPath, wantType: envoyconfig.MediaType})
+	if err == nil {
+		_, err = c.Stdout.Write(text)
+	}
+	return err
+}

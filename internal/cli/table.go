@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// command is a subcommand, or a group of the subcommands whose names begin with its name.
+type command struct {
+	name    string
+	args    string // the arguments other than flags, for the help
+	summary string
+	help    string // what follows the line of usage
+	exits   string // the exit codes, for the help
+
+	// define adds the command's own flags, and returns what runs once they are parsed. A group has none.
+	define func(*call) action
+	check  func(*call) error // of the arguments; may be nil
+
+	// rights says what the user needs on the admin server. With it, the command has --url and the
+	// related flags, and call.server is open.
+	rights    string
+	ifUnknown string // the advice after an unknown outcome; by default, to check with explain
+
+	json        bool // it has --json, for call.show
+	reassures   bool // an error with exit code 1 ends with "Nothing was changed"
+	rawArgs     bool // it parses all arguments itself, and returns flag.ErrHelp to have its help printed
+	plainErrors bool // its errors begin with "rlserver:", without its name
+}
+
+type action func(context.Context) error
+
+const (
+	applyRights   = "apply needs the ACL category @admin, export needs @read"
+	clientsRights = "import needs the ACL category @clients or @admin, export also works with @read"
+	backupRights  = "backup and restore need the ACL category @admin and the key pattern ~*"
+
+	applyAgain = " were sent and may have taken effect, or may still do so. Check with --dry-run, or apply them " +
+		"again, which is safe"
+)
+
+// commands returns all subcommands, in the order of the help.
+func commands() []*command { //nolint:funlen // a table
+	return []*command{{
+		name: "health", args: "[flags]", summary: "exit with 0 if the running server is healthy",
+		help: healthHelp, define: withoutFlags(checkHealth), rawArgs: true, plainErrors: true,
+	}, {
+		name: "status", summary: "show whether the cluster is healthy, and what to do",
+		help: statusHelp, exits: statusExits, define: withoutFlags(status), check: want(0, "only flags, such as --url"),
+		rights: "status needs the ACL category @read", json: true,
+	}, {
+		name: "top", summary: "list who is denied most, or who asks most",
+		help: topHelp, exits: readExits, define: top, check: want(0, "only flags, such as --count"),
+		rights: "top needs the ACL category @read", json: true,
+	}, {
+		name: "explain", args: "WHO", summary: "show what limits or blocks a client, address or key",
+		help: explainHelp, exits: readExits, define: explain,
+		rights: "explain needs the ACL category @read", json: true,
+	}, {
+		name: "block", args: "WHO", summary: "deny a client, an address, a range or a blocklist",
+		help: blockHelp, exits: writeExits, define: block,
+		rights: "block needs the ACL category @admin", json: true,
+	}, {
+		name: "unblock", args: "WHO", summary: "remove a block, and name whatever still blocks",
+		help: unblockHelp, exits: writeExits, define: unblock,
+		rights: "unblock needs the ACL category @admin", json: true,
+	}, {
+		name: "reset", args: "WHO", summary: "refill someone's buckets, and end their penalties",
+		help: resetHelp, exits: writeExits, define: reset,
+		rights: "reset needs the ACL category @admin", json: true,
+	}, {
+		name: "grant", args: "--policy NAME CLIENT UNITS", summary: "raise a client's limit until its window ends",
+		help: grantHelp, exits: writeExits, define: grant,
+		rights: "grant needs the ACL category @clients or @admin", json: true,
+	}, {
+		name: "policies", summary: "check, apply or export a policy file", help: policiesHelp, exits: writeExits,
+	}, {
+		name: "policies check", args: "FILE", summary: "validate the file without a server",
+		help: checkHelp, exits: readExits, define: checkPolicies, check: oneInput,
+	}, {
+		name: "policies apply", args: "FILE", summary: "replace the server's policies",
+		help: applyHelp, exits: writeExits, define: applyPolicies, check: oneInput,
+		rights: applyRights, ifUnknown: "The policies" + applyAgain, reassures: true,
+	}, {
+		name: "policies export", summary: "print the server's policies",
+		help: exportHelp, exits: readExits, define: exportPolicies, check: noOutputFile, rights: applyRights,
+	}, {
+		name: "replay", args: "LOG...", summary: "show from access logs whom limits would deny",
+		help: replayHelp, exits: readExits, define: replayLogs,
+	}, {
+		name: "clients", summary: "import or export client records and API keys", help: clientsHelp, exits: writeExits,
+	}, {
+		name: "clients import", args: "FILE", summary: "add and change the server's records",
+		help: importHelp, exits: writeExits, define: importClients, check: oneInput,
+		rights: clientsRights, ifUnknown: "The records" + applyAgain, reassures: true,
+	}, {
+		name: "clients export", summary: "print the server's records",
+		help: clientsExportHelp, exits: readExits, define: exportClients, check: noOutputFile, rights: clientsRights,
+	}, {
+		name: "envoy", summary: "check, apply or export envoyproxy/ratelimit files", help: envoyHelp, exits: writeExits,
+	}, {
+		name: "envoy check", args: "PATH...", summary: "validate files without a server",
+		help: envoyCheckHelp, exits: readExits, define: checkDomains, check: somePaths,
+	}, {
+		name: "envoy apply", args: "PATH...", summary: "replace the server's domains",
+		help: envoyApplyHelp, exits: writeExits, define: applyDomains, check: somePaths,
+		rights: applyRights, ifUnknown: "The domains" + applyAgain, reassures: true,
+	}, {
+		name: "envoy export", summary: "print the server's domains", help: envoyExportHelp, exits: readExits,
+		define: withoutFlags(exportDomains), check: noOutputFile, rights: applyRights,
+	}, {
+		name: "cluster", summary: "watch slots move, or recover from a lost majority",
+		help: clusterHelp, plainErrors: true,
+	}, {
+		name: "cluster watch", summary: "show the progress of slot moves",
+		help: watchHelp, exits: readExits, define: watchCluster, check: noArguments, plainErrors: true,
+	}, {
+		name: "cluster recover", summary: "repair a cluster without a majority",
+		help: recoverHelp, exits: readExits, define: recoverCluster, check: noArguments, plainErrors: true,
+	}, {
+		name: "usage", args: "NAME", summary: "list how much each client has used of a limit",
+		help: usageHelp, exits: readExits, define: listUsage, check: want(1, "the name of one policy or shared bucket"),
+		rights: "usage needs the ACL category @read",
+	}, {
+		name: "backup", args: "FILE", summary: "save a whole cluster in one file",
+		help: backupHelp, exits: readExits, define: withoutFlags(saveBackup), rights: backupRights,
+	}, {
+		name: "restore", args: "FILE", summary: "load a backup into a running node or cluster",
+		help: restoreHelp, exits: restoreExits, define: restore,
+		rights: backupRights, ifUnknown: stoppedHalfway, reassures: true,
+	}, {
+		name: "inspect", args: "FILE", summary: "print a backup, snapshot or journal as text",
+		help: inspectHelp, define: withoutFlags(inspect), check: want(1, "the name of one file"),
+		rawArgs: true, plainErrors: true,
+	}}
+}
+
+func withoutFlags(run func(context.Context, *call) error) func(*call) action {
+	return func(c *call) action {
+		return func(ctx context.Context) error { return run(ctx, c) }
+	}
+}
+
+// want accepts n arguments that are not empty.
+func want(n int, what string) func(*call) error {
+	return func(c *call) error {
+		if len(c.words) != n || slices.Contains(c.words, "") {
+			return c.wrongArguments(what)
+		}
+		return nil
+	}
+}
+
+func oneInput(c *call) error {
+	if len(c.words) != 1 {
+		return fmt.Errorf("want one FILE, or - for standard input, got %d", len(c.words))
+	}
+	return nil
+}
+
+func somePaths(c *call) error {
+	if len(c.words) == 0 {
+		return errors.New("want at least one PATH: a file, a directory, or - for standard input")
+	}
+	return nil
+}
+
+func noArguments(c *call) error {
+	if len(c.words) > 0 {
+		return fmt.Errorf("unexpected argument %q", c.words[0])
+	}
+	return nil
+}
+
+func noOutputFile(c *call) error {
+	if err := noArguments(c); err != nil {
+		return fmt.Errorf("%w; to write a file, redirect the output: > FILE", err)
+	}
+	return nil
+}
