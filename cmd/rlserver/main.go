@@ -38,6 +38,7 @@ func runOn(platform node.Platform) int {
 // server, and a signal on hangup reloads its users and certificates.
 func run(ctx context.Context, platform node.Platform, args []string, lookupEnv func(string) (string, bool), hangup <-chan os.Signal, stdout, stderr io.Writer) int {
 	process := cli.Process{LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
+	process.Interactive = cli.AreTerminals(os.Stdin, stderr)
 	if code, found := cli.Run(ctx, args, process); found {
 		return code
 	}

@@ -25,6 +25,7 @@ type call struct {
 	words   []string // the arguments other than flags
 	server  adminClient
 	json    bool
+	yes     bool
 }
 
 // execute does what the command's row in the table says.
@@ -38,6 +39,9 @@ func (c *call) execute(ctx context.Context) error {
 	}
 	if cmd.json {
 		c.boolFlag(&c.json, "json", "print the server's response as JSON")
+	}
+	if cmd.asks {
+		c.boolFlag(&c.yes, "yes", "do not ask on a terminal")
 	}
 	run := cmd.define(c)
 	if !cmd.rawArgs {

@@ -19,6 +19,9 @@ type Process struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
+	// Interactive means that a person sees Stderr, and can answer on Stdin.
+	Interactive bool
+
 	// Dial connects to the server. nil means the operating system's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 

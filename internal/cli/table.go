@@ -25,6 +25,7 @@ type command struct {
 	ifUnknown string // the advice after an unknown outcome; by default, to check with explain
 
 	json        bool // it has --json, for call.show
+	asks        bool // it has --yes, for call.confirm
 	reassures   bool // an error with exit code 1 ends with "Nothing was changed"
 	rawArgs     bool // it parses all arguments itself, and returns flag.ErrHelp to have its help printed
 	plainErrors bool // its errors begin with "rlserver:", without its name
