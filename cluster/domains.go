@@ -4,14 +4,18 @@ import (
 	"context"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
 // Domains returns the cluster's Envoy domains.
-func (n *Node) Domains() envoyconfig.Store { return memberDomains{n} }
+func (n *Node) Domains() envoyconfig.Store { return memberDomains{n: n} }
 
 // memberDomains reads and changes the domains in the Raft log. Its methods do not block.
-type memberDomains struct{ n *Node }
+type memberDomains struct {
+	n      *Node
+	origin *history.Origin // see Node.Signed
+}
 
 // View implements envoyconfig.Store.
 func (m memberDomains) View() *envoyconfig.Set { return m.n.raft.View().Domains }
@@ -36,14 +40,20 @@ func (m memberDomains) Replace(domains []*envoyconfig.Domain, keep bool, done fu
 				return err
 			}
 		}
-		replace := raftfsm.DomainReplace{Domains: set.All(), Keep: keep}
-		if level, _ := raftfsm.Requires(replace); level > raftfsm.DomainLevel {
-			if err := m.n.checkReaders(replace); err != nil {
-				return err
-			}
+		if err := m.n.checkDomainReaders(set); err != nil {
+			return err
 		}
-		return m.n.propose(ctx, replace)
+		_, err := m.n.proposeAs(ctx, m.origin, raftfsm.DomainReplace{Domains: set.All(), Keep: keep})
+		return err
 	})
+}
+
+func (n *Node) checkDomainReaders(set *envoyconfig.Set) error {
+	replace := raftfsm.DomainReplace{Domains: set.All()}
+	if level, _ := raftfsm.Requires(replace); level > raftfsm.DomainLevel {
+		return n.checkReaders(replace)
+	}
+	return nil
 }
 
 // Domains returns the gateway's read-only copy of the cluster's Envoy domains.

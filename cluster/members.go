@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
@@ -176,10 +177,13 @@ func (n *Node) write(do func(context.Context), refuse func(error)) {
 }
 
 // Policies lets commands and the admin server read and change the policies in the Raft log.
-type Policies struct{ n *Node }
+type Policies struct {
+	n      *Node
+	origin *history.Origin // see Node.Signed
+}
 
 // Policies returns the cluster's policies.
-func (n *Node) Policies() Policies { return Policies{n} }
+func (n *Node) Policies() Policies { return Policies{n: n} }
 
 // View returns this node's copy of the policies, which may lag behind the leader.
 func (p Policies) View() *policy.View { return p.n.raft.View().Policies }
@@ -225,6 +229,6 @@ func (p Policies) propose(c raftfsm.Command, done func(raftfsm.Result, error)) {
 			done(raftfsm.Result{}, err)
 			return
 		}
-		done(p.n.raft.Propose(ctx, c))
+		done(p.n.proposeAs(ctx, p.origin, c))
 	}, func(err error) { done(raftfsm.Result{}, err) })
 }

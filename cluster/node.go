@@ -32,6 +32,7 @@ type Node struct {
 	gatewayReports gatewayReports
 	ownActivity    activity.Source // set by ServeActivity
 
+	resets     *resetQueue
 	levelNoted chan struct{} // wakes recordLevels after enableLevel has noted a feature level
 
 	backups    atomic.Pointer[func([]byte) ([]byte, error)] // nil until Backups.Serve is called
@@ -82,6 +83,7 @@ func Open(cfg Config) (*Node, error) {
 		local: n.executeLocal, peers: map[string]*peer{},
 	}
 	n.ctx, n.stop = context.WithCancel(context.Background())
+	n.resets = newResetQueue(n.writeResets)
 	var err error
 	if n.raft, err = raftfsm.Open(n.raftConfig()); err != nil {
 		n.Disconnect()
@@ -99,6 +101,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.loops.Go(n.run)
 	n.loops.Go(n.recordLevels)
+	n.loops.Go(func() { n.resets.run(n.ctx) })
 	return n, nil
 }
 
@@ -325,9 +328,12 @@ func (n *Node) BusAddr() string {
 	return n.cfg.Bus.Addr
 }
 
-// Leave transfers the Raft leadership to another voter, if this node is the leader. Call it just
-// before Close.
-func (n *Node) Leave(ctx context.Context) error { return n.raft.TransferLeadership(ctx) }
+// Leave writes the last resets to the history, and transfers the Raft leadership to another voter, if this node
+// is the leader. Call it just before Close.
+func (n *Node) Leave(ctx context.Context) error {
+	n.resets.flush(ctx)
+	return n.raft.TransferLeadership(ctx)
+}
 
 // Disconnect ends all contact with other nodes, which then treat this node as failed.
 // The directory stays locked until Close.

@@ -42,6 +42,9 @@ const (
 
 	typeCopiesReturned Type = 22
 	typeSetZone        Type = 23
+	typeSigned         Type = 24 // another entry with its origin, for the history
+	typeUndo           Type = 25
+	typeResetsNoted    Type = 26
 )
 
 // kind describes one type of Raft log entry.
@@ -80,6 +83,9 @@ func kinds() map[Type]kind {
 
 		typeCopiesReturned: {"copies-returned", GapLevel, readAs(readCopiesReturned)},
 		typeSetZone:        {"set-zone", GapLevel, readAs(readSetZone)},
+		typeSigned:         {"signed", GapLevel, readAs(readSigned)},
+		typeUndo:           {"undo", GapLevel, readAs(readUndo)},
+		typeResetsNoted:    {"resets-noted", GapLevel, readAs(readResetsNoted)},
 	}
 }
 

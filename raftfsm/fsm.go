@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -33,6 +34,7 @@ type state struct {
 	zones       map[string]string // by node id
 	balance     Balance
 	requests    requests
+	history     history.Log
 }
 
 func newState() *state {
@@ -65,6 +67,7 @@ type View struct {
 	slots   *slotTable
 	gaps    gapTable
 	zones   map[string]string
+	history history.Log
 
 	oldest          *Member                 // member with the lowest feature level; nil if all support BuildLevel
 	policiesRequire func() (uint64, string) // calls policiesRequire for all policies; cached
@@ -150,7 +153,7 @@ func (f *FSM) publish() {
 	view := &View{
 		Index: s.index, Cluster: s.cluster, Policies: s.policies, Voters: s.voters, VotersIndex: s.votersIndex, Balance: s.balance,
 		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(), Domains: s.domains,
-		gaps: s.gaps, zones: s.zones,
+		gaps: s.gaps, zones: s.zones, history: s.history,
 	}
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
 		view.policiesRequire = last.policiesRequire
@@ -231,7 +234,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(indexedEntry{index: log.Index, entry: log.Data, level: level, optional: optionalForGateways(command)}, false)
+	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: log.Data, level: level}, id, command, result), false)
 	return result
 }
 

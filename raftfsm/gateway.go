@@ -45,16 +45,24 @@ type indexedEntry struct {
 	optional bool // a gateway below level only advances its index
 }
 
-// optionalForGateways reports whether an old gateway can do without a command. These come during a takeover,
-// when the gateway must not be busy with reading the full state.
-func optionalForGateways(c Command) bool {
+// forGateways returns what gateways get of the entry e, which has the command c. They hold no history. An old one
+// can do without the entries of a takeover, during which it must not be busy with reading the full state.
+func forGateways(e indexedEntry, id RequestID, c Command, result Result) indexedEntry {
 	switch c := c.(type) {
 	case UseLevel:
-		return c.Level == GapLevel
+		e.optional = c.Level == GapLevel
 	case CopiesReturned, SetZone:
-		return true
+		e.optional = true
+	case resetsNoted:
+		return indexedEntry{index: e.index}
+	case signed:
+		if result.Refusal != Done {
+			return indexedEntry{index: e.index}
+		}
+		e.entry = Encode(id, c.change)
+		e.level, _ = Requires(c.change)
 	}
-	return false
+	return e
 }
 
 // Limits of the recentEntries buffer. A gateway that lags further behind receives the full state.
@@ -165,7 +173,7 @@ func TellNews(w *bufio.Writer, payload []byte) error {
 	return err
 }
 
-// state converts the view to a state without request results, for encoding as a Raft snapshot.
+// state converts the view to a state without request results and history, for encoding as a Raft snapshot.
 func (v *View) state() *state {
 	return &state{
 		index: v.Index, cluster: v.Cluster, level: v.level, members: v.members, removed: v.removed,

@@ -62,6 +62,9 @@ func golden(t *testing.T) map[string]Command {
 
 		"copies-returned-1": CopiesReturned{nodeID(1), []SlotVersion{{5, 6}}, []Stamp{{4, Unfinished | 9}}},
 		"set-zone-1":        SetZone{nodeID(1), "eu-west-1a"},
+		"signed-1":          byAda(PolicySet{Rule: full}),
+		"undo-1":            goldenUndo(t, full),
+		"resets-noted-1":    goldenResets(),
 	}
 }
 

@@ -28,7 +28,8 @@ const (
 	// policies, and policies with lists, EXEMPT, PREFIX4, PREFIX6, BUCKET or a path segment such as login*.
 	CallerLevel = 6
 
-	// GapLevel is the first feature level that supports failure zones, and at which takeovers open Gaps.
+	// GapLevel is the first feature level that supports failure zones and the history of changes, and at which
+	// takeovers open Gaps.
 	GapLevel = 7
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
@@ -90,6 +91,8 @@ func Requires(c Command) (level uint64, feature string) {
 		level, feature = DomainLevel, "--auto-remove"
 	case SetZone:
 		level, feature = GapLevel, "--failure-zone"
+	case signed, undo, resetsNoted:
+		level, feature = GapLevel, historyFeature
 	case RecordsChange:
 		level, feature = CallerLevel, recordFeature
 	case GrantSet:

@@ -58,6 +58,10 @@ const retryInterval = 50 * time.Millisecond
 // An error is a *policy.VersionError or a *RefusedError, or wraps policy.ErrNotWritten or
 // policy.ErrOutcomeUnknown.
 func (n *Node) Propose(ctx context.Context, c Command) (Result, error) {
+	return n.proposeWithin(ctx, writeTimeout, c)
+}
+
+func (n *Node) proposeWithin(ctx context.Context, timeout time.Duration, c Command) (Result, error) {
 	level, feature := Requires(c)
 	if err := n.View().CheckMembers(level, feature); err != nil {
 		return Result{}, err
@@ -70,7 +74,7 @@ func (n *Node) Propose(ctx context.Context, c Command) (Result, error) {
 	if level >= CallerLevel && len(entry) > maxSection {
 		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts (policies with --keep)", len(entry), maxSection)}
 	}
-	r, err := n.askLeader(ctx, append([]byte{requestEntry}, entry...))
+	r, err := n.askLeaderWithin(ctx, timeout, append([]byte{requestEntry}, entry...))
 	return r, cmp.Or(err, r.err())
 }
 
@@ -161,7 +165,11 @@ func (n *Node) memberID(name string) (string, error) {
 // askLeader sends a request to the leader. It retries until the request succeeds, is refused, or
 // times out.
 func (n *Node) askLeader(ctx context.Context, request []byte) (Result, error) {
-	limit := n.scaled(writeTimeout)
+	return n.askLeaderWithin(ctx, writeTimeout, request)
+}
+
+func (n *Node) askLeaderWithin(ctx context.Context, timeout time.Duration, request []byte) (Result, error) {
+	limit := n.scaled(timeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	// Stop retrying 100 ms (two retryIntervals) before the timeout. The leader could not answer a
@@ -353,8 +361,13 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 		return Result{}, &RefusedError{err.Error()}
 	}
 	switch c.(type) {
-	case PolicySet, PolicyDelete, PolicyReplace, DomainReplace, RecordsChange, GrantSet:
+	case userChange, signed, resetsNoted:
 		if err := n.store.room.check(len(entry)); err != nil {
+			return Result{}, err
+		}
+	}
+	if c, ok := c.(signed); ok {
+		if err := c.checkFirstUse(n.View()); err != nil {
 			return Result{}, err
 		}
 	}

@@ -51,6 +51,7 @@ func sections() []section {
 		{4, (*state).savePolicies, (*state).restorePolicies},
 		{10, (*state).saveRecords, (*state).restoreRecords},
 		{11, (*state).saveGrants, (*state).restoreGrants},
+		{14, (*state).saveHistory, (*state).restoreHistory},
 		{5, (*state).saveRequests, (*state).restoreRequests},
 	}
 }

@@ -1,0 +1,227 @@
+package history
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	batchTime   = int64(time.Hour) // how long after its first write a batch can grow
+	sampleBytes = 16 << 10         // of the edits that remain of a change that is too large
+)
+
+// Counts has a number for each Kind.
+type Counts [kindCount]int
+
+// Change is one action of a user.
+type Change struct {
+	ID uint64 // counts from 1
+	Origin
+	parts []*part
+}
+
+// Edits iterates over the edits that are kept. A batch may have several for one key, in their order.
+func (c Change) Edits() iter.Seq[Edit] {
+	return func(yield func(Edit) bool) {
+		for _, p := range c.parts {
+			for _, e := range p.edits {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Omitted counts the edits that are not kept.
+func (c Change) Omitted() (sum Counts) {
+	for _, p := range c.parts {
+		sum.add(p.omitted, nil)
+	}
+	return sum
+}
+
+func (c *Counts) add(other Counts, edits []Edit) {
+	for kind, n := range other {
+		c[kind] += min(n, math.MaxInt32-c[kind])
+	}
+	for _, e := range edits {
+		c[e.Kind]++
+	}
+}
+
+// part holds the edits of one change in one class. It is immutable once a Log has it.
+type part struct {
+	id      uint64
+	class   class
+	origin  Origin
+	edits   []Edit
+	omitted Counts
+	bytes   int // of edits
+}
+
+func (p *part) size() int {
+	const header = 176
+	return header + len(p.origin.User) + len(p.origin.Action) + len(p.origin.Batch) + p.bytes
+}
+
+// extend appends edits. If p becomes too large, it keeps only its first ones.
+func (p *part) extend(edits []Edit) {
+	if p.omitted != (Counts{}) {
+		p.omitted.add(Counts{}, edits)
+		return
+	}
+	p.edits = append(p.edits, edits...)
+	p.bytes += sizeOf(edits)
+	if p.bytes > p.class.bounds().bytesOfOne {
+		p.shorten(sampleBytes)
+	}
+}
+
+// shorten omits the edits beyond a number of bytes.
+func (p *part) shorten(bytes int) {
+	kept := len(p.edits)
+	for p.bytes > max(bytes, 0) {
+		kept--
+		p.bytes -= p.edits[kept].size()
+	}
+	p.omitted.add(Counts{}, p.edits[kept:])
+	p.edits = append([]Edit(nil), p.edits[:kept]...)
+}
+
+func sizeOf(edits []Edit) (bytes int) {
+	for _, e := range edits {
+		bytes += e.size()
+	}
+	return bytes
+}
+
+// Log holds the latest changes. The zero value is empty. A copy does not see later additions, and can be read
+// while they are made; but only one of the two may be added to.
+type Log struct {
+	last  uint64              // the highest ID
+	parts [classCount][]*part // sorted by ID, and copied on write
+	bytes [classCount]int
+}
+
+// Add stores the result of Compare as a new change, or as more of its batch. It returns the change's ID, or 0 if
+// there are no edits.
+func (l *Log) Add(origin Origin, edits []Edit) (id uint64) {
+	if len(edits) == 0 {
+		return 0
+	}
+	id, origin = l.begin(origin)
+	var byClass [classCount][]Edit
+	for _, e := range edits {
+		c := e.class()
+		byClass[c] = append(byClass[c], e)
+	}
+	// The lists of a policy file stay as long as its other policies.
+	if len(byClass[settings]) > 0 || l.part(settings, id) != nil {
+		byClass[settings] = append(byClass[settings], byClass[lists]...)
+		byClass[lists] = nil
+	}
+	for c := range classCount {
+		if len(byClass[c]) > 0 {
+			p := *cmp.Or(l.part(c, id), &part{id: id, class: c, origin: origin})
+			p.extend(byClass[c])
+			l.put(&p)
+		}
+	}
+	return id
+}
+
+// begin returns the ID and the origin of the change to which a write belongs.
+func (l *Log) begin(o Origin) (uint64, Origin) {
+	if o.Batch != "" {
+		for _, parts := range l.parts[:quotaResets] {
+			for _, p := range slices.Backward(parts) {
+				if p.origin.Batch == o.Batch && p.origin.User == o.User && o.Time-p.origin.Time < batchTime {
+					return p.id, p.origin
+				}
+			}
+		}
+	}
+	l.last++
+	return l.last, o
+}
+
+func search(parts []*part, id uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(parts, id, func(p *part, id uint64) int { return cmp.Compare(p.id, id) })
+}
+
+func (l *Log) part(c class, id uint64) *part {
+	if i, found := search(l.parts[c], id); found {
+		return l.parts[c][i]
+	}
+	return nil
+}
+
+// put adds or replaces p, and then drops the oldest other parts of its class that exceed the bounds.
+func (l *Log) put(p *part) {
+	parts, bytes := l.parts[p.class], l.bytes[p.class]+p.size()
+	i, found := search(parts, p.id)
+	later := parts[i:]
+	if found {
+		bytes -= later[0].size()
+		later = later[1:]
+	}
+	parts = slices.Concat(parts[:i], []*part{p}, later)
+	for most := p.class.bounds(); len(parts) > most.changes || bytes > most.bytes && len(parts) > 1; {
+		if parts[0] == p {
+			parts[0], parts[1] = parts[1], p
+		}
+		bytes -= parts[0].size()
+		l.noteLoss(parts[0])
+		parts[0] = nil
+		parts = parts[1:]
+	}
+	l.parts[p.class], l.bytes[p.class] = parts, bytes
+}
+
+// noteLoss counts a dropped part in another part of its change, so that the rest does not pass for the whole.
+func (l *Log) noteLoss(dropped *part) {
+	for c := range classCount {
+		if other := l.part(c, dropped.id); other != nil && c != dropped.class {
+			rest := *other
+			rest.omitted.add(dropped.omitted, dropped.edits)
+			l.put(&rest)
+			return
+		}
+	}
+}
+
+// Get returns the change with an ID.
+func (l *Log) Get(id uint64) (_ Change, ok bool) {
+	change := Change{ID: id}
+	for c := range classCount {
+		if p := l.part(c, id); p != nil {
+			change.Origin = p.origin
+			change.parts = append(change.parts, p)
+		}
+	}
+	return change, change.parts != nil
+}
+
+// Before iterates over the changes with an ID below id, the latest first.
+func (l *Log) Before(id uint64) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		change, ok := l.previous(id)
+		for ok && yield(change) {
+			change, ok = l.previous(change.ID)
+		}
+	}
+}
+
+func (l *Log) previous(id uint64) (_ Change, ok bool) {
+	var highest uint64
+	for _, parts := range l.parts {
+		if i, _ := search(parts, id); i > 0 {
+			highest = max(highest, parts[i-1].id)
+		}
+	}
+	return l.Get(highest)
+}

@@ -1,0 +1,100 @@
+package history
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+// A secret is the value of an attribute or a descriptor with a name such as api_key. The history has a mark in
+// its place: 64 bits of its hash, which are never shown, and by which an undo finds it in the current value.
+
+// markEdge surrounds a mark. No policy, record or domain can contain it.
+const markEdge = "\x00"
+
+func mark(secret string) string {
+	hash := sha256.Sum256([]byte(secret))
+	return fmt.Sprintf("%s%x%[1]s", markEdge, hash[:8])
+}
+
+// replaceMarks returns text with the result of by in place of each mark.
+func replaceMarks(text string, by func(mark string) string) string {
+	if !hasMark(text) {
+		return text
+	}
+	parts := strings.Split(text, markEdge)
+	for i := 1; i < len(parts); i += 2 {
+		parts[i] = by(markEdge + parts[i] + markEdge)
+	}
+	return strings.Join(parts, "")
+}
+
+func hasMark(text string) bool { return strings.Contains(text, markEdge) }
+
+func (f Field) hasMark() bool { return slices.ContainsFunc(f.Texts, hasMark) }
+
+// withheld returns what s has for key, with marks in place of its secrets.
+func (s State) withheld(key Key) Value { return s.replaceSecrets(key, mark) }
+
+func (s State) replaceSecrets(key Key, by func(secret string) string) Value {
+	v := s.value(key)
+	for _, f := range v {
+		if key.Kind == Domain {
+			f.Texts[0] = replaceInText(f.Texts[0], s.Domains.Get(key.Name).Secrets(), by)
+		}
+		if name, ok := strings.CutPrefix(f.Word, attrPrefix); !ok || !input.IsSecret(name) {
+			continue
+		}
+		for i, text := range f.Texts {
+			if isPattern := key.Kind == Policy && strings.Contains(text, "*"); !isPattern {
+				f.Texts[i] = by(text)
+			}
+		}
+	}
+	return v
+}
+
+// replaceInText replaces the secrets in a YAML text, or all of the text if escapes or line breaks hide one.
+func replaceInText(text string, secrets []string, by func(string) string) string {
+	// The longest comes first, because one secret may begin with another.
+	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	missing := map[string]bool{}
+	var pairs []string
+	for _, secret := range secrets {
+		replacement := by(secret)
+		missing[replacement] = true
+		pairs = append(pairs, secret, replacement)
+	}
+	replaced := strings.NewReplacer(pairs...).Replace(text)
+	for part := range strings.SplitSeq(replaced, markEdge) {
+		delete(missing, markEdge+part+markEdge)
+	}
+	if len(missing) > 0 {
+		return by(text)
+	}
+	return replaced
+}
+
+// revealed returns a copy of v with the secrets that s still has for key. The marks of other secrets stay.
+func (s State) revealed(key Key, v Value) Value {
+	if !slices.ContainsFunc(v, Field.hasMark) {
+		return v
+	}
+	secrets := map[string]string{}
+	s.replaceSecrets(key, func(secret string) string {
+		secrets[mark(secret)] = secret
+		return mark(secret)
+	})
+	var result Value
+	for _, f := range v {
+		result = result.with(f.Word)
+		for _, text := range f.Texts {
+			result = result.with(f.Word, replaceMarks(text, func(m string) string { return cmp.Or(secrets[m], m) }))
+		}
+	}
+	return result
+}

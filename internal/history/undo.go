@@ -1,0 +1,160 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// The reasons why a change cannot be undone.
+var (
+	ErrReset    = errors.New("a reset cannot be undone")
+	ErrTooLarge = errors.New("the history could not keep all of this change, so it cannot be undone")
+)
+
+// Irreversible returns ErrReset or ErrTooLarge, or nil if c can be undone.
+func (c Change) Irreversible() error {
+	for _, p := range c.parts {
+		switch {
+		case p.class >= quotaResets:
+			return ErrReset
+		case p.omitted != Counts{}:
+			return ErrTooLarge
+		}
+	}
+	return nil
+}
+
+// Plan is the reverse of a change.
+type Plan struct {
+	// Edits are for State.Apply. They include what has its old value again, because only an undo returns its counts.
+	Edits     []Edit
+	Conflicts []string // if there are any, Edits are those of a forced undo
+	Notes     []string // on what has ended by itself
+}
+
+// reversal is the undo for one key.
+type reversal struct {
+	Key
+	target  Value // at first the value before the change
+	left    Value // the value after the change
+	current Value
+	mixed   bool // another change came between two writes of the batch
+	skipped bool
+}
+
+// Reverse plans the undo of c, which must not be Irreversible, at now in Unix nanoseconds. It compares values and
+// not versions, so several changes of one thing can be undone from the last to the first.
+func (s State) Reverse(c Change, now int64) Plan {
+	var plan Plan
+	all, byKey := reversals(c)
+	for _, r := range all {
+		r.current = s.withheld(r.Key).at(now)
+		if r.target != nil && r.target.at(now) == nil {
+			const note = "%s does not return, because it ended at %s"
+			plan.Notes = append(plan.Notes, fmt.Sprintf(note, r.Key, r.target.text(expiresWord)))
+			r.target = nil
+		}
+		if r.mixed || !r.current.equal(r.left.at(now)) {
+			plan.overwrite(r)
+		}
+		plan.dropLostSecrets(s, r)
+	}
+	for _, r := range all {
+		plan.dropMovedKeys(s, r, byKey)
+		if !r.skipped {
+			plan.Edits = append(plan.Edits, newEdit(r.Key, r.current, r.target))
+		}
+	}
+	return plan
+}
+
+func reversals(c Change) (all []*reversal, byKey map[Key]*reversal) {
+	byKey = map[Key]*reversal{}
+	for e := range c.Edits() {
+		before, after := e.Values()
+		if before.equal(after) {
+			continue
+		}
+		r := byKey[e.Key]
+		if r == nil {
+			r = &reversal{Key: e.Key, target: before, left: before}
+			byKey[e.Key] = r
+			all = append(all, r)
+		}
+		r.mixed = r.mixed || !r.left.equal(before)
+		r.left = after
+	}
+	return all, byKey
+}
+
+func (p *Plan) conflict(r *reversal, text string) {
+	p.Conflicts = append(p.Conflicts, r.String()+" "+text)
+}
+
+// overwrite handles a value that has changed again. A record keeps the fields that the change did not touch,
+// so that the return of its billing date does not bring back a revoked API key.
+func (p *Plan) overwrite(r *reversal) {
+	if r.Kind == Record && r.target != nil && r.left != nil && r.current != nil {
+		words := differingWords(r.target, r.left)
+		touched := func(f Field) bool { return slices.Contains(words, f.Word) }
+		merged := slices.DeleteFunc(slices.Clone(r.current), touched)
+		for _, f := range r.target {
+			if touched(f) {
+				merged = append(merged, f)
+			}
+		}
+		r.target = merged
+	}
+	if !r.current.equal(r.target) {
+		p.conflict(r, "has changed again since; a forced undo overwrites it")
+	}
+}
+
+// dropLostSecrets handles the secrets that only the old value had. Without its condition, a policy or a domain
+// would apply to other requests, so only a record returns in part.
+func (p *Plan) dropLostSecrets(s State, r *reversal) {
+	for _, f := range s.revealed(r.Key, r.target) {
+		if !f.hasMark() {
+			continue
+		}
+		if r.Kind != Record {
+			p.conflict(r, "had a secret, which the history does not keep; a forced undo does not restore this "+r.Kind.String())
+			r.skipped = true
+			return
+		}
+		p.conflict(r, "had a secret in "+f.Word+", which the history does not keep; a forced undo restores the rest")
+		r.target = r.target.replace(f.Word, r.current.field(f.Word).Texts)
+	}
+}
+
+// dropMovedKeys leaves an API key with the client that has it now, unless the undo takes it from there. That
+// client is not named, because the user may not be allowed to see it.
+func (p *Plan) dropMovedKeys(s State, r *reversal, byKey map[Key]*reversal) {
+	keys := r.target.field(keyWord).Texts
+	var free []string
+	for _, text := range keys {
+		key, _ := policy.ParseKeyHash(text) // State.Apply reports an error
+		owner, owned := s.Policies.Records().Owner(key)
+		other := byKey[Key{Kind: Record, Name: owner}]
+		if !owned || other == r || other != nil && !slices.Contains(other.target.field(keyWord).Texts, text) {
+			free = append(free, text)
+			continue
+		}
+		p.conflict(r, "had the API key with the hash "+text+", which another client has now; a forced undo leaves it there")
+	}
+	if len(free) < len(keys) {
+		r.target = r.target.replace(keyWord, free)
+	}
+}
+
+// replace returns a copy of a record's value with other texts for word. Without texts, it lacks the word.
+func (v Value) replace(word string, texts []string) Value {
+	v = slices.DeleteFunc(slices.Clone(v), func(f Field) bool { return f.Word == word })
+	if len(texts) == 0 {
+		return v
+	}
+	return v.with(word, texts...)
+}

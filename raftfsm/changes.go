@@ -1,0 +1,193 @@
+package raftfsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/history"
+)
+
+// historyFeature names the history in error messages.
+const historyFeature = "the history of changes"
+
+// userChange is a command that changes policies, domains, records or grants.
+type userChange interface {
+	Command
+	// touches returns the keys of all that the command may change in s.
+	touches(s *state) []history.Key
+}
+
+func (c PolicySet) touches(*state) []history.Key {
+	return []history.Key{{Kind: history.Policy, Name: c.Rule.Name}}
+}
+
+func (c PolicyDelete) touches(*state) []history.Key {
+	return []history.Key{{Kind: history.Policy, Name: c.Name}}
+}
+
+func (c PolicyReplace) touches(s *state) (keys []history.Key) {
+	for _, change := range s.policies.Diff(c.Rules, c.Keep) {
+		keys = append(keys, history.Key{Kind: history.Policy, Name: change.Name})
+	}
+	return keys
+}
+
+func (c DomainReplace) touches(s *state) (keys []history.Key) {
+	diff := s.domains.Diff(c.Domains, c.Keep)
+	for _, name := range slices.Concat(diff.Added, diff.Changed, diff.Deleted) {
+		keys = append(keys, history.Key{Kind: history.Domain, Name: name})
+	}
+	return keys
+}
+
+func (c RecordsChange) touches(*state) (keys []history.Key) {
+	for i := range c.Changes {
+		keys = append(keys, history.Key{Kind: history.Record, Name: c.Changes[i].Name})
+	}
+	return keys
+}
+
+func (c GrantSet) touches(*state) []history.Key {
+	return []history.Key{{Kind: history.Grant, Name: c.Grant.Client, In: c.Grant.Bucket}}
+}
+
+// signed is the command that applies a change and adds it to the history.
+type signed struct {
+	origin history.Origin
+	change userChange
+}
+
+func (signed) kind() Type { return typeSigned }
+func (c signed) append(b []byte) []byte {
+	return c.change.append(append(history.AppendOrigin(b, c.origin), byte(c.change.kind())))
+}
+
+func readSigned(d *decoder) signed {
+	c := signed{origin: history.ReadOrigin(&d.Reader)}
+	inner := Type(d.Byte())
+	if k, known := kinds()[inner]; known && inner != typeSigned {
+		c.change, _ = k.read(d).(userChange)
+	}
+	if c.change == nil {
+		d.Fail(fmt.Errorf("type %d is no change of a user", inner))
+	}
+	return c
+}
+
+func (c signed) apply(s *state, index uint64) Result {
+	result, edits := c.run(s, index)
+	id := s.history.Add(c.origin, edits)
+	if c.change.kind() == typeUndo {
+		result.Version = id
+	}
+	return result
+}
+
+// run applies the change without recording it.
+func (c signed) run(s *state, index uint64) (Result, []history.Edit) {
+	before, keys := s.edited(), c.change.touches(s)
+	result := c.change.apply(s, index)
+	if u, ok := c.change.(undo); ok && result.Refusal == Done {
+		return result, u.edits
+	}
+	return result, history.Compare(before, s.edited(), keys)
+}
+
+// checkFirstUse keeps an entry without effect from beginning GapLevel, which would end the rollback of a
+// cluster that only applies its policy file again.
+func (c signed) checkFirstUse(v *View) error {
+	if v.level >= GapLevel {
+		return nil
+	}
+	if _, edits := c.run(v.state(), v.Index+1); len(edits) == 0 {
+		return &RefusedError{"a write without effect does not begin " + historyFeature}
+	}
+	return nil
+}
+
+func (s *state) edited() history.State {
+	return history.State{Policies: s.policies, Domains: s.domains}
+}
+
+// undo is the command that applies the edits of a history.Plan. It does not read the history, which gateways lack.
+type undo struct {
+	of    uint64 // the ID of the change
+	now   int64
+	edits []history.Edit
+}
+
+func (undo) kind() Type { return typeUndo }
+func (c undo) append(b []byte) []byte {
+	return history.AppendEdits(appendNumber(appendNumber(b, c.of), uint64(c.now)), c.edits)
+}
+func readUndo(d *decoder) undo { return undo{d.Uvarint(), d.time(), history.ReadEdits(&d.Reader)} }
+
+func (c undo) apply(s *state, index uint64) Result {
+	next, err := s.edited().Apply(c.edits, index, c.now)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	s.policies, s.domains = next.Policies, next.Domains
+	return Result{}
+}
+
+// touches returns nothing, because an undo brings its edits.
+func (undo) touches(*state) []history.Key { return nil }
+
+// resetsNoted is the command that adds resets to the history.
+type resetsNoted struct{ resets history.Resets }
+
+func (resetsNoted) kind() Type               { return typeResetsNoted }
+func (c resetsNoted) append(b []byte) []byte { return history.AppendResets(b, c.resets) }
+func readResetsNoted(d *decoder) resetsNoted { return resetsNoted{history.ReadResets(&d.Reader)} }
+
+func (c resetsNoted) apply(s *state, _ uint64) Result {
+	s.history.AddResets(c.resets)
+	return Result{}
+}
+
+func (s *state) saveHistory(write func([]byte)) { s.history.Save(write) }
+func (s *state) restoreHistory(d *decoder)      { s.history.Restore(&d.Reader) }
+
+// History returns the changes that led to v. Its type is internal and may change.
+func (v *View) History() *history.View {
+	return &history.View{
+		State:  history.State{Policies: v.Policies, Domains: v.Domains},
+		Log:    v.history,
+		Paused: v.CheckMembers(GapLevel, historyFeature),
+	}
+}
+
+// ProposeAs is like Propose, and adds a change of policies, domains, records or grants to the history, unless
+// a member is too old for that. Its type is internal and may change.
+func (n *Node) ProposeAs(ctx context.Context, origin history.Origin, c Command) (Result, error) {
+	change, ok := c.(userChange)
+	if !ok {
+		return n.Propose(ctx, c)
+	}
+	r, err := n.Propose(ctx, signed{origin, change})
+	// Without an index, the entry was kept out of the Raft log: for an old member, or by checkFirstUse.
+	if _, refused := errors.AsType[*RefusedError](err); refused && r.Index == 0 {
+		return n.Propose(ctx, c)
+	}
+	return r, err
+}
+
+// ProposeUndo applies the edits of the history.Plan for the change of, and returns the ID of the new change. Its
+// type is internal and may change.
+func (n *Node) ProposeUndo(ctx context.Context, by history.Origin, of uint64, edits []history.Edit) (uint64, error) {
+	// One entry reverses all the writes of an import, so it needs more time than one of them.
+	const perEdit = 100 * time.Microsecond
+	timeout := writeTimeout + time.Duration(len(edits))*perEdit
+	r, err := n.proposeWithin(ctx, timeout, signed{by, undo{of, by.Time, edits}})
+	return r.Version, err
+}
+
+// ProposeResets adds resets to the history. Its type is internal and may change.
+func (n *Node) ProposeResets(ctx context.Context, resets history.Resets) error {
+	_, err := n.Propose(ctx, resetsNoted{resets})
+	return err
+}
