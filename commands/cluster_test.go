@@ -153,9 +153,9 @@ func TestDegradedCluster(t *testing.T) {
 func TestKeysOfSlot(t *testing.T) {
 	users := commands.OpenUsers()
 	pair, _ := newPairWithMap(t, nil, func(_ int, cfg *commands.Config) { cfg.Users = func() *commands.Users { return users } })
-	connectAs := func(acl string) {
+	connectAs := func(aclText string) {
 		var err error
-		if users, err = commands.ParseACL(strings.NewReader(acl)); err != nil {
+		if users, err = commands.ParseACL(strings.NewReader(aclText)); err != nil {
 			t.Fatal(err)
 		}
 		pair.Nodes[0].Session = pair.Nodes[0].Connect(2)

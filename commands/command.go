@@ -7,7 +7,11 @@
 // neither sockets nor the store; ports.go declares the interfaces that it needs.
 package commands
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/acl"
+)
 
 // Command describes one command of [Table]: its syntax, help, permissions and handler.
 type Command struct {
@@ -48,19 +52,6 @@ const (
 func (g Group) native() bool {
 	return g == GroupDecision || g == GroupPolicies || g == groupRecords || g == GroupNodes
 }
-
-// Category is the ACL category that a user needs to run a command.
-type Category string
-
-// The ACL categories. Every authenticated user may run connection commands, and CategoryAdmin includes
-// CategoryClients.
-const (
-	CategoryDecide     Category = "decide"
-	CategoryRead       Category = "read"
-	CategoryAdmin      Category = "admin"
-	CategoryConnection Category = "connection"
-	CategoryClients    Category = "clients"
-)
 
 // Flag is a bit set of command properties.
 type Flag uint16
@@ -135,11 +126,11 @@ func (c *Command) restrictedKeys(args [][]byte) [][]byte {
 
 // aclCategories returns the categories of which a user needs one. A command that reads records has
 // two, so that a user with only @clients can read what it writes.
-func (c *Command) aclCategories() []Category {
+func (c *Command) aclCategories() []acl.Category {
 	if c.Group == groupRecords && c.Category == CategoryRead {
-		return []Category{CategoryRead, CategoryClients}
+		return []acl.Category{acl.CategoryRead, acl.CategoryClients}
 	}
-	return []Category{c.Category}
+	return []acl.Category{acl.Category(c.Category)}
 }
 
 // aclNames returns aclCategories as rules name them, such as @read.

@@ -61,7 +61,7 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucke
 // ruleBucket returns the bucket of a domain's rule that the client of request names.
 func (c *Call) ruleBucket(domain *envoyconfig.Domain, request *policy.Request) (decide.NamedBucket, error) {
 	switch {
-	case !c.user.anyKey: // such a bucket has no client that a pattern could match
+	case !c.user.rights().ReachesAll(): // such a bucket has no client that a pattern could match
 		return decide.NamedBucket{}, errorCode("NOPERM", "the buckets of an Envoy domain need the key pattern ~*")
 	case len(request.Tier)+len(request.Endpoint)+len(request.APIKey)+len(request.Attrs) > 0:
 		return decide.NamedBucket{}, errorf("TIER, ENDPOINT, URI, ADDRESS, APIKEY and ATTR cannot be used with an Envoy domain")

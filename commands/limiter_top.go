@@ -128,7 +128,7 @@ func (c *Call) writeTopBuckets(q topRequest, report *activity.Report) {
 	}
 	var shown []activity.Top
 	for _, t := range all {
-		reached := c.user.anyKey || t.Client != "" && c.user.Reaches([]byte(t.Client))
+		reached := c.user.rights().ReachesAll() || t.Client != "" && c.user.Reaches([]byte(t.Client))
 		if reached && (q.policy == "*" || t.Policy == q.policy) {
 			if shown = append(shown, t); len(shown) == q.n {
 				break

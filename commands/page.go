@@ -1,12 +1,16 @@
 package commands
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/glob"
+)
 
 // page is one reply of a command that lists policies or records by name.
 type page struct {
-	from    string      // the first name to examine
-	left    int64       // how many more names may be examined
-	pattern globPattern // selects the names to list
+	from    string       // the first name to examine
+	left    int64        // how many more names may be examined
+	pattern glob.Pattern // selects the names to list
 
 	begin  int    // the offset of the first element in the session's output
 	listed int    // the number of elements written
@@ -37,7 +41,7 @@ func pageHelp(one, many string) []string {
 
 // readPage parses pageArgs.
 func (c *Call) readPage() (*page, error) {
-	p := &page{left: defaultListCount, pattern: globPattern{[]globElement{{any: true}}}, begin: c.W.Len(), next: "0"}
+	p := &page{left: defaultListCount, pattern: glob.All(), begin: c.W.Len(), next: "0"}
 	r := c.reader()
 	for r.more() {
 		switch r.option("CURSOR", "MATCH", "COUNT") {
@@ -50,7 +54,7 @@ func (c *Call) readPage() (*page, error) {
 			}
 		case "MATCH":
 			var err error
-			p.pattern, err = compileGlob(string(r.take("MATCH")))
+			p.pattern, err = glob.Compile(string(r.take("MATCH")))
 			r.check(err)
 		case "COUNT":
 			p.left = r.integer("COUNT", 1, maxScanCount)

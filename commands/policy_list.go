@@ -26,7 +26,7 @@ func runPolicyList(c *Call) error {
 		if !p.examine(rule.Name) {
 			break
 		}
-		if !rule.Expired(c.Now) && p.pattern.matches([]byte(rule.Name)) {
+		if !rule.Expired(c.Now) && p.pattern.Matches([]byte(rule.Name)) {
 			c.writePolicy(&rule.Policy)
 			p.listed++
 		}

@@ -34,7 +34,7 @@ func runRecordList(c *Call) error {
 		if !p.examine(record.Name) {
 			break
 		}
-		if p.pattern.matches([]byte(record.Name)) {
+		if p.pattern.Matches([]byte(record.Name)) {
 			c.writeRecord(records, &record)
 			p.listed++
 		}
@@ -46,7 +46,7 @@ func runRecordList(c *Call) error {
 // visibleRecords iterates over the records that user reaches, in name order, starting at from.
 func visibleRecords(records *policy.Records, user *User, from string) iter.Seq[policy.Record] {
 	return func(yield func(policy.Record) bool) {
-		for _, prefix := range user.keyPrefixes() {
+		for _, prefix := range user.rights().KeyPrefixes() {
 			for record := range records.From(max(from, prefix)) {
 				if !strings.HasPrefix(record.Name, prefix) {
 					break

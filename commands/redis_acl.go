@@ -3,6 +3,8 @@ package commands
 import (
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/acl"
 )
 
 func aclCommand() Command {
@@ -46,7 +48,7 @@ func runACLCat(c *Call) error {
 	category := Category(strings.ToLower(string(c.Args[2])))
 	var names []string
 	for _, e := range c.d.entries {
-		if slices.Contains(e.aclCategories(), category) {
+		if slices.Contains(e.aclCategories(), acl.Category(category)) {
 			names = append(names, e.fullName)
 		}
 	}

@@ -1,6 +1,8 @@
 package commands
 
-import "github.com/rlserver/rlserver/resp"
+import (
+	"github.com/rlserver/rlserver/resp"
+)
 
 // Errors of authentication, permissions and client names. All but the last are Redis' texts.
 const (
@@ -88,9 +90,9 @@ func (c *Call) authorize(e *entry) error {
 	case c.user == nil && e.Flags&FlagNoAuth == 0:
 		err = errNoAuth
 	case c.user == nil:
-	case !c.user.mayRun(e.aclName, e.Command):
+	case !c.user.rights().MayRun(e.aclName, e.aclCategories()):
 		err = replyError("NOPERM this user has no permissions to run the '" + e.fullName + "' command")
-	case !c.user.anyKey:
+	case !c.user.rights().ReachesAll():
 		for _, key := range e.restrictedKeys(c.Args) {
 			if !c.user.Reaches(key) {
 				err, lacked = errNoKey, ""

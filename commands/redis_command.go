@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/glob"
 )
 
 // commandCommand declares COMMAND, which shows the command table in the formats of Redis.
@@ -182,11 +184,11 @@ func runCommandList(c *Call) error {
 		value := strings.ToLower(string(c.Args[4]))
 		switch strings.ToUpper(string(c.Args[3])) {
 		case "PATTERN":
-			pattern, err := compileGlob(value)
+			pattern, err := glob.Compile(value)
 			if err != nil {
 				return err
 			}
-			keep = func(e *entry) bool { return pattern.matches([]byte(e.fullName)) }
+			keep = func(e *entry) bool { return pattern.Matches([]byte(e.fullName)) }
 		case "MODULE":
 			keep = func(e *entry) bool { return value == moduleName && e.group.native() }
 		case "ACLCAT":

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/glob"
 )
 
 func configCommand() Command {
@@ -77,19 +79,20 @@ func (d *Dispatcher) set(name, value string) (known bool, err error) {
 
 func runConfigGet(c *Call) error {
 	words := c.Args[2:]
+	const maxPatterns = 32 // bounds the time for matching
 	if len(words) > maxPatterns {
 		return errorf("at most %d patterns, got %d", maxPatterns, len(words))
 	}
-	patterns := make([]globPattern, len(words))
+	patterns := make([]glob.Pattern, len(words))
 	for i, word := range words {
 		var err error
-		if patterns[i], err = compileGlob(strings.ToLower(string(word))); err != nil {
+		if patterns[i], err = glob.Compile(strings.ToLower(string(word))); err != nil {
 			return err
 		}
 	}
 	var found []Field
 	for _, s := range c.d.settings() {
-		if slices.ContainsFunc(patterns, func(p globPattern) bool { return p.matches([]byte(s.Name)) }) {
+		if slices.ContainsFunc(patterns, func(p glob.Pattern) bool { return p.Matches([]byte(s.Name)) }) {
 			found = append(found, Field(s))
 		}
 	}

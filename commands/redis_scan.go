@@ -1,6 +1,10 @@
 package commands
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/glob"
+)
 
 func scanCommand() Command {
 	return Command{
@@ -31,7 +35,7 @@ func runScan(c *Call) error {
 	if err != nil {
 		return replyError("ERR invalid cursor")
 	}
-	pattern, count, listed := globPattern{[]globElement{{any: true}}}, int64(10), true
+	pattern, count, listed := glob.All(), int64(10), true
 	for options := c.Args[2:]; len(options) > 0; options = options[2:] {
 		if len(options) < 2 {
 			return errSyntax
@@ -39,7 +43,7 @@ func runScan(c *Call) error {
 		switch value := options[1]; {
 		case equalFold(options[0], "MATCH"):
 			var err error
-			if pattern, err = compileGlob(string(value)); err != nil {
+			if pattern, err = glob.Compile(string(value)); err != nil {
 				return err
 			}
 		case equalFold(options[0], "COUNT"):
@@ -59,7 +63,7 @@ func runScan(c *Call) error {
 	}
 	n, from, next := 0, c.W.Len(), uint64(0)
 	visit := func(key []byte) {
-		if listed && pattern.matches(key) && c.user.Reaches(key) {
+		if listed && pattern.Matches(key) && c.user.Reaches(key) {
 			c.W.Bulk(key)
 			n++
 		}

@@ -1,66 +1,44 @@
 package commands
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
-	"errors"
-	"maps"
-	"slices"
-	"strings"
+	"io"
+
+	"github.com/rlserver/rlserver/internal/acl"
+	"github.com/rlserver/rlserver/resp"
+)
+
+// This file has the released names for what package acl implements.
+
+type (
+	// User is an account and its permissions. It is immutable, except that it can be revoked.
+	User acl.User
+	// Users is the set of users. It does not change; a new set replaces it.
+	Users acl.Users
+	// Category is the ACL category that a user needs to run a command.
+	Category acl.Category
+)
+
+// The ACL categories. Every authenticated user may run connection commands, and CategoryAdmin includes
+// CategoryClients.
+const (
+	CategoryDecide     = Category(acl.CategoryDecide)
+	CategoryRead       = Category(acl.CategoryRead)
+	CategoryAdmin      = Category(acl.CategoryAdmin)
+	CategoryConnection = Category(acl.CategoryConnection)
+	CategoryClients    = Category(acl.CategoryClients)
 )
 
 // The users that exist without an ACL file.
 const (
-	UserDefault = "default"
-	UserAdmin   = "admin"
+	UserDefault = acl.UserDefault
+	UserAdmin   = acl.UserAdmin
 )
 
-// User is an account and its permissions. It is immutable, except that it can be revoked.
-type User struct {
-	Name       string
-	categories map[Category]bool
-	commands   map[string]bool // by full name; overrides categories
-	anyKey     bool
-	patterns   []keyPattern // unless anyKey is set, every key must match one of these
-	account
-
-	// A set has one User for each name, with a copy for each of its passwords. Clients get the copies.
-	copies map[secret]*User
-	login  *login // set only in a copy
-}
-
-// keyPattern is a compiled ACL key pattern and its source text.
-type keyPattern struct {
-	text string
-	globPattern
-}
-
-// account holds a user's credentials.
-type account struct {
-	enabled    bool
-	noPassword bool     // the user needs no password
-	secrets    []secret // the accepted passwords
-}
-
-// secret is the SHA-256 digest of a password. The zero value stands for no password.
-type secret = [sha256.Size]byte
-
-// Users is the set of users. It does not change; a new set replaces it.
-type Users struct {
-	byName          map[string]*User
-	hasCommandRules bool
-}
-
 // ErrACL marks an invalid ACL file. The error that wraps it gives the position of the mistake.
-var ErrACL = errors.New("bad ACL")
+var ErrACL = acl.ErrACL
 
 // OpenUsers returns a single default user with all permissions and no password.
-func OpenUsers() *Users {
-	return userSet(&User{
-		Name: UserDefault, categories: allCategories(), anyKey: true,
-		account: account{enabled: true, noPassword: true},
-	})
-}
+func OpenUsers() *Users { return (*Users)(acl.OpenUsers(aclCommands())) }
 
 // PasswordUsers returns two users: `default` may decide and read, and `admin` may do everything. If
 // password is empty, default needs none. If adminPassword is empty, admin is disabled.
@@ -68,163 +46,99 @@ func PasswordUsers(password, adminPassword string) *Users {
 	return PasswordListUsers([]string{password}, []string{adminPassword})
 }
 
-// PasswordListUsers is PasswordUsers with several passwords for each user. It
-// ignores empty passwords.
+// PasswordListUsers is PasswordUsers with several passwords for each user. It ignores empty passwords.
 func PasswordListUsers(passwords, adminPasswords []string) *Users {
-	secrets, adminSecrets := digests(passwords), digests(adminPasswords)
-	return userSet(&User{
-		Name: UserDefault, anyKey: true,
-		categories: map[Category]bool{CategoryConnection: true, CategoryDecide: true, CategoryRead: true},
-		account:    account{enabled: true, noPassword: len(secrets) == 0, secrets: secrets},
-	}, &User{
-		Name: UserAdmin, anyKey: true, categories: allCategories(),
-		account: account{enabled: len(adminSecrets) > 0, secrets: adminSecrets},
-	})
+	return (*Users)(acl.PasswordUsers(aclCommands(), passwords, adminPasswords))
 }
 
-func digests(passwords []string) (all []secret) {
-	for _, password := range passwords {
-		if password != "" {
-			all = append(all, sha256.Sum256([]byte(password)))
-		}
-	}
-	return all
+// ParseACL reads an ACL file in the format of Redis, with one user per line:
+//
+//	user gateway on >secret ~user:* ~ip:* +@decide -rl.refund
+//	user ops on #<SHA-256 of the password in hex> ~* +@all
+//
+// The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category, -@category,
+// allcommands, nocommands, +command and -command. They apply from left to right.
+// The categories are decide, read, clients, admin and all; admin includes clients. A user starts
+// disabled, without passwords, keys and categories. Without a line for `default`, every client must
+// authenticate. The error lists every invalid line.
+func ParseACL(r io.Reader) (*Users, error) {
+	users, err := acl.Parse(aclCommands(), r)
+	return (*Users)(users), err
 }
 
-func userSet(users ...*User) *Users {
-	set := &Users{byName: make(map[string]*User, len(users))}
-	for _, u := range users {
-		set.add(u)
-	}
-	return set
-}
+func (u *Users) set() *acl.Users  { return (*acl.Users)(u) }
+func (u *User) rights() *acl.User { return (*acl.User)(u) }
+func (u *User) current() *User    { return (*User)(u.rights().Current()) }
 
-func allCategories() map[Category]bool {
-	return map[Category]bool{
-		CategoryConnection: true, CategoryDecide: true, CategoryRead: true, CategoryAdmin: true, CategoryClients: true,
-	}
-}
-
-// Authenticate returns the named user if the password is correct. An unknown name takes as long as
-// a wrong password, so timing does not reveal user names.
+// Authenticate returns the named user if the password is correct. Its timing does not reveal user names.
 func (u *Users) Authenticate(name, password []byte) (*User, bool) {
-	sum := sha256.Sum256(password)
-	user, known := u.byName[string(name)]
-	if !known {
-		user = &User{account: account{secrets: make([]secret, 1)}}
-	}
-	match := 0
-	for i := range user.secrets {
-		match |= subtle.ConstantTimeCompare(sum[:], user.secrets[i][:])
-	}
-	switch {
-	case !user.enabled:
-		return nil, false
-	case user.noPassword:
-		return user.copies[secret{}], true
-	case match == 1:
-		return user.copies[sum], true
-	}
-	return nil, false
+	user, ok := u.set().Authenticate(name, password)
+	return (*User)(user), ok
 }
 
-// Revoke removes all permissions from the users that match. Closing their connections is not
-// enough, because the server may miss a client that authenticates while the users are being
-// replaced.
+// TakeOver moves the clients of old to u, which must not be in use yet. A client stays logged in,
+// with its new rights, unless u refuses its password or lacks one of its rights.
+func (u *Users) TakeOver(old *Users) { u.set().TakeOver(old.set()) }
+
+// Revoke removes all permissions from the users that match.
 //
 // Deprecated: Use [Users.TakeOver], which ends only the logins that the new users refuse.
-func (u *Users) Revoke(match func(name string) bool) {
-	for name, user := range u.byName {
-		if match(name) {
-			for _, c := range user.copies {
-				c.login.user.Store(nil)
-			}
-		}
-	}
-}
+func (u *Users) Revoke(match func(name string) bool) { u.set().Revoke(match) }
 
 // Initial returns the user of a new connection, or nil if the client must authenticate first.
-func (u *Users) Initial() *User {
-	if user := u.byName[UserDefault]; user != nil && user.enabled && user.noPassword {
-		return user.copies[secret{}]
-	}
-	return nil
-}
+func (u *Users) Initial() *User { return (*User)(u.set().Initial()) }
 
 // Named returns the user with that name, or nil. It checks no password, and the user may be disabled.
-func (u *Users) Named(name string) *User { return u.byName[name] }
+func (u *Users) Named(name string) *User { return (*User)(u.set().Named(name)) }
 
 // Protected reports whether every client must authenticate.
 func (u *Users) Protected() bool { return u.Initial() == nil }
 
-// Runs reports whether the user has the category c. [User.CommandRule] overrides it for single commands.
-func (u *User) Runs(c Category) bool { return c == CategoryConnection || u.categories[c] }
-
-// Reaches reports whether the user's key patterns allow access to key.
-func (u *User) Reaches(key []byte) bool {
-	if u.anyKey {
-		return true
-	}
-	return slices.ContainsFunc(u.patterns, func(p keyPattern) bool { return p.matches(key) })
-}
-
-// keyPrefixes returns sorted prefixes, of which none begins with another. Every key that the user
-// reaches has one of them.
-func (u *User) keyPrefixes() (prefixes []string) {
-	if u.anyKey {
-		return []string{""}
-	}
-	var all []string
-	for _, p := range u.patterns {
-		all = append(all, p.text[:strings.IndexAny(p.text+"*", globSpecial)])
-	}
-	slices.Sort(all)
-	for _, prefix := range all {
-		if len(prefixes) == 0 || !strings.HasPrefix(prefix, prefixes[len(prefixes)-1]) {
-			prefixes = append(prefixes, prefix)
-		}
-	}
-	return prefixes
-}
-
 // List returns one sorted line per user in ACL file syntax, without password digests.
-func (u *Users) List() []string {
-	lines := make([]string, 0, len(u.byName))
-	for _, user := range u.byName {
-		lines = append(lines, user.String())
+func (u *Users) List() (lines []string) {
+	for _, name := range u.Names() {
+		lines = append(lines, u.Named(name).String())
 	}
-	slices.Sort(lines)
 	return lines
 }
 
 // Names returns the sorted user names.
-func (u *Users) Names() []string { return slices.Sorted(maps.Keys(u.byName)) }
+func (u *Users) Names() []string { return u.set().Names() }
+
+// HasCommandRules reports whether a rule +command or -command applies to any user.
+func (u *Users) HasCommandRules() bool { return u.set().HasCommandRules() }
+
+// Runs reports whether the user has the category c. [User.CommandRule] overrides it for single commands.
+func (u *User) Runs(c Category) bool { return u.rights().Runs(acl.Category(c)) }
+
+// CommandRule reports whether a rule +command or -command applies to a command, and which. command is
+// the name in [Table], or command|subcommand. Without such a rule, the command's category decides.
+func (u *User) CommandRule(command string) (allowed, ok bool) { return u.rights().CommandRule(command) }
+
+// Reaches reports whether the user's key patterns allow access to key.
+func (u *User) Reaches(key []byte) bool { return u.rights().Reaches(key) }
 
 // String formats the user in ACL file syntax, without secrets.
-func (u *User) String() string {
-	words := []string{"user", u.Name, "off"}
-	if u.enabled {
-		words[2] = "on"
+func (u *User) String() string { return u.rights().String() }
+
+// LoggedOut reports whether Users.TakeOver or Users.Revoke has ended the login of a client.
+func LoggedOut(client resp.ClientInfo) bool {
+	user, ok := client.Login.(*User)
+	return ok && user.current() == nil
+}
+
+func aclCommands() acl.Commands {
+	all := acl.Commands{}
+	add := func(name string, aliases []string, c *Command) {
+		all[name] = acl.Command{Aliases: aliases, Categories: c.aclCategories(), NoLogin: c.Flags&FlagNoAuth != 0}
 	}
-	switch {
-	case u.noPassword:
-		words = append(words, "nopass")
-	case len(u.secrets) > 0:
-		words = append(words, "(password)")
-	}
-	if u.anyKey {
-		words = append(words, "~*")
-	}
-	for _, p := range u.patterns {
-		words = append(words, "~"+p.text)
-	}
-	for _, c := range []Category{CategoryDecide, CategoryRead, CategoryAdmin} {
-		if u.categories[c] {
-			words = append(words, "+@"+string(c))
+	for _, c := range Table() {
+		if c.Run != nil {
+			add(c.Name, c.Aliases, &c)
+		}
+		for _, sub := range c.Sub {
+			add(c.Name+"|"+sub.Name, c.Aliases, &sub)
 		}
 	}
-	if u.categories[CategoryClients] && !u.categories[CategoryAdmin] {
-		words = append(words, "+@"+string(CategoryClients))
-	}
-	return strings.Join(append(words, u.commandRules()...), " ")
+	return all
 }

@@ -5,13 +5,21 @@ import (
 	"testing"
 )
 
-func userWith(t *testing.T, rules string) *User {
+func usersWith(t *testing.T, rules string) *Users {
 	t.Helper()
 	users, err := ParseACL(strings.NewReader("user default on nopass " + rules))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return users.Initial()
+	return users
+}
+
+// keepsRights reports whether a client stays logged in when its user's rules change.
+func keepsRights(t *testing.T, before, after string) bool {
+	t.Helper()
+	old := usersWith(t, before)
+	usersWith(t, after).TakeOver(old)
+	return old.Initial().current() != nil
 }
 
 func TestCommandRules(t *testing.T) {
@@ -35,18 +43,18 @@ func TestCommandRules(t *testing.T) {
 		{"+slowlog -slowlog|reset", "+slowlog|get +slowlog|help +slowlog|len -slowlog|reset", "slowlog|get", "slowlog|reset"},
 		{"-command -multi", "-command -multi", "ping", "command command|docs multi"},
 	} {
-		user := userWith(t, test.rules)
+		user := usersWith(t, test.rules).Initial()
 		if got := strings.TrimPrefix(user.String(), "user default on nopass "); got != test.listed {
 			t.Errorf("%s is listed as %s, want %s", test.rules, got, test.listed)
 		}
 		for want, names := range map[bool]string{true: test.runs, false: test.lacks} {
 			for name := range strings.FieldsSeq(names) {
-				if user.mayRun(name, all[name]) != want {
+				if user.rights().MayRun(name, all[name].Categories) != want {
 					t.Errorf("%s: runs %s: %v", test.rules, name, !want)
 				}
 			}
 		}
-		if listed := userWith(t, test.listed); !listed.hasRightsOf(user) || !user.hasRightsOf(listed) {
+		if !keepsRights(t, test.rules, test.listed) || !keepsRights(t, test.listed, test.rules) {
 			t.Errorf("%s means something else than %s", test.listed, test.rules)
 		}
 	}

@@ -49,7 +49,7 @@ func TestProtected(t *testing.T) {
 	}
 }
 
-const acl = `
+const aclText = `
 # gateways decide
 user gateway on >secret >second ~user:* ~ip:* +@decide
 user ops on #2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b allkeys +@all -@decide
@@ -57,7 +57,7 @@ user gone off >secret ~* +@all
 `
 
 func TestParseACL(t *testing.T) {
-	users, err := ParseACL(strings.NewReader(acl))
+	users, err := ParseACL(strings.NewReader(aclText))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package commands
+package glob
 
 import (
 	"path"
@@ -9,15 +9,15 @@ import (
 )
 
 func globMatches(tb interface{ Fatal(...any) }, pattern, text string) bool {
-	compiled, err := compileGlob(pattern)
+	compiled, err := Compile(pattern)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return compiled.matches([]byte(text))
+	return compiled.Matches([]byte(text))
 }
 
 func TestGlobIsBounded(t *testing.T) {
-	if _, err := compileGlob(strings.Repeat("?", maxPattern+1)); err == nil {
+	if _, err := Compile(strings.Repeat("?", maxPattern+1)); err == nil {
 		t.Error("an oversized pattern was accepted")
 	}
 }

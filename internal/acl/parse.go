@@ -1,4 +1,4 @@
-package commands
+package acl
 
 import (
 	"crypto/sha256"
@@ -10,20 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/glob"
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-// ParseACL reads an ACL file in the format of Redis, with one user per line:
-//
-//	user gateway on >secret ~user:* ~ip:* +@decide -rl.refund
-//	user ops on #<SHA-256 of the password in hex> ~* +@all
-//
-// The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category, -@category,
-// allcommands, nocommands, +command and -command. They apply from left to right.
-// The categories are decide, read, clients, admin and all; admin includes clients. A user starts
-// disabled, without passwords, keys and categories. Without a line for `default`, every client must
-// authenticate. The error lists every invalid line.
-func ParseACL(r io.Reader) (*Users, error) {
+// Parse reads an ACL file, as commands.ParseACL describes it.
+func Parse(known Commands, r io.Reader) (*Users, error) {
 	set := userSet()
 	file, err := input.Read(r, "the ACL")
 	if err != nil {
@@ -35,7 +27,7 @@ func ParseACL(r io.Reader) (*Users, error) {
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
 		}
-		user, err := parseUser(words)
+		user, err := parseUser(known, words)
 		if err == nil && set.byName[user.Name] != nil {
 			err = fmt.Errorf("user %q is defined twice", user.Name)
 		}
@@ -51,7 +43,7 @@ func ParseACL(r io.Reader) (*Users, error) {
 	return set, errors.Join(errs...)
 }
 
-func parseUser(words []string) (*User, error) {
+func parseUser(known Commands, words []string) (*User, error) {
 	if words[0] != "user" || len(words) < 2 {
 		return nil, errors.New("want `user NAME word ...`")
 	}
@@ -63,7 +55,7 @@ func parseUser(words []string) (*User, error) {
 	}
 	// Errors show the user name only up to ">", so that the typo "name>password" leaks no password.
 	shown, _, _ := strings.Cut(words[1], ">")
-	user := &User{Name: words[1], categories: map[Category]bool{}, commands: map[string]bool{}}
+	user := &User{Name: words[1], known: known, categories: map[Category]bool{}, commands: map[string]bool{}}
 	for i, word := range words[2:] {
 		if err := user.apply(word); err != nil {
 			return nil, fmt.Errorf("user %s: word %d: %w", shown, i+1, err)
@@ -90,7 +82,7 @@ func (u *User) apply(word string) error {
 	case word == "allkeys" || word == "~*":
 		u.anyKey = true
 	case strings.HasPrefix(word, "~") && len(word) > 1:
-		compiled, err := compileGlob(word[1:])
+		compiled, err := glob.Compile(word[1:])
 		if err != nil {
 			return err
 		}

@@ -1,11 +1,11 @@
-package commands
+package acl
 
 import (
 	"slices"
 	"strings"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/resp"
+	"github.com/rlserver/rlserver/internal/glob"
 )
 
 // login is shared by the clients that have logged in with one name and password. It lasts through
@@ -32,8 +32,8 @@ func (u *User) attach(s secret, l *login) {
 	l.user.Store(&c)
 }
 
-// current returns what has become of a client's user, or nil if the client is not logged in.
-func (u *User) current() *User {
+// Current returns what has become of a client's user, or nil if the client is not logged in.
+func (u *User) Current() *User {
 	if u == nil || u.login == nil {
 		return u
 	}
@@ -46,7 +46,7 @@ func (u *Users) TakeOver(old *Users) {
 	for name, before := range old.byName {
 		after := u.byName[name]
 		for s, c := range before.copies {
-			if c.current() != nil && after != nil && after.accepts(s) && after.hasRightsOf(before) {
+			if c.Current() != nil && after != nil && after.accepts(s) && after.hasRightsOf(before) {
 				after.attach(s, c.login)
 			} else {
 				c.login.user.Store(nil)
@@ -55,20 +55,14 @@ func (u *Users) TakeOver(old *Users) {
 	}
 }
 
-// LoggedOut reports whether Users.TakeOver or Users.Revoke has ended the login of a client.
-func LoggedOut(client resp.ClientInfo) bool {
-	user, ok := client.Login.(*User)
-	return ok && user.current() == nil
-}
-
 func (a account) accepts(s secret) bool {
 	return a.enabled && (a.noPassword || slices.Contains(a.secrets, s))
 }
 
 // hasRightsOf reports whether u certainly may do all that other may.
 func (u *User) hasRightsOf(other *User) bool {
-	for name, c := range aclCommands() {
-		if other.mayRun(name, c) && !u.mayRun(name, c) {
+	for name, c := range u.known {
+		if other.MayRun(name, c.Categories) && !u.MayRun(name, c.Categories) {
 			return false
 		}
 	}
@@ -86,10 +80,10 @@ func (u *User) hasRightsOf(other *User) bool {
 // covers reports whether p certainly matches every key that other matches. It recognizes equal
 // patterns, single keys, and prefixes such as user:* for user:a*.
 func (p keyPattern) covers(other keyPattern) bool {
-	if !strings.ContainsAny(other.text, globSpecial) {
-		return p.matches([]byte(other.text))
+	if !strings.ContainsAny(other.text, glob.Special) {
+		return p.Matches([]byte(other.text))
 	}
-	if prefix, ok := strings.CutSuffix(p.text, "*"); ok && !strings.ContainsAny(prefix, globSpecial) {
+	if prefix, ok := strings.CutSuffix(p.text, "*"); ok && !strings.ContainsAny(prefix, glob.Special) {
 		return strings.HasPrefix(other.text, prefix)
 	}
 	return p.text == other.text

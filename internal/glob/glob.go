@@ -1,43 +1,45 @@
-package commands
+// Package glob matches the patterns of Redis.
+package glob
 
-// maxPattern is the maximum length of a glob in bytes, and maxPatterns is the maximum number of
-// globs in one command. Together they bound the time for matching.
-const (
-	maxPattern  = 512
-	maxPatterns = 32
-)
+import "fmt"
 
-// globSpecial holds the bytes that do not stand for themselves in a glob.
-const globSpecial = `*?[\`
+// maxPattern is the maximum length of a glob in bytes. It bounds the time for matching.
+const maxPattern = 512
 
-// globPattern is a compiled Redis glob. * matches any bytes, ? matches one byte, and [abc], [a-z]
+// Special holds the bytes that do not stand for themselves in a glob.
+const Special = `*?[\`
+
+// Pattern is a compiled Redis glob. * matches any bytes, ? matches one byte, and [abc], [a-z]
 // or [^a] match one byte of a set. \ escapes the next byte. An unclosed set extends to the end of
 // the pattern.
-type globPattern struct {
-	elements []globElement
+type Pattern struct {
+	elements []element
 }
 
-// globElement matches one byte of set. If any is true, it matches any number of bytes.
-type globElement struct {
+// All returns the pattern *.
+func All() Pattern { return Pattern{[]element{{any: true}}} }
+
+// element matches one byte of set. If any is true, it matches any number of bytes.
+type element struct {
 	any bool
 	set [4]uint64 // a bit for each byte that matches
 }
 
-func (e *globElement) add(c byte)          { e.set[c/64] |= 1 << (c % 64) }
-func (e *globElement) matches(c byte) bool { return e.set[c/64]&(1<<(c%64)) != 0 }
-func (e *globElement) addRange(lo, hi byte) {
+func (e *element) add(c byte)          { e.set[c/64] |= 1 << (c % 64) }
+func (e *element) matches(c byte) bool { return e.set[c/64]&(1<<(c%64)) != 0 }
+func (e *element) addRange(lo, hi byte) {
 	for c := int(lo); c <= int(hi); c++ {
 		e.add(byte(c))
 	}
 }
 
-// compileGlob reads a pattern of at most maxPattern bytes.
-func compileGlob(pattern string) (g globPattern, err error) {
+// Compile reads a pattern of at most maxPattern bytes.
+func Compile(pattern string) (g Pattern, err error) {
 	if len(pattern) > maxPattern {
-		return g, errorf("a pattern has at most %d bytes, got %d", maxPattern, len(pattern))
+		return g, fmt.Errorf("a pattern has at most %d bytes, got %d", maxPattern, len(pattern))
 	}
 	for i := 0; i < len(pattern); {
-		var e globElement
+		var e element
 		width := 1
 		switch c := pattern[i]; {
 		case c == '*':
@@ -63,7 +65,7 @@ func compileGlob(pattern string) (g globPattern, err error) {
 }
 
 // readSet parses the [...] at the start of pattern into e, and returns its length in bytes.
-func (e *globElement) readSet(pattern string) (width int) {
+func (e *element) readSet(pattern string) (width int) {
 	i := 1
 	negated := i < len(pattern) && pattern[i] == '^'
 	if negated {
@@ -90,8 +92,8 @@ func (e *globElement) readSet(pattern string) (width int) {
 	return min(i+1, len(pattern))
 }
 
-// matches reports whether text matches the pattern. It takes O(elements × bytes) time at worst.
-func (g *globPattern) matches(text []byte) bool {
+// Matches reports whether text matches the pattern. It takes O(elements × bytes) time at worst.
+func (g *Pattern) Matches(text []byte) bool {
 	p, t := 0, 0
 	star, resume := -1, 0 // the index of the last *, and the current end of its match in text
 	for t < len(text) {
