@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -41,6 +42,28 @@ func (n *Node) Members() []Member {
 // Size returns the number of members, including dead ones.
 func (n *Node) Size() int { return n.raft.View().Size() }
 
+// Standing returns this node's view of the cluster as values. Status has it as text.
+func (n *Node) Standing() activity.Standing { return n.standingIn(n.raft.View()) }
+
+func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
+	s := activity.Standing{
+		Cluster: view.Cluster, Leader: n.nameOf(n.raft.Leader()), Applied: view.Index,
+		ToMove: int(n.manualMoves.Load()),
+	}
+	for _, t := range planRebalance(view, nil) {
+		s.ToMove += t.count
+	}
+	switch view.Balance {
+	case raftfsm.BalancePaused:
+		s.Rebalance = activity.RebalancePaused
+	case raftfsm.BalanceRests:
+		s.Rebalance = activity.RebalanceRests
+	case raftfsm.BalanceOn:
+		s.Rebalance = activity.RebalanceOn
+	}
+	return s
+}
+
 // Field is one name and value in the result of Status.
 type Field struct{ Name, Value string }
 
@@ -48,8 +71,8 @@ type Field struct{ Name, Value string }
 func (n *Node) Status() []Field {
 	view := n.raft.View()
 	state, ready := "ok", "yes"
-	leader := n.raft.Leader()
-	if leader == "" {
+	s := n.standingIn(view)
+	if s.Leader == "" {
 		state = "no leader"
 	}
 	if err := n.Ready(); err != nil {
@@ -72,30 +95,29 @@ func (n *Node) Status() []Field {
 			}
 		}
 	}
-	balance, toMove := n.balanceStatus(view)
 	number := func(v uint64) string { return strconv.FormatUint(v, 10) }
 	return []Field{
 		{"state", state},
 		{"ready", ready},
-		{"cluster", view.Cluster},
+		{"cluster", s.Cluster},
 		{"node", n.cfg.Name},
 		{"id", n.raft.ID()},
 		{"epoch", number(n.raft.Epoch())},
-		{"leader", n.nameOf(leader)},
+		{"leader", s.Leader},
 		{"lease", lease},
 		{"members", strconv.Itoa(len(members))},
 		{"members_alive", strconv.Itoa(alive)},
 		{"voters", strconv.Itoa(voters)},
 		{"voters_alive", strconv.Itoa(votersAlive)},
 		{"term", number(n.raft.Term())},
-		{"applied", number(view.Index)},
+		{"applied", number(s.Applied)},
 		{"policies", strconv.Itoa(view.Policies.Len())},
 		{"feature_level", number(view.Level())},
 		{"slots_without_replica", strconv.Itoa(n.Unfollowed())},
 		{"replica_lag_ms", n.lagStatus()},
 		{"replica_sent_bytes", number(n.SentToReplicas())},
-		{"rebalance", balance},
-		{"slots_to_move", strconv.Itoa(toMove)},
+		{"rebalance", string(s.Rebalance)},
+		{"slots_to_move", strconv.Itoa(s.ToMove)},
 		{"feature_level_used", number(view.UsedLevel())},
 		{"slots_awaiting_counts", strconv.Itoa(slotsWithGaps(view))},
 		{"failure_zone", view.Zone(n.raft.ID())},

@@ -242,19 +242,3 @@ func (n *Node) Rebalance(on bool, done func(error)) {
 	}
 	n.change(done, func(ctx context.Context) error { return n.propose(ctx, raftfsm.SetBalance{To: to}) })
 }
-
-// balanceStatus returns the rebalancing mode and the number of slots that still have to move.
-func (n *Node) balanceStatus(view *raftfsm.View) (balance string, left int) {
-	left = int(n.manualMoves.Load())
-	for _, t := range planRebalance(view, nil) {
-		left += t.count
-	}
-	switch view.Balance {
-	case raftfsm.BalancePaused:
-		return "paused", left
-	case raftfsm.BalanceRests:
-		return "rests until the members change", left
-	case raftfsm.BalanceOn:
-	}
-	return "on", left
-}

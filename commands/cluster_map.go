@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
 )
 
@@ -40,7 +41,7 @@ func (d *Dispatcher) clusterMap() *clusterMap {
 			continue
 		}
 		n := &mapNode{NodeInfo: info, host: hostOf(info.Addr), port: port(info.Addr)}
-		n.alive = info.State == stateAlive || info.State == stateDraining
+		n.alive = info.State == activity.StateAlive || info.State == activity.StateDraining
 		a.nodes = append(a.nodes, n)
 		byName[n.Name] = n
 	}
@@ -67,12 +68,6 @@ func (d *Dispatcher) clusterMap() *clusterMap {
 	}
 	return a
 }
-
-// These values of NodeInfo.State mean that the node is reachable.
-const (
-	stateAlive    = "alive"
-	stateDraining = "draining"
-)
 
 // withMap returns a handler that passes the cluster map to write. It fails with CLUSTERDOWN if this
 // node is not a member yet.

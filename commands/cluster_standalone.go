@@ -3,6 +3,7 @@ package commands
 import (
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
 )
 
@@ -21,7 +22,7 @@ const standaloneVersion = 1
 func (a standalone) Nodes() []NodeInfo {
 	info := a.server.Describe()
 	return []NodeInfo{{
-		Name: info.Node, ID: info.RunID, Addr: info.Addr, Role: "leader", State: "alive",
+		Name: info.Node, ID: info.RunID, Addr: info.Addr, Role: "leader", State: activity.StateAlive,
 		Slots: decide.MaxSlot + 1, Epoch: standaloneVersion,
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
@@ -62,7 +63,7 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 		rows = append(rows, nodeRow(&s.Nodes[i]))
 	}
 	printTable(w, rows)
-	if s.SlotsToMove > 0 && s.Rebalance == "on" {
+	if s.SlotsToMove > 0 && s.Rebalance == string(activity.RebalanceOn) {
 		fmt.Fprintf(w, "\nSlots that have yet to move: %d. rlserver cluster watch shows the progress.\n", s.SlotsToMove)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/state"
 )
@@ -46,11 +47,11 @@ func roleOf(m cluster.Member) string {
 func stateOf(m cluster.Member) string {
 	switch {
 	case !m.Alive:
-		return "unreachable"
+		return activity.StateUnreachable
 	case m.Drains || m.Leaves:
-		return "draining"
+		return activity.StateDraining
 	}
-	return "alive"
+	return activity.StateAlive
 }
 
 // Change implements commands.Cluster. It applies a membership change, such as add, remove or drain,

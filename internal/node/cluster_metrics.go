@@ -1,7 +1,6 @@
 package node
 
 import (
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -12,20 +11,10 @@ import (
 
 // clusterSnapshot describes a member's cluster for the admin server.
 func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
-	c := admin.Cluster{Mode: mode}
-	for _, f := range n.Status() {
-		switch f.Name {
-		case "cluster":
-			c.ID = f.Value
-		case "leader":
-			c.Leader = f.Value
-		case "rebalance":
-			c.Rebalance = f.Value
-		case "slots_to_move":
-			c.ToMove, _ = strconv.ParseInt(f.Value, 10, 64) // cannot fail: Status formatted a number
-		case "applied":
-			c.Applied, _ = strconv.ParseUint(f.Value, 10, 64) // cannot fail: Status formatted a number
-		}
+	s := n.Standing()
+	c := admin.Cluster{
+		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
+		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove),
 	}
 	for _, m := range n.Members() {
 		this := m.ID == n.ID()

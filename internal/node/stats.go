@@ -88,7 +88,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	if ns.node.member != nil {
 		s.Cluster = clusterSnapshot(ns.node.member, ns.node.cfg.Cluster.Mode())
 		s.Cluster.Copies = buckets.Copies
-		if s.Cluster.Mode != "standalone" {
+		if ns.node.cfg.Cluster.IsMember() {
 			s.SlotsOwned = int64(ns.node.member.Owned(ns.node.member.ID()))
 		}
 	}
