@@ -81,6 +81,11 @@ func atNewRate(stored, spec Spec, b Bucket, charged int64) (_ Spec, _ Bucket, ok
 	return rate, fast, true
 }
 
+// SameWindows reports whether two specs differ at most in their limit and burst.
+func SameWindows(a, b Spec) bool {
+	return a.Algorithm == b.Algorithm && a.Window == b.Window && a.Calendar == b.Calendar
+}
+
 // keepsState reports whether a bucket written under stored is valid under spec without conversion.
 // This holds for equal specs, for log or window specs that differ only in the limit, and for any
 // two concurrency limits.

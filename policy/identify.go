@@ -134,11 +134,14 @@ func (r *Rule) hasOwnBucket(req *Request) bool {
 	return r.countsBy(attrClient) && (!r.Groups() || bytes.Equal(r.Home(nil, req), req.Client))
 }
 
+// takesAnchors reports whether a client's anchor replaces that of r.
+func (r *Rule) takesAnchors() bool { return r.Months != 0 && r.Per == nil }
+
 // anchoredSpec returns the spec of rule with the client's anchor, if that applies to rule. since is when
 // the anchor last changed, or 0.
 func (r *Records) anchoredSpec(rule *Rule, client []byte) (spec limit.Spec, since int64) {
 	spec = rule.Spec
-	if r == nil || r.anchored == 0 || rule.Months == 0 || rule.Per != nil {
+	if r == nil || r.anchored == 0 || !rule.takesAnchors() {
 		return spec, 0
 	}
 	f := r.named(client).fields()

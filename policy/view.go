@@ -34,6 +34,8 @@ type View struct {
 	newest      uint64
 
 	lastReschedule uint64
+	quotaEndpoints *btree.Map[string, int] // how many quotas with PER client have each first ENDPOINT, or ""
+	detours        *detourTable            // nil if there are none
 }
 
 // Pick holds the policies that apply to a request in one scope.
@@ -192,6 +194,7 @@ func (v *View) copy() *View {
 			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
 			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
+			quotaEndpoints: &btree.Map[string, int]{},
 		}
 	}
 	v.copying.Lock()
@@ -200,6 +203,7 @@ func (v *View) copy() *View {
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
 		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
+		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
 }
@@ -246,6 +250,7 @@ func (v *View) remove(r *Rule) {
 func (v *View) summarize(r *Rule, sign int) {
 	v.listed += sign * r.listedCombinations()
 	v.countTiers(r, sign)
+	v.countQuota(r, sign)
 	if r.hasFolded() {
 		v.folded += sign
 	}

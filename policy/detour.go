@@ -1,0 +1,159 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Detour says that a recent edit has given a quota other windows, or has sent its requests to another bucket
+// of the same slot. The owner of the buckets goes on counting the old way, in case the edit is undone.
+type Detour struct {
+	Edit     uint64 // Edit.ID
+	UndoneBy uint64 // the ID of the edit that has undone it, or 0
+
+	From, To []byte     // the keys of the quota's bucket before and after the edit
+	Spec     limit.Spec // of From before the edit, with the client's anchor at that time
+	Since    int64      // when that anchor was set, in Unix nanoseconds, or 0
+	Counts   bool       // without the edit, the charge in question would have gone to From
+}
+
+// Moves reports whether d leads to another bucket.
+func (d *Detour) Moves() bool { return !bytes.Equal(d.From, d.To) }
+
+// MayDetour is a fast test that is true if Detours has a result.
+func (v *View) MayDetour(bucket []byte, now int64) bool {
+	return v.detours != nil && v.detours.mayHave(bucket, now)
+}
+
+// LastUndo returns the ID of the last edit that has undone a detour, or 0.
+func (v *View) LastUndo() uint64 {
+	if v.detours == nil {
+		return 0
+	}
+	return v.detours.lastUndo
+}
+
+// Detours returns the detours from and to a bucket, newest first. chargedLimit is the limit with which the
+// bucket is being charged, or 0. It tells the policies of a shared bucket apart.
+func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
+	if !v.MayDetour(bucket, now) {
+		return nil
+	}
+	key := bytes.Clone(bucket)
+	_, client := subjectsOf(key)
+	record := v.records.named(client).fields()
+	// Going back through the notes gives the anchor and the windows that applied before each edit.
+	anchor, since := record.anchor, record.anchorSince
+	var own windows
+	if r := v.RuleOf(key); r != nil {
+		own = r.windows()
+	}
+	for _, n := range v.detours.notesOf(key) {
+		former := n.windows
+		switch {
+		case n.isAnchor():
+			anchor, since = []byte(n.anchor), n.anchorSince
+			former = own
+		case n.from == n.to:
+			own = former
+		}
+		edit, _ := v.detours.edits.Get(n.edit)
+		if now >= edit.end() || n.isAnchor() && !former.takeAnchors {
+			continue
+		}
+		d := Detour{Edit: n.edit, UndoneBy: edit.undoneBy, Spec: former.with(anchor), Since: since}
+		d.From, d.To = n.keys(key)
+		d.Counts = bytes.Equal(d.To, key) && (n.limit == 0 || n.limit == chargedLimit)
+		all = withDetour(all, &d)
+	}
+	return all
+}
+
+// withDetour adds d to all. Of those that differ only in their policy, the last one that counts remains.
+func withDetour(all []Detour, d *Detour) []Detour {
+	for i := range all {
+		if other := &all[i]; other.Edit == d.Edit && bytes.Equal(other.From, d.From) && bytes.Equal(other.To, d.To) {
+			if d.Counts {
+				*other = *d
+			}
+			return all
+		}
+	}
+	return append(all, *d)
+}
+
+// note stands for the detours of one edit that all buckets of a policy take, or those of one client.
+// It is immutable.
+type note struct {
+	edit     uint64
+	client   string // empty if the note is about all clients
+	from, to string // key prefixes; both are empty if the client's anchor has changed
+	limit    int64  // if not 0, only charges of to with this limit count
+	windows         // of from
+
+	anchor      string // the client's former anchor
+	anchorSince int64
+}
+
+func (n *note) isAnchor() bool { return n.from == "" }
+
+// keys returns the buckets between which n leads. key is one of them.
+func (n *note) keys(key []byte) (from, to []byte) {
+	if n.from == n.to {
+		return key, key
+	}
+	if values, ok := bytes.CutPrefix(key, []byte(n.to)); ok {
+		return append([]byte(n.from), values...), key
+	}
+	return key, append([]byte(n.to), key[len(n.from):]...)
+}
+
+// notesOf returns the notes about a bucket, newest first. Within an edit, the more specific ones come later.
+func (t *detourTable) notesOf(key []byte) (found []*note) {
+	add := func(list []*note, client []byte) {
+		for _, n := range list {
+			if n.client == string(client) && (bytes.HasPrefix(key, []byte(n.from)) || bytes.HasPrefix(key, []byte(n.to))) {
+				found = append(found, n)
+			}
+		}
+	}
+	name, client := subjectsOf(key)
+	add(t.lists.at(t.listOf(name)), nil)
+	if len(client) > 0 {
+		add(t.lists.at(t.listOf(client)), client)
+	}
+	slices.SortFunc(found, func(a, b *note) int {
+		return cmp.Or(cmp.Compare(b.edit, a.edit), cmp.Compare(a.from, b.from), cmp.Compare(a.limit, b.limit))
+	})
+	return found
+}
+
+// subjectsOf returns the BucketName in a bucket's key, and its client if the policy has exactly PER client.
+func subjectsOf(bucket []byte) (name, client []byte) {
+	r := wire.NewReader(bucket)
+	name = r.Bytes()
+	if r.Uvarint() == 1 && string(r.Bytes()) == attrClient {
+		client = r.Bytes()
+	}
+	return name, client
+}
+
+// windows is the spec of a policy, and whether a client's anchor replaces its own.
+type windows struct {
+	spec        limit.Spec
+	takeAnchors bool
+}
+
+func (r *Rule) windows() windows { return windows{r.Spec, r.takesAnchors()} }
+
+func (w windows) with(anchor []byte) limit.Spec {
+	if w.takeAnchors && len(anchor) > 0 {
+		w.spec.Calendar = calendar.WithAnchor(w.spec.Calendar, anchor)
+	}
+	return w.spec
+}

@@ -1,0 +1,96 @@
+package policy
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// SaveDetours calls write with the detours of v, if any, in pieces of a few MiB at most. DESIGN.md has the format.
+func (v *View) SaveDetours(write func(piece []byte)) {
+	const groupNotes, pieceBytes = 1000, 1 << 20
+	if v.detours == nil {
+		return
+	}
+	var b []byte
+	for id, edit := range v.detours.edits.Scan {
+		for group := range slices.Chunk(edit.notes, groupNotes) {
+			if len(b) > pieceBytes {
+				write(b)
+				b = nil
+			}
+			for _, number := range []uint64{id, uint64(edit.at), edit.undoneBy, uint64(len(group))} {
+				b = binary.AppendUvarint(b, number)
+			}
+			for _, n := range group {
+				b = n.append(b)
+			}
+		}
+	}
+	write(b)
+}
+
+// WithDetours returns v with the detours in a piece from SaveDetours added.
+func (v *View) WithDetours(piece []byte) (*View, error) {
+	t := v.detours.copy()
+	for r := wire.NewReader(piece); r.Len() > 0; {
+		id := r.Uvarint()
+		at := r.AtMost(math.MaxInt64)
+		undoneBy := r.Uvarint()
+		var notes []note
+		for left := r.Count(); left > 0 && r.Err() == nil; left-- {
+			notes = append(notes, readNote(&r))
+		}
+		if r.Err() != nil {
+			return nil, fmt.Errorf("policy: the detours of change %d are malformed: %w", id, r.Err())
+		}
+		t.add(id, at, notes)
+		t.undo(id, undoneBy, at)
+	}
+	return v.withTable(t), nil
+}
+
+func (n *note) append(b []byte) []byte {
+	b = wire.AppendBytes(wire.AppendBytes(b, n.client), n.from)
+	if n.isAnchor() {
+		return binary.AppendVarint(wire.AppendBytes(b, n.anchor), n.anchorSince)
+	}
+	b = wire.AppendBytes(b, n.to)
+	for _, number := range []int64{n.limit, int64(n.spec.Algorithm), n.spec.Limit, n.spec.Window, n.spec.Burst} {
+		b = binary.AppendUvarint(b, uint64(number))
+	}
+	switch {
+	case n.spec.Calendar == nil:
+		return append(b, 0)
+	case n.takeAnchors:
+		return append(wire.AppendBytes(b, n.spec.Calendar.Text), 1)
+	}
+	return append(wire.AppendBytes(b, n.spec.Calendar.Text), 0)
+}
+
+func readNote(r *wire.Reader) note {
+	n := note{client: string(r.Bytes()), from: string(r.Bytes())}
+	if n.isAnchor() {
+		n.anchor = string(r.Bytes())
+		n.anchorSince = r.Varint()
+		return n
+	}
+	number := func() int64 { return r.AtMost(math.MaxInt64) }
+	n.to = string(r.Bytes())
+	n.limit = number()
+	var err error
+	n.spec, err = limit.Bounds{MaxLog: limit.MaxUnits}.Spec(limit.Algorithm(r.Byte()), number(), number(), number())
+	if text := r.Bytes(); len(text) > 0 && err == nil {
+		n.spec.Calendar, err = calendar.Parse(string(text))
+		n.takeAnchors = r.AtMost(1) == 1
+	}
+	if err != nil {
+		r.Fail(err)
+	}
+	return n
+}

@@ -1,0 +1,193 @@
+package policy
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// This file finds the detours on which an edit sends quotas.
+
+// maxQuotaEndpoints is the most endpoints at which the quotas of a changed record are looked up.
+const maxQuotaEndpoints = 16
+
+// Edit describes a change of policies or records that can be undone as a whole.
+type Edit struct {
+	ID     uint64 // higher than that of earlier edits; the batches of an import have the same
+	At     int64  // Unix nanoseconds
+	Undoes uint64 // the ID of the edit that it reverses, or 0
+
+	Policies, Clients []string // the names of the policies and the records that it sets or deletes
+}
+
+// Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
+// edit that it reverses are marked, even if e changes no value.
+func (v *View) Edited(before *View, e Edit) *View {
+	notes := v.policyNotes(before, e.Policies)
+	for _, client := range e.Clients {
+		// A new client has no counts to lose, and a first import should not slow its decisions.
+		if before.records.named([]byte(client)) != nil || e.Undoes != 0 {
+			notes = append(notes, v.clientNotes(before, client, e.At)...)
+		}
+	}
+	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {
+		return v
+	}
+	t := v.detours.copy()
+	t.undo(e.Undoes, e.ID, e.At)
+	t.add(e.ID, e.At, notes)
+	t.trim(e.At)
+	return v.withTable(t)
+}
+
+// policyNotes returns the detours of the named policies between before and v.
+func (v *View) policyNotes(before *View, names []string) (notes []note) {
+	added := map[note]bool{}
+	add := func(old *Rule, to string, onlyLimit int64) {
+		n := note{from: old.keyPrefix, to: to, limit: onlyLimit}
+		if !added[n] {
+			added[n] = true
+			n.windows = old.windows()
+			notes = append(notes, n)
+		}
+	}
+	changes := v.quotaChanges(before, names)
+	sources := v.sourcesOf(changes)
+	for _, c := range changes {
+		own := c.Old.keyPrefix
+		// Abandoned buckets need a detour too, because a later policy may find them.
+		if heir := v.RuleOf([]byte(own)); heir == nil || !limit.SameWindows(heir.Spec, c.Old.Spec) {
+			add(c.Old, own, 0)
+			if c.New != nil && c.New.keyPrefix == own {
+				add(c.Old, own, c.New.Limit)
+			}
+		}
+		if !c.Old.movesTo(c.New) {
+			continue
+		}
+		for _, onlyLimit := range []int64{0, c.New.Limit} {
+			if sources[charges{c.New.keyPrefix, onlyLimit}] == own {
+				add(c.Old, c.New.keyPrefix, onlyLimit)
+			}
+		}
+	}
+	return notes
+}
+
+// quotaChanges returns what has become of those named policies that were quotas. A deleted one counts as
+// renamed if a new one has its scope and conditions.
+func (v *View) quotaChanges(before *View, names []string) (changes []Change) {
+	conditions := func(r *Rule) string {
+		return fmt.Sprintf("%q %q %q %q %q", r.Scope, r.ClientValues(), r.TierValues(), r.EndpointValues(), r.Attrs)
+	}
+	deleted := map[string]int{} // indexes of changes
+	for _, name := range names {
+		if old := before.Get(name); old != nil && IsQuota(old.Spec) {
+			if v.Get(name) == nil {
+				deleted[conditions(old)] = len(changes)
+			}
+			changes = append(changes, Change{name, old, v.Get(name)})
+		}
+	}
+	for _, name := range names {
+		if r := v.Get(name); len(deleted) > 0 && r != nil && before.Get(name) == nil {
+			if i, ok := deleted[conditions(r)]; ok {
+				changes[i].New = r
+			}
+		}
+	}
+	return changes
+}
+
+// movesTo reports whether next, which may be nil, counts the same units as r in buckets that differ only in
+// their name. Without PER values, the name also selects the slot.
+func (r *Rule) movesTo(next *Rule) bool {
+	return next != nil && next.hasBuckets() && next.keyPrefix != r.keyPrefix &&
+		(r.Per == nil && next.Per == nil || len(r.Per) > 0 && slices.Equal(r.Per, next.Per)) &&
+		next.Prefix4 == r.Prefix4 && next.Prefix6 == r.Prefix6 && next.Cost == r.Cost
+}
+
+// charges stands for the charges of the buckets with a key prefix: those with a limit, or all if it is 0.
+type charges struct {
+	keyPrefix string
+	limit     int64
+}
+
+// sourcesOf returns the key prefix to which charges went before the changes moved them. It is empty unless
+// they all come from the same buckets.
+func (v *View) sourcesOf(changes []Change) map[charges]string {
+	moved, targets := map[*Rule]string{}, map[string]bool{}
+	for _, c := range changes {
+		if c.Old.movesTo(c.New) {
+			moved[c.New] = c.Old.keyPrefix
+			targets[c.New.BucketName()] = true
+		}
+	}
+	sources := map[charges]string{}
+	for bucket := range targets {
+		for r := range v.sharing(bucket) {
+			for _, these := range []charges{{r.keyPrefix, 0}, {r.keyPrefix, r.Limit}} {
+				if source, known := sources[these]; known && source != moved[r] {
+					sources[these] = ""
+				} else {
+					sources[these] = moved[r]
+				}
+			}
+		}
+	}
+	return sources
+}
+
+// clientNotes returns the detours of a client whose record may differ between before and v.
+func (v *View) clientNotes(before *View, client string, now int64) (notes []note) {
+	old := before.records.named([]byte(client)).fields()
+	next := v.records.named([]byte(client)).fields()
+	if !bytes.Equal(old.anchor, next.anchor) {
+		notes = append(notes, note{client: client, anchor: string(old.anchor), anchorSince: old.anchorSince})
+	}
+	if v.Len() == 0 || bytes.Equal(old.tier, next.tier) && bytes.Equal(old.attrs, next.attrs) {
+		return notes
+	}
+	changes := v.planChanges(before, client, now)
+	for _, c := range changes {
+		if c.Old == nil || c.Old.Per != nil || !IsQuota(c.Old.Spec) || !c.Old.movesTo(c.New) {
+			continue
+		}
+		n := note{client: client, from: c.Old.keyPrefix, to: c.New.keyPrefix, windows: c.Old.windows()}
+		hasOtherSource := func(other Change) bool {
+			return other.New.keyPrefix == n.to && (other.Old == nil || other.Old.keyPrefix != n.from)
+		}
+		if !slices.ContainsFunc(changes, hasOtherSource) && !slices.Contains(notes, n) {
+			notes = append(notes, n)
+		}
+	}
+	return notes
+}
+
+// planChanges pairs each policy of v that decides for a client with the one that its record in before selects.
+// It tries a request without an endpoint, and the endpoints of quotas; a pattern matches its own text.
+func (v *View) planChanges(before *View, client string, now int64) (changes []Change) {
+	endpoints := []string{""}
+	v.quotaEndpoints.Scan(func(endpoint string, _ int) bool {
+		endpoints = append(endpoints, endpoint)
+		return len(endpoints) <= maxQuotaEndpoints
+	})
+	for _, endpoint := range slices.Compact(endpoints) {
+		picksBy := func(records *View) []Pick {
+			req := Request{Client: []byte(client), Endpoint: []byte(endpoint), Now: now}
+			records.Identify(&req)
+			return slices.DeleteFunc(v.Resolve(&req, nil), func(p Pick) bool { return p.Rule == nil })
+		}
+		former := picksBy(before)
+		for _, pick := range picksBy(v) {
+			c := Change{New: pick.Rule}
+			if i := slices.IndexFunc(former, func(p Pick) bool { return p.Scope == pick.Scope }); i >= 0 {
+				c.Old = former[i].Rule
+			}
+			changes = append(changes, c)
+		}
+	}
+	return changes
+}
