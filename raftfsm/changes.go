@@ -78,8 +78,10 @@ func readSigned(d *decoder) signed {
 }
 
 func (c signed) apply(s *state, index uint64) Result {
+	before := s.policies
 	result, edits := c.run(s, index)
 	id := s.history.Add(c.origin, edits)
+	s.noteDetours(before, c, id, edits)
 	if c.change.kind() == typeUndo {
 		result.Version = id
 	}

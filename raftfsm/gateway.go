@@ -173,11 +173,11 @@ func TellNews(w *bufio.Writer, payload []byte) error {
 	return err
 }
 
-// state converts the view to a state without request results and history, for encoding as a Raft snapshot.
+// state converts the view to a state without request results, history and detours, for encoding as a Raft snapshot.
 func (v *View) state() *state {
 	return &state{
 		index: v.Index, cluster: v.Cluster, level: v.level, members: v.members, removed: v.removed,
-		voters: v.Voters, votersIndex: v.VotersIndex, policies: v.Policies, slots: v.slots, balance: v.Balance, requests: newRequests(),
+		voters: v.Voters, votersIndex: v.VotersIndex, policies: v.Policies.WithoutDetours(), slots: v.slots, balance: v.Balance, requests: newRequests(),
 		domains: v.Domains, gaps: v.gaps, zones: v.zones,
 	}
 }

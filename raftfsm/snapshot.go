@@ -52,6 +52,7 @@ func sections() []section {
 		{10, (*state).saveRecords, (*state).restoreRecords},
 		{11, (*state).saveGrants, (*state).restoreGrants},
 		{14, (*state).saveHistory, (*state).restoreHistory},
+		{15, (*state).saveDetours, (*state).restoreDetours},
 		{5, (*state).saveRequests, (*state).restoreRequests},
 	}
 }

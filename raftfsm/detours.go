@@ -1,0 +1,40 @@
+package raftfsm
+
+import (
+	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// noteDetours tells the owners of buckets, through the policies, what c has done to quotas. The history has
+// stored its edits under id.
+func (s *state) noteDetours(before *policy.View, c signed, id uint64, edits []history.Edit) {
+	if id == 0 {
+		return
+	}
+	edit := policy.Edit{ID: id, At: c.origin.Time}
+	if u, ok := c.change.(undo); ok {
+		edit.Undoes = u.of
+	}
+	if change, ok := s.history.Get(id); !ok || change.Irreversible() != nil {
+		edits = nil
+	}
+	for _, e := range edits {
+		if e.Kind == history.Policy {
+			edit.Policies = append(edit.Policies, e.Name)
+		}
+		if e.Kind == history.Record {
+			edit.Clients = append(edit.Clients, e.Name)
+		}
+	}
+	s.policies = s.policies.Edited(before, edit)
+}
+
+func (s *state) saveDetours(write func([]byte)) { s.policies.SaveDetours(write) }
+
+func (s *state) restoreDetours(d *decoder) {
+	if next, err := s.policies.WithDetours(d.Take(d.Len())); err != nil {
+		d.Fail(err)
+	} else {
+		s.policies = next
+	}
+}
