@@ -21,6 +21,22 @@ func Add(spec Spec, b *Bucket, from Spec, other *Bucket, now, n int64) {
 	b.Reservations.recordAnonymous(now, n)
 }
 
+// Count charges b with n units that another limit has allowed, or refunds them if n is negative. Only a fixed
+// window counts beyond its capacity, because its debt ends with the window. A concurrency limit counts nothing.
+func Count(spec Spec, b *Bucket, now, n int64) {
+	if spec.Algorithm == LeakyBucket {
+		spec.Algorithm = TokenBucket // which has the same state, and refunds
+	}
+	if n <= 0 || spec.Algorithm == Concurrency {
+		_, _, _ = Refund(spec, b, now, -n)
+		return
+	}
+	if spec.Algorithm != FixedWindow {
+		n = min(n, Remaining(spec, b, now))
+	}
+	b.Reservations.recordAnonymous(now, overdraw(&spec, b, now, n))
+}
+
 func gcraAdd(spec params, b, other counts, now, n int64) counts {
 	more := backlog(spec, other, now)
 	if all := product(n, spec.Window); all.atMost(more) {

@@ -34,6 +34,15 @@ func StateOf(stored, spec Spec, b *Bucket, now int64, id uint64) IDState {
 	return IDUnknown
 }
 
+// Reserved returns the cost of the request id in b, or 0 if it is not in flight.
+func Reserved(spec Spec, b *Bucket, now int64, id uint64) int64 {
+	if b.Reservations == nil {
+		return 0
+	}
+	var buf [4]int
+	return b.Reservations.inFlight.cost(b.Reservations.charges(&spec, id, now, buf[:0]))
+}
+
 // keepsIDs reports whether a bucket's request IDs stay valid when its spec changes from stored to
 // spec. They do, unless a concurrency limit becomes a rate limit or the reverse.
 func keepsIDs(stored, spec Spec) bool {

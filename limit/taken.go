@@ -27,6 +27,9 @@ func Took(spec Spec, b *Bucket, units int64) Taken {
 	return t
 }
 
+// Units returns the units that were charged.
+func (t *Taken) Units() int64 { return t.units }
+
 // GiveBack undoes the part of the charge t that has not been refilled, and reports whether it
 // succeeded. It fails if the spec has changed, if t's window has ended, or if later requests are
 // queued in a leaky-bucket. The bucket never ends up with more units than it would have without t.

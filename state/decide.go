@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // decideArgs holds the arguments of a decision on one bucket.
@@ -61,6 +62,10 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			var grown int64
 			if stored := s.specs.at(e.bits); *stored == q.spec {
 				grown, err = s.charge(e, stored, q, d)
+			} else if q.namespace != 0 && !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
+				sl.mu.Unlock()
+				s.memory.adjust(-reserved)
+				return s.decideAlone(q, d) // see useOwnWindows
 			} else {
 				grown, err = s.decideNewSpec(e, *stored, q, d)
 			}
@@ -150,6 +155,9 @@ func (s *Store) insertEntry(q *decideArgs, id uint32, b *limit.Bucket, collector
 	q.slot.putCharged(e, b, q.now, limit.FullIn(*s.specs.at(id), b, q.now))
 	s.markDirty(q.slot, e, collectors)
 	s.keyCounter(q.slot, q.namespace != 0).Add(1)
+	if e.isKept() {
+		s.kept[q.slot.number].Add(1)
+	}
 	if q.slot.keys == 1 {
 		s.filledLike(q.slot).add(q.slot.number)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // The sizes, in buckets, of the stack buffers that keep DecideAll from allocating.
@@ -35,6 +36,8 @@ type part struct {
 	trial        bool   // Ask.Trial
 	endedPenalty *entry // the bucket's penalty if it has ended; a charge deletes it
 	penaltyHash  uint64 // the hash of endedPenalty
+
+	detours []policy.Detour
 }
 
 // multiDecide is one all-or-nothing decision over several buckets.
@@ -89,7 +92,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 	reserved := int64(0) // bytes of memory reserved so far for new buckets and request IDs
 	for {
 		t.lock()
-		need, allowed, err := s.peekAll(t, out)
+		need, allowed, err := s.peekAll(t, s.followDetours(t), out)
 		if err != nil || !allowed || first.req.Peek {
 			t.unlock()
 			s.grow(t.penaltyBytes-reserved, now, protected)
@@ -161,11 +164,16 @@ func (t *multiDecide) unlockFirst(n int) {
 
 // peekAll looks up the buckets and writes their decisions to out without charging them. need is the
 // number of bytes to reserve for the charge.
-func (s *Store) peekAll(t *multiDecide, out []limit.Decision) (need int64, allowed bool, err error) {
+func (s *Store) peekAll(
+	t *multiDecide, view *policy.View, out []limit.Decision,
+) (need int64, allowed bool, err error) {
 	allowed = true
 	for i := range t.parts {
 		p := &t.parts[i]
 		p.entry = p.slot.find(&p.address)
+		if p.detours != nil || p.entry != nil && *s.specs.at(p.entry.bits) != p.spec {
+			s.useOwnWindows(p, view)
+		}
 		stored, b, since := p.spec, limit.Bucket{}, p.now
 		if p.entry != nil {
 			stored, b = *s.specs.at(p.entry.bits), p.slot.bucket(p.entry)
@@ -230,6 +238,9 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, er
 		p := &t.parts[i]
 		if !p.charges {
 			continue
+		}
+		if p.detours != nil {
+			s.keepCharge(p, &out[i])
 		}
 		if p.endedPenalty != nil {
 			s.deleteAndRecord(p.slot, p.penaltyHash, p.endedPenalty, s.collect, mustRecord)

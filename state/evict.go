@@ -51,7 +51,7 @@ func (s *Store) KeepStrict(needed func(bucket []byte) bool) { s.strictFilter.Sto
 
 // protected reports whether e is a strict bucket that must not be evicted while it has used units.
 func (s *Store) protected(e *entry, now int64) bool {
-	if !e.strict() {
+	if !e.strict() || e.isKept() {
 		return false
 	}
 	needed := s.strictFilter.Load()
@@ -83,14 +83,14 @@ func costsMore(cost, other int64) bool { return cost-cost/5 > other }
 
 // evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
-// because its owner still has the bucket. A penalty costs more than any other bucket.
+// because its owner still has the bucket, and so does a kept count. A penalty costs more than any other bucket.
 func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)
 	fullIn := limit.FullIn(spec, &b, now)
 	switch {
 	case fullIn == 0 && s.isRedundant(sl, e, now):
 		return 0
-	case fullIn == 0 || sl.replica:
+	case fullIn == 0 || sl.replica || e.isKept():
 		return 1
 	case e.isPenalty():
 		return 1<<62 | fullIn
@@ -224,6 +224,9 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		freed += specBytes
 	}
 	counter := s.keyCounter(sl, e.policy())
+	if e.isKept() {
+		s.kept[sl.number].Add(-1)
+	}
 	sl.redirectTakes(e, nil)
 	s.setBases(sl, e, nil)
 	if sl.remove(h, e); sl.keys == 0 {

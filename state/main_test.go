@@ -84,9 +84,12 @@ func checkStore(tb rapid.TB, s *Store) {
 	refs := map[limit.Spec]int64{}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		inSlot, policiesInSlot := int32(0), int32(0)
+		var inSlot, policiesInSlot, kept int32
 		sl.ascend(func(h uint64, e *entry) bool {
 			inSlot++
+			if e.isKept() {
+				kept++
+			}
 			memory += sl.bytes(e)
 			refs[*s.specs.at(e.bits)]++
 			at := s.locate(e.key())
@@ -104,6 +107,9 @@ func checkStore(tb rapid.TB, s *Store) {
 		})
 		if inSlot != sl.keys || policiesInSlot != sl.policies || min(inSlot, maxPeak) > int32(sl.peak) {
 			tb.Errorf("slot %d: keys = %d, policies = %d, peak = %d, want %d and %d", i, sl.keys, sl.policies, sl.peak, inSlot, policiesInSlot)
+		}
+		if got := s.kept[i].Load(); got != kept {
+			tb.Errorf("slot %d: kept = %d, want %d", i, got, kept)
 		}
 		if listed := s.filledLike(sl).slotSet[i/64].Load()>>(i%64)&1 == 1; listed != (inSlot > 0) {
 			tb.Errorf("slot %d has %d keys, but filled is %t", i, inSlot, listed)

@@ -23,12 +23,16 @@ const (
 func (e *entry) isMark() bool  { return e.policy() && bytes.HasPrefix(e.key(), []byte(markPrefix)) }
 func (r *Record) isMark() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(markPrefix)) }
 
-// markKey returns the key of the mark for a bucket or its penalty.
+// markKey returns the key of the mark for a bucket, its penalty or its kept count.
 func markKey(at *address) []byte {
 	if at.namespace == 0 {
 		return append([]byte(keyMark), at.key...)
 	}
-	return append([]byte(policyMark), bytes.TrimPrefix(at.key, []byte(penaltyPrefix))...)
+	bucket := bytes.TrimPrefix(at.key, []byte(penaltyPrefix))
+	if bytes.HasPrefix(at.key, []byte(keptPrefix)) {
+		_, bucket = parseKept(at.key)
+	}
+	return append([]byte(policyMark), bucket...)
 }
 
 // markReset must precede the reset of a bucket. Its slot must not be locked.
@@ -107,6 +111,9 @@ func (s *Store) markedBuckets(sl *slot, mark []byte, now int64) (all []Record) {
 	}
 	if key, ok := bytes.CutPrefix(mark, []byte(policyMark)); ok {
 		add(key, true)
+		for _, d := range s.view().Detours(key, 0, now) {
+			add(s.locateKept(sl, keptUnits, &d).key, true)
+		}
 	} else if key, ok := bytes.CutPrefix(mark, []byte(keyMark)); ok {
 		add(key, false)
 	} else {

@@ -7,7 +7,12 @@ import (
 // Add charges the units that r uses to the bucket with r's key, even beyond its limit. If it returns
 // ErrNoRoom, it has charged nothing.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
+	counted := false // update may call its function again
 	return s.update(slot, r, now, func(at *address, own *Record) bool {
+		if !counted {
+			s.keepUnits(at.slot, s.detoursOf(at, r.Spec.Limit, now), limit.Used(r.Spec, &r.Bucket, now), now)
+			counted = true
+		}
 		s.addBases(at.slot.gaps, own, now)
 		limit.Add(own.Spec, &own.Bucket, r.Spec, &r.Bucket, now, limit.MaxUnits)
 		return true
@@ -23,6 +28,16 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 	case r.isMark():
 		return s.mergeMark(&s.slots[slot%Slots], r, now)
 	}
+	keyed := *r
+	for _, keyed.Key = range s.mergeKeys(&s.slots[slot%Slots], r, now) {
+		if err := s.mergeBucket(slot, version, &keyed, now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) mergeBucket(slot uint16, version uint64, r *Record, now int64) error {
 	return s.update(slot, r, now, func(at *address, own *Record) bool {
 		switch g := at.slot.gaps; {
 		case g.latest() == 0:
@@ -85,6 +100,7 @@ func (s *Store) update(slot uint16, r *Record, now int64, change func(at *addres
 	defer func() { s.memory.adjust(-reserved) }()
 	for {
 		at.slot.lockFor(nil)
+		s.followUndo(&at, now)
 		own := s.recordAt(&at, r, now)
 		if !change(&at, &own) {
 			at.slot.mu.Unlock()

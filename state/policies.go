@@ -32,7 +32,12 @@ func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now 
 	case len(asks) == 1 && asks[0].Penalty == 0:
 		var q decideArgs
 		s.setPolicyArgs(&q, &asks[0], holder, &req, now)
-		if err = s.decide(&q, &out[0]); err != nil {
+		if s.view().MayDetour(q.key, now) && !req.Overdraw {
+			err = s.decideAlone(&q, &out[0])
+		} else {
+			err = s.decide(&q, &out[0])
+		}
+		if err != nil {
 			out[0] = limit.Decision{}
 		}
 		allowed = out[0].Allowed > 0
@@ -64,7 +69,7 @@ func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) 
 	q.slot.mu.Lock()
 	defer q.slot.mu.Unlock()
 	var out [1]limit.Decision
-	_, _, _ = s.peekAll(&t, out[:]) // only a charge can fail
+	_, _, _ = s.peekAll(&t, &noPolicies, out[:]) // only a charge can fail
 	return out[0]
 }
 
@@ -92,11 +97,15 @@ func (s *Store) fillPolicy(q *decideArgs) bool {
 	holder, now := q.holder, q.now
 	lock := func() { q.slot.lockFor(holder) }
 	lock()
+	s.followUndo(&q.address, now)
 	missing := q.initialBucket()
 	spent := limit.FullIn(q.spec, &missing, now) > 0
 	used := spent
 	if e := q.slot.find(&q.address); e != nil {
 		used = s.fullIn(q.slot, e, now) > 0
+	}
+	if spent {
+		s.keepReset(&q.address, now)
 	}
 	q.slot.mu.Unlock()
 	switch {

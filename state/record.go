@@ -41,9 +41,12 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
-// It is meant for backups, and so first moves each bucket to the anchor of its client. It leaves out bases and
-// marks, because their slot versions mean nothing in another cluster.
+// It is meant for backups, and so first moves each bucket to the anchor of its client. It leaves out bases,
+// marks and kept counts, because their slot versions and edits mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
+	if pos == 0 {
+		s.bringBackSlot(&s.slots[slot%Slots], now)
+	}
 	return s.recordsAt(slot, pos, now, true, visit)
 }
 
@@ -55,12 +58,12 @@ func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, vi
 	b.reset(sl)
 	next, more = sl.gather(pos, b, func(e *entry) {
 		if forBackup {
-			if e.isMark() {
+			if e.isMark() || e.isKept() {
 				return
 			}
 			s.followAnchor(sl, e, now)
 		}
-		if e.strict() || s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) {
+		if e.strict() || !s.isRedundant(sl, e, now) {
 			b.add(s, sl, e, now, 0)
 		}
 	})
@@ -231,6 +234,8 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 			// Delete the local entry if the record is a deletion or a full bucket that need not be
 			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
+		case r.isKept():
+			s.installKept(s.locateRecord(slot, r), r, now, collectors)
 		default:
 			at := s.locateRecord(slot, r)
 			reduction, ok := s.install(at, r, now, collectors, at.slot.mu.Lock)
@@ -250,7 +255,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 // unused reports whether r is a full bucket that need not be stored.
 func (r *Record) unused(now int64) bool {
 	return !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now) &&
-		!basesInUse(r.Bases, now)
+		!basesInUse(r.Bases, now) && !r.isKept()
 }
 
 // locateRecord returns the address of a record's bucket. For an RL.ALLOW key it computes the slot
@@ -268,6 +273,16 @@ func (s *Store) uninstall(at address, collectors Collector) {
 	if e := at.slot.find(&at); e != nil {
 		s.deleteAndRecord(at.slot, at.hash, e, collectors, mustRecord)
 		s.compact(at.slot)
+	}
+}
+
+// installKept is install for a kept count, which must not evict a bucket. If it does not fit, its older state
+// is deleted too.
+func (s *Store) installKept(at address, r *Record, now int64, collectors Collector) {
+	if s.memory.excess()+r.mostBytes() > 0 {
+		s.uninstall(at, collectors)
+	} else {
+		s.install(at, r, now, collectors, at.slot.mu.Lock)
 	}
 }
 

@@ -15,7 +15,11 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 		return err
 	}
 	q.slot.mu.Unlock()
+	return s.decideAlone(q, d)
+}
 
+// decideAlone is decideParts for one bucket.
+func (s *Store) decideAlone(q *decideArgs, d *limit.Decision) error {
 	var out [1]limit.Decision
 	t := multiDecide{parts: []part{{decideArgs: *q}}, order: []int{0}, holder: q.holder}
 	_, err := s.decideParts(&t, out[:])

@@ -28,7 +28,7 @@ const (
 // stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
 // deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
 func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (RestoreOutcome, error) {
-	if r.unused(now) {
+	if r.unused(now) || r.isKept() {
 		return RestoreRefilled, nil
 	}
 	r = r.withOwnIDs(now)
@@ -38,6 +38,7 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (Res
 	at := s.locateRecord(slot, &r)
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
+	s.followUndo(&at, now)
 	outcome := RestoreAdded
 	if e := at.slot.find(&at); e != nil && (s.fullIn(at.slot, e, now) > 0 || s.hasIDs(at.slot, e, now)) {
 		stored := at.slot.bucket(e)

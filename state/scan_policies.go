@@ -17,6 +17,9 @@ func (s *Store) ScanPolicies(
 ) (next uint64, more bool, examined int) {
 	var found []Ask
 	sl := &s.slots[slot%Slots]
+	if pos == 0 {
+		s.bringBackSlot(sl, now)
+	}
 	sl.mu.Lock()
 	if !sl.replica && sl.policies > 0 {
 		next, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) {

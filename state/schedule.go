@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -59,7 +61,7 @@ func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
 	}
 	stored := *s.specs.at(e.bits)
 	spec, _, ok := seen.view.Schedule(e.key())
-	if !ok || !limit.Reschedules(stored, spec) {
+	if !ok || !limit.Reschedules(stored, spec) || !s.keepSchedule(sl, e, spec, now) {
 		return
 	}
 	spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own
@@ -79,6 +81,23 @@ func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
 	sl.sweepSoon()
 	s.specChanged(sl, e)
 	s.markDirty(sl, e, s.collect)
+}
+
+// keepSchedule keeps the count of e before it is moved to the schedule of spec. It returns false if e must stay
+// as it is: a replica gets its kept counts from the owner, and spec may be that of an undone mistake.
+func (s *Store) keepSchedule(sl *slot, e *entry, spec limit.Spec, now int64) bool {
+	view := s.view()
+	detours := view.Detours(e.key(), 0, now)
+	if detours == nil {
+		return true
+	}
+	current, _, _ := view.Schedule(e.key())
+	awaitsUndo := func(d policy.Detour) bool { return d.UndoneBy != 0 && sl.find(s.locateKept(sl, keptUnits, &d)) != nil }
+	if sl.replica || !limit.SameWindows(current, spec) || slices.ContainsFunc(detours, awaitsUndo) {
+		return false
+	}
+	s.keepUnits(sl, detours, 0, now)
+	return true
 }
 
 // rescheduledAt returns the time from which the schedule of spec counts for e, whose spec is stored. A time

@@ -164,8 +164,8 @@ func (sl *slot) items(pos uint64, n int, buf []item) (found []item, next uint64,
 }
 
 // walk visits about n entries in hash order, starting at position pos. It never stops within a
-// position. It returns the position at which to continue, and whether entries remain. visit may delete
-// the entry that it receives, but must not otherwise add or delete entries.
+// position. It returns the position at which to continue, and whether entries remain. visit may add
+// entries, and may delete only the one that it receives.
 func (sl *slot) walk(pos uint64, n int, visit func(h uint64, e *entry)) (next uint64, more bool) {
 	var buf [walkBatch]item
 	items, next, more := sl.items(pos, n, buf[:0])

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // ErrNoRoom is returned if a bucket does not fit within the memory limit and eviction cannot free
@@ -88,8 +89,9 @@ type Store struct {
 	maxIDs  int64
 	collect Collector // the collectors for which changes are tracked
 
-	gapSlots atomic.Int32 // the number of slots whose field gaps is set
-	_        [64]byte
+	currentView atomic.Pointer[func() *policy.View] // set by KeepCounts
+	gapSlots    atomic.Int32                        // the number of slots whose field gaps is set
+	_           [64]byte
 
 	// These fields are written when buckets are created or deleted, or a setting changes.
 	memory         memory
@@ -108,6 +110,8 @@ type Store struct {
 	strictFilter   atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
 	seen           atomic.Pointer[seenPolicies]             // set by FollowSchedules
 	penaltyKeys    sync.Pool                                // *[]byte buffers for the keys of penalties
+	kept           [Slots]atomic.Int32                      // the number of kept counts in each slot
+	tidied         tidying
 	changes        changes
 	batches        sync.Pool // reusable *batch values
 }
@@ -173,9 +177,9 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 
 // isRedundant reports whether deleting e would change no decision. That holds for a full bucket
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
-// recent data loss: without its entry, it would count as emptied.
+// recent data loss: without its entry, it would count as emptied. A kept count is never redundant.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) {
+	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) || e.isKept() {
 		return false
 	}
 	if sl.lossAt == 0 || !e.strict() {
@@ -196,7 +200,11 @@ func (s *Store) Refund(key []byte, n, now int64) (refunded, remaining int64, fou
 func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remaining int64, found bool, err error) {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
+	s.followUndo(&at, now)
 	e := at.slot.find(&at)
+	if e == nil || refunds(s.specs.at(e.bits).Algorithm) {
+		s.keepRefund(&at, n, now)
+	}
 	if e == nil || s.fullIn(at.slot, e, now) == 0 {
 		return 0, 0, false, nil
 	}
@@ -216,6 +224,8 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	return refunded, remaining, true, nil
 }
 
+func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
+
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
 func (s *Store) Reset(key []byte, now int64) bool {
 	return s.reset(nil, s.locate(key), now)
@@ -225,6 +235,7 @@ func (s *Store) reset(holder *Held, at address, now int64) bool {
 	s.markReset(&at)
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
+	s.keepReset(&at, now)
 	e := at.slot.find(&at)
 	if e == nil {
 		return false
@@ -252,6 +263,7 @@ func (s *Store) Inspect(key []byte, now int64) (Info, bool) {
 func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
+	s.followUndo(&at, now)
 	e := at.slot.find(&at)
 	if e == nil {
 		return Info{}, false

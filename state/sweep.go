@@ -57,6 +57,9 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlic
 		return
 	}
 	s.deleteIf(sl, r, t, func(e *entry) bool {
+		if e.isKept() {
+			return false // see TidyKept
+		}
 		if sl.extra(e).reservations() != nil {
 			s.trimIDs(sl, e, now)
 		}

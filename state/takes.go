@@ -63,6 +63,7 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		b := sl.bucket(e)
 		before := sl.bytes(e)
 		spec := *s.specs.at(e.bits)
+		s.keepRefund(&at, t.taken.Units(), now) // even if the bucket's own window has ended
 		if t.request != 0 {
 			limit.Cancel(spec, &b, now, t.request)
 			sl.revokeTakes(e, t.request)

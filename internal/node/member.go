@@ -42,6 +42,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	n.records = member.Records()
 	n.domains = member.Domains()
 	persister.Start(member.Returns())
+	n.buckets.KeepCounts(member.Policies().View)
 	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
 
 	r.engine = decide.Config{Disk: persister, Loading: n.loading, EnableIDs: member.EnableIDs}

@@ -50,9 +50,9 @@ func sweepSome(store *state.Store, now int64) (slots int) {
 	return slots
 }
 
-// followSchedules moves the buckets of policies whose schedule has changed. It runs after each sweep,
-// and before buckets leave the process. It does nothing until the node has registered, because the
-// policies are outdated while the Raft log is replayed.
+// followSchedules moves the buckets of policies whose schedule has changed, and brings counts back after an
+// undo. It runs after each sweep, and before buckets leave the process. It does nothing until the node has
+// registered, because the policies are outdated while the Raft log is replayed.
 func (n *Node) followSchedules() {
 	if n.member == nil {
 		return
@@ -62,6 +62,7 @@ func (n *Node) followSchedules() {
 		n.schedulesMu.Lock()
 		defer n.schedulesMu.Unlock()
 		now := n.now() // read first, so that the policies are at least as recent
+		n.buckets.TidyKept(now, n.engine.Serves)
 		n.buckets.FollowSchedules(n.policies.View(), now)
 	default:
 	}

@@ -1,0 +1,158 @@
+package state
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// owner is a store with the policies of its node. All requests are of the client c, in slot 0.
+type owner struct {
+	*Store
+
+	t      testing.TB
+	now    int64
+	view   *policy.View
+	before []*policy.View // the view before each edit
+}
+
+func newOwner(t testing.TB, policies string) *owner {
+	o := &owner{t: t, now: january(10), view: new(policy.View)}
+	o.Store = newStore(t, func(c *Config) { c.Collect = ForReplica })
+	o.KeepCounts(func() *policy.View { return o.view })
+	o.apply(policies)
+	o.record("pro", "2026-01-20T12:00")
+	o.wait(second)
+	t.Cleanup(func() {
+		o.SetGaps(0, nil, o.now)
+		checkStore(t, o.Store)
+	})
+	return o
+}
+
+func (o *owner) must(err error) {
+	o.t.Helper()
+	if err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// rules compiles policies, which are separated by semicolons and have the syntax of RL.POLICY.SET.
+func (o *owner) rules(text string) (all []*policy.Rule) {
+	for line := range strings.SplitSeq(text, ";") {
+		fields := strings.Fields(line)
+		p := policy.Policy{Name: fields[0], Limit: 1000, Algorithm: limit.FixedWindow, Force: true}
+		for i := 1; i < len(fields); i += 2 {
+			for _, word := range policy.Words() {
+				if word.Name == fields[i] {
+					o.must(word.Set(&p, [][]byte{[]byte(fields[i+1])}))
+				}
+			}
+		}
+		rule, err := policy.Compile(p, limit.DefaultBounds())
+		o.must(err)
+		all = append(all, rule)
+	}
+	return all
+}
+
+// edit replaces the policies or changes the record, and returns the ID of the edit.
+func (o *owner) edit(rules []*policy.Rule, change *policy.RecordChange, undoes uint64) uint64 {
+	o.before = append(o.before, o.view)
+	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes}
+	changes := o.view.Diff(rules, change != nil)
+	for _, c := range changes {
+		e.Policies = append(e.Policies, c.Name)
+	}
+	next, err := o.view.Apply(changes, e.ID)
+	o.must(err)
+	if change != nil {
+		records := next.Records().Copy()
+		_, err = records.Apply(change, e.ID, o.now)
+		o.must(err)
+		next, e.Clients = next.WithRecords(records), []string{"c"}
+	}
+	o.view = next.Edited(o.view, e)
+	return e.ID
+}
+
+func (o *owner) apply(policies string) uint64 { return o.edit(o.rules(policies), nil, 0) }
+
+// record sets the client's record, or deletes it if tier is empty.
+func (o *owner) record(tier, anchor string) uint64 { return o.edit(nil, recordChange(tier, anchor), 0) }
+
+func recordChange(tier, anchor string) *policy.RecordChange {
+	if tier == "" {
+		return &policy.RecordChange{Name: "c", Delete: true}
+	}
+	return &policy.RecordChange{Name: "c", Tier: &tier, Anchor: &anchor}
+}
+
+func (o *owner) undo(id uint64) uint64 {
+	before, after := o.before[id-1], append(o.before, o.view)[id]
+	if before.Records() != after.Records() {
+		old, _ := before.Records().Get("c")
+		return o.edit(nil, recordChange(old.Tier, old.Anchor), id)
+	}
+	var rules []*policy.Rule
+	for rule := range before.From("") {
+		rules = append(rules, rule)
+	}
+	return o.edit(rules, nil, id)
+}
+
+// wait lets time pass, and does what a node does in the background.
+func (o *owner) wait(ns int64) {
+	for _, step := range []int64{1000, ns - 1000} {
+		o.now += step
+		o.TidyKept(o.now, func(uint16) bool { return true })
+		o.FollowSchedules(o.view, o.now)
+		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(timeSlice))
+	}
+}
+
+// askBy returns the bucket that a node with the given policies charges.
+func (o *owner) askBy(view *policy.View) Ask {
+	about := &policy.Request{Client: []byte("c"), Now: o.now}
+	view.Identify(about)
+	rule := view.Resolve(about, nil)[0].Rule
+	ask := Ask{Key: rule.Bucket(nil, about), Spec: rule.Spec, Strict: rule.Strict()}
+	view.Personalize(&ask, rule, about)
+	return ask
+}
+
+func (o *owner) ask() Ask { return o.askBy(o.view) }
+
+func (o *owner) decideBy(view *policy.View, req limit.Request) limit.Decision {
+	out := make([]limit.Decision, 1)
+	_, err := o.DecideAll([]Ask{o.askBy(view)}, req, o.now, out)
+	o.must(err)
+	return out[0]
+}
+
+func (o *owner) charge(units int64) limit.Decision { return o.decideBy(o.view, take(units)) }
+
+func (o *owner) expectUsed(want int64) {
+	o.t.Helper()
+	if d := o.charge(0); d.Limit-d.Remaining != want {
+		o.t.Errorf("got %+v, want %d used units", d, want)
+	}
+}
+
+func (o *owner) copy() (all []Record) {
+	o.Records(0, o.now, func(_ int64, records []Record) {
+		for _, r := range records {
+			r.Key = bytes.Clone(r.Key)
+			all = append(all, r.withOwnIDs(o.now))
+		}
+	})
+	return all
+}
+
+// load replaces the buckets, as a restart, a handover or a takeover does.
+func (o *owner) load(records []Record) {
+	o.Install(0, append([]Record{{Gone: true, All: true}}, records...), o.now, 0)
+}
