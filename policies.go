@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -22,24 +24,19 @@ import (
 // After an error, the policies are unchanged, unless the error wraps
 // policy.ErrOutcomeUnknown. A mistake in p is ErrInvalid. A gateway cannot change policies.
 func (s *Server) SetPolicy(ctx context.Context, p policy.Policy) (version uint64, err error) {
-	policies := s.node.Policies()
+	core := s.node.Ops()
 	p = clonePolicy(&p) // the Raft write may still read p after ctx ends and this call returns
-	rule, err := policy.Compile(p, policies.Bounds())
-	if err == nil {
-		rule, err = rule.StartingAt(s.node.Now())
-	}
+	rule, err := policy.Compile(p, core.Policies.Bounds())
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrInvalid, err)
+		return 0, core.Refuse(program(), ops.SetPolicy, p.Name, fmt.Errorf("%w: %w", ErrInvalid, err))
 	}
-	before := policies.View()
-	version, err = awaitChange(ctx, s, func(done func(uint64, error)) { policies.Set(&rule.Policy, nil, done) })
+	stored, err := awaitChange(ctx, s, func(done func(ops.StoredPolicy, error)) {
+		core.SetPolicy(program(), ops.PolicyRef{Name: p.Name}, rule, done)
+	})
 	if err != nil {
 		return 0, err
 	}
-	for _, warning := range before.Warnings(rule) {
-		s.node.LogPolicyWarning(p.Name, warning)
-	}
-	return version, nil
+	return stored.Rule.Version, nil
 }
 
 // DeletePolicy deletes a policy, and reports whether it existed. Its errors are those of SetPolicy.
@@ -47,40 +44,25 @@ func (s *Server) DeletePolicy(ctx context.Context, name string) (existed bool, e
 	if len(name) > policy.MaxName {
 		return false, fmt.Errorf("%w: a policy's name has at most %d bytes, got %d", ErrInvalid, policy.MaxName, len(name))
 	}
-	return awaitChange(ctx, s, func(done func(bool, error)) { s.node.Policies().Delete(name, nil, done) })
+	return awaitChange(ctx, s, func(done func(bool, error)) {
+		s.node.Ops().DeletePolicy(program(), ops.PolicyRef{Name: name}, ops.MissingIsFine(done))
+	})
 }
 
 // ApplyPolicies replaces all policies with those of a YAML or JSON file, as `rlserver
 // policies apply` does. It makes all changes or none, and leaves temporary policies alone.
 // Its errors are those of SetPolicy, and name the line of a mistake.
 func (s *Server) ApplyPolicies(ctx context.Context, file io.Reader) error {
-	policies := s.node.Policies()
-	set, warnings, err := policy.CheckSet(file, policies.Bounds())
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	before := policies.View()
-	set, notes := before.Applicable(set, s.node.Now())
-	warnings = append(warnings, before.Conflicts(before.Diff(set, false))...)
-	_, err = awaitChange(ctx, s, func(done func(struct{}, error)) {
-		policies.Replace(set, false, func(err error) { done(struct{}{}, err) })
+	_, err := runChange(ctx, s, func() (ops.AppliedPolicies, error) {
+		return s.node.Ops().ApplyPolicies(ctx, program(), ops.Replacement{File: file})
 	})
-	if err != nil {
-		return err
-	}
-	for _, note := range notes {
-		s.node.LogPolicyNote(note)
-	}
-	for _, warning := range warnings {
-		s.node.LogPolicyWarning(warning.Policy, warning.Text)
-	}
-	return nil
+	return err
 }
 
 // Policies returns a copy of the policies that this server knows, sorted by name.
 func (s *Server) Policies() (all []policy.Policy) {
 	now := s.node.Now()
-	for rule := range s.node.Policies().View().From("") {
+	for rule := range s.node.Ops().View().From("") {
 		if !rule.Expired(now) {
 			all = append(all, clonePolicy(&rule.Policy))
 		}
@@ -109,39 +91,31 @@ func (s *Server) DeleteRecord(ctx context.Context, name string) (existed bool, e
 	return result.Existed, err
 }
 
-func (s *Server) changeRecord(ctx context.Context, change policy.RecordChange) (policy.RecordResult, error) {
-	if err := change.Check(); err != nil {
-		return policy.RecordResult{}, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	return awaitChange(ctx, s, func(done func(policy.RecordResult, error)) {
-		s.node.Records().ChangeRecords([]policy.RecordChange{change}, done)
+func (s *Server) changeRecord(ctx context.Context, change policy.RecordChange) (ops.ChangedRecord, error) {
+	return awaitChange(ctx, s, func(done func(ops.ChangedRecord, error)) {
+		s.node.Ops().ChangeRecord(program(), change, ops.MissingIsFine(done))
 	})
 }
 
 // Record returns a copy of a client's record as this server knows it.
 func (s *Server) Record(name string) (record policy.Record, ok bool) {
-	return s.node.Policies().View().Records().Get(name)
+	return s.node.Ops().View().Records().Get(name)
 }
 
 // Records iterates over copies of the records that this server knows now, in name order, starting at from.
 func (s *Server) Records(from string) iter.Seq[policy.Record] {
-	return s.node.Policies().View().Records().From(from)
+	return s.node.Ops().View().Records().From(from)
 }
 
 // Grant raises a client's limit in a fixed-window policy by units until end, when its current window
 // ends. It replaces the previous amount, so a retry is safe, and 0 removes the grant. It logs a
 // warning if the grant may have no effect. Its errors are those of SetPolicy.
 func (s *Server) Grant(ctx context.Context, client, policyName string, units int64) (previous int64, end time.Time, err error) {
-	grants := ops.Grants{Policies: s.node.Policies(), Store: s.node.Records(), Now: s.node.Now}
-	result, err := awaitChange(ctx, s, func(done func(ops.Granted, error)) { grants.Set(client, policyName, units, done) })
-	if _, invalid := errors.AsType[*policy.Error](err); invalid {
-		err = fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
+	result, err := awaitChange(ctx, s, func(done func(ops.Granted, error)) {
+		s.node.Ops().Grant(program(), client, policyName, units, done)
+	})
 	if err != nil {
 		return 0, time.Time{}, err
-	}
-	for _, warning := range result.Warnings {
-		s.node.LogPolicyWarning(policyName, warning)
 	}
 	return result.Previous, time.Unix(0, result.End), nil
 }
@@ -163,7 +137,12 @@ func clonePointer[T any](p *T) *T {
 }
 
 // awaitChange starts a change of the policies or records, and waits for its result or the end of ctx.
-func awaitChange[T any](ctx context.Context, s *Server, start func(done func(T, error))) (zero T, _ error) {
+func awaitChange[T any](ctx context.Context, s *Server, start func(done func(T, error))) (T, error) {
+	return runChange(ctx, s, func() (T, error) { return ops.Wait(ctx, start) })
+}
+
+// runChange makes a change unless the server is closed or ctx has ended. A mistake becomes ErrInvalid.
+func runChange[T any](ctx context.Context, s *Server, change func() (T, error)) (zero T, _ error) {
 	if !s.calls.begin() {
 		return zero, ErrClosed
 	}
@@ -171,16 +150,14 @@ func awaitChange[T any](ctx context.Context, s *Server, start func(done func(T, 
 	if err := ctx.Err(); err != nil {
 		return zero, fmt.Errorf("%w; %w", err, policy.ErrNotWritten)
 	}
-	var result T
-	done := make(chan error, 1)
-	start(func(value T, err error) {
-		result = value
-		done <- err
-	})
-	select {
-	case err := <-done:
-		return result, err
-	case <-ctx.Done():
-		return zero, fmt.Errorf("%w: %w", policy.ErrOutcomeUnknown, ctx.Err())
+	result, err := change()
+	if e, ok := errors.AsType[*ops.Error](err); ok && e.Kind == ops.Invalid {
+		err = fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	return result, err
+}
+
+// program is the caller of a Server's methods, which has all rights.
+func program() ops.Caller {
+	return ops.Caller{User: commands.UserDefault, Entrance: history.Embedded}
 }

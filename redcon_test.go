@@ -154,7 +154,7 @@ func TestNoReplyWithoutLease(t *testing.T) {
 	noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(testPolicies)))
 	var err error
 	s.dispatcher, err = commands.New(commands.Config{
-		Ownership: lease, Buckets: lease, Server: lease, Users: commands.OpenUsers, Policies: s.node.Policies(), PolicyBuckets: lease,
+		Ownership: lease, Buckets: lease, Server: lease, Users: commands.OpenUsers, Policies: s.node.Ops().Policies, PolicyBuckets: lease,
 		Clock: s.node.Now, After: func(int64, func()) {}, Bounds: limit.DefaultBounds(), MaxKey: commands.DefaultMaxKey,
 	})
 	noError(t, err)

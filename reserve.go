@@ -55,7 +55,7 @@ func (s *Server) resolveKey(r *Request) {
 		return
 	}
 	about := policy.Request{APIKey: []byte(r.APIKey), UnverifiedClient: true}
-	found, err := s.node.Policies().View().Recognize(&about)
+	found, err := s.node.Ops().View().Recognize(&about)
 	if err != nil {
 		return
 	}
@@ -249,7 +249,7 @@ func (t *target) rules() (rules []*policy.Rule) {
 	about := &b.request.About
 	about.Endpoint = policy.RequestEndpoint(about.Endpoint)
 	about.Now, about.IgnoreBlocks = t.server.node.Now(), true
-	view := t.server.node.Policies().View()
+	view := t.server.node.Ops().View()
 	view.Identify(about)
 	for _, pick := range view.Resolve(about, nil) {
 		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -51,7 +52,7 @@ func TestEveryChangeIsLogged(t *testing.T) {
 		{"PUT /v1/clients/a%20b", `{"api_key": "KEY"}`, made + `"set client"` + ada + `client="a b"`},
 		{"PATCH /v1/clients/acme", `{}`, made + `"change client"` + ada + "client=acme"},
 		{"PATCH /v1/clients/acme", `{"api_key": "KEY"}`, failed + `"change client"` + ada + `client=acme err="the request is invalid"`},
-		{"DELETE /v1/clients/KEY", "", failed + `"delete client"` + ada + `err="` + errNoSuchRecord.Error() + `"`},
+		{"DELETE /v1/clients/KEY", "", failed + `"delete client"` + ada + `err="` + ops.ErrNoRecord.Error() + `"`},
 		{"DELETE /v1/clients/acme", "", made + `"delete client"` + ada + "client=acme"},
 		{"PATCH /v1/clients?dry_run=true", `[{"name": "x"}]`, ""},
 		{

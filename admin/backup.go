@@ -1,85 +1,44 @@
 package admin
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/backup"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/policy"
 )
 
 const (
 	backupPath  = "/v1/backup"
 	restorePath = "/v1/restore"
+
+	maxRestoreBody = backup.MaxPart + 1<<10 // the largest part, with a header and an end
 )
 
-// backupRoutes registers the routes that read and write everything, and so need all keys.
-func (s *Server) backupRoutes(mux *http.ServeMux) {
-	route := func(pattern string, h apiHandler) {
-		mux.Handle(pattern, s.requireRole(RoleAdmin, apiHandler(func(w http.ResponseWriter, r *http.Request) error {
-			if err := s.checkBackups(r); err != nil {
-				return err
-			}
-			return h(w, r)
-		})))
-	}
-	rejectOtherMethods(mux, backupPath, "GET, HEAD")
-	route("GET "+backupPath, s.backup)
-	rejectOtherMethods(mux, restorePath, "PUT")
-	route("PUT "+restorePath, s.restore)
-}
-
-func (s *Server) checkBackups(r *http.Request) error {
-	if !visitorOf(r).sees("") {
-		return problemf(http.StatusForbidden, "the key patterns of your user must be ~*")
-	}
-	if err := s.cfg.Backups.Check(); err != nil {
-		return &problem{http.StatusConflict, err}
-	}
-	if err := s.cfg.Node.Ready(); err != nil {
-		return problemf(http.StatusServiceUnavailable, "this node is not ready: %w", err)
-	}
-	return nil
-}
-
-// latestSets returns the policies and domains, with every change made through any node.
-func latestSets(ctx context.Context, cfg *Config) (*policy.View, *envoyconfig.Set, error) {
-	view, err := wait(ctx, cfg.Policies.Latest)
-	if err != nil {
-		return nil, nil, err
-	}
-	domains, err := wait(ctx, cfg.Domains.Latest)
-	return view, domains, err
-}
-
-// backup responds with a backup file. If it fails after the status is sent, the file ends with the reason.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
-	view, domains, err := latestSets(r.Context(), &s.cfg)
+	write, err := s.ops.Backup(r.Context(), s.caller(r), s.cfg.Node.Snapshot().Node)
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", backup.MediaType)
-	if r.Method == http.MethodHead {
-		return nil
+	if r.Method != http.MethodHead {
+		write(streamWriter{w, s.cfg.Now})
 	}
-	header := backup.Header{Written: s.cfg.Now(), Node: s.cfg.Node.Snapshot().Node}
-	file := backup.NewWriter(streamWriter{w, s.cfg.Now}, header)
-	file.Replicated(view, domains)
-	err = s.cfg.Backups.Read(r.Context(), file.Buckets)
-	if err == nil {
-		err = file.End()
-	}
-	log := s.cfg.Log.With("user", s.userName(r), "addr", r.RemoteAddr)
-	if err != nil {
-		file.Fail(err)
-		log.Warn("a backup failed", "err", err, "audit", true)
-		return nil
-	}
-	log.Info("a backup was sent", "audit", true)
 	return nil
+}
+
+// restore loads the backup in the request's body, and responds with a backup.Report. `rlserver restore`
+// sends each part of a file as a backup of its own.
+func (s *Server) restore(w http.ResponseWriter, r *http.Request) error {
+	dryRun, err1 := boolParameter(r, "dry_run")
+	force, err2 := boolParameter(r, "force")
+	body, err := s.readBody(w, r, maxRestoreBody)
+	if err := cmp.Or(err1, err2, err); err != nil {
+		return err
+	}
+	report, err := s.ops.Restore(r.Context(), s.caller(r), body, backup.Options{Force: force, DryRun: dryRun})
+	return respond(w, report, err)
 }
 
 // streamWriter sends a response that may take longer than writeTimeout, as long as the client reads.

@@ -8,17 +8,6 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-func TestForOneClient(t *testing.T) {
-	for client, want := range map[string]bool{
-		"": false, "ann": true, "10.0.0.1": true, "10.0.0.1/32": true, "10.0.0.0/33": true, "10.0.0.0/31": false,
-		"2001:db8::1": true, "2001:db8::/64": true, "2001:db8::/63": false, "::ffff:0.0.0.0/96": false,
-	} {
-		if got := forOneClient(&policy.Rule{Policy: policy.Policy{Client: client}}); got != want {
-			t.Errorf("CLIENT %q: got %v", client, got)
-		}
-	}
-}
-
 func TestListsShowNoOtherClients(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	c.addPolicy(t, policy.Policy{Name: "mixed", Block: true, Clients: []string{"team:a", "secret"}})

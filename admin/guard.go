@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 )
 
 // refusals counts refused HTTP requests by the check that failed. A wrong password counts in both
@@ -39,6 +40,8 @@ func (s *Server) guard(next *http.ServeMux) http.Handler {
 		case !sameOrigin(r), s.postsForm(r) && !fromOwnPage(r):
 			s.refused.origin.Add(1)
 			writeText(w, http.StatusForbidden, "cross-origin requests are not allowed")
+		case len(r.URL.Query().Get("batch")) > maxBatch:
+			writeProblem(w, fmt.Errorf("batch must have at most %d bytes", maxBatch))
 		case s.changesPolicies(r), s.postsAction(r), rejectsMethod(next, r):
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
@@ -132,25 +135,18 @@ func visitorOf(r *http.Request) Visitor {
 	return visitor
 }
 
-// requireRole passes a request to next if its user has at least minRole.
-func (s *Server) requireRole(minRole Role, next http.Handler) http.Handler {
-	return s.require(func(v Visitor) bool { return v.Role >= minRole }, next)
-}
-
 // require passes a request to next if its user is allowed, by its role or by rules for commands.
 // Otherwise it responds with 403 to an authenticated user and with 401 to any other client.
-func (s *Server) require(allowed func(Visitor) bool, next http.Handler) http.Handler {
+func (s *Server) require(need rights, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		visitor, hasCredentials := s.permissions(r)
-		commands, more := commandsOf(r)
-		more = more || s.postsForm(r) && visitor.Role < RoleReader // a failed form shows the page
-		byRole := allowed(visitor)
-		switch lacked := visitor.lacks(commands, byRole); {
-		case lacked == "" && (byRole || !more):
+		hasRole := visitor.Role >= need.role && (visitor.Role >= RoleReader || !s.postsForm(r)) // a failed form shows the page
+		switch lacked := (ops.Caller{Commands: visitor.runs}).Check(need.commands...); {
+		case hasRole && lacked == nil:
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), visitorKey{}, visitor)))
-		case hasCredentials && byRole:
+		case hasCredentials && hasRole && ops.Caller{Commands: visitor.runsByRole}.Check(need.commands...) == nil:
 			s.refused.auth.Add(1)
-			writeText(w, http.StatusForbidden, errNotRun(lacked).Error())
+			writeText(w, http.StatusForbidden, lacked.Error())
 		case hasCredentials && visitor.Role > RoleNobody:
 			s.refused.auth.Add(1)
 			writeText(w, http.StatusForbidden, "this user does not have permission for this request")
@@ -200,7 +196,7 @@ func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 		v.Role = min(v.Role, RoleReader)
 		v.ManagesRecords = false
 		full := v
-		v.CommandRule = func(command string) (allowed, ok bool) { return false, !full.runs(command, true) }
+		v.CommandRule = func(command string) (allowed, ok bool) { return false, !full.runs(command) }
 	}
 	return v, hasCredentials
 }

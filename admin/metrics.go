@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -103,7 +104,7 @@ const maxLabelled = 100
 func labelled(view *policy.View, counts []PolicyCount) []PolicyCount {
 	counts = slices.DeleteFunc(counts, func(c PolicyCount) bool {
 		rule := view.Get(c.Name)
-		return rule == nil || forOneClient(rule)
+		return rule == nil || ops.ForOneClient(rule)
 	})
 	slices.SortFunc(counts, func(a, b PolicyCount) int { return strings.Compare(a.Name, b.Name) })
 	return counts[:min(len(counts), maxLabelled)]

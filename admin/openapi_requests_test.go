@@ -11,6 +11,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers/legacy"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -97,7 +98,7 @@ func edgeValues() map[string][]any {
 		grant + `"client": "a", "units": %v}`: between(0, limit.MaxUnits-1),
 
 		`DELETE /v1/policies/none | If-Match: %v`: {`"7"`, `"0"`, `7`, `W/"7"`, `*`, ``, `"9223372036854775808"`},
-		`GET /v1/explain?list=%v`:                 {"A.b-c_1", "%C3%A9", strings.Repeat("a", maxListName+1)},
+		`GET /v1/explain?list=%v`:                 {"A.b-c_1", "%C3%A9", strings.Repeat("a", ops.MaxListName+1)},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 )
 
 //go:embed web
@@ -46,6 +47,21 @@ type ranking struct {
 // full serves the complete status page. live serves only the changing parts, which page.js polls.
 func (p *page) full(w http.ResponseWriter, r *http.Request) { p.render(w, r, "page.html", nil) }
 func (p *page) live(w http.ResponseWriter, r *http.Request) { p.render(w, r, "live.html", nil) }
+
+// guarded passes a request to next if its user may read what the view shows.
+func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		p.server.require(rights{RoleReader, commandsOfView(r)}, next).ServeHTTP(w, r)
+	}
+}
+
+// viewName returns the view that r asks for. /live names it in the query.
+func viewName(r *http.Request) string {
+	if r.URL.Path == "/live" {
+		return r.URL.Query().Get("view")
+	}
+	return strings.TrimPrefix(r.URL.Path, "/")
+}
 
 // render responds with the named template. failed is the error of a form's action, or nil.
 func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
@@ -87,58 +103,53 @@ type view struct {
 	Clients  *clientsView
 	Nodes    *nodesView
 
-	Search         *search      // values of the search box; nil if the page has none
-	Client         *clientPanel // nil unless the user has searched for a client
-	Searching      bool         // the URL has a search, which may be empty
-	HasRecords     bool         // an API key can find a client
-	LiveURL        string
-	LoginURL       string // empty for an admin
-	Result, Failed string // outcome of the form that the user has sent
+	Search     *adminapi.Subject // values of the search box; nil if the page has none
+	Client     *clientPanel      // nil unless the user has searched for a client
+	Searching  bool              // the URL has a search, which may be empty
+	HasRecords bool              // an API key can find a client
+	LiveURL    string
+	LoginURL   string // empty for an admin
+	Failed     string // the error of the form that the user has sent
 }
 
-// view gathers the cluster's report, and builds the view that r asks for. /live names it in the query.
+// view gathers the cluster's report, and builds the view that r asks for.
 func (s *Server) view(r *http.Request) *view {
-	visitor, policies := visitorOf(r), s.policyView()
+	caller, policies := s.caller(r), s.ops.View()
 	snapshot, report := s.gather(r.Context())
 	v := &view{Status: newStatus(&snapshot, &report, s.cfg.Now())}
-	live := r.URL.Path == "/live"
-	name := strings.TrimPrefix(r.URL.Path, "/")
-	if live {
-		name = r.URL.Query().Get("view")
-	}
-	q, typedKey := s.pageSearch(r)
+	name, live := viewName(r), r.URL.Path == "/live"
+	q := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
 	switch name {
 	case "policies":
-		v.Policies = newPoliciesView(&report, policies, s.cfg.Now(), visitor)
+		v.Policies = newPoliciesView(&report, policies, s.cfg.Now(), caller)
 	case "clients":
-		v.Clients = newClientsView(topRows(&report, byAsked, policies, visitor))
+		v.Clients = newClientsView(topRows(&report, byAsked, policies, caller))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone
 			s.listClients(r, v.Clients)
 		}
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
-		v.LiveURL = q.url("/live")
-		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, visitor))
+		v.LiveURL = q.Subject.URL("/live")
+		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
 	}
 	if s.managesClients() {
-		s.addIncident(v, r, q, typedKey, &report)
+		s.addIncident(v, r, q, &report)
 	}
 	return v
 }
 
-// addIncident adds to v the search box, and the client that r searches for. q and typedKey are from pageSearch.
-func (s *Server) addIncident(v *view, r *http.Request, q search, typedKey bool, report *activity.Report) {
-	v.Search, v.Searching = q.editable(), r.URL.Query().Has("client") || !q.empty()
-	v.HasRecords = s.policyView().Records().Len() > 0
-	if !q.empty() {
-		v.Client = s.newClientPanel(r, q, typedKey, report)
-		v.Result = resultOf(r, v.Client)
-	} else if typedKey {
-		v.Failed = errNoHolder().Error()
+// addIncident adds to v the search box, and the client that r searches for.
+func (s *Server) addIncident(v *view, r *http.Request, q ops.Question, report *activity.Report) {
+	v.Search, v.Searching = editable(q.Subject), r.URL.Query().Has("client") || !q.Subject.Empty()
+	v.HasRecords = s.ops.View().Records().Len() > 0
+	if !q.Subject.Empty() {
+		v.Client = s.newClientPanel(r, q, report)
+	} else if q.TypedKey {
+		v.Failed = ops.ErrNoHolder.Error()
 	}
 	if visitorOf(r).Role < RoleAdmin {
-		v.LoginURL = q.url("/login")
+		v.LoginURL = q.Subject.URL("/login")
 	}
 }

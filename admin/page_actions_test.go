@@ -14,7 +14,8 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -149,9 +150,9 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 		"long name":     {strings.Repeat("é", policy.MaxValue/2), nil},
 		"name is taken": {"a", []policy.Policy{{Name: "block:a"}, {Name: "block:a:2", Block: true, Client: "b", Expires: start + 1e12}}},
 		"all scopes":    {"a", allScopes},
-		"rival":         {"a", []policy.Policy{{Name: "a", Client: "a", Scope: blockScope, Priority: policy.MaxPriority}}},
-		"rival list":    {"a", []policy.Policy{{Name: "a", Clients: []string{"a", "b"}, Scope: blockScope, Priority: policy.MaxPriority}}},
-		"rival range":   {"10.0.0.1", []policy.Policy{{Name: "a", Client: "10.0.0.0/8", Tier: "t", Scope: blockScope, Priority: policy.MaxPriority}}},
+		"rival":         {"a", []policy.Policy{{Name: "a", Client: "a", Scope: "blocks", Priority: policy.MaxPriority}}},
+		"rival list":    {"a", []policy.Policy{{Name: "a", Clients: []string{"a", "b"}, Scope: "blocks", Priority: policy.MaxPriority}}},
+		"rival range":   {"10.0.0.1", []policy.Policy{{Name: "a", Client: "10.0.0.0/8", Tier: "t", Scope: "blocks", Priority: policy.MaxPriority}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, cfg := newFakeCluster(newFakeNode())
@@ -160,14 +161,14 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 			}
 			s := newServer(t, cfg)
 			for _, form := range []string{"for=1h", "for=2m&shorten=on"} { // the second block replaces the first
-				expectPage(t, browse(s, "", search{Client: test.client}.url("/client/block"), form), http.StatusSeeOther)
+				expectPage(t, browse(s, "", adminapi.Subject{Client: test.client}.URL("/client/block"), form), http.StatusSeeOther)
 			}
 			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Tier: []byte("t"), Now: cfg.Now()}, nil)
 			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Now()+120e9 }) {
 				t.Errorf("no block of two minutes decides: %+v", picks)
 			}
 			want := len(test.existing) + 1
-			if isNetwork(test.client) {
+			if _, isNetwork := address.ParseRange(test.client); isNetwork {
 				want++ // for ATTR address
 			}
 			if got := c.View().Len(); got != want {
@@ -186,7 +187,7 @@ func TestBlockErrors(t *testing.T) {
 	}
 	expectPage(t, browse(s, "", "/client/block", "for=1h"), http.StatusBadRequest, "enter a client")
 	for _, client := range []string{"\xff", "a\nb", "\u202ea", strings.Repeat("a", policy.MaxValue+1)} {
-		expectPage(t, browse(s, "", search{Client: client}.url("/client/block"), "for=1h"), http.StatusBadRequest, "a policy cannot name this client")
+		expectPage(t, browse(s, "", adminapi.Subject{Client: client}.URL("/client/block"), "for=1h"), http.StatusBadRequest, "a policy cannot name this client")
 	}
 	c.err = policy.ErrNotWritten
 	expectPage(t, browse(s, "", "/client/block?client=a", "for=1h"), http.StatusServiceUnavailable, "block failed")
@@ -307,50 +308,6 @@ func TestTrafficOnThePage(t *testing.T) {
 		t.Error("a gateway offers a form")
 	}
 	expectPage(t, browse(s, "", "/?client=k&attrs=eu", ""), http.StatusOK, "attributes must be pairs")
-}
-
-func TestVerdict(t *testing.T) {
-	row := func(name string, allowed, waitMS int64) foundRow {
-		r := foundRow{rule: &policy.Rule{Policy: policy.Policy{Block: name == "block"}}, other: name == "other"}
-		r.Name.Policy, r.Decision = name, limit.Decision{Allowed: allowed, WaitMS: waitMS}
-		r.Shadow, r.Unknown = name == "shadow", name == "silent"
-		return r
-	}
-	for want, rows := range map[string][]foundRow{
-		"No policy matches,": {row("shadow", 1, 0)},
-		"The next request passes what was checked: a, other.":       {row("a", 1, 0), row("shadow", 0, 5), row("other", 1, 0)},
-		"Denied. Passes again in 2s.":                               {row("a", 0, 1001), row("b", 0, 5)},
-		"Denied. Waiting does not help.":                            {row("a", 0, -1)},
-		"Blocked. Passes again in 1m 30s.":                          {row("a", 0, 90_000), row("block", 0, 1000)},
-		"Blocked until the block is removed.":                       {row("block", 0, -1), row("a", 0, 5)},
-		"Denied for some requests, by other.":                       {row("a", 1, 0), row("other", 0, 5)},
-		"Unknown: the owner of a bucket did not answer for silent.": {row("a", 1, 0), row("silent", 0, 0)},
-	} {
-		if _, got := verdict(kindClient, rows); !strings.HasPrefix(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestLinkSelectsTheDeniedBucket(t *testing.T) {
-	rule, err := policy.Compile(policy.Policy{
-		Name: "p", Limit: 1, Window: 1e9, Tiers: []string{"free", "pro"}, Endpoint: "POST /api/*",
-		Attrs: []policy.Attr{{Name: "plan", Pattern: "a*"}, {Name: "plan", Pattern: "b"}},
-		Per:   []string{"client", "endpoint", "city"},
-	}, limit.DefaultBounds())
-	if err != nil {
-		t.Fatal(err)
-	}
-	values, _ := bucketname.Name{Bucket: `client=ann endpoint="POST /api/x" city="New York, NY"`}.Values(rule)
-	got := searchFor("ann", rule, values)
-	want := search{Client: "ann", Tier: "free", Endpoint: "POST /api/x", Attrs: `city="New York, NY" plan=a*`}
-	if got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	req, err := got.request()
-	if err != nil || len((&policy.View{}).Set(rule).Resolve(req, nil)) != 1 {
-		t.Errorf("the search does not match the policy: %v", err)
-	}
 }
 
 func TestButtonsFollowCommandRules(t *testing.T) {

@@ -3,7 +3,9 @@ package admin
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -37,41 +40,35 @@ type Explained struct {
 
 // clientPanel is the section of the status page that explains a subject.
 type clientPanel struct {
-	adminapi.Explanation
+	ops.Panel
 
-	Err     string // why the subject cannot be explained
-	inquiry *inquiry
+	Err string // why the subject cannot be explained
+	URL string
 
 	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may use the route
-	Resets                         resetOffers
 }
 
-// newClientPanel explains q, which is the search of r. typedKey says that r had the client's API key instead.
-func (s *Server) newClientPanel(r *http.Request, q search, typedKey bool, report *activity.Report) *clientPanel {
-	visitor := visitorOf(r)
-	found, err := s.newInquiry(q, "", visitor)
-	if err == nil {
-		found.typedKey = typedKey
-		found.byForm = true
-		err = found.find(r.Context(), report)
-	}
+// newClientPanel explains the search of r.
+func (s *Server) newClientPanel(r *http.Request, question ops.Question, report *activity.Report) *clientPanel {
+	caller, q := s.caller(r), question.Subject
+	panel, err := s.ops.Panel(r.Context(), caller, question, report, panelOptions(r))
 	if err != nil {
-		name := display.Readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
-		return &clientPanel{Explanation: adminapi.Explanation{Name: name}, Err: err.Error()}
+		panel.Name = display.Readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
+		return &clientPanel{Panel: panel, Err: err.Error()}
 	}
-	p := &clientPanel{Explanation: found.explanation(), inquiry: found}
-	urlIfAllowed := func(command, route string) string {
-		if !visitor.runs(command, visitor.Role >= RoleAdmin) {
+	urlIfAllowed := func(action ops.Action, route string) string {
+		if caller.Check(action.Commands()...) != nil {
 			return ""
 		}
-		return q.url(route)
+		return q.URL(route)
 	}
-	p.BlockURL = urlIfAllowed("rl.policy.set", adminapi.BlockPath)
-	p.UnblockURL = urlIfAllowed("rl.policy.del", adminapi.UnblockPath)
-	if p.ResetURL = urlIfAllowed("rl.reset", adminapi.ResetPath); p.ResetURL != "" && s.refuseOnGateway() == nil {
-		p.Resets = found.newResetOffers(r, q)
+	return &clientPanel{
+		Panel:      panel,
+		URL:        q.URL("/"),
+		BlockURL:   urlIfAllowed(ops.Block, adminapi.BlockPath),
+		UnblockURL: urlIfAllowed(ops.Unblock, adminapi.UnblockPath),
+		ResetURL:   urlIfAllowed(ops.Reset, adminapi.ResetPath),
 	}
-	return p
 }
 
 // Heading returns the kind of the subject with a capital letter.
@@ -89,59 +86,29 @@ func (p *clientPanel) Reasons() []string {
 // Link returns the URL of the page for a row's Query.
 func (*clientPanel) Link(query string) string { return "/?" + query }
 
-// resultOf describes the action that redirected to r, or returns "". Anyone can write a link, so the
-// query only selects among fixed texts and known names.
-func resultOf(r *http.Request, panel *clientPanel) string {
-	if panel.inquiry == nil {
-		return ""
+// resultQuery returns the parameters that tell the page after a form what was done.
+func resultQuery(action ops.Action, result *adminapi.ActionResult) string {
+	query := fmt.Sprintf("&done=%s&n=%d", action, result.Changed)
+	for _, b := range result.Buckets[:min(len(result.Buckets), topShown)] {
+		query += "&had=" + url.QueryEscape(fmt.Sprint(b.Used, " ", b.Policy))
 	}
-	panel.inquiry.readRefilled(r.URL.Query())
-	n, _ := strconv.ParseUint(r.URL.Query().Get("n"), 10, 32) // 0 if it is not a number
-	return strings.Join(panel.inquiry.result(r.URL.Query().Get("done"), int64(n)), " ")
+	return query
 }
 
-// blockList is the status page's table of current blocks.
-type blockList struct {
-	Rows []blockRow
-	More int // blocks that are not shown
-}
-
-type blockRow struct {
-	Who, Link, Policy string // Link is empty unless the block is a list, or for one client or range
-	Left, End         string // empty for a permanent block
-}
-
-// isSecondHalf reports whether rule is the ATTR half of a block whose CLIENT half is listed.
-func isSecondHalf(rule *policy.Rule, policies *policy.View, visitor Visitor) bool {
-	for second, first := range map[string]string{addressBlock: clientBlock, addressListBlock: clientListBlock} {
-		if name, ok := strings.CutPrefix(rule.Name, second); ok {
-			other := policies.Get(first + name)
-			return other != nil && other.Blocks() && other.Mode == rule.Mode && other.Expires == rule.Expires &&
-				visitor.seesPolicy(other)
+// panelOptions reads the result of resultQuery. A failed reset asks for a confirmation again.
+func panelOptions(r *http.Request) ops.PanelOptions {
+	query := r.URL.Query()
+	n, _ := strconv.ParseUint(query.Get("n"), 10, 32) // 0 if it is not a number
+	options := ops.PanelOptions{
+		Confirm: query.Has("confirm") || r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/reset"),
+		Done:    ops.Action(query.Get("done")),
+		Changed: int64(n),
+	}
+	for _, had := range query["had"] {
+		number, name, _ := strings.Cut(had, " ")
+		if used, err := strconv.ParseInt(number, 10, 64); err == nil {
+			options.Refilled = append(options.Refilled, adminapi.RefilledBucket{Policy: name, Used: used})
 		}
 	}
-	return false
-}
-
-// newBlockList lists the topShown newest blocks that the visitor may see.
-func newBlockList(policies *policy.View, now int64, visitor Visitor) (list blockList) {
-	var blocks []*policy.Rule
-	for rule := range policies.From("") {
-		if isBlock(rule, now) && visitor.seesPolicy(rule) && !isSecondHalf(rule, policies, visitor) {
-			blocks = append(blocks, rule)
-		}
-	}
-	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
-	for _, rule := range blocks[:min(len(blocks), topShown)] {
-		row := blockRow{Who: display.Readable(cmp.Or(display.Conditions(rule), "all requests")), Policy: display.Readable(rule.Name)}
-		if subject := subjectOfBlock(rule); !subject.empty() {
-			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), subject.url("/")
-		}
-		if rule.Expires != 0 {
-			row.Left, row.End = display.Wait((rule.Expires-now)/1e6), display.Time(rule.Expires)
-		}
-		list.Rows = append(list.Rows, row)
-	}
-	list.More = len(blocks) - len(list.Rows)
-	return list
+	return options
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 )
 
 const (
@@ -50,13 +51,14 @@ func newClientsView(asked iter.Seq[adminapi.TopRow]) *clientsView {
 func (s *Server) listClients(r *http.Request, v *clientsView) {
 	ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
 	defer cancel()
+	caller := s.caller(r)
 	name, from := r.URL.Query().Get("usage"), r.URL.Query().Get("from")
-	if name != "" && s.cfg.Usage != nil {
-		s.listBuckets(ctx, v, name, from, visitorOf(r))
+	if name != "" && s.ops.ListUsage != nil {
+		s.listBuckets(ctx, v, name, from, caller)
 		return
 	}
-	for record := range s.policyView().Records().From(from) {
-		if !visitorOf(r).sees(record.Name) {
+	for record := range s.ops.View().Records().From(from) {
+		if !caller.Sees(record.Name) {
 			continue
 		}
 		if len(v.Rows) == clientsShown {
@@ -74,8 +76,8 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 	}
 }
 
-func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, visitor Visitor) {
-	page, err := s.cfg.Usage(ctx, name, from)
+func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, caller ops.Caller) {
+	page, err := s.ops.Usage(ctx, caller, name, from)
 	if v.Policy = display.Readable(name); err != nil {
 		v.Err = err.Error()
 		return
@@ -84,7 +86,7 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from str
 	if page.Next != "" {
 		v.Next = "/clients?" + url.Values{"usage": {name}, "from": {page.Next}}.Encode()
 	}
-	all := slices.DeleteFunc(page.Usage, func(u activity.Usage) bool { return !visitor.sees(u.Client) })
+	all := page.Usage
 	slices.SortFunc(all, func(a, b activity.Usage) int {
 		return cmp.Or(cmp.Compare(display.Share(b.Used, b.Limit), display.Share(a.Used, a.Limit)), cmp.Compare(a.Bucket, b.Bucket))
 	})

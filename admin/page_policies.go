@@ -8,6 +8,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -17,7 +18,7 @@ const policiesShown = 100
 // policiesView lists the policies, Envoy's rules and the blocks.
 type policiesView struct {
 	Policies, Rules rateList
-	Blocks          blockList
+	Blocks          ops.BlockList
 	WouldDeny       []keyRow // by shadow policies and rules
 }
 
@@ -36,14 +37,14 @@ type rateRow struct {
 	rule *policy.Rule // nil for a rule of Envoy
 }
 
-func newPoliciesView(report *activity.Report, policies *policy.View, now int64, visitor Visitor) *policiesView {
+func newPoliciesView(report *activity.Report, policies *policy.View, now int64, caller ops.Caller) *policiesView {
 	rates := make(map[string]activity.PolicyRate, len(report.Policies))
 	for _, r := range report.Policies {
 		rates[r.Name] = r
 	}
 	var rows, rules []rateRow
 	for rule := range policies.From("") {
-		if isBlock(rule, now) || !visitor.seesPolicy(rule) {
+		if ops.IsBlock(rule, now) || !caller.SeesPolicy(rule) {
 			continue
 		}
 		r := rates[rule.Name]
@@ -66,8 +67,8 @@ func newPoliciesView(report *activity.Report, policies *policy.View, now int64, 
 		rules = append(rules, row)
 	}
 	return &policiesView{
-		Policies: newRateList(rows), Rules: newRateList(rules), Blocks: newBlockList(policies, now, visitor),
-		WouldDeny: keyRows(topRows(report, byDenied, policies, visitor), func(r adminapi.TopRow) bool { return r.Shadow }),
+		Policies: newRateList(rows), Rules: newRateList(rules), Blocks: ops.ListBlocks(policies, now, caller),
+		WouldDeny: keyRows(topRows(report, byDenied, policies, caller), func(r adminapi.TopRow) bool { return r.Shadow }),
 	}
 }
 

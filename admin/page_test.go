@@ -141,7 +141,7 @@ func TestChart(t *testing.T) {
 }
 
 func TestLatencyCoversOneMinute(t *testing.T) {
-	var h history
+	var h samples
 	var latency Latency
 	var now Histogram
 	for range 500 {

@@ -1,18 +1,16 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -48,87 +46,35 @@ const (
 // read and validate a large set or a long list.
 const setTimeout = time.Minute
 
-// policyRoutes registers the policy API, which includes Envoy's domains. Reading requires
-// RoleReader, and writing RoleAdmin.
-func (s *Server) policyRoutes(mux *http.ServeMux) {
-	h := policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}
-	route := func(pattern string, minRole Role, handler apiHandler) {
-		mux.Handle(pattern, s.requireRole(minRole, handler))
-	}
-	rejectOtherMethods(mux, "/v1/policies", "GET, HEAD, PUT")
-	route("GET /v1/policies", RoleReader, h.list)
-	route("PUT /v1/policies", RoleAdmin, s.audited("apply policies", h.replace))
-	if s.cfg.Domains != nil {
-		envoy := envoyHandlers{h, s.cfg.Domains}
-		rejectOtherMethods(mux, envoyPath, "GET, HEAD, PUT")
-		route("GET "+envoyPath, RoleReader, envoy.export)
-		route("PUT "+envoyPath, RoleAdmin, s.audited("apply domains", envoy.apply))
-	}
-	for path, parseRef := range map[string]func(*http.Request) policyRef{"/v1/policies/{name}": refByName, "/admin/policies/{client}": refByClient} {
-		rejectOtherMethods(mux, path, "GET, HEAD, PUT, DELETE")
-		route("GET "+path, RoleReader, func(w http.ResponseWriter, r *http.Request) error { return h.get(w, parseRef(r)) })
-		route("PUT "+path, RoleAdmin, s.audited("set policy", withRef(parseRef, h.put)))
-		route("DELETE "+path, RoleAdmin, s.audited("delete policy", withRef(parseRef, h.delete)))
-	}
-}
-
-// withRef passes the policy that the path refers to to change, and names it in the log.
-func withRef(
-	parseRef func(*http.Request) policyRef, change func(http.ResponseWriter, *http.Request, policyRef) error,
-) changeHandler {
-	return func(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
-		ref := parseRef(r)
-		entry.add("policy", display.Readable(ref.name))
-		return change(w, r, ref)
-	}
-}
-
 // changesPolicies reports whether r targets the API for policies or records with a method other than GET
 // or HEAD. It checks neither permissions nor whether the method is supported.
 func (s *Server) changesPolicies(r *http.Request) bool {
-	return s.cfg.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
+	return s.ops.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
-			s.cfg.Domains != nil && r.URL.Path == envoyPath ||
-			s.cfg.Backups != nil && r.URL.Path == restorePath ||
-			s.cfg.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
+			s.ops.Domains != nil && r.URL.Path == envoyPath ||
+			s.ops.Backups != nil && r.URL.Path == restorePath ||
+			s.ops.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
 }
 
-// policyRef identifies the policy that a URL path refers to.
-type policyRef struct {
-	name   string
-	client string // set if the path refers to the policy that applies only to this client
+// policyOf returns the policy that the path of r refers to. /admin/policies/{client} means the policy named
+// "client:{client}", which overrides the limit for that one client.
+func policyOf(r *http.Request) ops.PolicyRef {
+	if client := r.PathValue("client"); client != "" {
+		return ops.PolicyRef{Name: "client:" + client, Client: client}
+	}
+	return ops.PolicyRef{Name: r.PathValue("name")}
 }
 
-func refByName(r *http.Request) policyRef { return policyRef{name: r.PathValue("name")} }
-
-// refByClient maps /admin/policies/{client} to the policy named "client:{client}", which overrides
-// the limit for that one client.
-func refByClient(r *http.Request) policyRef {
-	client := r.PathValue("client")
-	return policyRef{name: "client:" + client, client: client}
-}
-
-type policyHandlers struct {
-	Policies
-
-	now func() int64 // Unix nanoseconds
-	log *slog.Logger
-}
-
-func (h policyHandlers) warn(name, warning string) {
-	h.log.Warn("a policy may not work as intended", "policy", name, "warning", warning)
-}
-
-// list responds with one page of policies: {"policies": [...], "next": "..."}. The query parameter
+// listPolicies responds with one page of policies: {"policies": [...], "next": "..."}. The query parameter
 // count is the page size, and from is the first name. A page with long lists ends earlier. "next" is
 // the from value for the next page and is absent on the last page.
-func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) listPolicies(w http.ResponseWriter, r *http.Request) error {
 	page, err := newListing(r, "policies", maxListed)
 	if err != nil {
 		return err
 	}
-	now := h.now()
-	for rule := range h.View().From(r.FormValue("from")) {
+	now := s.cfg.Now()
+	for rule := range s.ops.View().From(r.FormValue("from")) {
 		if !rule.Expired(now) && !page.add(rule.Name, rule.AppendJSON) {
 			break
 		}
@@ -137,106 +83,83 @@ func (h policyHandlers) list(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (h policyHandlers) get(w http.ResponseWriter, ref policyRef) error {
-	rule := h.View().Active(ref.name, h.now())
+func (s *Server) getPolicy(w http.ResponseWriter, r *http.Request) error {
+	ref := policyOf(r)
+	rule := s.ops.View().Active(ref.Name, s.cfg.Now())
 	if rule == nil {
-		return noSuchPolicy(ref)
+		return withListHint(r, ref.Missing())
 	}
 	writePolicy(w, http.StatusOK, rule, nil)
 	return nil
 }
 
-func noSuchPolicy(ref policyRef) error {
-	if ref.client != "" {
-		return problemf(http.StatusNotFound, "client %q has no override; its policy would be named %q", ref.client, ref.name)
+// withListHint adds the route that lists the names, if err says that the name in the path does not exist.
+func withListHint(r *http.Request, err error) error {
+	_, pattern, _ := strings.Cut(r.Pattern, " ")
+	if list, named := strings.CutSuffix(pattern, "/{name}"); named && ops.KindOf(err) == ops.NotFound {
+		return fmt.Errorf("%w; GET %s lists them", err, list)
 	}
-	return problemf(http.StatusNotFound, "no policy is named %q; GET /v1/policies lists them", ref.name)
+	return err
 }
 
-// put creates or updates one policy. The If-Match and If-None-Match headers make the write
+// putPolicy creates or updates one policy. The If-Match and If-None-Match headers make the write
 // conditional on the policy's current version.
-func (h policyHandlers) put(w http.ResponseWriter, r *http.Request, ref policyRef) error {
-	ifVersion, err := wantedVersion(r)
+func (s *Server) putPolicy(w http.ResponseWriter, r *http.Request) error {
+	ref, caller := policyOf(r), s.caller(r)
+	rule, err := s.readPolicy(w, r, &ref)
 	if err != nil {
-		return err
+		return s.ops.Refuse(caller, ops.SetPolicy, ref.Name, err)
 	}
-	body, err := h.readBody(w, r, maxSetBody)
-	if err != nil {
-		return err
+	stored, err := ops.Wait(r.Context(), func(done func(ops.StoredPolicy, error)) {
+		s.ops.SetPolicy(caller, ref, rule, done)
+	})
+	if err == nil {
+		writePolicy(w, createdIf(stored.Created), stored.Rule, stored.Warnings)
 	}
-	rule, err := policy.ReadOne(body, ref.name, h.Bounds())
-	if err != nil {
-		return problemf(http.StatusBadRequest, "%w", err)
-	}
-	if ref.client != "" {
-		if n := len(rule.Clients); n > 0 {
-			return problemf(http.StatusBadRequest, "client must be %q or left out, got a list of %d; "+
-				"PUT /v1/policies/{name} takes a list", ref.client, n)
-		}
-		if rule.Client != "" && rule.Client != ref.client {
-			return problemf(http.StatusBadRequest, "client must be %q or left out, got %q", ref.client, rule.Client)
-		}
-		override := rule.Policy
-		override.Client = ref.client
-		if rule, err = policy.Compile(override, h.Bounds()); err != nil {
-			return problemf(http.StatusBadRequest, "%w", err)
-		}
-	}
-	if rule, err = rule.StartingAt(h.now()); err != nil {
-		return problemf(http.StatusBadRequest, "%w", err)
-	}
-	view := h.View()
-	if err := view.Check(rule); err != nil {
-		return problemf(http.StatusBadRequest, "%w", err)
-	}
-	status := http.StatusOK
-	if view.Active(ref.name, h.now()) == nil {
-		status = http.StatusCreated
-	}
-	version, err := wait(r.Context(), func(done func(uint64, error)) { h.Set(&rule.Policy, ifVersion, done) })
-	if err != nil {
-		return err
-	}
-	warnings := view.Warnings(rule)
-	for _, warning := range warnings {
-		h.warn(rule.Name, warning)
-	}
-	writePolicy(w, status, rule.WithVersion(version), warnings)
-	return nil
+	return err
 }
 
-func (h policyHandlers) delete(w http.ResponseWriter, r *http.Request, ref policyRef) error {
-	ifVersion, err := wantedVersion(r)
-	if err != nil {
-		return err
+func createdIf(created bool) int {
+	if created {
+		return http.StatusCreated
 	}
-	existed, err := wait(r.Context(), func(done func(bool, error)) { h.Delete(ref.name, ifVersion, done) })
-	if err != nil {
-		return err
+	return http.StatusOK
+}
+
+// readPolicy returns the policy in the body of r, and adds the condition in its headers to ref.
+func (s *Server) readPolicy(w http.ResponseWriter, r *http.Request, ref *ops.PolicyRef) (_ *policy.Rule, err error) {
+	if ref.IfVersion, err = wantedVersion(r); err != nil {
+		return nil, err
 	}
-	if !existed {
-		return noSuchPolicy(ref)
+	body, err := s.readBody(w, r, maxSetBody)
+	if err != nil {
+		return nil, err
+	}
+	rule, err := policy.ReadOne(body, ref.Name, s.ops.Policies.Bounds())
+	switch {
+	case err != nil, ref.Client == "":
+		return rule, err
+	case len(rule.Clients) > 0:
+		return nil, fmt.Errorf("client must be %q or left out, got a list of %d; PUT /v1/policies/{name} takes a list",
+			ref.Client, len(rule.Clients))
+	case rule.Client != "" && rule.Client != ref.Client:
+		return nil, fmt.Errorf("client must be %q or left out, got %q", ref.Client, rule.Client)
+	}
+	override := rule.Policy
+	override.Client = ref.Client
+	return policy.Compile(override, s.ops.Policies.Bounds())
+}
+
+func (s *Server) deletePolicy(w http.ResponseWriter, r *http.Request) (err error) {
+	ref, caller := policyOf(r), s.caller(r)
+	if ref.IfVersion, err = wantedVersion(r); err != nil {
+		return s.ops.Refuse(caller, ops.DeletePolicy, ref.Name, err)
+	}
+	if _, err := ops.Wait(r.Context(), func(done func(bool, error)) { s.ops.DeletePolicy(caller, ref, done) }); err != nil {
+		return withListHint(r, err)
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// wait starts an asynchronous operation and returns its result. If ctx ends first, it returns an
-// error that wraps policy.ErrOutcomeUnknown.
-func wait[T any](ctx context.Context, begin func(done func(T, error))) (T, error) {
-	type outcome struct {
-		result T
-		err    error
-	}
-	results := make(chan outcome, 1)
-	begin(func(result T, err error) { results <- outcome{result, err} })
-	select {
-	case o := <-results:
-		return o.result, o.err
-	case <-ctx.Done():
-		var none T
-		return none, fmt.Errorf("the client disconnected: %w", policy.ErrOutcomeUnknown)
-	}
 }
 
 // wantedVersion returns the policy version that a conditional request requires: 7 for If-Match:
@@ -259,9 +182,9 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 }
 
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
-func (h policyHandlers) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
+func (s *Server) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	// If extending the response deadline fails, the shorter writeTimeout applies.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, h.now()).Add(setTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, s.cfg.Now()).Add(setTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, problemf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBytes)

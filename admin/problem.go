@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/internal/ops"
 )
 
 // problem is an error with the HTTP status to respond with.
@@ -32,11 +32,6 @@ func (h apiHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// rejectOtherMethods responds with 405 to the methods of path that have no route.
-func rejectOtherMethods(mux *http.ServeMux, path, allowed string) {
-	mux.Handle(path, allowOnly(allowed))
-}
-
 // allowOnly is a list of methods, and a handler that responds with 405 and that list.
 type allowOnly string
 
@@ -46,7 +41,7 @@ func (methods allowOnly) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, http.StatusMethodNotAllowed, "this path allows only "+string(methods)+" requests")
 }
 
-// rejectsMethod reports whether mux passes r to a handler of rejectOtherMethods.
+// rejectsMethod reports whether mux passes r to an allowOnly.
 func rejectsMethod(mux *http.ServeMux, r *http.Request) bool {
 	h, _ := mux.Handler(r)
 	_, rejects := h.(allowOnly)
@@ -59,15 +54,16 @@ func statusOf(err error) int {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p.status
 	}
-	switch _, wrongVersion := errors.AsType[*policy.VersionError](err); {
-	case wrongVersion:
-		return http.StatusPreconditionFailed
-	case errors.Is(err, policy.ErrNotWritten):
-		return http.StatusServiceUnavailable
-	case errors.Is(err, policy.ErrOutcomeUnknown):
-		return http.StatusGatewayTimeout
-	}
-	return http.StatusBadRequest
+	return map[ops.Kind]int{
+		ops.Invalid:        http.StatusBadRequest,
+		ops.Forbidden:      http.StatusForbidden,
+		ops.NotFound:       http.StatusNotFound,
+		ops.Conflict:       http.StatusConflict,
+		ops.WrongVersion:   http.StatusPreconditionFailed,
+		ops.Unsupported:    http.StatusNotImplemented,
+		ops.Unavailable:    http.StatusServiceUnavailable,
+		ops.OutcomeUnknown: http.StatusGatewayTimeout,
+	}[ops.KindOf(err)]
 }
 
 // writeProblem responds with err in the JSON format of RFC 9457.
@@ -90,4 +86,16 @@ func writeJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(append(text, '\n')) // fails only if the client has disconnected
+}
+
+// respond responds with result as JSON, unless err is set.
+func respond(w http.ResponseWriter, result any, err error) error {
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(result)
+	if err == nil {
+		writeJSON(w, http.StatusOK, text)
+	}
+	return err
 }

@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/recordjson"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/policy"
@@ -22,47 +22,6 @@ const (
 	maxListedRecords = 10_000  // records in one response
 )
 
-func (v Visitor) writesRecords() bool { return v.ManagesRecords || v.Role >= RoleAdmin }
-func (v Visitor) readsRecords() bool  { return v.ManagesRecords || v.Role >= RoleReader }
-
-// recordRoutes registers the API for records and grants. Only grantPath uses POST, which a form on
-// another site could send.
-func (s *Server) recordRoutes(mux *http.ServeMux) {
-	h := recordHandlers{policyHandlers{s.cfg.Policies, s.cfg.Now, s.cfg.Log}, s.cfg.Records}
-	const one, grant = recordsPath + "/{name}", recordsPath + "/{name}/grants/{policy}"
-	read := func(pattern string, h apiHandler) { mux.Handle(pattern, s.require(Visitor.readsRecords, h)) }
-	write := func(pattern, action string, h changeHandler) {
-		mux.Handle(pattern, s.require(Visitor.writesRecords, s.audited(action, h)))
-	}
-
-	rejectOtherMethods(mux, recordsPath, "GET, HEAD, PATCH")
-	read("GET "+recordsPath, h.list)
-	write("PATCH "+recordsPath, "change clients", h.changeMany)
-	rejectOtherMethods(mux, one, "GET, HEAD, PUT, PATCH, DELETE")
-	read("GET "+one, named(h.get))
-	write("PUT "+one, "set client", h.logName(named(h.change)))
-	write("PATCH "+one, "change client", h.logName(named(h.change)))
-	write("DELETE "+one, "delete client", h.logName(named(h.delete)))
-	rejectOtherMethods(mux, grant, "PUT")
-	write("PUT "+grant, "grant", h.putGrant)
-	rejectOtherMethods(mux, grantPath, "POST")
-	write("POST "+grantPath, "grant", h.postGrant)
-}
-
-// named passes the client's name in the path to handle, if the user's key patterns allow it.
-func named(handle func(w http.ResponseWriter, r *http.Request, name string) error) apiHandler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		name := r.PathValue("name")
-		if !visitorOf(r).sees(name) {
-			return errUnseenClient
-		}
-		if err := refuseDryRun(r); err != nil {
-			return err
-		}
-		return handle(w, r, name)
-	}
-}
-
 func refuseDryRun(r *http.Request) error {
 	if r.URL.Query().Has("dry_run") {
 		return problemf(http.StatusBadRequest, "only PATCH %s takes dry_run", recordsPath)
@@ -70,44 +29,24 @@ func refuseDryRun(r *http.Request) error {
 	return nil
 }
 
-// logName names the client of the path in the log. After a failure it does so only if the client has a
-// record, because the name may be a misplaced API key.
-func (h recordHandlers) logName(change apiHandler) changeHandler {
-	return func(w http.ResponseWriter, r *http.Request, entry *auditEntry) error {
-		err := change(w, r)
-		name := r.PathValue("name")
-		if _, exists := h.policies.View().Records().Get(name); exists || err == nil {
-			entry.add("client", display.Readable(name))
-		}
-		return err
-	}
-}
-
-var errUnseenClient = problemf(http.StatusForbidden, "the key patterns of this user do not allow this client's name")
-
-type recordHandlers struct {
-	policies policyHandlers
-	store    policy.RecordStore
-}
-
-// list responds with one page of the records that the user sees, as policyHandlers.list does:
+// listRecords responds with one page of the records that the user sees, as listPolicies does:
 // {"clients": [...], "next": "..."}. With ?latest=true it includes every change made through any node.
-func (h recordHandlers) list(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) listRecords(w http.ResponseWriter, r *http.Request) error {
 	page, err1 := newListing(r, "clients", maxListedRecords)
 	latest, err2 := boolParameter(r, "latest")
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	view := h.policies.View()
+	view := s.ops.View()
 	if latest {
 		var err error
-		if view, err = wait(r.Context(), h.policies.Latest); err != nil {
+		if view, err = ops.Wait(r.Context(), s.ops.Policies.Latest); err != nil {
 			return err
 		}
 	}
-	visitor, now := visitorOf(r), h.policies.now()
+	caller, now := s.caller(r), s.cfg.Now()
 	for record := range view.Records().From(r.FormValue("from")) {
-		if !visitor.sees(record.Name) {
+		if !caller.Sees(record.Name) {
 			continue
 		}
 		if !page.add(record.Name, func(b []byte) []byte { return appendRecord(b, &record, view, now) }) {
@@ -133,83 +72,70 @@ func appendRecord(b []byte, record *policy.Record, view *policy.View, now int64)
 	return append(b, after...)
 }
 
-func (h recordHandlers) get(w http.ResponseWriter, _ *http.Request, name string) error {
-	record, ok := h.policies.View().Records().Get(name)
-	if !ok {
-		return errNoSuchRecord
+func (s *Server) getRecord(w http.ResponseWriter, r *http.Request) error {
+	name := r.PathValue("name")
+	if err := cmp.Or(s.caller(r).CheckName(name), refuseDryRun(r)); err != nil {
+		return err
 	}
-	h.writeRecord(w, http.StatusOK, &record, nil)
+	record, ok := s.ops.View().Records().Get(name)
+	if !ok {
+		return withListHint(r, ops.ErrNoRecord)
+	}
+	s.writeRecord(w, http.StatusOK, &record, nil)
 	return nil
 }
 
-// errNoSuchRecord does not quote the name, which may be an API key that someone tried to look up.
-var errNoSuchRecord = problemf(http.StatusNotFound, "this client has no record; GET %s lists them", recordsPath)
-
-func (h recordHandlers) writeRecord(w http.ResponseWriter, status int, record *policy.Record, warnings []string) {
+func (s *Server) writeRecord(w http.ResponseWriter, status int, record *policy.Record, warnings []string) {
 	setETag(w, record.Version)
-	text := appendRecord(nil, record, h.policies.View(), h.policies.now())
+	text := appendRecord(nil, record, s.ops.View(), s.cfg.Now())
 	writeJSON(w, status, withList(text, "warnings", warnings))
 }
 
-// change replaces a record (PUT), or changes the fields that the body names (PATCH). Both create a
-// missing record.
-func (h recordHandlers) change(w http.ResponseWriter, r *http.Request, name string) error {
-	var c policy.RecordChange
-	err := h.readJSON(w, r, func(body recordjson.Reader) (err error) {
-		c, err = body.Change()
-		return err
-	})
+// changeRecord deletes a record, replaces it (PUT), or changes the fields that the body names (PATCH). The last
+// two create a missing record.
+func (s *Server) changeRecord(w http.ResponseWriter, r *http.Request) error {
+	caller := s.caller(r)
+	c, err := s.readChange(w, r)
+	c.Name = r.PathValue("name")
+	c.Replace = c.Replace || r.Method == http.MethodPut
+	c.Delete = r.Method == http.MethodDelete
+	if err != nil {
+		return s.ops.Refuse(caller, ops.ActionOf(&c), c.Name, cmp.Or(caller.CheckName(c.Name), err))
+	}
+	result, err := ops.Wait(r.Context(), func(done func(ops.ChangedRecord, error)) { s.ops.ChangeRecord(caller, c, done) })
+	if err != nil {
+		return withListHint(r, err)
+	}
+	if c.Delete {
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	record, ok := s.ops.View().Records().Get(c.Name)
+	if !ok { // it was deleted meanwhile
+		record = policy.Record{Name: c.Name, Version: result.Version}
+	}
+	s.writeRecord(w, createdIf(!result.Existed), &record, result.Warnings)
+	return nil
+}
+
+// readChange reads the body of r, and the condition in its headers.
+func (s *Server) readChange(w http.ResponseWriter, r *http.Request) (c policy.RecordChange, err error) {
+	if err = refuseDryRun(r); err == nil && r.Method != http.MethodDelete {
+		err = s.readJSON(w, r, func(body recordjson.Reader) (err error) {
+			c, err = body.Change()
+			return err
+		})
+	}
 	switch {
 	case err != nil:
-		return err
-	case c.Name != "" && c.Name != name:
-		return problemf(http.StatusBadRequest, "name must be that in the path, or left out")
+	case c.Name != "" && c.Name != r.PathValue("name"):
+		err = errors.New("name must be that in the path, or left out")
 	case c.Delete:
-		return problemf(http.StatusBadRequest, "delete is only for PATCH %s; use the method DELETE", recordsPath)
+		err = fmt.Errorf("delete is only for PATCH %s; use the method DELETE", recordsPath)
+	default:
+		c.IfVersion, err = wantedVersion(r)
 	}
-	c.Name = name
-	c.Replace = c.Replace || r.Method == http.MethodPut
-	result, err := h.changeOne(r, c)
-	if err != nil {
-		return err
-	}
-	record, ok := h.policies.View().Records().Get(name)
-	if !ok { // it was deleted meanwhile
-		record = policy.Record{Name: name, Version: result.Version}
-	}
-	status := http.StatusCreated
-	if result.Existed {
-		status = http.StatusOK
-	}
-	h.writeRecord(w, status, &record, h.policies.View().RecordWarnings([]policy.RecordChange{c}))
-	return nil
-}
-
-func (h recordHandlers) delete(w http.ResponseWriter, r *http.Request, name string) error {
-	result, err := h.changeOne(r, policy.RecordChange{Name: name, Delete: true})
-	if err != nil {
-		return err
-	}
-	if !result.Existed {
-		return errNoSuchRecord
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// changeOne makes a change, on the condition in the headers of r.
-func (h recordHandlers) changeOne(r *http.Request, c policy.RecordChange) (_ policy.RecordResult, err error) {
-	if c.IfVersion, err = wantedVersion(r); err != nil {
-		return policy.RecordResult{}, err
-	}
-	if err := c.Check(); err != nil {
-		return policy.RecordResult{}, err
-	}
-	return h.write(r.Context(), []policy.RecordChange{c})
-}
-
-func (h recordHandlers) write(ctx context.Context, changes []policy.RecordChange) (policy.RecordResult, error) {
-	return wait(ctx, func(done func(policy.RecordResult, error)) { h.store.ChangeRecords(changes, done) })
+	return c, err
 }
 
 // refuseConditions is for requests that have no version to compare.
@@ -221,8 +147,8 @@ func refuseConditions(r *http.Request) error {
 }
 
 // readJSON passes the body of r to read, which must read one value.
-func (h recordHandlers) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
-	text, err := h.policies.readBody(w, r, maxRecordsBody)
+func (s *Server) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
+	text, err := s.readBody(w, r, maxRecordsBody)
 	if err != nil {
 		return err
 	}

@@ -3,8 +3,12 @@ package admin
 import (
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/ops"
 )
 
 // maxScrapes limits concurrent /metrics requests, because each reads all statistics of the node.
@@ -15,51 +19,100 @@ func (s *Server) routes() *http.ServeMux {
 	page := &page{s, parseTemplates()}
 	mux := http.NewServeMux()
 	public := func(path string, h http.HandlerFunc) { mux.Handle(path, h) }
-	reader := func(path string, h http.Handler) { mux.Handle(path, s.requireRole(RoleReader, h)) }
 
 	public("/healthz", healthHandler(s.cfg.Node.Live))
 	public("/readyz", healthHandler(s.cfg.Node.Ready))
-	reader("/metrics", promhttp.HandlerFor(newRegistry(s.read), promhttp.HandlerOpts{
+	mux.Handle("/metrics", s.require(rights{role: RoleReader}, promhttp.HandlerFor(newRegistry(s.read), promhttp.HandlerOpts{
 		MaxRequestsInFlight: maxScrapes,
 		EnableOpenMetrics:   true,
 		ErrorHandling:       promhttp.ContinueOnError, // an invalid metric does not fail the scrape
 		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),
-	}))
-	rejectOtherMethods(mux, "/v1/openapi.yaml", "GET, HEAD")
+	})))
+	mux.Handle("/v1/openapi.yaml", allowOnly("GET, HEAD"))
 	public("GET /v1/openapi.yaml", serveOpenAPI)
-	if s.cfg.Usage != nil {
-		rejectOtherMethods(mux, "/v1/usage/{name}", "GET, HEAD")
-		reader("GET /v1/usage/{name}", apiHandler(s.listUsage))
-	}
-	for path, h := range map[string]apiHandler{"/v1/status": s.getStatus, "/v1/top": s.getTop} {
-		rejectOtherMethods(mux, path, "GET, HEAD")
-		reader("GET "+path, h)
-	}
 	for _, path := range []string{"/{$}", "/policies", "/clients", "/nodes"} {
-		reader(path, http.HandlerFunc(page.full))
+		mux.Handle(path, page.guarded(page.full))
 	}
-	reader("/live", http.HandlerFunc(page.live))
+	mux.Handle("/live", page.guarded(page.live))
 	public("/page.css", page.file("page.css", "text/css; charset=utf-8"))
 	public("/page.js", page.file("page.js", "text/javascript; charset=utf-8"))
 	public("/favicon.svg", page.file("favicon.svg", "image/svg+xml"))
-	mux.Handle(profilesPath, s.requireRole(RoleAdmin, http.HandlerFunc(serveProfiles)))
-	if s.cfg.Policies != nil {
-		s.policyRoutes(mux)
+	mux.Handle(profilesPath, s.require(rights{role: RoleAdmin}, http.HandlerFunc(serveProfiles)))
+	methods := map[string][]string{}
+	for _, r := range s.apiRoutes(page) {
+		mux.Handle(r.method+" "+r.path, s.require(r.need, r.handle))
+		methods[r.path] = append(methods[r.path], strings.Replace(r.method, "GET", "GET, HEAD", 1))
 	}
-	if s.cfg.Policies != nil && s.cfg.Records != nil {
-		s.recordRoutes(mux)
-	}
-	if s.cfg.Backups != nil {
-		s.backupRoutes(mux)
+	for path, allowed := range methods {
+		mux.Handle(path, allowOnly(strings.Join(allowed, ", ")))
 	}
 	if s.managesClients() {
-		page.actionRoutes(mux)
+		page.formRoutes(mux)
 	}
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/status, /v1/policies, "+
 			"/v1/clients, /v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
 	})
 	return mux
+}
+
+// route is one method of a path of the API.
+type route struct {
+	method, path string
+	need         rights
+	handle       apiHandler
+}
+
+// apiRoutes returns the routes for which the server has the ports. One with POST must refuse forms of other sites.
+func (s *Server) apiRoutes(page *page) []route {
+	const policy, override, record = "/v1/policies/{name}", "/admin/policies/{client}", recordsPath + "/{name}"
+	all := []route{
+		{"GET", "/v1/status", mayRun("rl.cluster.status"), s.getStatus},
+		{"GET", "/v1/top", mayRun("rl.top"), s.getTop},
+	}
+	addIf := func(served bool, routes []route) {
+		if served {
+			all = append(all, routes...)
+		}
+	}
+	addIf(s.ops.ListUsage != nil, []route{{"GET", "/v1/usage/{name}", mayRun("rl.usage").as(RoleReader), s.listUsage}})
+	if s.ops.Policies == nil {
+		return all
+	}
+	addIf(s.ops.Domains != nil, []route{
+		{"GET", envoyPath, rights{role: RoleReader}, s.exportDomains},
+		{"PUT", envoyPath, mayDo(ops.ApplyDomains).as(RoleAdmin), s.applyDomains},
+	})
+	addIf(s.ops.Records != nil, []route{
+		{"GET", recordsPath, mayRun("rl.client.list"), s.listRecords},
+		{"PATCH", recordsPath, mayDo(ops.ChangeClients), s.changeRecords},
+		{"GET", record, mayRun("rl.client.get"), s.getRecord},
+		{"PUT", record, mayDo(ops.SetClient), s.changeRecord},
+		{"PATCH", record, mayDo(ops.ChangeClient), s.changeRecord},
+		{"DELETE", record, mayDo(ops.DeleteClient), s.changeRecord},
+		{"PUT", record + "/grants/{policy}", mayDo(ops.Grant), s.grant},
+		{"POST", grantPath, mayDo(ops.Grant), s.grant},
+	})
+	addIf(s.ops.Backups != nil, []route{
+		{"GET", backupPath, mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin), s.backup},
+		{"PUT", restorePath, mayDo(ops.Restore).as(RoleAdmin), s.restore},
+	})
+	addIf(s.managesClients(), []route{
+		{"GET", adminapi.ExplainPath, mayRun("rl.explain"), s.explain},
+		{"POST", adminapi.BlockPath, mayDo(ops.Block), page.post(ops.Block)},
+		{"POST", adminapi.UnblockPath, mayDo(ops.Unblock), page.post(ops.Unblock)},
+		{"POST", adminapi.ResetPath, mayDo(ops.Reset), page.post(ops.Reset)},
+	})
+	return append(all, []route{
+		{"GET", "/v1/policies", mayRun("rl.policy.list"), s.listPolicies},
+		{"PUT", "/v1/policies", mayDo(ops.ApplyPolicies), s.applyPolicies},
+		{"GET", policy, mayRun("rl.policy.get"), s.getPolicy},
+		{"PUT", policy, mayDo(ops.SetPolicy), s.putPolicy},
+		{"DELETE", policy, mayDo(ops.DeletePolicy), s.deletePolicy},
+		{"GET", override, mayRun("rl.policy.get"), s.getPolicy},
+		{"PUT", override, mayDo(ops.SetPolicy), s.putPolicy},
+		{"DELETE", override, mayDo(ops.DeletePolicy), s.deletePolicy},
+	}...)
 }
 
 // healthHandler responds with 200 if check succeeds, and otherwise with 503 and the error text.
@@ -82,8 +135,8 @@ func (s *Server) read() reading {
 
 		authFailures: s.refused.password.Load(),
 	}
-	if s.cfg.Policies != nil {
-		view := s.cfg.Policies.View()
+	if s.ops.Policies != nil {
+		view := s.ops.Policies.View()
 		r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
 		r.records = int64(view.Records().Len())
 	}

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -59,6 +59,10 @@ type Config struct {
 	// Hosts lists additional names and addresses to accept in the Host header. Loopback and the
 	// server's own address are always accepted.
 	Hosts []string
+
+	// Ops is for this module's servers, whose entrances share the operator's functions. Its type is internal,
+	// and other programs leave it nil. It replaces Policies, Records, Domains, Clients, Buckets, Usage and Backups.
+	Ops *ops.Core
 }
 
 // Visitor holds the permissions of an HTTP user.
@@ -71,13 +75,6 @@ type Visitor struct {
 	// CommandRule reports whether the ACL has +command or -command for the user, and which. Such a rule
 	// overrides the fields above for the routes that do the command's work. It may be nil.
 	CommandRule func(command string) (allowed, ok bool)
-}
-
-func (v Visitor) sees(key string) bool { return v.Sees == nil || v.Sees(key) }
-
-// seesPolicy reports whether the status page may list rule, which can reveal the names of clients.
-func (v Visitor) seesPolicy(rule *policy.Rule) bool {
-	return !slices.ContainsFunc(rule.ClientValues(), func(client string) bool { return !v.sees(client) })
 }
 
 // Role is an access level. Each role includes the permissions of the lower roles.
@@ -107,8 +104,9 @@ const (
 // Server is the admin HTTP server of one node.
 type Server struct {
 	cfg     Config
+	ops     *ops.Core
 	http    *http.Server
-	history history
+	history samples
 	own     *ownActivity // nil if the caller has set Config.Activity
 	refused refusals
 
@@ -141,6 +139,7 @@ func New(cfg Config) (*Server, error) {
 		s.cfg.Activity = s.own
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.ops = s.newCore()
 	s.http = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: readHeaderTimeout,

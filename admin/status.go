@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 	"time"
@@ -15,11 +14,7 @@ import (
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
 	snapshot, report := s.gather(r.Context())
-	text, err := json.Marshal(newStatus(&snapshot, &report, s.cfg.Now()))
-	if err == nil {
-		writeJSON(w, http.StatusOK, text)
-	}
-	return err
+	return respond(w, newStatus(&snapshot, &report, s.cfg.Now()), nil)
 }
 
 // gather returns this node's statistics, and the report of the whole cluster.

@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"encoding/json"
-	"errors"
 	"net/http"
 	"unicode/utf8"
 
@@ -22,18 +20,10 @@ func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 			return problemf(http.StatusBadRequest, "above %v, got %q", err, text)
 		}
 	}
-	page, err := s.cfg.Usage(r.Context(), r.PathValue("name"), query.Get("from"))
-	switch {
-	case errors.Is(err, activity.ErrNoBuckets):
-		return &problem{http.StatusNotFound, err}
-	case errors.Is(err, activity.ErrCursor):
-		return &problem{http.StatusBadRequest, err}
-	case err != nil:
-		return &problem{http.StatusServiceUnavailable, err}
-	}
-	shown, visitor := []activity.Usage{}, visitorOf(r)
+	page, err := s.ops.Usage(r.Context(), s.caller(r), r.PathValue("name"), query.Get("from"))
+	shown := []activity.Usage{}
 	for _, u := range page.Usage {
-		if u.Used*10_000 < above*u.Limit || !visitor.sees(u.Client) {
+		if u.Used*10_000 < above*u.Limit {
 			continue
 		}
 		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one
@@ -41,7 +31,5 @@ func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 		}
 		shown = append(shown, u)
 	}
-	text, _ := json.Marshal(activity.UsagePage{Usage: shown, Next: page.Next}) // strings and integers cannot fail
-	writeJSON(w, http.StatusOK, text)
-	return nil
+	return respond(w, activity.UsagePage{Usage: shown, Next: page.Next}, err)
 }

@@ -19,9 +19,6 @@ func (m memberRecords) ChangeRecords(changes []policy.RecordChange, done func(po
 		done(policy.RecordResult{}, err)
 		return
 	}
-	for _, warning := range m.policies.View().RecordWarnings(changes) {
-		m.policies.n.cfg.Log.Warn("a client's record may not work as intended", "warning", warning)
-	}
 	c := raftfsm.RecordsChange{Changes: changes, Now: m.policies.n.cfg.Now().UnixNano()}
 	m.policies.propose(c, func(r raftfsm.Result, err error) {
 		if wrong, ok := errors.AsType[*policy.VersionError](err); ok {

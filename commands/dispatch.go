@@ -116,7 +116,7 @@ func (d *Dispatcher) Command(s *resp.Session, w *resp.Writer, args [][]byte, now
 		return
 	}
 	if c.paused(e) {
-		s.Wait(d.newPausedCommand(args))
+		s.Wait(&pausedCommand{d, cloneArgs(args)})
 		return
 	}
 	if s.InMulti() && e.Flags&FlagNoQueue == 0 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -44,11 +45,13 @@ type Config struct {
 	// Clock, After, Bounds, MaxKey, Starting, Loading, EnableIDs, Events.Fallback, Events.Decided and
 	// all of Sharing except Gateway and Redirect.
 	Engine *decide.Engine
+	// Ops is like Engine, for the operator's functions. It replaces Records and Activity.
+	Ops *ops.Core
 }
 
 // Events holds callbacks for logs and metrics. Fields may be nil.
 type Events struct {
-	// PolicyWarning reports a possible mistake in a policy that is about to be set.
+	// PolicyWarning reports a possible mistake in a policy or a grant that was set.
 	PolicyWarning func(name, warning string)
 	// AuthFailed reports that the client at addr gave a wrong password, or an unknown or disabled
 	// user. user is untrusted input of at most 64 bytes.

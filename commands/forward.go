@@ -74,12 +74,8 @@ func (d *deferredReply) Finish(_ *resp.Session, w *resp.Writer, now int64) {
 // enqueueRemote queues a command for the owner of the target's slot. args is the running command,
 // reduced to one key if it has several.
 func (c *Call) enqueueRemote(target decide.Target, proto int, args [][]byte) *decide.CommandReply {
-	var changedKey []byte
-	if c.entry.Flags&FlagWrite != 0 {
-		changedKey = c.entry.bucketKeys(args)[0]
-	}
 	command := decide.Command{Proto: proto, Category: string(c.entry.Category), Args: args, Target: target}
-	return c.pipeline.ForwardCommand(&command, changedKey)
+	return c.pipeline.ForwardCommand(&command, nil)
 }
 
 // forward sends args, a form of the running command with one key, to the owner of the target's slot.
@@ -93,7 +89,9 @@ func (c *Call) forward(target decide.Target, args [][]byte) {
 	})
 }
 
-// countRemoteKeys runs a command with several keys, such as DEL, if other nodes own some of them.
+const errSomeKeys = replyError("TRYAGAIN the owners of some keys are unavailable; the command was executed for the other keys")
+
+// countRemoteKeys runs a command with several keys, such as EXISTS, if other nodes own some of them.
 // It calls do for each local key, and replies with the number of keys, local or remote, for which
 // the command succeeded. It forwards one command for each remote key, so that every key sees the
 // pipeline's commands in order.
@@ -112,7 +110,7 @@ func (c *Call) countRemoteKeys(keys [][]byte, do func(key []byte) bool) {
 		for _, r := range remote {
 			done, err := r.Bool()
 			if err != nil {
-				return errorCode("TRYAGAIN", "the owners of some keys are unavailable; the command was executed for the other keys")
+				return errSomeKeys
 			}
 			n += bit(done)
 		}

@@ -1,8 +1,10 @@
 package commands
 
 import (
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 func resetKeyCommand() Command {
@@ -18,6 +20,7 @@ func resetKeyCommand() Command {
 			policyFormHelp + " The reset also ends the policy's PENALTY for this bucket.",
 			"POLICY * resets the client's buckets in all policies, also in those for other tiers, endpoints and attributes; at most 10000 of those are searched. It skips a bucket that clients share, and one whose PER needs a value that neither the command nor the policy gives. If a policy is named *, POLICY * means only that policy.",
 			domainFormHelp,
+			"The user's key patterns must match the bucket's client, and be ~* for a bucket without one.",
 			"A block (LIMIT 0) is a policy and has no bucket, so no reset lifts it. Delete it with RL.POLICY.DEL.",
 			"Other nodes may repeat a cached denial for up to one second.",
 		},
@@ -26,41 +29,78 @@ func resetKeyCommand() Command {
 }
 
 func runResetKey(c *Call) error {
+	c.Args = cloneArgs(c.Args) // they must outlast a wait
 	r := c.reader()
-	request := policy.Request{Client: r.key(), Now: c.Now}
+	request := policy.Request{Client: r.key()}
 	name := r.policyRequest(&request)
 	if err := r.end(); err != nil {
-		return err
+		return c.logRefusal(c.entry, err)
 	}
-	// Another node forwards one command for each bucket, so its * is the name of a policy.
-	if view, err := c.d.engine.Policies(); err == nil && string(name) == "*" && view.Get("*") == nil && c.forwarded == nil {
-		about := new(request)
-		if _, err := decide.Identify(view, about); err != nil {
-			return err
+	// A transaction must keep its locks, and another node has already chosen the bucket.
+	if name == nil || c.S.InExec() || c.forwarded != nil || !c.ops().ResetNeedsLatest(string(name)) {
+		return c.resetNamed(name, &request)
+	}
+	e, args := c.entry, c.Args
+	await(c, "", c.ops().CatchUp, func(*policy.View) {
+		c.entry, c.Args = e, args
+		if err := c.resetNamed(name, &request); err != nil {
+			c.fail(err)
 		}
-		reset := c.pipeline.NewClientReset(view, about)
-		return c.startAndReply(reset.Start, func() error { return c.writeCount(reset.Result()) })
-	}
-	bucket, err := c.bucketOf(name, &request)
-	if err != nil {
-		return err
-	}
-	changed, reply, err := c.pipeline.Reset(&bucket, c.Now)
-	if reply == nil {
-		return c.writeCount(bit(changed), err)
-	}
-	c.afterForwarding(func() error {
-		changed, err := reply.Bool()
-		return c.writeCount(bit(changed), err)
 	})
 	return nil
 }
 
-func (c *Call) writeCount(n int64, err error) error {
-	if err == nil {
-		c.W.Int(n)
+// resetNamed resets what request selects in the policy with the given name, or a key if that is nil.
+func (c *Call) resetNamed(name []byte, request *policy.Request) error {
+	request.Now = c.Now
+	// Another node forwards one command for each bucket, so its * is the name of a policy.
+	if view, err := c.d.engine.Policies(); err == nil && string(name) == "*" && view.Get("*") == nil && c.forwarded == nil {
+		if _, err := decide.Identify(view, request); err != nil {
+			return c.logRefusal(c.entry, err)
+		}
+		return c.reset(string(request.Client), c.d.engine.ClientBuckets(view, request), (*decide.Reset).ClientResult)
 	}
-	return err
+	bucket, err := c.bucketOf(name, request)
+	if err != nil {
+		return c.logRefusal(c.entry, err)
+	}
+	var client string
+	if name != nil {
+		client = string(bucket.Name)
+	}
+	return c.reset(client, []decide.NamedBucket{bucket}, (*decide.Reset).Result)
+}
+
+// reset fills buckets, and replies with the number of those that result returns. client is "" for keys.
+func (c *Call) reset(
+	client string, buckets []decide.NamedBucket, result func(*decide.Reset) ([]bucketname.State, error),
+) error {
+	reset, caller := c.pipeline.NewReset(buckets...), c.caller()
+	if err := c.ops().CheckReset(caller, client, buckets); err != nil {
+		return errorCode("NOPERM", "%s", err)
+	}
+	if c.forwarded == nil { // otherwise the sender records the reset
+		reset.Inspect = c.inspectLocal
+	}
+	return c.startAndReply(reset.Start, func() error {
+		refilled, err := result(reset)
+		if c.forwarded == nil {
+			c.ops().RecordReset(caller, client, refilled, err)
+		}
+		if err == nil {
+			c.W.Int(int64(len(refilled)))
+		}
+		return err
+	})
+}
+
+func (c *Call) inspectLocal(b *decide.NamedBucket) state.Info {
+	if b.Rule == nil {
+		info, _ := c.keyOps().Inspect(b.Name, c.Now)
+		return state.Info(info)
+	}
+	info, _ := c.policyOps().InspectPolicy(b.Ref.Slot, b.Ref.Key, c.Now)
+	return state.Info(info)
 }
 
 func bit(b bool) int64 {

@@ -3,8 +3,8 @@ package commands
 import (
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -103,38 +103,26 @@ func (c *Call) topKeys(q topRequest) {
 
 // topBuckets replies to RL.TOP with POLICY. The session waits for the other nodes.
 func (c *Call) topBuckets(q topRequest) error {
-	view, err := c.d.engine.Policies()
-	if err != nil {
+	if _, err := c.d.engine.Policies(); err != nil {
 		return err
 	}
-	if q.policy != "*" && view.Get(q.policy) == nil && c.d.engine.Domain([]byte(q.policy)) == nil {
-		return errorf("no policy is named %s; RL.POLICY.LIST lists them, and POLICY * means all", decide.Quote([]byte(q.policy)))
+	query := ops.TopQuery{Asked: q.asked}
+	if q.policy != "*" {
+		query.Policy = q.policy
 	}
-	reply := func(report activity.Report) { c.writeTopBuckets(q, &report) }
-	if c.d.cfg.Activity == nil {
-		reply(activity.Merge(c.d.engine.TopBuckets(c.Now)))
-		return nil
-	}
-	await(c, "", func(done func(activity.Report, error)) {
-		c.d.cfg.Activity(func(report activity.Report) { done(report, nil) })
-	}, reply)
+	await(c, "", func(done func(ops.Ranking, error)) {
+		c.ops().Top(c.caller(), query, func(ranking ops.Ranking, err error) {
+			if ops.KindOf(err) == ops.NotFound {
+				err = errorf("no policy is named %s; RL.POLICY.LIST lists them, and POLICY * means all", decide.Quote([]byte(q.policy)))
+			}
+			done(ranking, err)
+		})
+	}, func(ranking ops.Ranking) { c.writeTopBuckets(q, &ranking) })
 	return nil
 }
 
-func (c *Call) writeTopBuckets(q topRequest, report *activity.Report) {
-	all := report.MostDenied
-	if q.asked {
-		all = report.MostAsked
-	}
-	var shown []activity.Top
-	for _, t := range all {
-		reached := c.user.rights().ReachesAll() || t.Client != "" && c.user.Reaches([]byte(t.Client))
-		if reached && (q.policy == "*" || t.Policy == q.policy) {
-			if shown = append(shown, t); len(shown) == q.n {
-				break
-			}
-		}
-	}
+func (c *Call) writeTopBuckets(q topRequest, report *ops.Ranking) {
+	shown := report.Rows[:min(q.n, len(report.Rows))]
 	if q.withNodes {
 		c.W.Array(3)
 	}

@@ -1,15 +1,20 @@
 package commands
 
+import "github.com/rlserver/rlserver/internal/ops"
+
 func policyDelCommand() Command {
 	return Command{
 		Name: "rl.policy.del", Aliases: []string{"rl.policydel"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Deletes a policy.",
 		Complexity: "O(log n) in the policies, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryAdmin,
-		Args:  []Arg{{Name: "name", Type: TypeKey}},
+		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
 		Reply: "integer: 1, or 0 if the policy did not exist",
-		Help:  []string{"Its buckets remain until they are swept. A new policy with the same name and PER continues to use them."},
-		Run:   runPolicyDel,
+		Help: []string{
+			"IFVERSION: deletes the policy only if it has this version.",
+			"Its buckets remain until they are swept. A new policy with the same name and PER continues to use them.",
+		},
+		Run: runPolicyDel,
 	}
 }
 
@@ -17,11 +22,27 @@ func runPolicyDel(c *Call) error {
 	if _, err := c.d.engine.Policies(); err != nil {
 		return err
 	}
-	name := string(c.Args[1])
+	name, ifVersion, err := c.readDeletion()
+	if err != nil {
+		return err
+	}
 	await(c, "RL.POLICY.GET", func(done func(bool, error)) {
-		c.d.cfg.Policies.Delete(name, nil, done)
+		c.ops().DeletePolicy(c.caller(), ops.PolicyRef{Name: name, IfVersion: ifVersion}, ops.MissingIsFine(done))
 	}, func(existed bool) {
 		c.W.Int(bit(existed))
 	})
 	return nil
+}
+
+// readDeletion parses a name and an optional IFVERSION.
+func (c *Call) readDeletion() (name string, ifVersion *uint64, err error) {
+	r := c.reader()
+	name = string(r.take("name"))
+	if r.more() && r.option("IFVERSION") != "" {
+		ifVersion = r.ifVersion()
+	}
+	if err := r.end(); err != nil {
+		return "", nil, c.logRefusal(c.entry, err)
+	}
+	return name, ifVersion, nil
 }

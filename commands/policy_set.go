@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -55,29 +56,22 @@ func policySetHelp() []string {
 }
 
 func runPolicySet(c *Call) error {
-	view, err := c.d.engine.Policies()
-	if err != nil {
+	if _, err := c.d.engine.Policies(); err != nil {
 		return err
 	}
+	var rule *policy.Rule
 	p, ifVersion, err := c.readPolicy()
-	if err != nil {
-		return err
-	}
-	rule, err := policy.Compile(*p, c.d.cfg.Bounds)
 	if err == nil {
-		rule, err = rule.StartingAt(c.Now)
+		rule, err = policy.Compile(*p, c.d.cfg.Bounds)
 	}
 	if err != nil {
-		return err
+		return c.logRefusal(c.entry, err)
 	}
-	if err := view.Check(rule); err != nil {
-		return err
-	}
-	c.warnOfPolicy(p.Name, view.Warnings(rule))
-	await(c, "RL.POLICY.GET", func(done func(uint64, error)) {
-		c.d.cfg.Policies.Set(&rule.Policy, ifVersion, done)
-	}, func(version uint64) {
-		c.W.Int(int64(version))
+	await(c, "RL.POLICY.GET", func(done func(ops.StoredPolicy, error)) {
+		c.ops().SetPolicy(c.caller(), ops.PolicyRef{Name: p.Name, IfVersion: ifVersion}, rule, done)
+	}, func(stored ops.StoredPolicy) {
+		c.warnOfPolicy(p.Name, stored.Warnings)
+		c.W.Int(int64(stored.Rule.Version))
 	})
 	return nil
 }

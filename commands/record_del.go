@@ -1,6 +1,9 @@
 package commands
 
-import "github.com/rlserver/rlserver/policy"
+import (
+	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/policy"
+)
 
 func recordDelCommand() Command {
 	return Command{
@@ -19,13 +22,10 @@ func recordDelCommand() Command {
 }
 
 func runRecordDel(c *Call) error {
-	r := c.reader()
-	change := policy.RecordChange{Name: string(r.take("name")), Delete: true}
-	if r.more() && r.option("IFVERSION") != "" {
-		change.IfVersion = r.ifVersion()
-	}
-	if err := r.end(); err != nil {
+	name, ifVersion, err := c.readDeletion()
+	if err != nil {
 		return err
 	}
-	return c.changeRecord(&change, func(result policy.RecordResult) { c.W.Int(bit(result.Existed)) })
+	change := policy.RecordChange{Name: name, IfVersion: ifVersion, Delete: true}
+	return c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(bit(result.Existed)) })
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/policy"
 )
 
 func grantCommand() Command {
@@ -37,12 +36,10 @@ func runGrant(c *Call) error {
 	r.option("POLICY")
 	name := string(r.take("POLICY"))
 	if err := cmp.Or(err, c.requireRecordStore(), r.end()); err != nil {
-		return err
+		return c.logRefusal(c.entry, err)
 	}
-	now := c.Now
-	grants := ops.Grants{Policies: latestOf(c.d.cfg.Policies), Store: c.d.cfg.Records, Now: func() int64 { return now }}
 	await(c, "RL.USAGE", func(done func(ops.Granted, error)) {
-		grants.Set(client, name, units, done)
+		c.ops().Grant(c.caller(), client, name, units, done)
 	}, func(result ops.Granted) {
 		c.warnOfPolicy(name, result.Warnings)
 		c.W.Array(2)
@@ -51,16 +48,3 @@ func runGrant(c *Call) error {
 	})
 	return nil
 }
-
-// latestOf returns policies if it can ask for the latest changes. Otherwise its view counts as the latest.
-func latestOf(policies Policies) ops.Policies {
-	if latest, ok := policies.(ops.Policies); ok {
-		return latest
-	}
-	return unreplicated{policies}
-}
-
-type unreplicated struct{ Policies }
-
-// Latest implements ops.Policies.
-func (p unreplicated) Latest(done func(*policy.View, error)) { done(p.View(), nil) }

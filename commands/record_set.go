@@ -1,9 +1,8 @@
 package commands
 
 import (
-	"cmp"
-
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -64,9 +63,9 @@ func runRecordSet(c *Call) error {
 		}
 	}
 	if err := r.end(); err != nil {
-		return err
+		return c.logRefusal(c.entry, err)
 	}
-	return c.changeRecord(&change, func(result policy.RecordResult) { c.W.Int(int64(result.Version)) })
+	return c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(int64(result.Version)) })
 }
 
 // recordAttr reads the name and the value after ATTR into attrs.
@@ -99,19 +98,19 @@ func (r *reader) keyHash(option string) policy.KeyHash {
 	return hash
 }
 
-// changeRecord checks a change and waits for its commit. After success, reply writes the reply.
-func (c *Call) changeRecord(change *policy.RecordChange, reply func(policy.RecordResult)) error {
-	if err := cmp.Or(c.requireRecordStore(), change.Check()); err != nil {
+// changeRecord waits for the commit of a change. After success, reply writes the reply.
+func (c *Call) changeRecord(change *policy.RecordChange, reply func(ops.ChangedRecord)) error {
+	if err := c.requireRecordStore(); err != nil {
 		return err
 	}
-	await(c, "RL.CLIENT.GET", func(done func(policy.RecordResult, error)) {
-		c.d.cfg.Records.ChangeRecords([]policy.RecordChange{*change}, done)
+	await(c, "RL.CLIENT.GET", func(done func(ops.ChangedRecord, error)) {
+		c.ops().ChangeRecord(c.caller(), *change, ops.MissingIsFine(done))
 	}, reply)
 	return nil
 }
 
 func (c *Call) requireRecordStore() error {
-	if c.d.cfg.Records == nil {
+	if c.ops().Records == nil {
 		return errorf("this server stores no client records")
 	}
 	return nil

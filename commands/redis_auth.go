@@ -1,6 +1,9 @@
 package commands
 
 import (
+	"errors"
+
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -101,6 +104,8 @@ func (c *Call) authorize(e *entry) error {
 	}
 	if err != nil && e.Category == CategoryDecide {
 		c.reportRefusal(lacked)
+	} else if errors.Is(err, errNoKey) {
+		_ = c.logRefusal(e, ops.ErrUnseen)
 	}
 	return err
 }

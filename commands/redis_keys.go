@@ -1,6 +1,11 @@
 package commands
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/decide"
+)
 
 // This file implements the generic key commands of Redis. A key exists while its bucket is not
 // full, and its TTL is the time until the bucket is full.
@@ -44,13 +49,29 @@ func delCommand() Command {
 		Flags:      FlagWrite | FlagDelete, Keys: allKeys(), Category: CategoryAdmin,
 		Args:  []Arg{{Name: "key", Type: TypeKey, Multiple: true}},
 		Reply: "integer: the number of buckets that were not full",
-		Run: func(c *Call) error {
-			return c.countKeys(func(key []byte) bool { return c.keyOps().Reset(key, c.Now) })
-		},
+		Run:   runDel,
 	}
 }
 
-// countKeys runs EXISTS or DEL: it validates all keys, calls do for each, and replies with the
+func runDel(c *Call) error {
+	var keys []decide.NamedBucket
+	r := c.reader()
+	for r.more() {
+		keys = append(keys, c.d.engine.KeyBucket(r.key()))
+	}
+	if err := r.end(); err != nil {
+		return err
+	}
+	return c.reset("", keys, func(reset *decide.Reset) ([]bucketname.State, error) {
+		refilled, err := reset.Result()
+		if err != nil && len(keys) > 1 {
+			err = errSomeKeys
+		}
+		return refilled, err
+	})
+}
+
+// countKeys runs EXISTS: it validates all keys, calls do for each, and replies with the
 // number of true results. Keys of other nodes are forwarded or redirected instead.
 func (c *Call) countKeys(do func(key []byte) bool) error {
 	r := c.reader()
@@ -210,7 +231,7 @@ func flushCommand() Command {
 			if s := c.d.cfg.Sharing; s != nil && s.Gateway {
 				return errGateway
 			}
-			c.d.cfg.Buckets.Flush()
+			c.ops().RecordFlush(c.caller(), c.d.cfg.Buckets.Flush())
 			// With --sync always, wait until the deletions are on disk. Dispatcher.Settle normally waits
 			// before a reply is sent, but only for replies that depend on a slot.
 			c.d.engine.WaitDurable()

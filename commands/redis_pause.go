@@ -111,12 +111,12 @@ type pausedCommand struct {
 	args [][]byte
 }
 
-func (d *Dispatcher) newPausedCommand(args [][]byte) *pausedCommand {
+func cloneArgs(args [][]byte) [][]byte {
 	copied := make([][]byte, len(args))
 	for i, arg := range args {
 		copied[i] = bytes.Clone(arg)
 	}
-	return &pausedCommand{d, copied}
+	return copied
 }
 
 // Start implements resp.Pending. It arranges for wake to be called when CLIENT PAUSE ends.

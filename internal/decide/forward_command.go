@@ -3,6 +3,7 @@ package decide
 import (
 	"bytes"
 
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -60,6 +61,18 @@ func ruleWithBuckets(view *policy.View, name []byte, now int64) (*policy.Rule, e
 		return nil, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
 	}
 	return rule, nil
+}
+
+// Listed returns the name of b as RL.TOP lists it.
+func (b *NamedBucket) Listed() bucketname.Name {
+	switch {
+	case b.Rule == nil:
+		return bucketname.Name{Bucket: string(b.Name)}
+	case b.Rule.KeyPrefix() == "": // it only stands for a domain, or for another node's policy
+		return bucketname.Name{Policy: b.Rule.Name, Bucket: string(b.Name)}
+	}
+	name, _ := bucketname.OfKey(b.Rule.NamedKey(b.Ref.Key))
+	return name
 }
 
 // Target returns the target of a Command for b.

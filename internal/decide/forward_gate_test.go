@@ -136,7 +136,7 @@ func TestPipelineWaitsAtGate(t *testing.T) {
 	if !slices.Equal(replies, want) {
 		t.Errorf("%q\nwant %q", replies, want)
 	}
-	if pair.Forwarded.Load() != 5 {
-		t.Errorf("%d requests were forwarded, want 5", pair.Forwarded.Load())
+	if pair.Forwarded.Load() != 6 { // the reset first reads what it erases
+		t.Errorf("%d requests were forwarded, want 6", pair.Forwarded.Load())
 	}
 }

@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -27,6 +28,12 @@ func TestReleaseThroughAnotherNode(t *testing.T) {
 	pair.Expect(0, reset, "(error) TRYAGAIN")
 	pair.Down[1] = errors.New("no answer")
 	pair.Expect(0, reset, "(error) ERR outcome unknown: the client's owner did not confirm the reset")
-	pair.Down[1], pair.AfterExecute = nil, func() { pair.Down[1] = commands.ErrNotAsked }
+	pair.Down[1] = nil
+	pair.BeforeExecute = func(request []byte) []byte {
+		if bytes.Contains(request, []byte("RL.RESET")) {
+			pair.Down[1] = commands.ErrNotAsked // for the later requests
+		}
+		return request
+	}
 	pair.Expect(0, reset, "(error) ERR outcome unknown: the client's owner did not confirm 1 of 2 buckets, and the others were reset")
 }

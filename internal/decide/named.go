@@ -31,15 +31,12 @@ func (e *Engine) ResetBucket(ctx context.Context, name bucketname.Name) (changed
 	}
 	c := e.beginCall()
 	defer c.end()
-	var reply *CommandReply
-	err = c.runBatch(ctx, limit.Request{Cost: 1}, func(now int64) (queued bool, err error) {
-		changed, reply, err = c.p.Reset(&bucket, now)
-		return reply != nil, err
-	})
-	if err == nil && reply != nil {
-		return reply.Bool()
+	r := c.p.NewReset(bucket)
+	if err := c.runBatch(ctx, limit.Request{Cost: 1}, r.Start); err != nil {
+		return false, err
 	}
-	return changed, err
+	refilled, err := r.Result()
+	return len(refilled) > 0, err
 }
 
 // InspectBucket implements bucketname.Store. It needs Config.Inspector.

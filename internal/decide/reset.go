@@ -6,31 +6,11 @@ import (
 	"context"
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
-
-// Reset fills a bucket and ends its penalty, and reports whether that changed anything. If another node
-// owns the bucket, Reset queues the request, and the result is that of the reply's method Bool.
-func (p *Pipeline) Reset(b *NamedBucket, now int64) (changed bool, _ *CommandReply, err error) {
-	local, err := p.locateNamed(b)
-	if err != nil {
-		return false, nil, err
-	}
-	changed, reply := p.reset(b, local, now)
-	return changed, reply, nil
-}
-
-func (p *Pipeline) reset(b *NamedBucket, local bool, now int64) (changed bool, _ *CommandReply) {
-	if !local {
-		return false, p.forwardChange(b, "admin", []byte("RL.RESET"), b.Name)
-	}
-	p.e.forget(&b.Ref, true)
-	if b.Rule == nil {
-		return p.keys.Reset(b.Name, now), nil
-	}
-	return p.policies.ResetPolicy(b.Ref, now), nil
-}
 
 // ResetClient fills the buckets that belong to the client of about alone, and ends their penalties;
 // see policy.View.ClientRules. It returns the number of buckets that were not full or had a penalty.
@@ -42,76 +22,148 @@ func (e *Engine) ResetClient(ctx context.Context, about *policy.Request) (int64,
 	if err != nil {
 		return 0, err
 	}
-	r := c.p.NewClientReset(view, &c.about)
+	r := c.p.NewReset(e.ClientBuckets(view, &c.about)...)
 	if err := c.runBatch(ctx, limit.Request{Cost: 1}, r.Start); err != nil {
 		return 0, err
 	}
-	return r.Result()
+	refilled, err := r.ClientResult()
+	return int64(len(refilled)), err
 }
 
-// ClientReset is a running reset of one client's buckets. They are all in the client's slot, so one
-// node owns them. Call Start, then Result.
-type ClientReset struct {
-	p       *Pipeline
-	buckets []NamedBucket
-	replies []*CommandReply // one for each bucket, if another node owns them
-	count   int64
-}
-
-// NewClientReset finds the buckets that Engine.ResetClient resets.
-func (p *Pipeline) NewClientReset(view *policy.View, about *policy.Request) *ClientReset {
-	r := &ClientReset{p: p}
+// ClientBuckets returns the buckets that ResetClient resets. They are all in the client's slot.
+func (e *Engine) ClientBuckets(view *policy.View, about *policy.Request) (all []NamedBucket) {
 	for _, own := range view.ClientRules(about) {
 		if own.Rule.Blocks() {
 			continue
 		}
 		// If the key is too long, only CheckCall can have used the bucket, under another key.
-		if bucket, err := p.e.Bucket(own.Rule, own.Request); err == nil {
-			r.buckets = append(r.buckets, NamedBucket{Name: about.Client, Rule: own.Rule, Ref: bucket})
+		if bucket, err := e.Bucket(own.Rule, own.Request); err == nil {
+			all = append(all, NamedBucket{Name: about.Client, Rule: own.Rule, Ref: bucket})
 		}
+	}
+	return all
+}
+
+// Reset fills buckets and ends their penalties. Call Start, then Result or ClientResult.
+type Reset struct {
+	// Inspect describes a bucket of this node. If it is set, each bucket is read before it is filled.
+	Inspect func(*NamedBucket) state.Info
+
+	p       *Pipeline
+	buckets []resetBucket
+}
+
+type resetBucket struct {
+	NamedBucket
+
+	local   bool
+	before  func() bucketname.State // valid when reply is
+	changed bool
+	reply   *CommandReply // in place of changed, if another node owns the bucket
+}
+
+// NewReset returns a reset of the buckets.
+func (p *Pipeline) NewReset(buckets ...NamedBucket) *Reset {
+	r := &Reset{p: p, buckets: make([]resetBucket, len(buckets))}
+	for i := range buckets {
+		r.buckets[i].NamedBucket = buckets[i]
 	}
 	return r
 }
 
-// Start resets the buckets if this node owns them. Otherwise it queues requests for their owner, and
-// the caller must complete Pipeline.Send before it calls Result.
-func (r *ClientReset) Start(now int64) (queued bool, err error) {
-	if len(r.buckets) == 0 {
-		return false, nil
-	}
-	local, err := r.p.locateNamed(&r.buckets[0])
-	if err != nil {
-		return false, err
-	}
+// Start resets the buckets that this node owns, and queues requests for the others. If it has queued any, the
+// caller must complete Pipeline.Send before it reads the result. After an error, nothing is changed.
+func (r *Reset) Start(now int64) (queued bool, err error) {
+	p := r.p
 	for i := range r.buckets {
-		changed, reply := r.p.reset(&r.buckets[i], local, now)
-		r.count += int64(flagIf(changed, 1))
-		if reply != nil {
-			r.replies = append(r.replies, reply)
+		b := &r.buckets[i]
+		if b.local, err = p.locateNamed(&b.NamedBucket); err != nil {
+			return false, err
 		}
 	}
-	return !local, nil
+	for i := range r.buckets {
+		b := &r.buckets[i]
+		queued = r.read(b, now) || !b.local || queued
+		if !b.local {
+			b.reply = p.forwardChange(&b.NamedBucket, "admin", []byte("RL.RESET"), b.Name)
+			continue
+		}
+		p.e.forget(&b.Ref, true)
+		if b.Rule == nil {
+			b.changed = p.keys.Reset(b.Name, now)
+		} else {
+			b.changed = p.policies.ResetPolicy(b.Ref, now)
+		}
+	}
+	return queued, nil
 }
 
-// Result returns the number of buckets that were not full or had a penalty.
-func (r *ClientReset) Result() (int64, error) {
+// read sets b.before, and reports whether it has queued a request for that.
+func (r *Reset) read(b *resetBucket, now int64) (queued bool) {
+	s := bucketname.State{Name: b.Listed(), Spec: b.Ref.Spec, Unknown: true}
+	b.before = func() bucketname.State { return s }
+	stored := func(info state.Info, err error) bucketname.State {
+		return bucketname.State{Name: s.Name, Spec: info.Spec, Used: info.Spec.Burst - info.Remaining, Unknown: err != nil}
+	}
+	switch {
+	case r.Inspect == nil:
+	case b.Ref.Spec.Limit > 0:
+		q := r.p.emptyUsageQuery()
+		q.x.peeks = []policyPeek{{rule: b.Rule, bucket: b.Ref}}
+		queued, notStarted := q.Start(now)
+		b.before = func() bucketname.State {
+			if usage, err := q.Results(); err == nil && notStarted == nil {
+				s.Used, s.Unknown = usage[0].Used, false
+			}
+			return s
+		}
+		return queued
+	case b.local: // only the bucket knows its limit
+		s = stored(r.Inspect(&b.NamedBucket), nil)
+	default:
+		reply := r.p.ForwardCommand(b.command("read", []byte("RL.INSPECT"), b.Name), nil)
+		b.before = func() bucketname.State { return stored(reply.info()) }
+		return true
+	}
+	return false
+}
+
+// Result returns the buckets that were not full or had a penalty, as they were, and the first owner's error.
+func (r *Reset) Result() (refilled []bucketname.State, first error) {
+	for i := range r.buckets {
+		b := &r.buckets[i]
+		if b.reply != nil {
+			var err error
+			b.changed, err = b.reply.Bool()
+			first = cmp.Or(first, err)
+		}
+		if b.changed {
+			refilled = append(refilled, b.before())
+		}
+	}
+	return refilled, first
+}
+
+// ClientResult is Result for ClientBuckets. Its error says how far the reset got.
+func (r *Reset) ClientResult() ([]bucketname.State, error) {
+	refilled, _ := r.Result()
 	var cause error
 	failed := 0
-	for _, reply := range r.replies {
-		changed, err := reply.Bool()
-		r.count += int64(flagIf(changed, 1))
-		if err != nil {
-			failed++
-			cause = cmp.Or(cause, reply.err, errors.New(Quote(bytes.TrimSpace(reply.reply))))
+	for i := range r.buckets {
+		if reply := r.buckets[i].reply; reply != nil {
+			if _, err := reply.Bool(); err != nil {
+				failed++
+				cause = cmp.Or(cause, reply.err, errors.New(Quote(bytes.TrimSpace(reply.reply))))
+			}
 		}
 	}
 	switch {
 	case failed == 0:
-		return r.count, nil
-	case failed < len(r.replies):
-		return r.count, errorf(ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm %d of %d buckets, and the others were reset; repeat the reset (%v)", failed, len(r.replies), cause)
+		return refilled, nil
+	case failed < len(r.buckets):
+		return refilled, errorf(ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm %d of %d buckets, and the others were reset; repeat the reset (%v)", failed, len(r.buckets), cause)
 	case errors.Is(cause, ErrNotExecuted):
-		return 0, errorf(ErrNotExecuted, "%v; repeat the reset", cause)
+		return nil, errorf(ErrNotExecuted, "%v; repeat the reset", cause)
 	}
-	return 0, errorf(ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm the reset; repeat it (%v)", cause)
+	return nil, errorf(ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm the reset; repeat it (%v)", cause)
 }

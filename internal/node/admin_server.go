@@ -9,7 +9,6 @@ import (
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -33,14 +32,8 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Node:     n.stats,
 		Now:      n.now,
 		Log:      log,
-		Policies: n.policies,
-		Records:  n.records,
-		Domains:  n.domains,
 		Activity: n.activity,
-		Clients:  clientsAdapter{n.engine},
-		Buckets:  n.engine,
-		Usage:    n.engine.ListUsage,
-		Backups:  n.backups,
+		Ops:      n.ops,
 		Access:   httpAccess(n.users.Current),
 		Hosts:    cfg.AdminHosts(),
 
@@ -82,22 +75,6 @@ func (a *adminServer) shutdown(ctx context.Context) error {
 	err := a.server.Shutdown(ctx)
 	<-a.done
 	return err
-}
-
-// clientsAdapter adapts the decision engine to admin.Clients.
-type clientsAdapter struct{ *decide.Engine }
-
-// Explain implements admin.Clients.
-func (c clientsAdapter) Explain(ctx context.Context, about *policy.Request) ([]admin.Explained, error) {
-	explained, err := c.Engine.Explain(ctx, about)
-	all := make([]admin.Explained, len(explained))
-	for i, e := range explained {
-		all[i] = admin.Explained{
-			Rule: e.Rule, Bucket: e.Bucket, Decision: e.Decision,
-			Penalized: e.Penalized, Unknown: e.Unknown, Unmatched: e.Unmatched,
-		}
-	}
-	return all, err
 }
 
 // clientUsage implements admin.Config.ClientUsage.

@@ -55,7 +55,7 @@ func TestClusterInOneProcess(t *testing.T) {
 		// of node a's first range.
 		expectReply(t, a, "CLUSTER SLOTS", fmt.Sprintf("*3\r\n*3\r\n:0\r\n:%d\r\n", state.Slot([]byte("c"))-1))
 		expectReply(t, a, "RL.POLICY.SET p LIMIT 1 WINDOW 1m", ":")
-		servertest.Eventually(t, "the gateway has the policy", func() bool { return hiddenGateway.Policies().View().Len() == 1 })
+		servertest.Eventually(t, "the gateway has the policy", func() bool { return hiddenGateway.policies.View().Len() == 1 })
 
 		expectReply(t, a, "RL.NODE.REMOVE c", "+OK")
 		if err := c.Wait(); err == nil || !strings.Contains(err.Error(), "was removed") || !errors.Is(c.Close(), err) {

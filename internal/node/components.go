@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/activity"
@@ -12,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/slotstore"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
@@ -32,7 +32,8 @@ type components struct {
 	stats      *nodeStats
 	users      *config.Users
 	reloader   *reloader
-	policies   admin.Policies
+	ops        *ops.Core
+	policies   ops.Policies
 	records    policy.RecordStore
 	domains    envoyconfig.Store
 	backups    backup.Cluster
@@ -83,6 +84,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.openEngine(r.engine)
 	n.openActivity()
 	n.openBackups(r.engine.Ownership)
+	n.openOps()
 	if err := n.openDispatcher(r.commands); err != nil {
 		return err
 	}
@@ -116,14 +118,27 @@ func (n *Node) openEngine(c decide.Config) {
 	n.engine = decide.New(c)
 }
 
+// openOps creates n.ops, the operator's functions for every entrance.
+func (n *Node) openOps() {
+	n.ops = &ops.Core{
+		Stores:    ops.Stores{Policies: n.policies, Records: n.records, Domains: n.domains},
+		Now:       n.now,
+		Log:       n.log,
+		Clients:   n.engine,
+		Buckets:   n.engine,
+		Backups:   n.backups,
+		Activity:  n.activity.Request,
+		ListUsage: n.engine.ListUsage,
+	}
+}
+
 // openDispatcher creates n.dispatcher, which executes RESP commands. c holds the role's settings.
 func (n *Node) openDispatcher(c commands.Config) (err error) {
 	c.Engine = n.engine
 	c.PolicyBuckets = commandstore.Store{Store: n.buckets}
 	c.Policies = n.policies
-	c.Records = n.records
+	c.Ops = n.ops
 	c.Server = n.server
-	c.Activity = n.activity.Request
 	c.Users = n.users.Current
 	c.Events = n.commandEvents()
 	n.dispatcher, err = commands.New(c)

@@ -11,15 +11,15 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
-// commandEvents returns the callbacks that log policy warnings, and report failed logins and refused decisions.
+// commandEvents returns the callbacks that report failed logins and refused decisions.
 func (n *Node) commandEvents() commands.Events {
 	return commands.Events{
-		PolicyWarning: n.LogPolicyWarning,
 		AuthFailed: func(user, addr string) {
 			n.stats.authFailures.Add(1)
 			n.log.Warn("authentication failed", "user", oneLine(user), "addr", addr)
@@ -118,13 +118,9 @@ func busEvents(log *slog.Logger) bus.Events {
 func warnOfPolicies(view *policy.View, log *slog.Logger) {
 	for rule := range view.From("") {
 		for _, warning := range rule.Warnings() {
-			warnOfPolicy(log, rule.Name, warning.Text)
+			ops.WarnOfPolicy(log, rule.Name, warning.Text)
 		}
 	}
-}
-
-func warnOfPolicy(log *slog.Logger, name, warning string) {
-	log.Warn("a policy may not work as intended", "policy", oneLine(name), "warning", warning)
 }
 
 // handshakeError formats err for the server log. The text is untrusted, because it

@@ -9,11 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -184,22 +183,11 @@ func (n *Node) Users() *commands.Users { return n.users.Current() }
 // Engine returns the decision engine. Like the Dispatcher, it must not be used after Hooks.Drain.
 func (n *Node) Engine() *decide.Engine { return n.engine }
 
-// Policies returns the replicated policies. A gateway refuses to change them.
-func (n *Node) Policies() admin.Policies { return n.policies }
-
-// Records returns the store that changes client records and grants. A gateway refuses all changes.
-func (n *Node) Records() policy.RecordStore { return n.records }
+// Ops returns the operator's functions. A gateway refuses all changes.
+func (n *Node) Ops() *ops.Core { return n.ops }
 
 // Limits returns the protocol limits of the node's sessions.
 func (n *Node) Limits() resp.Limits { return n.limits }
 
 // Now returns the time that decisions use, in Unix nanoseconds.
 func (n *Node) Now() int64 { return n.now() }
-
-// LogPolicyWarning logs a probable mistake in a policy.
-func (n *Node) LogPolicyWarning(name, warning string) { warnOfPolicy(n.log, name, warning) }
-
-// LogPolicyNote logs a note of policy.View.Applicable.
-func (n *Node) LogPolicyNote(note string) {
-	n.log.Info("applying a policy file left temporary policies alone", "note", note)
-}

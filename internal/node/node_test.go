@@ -227,7 +227,7 @@ func TestCloseDuringPolicyWrites(t *testing.T) {
 				wrote, result := sync.OnceFunc(started.Done), make(chan error, 1)
 				for units := int64(1); ; units++ {
 					p := &policy.Policy{Name: fmt.Sprint("p", i), Limit: units, Window: 1e9}
-					n.Policies().Set(p, nil, func(_ uint64, err error) { result <- err })
+					n.policies.Set(p, nil, func(_ uint64, err error) { result <- err })
 					err := <-result
 					wrote()
 					if err != nil {
@@ -237,7 +237,7 @@ func TestCloseDuringPolicyWrites(t *testing.T) {
 			})
 		}
 		started.Wait()
-		if n.Policies().View().Len() == 0 {
+		if n.policies.View().Len() == 0 {
 			t.Error("no policy was written")
 		}
 		noError(t, n.Close())

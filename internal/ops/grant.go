@@ -1,21 +1,9 @@
-// Package ops holds the operator's functions that several entrances share. An entrance parses a request,
-// checks the caller's rights, calls one of them, and formats the result.
 package ops
 
-import "github.com/rlserver/rlserver/policy"
-
-// Policies reads the policies and records, including every change that any node committed before the call.
-// done may write to the store.
-type Policies interface {
-	Latest(done func(*policy.View, error))
-}
-
-// Grants sets grants.
-type Grants struct {
-	Policies Policies
-	Store    policy.RecordStore
-	Now      func() int64 // Unix nanoseconds
-}
+import (
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/policy"
+)
 
 // Granted is the outcome of a grant.
 type Granted struct {
@@ -25,22 +13,22 @@ type Granted struct {
 	Warnings []string
 }
 
-// Set grants units to a client in a policy or a shared bucket. It does not block, and calls done once, from
-// any goroutine. A mistake in the arguments is a *policy.Error; other errors are those of the store.
-func (g Grants) Set(client, name string, units int64, done func(Granted, error)) {
-	g.Policies.Latest(func(view *policy.View, err error) { // the client's anchor or the policy may be new
-		var result Granted
-		if err == nil {
-			result.Grant, err = view.NewGrant(client, name, units, g.Now())
-		}
+// Grant grants units to a client in a policy or a shared bucket.
+func (c *Core) Grant(caller Caller, client, name string, units int64, done func(Granted, error)) {
+	a := c.beginFor(caller, Grant, client)
+	run(a, caller.CheckName(client), done, func(view *policy.View, done func(Granted, error)) error {
+		grant, err := view.NewGrant(client, name, units, c.Now())
 		if err != nil {
-			done(Granted{}, err)
-			return
+			return &Error{Invalid, err}
 		}
-		result.Warnings = view.GrantWarnings(result.Grant)
-		g.Store.SetGrant(result.Grant, func(previous int64, err error) {
-			result.Previous = previous
+		a.attrs = []any{"client", display.Readable(client), "bucket", display.Readable(grant.Bucket), "units", units}
+		a.stores().Records.SetGrant(grant, func(previous int64, err error) {
+			result := Granted{grant, previous, view.GrantWarnings(grant)}
+			if err == nil {
+				WarnOfPolicy(c.Log, name, result.Warnings...)
+			}
 			done(result, err)
 		})
+		return nil
 	})
 }

@@ -66,6 +66,11 @@ func restrictions() []restriction {
 			why:     "it would be a fifth of the server's binary",
 		},
 		{
+			imports: []string{"net/http"},
+			not:     []string{"internal/ops"},
+			why:     "every entrance calls it, so it must not depend on a protocol",
+		},
+		{
 			imports: []string{"github.com/tidwall/btree"},
 			only:    []string{"state", "policy"},
 			why:     "only state stores buckets, and only policy stores policies",

@@ -1,8 +1,7 @@
-package admin
+package ops
 
 import (
 	"cmp"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,14 +26,15 @@ const (
 
 var listName = regexp.MustCompile(`^[\pL\pN_.-]+$`)
 
-const maxListName = 100 // bytes
+// MaxListName is the most bytes in the name of a blocklist.
+const MaxListName = 100
 
-// inquiry is a subject that a visitor may see. Its method find adds what limits the subject.
+// inquiry is a subject that a caller may see. Its method find adds what limits the subject.
 type inquiry struct {
-	server  *Server
-	visitor Visitor
-	view    *policy.View
-	now     int64
+	core   *Core
+	caller Caller
+	view   *policy.View
+	now    int64
 
 	kind, name string
 	word       string          // a typed word, which may also be a key, or a value of PER or of a descriptor
@@ -61,26 +61,30 @@ type inquiry struct {
 }
 
 // newInquiry reads a subject, or the API key that stands for its client. It asks no other node.
-func (s *Server) newInquiry(subject search, key string, visitor Visitor) (*inquiry, error) {
-	q := &inquiry{server: s, visitor: visitor, view: s.cfg.Policies.View(), now: s.cfg.Now()}
-	subject, err := q.readKey(subject, key)
+func (c *Core) newInquiry(caller Caller, question Question) (*inquiry, error) {
+	q := &inquiry{
+		core: c, caller: caller, view: c.View(), now: c.Now(),
+		typedKey: question.TypedKey, byForm: question.ByForm, confirmed: question.Confirmed,
+	}
+	key := question.APIKey
+	subject, err := q.readKey(search(question.Subject), key)
 	switch alone := subject.Key + subject.Range + subject.List; {
 	case err != nil:
 	case subject.empty() && key != "":
 		q.readWord(key)
 		q.kind = kindClient
 	case subject.empty():
-		err = problemf(http.StatusBadRequest, "enter a client")
+		err = errorf(Invalid, "enter a client")
 	case alone != "" && !slices.Contains([]search{{Key: alone}, {Range: alone}, {List: alone}}, subject):
-		err = problemf(http.StatusBadRequest, "key, range and list cannot be combined with another parameter")
+		err = errorf(Invalid, "key, range and list cannot be combined with another parameter")
 	case subject.Key != "":
 		q.kind, q.name = kindKey, subject.Key
 		q.bucket.Bucket = subject.Key
 	case subject.List != "":
 		q.kind, q.name = kindList, subject.List
-		if !listName.MatchString(q.name) || len(q.name) > maxListName {
-			err = problemf(http.StatusBadRequest, "the name of a list must be at most %d bytes of letters, digits, "+
-				"dots, hyphens and underscores; got %q", maxListName, q.name)
+		if !listName.MatchString(q.name) || len(q.name) > MaxListName {
+			err = errorf(Invalid, "the name of a list must be at most %d bytes of letters, digits, "+
+				"dots, hyphens and underscores; got %q", MaxListName, q.name)
 		}
 	case subject.Range != "":
 		subject, err = q.readRange(subject.Range)
@@ -96,7 +100,7 @@ func (s *Server) newInquiry(subject search, key string, visitor Visitor) (*inqui
 	if q.about, err = subject.request(); err != nil {
 		return nil, err
 	}
-	return q, q.checkVisitor(subject.Client)
+	return q, q.checkCaller(subject.Client)
 }
 
 func (q *inquiry) readWord(word string) {
@@ -111,7 +115,7 @@ func (q *inquiry) readWord(word string) {
 func (q *inquiry) readRange(text string) (search, error) {
 	network, ok := blockedNetwork(text)
 	if !ok {
-		return search{}, problemf(http.StatusBadRequest,
+		return search{}, errorf(Invalid,
 			"the range must be an IP address or a CIDR range, such as 203.0.113.0/24; got %q", text)
 	}
 	if parsed, _ := address.ParseRange(network); network == address.Key(parsed.Addr()) {
@@ -132,7 +136,7 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	rule, domain := q.policyNamed(subject), q.domain(subject.Policy)
 	switch {
 	case subject.Policy == "":
-		return subject, problemf(http.StatusBadRequest, "a bucket needs its policy")
+		return subject, errorf(Invalid, "a bucket needs its policy")
 	case domain != nil:
 		q.bucket.Bucket = cmp.Or(subject.Bucket, subject.Client)
 		q.name = subject.Policy // find replaces it; the descriptor may have a secret
@@ -155,7 +159,7 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		q.view.Identify(about)
 		q.bucket = bucketname.Of(rule, about)
 		if rule.Lacks(about) != "" || q.bucket.Bucket == "" {
-			return subject, problemf(http.StatusBadRequest, "policy %q needs a bucket as RL.TOP lists it", subject.Policy)
+			return subject, errorf(Invalid, "policy %q needs a bucket as RL.TOP lists it", subject.Policy)
 		}
 		q.name = q.bucket.Bucket
 	}
@@ -210,7 +214,7 @@ func (q *inquiry) policyNamed(subject search) *policy.Rule {
 }
 
 func noPolicyOrDomain(name string) error {
-	return problemf(http.StatusNotFound, "no policy or Envoy domain is named %q", name)
+	return errorf(NotFound, "no policy or Envoy domain is named %q", name)
 }
 
 // callerOfDescriptor returns the client or the address in the name of a domain's bucket, or "" if it has
@@ -229,42 +233,36 @@ func callerOfDescriptor(domain *envoyconfig.Domain, name string) string {
 	return ""
 }
 
-// domain returns the Envoy domain that a name such as envoy:shop stands for, or nil.
-func (q *inquiry) domain(name string) *envoyconfig.Domain {
-	domain, ok := strings.CutPrefix(name, envoyconfig.NamePrefix)
-	if !ok || q.server.cfg.Domains == nil || q.view.Get(name) != nil {
-		return nil
-	}
-	return q.server.cfg.Domains.View().Get(domain)
-}
+func (q *inquiry) domain(name string) *envoyconfig.Domain { return q.core.domain(q.view, name) }
 
-// checkVisitor fails unless the visitor's key patterns match the subject. client is its name as given.
-func (q *inquiry) checkVisitor(client string) error {
+// checkCaller fails unless the caller's key patterns match the subject. client is its name as given.
+func (q *inquiry) checkCaller(client string) error {
 	switch {
-	case q.kind == kindKey && !q.visitor.sees(q.name):
-		return problemf(http.StatusForbidden, "the key patterns of your user do not match this key")
+	case q.kind == kindKey && !q.caller.Sees(q.name):
+		return errorf(Forbidden, "the key patterns of your user do not match this key")
 	case q.kind == kindKey:
-	case (q.kind == kindRange || client == "") && !q.visitor.sees(""), q.bucket.Policy != "" && !q.sees(q.bucket):
-		return problemf(http.StatusForbidden, "the key patterns of your user must be ~* for a range, a list, "+
-			"or a bucket without one of your clients")
-	case !q.visitor.sees(client):
-		return problemf(http.StatusForbidden, "the key patterns of your user do not match this client")
-	case !q.visitor.sees(q.client()):
-		return problemf(http.StatusForbidden, "the key patterns of your user do not match the client %s", q.client())
+	case (q.kind == kindRange || client == "") && !q.caller.Sees(""), q.bucket.Policy != "" && !q.sees(q.bucket):
+		return errUnseenBucket
+	case !q.caller.Sees(client):
+		return errorf(Forbidden, "the key patterns of your user do not match this client")
+	case !q.caller.Sees(q.client()):
+		return errorf(Forbidden, "the key patterns of your user do not match the client %s", q.client())
 	}
 	return nil
 }
 
-// sees reports whether the visitor may see a bucket. One without a client needs patterns that match every key.
-func (q *inquiry) sees(name bucketname.Name) bool {
+func (q *inquiry) sees(name bucketname.Name) bool { return q.caller.Sees(clientOf(q.view, name)) }
+
+// clientOf returns what a key pattern must match for a bucket: its client or key, or "" if it has neither.
+func clientOf(view *policy.View, name bucketname.Name) string {
 	if name.Policy == "" {
-		return q.visitor.sees(name.Bucket)
+		return name.Bucket
 	}
-	if rule := q.view.Get(name.Policy); rule != nil {
+	if rule := view.Get(name.Policy); rule != nil {
 		values, _ := name.Values(rule)
-		return q.visitor.sees(bucketname.Value(values, "client"))
+		return bucketname.Value(values, "client")
 	}
-	return q.visitor.sees("")
+	return ""
 }
 
 func (q *inquiry) client() string { return string(q.about.Client) }

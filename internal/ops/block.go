@@ -1,11 +1,10 @@
-package admin
+package ops
 
 import (
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -27,8 +26,8 @@ const (
 	addressListBlock = "blocklist-address:"
 )
 
-// isBlock reports whether rule denies all its requests at the time now.
-func isBlock(rule *policy.Rule, now int64) bool {
+// IsBlock reports whether rule denies all its requests at the time now.
+func IsBlock(rule *policy.Rule, now int64) bool {
 	return rule.Blocks() && rule.Mode == policy.Enforce && !rule.Expired(now)
 }
 
@@ -44,12 +43,9 @@ func outlasts(end, other int64) bool { return other != 0 && (end == 0 || end > o
 // subject's earlier block from these routes, and no other policy. A later end of that block stays, unless
 // the request shortens it. block fills q.blocked, and returns the names of the stored policies, even after
 // an error.
-func (q *inquiry) block(ctx context.Context, request *adminapi.BlockRequest, end int64) (stored []string, _ error) {
-	policies := q.server.cfg.Policies
-	view, err := wait(ctx, policies.Latest)
-	if err != nil {
-		return nil, err
-	}
+func (q *inquiry) block(
+	ctx context.Context, policies Policies, view *policy.View, request *adminapi.BlockRequest, end int64,
+) (stored []string, _ error) {
 	if err := refuseCutOff(request); err != nil {
 		return nil, err
 	}
@@ -61,7 +57,7 @@ func (q *inquiry) block(ctx context.Context, request *adminapi.BlockRequest, end
 		var version uint64
 		if old := view.Get(rule.Name); old != nil {
 			version = old.Version
-			if !request.Shorten && isBlock(old, q.now) && outlasts(old.Expires, end) {
+			if !request.Shorten && IsBlock(old, q.now) && outlasts(old.Expires, end) {
 				q.blocked.Kept = true
 				rule.Expires = old.Expires
 			}
@@ -69,7 +65,7 @@ func (q *inquiry) block(ctx context.Context, request *adminapi.BlockRequest, end
 				continue
 			}
 		}
-		_, err := wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
+		_, err := Wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
 		if err != nil && stored != nil {
 			return stored, fmt.Errorf("only the policy %s was stored, so repeat the block: %w", stored[0], err)
 		}
@@ -88,7 +84,7 @@ func (q *inquiry) block(ctx context.Context, request *adminapi.BlockRequest, end
 func refuseCutOff(request *adminapi.BlockRequest) error {
 	for i, text := range request.Addresses {
 		if err := address.CheckCutOff(text); err != nil && !request.AllowWide {
-			return problemf(http.StatusBadRequest, "item %d of the list: %w; if you mean that, add %s=true to the query",
+			return errorf(Invalid, "item %d of the list: %w; if you mean that, add %s=true to the query",
 				i+1, err, adminapi.AllowWideParameter)
 		}
 	}
@@ -136,7 +132,7 @@ func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks
 		byAddress.Attrs = append(byAddress.Attrs, policy.Attr{Name: address.Attr, Pattern: value})
 	}
 	all := []policy.Policy{byClient}
-	if isNetwork(values[0]) && q.visitor.sees("") { // the attribute also blocks other clients
+	if isNetwork(values[0]) && q.caller.Sees("") { // the attribute also blocks other clients
 		all = append(all, byAddress)
 	}
 	scope, err := scopeForBlock(view, values[0])
@@ -145,14 +141,14 @@ func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks
 	}
 	for _, p := range all {
 		p.Scope = scope
-		rule, err := policy.Compile(p, q.server.cfg.Policies.Bounds())
+		rule, err := policy.Compile(p, q.core.Policies.Bounds())
 		if err != nil {
-			return nil, problemf(http.StatusBadRequest, "a policy cannot name this client: %w", err)
+			return nil, errorf(Invalid, "a policy cannot name this client: %w", err)
 		}
 		if q.kind != kindList {
 			rule.Name = blockName(view, rule.Policy, values[0])
 		} else if rule.Name += q.name; view.Get(rule.Name) != nil && !view.Get(rule.Name).Blocks() {
-			return nil, problemf(http.StatusConflict,
+			return nil, errorf(Conflict,
 				"the policy %s is no block; choose another name for the list", rule.Name)
 		}
 		blocks = append(blocks, rule)
@@ -165,23 +161,23 @@ func (q *inquiry) blockValues(list []string) (values []string, _ error) {
 	switch client := q.client(); {
 	case q.kind == kindList:
 	case len(list) > 0:
-		return nil, problemf(http.StatusBadRequest, "addresses need the name of a list")
+		return nil, errorf(Invalid, "addresses need the name of a list")
 	case client == "":
-		return nil, problemf(http.StatusBadRequest, "%s", q.whyNoBlock(q.bucket.Policy))
+		return nil, errorf(Invalid, "%s", q.whyNoBlock(q.bucket.Policy))
 	case isRange(client) && q.kind != kindRange: // a visitor may have chosen the name 0.0.0.0/0
-		return nil, problemf(http.StatusBadRequest, "%q is a range, so a block would deny every address in it; "+
+		return nil, errorf(Invalid, "%q is a range, so a block would deny every address in it; "+
 			"if you mean that, use rlserver block --range", client)
 	default:
 		return []string{client}, nil
 	}
 	if len(list) == 0 || len(list) > adminapi.MaxBlockList {
-		return nil, problemf(http.StatusBadRequest, "a list must have 1 to %d addresses and ranges, got %d",
+		return nil, errorf(Invalid, "a list must have 1 to %d addresses and ranges, got %d",
 			adminapi.MaxBlockList, len(list))
 	}
 	for i, text := range list {
 		network, ok := blockedNetwork(text)
 		if !ok {
-			return nil, problemf(http.StatusBadRequest,
+			return nil, errorf(Invalid,
 				"item %d of the list must be an IP address or a CIDR range, got %.100q", i+1, text)
 		}
 		values = append(values, network)
@@ -232,7 +228,7 @@ func scopeForBlock(view *policy.View, value string) (string, error) {
 			return scope, nil
 		}
 	}
-	return "", problemf(http.StatusConflict, "all %d scopes are in use, and each has a limit with the highest priority "+
+	return "", errorf(Conflict, "all %d scopes are in use, and each has a limit with the highest priority "+
 		"that could override the block; delete one of them", policy.MaxScopes)
 }
 
@@ -242,7 +238,7 @@ func (q *inquiry) ownBlocks(view *policy.View) (own []*policy.Rule) {
 		return nil
 	}
 	for rule := range view.From("") {
-		if !isBlock(rule, q.now) {
+		if !IsBlock(rule, q.now) {
 			continue
 		}
 		if list := listOf(rule); list != "" {
@@ -250,7 +246,7 @@ func (q *inquiry) ownBlocks(view *policy.View) (own []*policy.Rule) {
 				own = append(own, rule)
 			}
 		} else if values := blockedValues(rule); len(values) == 1 && q.names(values[0]) &&
-			(rule.Client != "" || isNetwork(values[0]) && q.visitor.sees("")) {
+			(rule.Client != "" || isNetwork(values[0]) && q.caller.Sees("")) {
 			own = append(own, rule)
 		}
 	}
@@ -283,20 +279,16 @@ func subjectOfBlock(rule *policy.Rule) search {
 	return search{}
 }
 
-// unblock deletes the blocks that name only the subject. It returns the names of the deleted policies,
-// even after an error.
-func (q *inquiry) unblock(ctx context.Context) (deleted []string, _ error) {
-	policies := q.server.cfg.Policies
-	view, err := wait(ctx, policies.Latest)
-	if err != nil {
-		return nil, err
-	}
+// unblock deletes the blocks that name only the subject, and returns their number.
+func (q *inquiry) unblock(ctx context.Context, a *attempt, view *policy.View) (_ int64, err error) {
+	var deleted []string
 	for _, rule := range q.ownBlocks(view) {
-		_, err := wait(ctx, func(done func(bool, error)) { policies.Delete(rule.Name, &rule.Version, done) })
+		_, err = Wait(ctx, func(done func(bool, error)) { a.stores().Policies.Delete(rule.Name, &rule.Version, done) })
 		if err != nil {
-			return deleted, err
+			break
 		}
 		deleted = append(deleted, rule.Name)
 	}
-	return deleted, nil
+	a.addNames("deleted", deleted)
+	return int64(len(deleted)), err
 }

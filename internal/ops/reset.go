@@ -1,12 +1,9 @@
-package admin
+package ops
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -31,28 +28,6 @@ func (r *foundRow) isQuota() bool {
 		window = r.rule.Spec.Window
 	}
 	return !r.blocks() && !r.exempt() && (window >= quotaWindow || window == 0 && r.Unknown)
-}
-
-// checkResetQuery refuses a parameter that would be ignored, because the reset would then reach further.
-func checkResetQuery(raw string) error {
-	query, err := url.ParseQuery(raw)
-	if err != nil {
-		return problemf(http.StatusBadRequest, "the query is malformed: %w", err)
-	}
-	if query.Has("policy") && query.Get("policy") == "" || query.Has("bucket") && query.Get("bucket") == "" {
-		return problemf(http.StatusBadRequest, "policy and bucket must not be empty")
-	}
-	known := adminapi.SubjectParameters()
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		switch {
-		case slices.Contains([]string{"confirm", "done", "dry_run", "had", "n"}, name): // these select no bucket
-		case len(query[name]) > 1:
-			return problemf(http.StatusBadRequest, "the parameter %.40q may be given only once", name)
-		case !slices.Contains(known, name):
-			return problemf(http.StatusBadRequest, "there is no parameter %.40q; want %s", name, strings.Join(known, ", "))
-		}
-	}
-	return nil
 }
 
 // narrowing returns the fields by which a search selects some of a client's requests. A tier counts only
@@ -101,18 +76,18 @@ func (q *inquiry) resets(r *foundRow) bool {
 	return q.reaches(r) && (!q.byForm || r.named || !r.isQuota())
 }
 
-// resetAction refills the buckets that the subject reaches. If an owner does not answer, it still refills
+// reset refills the buckets that the subject reaches. If an owner does not answer, it still refills
 // the others.
-func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+func (q *inquiry) reset(ctx context.Context, a *attempt) (int64, error) {
 	if err := q.checkResettable(); err != nil {
 		return 0, err
 	}
-	if err := q.findNow(ctx); err != nil {
+	if err := q.findNow(ctx, new(q.core.Report(ctx))); err != nil {
 		return 0, err
 	}
-	if q.server.cfg.Buckets == nil {
+	if q.core.Buckets == nil {
 		changed, err := q.resetClient(ctx)
-		entry.add("buckets", changed)
+		a.add("buckets", changed)
 		return changed, err
 	}
 	rows, err := q.readAgain(ctx, q.chooseBuckets())
@@ -122,17 +97,11 @@ func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entr
 	if err != nil {
 		return 0, err
 	}
-	err = q.refill(ctx, rows)
-	var names []string
-	for _, b := range q.refilled {
-		names = append(names, fmt.Sprintf("%s %s (%d used)", b.Policy, b.Bucket, b.Used))
-	}
-	changed := int64(len(q.refilled))
-	entry.add("buckets", changed)
-	entry.addNames("named", names)
+	refilled, err := q.refill(ctx, rows)
+	names, changed := a.noteRefilled(refilled), int64(len(refilled))
 	if err != nil {
-		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset%s, but not all: %w",
-			changed, strings.TrimSuffix(": "+strings.Join(names, ", "), ": "), err)
+		err = errorf(OutcomeUnknown, "%d buckets were reset%s, but not all: %w",
+			changed, strings.TrimSuffix(": "+display.Readable(strings.Join(names, ", ")), ": "), err)
 	}
 	return changed, err
 }
@@ -140,11 +109,11 @@ func resetAction(ctx context.Context, q *inquiry, _ *adminapi.BlockRequest, entr
 func (q *inquiry) checkResettable() error {
 	switch {
 	case q.kind == kindRange, q.kind == kindList:
-		return problemf(http.StatusBadRequest, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
+		return errorf(Invalid, "a %s has no buckets; reset an address, or a bucket by its policy", q.kind)
 	case q.bucketless != nil && q.bucketless.Blocks():
-		return problemf(http.StatusBadRequest, "policy %q is a block, and has no buckets", q.bucketless.Name)
+		return errorf(Invalid, "policy %q is a block, and has no buckets", q.bucketless.Name)
 	case q.bucketless != nil && q.bucketless.Exempt:
-		return problemf(http.StatusBadRequest, "policy %q is an exemption, and has no buckets", q.bucketless.Name)
+		return errorf(Invalid, "policy %q is an exemption, and has no buckets", q.bucketless.Name)
 	case q.bucketless != nil:
 		return noPolicyOrDomain(q.bucketless.Name)
 	}
@@ -182,11 +151,11 @@ func (q *inquiry) chooseBuckets() []foundRow {
 func (q *inquiry) resetClient(ctx context.Context) (int64, error) {
 	own := q.ownRows(q.identified(nil))
 	if len(filter(own, func(r *foundRow) bool { return !q.resets(r) || q.byForm && r.isQuota() })) > 0 {
-		return 0, problemf(http.StatusNotImplemented, "this server cannot reset only some buckets of a client")
+		return 0, errorf(Unsupported, "this server cannot reset only some buckets of a client")
 	}
-	changed, err := q.server.cfg.Clients.ResetClient(ctx, q.about)
+	changed, err := q.core.Clients.ResetClient(ctx, q.about)
 	if err != nil {
-		err = problemf(http.StatusGatewayTimeout, "%d buckets were reset, but not all: %w", changed, err)
+		err = errorf(OutcomeUnknown, "%d buckets were reset, but not all: %w", changed, err)
 	}
 	return changed, err
 }
@@ -211,21 +180,23 @@ func (q *inquiry) readAgain(ctx context.Context, rows []foundRow) (inUse []found
 	return inUse, nil
 }
 
-// refill resets the buckets of rows, and lists in q.refilled those that it has changed. It returns the
-// first error.
-func (q *inquiry) refill(ctx context.Context, rows []foundRow) (first error) {
+// refill resets the buckets of rows, and lists in q.refilled those that it has changed. It returns
+// these, and the first error.
+func (q *inquiry) refill(ctx context.Context, rows []foundRow) (refilled []bucketname.State, first error) {
 	for i := range rows {
 		row := &rows[i]
 		if row.Unknown && first != nil {
 			continue // each would wait for the same owner
 		}
-		changed, err := q.server.cfg.Buckets.ResetBucket(ctx, row.Name)
+		changed, err := q.core.Buckets.ResetBucket(ctx, row.Name)
 		first = cmp.Or(first, err)
 		if changed {
 			q.refilled = append(q.refilled, q.describeRefilled(row))
+			row.Name.Bucket = q.withoutSecret(row.Name.Bucket)
+			refilled = append(refilled, row.State)
 		}
 	}
-	return first
+	return refilled, first
 }
 
 func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
@@ -241,7 +212,7 @@ func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
 	}
 	if sharing := q.view.Sharing(r.rule.BucketName()); len(sharing) > 1 {
 		for _, rule := range sharing {
-			if q.visitor.seesPolicy(rule) && len(b.SharedBy) < topShown {
+			if q.caller.SeesPolicy(rule) && len(b.SharedBy) < topShown {
 				b.SharedBy = append(b.SharedBy, display.Readable(rule.Name))
 			}
 		}

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"net/netip"
@@ -21,8 +21,8 @@ func isRange(client string) bool {
 	return ok && network.Bits() < min(network.Addr().BitLen(), address.KeyBits)
 }
 
-// forOneClient reports whether the CLIENT of rule is a single client, and not a list or a range.
-func forOneClient(rule *policy.Rule) bool { return rule.Client != "" && !isRange(rule.Client) }
+// ForOneClient reports whether the CLIENT of rule is a single client, and not a list or a range.
+func ForOneClient(rule *policy.Rule) bool { return rule.Client != "" && !isRange(rule.Client) }
 
 // blockedValues returns the values of a block's CLIENT, or else those of its ATTR address.
 func blockedValues(rule *policy.Rule) []string {

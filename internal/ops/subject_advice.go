@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"fmt"
@@ -90,16 +90,16 @@ func (q *inquiry) beyondReset() string {
 
 // result returns the sentences about an action that has changed n policies or buckets. The rows of q must
 // be from after it.
-func (q *inquiry) result(action string, n int64) []string {
+func (q *inquiry) result(action Action, n int64) []string {
 	var all []string
 	switch {
-	case action == "block":
+	case action == Block:
 		return q.blockResult(n)
-	case action == "unblock" && n == 0:
+	case action == Unblock && n == 0:
 		all = []string{"No block names only this " + q.kind + ", so nothing was removed."}
-	case action == "unblock":
+	case action == Unblock:
 		all = []string{fmt.Sprintf("Blocks removed: %d.", n)}
-	case action == "reset":
+	case action == Reset:
 		all = q.resetResult(n)
 	default:
 		return nil

@@ -1,10 +1,9 @@
-package admin
+package ops
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,32 +20,26 @@ const maxBlock = 365 * 24 * time.Hour // longest block with a duration
 
 const howToShorten = `To shorten it, add --shorten, send shorten=true, or tick "Shorten" on the status page.`
 
-// readBlockOptions reads the query parameters of a block.
-func readBlockOptions(r *http.Request, body *adminapi.BlockRequest) error {
-	var err1, err2 error
-	body.Shorten, err1 = boolParameter(r, adminapi.ShortenParameter)
-	body.AllowWide, err2 = boolParameter(r, adminapi.AllowWideParameter)
-	return cmp.Or(err1, err2)
-}
-
-func blockAction(ctx context.Context, q *inquiry, body *adminapi.BlockRequest, entry *auditEntry) (int64, error) {
+func (q *inquiry) blockAction(
+	ctx context.Context, a *attempt, view *policy.View, body *adminapi.BlockRequest,
+) (int64, error) {
 	var end int64
 	if body.For != "" {
 		length, err := input.Duration(body.For)
 		if err != nil || length < time.Second || length > maxBlock {
-			return 0, problemf(http.StatusBadRequest, "the duration must be 1s to 365d, such as 15m or 2h; got %q",
+			return 0, errorf(Invalid, "the duration must be 1s to 365d, such as 15m or 2h; got %q",
 				strings.TrimSpace(body.For))
 		}
 		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
-		entry.add("until", display.Time(end))
+		a.add("until", display.Time(end))
 	}
-	stored, err := q.block(ctx, body, end)
-	entry.addNames("stored", stored)
+	stored, err := q.block(ctx, a.stores().Policies, view, body, end)
+	a.addNames("stored", stored)
 	if q.blocked.Kept {
-		entry.add("kept_longer", true)
+		a.add("kept_longer", true)
 	}
 	if list := q.blocked.List; list != nil {
-		entry.add("added", list.Added, "removed", list.Removed)
+		a.add("added", list.Added, "removed", list.Removed)
 	}
 	return int64(len(stored)), err
 }

@@ -1,12 +1,9 @@
-package admin
+package ops
 
 import (
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/input"
@@ -14,12 +11,6 @@ import (
 )
 
 // This file finds a client by its API key, and keeps that key out of responses and the log.
-
-// findPath is the route to which the status page posts an API key.
-const findPath = clientPath + "find"
-
-// errNoHolder is also the answer to a user who may not see the record.
-func errNoHolder() error { return problemf(http.StatusNotFound, "no record has this API key") }
 
 // holderOf returns the client whose record has an API key, or "".
 func holderOf(view *policy.View, key string) string {
@@ -38,21 +29,6 @@ func typedHolder(view *policy.View, s search) string {
 	return holderOf(view, s.Client)
 }
 
-// inquiryOf reads the subject of a request to the API or of a form.
-func (s *Server) inquiryOf(r *http.Request) (*inquiry, error) {
-	key, err := url.QueryUnescape(r.Header.Get(adminapi.KeyHeader))
-	subject := searchOf(r)
-	switch {
-	case err != nil, len(key) > policy.MaxAPIKey:
-		return nil, problemf(http.StatusBadRequest, "%s must be a percent-encoded key of at most %d bytes",
-			adminapi.KeyHeader, policy.MaxAPIKey)
-	case key != "" && subject.Client+subject.Bucket+subject.Key+subject.Range+subject.List != "":
-		return nil, problemf(http.StatusBadRequest, "%s stands in place of client, bucket, key, range and list",
-			adminapi.KeyHeader)
-	}
-	return s.newInquiry(subject, key, visitorOf(r))
-}
-
 // readKey returns the subject with the client that an API key stands for. key is empty unless it was given
 // as one. If no record has it, the subject has no client.
 func (q *inquiry) readKey(subject search, key string) (search, error) {
@@ -64,8 +40,8 @@ func (q *inquiry) readKey(subject search, key string) (search, error) {
 		key = subject.Client
 		q.typedKey = true
 	}
-	if holder == "" && subject.Policy != "" || !q.visitor.sees(holder) {
-		return subject, errNoHolder()
+	if holder == "" && subject.Policy != "" || !q.caller.Sees(holder) {
+		return subject, ErrNoHolder
 	}
 	q.secret = key
 	subject.Client = holder
@@ -85,15 +61,17 @@ func (q *inquiry) noticeSecret() {
 
 // withoutSecret returns the name of a client or a bucket, with a hash in place of the subject's API key.
 func (q *inquiry) withoutSecret(name string) string {
-	switch {
-	case q.secret == "":
-		return name
-	case name == q.secret:
+	return hideSecrets(name, func(p input.Pair) bool { return q.secret != "" && p.Value == q.secret })
+}
+
+// hideSecrets puts a hash in place of a name, or of those of its values that are secret.
+func hideSecrets(name string, secret func(input.Pair) bool) string {
+	if secret(input.Pair{Value: name}) {
 		return shownSecret(name)
 	}
 	pairs, _ := input.ParsePairs(name) // a tag ends them
 	for _, pair := range pairs {
-		if pair.Value == q.secret {
+		if secret(pair) {
 			hidden := input.Pair{Key: pair.Key, Value: shownSecret(pair.Value)}
 			name = strings.ReplaceAll(name, input.FormatPairs([]input.Pair{pair}), input.FormatPairs([]input.Pair{hidden}))
 		}
@@ -114,13 +92,11 @@ func (q *inquiry) keyNote() string {
 	return note
 }
 
-// findByKey answers the page's form for an API key with a redirect to its client.
-func (p *page) findByKey(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, 4*policy.MaxAPIKey) // percent-encoding triples a byte
-	holder := holderOf(p.server.policyView(), strings.TrimSpace(r.PostFormValue("api_key")))
-	if holder == "" || !visitorOf(r).sees(holder) {
-		p.render(w, r, "page.html", errNoHolder())
-		return
+// Holder returns the client whose record has an API key, or ErrNoHolder.
+func (c *Core) Holder(caller Caller, key string) (string, error) {
+	holder := holderOf(c.View(), key)
+	if holder == "" || !caller.Sees(holder) {
+		return "", ErrNoHolder
 	}
-	http.Redirect(w, r, search{Client: holder}.url("/"), http.StatusSeeOther)
+	return holder, nil
 }

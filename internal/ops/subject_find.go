@@ -1,9 +1,8 @@
-package admin
+package ops
 
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"sync"
 
@@ -45,7 +44,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 	q.rows, q.notes = nil, nil
 	q.aliases = q.findAliases()
 	if q.client() != "" && q.kind != kindRange {
-		all, err := q.server.cfg.Clients.Explain(ctx, q.about)
+		all, err := q.core.Clients.Explain(ctx, q.about)
 		if err != nil && len(q.word) <= policy.MaxValue { // a longer client has buckets only as its hash
 			return err
 		}
@@ -173,7 +172,7 @@ func (q *inquiry) findBlocks(recent []bucketname.Name) {
 			add(rule, foundRow{})
 		}
 	}
-	if q.bucketless != nil && isBlock(q.bucketless, q.now) && q.client() == "" {
+	if q.bucketless != nil && IsBlock(q.bucketless, q.now) && q.client() == "" {
 		add(q.bucketless, foundRow{})
 	}
 	for _, rule := range q.ownBlocks(q.view) {
@@ -197,7 +196,7 @@ func (q *inquiry) findBlocks(recent []bucketname.Name) {
 func (q *inquiry) blocksOf(about *policy.Request) (blocks []*policy.Rule) {
 	for _, scope := range q.view.Explain(about) {
 		for _, c := range scope.Candidates {
-			if scope.Rule != nil && scope.Rule.Blocks() && isBlock(c.Rule, q.now) {
+			if scope.Rule != nil && scope.Rule.Blocks() && IsBlock(c.Rule, q.now) {
 				blocks = append(blocks, c.Rule)
 			}
 		}
@@ -229,11 +228,11 @@ func (q *inquiry) exemption(rule *policy.Rule, about *policy.Request) *policy.Ru
 
 // findBuckets adds the bucket that the subject names, or else the buckets of its word that are in use.
 func (q *inquiry) findBuckets(ctx context.Context, recent []bucketname.Name) error {
-	store, named := q.server.cfg.Buckets, q.bucket != bucketname.Name{}
+	store, named := q.core.Buckets, q.bucket != bucketname.Name{}
 	names := []bucketname.Name{q.bucket}
 	switch {
 	case store == nil && named && q.client() == "":
-		return problemf(http.StatusNotImplemented, "this server finds only clients")
+		return errorf(Unsupported, "this server finds only clients")
 	case store == nil, q.has(q.bucket), !named && q.word == "":
 		return nil
 	case !named:
@@ -266,7 +265,7 @@ func (q *inquiry) inspect(ctx context.Context, names []bucketname.Name) ([]bucke
 	states, errs := make([]bucketname.State, len(names)), make([]error, len(names))
 	var readers sync.WaitGroup
 	for i, name := range names {
-		readers.Go(func() { states[i], errs[i] = q.server.cfg.Buckets.InspectBucket(ctx, name) })
+		readers.Go(func() { states[i], errs[i] = q.core.Buckets.InspectBucket(ctx, name) })
 	}
 	readers.Wait()
 	return states, errs

@@ -8,8 +8,8 @@ import (
 // latencyMarks is the number of readings that span a minute.
 const latencyMarks = 61
 
-// history keeps this node's decision times of the last minute.
-type history struct {
+// samples keeps this node's decision times of the last minute.
+type samples struct {
 	mu    sync.Mutex
 	marks []Histogram // one for each second, oldest first
 }
@@ -32,14 +32,14 @@ func (s *Server) keepHistory() {
 	}
 }
 
-func (h *history) add(latency *Histogram) {
+func (h *samples) add(latency *Histogram) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.marks = append(h.marks[max(len(h.marks)+1-latencyMarks, 0):], *latency)
 }
 
 // lastMinute returns what the histogram now has gained in the last minute.
-func (h *history) lastMinute(now *Histogram) Histogram {
+func (h *samples) lastMinute(now *Histogram) Histogram {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.marks) == 0 {

@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ func (q *inquiry) explanation() adminapi.Explanation {
 	if q.kind != kindRange {
 		e.Record = recordRows(q.view.Records(), q.client(), q.now)
 	}
-	if err := q.server.refuseOnGateway(); err != nil {
+	if err := q.core.ReadOnly(); err != nil {
 		refused := adminapi.Offer{Why: "Nothing can be changed here: " + err.Error() + "."}
 		e.Block = refused
 		e.Unblock = refused
@@ -200,7 +200,7 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 
 func (q *inquiry) describeRule(r *foundRow) (text string) {
 	switch {
-	case r.rule != nil && q.visitor.seesPolicy(r.rule):
+	case r.rule != nil && q.caller.SeesPolicy(r.rule):
 		text = display.Rule(r.rule)
 	case r.rule != nil:
 		text = display.Limit(r.rule) + "; for this and other clients"
@@ -221,7 +221,7 @@ func (q *inquiry) describeRule(r *foundRow) (text string) {
 // queryOf returns the subject that is only the bucket or the block of a row, or "".
 func (q *inquiry) queryOf(r *foundRow) string {
 	switch {
-	case r.blocks() && q.visitor.seesPolicy(r.rule):
+	case r.blocks() && q.caller.SeesPolicy(r.rule):
 		return subjectOfBlock(r.rule).query()
 	case r.Name.Bucket == "", !q.sees(r.Name), q.withoutSecret(r.Name.Bucket) != r.Name.Bucket:
 		return ""

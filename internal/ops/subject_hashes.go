@@ -1,4 +1,4 @@
-package admin
+package ops
 
 import (
 	"fmt"
@@ -73,10 +73,10 @@ func (q *inquiry) guessesOfDomains(value string) (names []bucketname.Name) {
 }
 
 func (q *inquiry) domains() []*envoyconfig.Domain {
-	if q.server.cfg.Domains == nil {
+	if q.core.Domains == nil {
 		return nil
 	}
-	return q.server.cfg.Domains.View().All()
+	return q.core.Domains.View().All()
 }
 
 // unsearchable lists the policies and the rules of domains that may have a bucket of the subject which no guess
@@ -91,14 +91,14 @@ func (q *inquiry) unsearchable() string {
 	about := q.identified(nil)
 	for rule := range q.view.From("") {
 		byCaller := slices.Contains(rule.Per, "client") || q.kind == kindAddress && slices.Contains(rule.Per, "address")
-		if byCaller && !rule.Blocks() && !rule.Expired(q.now) && q.visitor.seesPolicy(rule) && q.lacksValue(rule, about) {
+		if byCaller && !rule.Blocks() && !rule.Expired(q.now) && q.caller.SeesPolicy(rule) && q.lacksValue(rule, about) {
 			add(rule.Name, rule.Per)
 		}
 	}
 	for _, domain := range q.domains() {
 		for _, keys := range domain.OpenKeys() {
 			inClear := !domain.Policies && slices.ContainsFunc(keys, envoyconfig.IsSecret)
-			if q.visitor.sees("") && (len(keys) > 1 || lacksKey && inClear) {
+			if q.caller.Sees("") && (len(keys) > 1 || lacksKey && inClear) {
 				add(envoyconfig.NamePrefix+domain.Name, keys)
 			}
 		}

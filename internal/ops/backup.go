@@ -1,0 +1,60 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"io"
+
+	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Backup returns the function that writes a backup file of the named node's cluster. If that fails, the file
+// ends with the reason.
+func (c *Core) Backup(ctx context.Context, caller Caller, node string) (write func(io.Writer), _ error) {
+	if err := cmp.Or(caller.Check("rl.policy.list", "rl.client.list"), c.checkBackups(caller)); err != nil {
+		return nil, err
+	}
+	view, domains, err := c.latestSets(ctx)
+	return func(w io.Writer) {
+		file := backup.NewWriter(w, backup.Header{Written: c.Now(), Node: node})
+		file.Replicated(view, domains)
+		err := c.Backups.Read(ctx, file.Buckets)
+		if err == nil {
+			err = file.End()
+		}
+		log := c.Log.With("user", display.Readable(caller.User), "addr", caller.Addr)
+		if err != nil {
+			file.Fail(err)
+			log.Warn("a backup failed", "err", err, "audit", true)
+			return
+		}
+		log.Info("a backup was sent", "audit", true)
+	}, err
+}
+
+// checkBackups fails unless the caller and the node can read and write everything.
+func (c *Core) checkBackups(caller Caller) error {
+	if !caller.Sees("") {
+		return errorf(Forbidden, "the key patterns of your user must be ~*")
+	}
+	if err := c.Backups.Check(); err != nil {
+		return &Error{Conflict, err}
+	}
+	if err := c.Ready(); err != nil {
+		return errorf(Unavailable, "this node is not ready: %w", err)
+	}
+	return nil
+}
+
+// latestSets returns the policies and domains, with every change made through any node.
+func (c *Core) latestSets(ctx context.Context) (*policy.View, *envoyconfig.Set, error) {
+	view, err := Wait(ctx, c.Policies.Latest)
+	if err != nil {
+		return nil, nil, err
+	}
+	domains, err := Wait(ctx, c.Domains.Latest)
+	return view, domains, err
+}

@@ -1,0 +1,91 @@
+package ops
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Caller is an authenticated user at an entrance.
+type Caller struct {
+	User, Addr string
+	Entrance   history.Entrance
+	Batch      string // see history.Origin
+
+	Commands func(command string) bool // whether it may do a command's work; nil allows all
+	Patterns func(key string) bool     // whether a key pattern matches; nil allows all
+}
+
+// Runs reports whether the caller may do the work of a command, such as rl.policy.set.
+func (c Caller) Runs(command string) bool { return c.Commands == nil || c.Commands(command) }
+
+// Sees reports whether the caller's key patterns match a name. What has no client has the name "", and
+// so needs patterns that match every key.
+func (c Caller) Sees(name string) bool { return c.Patterns == nil || c.Patterns(name) }
+
+// SeesPolicy reports whether the caller sees all clients that rule names.
+func (c Caller) SeesPolicy(rule *policy.Rule) bool {
+	return !slices.ContainsFunc(rule.ClientValues(), func(client string) bool { return !c.Sees(client) })
+}
+
+// Check fails unless the caller may run all of the commands.
+func (c Caller) Check(commands ...string) error {
+	for _, command := range commands {
+		if !c.Runs(command) {
+			return errorf(Forbidden, "this user may not run %s", strings.ToUpper(command))
+		}
+	}
+	return nil
+}
+
+// CheckName fails unless the caller sees the name of a client.
+func (c Caller) CheckName(name string) error {
+	if !c.Sees(name) {
+		return ErrUnseen
+	}
+	return nil
+}
+
+// Action is a kind of change, as the log and the history name it.
+type Action string
+
+// The actions.
+const (
+	SetPolicy     Action = "set policy"
+	DeletePolicy  Action = "delete policy"
+	ApplyPolicies Action = "apply policies"
+	ApplyDomains  Action = "apply domains"
+	SetClient     Action = "set client" // replaces the whole record
+	ChangeClient  Action = "change client"
+	DeleteClient  Action = "delete client"
+	ChangeClients Action = "change clients"
+	Grant         Action = "grant"
+	Block         Action = "block"
+	Unblock       Action = "unblock"
+	Reset         Action = "reset"
+	Restore       Action = "restore"
+)
+
+// Commands returns the commands that a caller needs for the action.
+func (a Action) Commands() []string {
+	switch a {
+	case SetPolicy, Block:
+		return []string{"rl.policy.set"}
+	case DeletePolicy, Unblock:
+		return []string{"rl.policy.del"}
+	case ApplyPolicies, ApplyDomains:
+		return []string{"rl.policy.set", "rl.policy.del"}
+	case SetClient, ChangeClient, ChangeClients:
+		return []string{"rl.client.set"}
+	case DeleteClient:
+		return []string{"rl.client.del"}
+	case Grant:
+		return []string{"rl.grant"}
+	case Reset:
+		return []string{"rl.reset"}
+	default: // it may change anything
+		return []string{"rl.reset", "rl.policy.set", "rl.policy.del", "rl.client.set", "rl.client.del", "rl.grant"}
+	}
+}

@@ -1,0 +1,152 @@
+package ops
+
+import (
+	"context"
+	"io"
+	"log/slog"
+
+	"github.com/rlserver/rlserver/policy"
+)
+
+// PolicyRef names the policy that a caller changes. Key patterns do not restrict policies.
+type PolicyRef struct {
+	Name      string
+	Client    string  // set if the policy is this client's override
+	IfVersion *uint64 // the version that the policy must have, or 0 if it must not exist
+}
+
+// Missing returns the error for a policy that does not exist.
+func (ref PolicyRef) Missing() error {
+	if ref.Client != "" {
+		return errorf(NotFound, "client %q has no override; its policy would be named %q", ref.Client, ref.Name)
+	}
+	return errorf(NotFound, "no policy is named %.300q", ref.Name)
+}
+
+// StoredPolicy is the outcome of SetPolicy.
+type StoredPolicy struct {
+	Rule     *policy.Rule // with its version
+	Created  bool
+	Warnings []string
+}
+
+// SetPolicy creates or replaces the policy ref, whose name rule must have.
+func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done func(StoredPolicy, error)) {
+	a := c.beginFor(caller, SetPolicy, ref.Name)
+	run(a, nil, done, func(view *policy.View, done func(StoredPolicy, error)) error {
+		now := c.Now()
+		rule, err := rule.StartingAt(now)
+		if err == nil {
+			err = view.Check(rule)
+		}
+		if err != nil {
+			return &Error{Invalid, err}
+		}
+		a.stores().Policies.Set(&rule.Policy, ref.IfVersion, func(version uint64, err error) {
+			stored := StoredPolicy{Rule: rule.WithVersion(version), Created: view.Active(ref.Name, now) == nil}
+			if err == nil {
+				stored.Warnings = view.Warnings(rule)
+				WarnOfPolicy(c.Log, ref.Name, stored.Warnings...)
+			}
+			done(stored, err)
+		})
+		return nil
+	})
+}
+
+// DeletePolicy deletes a policy. A missing one is NotFound.
+func (c *Core) DeletePolicy(caller Caller, ref PolicyRef, done func(existed bool, err error)) {
+	a := c.beginFor(caller, DeletePolicy, ref.Name)
+	if err := a.check(); err != nil {
+		done(false, a.end(err))
+		return
+	}
+	a.stores().Policies.Delete(ref.Name, ref.IfVersion, func(existed bool, err error) {
+		if err == nil && !existed {
+			err = ref.Missing()
+		}
+		done(existed, a.end(err))
+	})
+}
+
+// Replacement is a file that replaces all policies, or all of Envoy's domains.
+type Replacement struct {
+	File   io.Reader
+	Keep   bool // what the file does not list stays
+	DryRun bool
+}
+
+// AppliedPolicies is the outcome of ApplyPolicies.
+type AppliedPolicies struct {
+	Changes   []policy.Change
+	Effects   []string // what the changes do to quotas in use; only a dry run counts that
+	Temporary []string // notes on the temporary policies, which stay as they are
+	Warnings  []string
+}
+
+// ApplyPolicies makes all changes of a file, or none.
+func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement) (result AppliedPolicies, err error) {
+	a := c.begin(caller, ApplyPolicies)
+	a.dryRun = put.DryRun
+	defer func() { err = a.end(err) }()
+	if err := a.check(); err != nil {
+		return result, err
+	}
+	set, warnings, err := policy.CheckSet(put.File, c.Policies.Bounds())
+	if err != nil {
+		return result, &Error{Invalid, err}
+	}
+	view, err := Wait(ctx, c.Policies.Latest)
+	if err != nil {
+		return result, err
+	}
+	set, result.Temporary = view.Applicable(set, c.Now())
+	result.Changes = view.Diff(set, put.Keep)
+	warnings = append(warnings, view.Conflicts(result.Changes)...)
+	for _, warning := range warnings {
+		result.Warnings = append(result.Warnings, warning.String())
+	}
+	if put.DryRun {
+		// The policies that stay may share a bucket with those of the file, or use up its scopes.
+		next, err := view.Apply(result.Changes, 0)
+		if err != nil {
+			return result, &Error{Invalid, err}
+		}
+		_ = next
+		return result, nil
+	}
+	for _, note := range result.Temporary {
+		c.Log.Info("applying a policy file left temporary policies alone", "note", note)
+	}
+	if !a.addDiff(namesByChange(result.Changes)) {
+		return result, nil
+	}
+	if err := finish(ctx, func(done func(error)) { a.stores().Policies.Replace(set, put.Keep, done) }); err != nil {
+		return result, err
+	}
+	for _, warning := range warnings {
+		WarnOfPolicy(c.Log, warning.Policy, warning.Text)
+	}
+	return result, nil
+}
+
+func namesByChange(changes []policy.Change) (added, changed, deleted []string) {
+	for _, c := range changes {
+		switch {
+		case c.Old == nil:
+			added = append(added, c.Name)
+		case c.New == nil:
+			deleted = append(deleted, c.Name)
+		default:
+			changed = append(changed, c.Name)
+		}
+	}
+	return added, changed, deleted
+}
+
+// WarnOfPolicy logs probable mistakes in a policy.
+func WarnOfPolicy(log *slog.Logger, name string, warnings ...string) {
+	for _, warning := range warnings {
+		log.Warn("a policy may not work as intended", "policy", name, "warning", warning)
+	}
+}

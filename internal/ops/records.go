@@ -1,0 +1,125 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// ChangedRecord is the outcome of ChangeRecord.
+type ChangedRecord struct {
+	policy.RecordResult
+
+	Warnings []string
+}
+
+// ActionOf returns the action that a change of one record is.
+func ActionOf(change *policy.RecordChange) Action {
+	switch {
+	case change.Delete:
+		return DeleteClient
+	case change.Replace:
+		return SetClient
+	}
+	return ChangeClient
+}
+
+// ChangeRecord creates, changes or deletes a client's record. Deleting a missing one is ErrNoRecord.
+func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func(ChangedRecord, error)) {
+	a, changes := c.beginFor(caller, ActionOf(&change), change.Name), []policy.RecordChange{change}
+	refusal := caller.CheckName(change.Name)
+	if err := change.Check(); refusal == nil && err != nil {
+		refusal = &Error{Invalid, err}
+	}
+	run(a, refusal, done, func(view *policy.View, done func(ChangedRecord, error)) error {
+		a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
+			result := ChangedRecord{RecordResult: stored}
+			if err == nil && change.Delete && !stored.Existed {
+				err = ErrNoRecord
+			}
+			if _, exists := view.Records().Get(change.Name); exists || err == nil {
+				a.attrs = []any{"client", display.Readable(change.Name)}
+			}
+			if err == nil {
+				result.Warnings = view.RecordWarnings(changes)
+				c.warnOfRecords(result.Warnings)
+			}
+			done(result, err)
+		})
+		return nil
+	})
+}
+
+// Refusal is a change that a caller may not make.
+type Refusal struct {
+	Index  int    `json:"index"` // in the request, from 0
+	Detail string `json:"detail"`
+}
+
+// ChangeRecords makes a list of valid changes in order, all or none. A dry run lists the changes that the
+// caller may not make. It can find all other conflicts itself, from the records that it sees.
+func (c *Core) ChangeRecords(
+	ctx context.Context, caller Caller, changes []policy.RecordChange, dryRun bool,
+) (refused []Refusal, warnings []string, err error) {
+	a := c.begin(caller, ChangeClients)
+	a.dryRun = dryRun
+	a.add("changes", len(changes))
+	defer func() { err = a.end(err) }()
+	if err := a.check(); err != nil {
+		return nil, nil, err
+	}
+	view, err := Wait(ctx, c.CatchUp) // a dry run also works on a gateway
+	if err != nil {
+		return nil, nil, err
+	}
+	names := map[bool][]string{} // by whether they are deleted
+	for i := range changes {
+		change := &changes[i]
+		names[change.Delete] = append(names[change.Delete], change.Name)
+		if err := caller.mayChange(change, view.Records()); err != nil {
+			if !dryRun {
+				return nil, nil, fmt.Errorf("change %d: %w", i+1, err)
+			}
+			refused = append(refused, Refusal{i, err.Error()})
+		}
+	}
+	warnings = view.RecordWarnings(changes)
+	if dryRun || len(changes) == 0 {
+		return refused, warnings, nil
+	}
+	if err := a.writeRecords(ctx, changes); err != nil {
+		return nil, nil, err
+	}
+	a.addNames("changed", names[false])
+	a.addNames("deleted", names[true])
+	c.warnOfRecords(warnings)
+	return nil, warnings, nil
+}
+
+func (a *attempt) writeRecords(ctx context.Context, changes []policy.RecordChange) error {
+	_, err := Wait(ctx, func(done func(policy.RecordResult, error)) { a.stores().Records.ChangeRecords(changes, done) })
+	return err
+}
+
+// mayChange fails if the caller lacks the command for a change, or if that changes a client that the caller
+// does not see, or takes the key of one.
+func (c Caller) mayChange(change *policy.RecordChange, records *policy.Records) error {
+	if err := cmp.Or(c.Check(ActionOf(change).Commands()...), c.CheckName(change.Name)); err != nil {
+		return err
+	}
+	for _, key := range change.AddKeys {
+		if owner, taken := records.Owner(key); taken && !c.Sees(owner) {
+			return errorf(Invalid, "another client has this API key")
+		}
+	}
+	return nil
+}
+
+func (c *Core) warnOfRecords(warnings []string) {
+	for _, warning := range warnings {
+		c.Log.Warn("a client's record may not work as intended", "warning", warning)
+	}
+}
