@@ -3,10 +3,10 @@ package policy
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/calendar"
-	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -134,11 +134,17 @@ func (t *detourTable) notesOf(key []byte) (found []*note) {
 }
 
 // subjectsOf returns the BucketName in a bucket's key, and its client if the policy has exactly PER client.
+// Every decision may call it, so it avoids the cost of a wire.Reader.
 func subjectsOf(bucket []byte) (name, client []byte) {
-	r := wire.NewReader(bucket)
-	name = r.Bytes()
-	if r.Uvarint() == 1 && string(r.Bytes()) == attrClient {
-		client = r.Bytes()
+	const perClient = "\x01\x06" + attrClient
+	length, n := binary.Uvarint(bucket)
+	if n <= 0 || length > uint64(len(bucket)-n) {
+		return nil, nil
+	}
+	name, rest := bucket[n:][:length], bucket[n:][length:]
+	if len(rest) > len(perClient) && string(rest[:len(perClient)]) == perClient {
+		_, n = binary.Uvarint(rest[len(perClient):])
+		client = rest[len(perClient)+max(n, 0):]
 	}
 	return name, client
 }

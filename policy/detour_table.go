@@ -26,8 +26,8 @@ type detourTable struct {
 	edits    *btree.Map[uint64, notedEdit]
 	lists    pagedArray[[]*note] // immutable lists, by the hash of a subject
 	seed     maphash.Seed
-	count    [2]int // of the notes, by notedEdit.kind
-	end      int64  // no edit ends later
+	count    [2]int   // of the notes, by notedEdit.kind
+	end      [2]int64 // no note of each kind ends later
 	lastUndo uint64
 }
 
@@ -39,8 +39,20 @@ type notedEdit struct {
 
 func (e *notedEdit) end() int64 { return e.at + CountsKeptFor + undoGrace }
 
-// kind is 0 for an edit of policies and 1 for one of records. Neither displaces the other.
-func (e *notedEdit) kind() int { return min(len(e.notes[0].client), 1) }
+// The kinds of notes and edits. Neither displaces the other.
+const (
+	ofPolicies = iota
+	ofRecords
+)
+
+func (n *note) kind() int {
+	if n.client == "" {
+		return ofPolicies
+	}
+	return ofRecords
+}
+
+func (e *notedEdit) kind() int { return e.notes[0].kind() }
 
 // subjects returns the client or the bucket names under which n is listed.
 func (n *note) subjects() []string {
@@ -67,14 +79,18 @@ func (t *detourTable) listOf(subject []byte) uint32 {
 }
 
 func (t *detourTable) mayHave(bucket []byte, now int64) bool {
-	if now >= t.end {
-		return false
-	}
 	name, client := subjectsOf(bucket)
-	has := func(subject, client []byte) bool {
-		return slices.ContainsFunc(t.lists.at(t.listOf(subject)), func(n *note) bool { return n.client == string(client) })
+	return now < t.end[ofPolicies] && t.has(name, nil) || now < t.end[ofRecords] && t.has(client, client)
+}
+
+// has reports whether the list of subject has a note of the client, or with nil, one about all clients.
+func (t *detourTable) has(subject, client []byte) bool {
+	for _, n := range t.lists.at(t.listOf(subject)) {
+		if n.client == string(client) {
+			return true
+		}
 	}
-	return has(name, nil) || has(client, client)
+	return false
 }
 
 // add stores notes of the edit with the given ID, which may already have some.
@@ -87,6 +103,7 @@ func (t *detourTable) add(id uint64, at int64, notes []note) {
 	edit.notes = slices.Clip(edit.notes)
 	for _, n := range notes {
 		n.edit = id
+		t.end[n.kind()] = max(t.end[n.kind()], edit.end())
 		edit.notes = append(edit.notes, &n)
 		for _, subject := range n.subjects() {
 			t.list(subject, &n)
@@ -94,7 +111,6 @@ func (t *detourTable) add(id uint64, at int64, notes []note) {
 	}
 	t.edits.Set(id, edit)
 	t.count[edit.kind()] += len(notes)
-	t.end = max(t.end, edit.end())
 }
 
 // list makes n a note of subject, in place of those of its oldest edit if it has too many.

@@ -10,6 +10,7 @@ import (
 
 // edited returns the policies in texts, with the detours that replacing those of before gives.
 func edited(t *testing.T, before *View, texts ...string) *View {
+	t.Helper()
 	var set []*Rule
 	for _, text := range texts {
 		set = append(set, mustRead(t, text))
@@ -61,6 +62,7 @@ func TestDetoursOfPolicies(t *testing.T) {
 }
 
 func editClient(t *testing.T, v *View, e Edit, change RecordChange) *View {
+	t.Helper()
 	change.Name = "c"
 	e.Clients = []string{"c"}
 	return withRecords(t, v, change).Edited(v, e)

@@ -6,6 +6,7 @@ const aMonth = " LIMIT 100 WINDOW 1mo ALGO fixed-window"
 
 // exactView is like viewOf, but appends nothing.
 func exactView(t *testing.T, texts ...string) *View {
+	t.Helper()
 	v := &View{}
 	for _, text := range texts {
 		v = v.Set(mustRead(t, text))

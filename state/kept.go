@@ -49,15 +49,13 @@ func parseKept(key []byte) (edit uint64, bucket []byte) {
 // current runs in every decision of a policy, possibly with a slot locked. Also call TidyKept regularly.
 func (s *Store) KeepCounts(current func() *policy.View) { s.currentView.Store(&current) }
 
-var noPolicies policy.View
-
 // view returns the node's policies. To act on them, read them after locking the slot: with older ones, a
 // count could be kept anew after its undo.
 func (s *Store) view() *policy.View {
 	if current := s.currentView.Load(); current != nil {
 		return (*current)()
 	}
-	return &noPolicies
+	return &s.noPolicies
 }
 
 // detoursOf is View.Detours for any address.
@@ -72,7 +70,7 @@ func (s *Store) detoursOf(at *address, chargedLimit, now int64) []policy.Detour 
 // policies that it has used.
 func (s *Store) followDetours(t *multiDecide) *policy.View {
 	if t.parts[0].namespace == 0 {
-		return &noPolicies
+		return &s.noPolicies
 	}
 	view := s.view()
 	for i := range t.parts {
@@ -87,8 +85,11 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 // useOwnWindows makes a charge follow the windows that its quota has in view, this node's policies. A sender
 // that is ahead would convert the bucket before its count is kept, and one that lags would repeat the mistake.
 func (s *Store) useOwnWindows(p *part, view *policy.View) {
+	if !p.req.Charges() || p.entry != nil && limit.SameWindows(*s.specs.at(p.entry.bits), p.spec) {
+		return
+	}
 	own, _, _ := view.Schedule(p.key)
-	if !p.req.Charges() || !policy.IsQuota(own) || limit.SameWindows(own, p.spec) || own.Algorithm.Check(p.req) != nil {
+	if !policy.IsQuota(own) || limit.SameWindows(own, p.spec) || own.Algorithm.Check(p.req) != nil {
 		return
 	}
 	// A shared or granted bucket has a limit of its own.

@@ -19,16 +19,17 @@ type owner struct {
 	before []*policy.View // the view before each edit
 }
 
-func newOwner(t testing.TB, policies string) *owner {
-	o := &owner{t: t, now: january(10), view: new(policy.View)}
-	o.Store = newStore(t, func(c *Config) { c.Collect = ForReplica })
+func newOwner(tb testing.TB, policies string) *owner {
+	tb.Helper()
+	o := &owner{t: tb, now: january(10), view: new(policy.View)}
+	o.Store = newStore(tb, func(c *Config) { c.Collect = ForReplica })
 	o.KeepCounts(func() *policy.View { return o.view })
 	o.apply(policies)
 	o.record("pro", "2026-01-20T12:00")
 	o.wait(second)
-	t.Cleanup(func() {
+	tb.Cleanup(func() {
 		o.SetGaps(0, nil, o.now)
-		checkStore(t, o.Store)
+		checkStore(tb, o.Store)
 	})
 	return o
 }

@@ -140,8 +140,10 @@ func TestUndoEqualsARunWithoutTheMistake(t *testing.T) {
 
 func TestTwoMistakesUndoneInAnyOrder(t *testing.T) {
 	for _, names := range [][2]string{
-		{"a minute", "an anchor that comes soon"}, {"an anchor that comes soon", "a minute"},
-		{"another bucket", "no anchor"}, {"no anchor", "another bucket"},
+		{"a minute", "an anchor that comes soon"},
+		{"an anchor that comes soon", "a minute"},
+		{"another bucket", "no anchor"},
+		{"no anchor", "another bucket"},
 	} {
 		for first := range 2 {
 			t.Run(fmt.Sprint(names, first), func(t *testing.T) {
@@ -166,6 +168,7 @@ func TestTwoMistakesUndoneInAnyOrder(t *testing.T) {
 
 // mistaken returns an owner whose client has used 100 units before a mistake, and 21 since.
 func mistaken(t *testing.T, policies string) (*owner, uint64) {
+	t.Helper()
 	o := newOwner(t, month)
 	o.charge(100)
 	id := o.apply(policies)

@@ -69,7 +69,7 @@ func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) 
 	q.slot.mu.Lock()
 	defer q.slot.mu.Unlock()
 	var out [1]limit.Decision
-	_, _, _ = s.peekAll(&t, &noPolicies, out[:]) // only a charge can fail
+	_, _, _ = s.peekAll(&t, &s.noPolicies, out[:]) // only a charge can fail
 	return out[0]
 }
 

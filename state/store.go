@@ -111,6 +111,7 @@ type Store struct {
 	seen           atomic.Pointer[seenPolicies]             // set by FollowSchedules
 	penaltyKeys    sync.Pool                                // *[]byte buffers for the keys of penalties
 	kept           [Slots]atomic.Int32                      // the number of kept counts in each slot
+	noPolicies     policy.View                              // the view without KeepCounts
 	tidied         tidying
 	changes        changes
 	batches        sync.Pool // reusable *batch values
