@@ -215,6 +215,9 @@ paths:
                 properties:
                   changes: {$ref: "#/components/schemas/Texts"}
                   temporary: {$ref: "#/components/schemas/Texts"}
+                  effects:
+                    $ref: "#/components/schemas/Texts"
+                    description: What the changes do to quotas that are in use. Only a dry run has it.
                   warnings: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
   /v1/policies/{name}:
@@ -311,6 +314,7 @@ paths:
       summary: Make a list of changes in order, all or none.
       parameters:
         - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Batch"
       requestBody:
         required: true
         content:
@@ -466,6 +470,7 @@ paths:
         repeated. A gateway, or a cluster with a member before 0.3.0, answers 409.
       parameters:
         - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Batch"
         - {name: force, in: query, description: The backup's version wins., schema: {type: boolean}}
       requestBody:
         required: true
@@ -496,6 +501,11 @@ components:
     Name: {name: name, in: path, required: true, description: Write / as %2F., schema: {type: string}}
     From: {name: from, in: query, description: The next of the previous page., schema: {type: string}}
     DryRun: {name: dry_run, in: query, description: Change nothing., schema: {type: boolean}}
+    Batch:
+      name: batch
+      in: query
+      description: The requests of one user with the same batch are one change in the history.
+      schema: {type: string, maxLength: 64}
     Keep: {name: keep, in: query, description: Do not delete what the body lacks., schema: {type: boolean}}
     IfMatch:
       name: If-Match

@@ -112,7 +112,7 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 		if err != nil {
 			return result, &Error{Invalid, err}
 		}
-		_ = next
+		result.Effects = c.effects(ctx, next, result.Changes)
 		return result, nil
 	}
 	for _, note := range result.Temporary {

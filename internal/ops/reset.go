@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
@@ -18,16 +17,13 @@ import (
 
 // This file chooses the buckets that a reset reaches, refills them, and says what they held.
 
-// quotaWindow is the shortest window of a quota, whose count a customer may pay for.
-const quotaWindow = int64(24 * time.Hour)
-
 // isQuota reports whether the row's window is a day or more, or is not known.
 func (r *foundRow) isQuota() bool {
-	window := r.Spec.Window
+	spec := r.Spec
 	if r.rule != nil {
-		window = r.rule.Spec.Window
+		spec = r.rule.Spec
 	}
-	return !r.blocks() && !r.exempt() && (window >= quotaWindow || window == 0 && r.Unknown)
+	return !r.blocks() && !r.exempt() && (policy.IsQuota(spec) || spec.Window == 0 && r.Unknown)
 }
 
 // narrowing returns the fields by which a search selects some of a client's requests. A tier counts only

@@ -23,7 +23,7 @@ import (
 func (c *Core) ResetNeedsLatest(name string) bool {
 	view := c.View()
 	if rule := view.Get(name); rule != nil {
-		return rule.Spec.Window >= quotaWindow
+		return policy.IsQuota(rule.Spec)
 	}
 	return c.domain(view, name) == nil
 }
@@ -45,7 +45,7 @@ func (c *Core) RecordReset(caller Caller, client string, refilled []bucketname.S
 		return
 	}
 	a := c.begin(caller, Reset)
-	a.routine = !slices.ContainsFunc(refilled, func(s bucketname.State) bool { return s.Spec.Window >= quotaWindow })
+	a.routine = !slices.ContainsFunc(refilled, func(s bucketname.State) bool { return policy.IsQuota(s.Spec) })
 	switch view := c.View(); {
 	case client != "":
 		a.add("client", display.Readable(withoutKeys(view, client)))

@@ -1,0 +1,72 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// countTimeout limits how long a dry run counts the buckets of all quotas that it affects.
+const countTimeout = 10 * time.Second
+
+// effects says what changes do to the quotas that are in use, as in "policy month: ends the month of 997
+// clients". next has the changes.
+func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.Change) (all []string) {
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	counted := map[string]bool{} // policies may share their buckets
+	for _, change := range changes {
+		effect, old := change.QuotaEffect(next), change.Old
+		if effect == policy.QuotaUnchanged || counted[old.BucketName()] {
+			continue
+		}
+		counted[old.BucketName()] = true
+		n, complete := c.countUsed(ctx, old.Name)
+		noun := "bucket"
+		if old.Per == nil {
+			noun = "client"
+		}
+		whom := display.Plural(n, noun)
+		switch {
+		case complete && n == 0:
+			continue
+		case n == 0:
+			whom = "an unknown number of " + noun + "s"
+		case !complete:
+			whom = "at least " + whom
+		}
+		does := "ends"
+		if !effect.EndsCounts() {
+			does = "moves the end of"
+		}
+		all = append(all, fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom))
+	}
+	return all
+}
+
+// countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends.
+func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {
+	for from := ""; c.ListUsage != nil && ctx.Err() == nil; {
+		page, err := c.ListUsage(ctx, name, from)
+		n += len(page.Usage)
+		if from = page.Next; err != nil || from == "" {
+			return n, err == nil
+		}
+	}
+	return n, false
+}
+
+func periodOf(rule *policy.Rule) string {
+	switch {
+	case rule.Months == 12:
+		return "year"
+	case rule.Months == 1:
+		return "month"
+	case rule.Months == 0 && rule.Window == policy.QuotaWindow:
+		return "day"
+	}
+	return rule.WindowText() + " window"
+}
