@@ -131,7 +131,7 @@ func (n *forwarder) MemberActivity() []activity.Report {
 	return reports
 }
 
-// startCall starts a call about activity or resets to a member, without waiting for a connection. Unless it
+// startCall starts a call about activity to a member, without waiting for a connection. Unless it
 // returns an error, it calls done within activityTimeout.
 func (n *forwarder) startCall(id string, kind byte, payload []byte, done func([]byte, error)) error {
 	p := n.knownPeer(id)

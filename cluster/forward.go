@@ -24,8 +24,6 @@ const (
 	callActivity byte = 3
 	// callGatewayReport carries a gateway's activity.Report to a member.
 	callGatewayReport byte = 4
-	// callResets carries a gateway's history.Resets to a member.
-	callResets byte = 5
 )
 
 const (

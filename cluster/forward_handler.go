@@ -53,8 +53,6 @@ func (n *Node) ServeDecisions(begin func(member bool, requests int) Answerer, wa
 		case callGatewayReport:
 			n.gatewayReports.store(from.Peer().Node, payload, n.now())
 			reply.Send(nil)
-		case callResets:
-			n.handleResets(payload, reply)
 		default:
 			reply.Refuse("unknown kind of request: upgrade this node")
 		}

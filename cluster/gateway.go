@@ -52,7 +52,6 @@ type Gateway struct {
 	source    atomic.Pointer[string] // name of the member that sends the Raft log; nil if none does
 	ready     chan struct{}          // closed when the gateway can serve requests
 	readyOnce sync.Once              // closes ready
-	resets    *resetQueue
 	warnings  repeatFilter
 	loops     sync.WaitGroup
 }
@@ -82,15 +81,12 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 		now: func() time.Time { return time.Unix(0, cfg.Boottime()) }, timeout: cfg.ForwardTimeout,
 	}
 	g.ctx, g.stop = context.WithCancel(context.Background())
-	g.resets = newResetQueue(g.sendResets)
 	g.loops.Go(g.run)
-	g.loops.Go(func() { g.resets.run(g.ctx) })
 	return g, nil
 }
 
 // Close disconnects the gateway and waits for its goroutines.
 func (g *Gateway) Close() {
-	g.resets.flush(g.ctx)
 	g.stop()
 	g.bus.Close()
 	g.loops.Wait()

@@ -6,10 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/background"
 	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -17,8 +15,7 @@ import (
 // resetsEvery is the pause after a write of resets, so that frequent resets cost few Raft entries.
 const resetsEvery = time.Second
 
-// resetQueue takes resets to the history in the background. A member writes them to the Raft log, and a gateway
-// sends them to a member.
+// resetQueue takes resets to the history in the background.
 type resetQueue struct {
 	// send reports whether to try again. It does not if the resets may have arrived, so none is listed twice.
 	send    func(context.Context, history.Resets) (again bool)
@@ -31,14 +28,6 @@ type resetQueue struct {
 
 func newResetQueue(send func(context.Context, history.Resets) bool) *resetQueue {
 	return &resetQueue{send: send, wake: make(chan struct{}, 1), sending: make(chan struct{}, 1)}
-}
-
-func (q *resetQueue) note(view *raftfsm.View, origin history.Origin, buckets []history.Erased) {
-	if view.Level() >= raftfsm.GapLevel {
-		var one history.Resets
-		one.Note(origin, buckets, view.Policies)
-		q.add(one)
-	}
 }
 
 func (q *resetQueue) add(resets history.Resets) {
@@ -85,7 +74,11 @@ func (q *resetQueue) flush(ctx context.Context) {
 
 // NoteReset lists a reset in the history, without waiting for that. Its type is internal and may change.
 func (n *Node) NoteReset(origin history.Origin, buckets []history.Erased) {
-	n.resets.note(n.raft.View(), origin, buckets)
+	if view := n.raft.View(); view.Level() >= raftfsm.GapLevel {
+		var one history.Resets
+		one.Note(origin, buckets, view.Policies)
+		n.resets.add(one)
+	}
 }
 
 func (n *Node) writeResets(ctx context.Context, resets history.Resets) (again bool) {
@@ -98,32 +91,4 @@ func (n *Node) writeResets(ctx context.Context, resets history.Resets) (again bo
 		n.cfg.Log.Warn("some resets may be missing from the history", "err", err)
 	}
 	return again
-}
-
-// handleResets queues the resets of a gateway.
-func (n *Node) handleResets(payload []byte, reply bus.Reply) {
-	r := wire.NewReader(payload)
-	resets := history.ReadResets(&r)
-	if r.End() == nil {
-		n.resets.add(resets)
-	}
-	sendOrRefuse(reply, nil, r.Err())
-}
-
-// NoteReset is like Node.NoteReset. Its type is internal and may change.
-func (g *Gateway) NoteReset(origin history.Origin, buckets []history.Erased) {
-	g.resets.note(g.View(), origin, buckets)
-}
-
-func (g *Gateway) sendResets(_ context.Context, resets history.Resets) (again bool) {
-	member, _ := g.View().Named(g.Follows())
-	result := make(chan error, 1)
-	done := func(_ []byte, err error) { result <- err }
-	if g.startCall(member.ID, callResets, history.AppendResets(nil, resets), done) != nil {
-		return true
-	}
-	if err := <-result; err != nil {
-		g.cfg.Log.Warn("some resets may be missing from the history", "err", err)
-	}
-	return false
 }
