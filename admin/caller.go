@@ -41,7 +41,8 @@ func (v Visitor) runsByRole(command string) bool {
 		return v.ManagesRecords || v.Role >= RoleReader
 	case "rl.client.set", "rl.client.del", "rl.grant":
 		return v.ManagesRecords || v.Role >= RoleAdmin
-	case "rl.cluster.status", "rl.node.list", "rl.top", "rl.explain", "rl.usage", "rl.policy.get", "rl.policy.list":
+	case "rl.cluster.status", "rl.node.list", "rl.top", "rl.explain", "rl.usage", "rl.policy.get", "rl.policy.list",
+		ops.ReadCategory:
 		return v.Role >= RoleReader
 	}
 	return v.Role >= RoleAdmin
@@ -68,6 +69,8 @@ func commandsOfView(r *http.Request) []string {
 		return append(commands, "rl.policy.list")
 	case "clients":
 		return append(commands, "rl.top", "rl.client.list")
+	case "history":
+		return commands
 	case "nodes":
 		return append(commands, "rl.node.list")
 	}

@@ -428,6 +428,70 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Granted"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/history:
+    get:
+      operationId: listHistory
+      summary: List the changes of policies, domains, records and grants, and the resets, the latest first.
+      description: It has only the edits that the user may read, so @clients suffices for records. A gateway refuses it.
+      parameters:
+        - {name: name, in: query, description: "Only what concerns this policy, domain or client.", schema: {type: string}}
+        - name: id
+          in: query
+          description: Only this change, with its values, and with up to 10,000 edits instead of 5. An unknown one gets 404.
+          schema: {type: integer, minimum: 1}
+        - {name: from, in: query, description: The next of the previous page., schema: {type: integer, minimum: 1}}
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [changes]
+                properties:
+                  changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+                  next: {type: integer, description: The last page has none.}
+                  notes: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/undo:
+    post:
+      operationId: undo
+      summary: Make the reverse of a change as a new change, all or none.
+      description: |
+        The user must see all of the change, and needs the rights for each edit, even in a dry run. A change that
+        cannot be undone gets 409. So does one with conflicts, except with force or in a dry run.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [id]
+              properties:
+                id: {type: integer, minimum: 1}
+                force: {type: boolean, description: "Overwrite later changes, and leave out what cannot be restored."}
+      responses:
+        "200":
+          description: The first 20 edits, conflicts and notes.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [id, of, edits, more]
+                properties:
+                  id: {type: integer, description: Of the new change; 0 if none was made.}
+                  of: {$ref: "#/components/schemas/Change"}
+                  edits: {type: array, items: {$ref: "#/components/schemas/Edit"}}
+                  more: {type: integer, description: The number of further edits.}
+                  conflicts: {$ref: "#/components/schemas/Texts"}
+                  notes: {$ref: "#/components/schemas/Texts"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/usage/{name}:
     get:
       operationId: listUsage
@@ -605,6 +669,35 @@ components:
         title: {type: string}
         status: {type: integer}
         detail: {type: string}
+    Change:
+      type: object
+      additionalProperties: false
+      required: [id, time_ms, user, entrance, action, edits, more]
+      properties:
+        id: {type: integer}
+        time_ms: {type: integer, format: int64}
+        user: {type: string}
+        entrance: {type: string, description: "resp, http or embedded; empty for resets that were only counted."}
+        action: {type: string, example: apply policies}
+        irreversible: {type: string, description: Why it cannot be undone.}
+        edits: {type: array, items: {$ref: "#/components/schemas/Edit"}}
+        more: {type: integer, description: The number of further edits.}
+    Edit:
+      type: object
+      additionalProperties: false
+      required: [kind, name, text]
+      properties:
+        kind: {type: string, enum: [policy, domain, record, grant, bucket]}
+        name: {type: string, description: "Of the policy, the domain or the client."}
+        in: {type: string, description: The policy or shared bucket of a grant or a reset.}
+        text: {type: string, example: "~ policy monthly  WINDOW 1mo -> 1m"}
+        old: {$ref: "#/components/schemas/EditedValue"}
+        new: {$ref: "#/components/schemas/EditedValue"}
+    EditedValue:
+      type: object
+      description: The texts by word, with (secret) for a secret. It is absent for what does not exist.
+      additionalProperties: {$ref: "#/components/schemas/Texts"}
+      example: {TIER: [pro], ATTR region: [eu]}
     Restored:
       type: object
       additionalProperties: false

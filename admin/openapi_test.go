@@ -34,6 +34,7 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	}
 	cfg.Backups = noBuckets{}
 	s := newServer(t, cfg)
+	s.ops.History = newOneChange("acme")
 	doc, err := openapi3.NewLoader().LoadFromData(call(s, "GET /v1/openapi.yaml", "").Body.Bytes())
 	if err == nil {
 		err = doc.Validate(t.Context())
@@ -96,6 +97,16 @@ func probes() []probe {
 		{"GET /v1/clients?count=1&latest=true", "", 200},
 		{"GET /v1/clients/acme", "", 200},
 		{"DELETE /v1/clients/globex", "", 204},
+
+		{"GET /v1/history?name=acme&count=1&from=9", "", 200},
+		{"GET /v1/history?id=1", "", 200},
+		{"GET /v1/history?id=2", "", 404},
+		{"GET /v1/history?from=0", "", 400},
+		{"POST /v1/undo?dry_run=true", `{"id": 1}`, 200},
+		{"POST /v1/undo", `{"id": 1}`, 409},
+		{"POST /v1/undo", `{"id": 1, "force": true}`, 200},
+		{"POST /v1/undo", `{"id": 1, "dry_run": true}`, 400},
+		{"POST /v1/undo", "id: 1", 415},
 
 		{"GET /v1/backup", "", 200},
 		{"PUT /v1/restore?force=true&dry_run=false", emptyBackup(), 200},

@@ -34,6 +34,7 @@ func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"count": display.Count[int64], "events": display.Count[uint64], "bytes": display.Bytes, "rate": display.Rate,
 		"readable": display.Readable, "ranking": func(counts string, rows []keyRow) ranking { return ranking{counts, rows} },
+		"time":    func(ms int64) string { return display.Time(ms * 1e6) },
 		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
 	}).ParseFS(web, "web/*.html"))
 }
@@ -103,6 +104,9 @@ type view struct {
 	Clients  *clientsView
 	Nodes    *nodesView
 
+	History   *historyView
+	OnHistory bool // the view is History, and not that of a client or a policy
+
 	Search     *adminapi.Subject // values of the search box; nil if the page has none
 	Client     *clientPanel      // nil unless the user has searched for a client
 	Searching  bool              // the URL has a search, which may be empty
@@ -128,11 +132,16 @@ func (s *Server) view(r *http.Request) *view {
 		if !live { // reading usage asks the owners, so a refresh leaves it alone
 			s.listClients(r, v.Clients)
 		}
+	case "history":
+		v.OnHistory = true
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
 		v.LiveURL = q.Subject.URL("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
+	}
+	if !live {
+		v.History = s.newHistoryView(r, q.Subject)
 	}
 	if s.managesClients() {
 		s.addIncident(v, r, q, &report)

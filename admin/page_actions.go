@@ -113,18 +113,23 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 	if err != nil {
 		return nil, err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
 	var fields any = &body
 	if r.URL.Path != adminapi.BlockPath {
 		fields = &struct{}{} // an unblock that ignored addresses would delete the whole list
 	}
-	isObject := bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) // Decode also accepts null
-	if !isObject || decoder.Decode(fields) != nil || decoder.More() {
+	if !decodeObject(text, fields) {
 		return nil, problemf(http.StatusBadRequest,
 			`the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
 	}
 	return &body, readBlockOptions(r, &body)
+}
+
+// decodeObject reports whether text is one JSON object, with only the fields of the struct that it fills.
+func decodeObject(text []byte, fields any) bool {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	isObject := bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) // Decode also accepts null
+	return isObject && decoder.Decode(fields) == nil && !decoder.More()
 }
 
 // checkResetQuery refuses a parameter that would be ignored, because the reset would then reach further.

@@ -30,7 +30,7 @@ func (s *Server) routes() *http.ServeMux {
 	})))
 	mux.Handle("/v1/openapi.yaml", allowOnly("GET, HEAD"))
 	public("GET /v1/openapi.yaml", serveOpenAPI)
-	for _, path := range []string{"/{$}", "/policies", "/clients", "/nodes"} {
+	for _, path := range []string{"/{$}", "/policies", "/clients", "/history", "/nodes"} {
 		mux.Handle(path, page.guarded(page.full))
 	}
 	mux.Handle("/live", page.guarded(page.live))
@@ -104,6 +104,8 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"POST", adminapi.ResetPath, mayDo(ops.Reset), page.post(ops.Reset)},
 	})
 	return append(all, []route{
+		{"GET", adminapi.HistoryPath, rights{role: RoleUser}, s.listHistory}, // each edit needs its own commands
+		{"POST", adminapi.UndoPath, rights{role: RoleUser}, s.undo},
 		{"GET", "/v1/policies", mayRun("rl.policy.list"), s.listPolicies},
 		{"PUT", "/v1/policies", mayDo(ops.ApplyPolicies), s.applyPolicies},
 		{"GET", policy, mayRun("rl.policy.get"), s.getPolicy},

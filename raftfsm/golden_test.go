@@ -218,6 +218,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add(Encode(requestID(1), NodeAdd{"x"}))
 	f.Add(Encode(requestID(2), PolicyDelete{"x", new(uint64)}))
 	f.Add(Encode(requestID(3), Register{Member{ID: nodeID(1), Name: "a"}}))
+	f.Add(Encode(requestID(5), byAda(DomainReplace{Domains: domains(f, goldenDomains)})))
+	f.Add(Encode(requestID(6), goldenResets()))
 	f.Add(Encode(requestID(4), DomainReplace{Domains: domains(f, goldenDomains)}))
 	f.Fuzz(func(t *testing.T, entry []byte) {
 		id, command, err := Decode(entry)

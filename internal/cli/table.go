@@ -76,6 +76,16 @@ func commands() []*command { //nolint:funlen // a table
 		help: grantHelp, exits: writeExits, define: grant,
 		rights: "grant needs the ACL category @clients or @admin", json: true,
 	}, {
+		name: "history", args: "[NAME]", summary: "list who changed what, with old and new values",
+		help: historyHelp, exits: readExits, define: listHistory,
+		rights: "history needs the ACL category @read or @clients", json: true,
+	}, {
+		name: "undo", args: "ID", summary: "reverse a change, and keep the counts",
+		help: undoHelp, exits: writeExits, define: undo, check: want(1, "one ID from rlserver history"),
+		rights:    "undo needs the rights to see the change and to make its reverse",
+		ifUnknown: "The undo was sent and may have taken effect. Check with rlserver history",
+		json:      true, asks: true, reassures: true,
+	}, {
 		name: "policies", summary: "check, apply or export a policy file", help: policiesHelp, exits: writeExits,
 	}, {
 		name: "policies check", args: "FILE", summary: "validate the file without a server",

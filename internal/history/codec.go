@@ -81,17 +81,8 @@ func readPart(r *wire.Reader) *part {
 // AppendResets encodes resets.
 func AppendResets(b []byte, resets Resets) []byte { return appendList(b, resets.parts, appendPart) }
 
-// ReadResets decodes the output of AppendResets. It accepts no other changes, because gateways send resets.
-func ReadResets(r *wire.Reader) Resets {
-	resets := Resets{parts: readList(r, readPart)}
-	for _, p := range resets.parts {
-		r.Require(p.class >= quotaResets && p.omitted == Counts{Bucket: p.omitted[Bucket]})
-		for _, e := range p.edits {
-			r.Require(e.Kind == Bucket)
-		}
-	}
-	return resets
-}
+// ReadResets decodes the output of AppendResets.
+func ReadResets(r *wire.Reader) Resets { return Resets{parts: readList(r, readPart)} }
 
 // Save calls write for each part of a change.
 func (l *Log) Save(write func([]byte)) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/wire"
 )
 
@@ -58,6 +59,12 @@ func (e Edit) Values() (before, after Value) {
 	return before, readValue(&r, before)
 }
 
+// Deletes reports whether there is no new value.
+func (e Edit) Deletes() bool {
+	_, after := e.Values()
+	return after == nil
+}
+
 // size returns about the bytes of memory that e takes.
 func (e Edit) size() int {
 	const header = 64
@@ -67,14 +74,14 @@ func (e Edit) size() int {
 // Concerns reports whether e has name in its key, or is about a policy for the client with that name. A list of
 // clients concerns only those that enter or leave it, unless the policy changes otherwise too.
 func (e Edit) Concerns(name string) bool {
-	if e.Name == name || e.In == name {
+	if e.Name == name || e.In == name || e.Kind == Domain && envoyconfig.NamePrefix+e.Name == name {
 		return true
 	}
 	if e.Kind != Policy || !bytes.Contains(e.values, []byte(name)) {
 		return false
 	}
 	before, after := e.Values()
-	was := slices.Contains(before.field(clientWord).Texts, name)
-	is := slices.Contains(after.field(clientWord).Texts, name)
+	was := slices.Contains(before.Clients(), name)
+	is := slices.Contains(after.Clients(), name)
 	return was != is || was && !slices.Equal(differingWords(before, after), []string{clientWord})
 }

@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"iter"
-	"math"
 	"slices"
 	"time"
 )
@@ -46,7 +45,7 @@ func (c Change) Omitted() (sum Counts) {
 
 func (c *Counts) add(other Counts, edits []Edit) {
 	for kind, n := range other {
-		c[kind] += min(n, math.MaxInt32-c[kind])
+		c[kind] += n
 	}
 	for _, e := range edits {
 		c[e.Kind]++

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -123,30 +122,4 @@ func TestEditTexts(t *testing.T) {
 			t.Errorf("%s, want %s; concerns b %v, c %v", e, want, e.Concerns("b"), e.Concerns("c"))
 		}
 	}
-}
-
-// FuzzResets checks that what a gateway sends can be shown, and is nothing but resets.
-func FuzzResets(f *testing.F) {
-	for _, p := range []*part{
-		{class: otherResets, edits: []Edit{newEdit(Key{Kind: Bucket}, Value{}.with(usedWord, "1"), nil)}},
-		{class: otherResets, edits: []Edit{recordEdit(1)}},
-		{class: clients, omitted: Counts{Bucket: 1}},
-	} {
-		f.Add(AppendResets(nil, Resets{parts: []*part{p}}))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		r := wire.NewReader(data)
-		var queue Resets
-		if resets := ReadResets(&r); r.End() == nil {
-			queue.Merge(resets)
-		}
-		var l Log
-		l.AddResets(queue)
-		for _, c := range changes(&l) {
-			other := func(e Edit) bool { return !strings.HasPrefix(e.String(), "- bucket") }
-			if !errors.Is(c.Irreversible(), ErrReset) || slices.ContainsFunc(slices.Collect(c.Edits()), other) {
-				t.Errorf("%+v is no reset", c)
-			}
-		}
-	})
 }

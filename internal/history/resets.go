@@ -3,7 +3,6 @@ package history
 import (
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -44,7 +43,7 @@ func (r *Resets) Note(origin Origin, buckets []Erased, policies *policy.View) {
 	}
 }
 
-func isQuota(r *policy.Rule) bool { return r != nil && r.Window >= int64(24*time.Hour) }
+func isQuota(r *policy.Rule) bool { return r != nil && policy.IsQuota(r.Spec) }
 
 // Merge adds the resets of other.
 func (r *Resets) Merge(other Resets) {

@@ -103,6 +103,9 @@ func recordValue(r *policy.Record) Value {
 	return v
 }
 
+// Clients returns the values of CLIENT in a policy.
+func (v Value) Clients() []string { return v.field(clientWord).Texts }
+
 // expires returns the end of a temporary policy or a grant in Unix nanoseconds, and 0 for other values.
 func (v Value) expires() int64 {
 	if text := v.text(expiresWord); text != "" {

@@ -49,6 +49,9 @@ type reversal struct {
 // not versions, so several changes of one thing can be undone from the last to the first.
 func (s State) Reverse(c Change, now int64) Plan {
 	var plan Plan
+	if now-c.Time >= policy.CountsKeptFor {
+		plan.Notes = append(plan.Notes, "the change is over 24 hours old, so any counts that it ended do not return")
+	}
 	all, byKey := reversals(c)
 	for _, r := range all {
 		r.current = s.withheld(r.Key).at(now)

@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/slotstore"
 	"github.com/rlserver/rlserver/policy"
@@ -129,6 +130,14 @@ func (n *Node) openOps() {
 		Backups:   n.backups,
 		Activity:  n.activity.Request,
 		ListUsage: n.engine.ListUsage,
+	}
+	if n.member != nil {
+		n.ops.History = n.member.History()
+		n.ops.NoteReset = n.member.NoteReset
+		n.ops.Signed = func(origin history.Origin) ops.Stores {
+			policies, records, domains := n.member.Signed(origin)
+			return ops.Stores{Policies: policies, Records: records, Domains: domains}
+		}
 	}
 }
 

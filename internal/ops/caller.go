@@ -66,6 +66,7 @@ const (
 	Unblock       Action = "unblock"
 	Reset         Action = "reset"
 	Restore       Action = "restore"
+	Undo          Action = "undo" // needs only the commands for its edits
 )
 
 // Commands returns the commands that a caller needs for the action.

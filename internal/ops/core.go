@@ -57,6 +57,7 @@ type Core struct {
 	Log *slog.Logger
 
 	Signed    func(history.Origin) Stores // the stores whose writes the history attributes to an origin
+	History   history.Store               // nil on a gateway
 	NoteReset func(history.Origin, []history.Erased)
 
 	Clients   Clients

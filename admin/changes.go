@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/ops"
+)
+
+// The numbers of changes in a response.
+const (
+	changesShown  = 20
+	changesOfName = 5 // in the view of a client or a policy
+	maxChanges    = 1000
+)
+
+func historyQuery(r *http.Request) (ops.HistoryQuery, error) {
+	count, err1 := countParameter(r, changesShown, maxChanges)
+	id, err2 := idParameter(r, "id")
+	from, err3 := idParameter(r, "from")
+	q := ops.HistoryQuery{Name: r.FormValue("name"), ID: id, From: from, Count: int(count)}
+	if id != 0 && from != 0 {
+		return q, errors.New("give either id or from")
+	}
+	return q, cmp.Or(err1, err2, err3)
+}
+
+func idParameter(r *http.Request, name string) (uint64, error) {
+	text := r.FormValue(name)
+	id, err := input.Int(cmp.Or(text, "0"))
+	if text != "" && (err != nil || id < 1) {
+		return 0, problemf(http.StatusBadRequest, "%s must be the ID of a change, such as 17, got %.40q", name, text)
+	}
+	return uint64(id), nil
+}
+
+func (s *Server) listHistory(w http.ResponseWriter, r *http.Request) error {
+	q, err := historyQuery(r)
+	if err != nil {
+		return err
+	}
+	page, err := s.ops.ListHistory(r.Context(), s.caller(r), q)
+	return respond(w, page, err)
+}
+
+func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
+	var q adminapi.Undo
+	dryRun, badQuery := boolParameter(r, "dry_run")
+	text, err := s.readBody(w, r, maxFormBody)
+	switch {
+	case !sendsJSON(r):
+		err = problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
+	case err == nil && (!decodeObject(text, &q) || q.ID == 0):
+		err = errors.New(`the body must be like {"id": 17} or {"id": 17, "force": true}`)
+	}
+	if err := cmp.Or(err, badQuery, refuseConditions(r)); err != nil {
+		return s.ops.Refuse(s.caller(r), ops.Undo, "", err)
+	}
+	result, err := s.ops.Undo(r.Context(), s.caller(r), q, dryRun)
+	return respond(w, result, err)
+}
+
+// historyView is the view History, or the changes of one name in another view.
+type historyView struct {
+	adminapi.History
+	ops.HistoryQuery
+	Err error
+}
+
+// newHistoryView returns the changes that belong to the view of r, or nil.
+func (s *Server) newHistoryView(r *http.Request, subject adminapi.Subject) *historyView {
+	v, own := &historyView{}, viewName(r) == "history"
+	if own {
+		v.HistoryQuery, v.Err = historyQuery(r)
+	} else {
+		v.Name = cmp.Or(subject.Client, subject.Policy, subject.Key, subject.Range, r.URL.Query().Get("usage"))
+		v.Count = changesOfName
+	}
+	if v.Local = true; v.Err == nil && (own || v.Name != "") {
+		v.History, v.Err = s.ops.ListHistory(r.Context(), s.caller(r), v.HistoryQuery)
+	}
+	if !own && len(v.Changes) == 0 {
+		return nil
+	}
+	return v
+}
+
+// URL returns the link to the changes of the same name, with an ID as the given parameter.
+func (v *historyView) URL(parameter string, id uint64) string {
+	return "/history?" + url.Values{"name": {v.Name}, parameter: {strconv.FormatUint(id, 10)}}.Encode()
+}

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+const undoHelp = `It shows what it will do, asks on a terminal, and makes the reverse of a change
+from rlserver history, all or none. That is a new change, which can be undone
+too. Within 24 hours, the counts of quotas and the billing dates also return.
+It refuses if something has changed again since, or cannot be restored, and says
+what --force would do. The default --timeout is 1m.
+
+Examples:
+  rlserver undo 17 --dry-run
+  rlserver undo 17
+`
+
+func undo(c *call) action {
+	var q adminapi.Undo
+	var dryRun bool
+	c.boolFlag(&dryRun, "dry-run", "only show what it would do")
+	c.boolFlag(&q.Force, "force", "overwrite later changes, and leave out what cannot be restored")
+	return func(ctx context.Context) error {
+		id, err := input.Int(c.words[0])
+		if err != nil || id < 1 {
+			return fmt.Errorf("ID must be a number from rlserver history, such as 17, got %q", c.words[0])
+		}
+		q.ID = uint64(id)
+		if !c.isSet("timeout") {
+			c.server.timeout = time.Minute
+		}
+		if err := previewUndo(ctx, c, q, dryRun); err != nil || dryRun {
+			return err
+		}
+		var result adminapi.Undone
+		return c.show(ctx, postRequest(adminapi.UndoPath, nil, q), "edits", &result, func() {
+			if result.ID == 0 {
+				fmt.Fprintln(c.Stdout, "Nothing was changed.")
+			} else {
+				fmt.Fprintf(c.Stdout, "Change %d is undone. The undo is change %d.\n", q.ID, result.ID)
+			}
+		})
+	}
+}
+
+// previewUndo shows the plan. It returns an error if the undo must not follow.
+func previewUndo(ctx context.Context, c *call, q adminapi.Undo, dryRun bool) (err error) {
+	preview := postRequest(adminapi.UndoPath, url.Values{"dry_run": {"true"}}, q)
+	preview.changes = false
+	var plan adminapi.Undone
+	if !c.json || dryRun {
+		err = c.show(ctx, preview, "edits", &plan, func() { printUndo(c.Stdout, &plan) })
+	} else if _, err = c.server.decode(ctx, preview, "edits", &plan); err == nil {
+		printUndo(c.Stderr, &plan) // the standard output is for the result
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(plan.Conflicts) > 0 && !q.Force:
+		return errors.New("there are conflicts: undo later changes first, or add --force")
+	case dryRun:
+		return nil
+	}
+	return c.confirm(ctx, "Undo it?")
+}
+
+func printUndo(w io.Writer, plan *adminapi.Undone) {
+	printLines(w, []string{describeOrigin(plan.Of), "An undo does this:"})
+	printEdits(w, plan.EditList)
+	if len(plan.Edits) == 0 {
+		fmt.Fprintln(w, "  nothing")
+	}
+	for _, note := range plan.Notes {
+		printWrapped(w, "Note: ", note)
+	}
+	for _, conflict := range plan.Conflicts {
+		printWrapped(w, "Conflict: ", conflict)
+	}
+}

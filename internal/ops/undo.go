@@ -1,0 +1,108 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/history"
+)
+
+// linesOfUndo limits the edits, the conflicts and the notes in the result of an undo.
+const linesOfUndo = 20
+
+// Undo makes the reverse of a change as a new change, all or none. A conflict is an error, unless the undo is
+// forced or a dry run.
+func (c *Core) Undo(ctx context.Context, caller Caller, q adminapi.Undo, dryRun bool) (_ adminapi.Undone, err error) {
+	a := c.begin(caller, Undo)
+	a.dryRun = dryRun
+	a.add("change", q.ID, "force", q.Force)
+	defer func() { err = a.end(err) }()
+	of, plan, err := c.planUndo(ctx, caller, q.ID)
+	if err != nil {
+		return adminapi.Undone{}, err
+	}
+	result := showPlan(of, plan)
+	switch {
+	case dryRun:
+		_, err = c.History.View().Apply(plan.Edits, 0, c.Now())
+	case len(plan.Conflicts) > 0 && !q.Force:
+		err = errorf(Conflict, "conflict 1 of %d: %s", len(plan.Conflicts), plan.Conflicts[0])
+	case len(plan.Edits) > 0:
+		a.add("changes", len(plan.Edits))
+		origin := a.origin()
+		origin.Action = fmt.Sprint(Undo, " ", q.ID)
+		origin.Batch = ""
+		result.ID, err = Wait(ctx, func(done func(uint64, error)) { c.History.Undo(origin, q.ID, plan.Edits, done) })
+	}
+	return result, err
+}
+
+// planUndo fails unless the caller sees all of the change, and may make all edits of its reverse.
+func (c *Core) planUndo(ctx context.Context, caller Caller, id uint64) (of adminapi.Change, plan history.Plan, _ error) {
+	r, err := c.historyReader(caller)
+	if err != nil {
+		return of, plan, err
+	}
+	view, err := Wait(ctx, c.History.Latest)
+	if err != nil {
+		return of, plan, err
+	}
+	change, _ := view.Log.Get(id)
+	of, seen := r.show(change, HistoryQuery{})
+	if !seen {
+		return of, plan, errNoChange(id)
+	}
+	if err := change.Irreversible(); err != nil {
+		return of, plan, errorf(Conflict, "change %d: %w", id, err)
+	}
+	plan = view.Reverse(change, c.Now())
+	unseen := func(e history.Edit) bool { return !r.seesEdit(e) }
+	if slices.ContainsFunc(slices.Collect(change.Edits()), unseen) || slices.ContainsFunc(plan.Edits, unseen) {
+		return of, plan, errorf(Forbidden, "this user may not see all that the undo of change %d touches", id)
+	}
+	for _, e := range plan.Edits {
+		if err := caller.mayEdit(e); err != nil {
+			return of, plan, err
+		}
+	}
+	return of, plan, nil
+}
+
+// mayEdit fails unless the caller could make an edit, which it sees, without an undo.
+func (c Caller) mayEdit(e history.Edit) error {
+	action := SetClient
+	switch {
+	case e.Kind == history.Domain && !c.Runs(adminCategory):
+		return errorf(Forbidden, "a change of Envoy's domains needs %s", adminCategory)
+	case e.Kind == history.Domain:
+		action = ApplyDomains
+	case e.Kind == history.Grant:
+		action = Grant
+	case e.Kind == history.Policy && e.Deletes():
+		action = DeletePolicy
+	case e.Kind == history.Policy:
+		action = SetPolicy
+	case e.Deletes():
+		action = DeleteClient
+	}
+	return c.Check(action.Commands()...)
+}
+
+func showPlan(of adminapi.Change, plan history.Plan) adminapi.Undone {
+	result := adminapi.Undone{Of: of, Conflicts: firstLines(plan.Conflicts), Notes: firstLines(plan.Notes)}
+	result.Edits = []adminapi.Edit{}
+	for _, e := range plan.Edits[:min(len(plan.Edits), linesOfUndo)] {
+		result.Edits = append(result.Edits, showEdit(e))
+	}
+	result.More = len(plan.Edits) - len(result.Edits)
+	return result
+}
+
+func firstLines(lines []string) []string {
+	if len(lines) <= linesOfUndo {
+		return lines
+	}
+	return append(lines[:linesOfUndo:linesOfUndo], fmt.Sprintf("and %d more", len(lines)-linesOfUndo))
+}
