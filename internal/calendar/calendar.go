@@ -47,6 +47,15 @@ func New(period Period, anchor, zone string) (*limit.Calendar, error) {
 	return Parse(period.String() + " " + cmp.Or(anchor, defaultAnchor) + " " + cmp.Or(zone, "UTC"))
 }
 
+// SameDates reports whether windows of that many months begin on the same day of the same months, and
+// at the same time, with both anchors. Each is a result of FormatAnchor, or empty.
+func SameDates(months int, anchor, other string) bool {
+	a, _ := ParseAnchor(cmp.Or(anchor, defaultAnchor))
+	b, _ := ParseAnchor(cmp.Or(other, defaultAnchor))
+	apart := 12*(b.Year()-a.Year()) + int(b.Month()-a.Month())
+	return apart%months == 0 && a.AddDate(0, apart, 0).Equal(b)
+}
+
 // WithAnchor returns the calendar with the period and zone of c, and with anchor, a result of FormatAnchor.
 // For any other anchor it returns c.
 func WithAnchor(c *limit.Calendar, anchor []byte) *limit.Calendar {

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"flag"
 	"fmt"
@@ -31,6 +33,8 @@ type adminClient struct {
 	http      *http.Client
 	call      *call
 	rights    string // what the user needs, for messages
+
+	batch string // if not empty, the history lists all writing requests as one change
 
 	answered bool // the server has answered a request, so --url is right
 	unknown  bool // a change may have been made without a confirmation
@@ -78,6 +82,13 @@ func (r *adminClient) open(c *call, rights string) error {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return nil
+}
+
+// beginBatch makes the following writing requests one change in the history.
+func (r *adminClient) beginBatch() {
+	var id [16]byte
+	_, _ = rand.Read(id[:]) // it never fails
+	r.batch = hex.EncodeToString(id[:])
 }
 
 // onThisMachine reports whether host is a loopback address or an address of a local interface.

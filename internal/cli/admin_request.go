@@ -115,6 +115,9 @@ func (r *adminClient) stream(ctx context.Context, q request, passwords []string)
 	if err != nil {
 		return nil, err
 	}
+	if q.changes && r.batch != "" {
+		req.URL.RawQuery += "&batch=" + r.batch
+	}
 	if len(passwords) > 0 {
 		req.SetBasicAuth(r.user, passwords[0])
 	}
@@ -249,7 +252,8 @@ func (r *adminClient) statusError(q request, response *http.Response) error {
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
 		hint = fmt.Sprintf(": redirects are not followed; you may need to point --url at the server of %q", response.Header.Get("Location"))
 	}
-	return &responseError{response.StatusCode, fmt.Sprintf("%s answers %d: %s%s", r.endpoint(q), response.StatusCode, detail, hint)}
+	message := fmt.Sprintf("%s answers %d: %s%s", r.endpoint(q), response.StatusCode, detail, hint)
+	return &responseError{response.StatusCode, message}
 }
 
 // noResponseError is a request that got no response.

@@ -49,7 +49,8 @@ func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
 	if p.Dial == nil {
 		p.Dial = new(net.Dialer).DialContext
 	}
-	c := &call{Process: p, command: cmd, words: rest, flags: flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)}
+	c := &call{Process: p, command: cmd, words: rest}
+	c.flags = flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)
 	return c.report(c.execute(ctx)), true
 }
 

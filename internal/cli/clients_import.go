@@ -28,6 +28,9 @@ are sent. Keys are added, never revoked. An empty cell removes its value, and
 an absent column keeps it. The whole file is checked before the first change.
 An import that stops halfway exits with 2, and can be repeated.
 
+Harmful effects, such as "moves 96 billing dates", come first, on standard
+error. On a terminal, the command then asks before it changes anything.
+
 Examples:
   rlserver clients import --dry-run customers.csv
   rlserver clients import --replace --password-file admin.secret customers.csv
@@ -45,6 +48,7 @@ type importer struct {
 
 	dryRun, replace bool
 	warnings        []string // of the server, without repeats
+	effects         []string // the harmful ones
 }
 
 func importClients(c *call) action {
@@ -58,6 +62,12 @@ func (im *importer) run(ctx context.Context) error {
 	plan, err := im.plan(ctx)
 	if err != nil {
 		return err
+	}
+	if len(im.effects) > 0 && !im.dryRun {
+		question := fmt.Sprintf("Add %d, change %d and delete %d records?", plan.Added, plan.Changed, plan.Deleted)
+		if err := im.confirm(ctx, question); err != nil {
+			return err
+		}
 	}
 	format := "a dry run: %d to add, %d to change, %d to delete, %d unchanged\n"
 	if !im.dryRun {
@@ -76,6 +86,7 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
+	defer func() { im.warn(name+": ", slices.Concat(im.effects, file.Notes, im.warnings)) }()
 	existing := (*policy.Records)(nil).Copy()
 	if err := im.server.eachRecord(ctx, true, existing.Put); err != nil {
 		return recordfile.Plan{}, err
@@ -84,22 +95,41 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	if err == nil {
 		err = im.checkRights(ctx, plan.Changes)
 	}
-	im.warn(name+": ", im.warnings)
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
+	im.effects = im.effectsOf(ctx, plan)
 	return plan, nil
 }
 
-// readRecordFile reads the file at path, or stdin if path is -, and prints its warnings.
+func (im *importer) effectsOf(ctx context.Context, plan recordfile.Plan) (effects []string) {
+	var rules []*policy.Rule
+	if len(plan.Harm.Anchors) > 0 {
+		if all, err := im.server.policies(ctx); err == nil { // a user with only @clients cannot read them
+			rules = all
+		}
+	}
+	add := func(verb string, n int, noun string) {
+		if n > 0 {
+			effects = append(effects, verb+" "+amount(int64(n), noun, noun+"s"))
+		}
+	}
+	add("deletes", plan.Deleted, "record")
+	add("revokes", plan.Harm.RevokedKeys, "API key")
+	add("moves", plan.Harm.MovedDates(rules), "billing date")
+	add("removes the tier of", plan.Harm.LostTiers, "client")
+	return effects
+}
+
+// readRecordFile reads the file at path, or stdin if path is -. It prints the file's notes only if it fails.
 func (c *call) readRecordFile(path string) (name string, _ *recordfile.File, _ error) {
 	name, raw, err := readLargeArgument(path, c.Stdin)
 	if err != nil {
 		return "", nil, err
 	}
 	file, err := recordfile.Read(raw)
-	c.warn(name+": ", file.Notes)
 	if err != nil {
+		c.warn(name+": ", file.Notes)
 		return "", nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return name, file, nil
@@ -141,6 +171,7 @@ func (im *importer) checkRights(ctx context.Context, changes []*recordfile.Chang
 
 // write makes the changes. Its error says how far it came.
 func (im *importer) write(ctx context.Context, changes []*recordfile.Change) error {
+	im.server.beginBatch()
 	for done := 0; done < len(changes); {
 		n, _, err := im.sendBatch(ctx, changes[done:], false)
 		if err != nil && done == 0 && !im.server.unknown {

@@ -27,6 +27,7 @@ type recordHost struct {
 	url     string
 	bodies  strings.Builder
 	batches []int
+	ids     []string // the parameters "batch"
 	// fault returns the error of a write, counted from 1, and whether the write takes effect anyway.
 	fault    func(write int) (applied bool, err error)
 	patience int // retries of one request
@@ -89,6 +90,7 @@ func hostRecords(t *testing.T) *recordHost {
 		body, _ := io.ReadAll(r.Body)
 		h.mu.Lock()
 		h.bodies.Write(body)
+		h.ids = append(h.ids, r.URL.Query()["batch"]...)
 		h.mu.Unlock()
 		r.Body = io.NopCloser(strings.NewReader(string(body)))
 		r.Header.Del("Expect")

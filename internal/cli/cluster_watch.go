@@ -75,7 +75,7 @@ func (c *call) watchOverRedis(ctx context.Context, addr string, secure bool) err
 	if err != nil {
 		return err
 	}
-	defer node.conn.Close() //nolint:errcheck // nothing was changed
+	defer node.conn.Close()
 	if err := node.login(ctx, c); err != nil {
 		return err
 	}

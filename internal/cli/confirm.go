@@ -23,10 +23,12 @@ func AreTerminals(streams ...any) bool {
 
 var errDeclined = errors.New("not confirmed; answer yes, or add --yes")
 
+func (c *call) asks() bool { return c.Interactive && !c.yes }
+
 // confirm asks on a terminal, and fails unless the answer is y or yes. With --yes and in a script, it
 // asks nothing and succeeds.
 func (c *call) confirm(ctx context.Context, question string) error {
-	if !c.Interactive || c.yes {
+	if !c.asks() {
 		return nil
 	}
 	fmt.Fprintf(c.Stderr, "%s [y/N] ", question)

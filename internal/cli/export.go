@@ -121,7 +121,7 @@ func exportClients(c *call) action {
 // eachRecord passes all records to use, in name order and without versions. With latest, it waits for a
 // leader, and the records include every earlier change through any node; a gateway refuses that.
 func (r *adminClient) eachRecord(ctx context.Context, latest bool, use func(*policy.Record)) error {
-	q := getRequest(clientsPath, url.Values{"count": {strconv.Itoa(recordPage)}, "latest": {strconv.FormatBool(latest)}})
+	q := getRequest(clientsPath, url.Values{"count": {strconv.Itoa(recordPage)}, "latest": {fmt.Sprint(latest)}})
 	q.retry = latest
 	return r.eachPage(ctx, q, func(response []byte) (string, error) {
 		q.query.Del("latest") // the node has caught up

@@ -24,6 +24,9 @@ Temporary policies (those with EXPIRES) are neither deleted nor changed.
 The server applies all changes or none. The output marks each policy as
 added (+), changed (~) or deleted (-).
 
+Harmful effects, such as "ends the month of 997 clients", come first, on
+standard error. On a terminal, the command then asks before it changes anything.
+
 Examples:
   rlserver policies apply --dry-run policies.yaml
   rlserver policies apply --password-file admin.secret policies.yaml
@@ -39,8 +42,8 @@ func applyPolicies(c *call) action {
 		if err != nil {
 			return err
 		}
-		var result applyResult
-		if _, err := c.server.decode(ctx, opts.request(policiesPath, file.text), "changes", &result); err != nil {
+		result, err := c.previewAndApply(ctx, file, opts)
+		if err != nil {
 			return fmt.Errorf("%s: %w", file.name, err)
 		}
 		file.printWarnings(c, result.Warnings...)
@@ -48,6 +51,32 @@ func applyPolicies(c *call) action {
 		printChanges(c.Stdout, result.Changes, opts.dryRun)
 		return nil
 	}
+}
+
+// previewAndApply prints the harmful effects that a dry run finds, and lets a person decline them.
+func (c *call) previewAndApply(ctx context.Context, file policyFile, opts applyOptions) (applyResult, error) {
+	send := func(opts applyOptions) (result applyResult, err error) {
+		_, err = c.server.decode(ctx, opts.request(policiesPath, file.text), "changes", &result)
+		return result, err
+	}
+	preview, err := send(applyOptions{dryRun: true, keep: opts.keep})
+	c.warn(file.name+": ", preview.Effects)
+	switch {
+	case opts.dryRun, isRefusal(err), err != nil && c.asks():
+		return preview, err
+	case err != nil: // a script's outcome must not depend on the dry run, which takes longer
+		result, err := send(opts)
+		if err == nil {
+			c.warn(file.name+": ", []string{"its effects are unknown, because the dry run failed"})
+		}
+		return result, err
+	case len(preview.Effects) > 0 && c.asks():
+		printLines(c.Stderr, preview.Changes)
+		if err := c.confirm(ctx, "Apply these changes?"); err != nil {
+			return preview, err
+		}
+	}
+	return send(opts)
 }
 
 // applyOptions holds the flags that the apply commands share.
@@ -72,6 +101,7 @@ func (o *applyOptions) request(path string, body []byte) request {
 // applyResult is the server's response to a policy file.
 type applyResult struct {
 	Changes   []string // the changes that the server made, or would make in a dry run
+	Effects   []string // in a dry run, what the changes do to counts
 	Temporary []string // notes on the temporary policies that it left alone
 	Warnings  []string // those about the file, and about conflicts with the policies that stay
 }

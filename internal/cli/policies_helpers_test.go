@@ -141,7 +141,8 @@ type outcome struct {
 
 func runPolicyWords(t *testing.T, environment map[string]string, stdin string, words ...string) outcome {
 	t.Helper()
-	p := Process{Stdin: strings.NewReader(stdin), LookupEnv: lookupWith(func(name string) string { return environment[name] })}
+	getenv := func(name string) string { return environment[name] }
+	p := Process{Stdin: strings.NewReader(stdin), LookupEnv: lookupWith(getenv)}
 	return runIn(t.Context(), p, "policies", words...)
 }
 

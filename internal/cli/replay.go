@@ -151,6 +151,7 @@ func (c *replayCommand) readClients() error {
 	if err != nil {
 		return err
 	}
+	c.warn(name+": ", file.Notes)
 	if c.options.Records, err = file.Records(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ safe under traffic, and can be repeated. A restored strict bucket starts empty.
 Examples:
   rlserver restore --dry-run limits.backup
   rlserver restore limits.backup
+  rlserver restore --only policies,clients --force limits.backup
   rlserver restore --buckets node1/buckets node2/buckets node3/buckets
 `
 
@@ -47,12 +49,14 @@ type restoreRun struct {
 	*call
 
 	options  backup.Options
+	only     []backup.Kind // none means all
 	progress progress
 	result   backup.Report
 }
 
 func restore(c *call) action {
 	x := restoreRun{call: c, progress: newProgress(c.Stderr)}
+	c.flags.Func("only", "restore only these `kinds`, separated by commas: "+oneOf(kindNames()), x.addKinds)
 	var fromDirs bool
 	c.boolFlag(&fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
 	c.boolFlag(&x.options.Force, "force", "let the backup's version win, also for buckets")
@@ -61,6 +65,10 @@ func restore(c *call) action {
 		if len(c.words) == 0 || len(c.words) > 1 && !fromDirs {
 			return c.wrongArguments("one FILE, or --buckets and directories")
 		}
+		if fromDirs && slices.ContainsFunc(x.only, func(k backup.Kind) bool { return k != backup.KindBuckets }) {
+			return errors.New("with --buckets, --only can name nothing but buckets")
+		}
+		c.server.beginBatch()
 		if fromDirs {
 			return x.run(ctx, func(use func(backup.Part) error) error {
 				return backup.ReadDirs(c.words, time.Now().UnixNano(), use)
@@ -73,6 +81,24 @@ func restore(c *call) action {
 		defer file.Close() //nolint:errcheck // it was only read
 		return x.run(ctx, fileSource(file))
 	}
+}
+
+// kindNames returns the names of the kinds from backup.KindPolicies on.
+func kindNames() []string { return []string{"policies", "domains", "clients", "grants", "buckets"} }
+
+func (x *restoreRun) addKinds(list string) error {
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.Index(kindNames(), strings.ToLower(strings.TrimSpace(name)))
+		if i < 0 {
+			return fmt.Errorf("want %s, got %q", oneOf(kindNames()), name)
+		}
+		x.only = append(x.only, backup.KindPolicies+backup.Kind(i))
+	}
+	return nil
+}
+
+func (x *restoreRun) restores(kind backup.Kind) bool {
+	return x.only == nil || slices.Contains(x.only, kind)
 }
 
 func openBackup(path string) (*os.File, error) {
@@ -116,6 +142,9 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 	}
 	if err == nil {
 		err = source(func(p backup.Part) error {
+			if !x.restores(p.Kind) {
+				return nil
+			}
 			defer x.progress.show("restoring", &sent)
 			return errors.Join(x.send(ctx, &p), sent.add(p))
 		})
@@ -172,14 +201,14 @@ func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
 
 func (x *restoreRun) printReport() {
 	r := &x.result
-	row := func(kind string, c backup.Counts) []string {
-		return strings.Fields(fmt.Sprintln(kind, c.Added, c.Replaced, c.Same, c.Kept, c.Ended, c.Refused))
+	rows := [][]string{{"KIND", "ADDED", "REPLACED", "SAME", "KEPT", "ENDED", "REFUSED"}}
+	for i, c := range []backup.Counts{r.Policies, r.Domains, r.Clients, r.Grants, r.Buckets} {
+		if x.restores(backup.KindPolicies + backup.Kind(i)) {
+			row := fmt.Sprintln(kindNames()[i], c.Added, c.Replaced, c.Same, c.Kept, c.Ended, c.Refused)
+			rows = append(rows, strings.Fields(row))
+		}
 	}
-	printTable(x.Stdout, [][]string{
-		{"KIND", "ADDED", "REPLACED", "SAME", "KEPT", "ENDED", "REFUSED"},
-		row("policies", r.Policies), row("domains", r.Domains), row("clients", r.Clients),
-		row("grants", r.Grants), row("buckets", r.Buckets),
-	})
+	printTable(x.Stdout, rows)
 	if r.Emptied > 0 {
 		fmt.Fprintf(x.Stdout, "%s empty.\n", amount(r.Emptied, "strict bucket starts", "strict buckets start"))
 	}

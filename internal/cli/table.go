@@ -93,7 +93,7 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "policies apply", args: "FILE", summary: "replace the server's policies",
 		help: applyHelp, exits: writeExits, define: applyPolicies, check: oneInput,
-		rights: applyRights, ifUnknown: "The policies" + applyAgain, reassures: true,
+		rights: applyRights, ifUnknown: "The policies" + applyAgain, asks: true, reassures: true,
 	}, {
 		name: "policies export", summary: "print the server's policies",
 		help: exportHelp, exits: readExits, define: exportPolicies, check: noOutputFile, rights: applyRights,
@@ -105,7 +105,7 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "clients import", args: "FILE", summary: "add and change the server's records",
 		help: importHelp, exits: writeExits, define: importClients, check: oneInput,
-		rights: clientsRights, ifUnknown: "The records" + applyAgain, reassures: true,
+		rights: clientsRights, ifUnknown: "The records" + applyAgain, asks: true, reassures: true,
 	}, {
 		name: "clients export", summary: "print the server's records",
 		help: clientsExportHelp, exits: readExits, define: exportClients, check: noOutputFile, rights: clientsRights,

@@ -30,7 +30,8 @@ func top(c *call) action {
 			query.Set("policy", *policy)
 		}
 		var top adminapi.Top
-		return c.show(ctx, getRequest("/v1/top", query), "rows", &top, func() { printTop(c.Stdout, &top, query.Get("by")) })
+		q := getRequest("/v1/top", query)
+		return c.show(ctx, q, "rows", &top, func() { printTop(c.Stdout, &top, query.Get("by")) })
 	}
 }
 

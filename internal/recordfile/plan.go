@@ -15,12 +15,17 @@ type Plan struct {
 	Changes []*Change
 
 	Added, Changed, Unchanged, Deleted int
+
+	Harm Harm
 }
 
 // Plan applies the file to a copy of existing. With replace, it deletes the records that the file omits.
 // The error lists the invalid rows, or else those that conflict with each other or with a record.
 func (f *File) Plan(existing *policy.Records, replace bool) (Plan, error) {
-	return f.apply(existing, existing.Copy(), replace)
+	records := existing.Copy()
+	p, err := f.apply(existing, records, replace)
+	p.Harm = findHarm(p.Changes, existing, records)
+	return p, err
 }
 
 // Records returns what an import into an empty server stores. It fails as Plan does.

@@ -299,3 +299,22 @@ func TestDamagedBackupChangesNothing(t *testing.T) {
 		expectRun(t, target, "restore "+file, 2, `policy "log" cannot be restored: LIMIT must be at most 10 `, "buckets 600 0")
 	})
 }
+
+func TestRestoreOnlySomeKinds(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		from, to := standalone(t), standalone(t)
+		q := fill(t, []*harness.Node{from})
+		file := filepath.Join(t.TempDir(), "file")
+		expectRun(t, from, "backup "+file, 0)
+		restore := "restore " + file
+		expectRun(t, to, restore+" --only policies,keys", 1, `want policies, domains, clients, grants or buckets, got "keys"`)
+		expectRun(t, to, restore+" --only=", 1, `got ""`)
+		expectRun(t, to, restore+" --buckets --only clients", 1, "nothing but buckets")
+		expectRun(t, to, restore+" --only domains --dry-run", 0, "REFUSED\ndomains 1 .*\nThis was a dry run")
+		expectRun(t, to, restore+" --only Clients,policies", 0, "REFUSED\npolicies 4 .*\nclients 1 .*\n$")
+		expectReply(t, to, "DBSIZE", ":0")
+		expectRun(t, to, restore+" --only grants --only buckets", 0, "REFUSED\ngrants 1 .*\nbuckets 7")
+		q.check(t, to)
+		expectRun(t, to, restore+" --dry-run", 0, "policies 0 0 4 .*\ndomains 1 0 0 .*\nclients 0 0 1 .*\ngrants 0 0 1 ")
+	})
+}
