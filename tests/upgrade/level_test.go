@@ -53,7 +53,7 @@ func incidentPolicies() []string {
 const someDomain = "domain: shop\ndescriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 5}}]\n"
 
 // testLevel upgrades a cluster with an old and a new gateway from feature level 3 (the features of
-// 0.1.0) to 4, and then to 5. New features must be refused while a member is old, and new
+// 0.1.0) to 4, and then to 7. New features must be refused while a member is old, and new
 // kinds of policy also while an old gateway is connected. After the first use of a new feature, an
 // old binary must not start as a member.
 func testLevel(t *testing.T, bin binaries) {
@@ -91,9 +91,11 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("a rollback after refused policies")
 	buckets := newBuckets(t, n1, "plain", 100)
+	must(t, matches(n2.http(t, http.MethodGet, "/v1/history", ""), `"changes": ?\[\].*node n3`+tooOld))
 	restart(t, bin.current, n3)
-	checkPolicies(t, []*node{n1, n2, n3, oldGateway}, changePolicy(t, n1))
+	restart(t, bin.released, oldGateway) // it is now connected, even if it followed n3
 	for _, n := range nodes {
+		awaitStatus(t, n, "feature_level", "7")
 		checkPoliciesRefused(t, bin, n, "gateway old")
 	}
 	chargeAll(t, n3, buckets)
@@ -103,7 +105,7 @@ func testLevel(t *testing.T, bin binaries) {
 	t.Log("the first IDs arrive through a gateway")
 	restart(t, bin.current, n3)
 	settle(t, nodes)
-	checkPolicies(t, []*node{n1, n2, n3, newGateway}, changePolicy(t, n1))
+	restart(t, bin.current, newGateway) // it now knows that all members are new
 	chargeAll(t, newGateway, buckets)
 	for _, request := range newRequests() {
 		must(t, newGateway.do(strings.Fields(request)...).Error())
@@ -111,8 +113,11 @@ func testLevel(t *testing.T, bin binaries) {
 	awaitStatus(t, n1, "feature_level_used", "4")
 	checkCannotStart(t, bin.released, late, "node n4"+tooOld)
 
-	t.Log("the old gateway still works, also after a restart")
+	t.Log("the old gateway still works, also after an undo and a restart")
 	checkPolicies(t, []*node{oldGateway}, changePolicy(t, n1))
+	undo := exec.CommandContext(t.Context(), filepath.Join(bin.current, "rlserver"), "undo", "1", "--url", n1.adminURL(t))
+	must(t, undo.Run())
+	checkPolicies(t, []*node{oldGateway}, policies(t, n1))
 	restart(t, bin.released, oldGateway)
 	chargeAll(t, oldGateway, buckets)
 	checkBuckets(t, []*node{n3, oldGateway}, buckets)
@@ -123,14 +128,14 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("the old gateway works without the Envoy domains, also after a restart")
 	eventually(t, func() error { return matches(n2.http(t, http.MethodPut, "/v1/envoy", someDomain), "^200 ") })
-	awaitStatus(t, n3, "feature_level_used", "5")
+	awaitStatus(t, n3, "feature_level_used", "7")
 	checkPolicies(t, []*node{oldGateway}, changePolicy(t, n1))
 	restart(t, bin.released, oldGateway)
 	chargeAll(t, oldGateway, buckets)
 
 	t.Log("a rollback after the first use")
 	stop(t, syscall.SIGTERM, n3)
-	checkCannotStart(t, bin.released, n3, "this directory needs feature level 5: upgrade this node")
+	checkCannotStart(t, bin.released, n3, "this directory needs feature level 7: upgrade this node")
 	start(t, bin.current, n3)
 	must(t, matches(n3.http(t, http.MethodGet, "/v1/envoy", ""), "^200 OK"+regexp.QuoteMeta(someDomain)+"$"))
 	checkBuckets(t, nodes, buckets)
@@ -172,9 +177,11 @@ func testRollbackEnds(t *testing.T, bin binaries) {
 	t.Parallel()
 	nodes := newNodes(t, 1, "--sync", "always")
 	n := nodes[0]
-	start(t, bin.current, n)
-	setPolicies(t, n, "current")
-	buckets := newBuckets(t, n, "plain", 10)
+	start(t, bin.released, n)
+	setPolicies(t, n, "released")
+	newBuckets(t, n, "plain", 10)
+	restart(t, bin.current, n)
+	buckets := newBuckets(t, n, "plain", 10) // the same policies again are no change
 	chargeAll(t, n, buckets)
 	must(t, matches(n.http(t, http.MethodPut, "/v1/envoy", "[]"), "^200 ")) // no domains, so no new feature
 	restart(t, bin.released, n)
@@ -190,13 +197,16 @@ func testRollbackEnds(t *testing.T, bin binaries) {
 	checkBuckets(t, nodes, append(buckets, reserved))
 }
 
-// testRollbackKeepsFeatures downgrades a standalone node to a release that has all the features in use.
+// testRollbackKeepsFeatures downgrades a node to a release that has all the features in use. The other members
+// have stayed on that release, so the changes did not begin the history.
 func testRollbackKeepsFeatures(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
-	nodes := newNodes(t, 1, bin.flags()...)
+	nodes := newNodes(t, 3, bin.flags()...)
 	n := nodes[0]
 	start(t, bin.current, n)
+	start(t, bin.released, nodes[1:]...)
+	settle(t, nodes)
 	setPolicies(t, n, "current")
 	used := useFeatures(t, bin, n, "current")
 	chargeAll(t, n, used.buckets)

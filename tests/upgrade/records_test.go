@@ -34,6 +34,7 @@ func checkRecordsRefused(t *testing.T, old string, nodes ...*node) {
 	t.Helper()
 	checkPolicies(t, nodes, changePolicy(t, nodes[0])) // they now know each member's feature level
 	for _, n := range nodes {
+		level := n.status(t)["feature_level_used"]
 		for _, c := range recordChanges() {
 			checkRefused(t, n, old, c.do)
 		}
@@ -41,7 +42,7 @@ func checkRecordsRefused(t *testing.T, old string, nodes ...*node) {
 		for _, domain := range []string{checkedDomain, "domain: d\npolicies: false", "domain: d\npolicies:"} {
 			must(t, matches(n.http(t, "PUT", "/v1/envoy", domain), "^400 .*"+old+" is too old for policies .Envoy domain"))
 		}
-		awaitStatus(t, n, "feature_level_used", "[45]")
+		awaitStatus(t, n, "feature_level_used", level)
 	}
 }
 

@@ -129,14 +129,14 @@ func testRolling(t *testing.T, bin binaries) {
 		old := gatewayOf(t, "old", nodes, flags...)
 		start(t, bin.released, old)
 		checkMissedPolicy(t, bin, nodes, old, gatewayOf(t, "starting", nodes, flags...), callerPolicies(), earlyGateway)
-		awaitStatus(t, last, "feature_level_used", "6")
+		awaitStatus(t, last, "feature_level_used", "7")
 		chargeAll(t, old, buckets)
 		checkBuckets(t, []*node{old}, buckets)
 	}
 	checkFirstTakeover(t, bin, nodes, gatewayOf(t, "oldest", nodes, flags...), wide)
 }
 
-// checkFirstTakeover checks that a crash begins feature level 7, which an old gateway need not have.
+// checkFirstTakeover checks that a crash opens gaps, whose feature level an old gateway need not have.
 func checkFirstTakeover(t *testing.T, bin binaries, nodes []*node, gateway *node, buckets []*bucket) {
 	t.Helper()
 	start(t, bin.released, gateway)
