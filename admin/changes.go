@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/ops"
 )
@@ -23,7 +24,7 @@ func historyQuery(r *http.Request) (ops.HistoryQuery, error) {
 	count, err1 := countParameter(r, changesShown, maxChanges)
 	id, err2 := idParameter(r, "id")
 	from, err3 := idParameter(r, "from")
-	q := ops.HistoryQuery{Name: r.FormValue("name"), ID: id, From: from, Count: int(count)}
+	q := ops.HistoryQuery{Name: r.FormValue("name"), Kind: r.FormValue("kind"), ID: id, From: from, Count: int(count)}
 	if id != 0 && from != 0 {
 		return q, errors.New("give either id or from")
 	}
@@ -90,7 +91,10 @@ func (s *Server) newHistoryView(r *http.Request, subject adminapi.Subject) *hist
 	return v
 }
 
-// URL returns the link to the changes of the same name, with an ID as the given parameter.
+// Kinds returns the choices for Kind.
+func (*historyView) Kinds() []string { return history.KindNames() }
+
+// URL returns the link to the changes of the same name and kind, with an ID as the given parameter.
 func (v *historyView) URL(parameter string, id uint64) string {
-	return "/history?" + url.Values{"name": {v.Name}, parameter: {strconv.FormatUint(id, 10)}}.Encode()
+	return "/history?" + url.Values{"name": {v.Name}, "kind": {v.Kind}, parameter: {strconv.FormatUint(id, 10)}}.Encode()
 }

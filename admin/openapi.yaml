@@ -435,6 +435,7 @@ paths:
       description: It has only the edits that the user may read, so @clients suffices for records. A gateway refuses it.
       parameters:
         - {name: name, in: query, description: "Only what concerns this policy, domain or client.", schema: {type: string}}
+        - {name: kind, in: query, schema: {type: string, enum: [policy, domain, record, grant, bucket]}}
         - name: id
           in: query
           description: Only this change, with its values, and with up to 10,000 edits instead of 5. An unknown one gets 404.

@@ -190,11 +190,13 @@ func TestUndoPlans(t *testing.T) {
 		"grant has ended":        {commands{grant(5), byAda(grant(0))}, "", nil},
 		"key has moved": {
 			commands{record("a", "pro", key), deleteRecord, record("b", "", key)},
-			"another client", commands{record("a", "pro"), record("b", "", key)},
+			"another client",
+			commands{record("a", "pro"), record("b", "", key)},
 		},
 		"key was revoked": {
 			commands{record("a", "pro", key), byAda(record("a", "free", key)), record("a", "free")},
-			"changed again", commands{record("a", "pro")},
+			"changed again",
+			commands{record("a", "pro")},
 		},
 		"policy keeps its secret": {commands{set(1, secret), byAda(set(2, secret))}, "", commands{set(1, secret)}},
 		"policy lost its secret":  {commands{set(1, secret), deletePolicy}, "had a secret", nil},

@@ -23,13 +23,14 @@ Examples:
 
 func listHistory(c *call) action {
 	count := c.flags.String("count", "20", "maximum `number` of changes")
+	kind := c.flags.String("kind", "", "show only this `kind`: policy, domain, record, grant, or bucket for resets")
 	from := c.flags.String("from", "", "begin with the change that has this `ID`")
 	id := c.flags.String("id", "", "show only the change with this `ID`, in up to 10,000 lines; --json adds whole values")
 	return func(ctx context.Context) error {
 		if len(c.words) > 1 || slices.Contains(c.words, "") {
 			return c.wrongArguments("at most one NAME")
 		}
-		query := url.Values{"name": c.words, "count": {*count}, "from": {*from}, "id": {*id}}
+		query := url.Values{"name": c.words, "kind": {*kind}, "count": {*count}, "from": {*from}, "id": {*id}}
 		var page adminapi.History
 		return c.show(ctx, getRequest(adminapi.HistoryPath, query), "changes", &page, func() { printHistory(c.Stdout, page) })
 	}

@@ -155,7 +155,8 @@ func (w *writes) addRecord(name string, v Value) error {
 
 func (w *writes) addGrant(key Key, v Value) error {
 	units, err := strconv.ParseInt(cmp.Or(v.text(unitsWord), "0"), 10, 64)
-	w.grants = append(w.grants, policy.Grant{Client: key.Name, Bucket: key.In, Units: units, From: w.now, End: v.expires()})
+	grant := policy.Grant{Client: key.Name, Bucket: key.In, Units: units, From: w.now, End: v.expires()}
+	w.grants = append(w.grants, grant)
 	return err
 }
 

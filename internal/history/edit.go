@@ -21,7 +21,10 @@ const (
 	kindCount
 )
 
-func (k Kind) String() string { return [...]string{"policy", "domain", "record", "grant", "bucket"}[k] }
+// KindNames returns the name of each Kind.
+func KindNames() []string { return []string{"policy", "domain", "record", "grant", "bucket"} }
+
+func (k Kind) String() string { return KindNames()[k] }
 
 // Key names the subject of an Edit.
 type Key struct {

@@ -57,8 +57,12 @@ func TestBatches(t *testing.T) {
 	var l Log
 	var ids []uint64
 	for _, o := range []Origin{
-		{User: "ada", Batch: "b"}, {User: "bob", Batch: "b"}, {User: "ada"}, {User: "ada"},
-		{User: "ada", Batch: "b", Time: batchTime - 1}, {User: "ada", Batch: "b", Time: batchTime},
+		{User: "ada", Batch: "b"},
+		{User: "bob", Batch: "b"},
+		{User: "ada"},
+		{User: "ada"},
+		{User: "ada", Batch: "b", Time: batchTime - 1},
+		{User: "ada", Batch: "b", Time: batchTime},
 	} {
 		ids = append(ids, l.Add(o, []Edit{recordEdit(1)}))
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
@@ -29,6 +30,7 @@ var errNoHistory = errorf(Unsupported, "this server holds no history; if it is a
 // HistoryQuery selects changes.
 type HistoryQuery struct {
 	Name  string // only the edits that concern this policy, domain or client
+	Kind  string // only the edits of this kind; see history.KindNames
 	ID    uint64 // only this change, with its values
 	From  uint64 // the highest ID; 0 means the latest
 	Count int
@@ -39,7 +41,7 @@ type HistoryQuery struct {
 func (c *Core) ListHistory(ctx context.Context, caller Caller, q HistoryQuery) (adminapi.History, error) {
 	page := adminapi.History{Changes: []adminapi.Change{}}
 	r, err := c.historyReader(caller)
-	if err != nil {
+	if err := cmp.Or(err, r.narrow(q.Kind)); err != nil {
 		return page, err
 	}
 	if !q.Local {
@@ -99,6 +101,18 @@ func (c *Core) historyReader(caller Caller) (historyReader, error) {
 		return r, errNoHistory
 	}
 	return r, nil
+}
+
+// narrow makes r read at most the named kind, unless that is "".
+func (r historyReader) narrow(kind string) error {
+	names := history.KindNames()
+	if kind != "" && !slices.Contains(names, kind) {
+		return errorf(Invalid, "kind must be one of %s, got %.40q", strings.Join(names, ", "), kind)
+	}
+	for i, name := range names {
+		r.reads[i] = r.reads[i] && (kind == "" || kind == name)
+	}
+	return nil
 }
 
 // seesEdit applies the key patterns to the clients of a policy, as Caller.SeesPolicy does.

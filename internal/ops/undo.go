@@ -40,7 +40,9 @@ func (c *Core) Undo(ctx context.Context, caller Caller, q adminapi.Undo, dryRun 
 }
 
 // planUndo fails unless the caller sees all of the change, and may make all edits of its reverse.
-func (c *Core) planUndo(ctx context.Context, caller Caller, id uint64) (of adminapi.Change, plan history.Plan, _ error) {
+func (c *Core) planUndo(
+	ctx context.Context, caller Caller, id uint64,
+) (of adminapi.Change, plan history.Plan, _ error) {
 	r, err := c.historyReader(caller)
 	if err != nil {
 		return of, plan, err

@@ -50,6 +50,8 @@ func TestHistoryAndUndoOnOtherNodes(t *testing.T) {
 		expectReply(t, b, "RL.RESET acme POLICY api", ":1")
 		b.Stop(t)
 		expectRun(t, a, "history acme", 0, `^9 .* reset by .*\n - bucket acme in api units erased: 3\n.*cannot be undone.\n$`)
+		expectRun(t, a, "history api --kind policy", 0, "^5 ")
+		expectRun(t, a, "history --kind plan", 1, `kind must be one of policy, .* got "plan"`)
 		expectRun(t, a, "undo 9", 1, "a reset cannot be undone")
 		expectRun(t, a, "undo 10", 1, "no change 10")
 		expectRun(t, a, "undo api", 1, `ID must be a number .* got "api"`)
