@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/raftfsm"
@@ -149,11 +150,18 @@ func (n *Node) logPanic(from bus.Hello, kind byte, value any, stack []byte) {
 	n.cfg.Log.Error("panic while handling a call from another node", "from", from.Name, "kind", kind, "panic", value, "stack", string(stack))
 }
 
+// controlTimeout is serveTimeout, and more for a large request. If the undo of an import timed out while the
+// leader applies it, each retry would append it to the Raft log again.
+func (n *Node) controlTimeout(request []byte) time.Duration {
+	const bytesPerSecond = 256 << 10
+	return n.scaled(serveTimeout + time.Duration(len(request)/bytesPerSecond)*time.Second)
+}
+
 // handleControl answers another node's Raft write, status request, request to move slots, or step of a backup.
 func (n *Node) handleControl(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
 	peer, payload := from.Peer(), bytes.Clone(payload)
 	n.handleAsync(from, kind, reply, func() {
-		ctx, cancel := context.WithTimeout(n.ctx, n.scaled(serveTimeout))
+		ctx, cancel := context.WithTimeout(n.ctx, n.controlTimeout(payload))
 		defer cancel()
 		switch kind {
 		case callWrite:

@@ -183,7 +183,7 @@ func (n *Node) sendToLeader(ctx context.Context, leader raftfsm.Member, request 
 		err    error
 	}
 	result := make(chan outcome, 1)
-	err = p.control.Start(callWrite, request, n.scaled(serveTimeout), func(answer []byte, err error) {
+	err = p.control.Start(callWrite, request, n.controlTimeout(request), func(answer []byte, err error) {
 		result <- outcome{bytes.Clone(answer), err}
 	})
 	var o outcome

@@ -182,7 +182,7 @@ func (n *Node) ProposeAs(ctx context.Context, origin history.Origin, c Command) 
 // type is internal and may change.
 func (n *Node) ProposeUndo(ctx context.Context, by history.Origin, of uint64, edits []history.Edit) (uint64, error) {
 	// One entry reverses all the writes of an import, so it needs more time than one of them.
-	const perEdit = 100 * time.Microsecond
+	const perEdit = 200 * time.Microsecond
 	timeout := writeTimeout + time.Duration(len(edits))*perEdit
 	r, err := n.proposeWithin(ctx, timeout, signed{by, undo{of, by.Time, edits}})
 	return r.Version, err
