@@ -121,7 +121,7 @@ func (s *step) pattern() *regexp.Regexp {
 			continue
 		}
 		numbersVary := false
-		if at := comment.FindStringSubmatchIndex(line); at != nil {
+		if at := comment.FindStringSubmatchIndex(line); at != nil && at[0] > 0 { // an edit may begin with ~
 			numbersVary = line[at[2]] == '~'
 			line = line[:at[0]]
 		}
