@@ -9,8 +9,9 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// countTimeout limits how long a dry run counts the buckets of all quotas that it affects.
-const countTimeout = 10 * time.Second
+// countTimeout limits how long a dry run counts the buckets of all quotas that it affects. It is below
+// the subcommands' default --timeout.
+const countTimeout = 5 * time.Second
 
 // effects says what changes do to the quotas that are in use, as in "policy month: ends the month of 997
 // clients". next has the changes.

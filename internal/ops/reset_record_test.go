@@ -24,7 +24,7 @@ func TestResetsAreRecordedWithoutSecrets(t *testing.T) {
 		Stores:    Stores{Policies: fixedView{view: new(policy.View).WithRecords(records)}},
 		Now:       func() int64 { return 1 },
 		Log:       slog.New(slog.NewTextHandler(&out, nil)),
-		NoteReset: func(_ history.Origin, all []history.Erased) { out.WriteString(fmt.Sprintln(all)) },
+		NoteReset: func(_ history.Origin, all []history.Erased) { fmt.Fprintln(&out, all) },
 	}
 	for _, name := range []bucketname.Name{
 		{Bucket: key}, {Policy: "p", Bucket: "client=" + key + " org=a"}, {Policy: "p", Bucket: "token=" + key + "2"},
