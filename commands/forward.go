@@ -91,17 +91,15 @@ func (c *Call) forward(target decide.Target, args [][]byte) {
 
 const errSomeKeys = replyError("TRYAGAIN the owners of some keys are unavailable; the command was executed for the other keys")
 
-// countRemoteKeys runs a command with several keys, such as EXISTS, if other nodes own some of them.
-// It calls do for each local key, and replies with the number of keys, local or remote, for which
-// the command succeeded. It forwards one command for each remote key, so that every key sees the
-// pipeline's commands in order.
-func (c *Call) countRemoteKeys(keys [][]byte, do func(key []byte) bool) {
+// countRemoteKeys runs EXISTS if other nodes own some of its keys. It forwards one command for each of
+// those, so that every key sees the pipeline's commands in order.
+func (c *Call) countRemoteKeys(keys [][]byte) {
 	var n int64
 	var remote []*decide.CommandReply
 	for _, key := range keys {
 		target := decide.Target{Slot: c.d.cfg.Ownership.Slot(key)}
 		if c.requireLocal(target) == nil {
-			n += bit(do(key))
+			n += bit(c.exists(key))
 		} else {
 			remote = append(remote, c.enqueueRemote(target, 2, [][]byte{[]byte(c.entry.fullName), key}))
 		}

@@ -32,12 +32,7 @@ func existsCommand() Command {
 		Flags:      FlagReadOnly | FlagFast, Keys: allKeys(), Category: CategoryRead,
 		Args:  []Arg{{Name: "key", Type: TypeKey, Multiple: true}},
 		Reply: "integer",
-		Run: func(c *Call) error {
-			return c.countKeys(func(key []byte) bool {
-				_, found := c.keyOps().FullIn(key, c.Now)
-				return found
-			})
-		},
+		Run:   runExists,
 	}
 }
 
@@ -71,9 +66,13 @@ func runDel(c *Call) error {
 	})
 }
 
-// countKeys runs EXISTS: it validates all keys, calls do for each, and replies with the
-// number of true results. Keys of other nodes are forwarded or redirected instead.
-func (c *Call) countKeys(do func(key []byte) bool) error {
+func (c *Call) exists(key []byte) bool {
+	_, found := c.keyOps().FullIn(key, c.Now)
+	return found
+}
+
+// runExists validates all keys first. Those of other nodes are forwarded or redirected.
+func runExists(c *Call) error {
 	r := c.reader()
 	remote := false
 	for r.more() {
@@ -93,12 +92,12 @@ func (c *Call) countKeys(do func(key []byte) bool) error {
 		if err := c.redirect(c.entry, c.Args); err != nil {
 			return err
 		}
-		c.countRemoteKeys(c.Args[1:], do)
+		c.countRemoteKeys(c.Args[1:])
 		return nil
 	}
 	n := int64(0)
 	for _, key := range c.Args[1:] {
-		n += bit(do(key))
+		n += bit(c.exists(key))
 	}
 	c.W.Int(n)
 	return nil
