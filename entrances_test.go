@@ -236,6 +236,26 @@ func TestEntrancesAgree(t *testing.T) {
 	}
 }
 
+// The keys are in both halves of the slots, so some are forwarded.
+func TestDelAndFlushAreInTheHistory(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		follower := startEntrances(t).follower
+		for i, key := range []string{"a", "b", "c", "d"} {
+			askRESP(t, follower.Addr(), fmt.Sprintf("RL.ALLOW %s 9 30d COST %d", key, i+1))
+		}
+		if got := askRESP(t, follower.Addr(), "DEL a b unused"); got != "2" {
+			t.Errorf("DEL: got %s, want 2", got)
+		}
+		askRESP(t, follower.Addr(), "FLUSHALL")
+		_, listed := servertest.HTTPGet(t, "http://"+follower.AdminAddr()+"/v1/history", "", "")
+		for _, want := range []string{"bucket a  units erased: 1", "bucket b  units erased: 2", "(all keys of a node: 1)"} {
+			if !strings.Contains(listed, want) {
+				t.Errorf("the history lacks %q: %s", want, listed)
+			}
+		}
+	})
+}
+
 type entrances struct {
 	leader, follower *Server
 	handler          string // address of the follower's redcon handler

@@ -61,7 +61,7 @@ func (c *Core) RecordFlush(caller Caller, n int64) {
 	a := c.begin(caller, Reset)
 	a.add("buckets", n)
 	if c.NoteReset != nil && n > 0 {
-		c.NoteReset(a.origin(), []history.Erased{{Bucket: fmt.Sprintf("(all %d keys of a node)", n), Units: -1}})
+		c.NoteReset(a.origin(), []history.Erased{{Bucket: fmt.Sprintf("(all keys of a node: %d)", n), Units: -1}})
 	}
 	_ = a.end(nil)
 }
