@@ -101,13 +101,24 @@ func (c signed) run(s *state, index uint64) (Result, []history.Edit) {
 // checkFirstUse keeps an entry without effect from beginning GapLevel, which would end the rollback of a
 // cluster that only applies its policy file again.
 func (c signed) checkFirstUse(v *View) error {
-	if v.level >= GapLevel {
-		return nil
-	}
-	if _, edits := c.run(v.state(), v.Index+1); len(edits) == 0 {
+	if v.level < GapLevel && !c.mayHaveEffect(v.state()) {
 		return &RefusedError{"a write without effect does not begin " + historyFeature}
 	}
 	return nil
+}
+
+// mayHaveEffect may change s. It only compares policies, because indexing a long list takes most of a write's time.
+func (c signed) mayHaveEffect(s *state) bool {
+	switch change := c.change.(type) {
+	case PolicyReplace:
+		return len(change.touches(s)) > 0
+	case PolicySet:
+		old := s.policies.Get(change.Rule.Name)
+		_, ok := s.checkVersion(change.Rule.Name, change.IfVersion)
+		return ok && (old == nil || !old.Equal(&change.Rule.Policy))
+	}
+	_, edits := c.run(s, s.index+1)
+	return len(edits) > 0
 }
 
 func (s *state) edited() history.State {
