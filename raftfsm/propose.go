@@ -138,7 +138,7 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 func (n *Node) Latest(ctx context.Context) (*View, error) {
 	r, err := n.askLeader(ctx, []byte{requestLatest})
 	var refused *RefusedError
-	if errors.As(err, &refused) {
+	if errors.As(err, &refused) || errors.Is(err, policy.ErrNotWritten) && !errors.Is(err, policy.ErrOutcomeUnknown) {
 		return nil, err
 	}
 	view := n.View()
