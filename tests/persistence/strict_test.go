@@ -39,7 +39,11 @@ func strictRules() []harness.Oracle {
 		{Algorithm: "sliding-log", OnLoss: strict, MaxAllowed: windowBound(1)},
 		{Algorithm: "sliding-window", OnLoss: strict, MaxAllowed: windowBound(2)},
 		{Algorithm: "fixed-window", OnLoss: strict, MaxAllowed: windowBound(2)},
-		{Algorithm: "token-bucket", OnLoss: "ONLOSS keep", MaxAllowed: steadyBound}, // the control case: a kill lets this policy exceed its limit
+		// The control case: a kill lets this policy exceed its limit. A smaller bucket could fill up during a slow
+		// restart, and so hide the lost charges.
+		{Algorithm: "token-bucket", OnLoss: "BURST 400 ONLOSS keep", MaxAllowed: func(within time.Duration) int {
+			return steadyBound(within) - strictLimit + 400
+		}},
 	}
 }
 
