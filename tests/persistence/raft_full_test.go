@@ -83,7 +83,7 @@ func TestPoliciesOnFullDisk(t *testing.T) {
 	c := harness.Dial(t, n.Addr, nil)
 	c.Expect(t, "RL.ALLOW k 10 1h ID a", "[:1 ")
 	c.Expect(t, "RL.POLICY.SET block LIMIT 0 WINDOW 1s CLIENT bad EXPIRES 1h", ":")
-	if text, err := os.ReadFile(filepath.Join(n.Dir, "node-id")); !strings.Contains(string(text), "feature level 5") {
+	if text, err := os.ReadFile(filepath.Join(n.Dir, "node-id")); !strings.Contains(string(text), "feature level 7") {
 		t.Errorf("node-id has %q, %v", text, err)
 	}
 	made := map[string]int{}
