@@ -197,7 +197,11 @@ func (a *agreement) runSession(batch []request) {
 	}
 	a.history = append(a.history, lines...)
 	s := a.node().Session
-	s.Received(copy(s.Buffer(), strings.Join(lines, "\r\n")+"\r\n"))
+	for in := strings.Join(lines, "\r\n") + "\r\n"; in != ""; {
+		n := copy(s.Buffer(), in)
+		s.Received(n)
+		in = in[n:]
+	}
 	for s.Process(a.now) == resp.StatusWait {
 		woken := false
 		s.Start(func() { woken = true })
