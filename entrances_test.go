@@ -113,9 +113,9 @@ func operations() []operation {
 		outcome: outcome{true, "line 1", "RL.POLICY.GET q => limit 10", []string{`failed action="apply policies"` + invalid}},
 	}, {
 		name: "misspell a new tier", write: "RL.POLICY.SET p TIER premium" + month,
-		resp: "RL.CLIENT.SET c TIER premuim", http: `PATCH /v1/clients/c {"tier": "premuim"}`,
-		embedded: setRecord(policy.RecordChange{Name: "c", Tier: new("premuim")}),
-		outcome: outcome{state: "RL.CLIENT.GET c => tier premuim", log: []string{
+		resp: "RL.CLIENT.SET c TIER premiumm", http: `PATCH /v1/clients/c {"tier": "premiumm"}`,
+		embedded: setRecord(policy.RecordChange{Name: "c", Tier: new("premiumm")}),
+		outcome: outcome{state: "RL.CLIENT.GET c => tier premiumm", log: []string{
 			`"a client's record may not work as intended" warning=.*premium.*`, `made action="change client" client=c audit=true`,
 		}},
 	}, {
