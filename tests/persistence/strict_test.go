@@ -39,11 +39,6 @@ func strictRules() []harness.Oracle {
 		{Algorithm: "sliding-log", OnLoss: strict, MaxAllowed: windowBound(1)},
 		{Algorithm: "sliding-window", OnLoss: strict, MaxAllowed: windowBound(2)},
 		{Algorithm: "fixed-window", OnLoss: strict, MaxAllowed: windowBound(2)},
-		// The control case: a kill lets this policy exceed its limit. A smaller bucket could fill up during a slow
-		// restart, and so hide the lost charges.
-		{Algorithm: "token-bucket", OnLoss: "BURST 400 ONLOSS keep", MaxAllowed: func(within time.Duration) int {
-			return steadyBound(within) - strictLimit + 400
-		}},
 	}
 }
 
@@ -64,17 +59,22 @@ func (a *admissions) ask(t *testing.T, addr string, names []string, rng *rand.Ra
 	}
 	defer c.Close()
 	for {
-		name, sent := names[rng.IntN(len(names))], time.Now()
-		reply, err := c.Try("RL.CHECK " + name)
-		if err != nil {
+		if a.check(c, names[rng.IntN(len(names))]) != nil {
 			return
 		}
-		if strings.HasPrefix(reply, "[:1 ") {
-			a.mu.Lock()
-			a.of[name] = append(a.of[name], harness.Admission{Sent: sent, Answered: time.Now()})
-			a.mu.Unlock()
-		}
 	}
+}
+
+// check sends one RL.CHECK, and records it if it is allowed.
+func (a *admissions) check(c *harness.Client, name string) error {
+	sent := time.Now()
+	reply, err := c.Try("RL.CHECK " + name)
+	if err == nil && strings.HasPrefix(reply, "[:1 ") {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.of[name] = append(a.of[name], harness.Admission{Sent: sent, Answered: time.Now()})
+	}
+	return err
 }
 
 // TestStrictKeysKilled kills a server under load ten times. No strict bucket (ONLOSS empty: no units
@@ -88,8 +88,11 @@ func TestStrictKeysKilled(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	rules := strictRules()
-	var names []string
-	s := harness.StartServer(t, "--dir", dir)
+	// However slow the machine is, the control's only unit is used, never refills, and is lost in the first kill.
+	control := harness.Oracle{MaxAllowed: func(time.Duration) int { return 1 }}
+	names := []string{"control"}
+	s := harness.StartServer(t, "--dir", dir, "--sync", "1h")
+	harness.Dial(t, s.Addr, nil).Expect(t, "RL.POLICY.SET control LIMIT 1 WINDOW 30d CLIENT control ONLOSS keep", ":")
 	for i, r := range rules {
 		for n := range perRule {
 			names = append(names, r.Client(n))
@@ -99,6 +102,12 @@ func TestStrictKeysKilled(t *testing.T) {
 	}
 	passed := admissions{of: map[string][]harness.Admission{}}
 	for range kills {
+		c := harness.Dial(t, s.Addr, nil)
+		for _, name := range names { // the kill may come before any asker has started
+			if err := passed.check(c, name); err != nil {
+				t.Fatal(err)
+			}
+		}
 		var asking sync.WaitGroup
 		for range askers {
 			own := rand.New(rand.NewPCG(rng.Uint64(), 1))
@@ -109,20 +118,19 @@ func TestStrictKeysKilled(t *testing.T) {
 		asking.Wait()
 		s = harness.StartServer(t, "--dir", dir)
 	}
-	for i, r := range rules {
+	for _, r := range rules {
 		sum, worst := 0, 0
 		for n := range perRule {
 			all := passed.of[r.Client(n)]
 			sum, worst = sum+len(all), max(worst, r.Excess(all))
 		}
-		isStrict := i < len(rules)-1
 		t.Logf("%s, %s: %d passed, at worst %d too many", r.Algorithm, r.OnLoss, sum, worst)
-		if isStrict && (worst > 0 || sum == 0) {
+		if worst > 0 || sum == 0 {
 			t.Errorf("%s passed %d too many", r.Algorithm, worst)
 		}
-		if !isStrict && worst == 0 {
-			t.Error("nothing was lost: the kills were not hard enough")
-		}
+	}
+	if control.Excess(passed.of["control"]) == 0 {
+		t.Error("nothing was lost: the kills were not hard enough")
 	}
 }
 
