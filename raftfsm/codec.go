@@ -21,15 +21,6 @@ func appendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// appendList appends the length of list, and then each element.
-func appendList[T any](b []byte, list []T, appendOne func([]byte, T) []byte) []byte {
-	b = appendNumber(b, uint64(len(list)))
-	for _, element := range list {
-		b = appendOne(b, element)
-	}
-	return b
-}
-
 // decoder reads the values that the append functions encode.
 type decoder struct{ wire.Reader }
 
@@ -53,21 +44,10 @@ func (d *decoder) bool() bool {
 	return b == 1
 }
 
-// readList decodes the output of appendList. It returns nil after an error.
-func readList[T any](d *decoder, readOne func(*decoder) T) (list []T) {
-	for range d.Count() {
-		list = append(list, readOne(d))
-		if d.Err() != nil {
-			return nil
-		}
-	}
-	return list
-}
-
-// readSorted is readList for elements whose names must ascend. what names an element in the error.
+// readSorted is wire.ReadList for elements whose names must ascend. what names an element in the error.
 func readSorted[T any](d *decoder, what string, readOne func(*decoder) T, name func(T) string) []T {
 	previous := "" // no name is empty
-	return readList(d, func(d *decoder) T {
+	return wire.ReadList(d, func(d *decoder) T {
 		element := readOne(d)
 		if d.Err() != nil {
 			return element

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/wire"
 )
 
 // DomainReplace is the command that atomically replaces the Envoy domains. A domain whose text is
@@ -15,7 +16,7 @@ type DomainReplace struct {
 
 func (DomainReplace) kind() Type { return TypeDomainReplace }
 func (c DomainReplace) append(b []byte) []byte {
-	return appendList(appendBool(b, c.Keep), c.Domains, appendDomain)
+	return wire.AppendList(appendBool(b, c.Keep), c.Domains, appendDomain)
 }
 
 func readDomainReplace(d *decoder) DomainReplace {
@@ -46,12 +47,12 @@ func readDomain(d *decoder) *envoyconfig.Domain {
 // saveDomains writes the version and text of each domain, unless there is none.
 func (s *state) saveDomains(write func([]byte)) {
 	if domains := s.domains.All(); len(domains) > 0 {
-		write(appendList(nil, domains, func(b []byte, domain *envoyconfig.Domain) []byte {
+		write(wire.AppendList(nil, domains, func(b []byte, domain *envoyconfig.Domain) []byte {
 			return appendDomain(appendNumber(b, domain.Version), domain)
 		}))
 	}
 }
 
 func (s *state) restoreDomains(d *decoder) {
-	s.domains = envoyconfig.NewSet(readList(d, readVersioned(readDomain)))
+	s.domains = envoyconfig.NewSet(wire.ReadList(d, readVersioned(readDomain)))
 }

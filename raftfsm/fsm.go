@@ -13,6 +13,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -250,7 +251,7 @@ func (f *FSM) StoreConfiguration(index uint64, configuration raft.Configuration)
 	f.noteReplacement(previous)
 	if changed := f.state.votersIndex != before; changed && isNew {
 		// The full state may have millions of records, and a gateway learns nothing else while it reads them.
-		voters := appendList(nil, f.state.voters, appendText)
+		voters := wire.AppendList(nil, f.state.voters, appendText)
 		f.keepRecent(indexedEntry{index: index, entry: voters, level: CallerLevel, voters: true}, false)
 	} else {
 		f.keepRecent(indexedEntry{index: index}, changed)

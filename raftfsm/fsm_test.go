@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -184,7 +185,7 @@ func TestSectionsEndAfterLargeElements(t *testing.T) {
 	var counts []int
 	var read []string
 	writeChunks(func(section []byte) {
-		elements := readList(newDecoder(section), (*decoder).text)
+		elements := wire.ReadList(newDecoder(section), (*decoder).text)
 		counts, read = append(counts, len(elements)), append(read, elements...)
 	}, slices.Values(list), appendText)
 	if !slices.Equal(counts, []int{2, perSection, 1}) || !slices.Equal(read, list) {

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/rlserver/rlserver/internal/wire"
 )
 
 // Gaps lists the takeovers of one slot from before which it may lack counts. The zero value has none. It is
@@ -172,11 +174,11 @@ type CopiesReturned struct {
 func (CopiesReturned) kind() Type { return typeCopiesReturned }
 
 func (c CopiesReturned) append(b []byte) []byte {
-	return appendList(appendSlots(appendText(b, c.Node), c.Slots), c.Copies, appendStamp)
+	return wire.AppendList(appendSlots(appendText(b, c.Node), c.Slots), c.Copies, appendStamp)
 }
 
 func readCopiesReturned(d *decoder) CopiesReturned {
-	c := CopiesReturned{Node: readID(d), Slots: readSlots(d), Copies: readList(d, readStamp)}
+	c := CopiesReturned{Node: readID(d), Slots: readSlots(d), Copies: wire.ReadList(d, readStamp)}
 	d.Require(len(c.Slots) == len(c.Copies))
 	return c
 }
@@ -197,12 +199,12 @@ func appendStamp(b []byte, s Stamp) []byte {
 func readStamp(d *decoder) Stamp { return Stamp{d.Uvarint(), d.Uvarint()} }
 
 func appendGap(b []byte, g gap) []byte {
-	b = appendList(appendNumber(b, g.version), g.holders, appendText)
+	b = wire.AppendList(appendNumber(b, g.version), g.holders, appendText)
 	return appendStamp(appendBool(b, g.found), g.newest)
 }
 
 func readGap(d *decoder) gap {
-	return gap{version: d.Uvarint(), holders: readList(d, readID), found: d.bool(), newest: readStamp(d)}
+	return gap{version: d.Uvarint(), holders: wire.ReadList(d, readID), found: d.bool(), newest: readStamp(d)}
 }
 
 func (s *state) saveGaps(write func([]byte)) {
@@ -212,14 +214,14 @@ func (s *state) saveGaps(write func([]byte)) {
 	}
 	head := appendText(appendNumber(nil, t.givenUp), t.givenUpFrom)
 	write(appendRuns(head, func(b []byte, slot uint16) []byte {
-		return appendList(appendNumber(b, t.bySlot[slot].oldest), t.bySlot[slot].list, appendGap)
+		return wire.AppendList(appendNumber(b, t.bySlot[slot].oldest), t.bySlot[slot].list, appendGap)
 	}))
 }
 
 func (s *state) restoreGaps(d *decoder) {
 	s.gaps = gapTable{givenUp: d.Uvarint(), givenUpFrom: d.text(), bySlot: map[uint16]Gaps{}}
 	readRuns(d, func() func(uint16) {
-		run := Gaps{oldest: d.Uvarint(), list: readList(d, readGap)}
+		run := Gaps{oldest: d.Uvarint(), list: wire.ReadList(d, readGap)}
 		return func(slot uint16) {
 			if len(run.list) > 0 {
 				s.gaps.bySlot[slot] = run

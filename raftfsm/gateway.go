@@ -248,7 +248,7 @@ func (f *Follower) readEntry(r *bufio.Reader, kind byte) error {
 
 func (f *Follower) setVoters(index uint64, list []byte) error {
 	d := newDecoder(list)
-	voters := readList(d, (*decoder).text)
+	voters := wire.ReadList(d, (*decoder).text)
 	if err := d.End(); err != nil {
 		return fmt.Errorf("raftfsm: the list of voters cannot be read: %w", err)
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/wire"
 )
 
 // Member describes a cluster node as of its latest registration.
@@ -174,7 +176,7 @@ func (c NodeRemove) apply(s *state, index uint64) Result {
 }
 
 func (s *state) saveMembers(write func([]byte)) {
-	write(appendList(nil, slices.Sorted(maps.Keys(s.members)), func(b []byte, id string) []byte {
+	write(wire.AppendList(nil, slices.Sorted(maps.Keys(s.members)), func(b []byte, id string) []byte {
 		m := s.members[id]
 		b = appendNumber(appendMember(b, &m), m.Epoch)
 		return appendBool(appendBool(b, m.Drains), m.Leaves)
@@ -191,7 +193,7 @@ func (s *state) restoreMembers(d *decoder) {
 }
 
 func (s *state) saveRemoved(write func([]byte)) {
-	write(appendList(nil, slices.Sorted(maps.Keys(s.removed)), func(b []byte, id string) []byte {
+	write(wire.AppendList(nil, slices.Sorted(maps.Keys(s.removed)), func(b []byte, id string) []byte {
 		return appendText(appendText(b, id), s.removed[id])
 	}))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -32,8 +33,8 @@ func (c policyCodec) append(b []byte, r *policy.Rule) []byte {
 			all = append(all, option{word.Name, values})
 		}
 	}
-	return appendList(appendText(b, r.Name), all, func(b []byte, o option) []byte {
-		return appendList(appendText(b, o.word), o.values, appendText)
+	return wire.AppendList(appendText(b, r.Name), all, func(b []byte, o option) []byte {
+		return wire.AppendList(appendText(b, o.word), o.values, appendText)
 	})
 }
 
@@ -41,7 +42,7 @@ func (c policyCodec) append(b []byte, r *policy.Rule) []byte {
 func (c policyCodec) read(d *decoder) *policy.Rule {
 	p := policy.Policy{Name: d.text()}
 	for range d.Count() {
-		name, values := d.text(), readList(d, (*decoder).Bytes)
+		name, values := d.text(), wire.ReadList(d, (*decoder).Bytes)
 		if d.Err() != nil {
 			return nil
 		}
@@ -158,7 +159,7 @@ type PolicyReplace struct {
 
 func (PolicyReplace) kind() Type { return TypePolicyReplace }
 func (c PolicyReplace) append(b []byte) []byte {
-	return appendList(appendBool(b, c.Keep), c.Rules, newPolicyCodec().append)
+	return wire.AppendList(appendBool(b, c.Keep), c.Rules, newPolicyCodec().append)
 }
 
 func readPolicyReplace(d *decoder) PolicyReplace {
@@ -184,5 +185,5 @@ func (s *state) savePolicies(write func([]byte)) {
 }
 
 func (s *state) restorePolicies(d *decoder) {
-	s.policies = s.policies.Set(readList(d, readVersioned(newPolicyCodec().read))...)
+	s.policies = s.policies.Set(wire.ReadList(d, readVersioned(newPolicyCodec().read))...)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -19,11 +20,11 @@ type RecordsChange struct {
 
 func (RecordsChange) kind() Type { return TypeRecordsChange }
 func (c RecordsChange) append(b []byte) []byte {
-	return appendList(appendNumber(b, uint64(c.Now)), c.Changes, appendRecordChange)
+	return wire.AppendList(appendNumber(b, uint64(c.Now)), c.Changes, appendRecordChange)
 }
 
 func readRecordsChange(d *decoder) RecordsChange {
-	return RecordsChange{Now: d.time(), Changes: readList(d, readRecordChange)}
+	return RecordsChange{Now: d.time(), Changes: wire.ReadList(d, readRecordChange)}
 }
 
 func (c RecordsChange) apply(s *state, index uint64) Result {
@@ -48,14 +49,14 @@ func appendRecordChange(b []byte, c policy.RecordChange) []byte {
 	b = appendBool(appendBool(b, c.Delete), c.Replace)
 	b = appendOptional(appendOptional(b, c.Tier), c.Anchor)
 	b = appendAttrs(b, c.Attrs)
-	return appendList(appendList(b, c.AddKeys, appendKeyHash), c.DelKeys, appendKeyHash)
+	return wire.AppendList(wire.AppendList(b, c.AddKeys, appendKeyHash), c.DelKeys, appendKeyHash)
 }
 
 func readRecordChange(d *decoder) policy.RecordChange {
 	return policy.RecordChange{
 		Name: d.text(), IfVersion: readIfVersion(d), Delete: d.bool(), Replace: d.bool(),
 		Tier: readOptional(d), Anchor: readOptional(d), Attrs: readAttrs(d),
-		AddKeys: readList(d, readKeyHash), DelKeys: readList(d, readKeyHash),
+		AddKeys: wire.ReadList(d, readKeyHash), DelKeys: wire.ReadList(d, readKeyHash),
 	}
 }
 
@@ -78,7 +79,7 @@ func appendAttrs(b []byte, attrs map[string]string) []byte {
 	if len(attrs) > 0 {
 		names = slices.Sorted(maps.Keys(attrs))
 	}
-	return appendList(b, names, func(b []byte, name string) []byte { return appendText(appendText(b, name), attrs[name]) })
+	return wire.AppendList(b, names, func(b []byte, name string) []byte { return appendText(appendText(b, name), attrs[name]) })
 }
 
 func readAttrs(d *decoder) (attrs map[string]string) {
@@ -105,7 +106,7 @@ func (s *state) saveRecords(write func([]byte)) {
 		b = appendText(appendNumber(b, r.Version), r.Name)
 		b = appendText(appendText(b, r.Tier), r.Anchor)
 		b = appendAttrs(appendNumber(b, uint64(r.AnchorSince)), r.Attrs)
-		return appendList(b, r.Keys, appendKeyHash)
+		return wire.AppendList(b, r.Keys, appendKeyHash)
 	})
 }
 
@@ -114,7 +115,7 @@ func (s *state) restoreRecords(d *decoder) {
 	for n := d.Count(); n > 0 && d.Err() == nil; n-- {
 		records.Put(&policy.Record{
 			Version: d.Uvarint(), Name: d.text(), Tier: d.text(), Anchor: d.text(),
-			AnchorSince: d.time(), Attrs: readAttrs(d), Keys: readList(d, readKeyHash),
+			AnchorSince: d.time(), Attrs: readAttrs(d), Keys: wire.ReadList(d, readKeyHash),
 		})
 	}
 }
@@ -176,7 +177,7 @@ func (s *state) saveGrants(write func([]byte)) {
 }
 
 func (s *state) restoreGrants(d *decoder) {
-	for _, g := range readList(d, readGrant) {
+	for _, g := range wire.ReadList(d, readGrant) {
 		if _, err := s.restoredRecords().SetGrant(g); err != nil {
 			d.Fail(fmt.Errorf("a grant cannot be restored: %w", err))
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/wire"
 	buckets "github.com/rlserver/rlserver/state" // renamed because this package has a type named state
 )
 
@@ -171,13 +172,13 @@ type Assign struct {
 
 func (Assign) kind() Type { return TypeAssign }
 func (c Assign) append(b []byte) []byte {
-	return appendList(appendText(b, c.Owner), c.Slots, func(b []byte, r Range) []byte {
+	return wire.AppendList(appendText(b, c.Owner), c.Slots, func(b []byte, r Range) []byte {
 		return appendNumber(appendNumber(b, uint64(r.First)), uint64(r.Last))
 	})
 }
 
 func readAssign(d *decoder) Assign {
-	return Assign{readID(d), readList(d, func(d *decoder) Range { return Range{readSlot(d), readSlot(d)} })}
+	return Assign{readID(d), wire.ReadList(d, func(d *decoder) Range { return Range{readSlot(d), readSlot(d)} })}
 }
 
 func readSlot(d *decoder) uint16 {
@@ -227,14 +228,14 @@ type TakeOver struct {
 func (TakeOver) kind() Type { return TypeTakeOver }
 func (c TakeOver) append(b []byte) []byte {
 	b = appendNumber(appendText(b, c.Node), c.Epoch)
-	b = appendList(b, c.Targets, appendText)
-	b = appendList(b, c.Witnesses, func(b []byte, w Witness) []byte { return appendNumber(appendText(b, w.ID), w.Epoch) })
+	b = wire.AppendList(b, c.Targets, appendText)
+	b = wire.AppendList(b, c.Witnesses, func(b []byte, w Witness) []byte { return appendNumber(appendText(b, w.ID), w.Epoch) })
 	return appendBool(b, c.Forced)
 }
 
 func readTakeOver(d *decoder) TakeOver {
-	c := TakeOver{Node: readID(d), Epoch: d.Uvarint(), Targets: readList(d, readID)}
-	c.Witnesses = readList(d, func(d *decoder) Witness { return Witness{readID(d), d.Uvarint()} })
+	c := TakeOver{Node: readID(d), Epoch: d.Uvarint(), Targets: wire.ReadList(d, readID)}
+	c.Witnesses = wire.ReadList(d, func(d *decoder) Witness { return Witness{readID(d), d.Uvarint()} })
 	c.Forced = d.bool()
 	return c
 }
@@ -358,13 +359,13 @@ func readMove(d *decoder) Move {
 }
 
 func appendSlots(b []byte, all []SlotVersion) []byte {
-	return appendList(b, all, func(b []byte, s SlotVersion) []byte {
+	return wire.AppendList(b, all, func(b []byte, s SlotVersion) []byte {
 		return appendNumber(appendNumber(b, uint64(s.Slot)), s.Version)
 	})
 }
 
 func readSlots(d *decoder) []SlotVersion {
-	return readList(d, func(d *decoder) SlotVersion { return SlotVersion{readSlot(d), d.Uvarint()} })
+	return wire.ReadList(d, func(d *decoder) SlotVersion { return SlotVersion{readSlot(d), d.Uvarint()} })
 }
 
 // apply moves all listed slots, or none if any check fails.

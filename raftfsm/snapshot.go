@@ -123,13 +123,13 @@ func writeChunks[T any](write func([]byte), list iter.Seq[T], appendOne func([]b
 // saveHead writes the Raft log index, cluster id, feature level and voters.
 func (s *state) saveHead(write func([]byte)) {
 	b := appendNumber(appendText(appendNumber(nil, s.index), s.cluster), s.level)
-	write(appendList(appendNumber(b, s.votersIndex), s.voters, appendText))
+	write(wire.AppendList(appendNumber(b, s.votersIndex), s.voters, appendText))
 }
 
 func (s *state) restoreHead(d *decoder) {
 	s.index, s.cluster = d.Uvarint(), d.text()
 	s.level, s.votersIndex = d.Uvarint(), d.Uvarint()
-	s.voters = readList(d, (*decoder).text)
+	s.voters = wire.ReadList(d, (*decoder).text)
 }
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }

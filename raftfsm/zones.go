@@ -3,6 +3,8 @@ package raftfsm
 import (
 	"maps"
 	"slices"
+
+	"github.com/rlserver/rlserver/internal/wire"
 )
 
 // SetZone is the command that records a member's failure zone. An empty Zone deletes it.
@@ -41,7 +43,7 @@ func (s *state) saveZones(write func([]byte)) {
 }
 
 func (s *state) restoreZones(d *decoder) {
-	for _, c := range readList(d, readSetZone) {
+	for _, c := range wire.ReadList(d, readSetZone) {
 		s.setZone(c.ID, c.Zone)
 	}
 }

@@ -9,23 +9,6 @@ import (
 
 // The encodings in this file are part of the Raft log and its snapshots; see raftfsm/DESIGN.md.
 
-func appendList[T any](b []byte, list []T, appendOne func([]byte, T) []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(list)))
-	for _, element := range list {
-		b = appendOne(b, element)
-	}
-	return b
-}
-
-// readList never returns nil.
-func readList[T any](r *wire.Reader, readOne func(*wire.Reader) T) []T {
-	list := []T{}
-	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		list = append(list, readOne(r))
-	}
-	return list
-}
-
 func readText(r *wire.Reader) string { return string(r.Bytes()) }
 
 // AppendOrigin encodes an origin.
@@ -46,7 +29,7 @@ func ReadOrigin(r *wire.Reader) Origin {
 
 // AppendEdits encodes edits.
 func AppendEdits(b []byte, edits []Edit) []byte {
-	return appendList(b, edits, func(b []byte, e Edit) []byte {
+	return wire.AppendList(b, edits, func(b []byte, e Edit) []byte {
 		b = wire.AppendBytes(append(b, byte(e.Kind)), e.Name)
 		return wire.AppendBytes(wire.AppendBytes(b, e.In), e.values)
 	})
@@ -54,7 +37,7 @@ func AppendEdits(b []byte, edits []Edit) []byte {
 
 // ReadEdits decodes the output of AppendEdits.
 func ReadEdits(r *wire.Reader) []Edit {
-	return readList(r, func(r *wire.Reader) Edit {
+	return wire.ReadList(r, func(r *wire.Reader) Edit {
 		key := Key{Kind: Kind(r.AtMost(int64(kindCount - 1))), Name: readText(r), In: readText(r)}
 		return Edit{key, append([]byte(nil), r.Bytes()...)}
 	})
@@ -79,10 +62,12 @@ func readPart(r *wire.Reader) *part {
 }
 
 // AppendResets encodes resets.
-func AppendResets(b []byte, resets Resets) []byte { return appendList(b, resets.parts, appendPart) }
+func AppendResets(b []byte, resets Resets) []byte {
+	return wire.AppendList(b, resets.parts, appendPart)
+}
 
 // ReadResets decodes the output of AppendResets.
-func ReadResets(r *wire.Reader) Resets { return Resets{parts: readList(r, readPart)} }
+func ReadResets(r *wire.Reader) Resets { return Resets{parts: wire.ReadList(r, readPart)} }
 
 // Save calls write for each part of a change.
 func (l *Log) Save(write func([]byte)) {

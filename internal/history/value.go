@@ -79,7 +79,7 @@ func appendValue(b []byte, v, base Value) []byte {
 		same := slices.IndexFunc(base, f.equal)
 		b = binary.AppendUvarint(b, uint64(same+1))
 		if same < 0 {
-			b = appendList(wire.AppendBytes(b, f.Word), f.Texts, wire.AppendBytes)
+			b = wire.AppendList(wire.AppendBytes(b, f.Word), f.Texts, wire.AppendBytes)
 		}
 	}
 	return b
@@ -89,10 +89,14 @@ func readValue(r *wire.Reader, base Value) Value {
 	if r.AtMost(1) == 0 {
 		return nil
 	}
-	return readList(r, func(r *wire.Reader) Field {
+	fields := wire.ReadList(r, func(r *wire.Reader) Field {
 		if same := r.AtMost(int64(len(base))); same > 0 {
 			return base[same-1]
 		}
-		return Field{Word: readText(r), Texts: readList(r, readText)}
+		return Field{Word: readText(r), Texts: wire.ReadList(r, readText)}
 	})
+	if fields == nil {
+		return Value{} // it exists, but has only its name
+	}
+	return fields
 }
