@@ -16,9 +16,12 @@ import (
 func (s *Server) newCore() *ops.Core {
 	cfg := &s.cfg
 	core := ops.Core{
-		Stores: ops.Stores{Policies: cfg.Policies, Records: cfg.Records, Domains: cfg.Domains},
+		Stores: ops.Stores{Records: cfg.Records, Domains: cfg.Domains},
 		Now:    cfg.Now, Log: cfg.Log, Buckets: cfg.Buckets, Backups: cfg.Backups, ListUsage: cfg.Usage,
 		Activity: func(done func(activity.Report)) { done(cfg.Activity.Gather(s.ctx, "")) },
+	}
+	if cfg.Policies != nil {
+		core.Policies = policiesPort{cfg.Policies}
 	}
 	if cfg.Clients != nil {
 		core.Clients = clientsPort{cfg.Clients}
@@ -28,6 +31,13 @@ func (s *Server) newCore() *ops.Core {
 	}
 	core.Ready, core.ReadOnly = cfg.Node.Ready, s.refuseOnGateway
 	return &core
+}
+
+type policiesPort struct{ Policies }
+
+// Latest implements ops.Policies. done may write, so it must not run under a lock that the store holds.
+func (p policiesPort) Latest(done func(*policy.View, error)) {
+	p.Policies.Latest(func(view *policy.View, err error) { go done(view, err) })
 }
 
 type clientsPort struct{ Clients }

@@ -35,12 +35,11 @@ func (f *fakePolicies) View() *policy.View {
 
 func (f *fakePolicies) Latest(done func(*policy.View, error)) {
 	f.mu.Lock()
+	defer f.mu.Unlock() // the interface lets a store call back with its lock held
 	if f.clusterView != nil {
 		f.view, f.clusterView = f.clusterView, nil
 	}
-	view, err := f.view, f.err
-	f.mu.Unlock()
-	done(view, err)
+	done(f.view, f.err)
 }
 
 func (f *fakePolicies) Bounds() limit.Bounds { return limit.DefaultBounds() }
