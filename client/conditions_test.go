@@ -333,9 +333,9 @@ func TestExemptions(t *testing.T) {
 	}
 }
 
-// TestLongListIsFetchedOnce checks that decisions and lease lookups share one fetch of a policy.
+// TestLongListIsFetchedOnce checks that decisions and lease lookups share one fetch of a policy. It is not
+// parallel, because the server needs a core to index the list within the timeout of a write.
 func TestLongListIsFetchedOnce(t *testing.T) {
-	t.Parallel()
 	admin := servertest.FreeAddr(t)
 	s, c := withPolicies(t, []string{"--admin-addr", admin})
 	names := make([]string, 100_000)
