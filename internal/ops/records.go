@@ -34,22 +34,27 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 	if err := change.Check(); refusal == nil && err != nil {
 		refusal = &Error{Invalid, err}
 	}
-	run(a, refusal, done, func(view *policy.View, done func(ChangedRecord, error)) error {
-		a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
-			result := ChangedRecord{RecordResult: stored}
-			if err == nil && change.Delete && !stored.Existed {
-				err = ErrNoRecord
-			}
-			if _, exists := view.Records().Get(change.Name); exists || err == nil {
-				a.attrs = []any{"client", display.Readable(change.Name)}
-			}
-			if err == nil {
-				result.Warnings = view.RecordWarnings(changes)
-				c.warnOfRecords(result.Warnings)
-			}
-			done(result, err)
-		})
-		return nil
+	if err := cmp.Or(a.check(), refusal); err != nil {
+		done(ChangedRecord{}, a.end(err))
+		return
+	}
+	view := c.View()
+	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
+		if c.Signed != nil { // a program's own store may hold its lock here
+			view = c.View() // the write has brought it up to date
+		}
+		result := ChangedRecord{RecordResult: stored}
+		if err == nil && change.Delete && !stored.Existed {
+			err = ErrNoRecord
+		}
+		if _, exists := view.Records().Get(change.Name); exists || err == nil {
+			a.attrs = []any{"client", display.Readable(change.Name)}
+		}
+		if err == nil {
+			result.Warnings = view.RecordWarnings(changes)
+			c.warnOfRecords(result.Warnings)
+		}
+		done(result, a.end(err))
 	})
 }
 
