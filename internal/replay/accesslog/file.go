@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/rlserver/rlserver/internal/input"
 )
 
 const (
@@ -67,7 +69,7 @@ func startReading(ctx context.Context, file File, o *Options) *fileReader {
 		switch {
 		case errors.Is(err, io.ErrUnexpectedEOF) && f.requests > 0:
 			f.cutOff = true
-		case errors.Is(err, errAfterGzip) && f.requests > 0:
+		case errors.Is(err, input.ErrAfterGzip) && f.requests > 0:
 			f.trailing = true
 		case err != nil:
 			f.err = fmt.Errorf("%s cannot be read: %w", f.Name, err)
@@ -131,8 +133,8 @@ func (f *fileReader) readLine(line []byte, place Place) *Entry {
 // scanLines returns the lines of text that may be compressed, or in UTF-16 as PowerShell saves it.
 func scanLines(r io.Reader) *bufio.Scanner {
 	start, r := peek(r)
-	if bytes.HasPrefix(start, []byte(gzipMagic)) {
-		start, r = peek(&gzipMembers{packed: bufio.NewReader(r)})
+	if input.IsGzip(start) {
+		start, r = peek(input.Gunzip(r))
 	}
 	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
 		r = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Reader(r)

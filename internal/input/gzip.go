@@ -1,7 +1,8 @@
-package accesslog
+package input
 
 import (
 	"bufio"
+	"bytes"
 	"compress/gzip"
 	"errors"
 	"io"
@@ -10,7 +11,15 @@ import (
 
 const gzipMagic = "\x1f\x8b"
 
-var errAfterGzip = errors.New("other data follows the gzip data")
+// ErrAfterGzip ends the data of Gunzip in place of io.EOF.
+var ErrAfterGzip = errors.New("other data follows the gzip data")
+
+// IsGzip reports whether a file with this start is compressed.
+func IsGzip(start []byte) bool { return bytes.HasPrefix(start, []byte(gzipMagic)) }
+
+// Gunzip unpacks one gzip file, or several that were joined. Data that is cut off ends with
+// io.ErrUnexpectedEOF. The caller limits the size.
+func Gunzip(r io.Reader) io.Reader { return &gzipMembers{packed: bufio.NewReader(r)} }
 
 // gzipMembers unpacks members that zero bytes may follow, as they do on tapes and in preallocated files.
 type gzipMembers struct {
@@ -44,7 +53,7 @@ func (g *gzipMembers) openNext() error {
 	case len(start) == 0:
 		return err
 	case !strings.HasPrefix(gzipMagic, string(start)):
-		return errAfterGzip
+		return ErrAfterGzip
 	}
 	err = g.member.Reset(g.packed)
 	g.member.Multistream(false)
