@@ -827,6 +827,19 @@ components:
             type: object
             additionalProperties: false
             properties: {name: {type: string}, value: {type: string}}
+        denials:
+          type: array
+          description: The subject's denials in the last day, the latest first. Only GET /v1/explain has them.
+          items:
+            type: object
+            additionalProperties: false
+            required: [policy, first_ms, last_ms, count]
+            properties:
+              policy: {type: string, description: "The policy, envoy:DOMAIN or RL.ALLOW."}
+              fallback: {type: boolean, description: An owner did not answer.}
+              first_ms: {type: integer, format: int64, description: Unix milliseconds.}
+              last_ms: {type: integer, format: int64}
+              count: {type: integer, format: int64}
         block: {$ref: "#/components/schemas/Offer"}
         unblock: {$ref: "#/components/schemas/Offer"}
         reset: {$ref: "#/components/schemas/Offer"}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"time"
 
@@ -102,33 +103,47 @@ func (n *Node) handleActivity(from *bus.Conn, reply bus.Reply) {
 // MemberActivity asks all other members for their reports at once, and waits for at most 500 ms
 // times the multiplier (activityTimeout). The report of a member that does not answer lists it as
 // missing. Its type is internal and may change.
-func (n *forwarder) MemberActivity() []activity.Report {
+func (n *forwarder) MemberActivity() (reports []activity.Report) {
+	for _, reply := range n.askMembers(callActivity, nil, nil) {
+		r, err := activity.Decode(reply.data)
+		if err != nil || len(r.Nodes) == 0 {
+			r = activity.Report{Missing: []string{reply.name}}
+		}
+		reports = append(reports, r)
+	}
+	return reports
+}
+
+type memberReply struct {
+	name string
+	data []byte // empty if the member did not answer
+}
+
+// askMembers calls all other members at once, except those whose names are in skip. It leaves decoding to
+// the caller, because the goroutine that delivers a reply also delivers decisions.
+func (n *forwarder) askMembers(kind byte, payload []byte, skip []string) []memberReply {
 	members := n.log.View().Members()
-	results, asked := make(chan func() activity.Report, len(members)), 0
+	results, asked := make(chan memberReply, len(members)), 0
 	for _, m := range members {
-		if m.ID == n.log.ID() {
+		if m.ID == n.log.ID() || slices.Contains(skip, m.Name) {
 			continue
 		}
 		asked++
 		done := func(data []byte, err error) {
-			data = bytes.Clone(data)
-			// The receiver decodes, because the connection also delivers decisions on this goroutine.
-			results <- func() activity.Report {
-				if r, bad := activity.Decode(data); err == nil && bad == nil && len(r.Nodes) > 0 {
-					return r
-				}
-				return activity.Report{Missing: []string{m.Name}}
+			if err != nil {
+				data = nil
 			}
+			results <- memberReply{m.Name, bytes.Clone(data)}
 		}
-		if err := n.startCall(m.ID, callActivity, nil, done); err != nil {
+		if err := n.startCall(m.ID, kind, payload, done); err != nil {
 			done(nil, err)
 		}
 	}
-	reports := make([]activity.Report, asked)
-	for i := range reports {
-		reports[i] = (<-results)()
+	replies := make([]memberReply, asked)
+	for i := range replies {
+		replies[i] = <-results
 	}
-	return reports
+	return replies
 }
 
 // startCall starts a call about activity to a member, without waiting for a connection. Unless it
@@ -145,13 +160,20 @@ func (n *forwarder) startCall(id string, kind byte, payload []byte, done func([]
 // until that member has it. Call it every second. It ignores failures, because the member then lists
 // the gateway as missing. Its type is internal and may change.
 func (g *Gateway) SendActivity(own activity.Report) {
+	if data, err := own.Encode(maxGatewayReport); err == nil {
+		_ = g.tellMember(callGatewayReport, data)
+	}
+}
+
+// tellMember makes a call to the member to which the gateway subscribes, and waits for its outcome.
+func (g *Gateway) tellMember(kind byte, payload []byte) error {
 	member, ok := g.View().Named(g.Follows())
-	data, err := own.Encode(maxGatewayReport)
-	if !ok || err != nil {
-		return
+	if !ok {
+		return bus.ErrNotDone
 	}
-	sent := make(chan struct{})
-	if g.startCall(member.ID, callGatewayReport, data, func([]byte, error) { close(sent) }) == nil {
-		<-sent
+	outcome := make(chan error, 1)
+	if err := g.startCall(member.ID, kind, payload, func(_ []byte, err error) { outcome <- err }); err != nil {
+		return err
 	}
+	return <-outcome
 }

@@ -50,6 +50,8 @@ func (n *Node) ServeDecisions(begin func(member bool, requests int) Answerer, wa
 			n.handleDecide(from, payload, reply, wait)
 		case callActivity:
 			n.handleActivity(from, reply)
+		case callDenials, callGatewayDenials:
+			n.handleDenials(from, kind, payload, reply)
 		case callGatewayReport:
 			n.gatewayReports.store(from.Peer().Node, payload, n.now())
 			reply.Send(nil)

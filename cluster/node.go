@@ -31,6 +31,7 @@ type Node struct {
 	subscribers    subscribers
 	gatewayReports gatewayReports
 	ownActivity    activity.Source // set by ServeActivity
+	denials        servedDenials
 
 	resets     *resetQueue
 	levelNoted chan struct{} // wakes recordLevels after enableLevel has noted a feature level

@@ -12,9 +12,20 @@ type Explanation struct {
 	Rows   []ExplainedRow `json:"rows,omitempty"`
 	Record []RecordRow    `json:"record,omitempty"` // the client's record and grants
 
+	Denials []Denials `json:"denials,omitempty"` // of the last day, the latest first
+
 	Block   Offer `json:"block"`
 	Unblock Offer `json:"unblock"`
 	Reset   Offer `json:"reset"`
+}
+
+// Denials counts the requests of a subject that one policy has denied between two times.
+type Denials struct {
+	Policy   string `json:"policy"`             // or envoy:DOMAIN or RL.ALLOW
+	Fallback bool   `json:"fallback,omitempty"` // an owner did not answer
+	FirstMS  int64  `json:"first_ms"`           // Unix milliseconds
+	LastMS   int64  `json:"last_ms"`
+	Count    int64  `json:"count"`
 }
 
 // Outcome is a verdict for programs.

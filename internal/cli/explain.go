@@ -6,12 +6,16 @@ import (
 	"io"
 
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
 )
 
 const explainHelp = `WHO is a client, an address, a range, another value of a policy's PER, a key of
 RL.ALLOW, a value in Envoy's descriptors, or what rlserver top lists. Nothing
 is charged. Give an API key with --api-key-file, so that it stays out of the
 shell's history and the list of processes.
+
+The last table has the denials of the past day, if there were any. A node
+forgets those that it has answered when it restarts.
 
 Examples:
   rlserver explain mallory
@@ -64,6 +68,22 @@ func printExplanation(w io.Writer, e *adminapi.Explanation) {
 	for _, fact := range e.Record {
 		printWrapped(w, "", fact.Name+": "+fact.Value)
 	}
+	if len(e.Denials) > 0 {
+		fmt.Fprintln(w)
+		printDenials(w, e.Denials)
+	}
+}
+
+func printDenials(w io.Writer, all []adminapi.Denials) {
+	cells := [][]string{{"DENIED BY", "FIRST", "LAST", "REQUESTS"}}
+	for _, d := range all {
+		if d.Fallback {
+			d.Policy += " (fallback)"
+		}
+		first, last := display.Time(d.FirstMS*1e6), display.Time(d.LastMS*1e6)
+		cells = append(cells, []string{d.Policy, first, last, display.Count(d.Count)})
+	}
+	printTable(w, cells)
 }
 
 // printRows prints a table. Each rule is below its row, because it can be long.

@@ -30,6 +30,9 @@ func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int
 	if p.result.Decision, err = p.keys.Decide(key, spec, req, now); err != nil {
 		return nil, nil, err
 	}
+	if isDenial(p.result.Decision) && counted(&req) {
+		p.e.logDenial(requester{name: key}, "", SourceOwner, now)
+	}
 	return p.finishAllow(spec.Algorithm, &req, SourceOwner), nil, nil
 }
 

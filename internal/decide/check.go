@@ -36,7 +36,8 @@ type checkOptions struct {
 	uncached bool // the denial cache neither answers nor keeps a denial
 	separate bool // the caller reads each decision from Pipeline.check; none is combined or counted
 
-	envoy envoyOptions
+	envoy  envoyOptions
+	client requester // its name is the request's until Check returns; a copy of the check has its own
 }
 
 // noPolicy is the rule of a bucket that belongs to no policy.
@@ -56,16 +57,22 @@ type matcher struct {
 
 // Check decides req with the policies that match the request attributes in about. It charges the
 // buckets of all scopes or none. It does not retain the attributes.
-func (p *Pipeline) Check(about *policy.Request, req limit.Request, now int64) (*Result, Pending, error) {
+func (p *Pipeline) Check(
+	about *policy.Request, req limit.Request, now int64,
+) (result *Result, pending Pending, err error) {
 	about.Now = now
 	k, err := p.match(about, req)
 	if err != nil {
 		return nil, nil, err
 	}
+	k.client.name = about.Client
 	if k.blocked() {
-		return p.denyBlocked(k, now), nil, nil
+		result = p.denyBlocked(k, now)
+	} else {
+		result, pending, err = p.decideCheck(k, now)
 	}
-	return p.decideCheck(k, now)
+	k.client.name = nil // must not keep a client's input alive
+	return result, pending, err
 }
 
 // decideCheck charges all buckets of k or none, whichever nodes own them.
@@ -97,7 +104,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 	}
 	k := p.beginCheck(checkOptions{req: req, charges: req.Charges(), newestPolicy: view.Newest(), envoy: p.envoy})
 	about.IgnoreBlocks = req.End
-	if _, err := Identify(view, about); err != nil {
+	if k.client.known, err = Identify(view, about); err != nil {
 		return nil, err
 	}
 	k.picks = view.Resolve(about, k.picks[:0])
@@ -273,6 +280,9 @@ func (p *Pipeline) locateBuckets(k *check) (allLocal bool, err error) {
 func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 	if k.keyed {
 		p.result.Decision = k.decisions[0]
+		if isDenial(p.result.Decision) {
+			p.e.logDenials(k, source, now)
+		}
 		return p.finishAllow(k.buckets[0].Spec.Algorithm, &k.req, source)
 	}
 	if k.separate {
@@ -287,6 +297,9 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 	}
 	if !k.charges || k.req.End {
 		return result
+	}
+	if isDenial(result.Decision) {
+		p.e.logDenials(k, source, now)
 	}
 	counts := &p.e.policyCounts
 	for i, rule := range k.rules {
@@ -338,6 +351,8 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 // copyFrom makes k a copy of src that shares no buffer with it. It copies no decisions.
 func (k *check) copyFrom(src *check) {
 	k.reset(src.checkOptions)
+	k.keys = append(k.keys, src.client.name...)
+	k.client.name = slices.Clip(k.keys)
 	for i, rule := range src.rules {
 		k.add(rule, &src.buckets[i], src.remoteVersions[i])
 		k.ownKey(&k.buckets[i])

@@ -13,14 +13,22 @@ import (
 
 // envoyOptions is the zero value, except in a check of CheckCall.
 type envoyOptions struct {
-	on      bool
-	onError policy.OnError // for policies without ONERROR, in place of the server's
+	CallOptions
+
+	on bool
+}
+
+// CallOptions holds what a domain sets for CheckCall.
+type CallOptions struct {
+	OnError policy.OnError // for policies without ONERROR, in place of the server's
+	Shadow  bool           // the call passes even if the check denies it
 }
 
 // CallResult is the result of CheckCall.
 type CallResult struct {
 	Result
 
+	Known   bool         // the client has a record
 	Exempt  bool         // an exemption without a scope matches, so only a block can have denied the request
 	Skipped *policy.Rule // a concurrency policy that was left out, or nil
 }
@@ -28,13 +36,15 @@ type CallResult struct {
 // CheckCall is Check for a call of Envoy, which lets a visitor pass after an error. So it differs:
 //
 //   - It leaves out concurrency policies.
-//   - The fallback mode error acts as closed. onError is the mode of policies that have none.
+//   - The fallback mode error acts as closed.
 //   - It hashes the values of a bucket key that is too long.
 //   - It waits and falls back like ChargeEach.
 //
 // The caller has bounded the values of about, which may have any number of attributes. It adds the call to
 // Stats with CountCall. CheckCall applies the client's record to about.
-func (e *Engine) CheckCall(ctx context.Context, about *policy.Request, cost int64, onError policy.OnError) (CallResult, error) {
+func (e *Engine) CheckCall(
+	ctx context.Context, about *policy.Request, cost int64, options CallOptions,
+) (CallResult, error) {
 	if err := e.admit(ctx); err != nil {
 		return CallResult{}, err
 	}
@@ -43,7 +53,7 @@ func (e *Engine) CheckCall(ctx context.Context, about *policy.Request, cost int6
 	c := e.beginCall()
 	defer c.end()
 	p, req := c.p, limit.Request{Cost: cost}
-	p.envoy = envoyOptions{on: true, onError: onError}
+	p.envoy = envoyOptions{on: true, CallOptions: options}
 	defer func() { p.envoy = envoyOptions{} }()
 
 	result, err := c.runAdmitted(ctx, req,
@@ -52,6 +62,7 @@ func (e *Engine) CheckCall(ctx context.Context, about *policy.Request, cost int6
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		// The request in flight has a copy of the check.
 		k, now := &p.check.check, e.cfg.Clock()
+		k.client.name = slices.Clone(about.Client)
 		err = e.replaceOwner(k, now, err)
 		result = *p.finishCheck(k, SourceFallback, now)
 	}
@@ -59,7 +70,7 @@ func (e *Engine) CheckCall(ctx context.Context, about *policy.Request, cost int6
 		return CallResult{}, err
 	}
 	exempt := slices.ContainsFunc(p.check.exemptions, func(exemption *policy.Rule) bool { return exemption.Scope == "" })
-	return CallResult{Result: result, Exempt: exempt, Skipped: p.check.skipped}, nil
+	return CallResult{Result: result, Known: p.check.client.known, Exempt: exempt, Skipped: p.check.skipped}, nil
 }
 
 // skips reports whether the check leaves out rule, because Envoy does not tell when a request ends.

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"github.com/rlserver/rlserver/internal/denylog"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -27,8 +28,9 @@ type Config struct {
 	Scanner       PolicyScanner           // lists PolicyBuckets, for ListUsage
 	Inspector     Inspector               // for InspectBucket
 	Domains       func() *envoyconfig.Set // Envoy's domains; needs Scanner
-	Forwarding    *Forwarding             // nil on a standalone node
-	Disk          interface{ Durable() }  // Durable waits for the disk if --sync is always
+	DenialLog     *denylog.Log
+	Forwarding    *Forwarding            // nil on a standalone node
+	Disk          interface{ Durable() } // Durable waits for the disk if --sync is always
 
 	// Starting returns why the node cannot decide yet, and Loading why it has not
 	// loaded all keys yet. Neither is called again after it has returned nil.

@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"slices"
+
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -84,6 +86,7 @@ func (p *Pipeline) AllowLost(key []byte, spec limit.Spec, req limit.Request, now
 	if err := p.e.replaceOwner(k, now, ErrSlotLost); err != nil {
 		return nil, err
 	}
+	p.e.logDenials(k, SourceFallback, now)
 	p.result = Result{Decision: k.decisions[0], Source: SourceFallback}
 	return &p.result, nil
 }
@@ -107,5 +110,7 @@ func (p *Pipeline) CheckLost(about *policy.Request, req limit.Request, now int64
 		return nil, err
 	}
 	k.capWaits(now)
+	k.client.name = slices.Clone(about.Client)
+	p.e.logDenials(k, SourceFallback, now)
 	return p.combine(k, SourceFallback), nil
 }

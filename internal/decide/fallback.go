@@ -36,7 +36,7 @@ func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 
 func (e *Engine) fallbackMode(k *check, rule *policy.Rule) policy.OnError {
 	if k.envoy.on {
-		return e.WithoutError(cmp.Or(rule.OnError, k.envoy.onError))
+		return e.WithoutError(cmp.Or(rule.OnError, k.envoy.OnError))
 	}
 	return cmp.Or(rule.OnError, e.cfg.Forwarding.OnError)
 }

@@ -109,6 +109,30 @@ func (s *Server) count(c *call, allowed bool) {
 			s.cfg.Engine.CountHit(c.domain, m.entries, m.hit)
 		}
 	}
+	if !allowed {
+		s.logDenial(c)
+	}
+}
+
+// logDenial logs a denial by the domain's rules under the client, if that has a record. Otherwise any value
+// of a denied descriptor may be the caller, so it logs the denial under each.
+func (s *Server) logDenial(c *call) {
+	names := map[string]decide.Source{}
+	known := c.check.result.Known
+	for _, m := range c.matches {
+		switch {
+		case m.hit == nil || !m.over():
+		case known:
+			names[string(c.check.request.About.Client)] = m.hit.Source
+		default:
+			for _, entry := range m.entries {
+				names[entry.Value] = m.hit.Source
+			}
+		}
+	}
+	for name, source := range names {
+		s.cfg.Engine.LogDenial([]byte(name), known, envoyconfig.NamePrefix+c.domain.Name, source)
+	}
 }
 
 // reset empties c, so that it no longer keeps a request or a domain alive. It reports whether c's

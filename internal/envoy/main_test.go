@@ -24,6 +24,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/denylog"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -119,6 +120,7 @@ func newTestNode(tb testing.TB, domains string) *testNode {
 			Clock:      func() int64 { return time.Now().UnixNano() },
 			After:      func(delay int64, do func()) { time.AfterFunc(time.Duration(delay), do) },
 			Starting:   n.ready,
+			DenialLog:  new(denylog.Log),
 			Forwarding: &decide.Forwarding{Forwarder: n, OnError: policy.OnErrorError, FallbackKeys: store, Nodes: func() int64 { return 2 }},
 		}),
 		Domains: n.domains.Load, Access: n.access, Ready: n.ready,

@@ -55,7 +55,8 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its method, path or API key", "domain", c.domain.Name, "err", err)
 		return nil
 	}
-	result, err := s.cfg.Engine.CheckCall(ctx, &k.request.About, costOf(request), c.domain.OnError)
+	options := decide.CallOptions{OnError: c.domain.OnError, Shadow: c.domain.Shadow}
+	result, err := s.cfg.Engine.CheckCall(ctx, &k.request.About, costOf(request), options)
 	switch {
 	case err != nil && (errors.Is(err, decide.ErrStarting) || ctx.Err() != nil):
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/denylog"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
@@ -32,6 +33,7 @@ func (n *Node) openActivity() {
 		return activity.Merge(append(n.member.GatewayActivity(), n.ownActivity())...)
 	}, n.timers.after)
 	n.member.ServeActivity(own)
+	n.member.ServeDenials(&n.denials, n.now)
 	n.activity = activity.NewBatcher(func() activity.Report {
 		local := make(chan activity.Report, 1)
 		own.Request(func(r activity.Report) { local <- r })
@@ -50,6 +52,17 @@ func (n *Node) gatherOnGateway() activity.Report {
 		all = activity.Merge(all, own)
 	}
 	return activity.Merge(all, activity.Report{Health: own.Health}) // an older member drops the health
+}
+
+// findDenials implements ops.Core.Denials. It reads its own log last, so that the denials which a gateway
+// moves meanwhile do not count twice.
+func (n *Node) findDenials(ids []denylog.ID, skip []string) (runs []denylog.Run, missing []string) {
+	if n.gateway != nil {
+		runs, missing = n.gateway.MemberDenials(ids, skip)
+	} else {
+		runs, missing = n.member.MemberDenials(ids, skip)
+	}
+	return append(runs, n.denials.Find(ids, n.now())...), missing
 }
 
 // ownActivity returns the report for the requests that this node answered.
@@ -127,6 +140,7 @@ func (n *Node) trackActivity(ctx context.Context) {
 		case <-reports.C:
 			if n.gateway != nil {
 				n.gateway.SendActivity(n.ownActivity())
+				n.gateway.SendDenials(&n.denials)
 				continue
 			}
 			n.checkDiskSpace()

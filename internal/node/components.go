@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/commandstore"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/denylog"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -42,6 +43,7 @@ type components struct {
 	meter      *activity.Meter
 	recorder   activity.Recorder
 	refusals   activity.Refusals
+	denials    denylog.Log
 
 	buckets  *state.Store
 	fallback *state.Store // decides when a key's owner is unavailable; only on cluster members
@@ -107,6 +109,7 @@ func (n *Node) openEngine(c decide.Config) {
 	c.PolicyBuckets = n.buckets
 	c.Scanner = n.buckets
 	c.Inspector = n.buckets
+	c.DenialLog = &n.denials
 	c.Policies = n.policies
 	c.Domains = n.domains.View
 	c.Clock = n.now
@@ -129,6 +132,7 @@ func (n *Node) openOps() {
 		Buckets:   n.engine,
 		Backups:   n.backups,
 		Activity:  n.activity.Request,
+		Denials:   n.findDenials,
 		ListUsage: n.engine.ListUsage,
 	}
 	if n.member != nil {

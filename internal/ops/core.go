@@ -16,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/denylog"
 	"github.com/rlserver/rlserver/internal/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/limit"
@@ -65,6 +66,9 @@ type Core struct {
 	Backups   backup.Cluster
 	Activity  func(done func(activity.Report)) // gathers the report of all nodes
 	ListUsage func(ctx context.Context, name, from string) (activity.UsagePage, error)
+
+	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
+	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)
 
 	// The admin server sets these for the functions that only it offers.
 	Ready    func() error // why the node cannot serve requests

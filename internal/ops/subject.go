@@ -50,8 +50,9 @@ type inquiry struct {
 	typedKey  bool     // that key was given as a name
 	narrowing []string // see search.narrowing
 
-	rows  []foundRow
-	notes []string
+	rows    []foundRow
+	notes   []string
+	denials []adminapi.Denials
 
 	byForm    bool   // the status page asks, and not a command
 	confirmed string // the used units that the form's confirmation has shown

@@ -36,7 +36,11 @@ func (c *Core) explain(ctx context.Context, caller Caller, question Question, r 
 	if err := cmp.Or(caller.Check("rl.explain"), err); err != nil {
 		return nil, err
 	}
-	return q, q.findNow(ctx, r)
+	if err := q.findNow(ctx, r); err != nil {
+		return nil, err
+	}
+	q.findDenials(r)
+	return q, nil
 }
 
 // findNow is find with the current policies.

@@ -16,7 +16,7 @@ import (
 func (q *inquiry) explanation() adminapi.Explanation {
 	e := adminapi.Explanation{
 		Kind: q.kind, Name: display.Readable(q.withoutSecret(q.name)), Notes: append(q.wordNotes(), q.notes...),
-		Block: q.offerBlock(), Unblock: q.offerUnblock(), Reset: q.offerReset(),
+		Block: q.offerBlock(), Unblock: q.offerUnblock(), Reset: q.offerReset(), Denials: q.denials,
 	}
 	e.Outcome, e.Verdict = verdict(q.kind, q.rows)
 	for i := range q.rows {
@@ -46,7 +46,7 @@ func (q *inquiry) noteMissingRecord(e *adminapi.Explanation) {
 	if q.secret != "" {
 		missing = "No record has this API key"
 	}
-	inUse := slices.ContainsFunc(q.rows, func(r foundRow) bool {
+	inUse := len(q.denials) > 0 || slices.ContainsFunc(q.rows, func(r foundRow) bool {
 		return r.denies() || r.Unknown || r.used() && !r.shared || r.exempt() && r.rule.ClientValues() != nil
 	})
 	switch {

@@ -112,7 +112,7 @@ func (p *policyRun) decide(about *policy.Request, c *client, now int64) error {
 		}
 	}
 	// Unlike Check, CheckCall leaves out a concurrency policy and still applies the other scopes.
-	result, err := p.engine.CheckCall(context.Background(), about, 1, policy.OnErrorClosed)
+	result, err := p.engine.CheckCall(context.Background(), about, 1, decide.CallOptions{OnError: policy.OnErrorClosed})
 	if err != nil {
 		return err
 	}
