@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/activity"
@@ -30,6 +31,9 @@ type clientsView struct {
 	Partial bool   // the policy has buckets on other pages
 	Err     string
 	Busiest []keyRow
+
+	Filter          string
+	Matching, Total int64 // records
 }
 
 type clientRow struct {
@@ -47,7 +51,7 @@ func newClientsView(asked iter.Seq[adminapi.TopRow]) *clientsView {
 	})}
 }
 
-// listClients fills in the page that the parameters usage (a policy) and from select.
+// listClients fills in the page that the parameters usage (a policy), filter and from select.
 func (s *Server) listClients(r *http.Request, v *clientsView) {
 	ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
 	defer cancel()
@@ -57,14 +61,18 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 		s.listBuckets(ctx, v, name, from, caller)
 		return
 	}
-	for record := range s.ops.View().Records().From(from) {
-		if !caller.Sees(record.Name) {
-			continue
-		}
-		if len(v.Rows) == clientsShown {
-			v.Next = "/clients?from=" + url.QueryEscape(record.Name)
-			break
-		}
+	v.Filter = strings.TrimSpace(r.URL.Query().Get("filter"))
+	page, err := s.ops.ListRecords(ctx, caller, v.Filter, from, clientsShown)
+	if err != nil {
+		v.Err = err.Error()
+	}
+	v.Matching, v.Total = page.Matching, page.Total
+	if page.Next != "" {
+		query := r.URL.Query()
+		query.Set("from", page.Next)
+		v.Next = "/clients?" + query.Encode()
+	}
+	for _, record := range page.Records {
 		row := clientRow{
 			Name: display.Readable(record.Name), Link: adminapi.Subject{Client: record.Name}.URL("/"), Tier: display.Readable(record.Tier),
 		}

@@ -1,0 +1,47 @@
+package cluster_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/servertest/chromium"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+// TestCustomersInBrowser filters the list of clients, and follows it to a customer's denials. The -artifacts flag
+// keeps the screenshots.
+func TestCustomersInBrowser(t *testing.T) {
+	servertest.Long(t)
+	t.Parallel()
+	browser := chromium.Start(t)
+	n := harness.BalancedNodes(t)[0]
+	const name = "cus_NffrFeUfNV2Hib-acme"
+	n.Do(t, "RL.POLICY.SET enterprise-month LIMIT 10000000 WINDOW 30d")
+	n.Do(t, "RL.POLICY.SET enterprise-day SCOPE day LIMIT 2000000 WINDOW 1d")
+	for _, client := range []string{name, "acme-labs", "globex"} {
+		n.Do(t, "RL.CLIENT.SET "+client+" TIER enterprise")
+		harness.Dial(t, n.Addr, nil).Repeat(t, 3, "RL.CHECK "+client+" COST 1500000")
+	}
+	for _, width := range []int{1280, 360} {
+		tab := browser.NewTab(t, width, "light")
+		tab.Open("http://" + n.AdminAddr + "/clients")
+		tab.Type("[name=filter]", "ACME")
+		tab.Click(".filter button")
+		tab.Until(`document.querySelector("#total")?.textContent === "2 of 3 clients"`)
+		tab.ExpectLegible(width)
+		var broken []string
+		tab.Eval(&broken, `[...document.querySelectorAll(".clients bdi, .usage span")]
+			.filter(e => e.getBoundingClientRect().height > 30).map(e => e.textContent)`)
+		if len(broken) > 0 {
+			t.Errorf("at a width of %d, these take several lines: %q", width, broken)
+		}
+		tab.Screenshot(fmt.Sprintf("clients-%d.png", width), width)
+
+		tab.Open("http://" + n.AdminAddr + "/?client=" + name)
+		tab.Until(`document.querySelector("#recent-denials [data-label=requests]")?.textContent === "2"`)
+		tab.ExpectLegible(width)
+		tab.Screenshot(fmt.Sprintf("denials-%d.png", width), width)
+		tab.ExpectCleanConsole()
+	}
+}
