@@ -39,6 +39,7 @@ type request struct {
 	changes  bool   // the request may change something
 	retry    bool   // repeat it for retryTime while the cluster has no leader or the server is gone
 
+	alsoOK   int    // if not 0, another status that counts as 200
 	wantType string // if not empty, the Content-Type that a 200 response must have
 }
 
@@ -137,7 +138,8 @@ func (r *adminClient) stream(ctx context.Context, q request, passwords []string)
 		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(q, err)})
 	}
 	r.answered = true
-	if response.StatusCode == http.StatusOK && (q.wantType == "" || response.Header.Get("Content-Type") == q.wantType) {
+	succeeded := response.StatusCode == http.StatusOK || response.StatusCode == q.alsoOK
+	if succeeded && (q.wantType == "" || response.Header.Get("Content-Type") == q.wantType) {
 		return response.Body, nil
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read

@@ -61,25 +61,30 @@ func (s *subjectFlags) once(value *string) func(string) error {
 	}
 }
 
-// withKey returns q with the API key of --api-key-file, if there is that flag. No error names the file, because
-// the key itself may be in its place.
+// withKey returns q with the API key of --api-key-file, if there is that flag.
 func (s *subjectFlags) withKey(q request, stdin io.Reader) (_ request, err error) {
+	if s.keyFile != "" {
+		q.apiKey, err = readKey("--api-key-file", s.keyFile, stdin)
+	}
+	return q, err
+}
+
+// readKey returns the API key in the file that a flag names. No error names the file, because the key itself
+// may be in its place.
+func readKey(flag, path string, stdin io.Reader) (key string, err error) {
 	var file input.File
-	switch s.keyFile {
-	case "":
-		return q, nil
-	case "-":
+	if path == "-" {
 		file, err = input.Read(stdin, "standard input")
-	default:
-		file, err = input.ReadFile(s.keyFile)
+	} else {
+		file, err = input.ReadFile(path)
 	}
 	if err != nil {
-		return q, errors.New("--api-key-file cannot be read; want the name of a text file, or - for standard input")
+		return "", fmt.Errorf("%s cannot be read; want the name of a text file, or - for standard input", flag)
 	}
-	if q.apiKey = strings.TrimSpace(string(file.Text)); q.apiKey == "" || strings.Contains(q.apiKey, "\n") {
-		return q, errors.New("--api-key-file must have one line, with the key")
+	if key = strings.TrimSpace(string(file.Text)); key == "" || strings.Contains(key, "\n") {
+		return "", fmt.Errorf("%s must have one line, with the key", flag)
 	}
-	return q, nil
+	return key, nil
 }
 
 // subject combines the flags with the argument WHO. It reports false unless they name exactly one subject.

@@ -35,10 +35,11 @@ type action func(context.Context) error
 
 const (
 	applyRights   = "apply needs the ACL category @admin, export needs @read"
-	clientsRights = "import needs the ACL category @clients or @admin, export also works with @read"
+	clientsRights = "a change needs the ACL category @clients or @admin, get and export also work with @read"
 	backupRights  = "backup and restore need the ACL category @admin and the key pattern ~*"
 
-	applyAgain = " were sent and may have taken effect, or may still do so. Check with --dry-run, or apply them " +
+	checkRecord = "The change was sent and may have taken effect. Check with rlserver clients get"
+	applyAgain  = " were sent and may have taken effect, or may still do so. Check with --dry-run, or apply them " +
 		"again, which is safe"
 )
 
@@ -101,7 +102,19 @@ func commands() []*command { //nolint:funlen // a table
 		name: "replay", args: "LOG...", summary: "show from access logs whom limits would deny",
 		help: replayHelp, exits: readExits, define: replayLogs,
 	}, {
-		name: "clients", summary: "import or export client records and API keys", help: clientsHelp, exits: writeExits,
+		name: "clients", summary: "manage client records, with plans and API keys", help: clientsHelp, exits: writeExits,
+	}, {
+		name: "clients set", args: "CLIENT", summary: "change a plan, add or revoke a key",
+		help: clientsSetHelp, exits: writeExits, define: setClient, check: want(1, "one CLIENT"),
+		rights: clientsRights, ifUnknown: checkRecord, json: true, reassures: true,
+	}, {
+		name: "clients get", args: "CLIENT", summary: "print one record",
+		help: clientsGetHelp, exits: readExits, define: withoutFlags(getClient), check: want(1, "one CLIENT"),
+		rights: clientsRights, json: true,
+	}, {
+		name: "clients delete", args: "CLIENT", summary: "delete one record with its API keys",
+		help: clientsDeleteHelp, exits: writeExits, define: withoutFlags(deleteClient), check: want(1, "one CLIENT"),
+		rights: clientsRights, ifUnknown: checkRecord, asks: true, reassures: true,
 	}, {
 		name: "clients import", args: "FILE", summary: "add and change the server's records",
 		help: importHelp, exits: writeExits, define: importClients, check: oneInput,

@@ -121,3 +121,8 @@ func List(names []string, most int) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// Grant describes a grant that lasts until end, in Unix nanoseconds.
+func Grant(units int64, bucket string, end int64) string {
+	return fmt.Sprintf("%s more units of %s until %s", Count(units), bucket, Time(end))
+}

@@ -31,7 +31,7 @@ func recordRows(records *policy.Records, client string, now int64) (rows []admin
 	}
 	for _, g := range records.Grants(client) {
 		if g.End > now {
-			add("grant", fmt.Sprintf("%s more units of %s until %s", display.Count(g.Units), g.Bucket, display.Time(g.End)))
+			add("grant", display.Grant(g.Units, g.Bucket, g.End))
 		}
 	}
 	return rows

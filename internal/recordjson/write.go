@@ -23,8 +23,7 @@ func AppendRecord(b []byte, nameField string, r *policy.Record) []byte {
 	return appendFields(b, nameField, &c)
 }
 
-// AppendChange appends what Reader.Change reads as c. It supports the fields that an import sets, so not
-// DelKeys, Replace and IfVersion.
+// AppendChange appends what Reader.Change reads as c, without Replace and IfVersion.
 func AppendChange(b []byte, c *policy.RecordChange) []byte {
 	b = appendFields(append(b, '{'), "name", c)
 	if c.Delete {
@@ -49,15 +48,19 @@ func appendFields(b []byte, nameField string, c *policy.RecordChange) []byte {
 		}
 		b = append(b, '}')
 	}
-	if len(c.AddKeys) > 0 {
-		before := `, "api_key_hash": ["`
-		for _, key := range c.AddKeys {
-			b = hex.AppendEncode(append(b, before...), key[:])
-			before = `", "`
-		}
-		b = append(b, `"]`...)
+	return appendHashes(appendHashes(b, "api_key_hash", c.AddKeys), "del_key", c.DelKeys)
+}
+
+func appendHashes(b []byte, field string, keys []policy.KeyHash) []byte {
+	if len(keys) == 0 {
+		return b
 	}
-	return b
+	before := `, "` + field + `": ["`
+	for _, key := range keys {
+		b = hex.AppendEncode(append(b, before...), key[:])
+		before = `", "`
+	}
+	return append(b, `"]`...)
 }
 
 // appendField cannot fail, because the texts of valid records are UTF-8.
