@@ -33,7 +33,7 @@ func TestProtectAnAPI(t *testing.T) {
 	})
 	t.Run("a node is killed before the upgrade", func(t *testing.T) {
 		t.Parallel()
-		upgrade := firstWith(steps, "RL.CLIENT.SET "+customer+" TIER pro")
+		upgrade := firstWith(steps, "clients set "+customer+" --tier pro")
 		if upgrade < 0 {
 			t.Fatalf("the guide does not upgrade %s", customer)
 		}
