@@ -22,14 +22,18 @@ import (
 )
 
 const replayHelp = `It needs no server. Without --policies it compares candidate limits. A LOG is
-in the common or combined format, Envoy's default format, or the JSON of nginx,
-Caddy, Traefik or Envoy, with or without gzip. Use - for standard input.
+in the common or combined format, Envoy's default format, the JSON of nginx,
+Caddy, Traefik or Envoy, a log of an AWS load balancer, a W3C log (CloudFront,
+IIS) or HAProxy's HTTP log. Docker, Kubernetes, Compose or syslog may wrap its
+lines, and gzip may compress it. Use - for standard input.
 
 Examples:
   rlserver replay access.log
   rlserver replay --policies limits.yaml --html report.html access.log*
   rlserver replay --policies limits.yaml --clients clients.csv \
     --field api_key=request.headers.X-Api-Key caddy.log
+  rlserver replay --trusted 10.0.0.0/8 --field forwarded=capture1 haproxy.log
+  rlserver replay --log-format '$msec $remote_addr "$request" $status' app.log
 `
 
 // replayCommand is one run of `rlserver replay`.
@@ -66,8 +70,11 @@ func replayLogs(base *call) action {
 	fs.Func("clients", "a `file` of client records, as for rlserver clients import", onePath(&c.clients))
 	fs.Func("html", "also write a page with charts to this `file`", onePath(&c.html))
 	c.boolFlag(&c.json, "json", "print the report as JSON")
-	fs.Var(&o.Fields, "field", "`NAME=FIELD` reads a value from this field of a JSON log, and can be repeated. "+
+	fs.Var(&o.Fields, "field", "`NAME=FIELD` reads a value from a JSON field, a W3C field, a variable of "+
+		"--log-format, or HAProxy's capture1, capture2 and so on. It can be repeated. "+
 		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host")
+	fs.Var(&o.LogFormat, "log-format",
+		"read all logs by this `text` of nginx's log_format, bare or the whole directive")
 	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)
 	fs.StringVar(&c.pathMode, "paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
 	config.IntVar(fs, &o.Top, "top", 10, "list this `number` of clients and endpoints")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/netip"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/apikey"
@@ -50,7 +51,9 @@ type replay struct {
 	endpoints   frequent
 	requests    timeline
 	first, last int64
-	identified  bool // some request had a record
+	identified  bool  // some request had a record
+	private     int64 // requests from a private address
+	lastPrivate netip.Addr
 
 	refused      int64
 	firstRefused *accesslog.Problem
@@ -87,6 +90,10 @@ func (r *replay) add(e *accesslog.Entry) {
 	r.first = min(r.first, e.Time)
 	r.last = max(r.last, e.Time)
 	r.requests.add(e.Time)
+	if e.Address.IsPrivate() || e.Address.Is4() && e.Address.IsLoopback() {
+		r.private++
+		r.lastPrivate = e.Address
+	}
 	if r.requests.total%progressEvery == 0 && r.Progress != nil {
 		r.Progress(r.requests.total, time.Unix(0, e.Time).UTC())
 	}

@@ -69,6 +69,11 @@ func (r *replay) report(summary accesslog.Summary) *Report {
 	if r.Records != nil && !r.identified {
 		out.Warnf("no request belongs to a record of --clients; check --field api_key=FIELD or --field client=FIELD")
 	}
+	const enough = 5 // requests to tell
+	if len(r.Trusted) == 0 && r.private >= enough && r.private > out.Requests/2 {
+		out.Warnf("%d of %d requests come from private addresses, such as %v; if these are load balancers, "+
+			"log X-Forwarded-For and name their ranges with --trusted", r.private, out.Requests, r.lastPrivate)
+	}
 	if r.policies != nil {
 		r.reportPolicies(out)
 	}

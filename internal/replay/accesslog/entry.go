@@ -49,46 +49,91 @@ func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
 
 // parser reads lines in any of the formats.
 type parser struct {
+	*record
+
 	trusted  address.Proxies
 	json     jsonParser
-	namedURI bool     // it wins over the request line; a usual field may hold a rewritten path
-	usePeer  bool     // --trusted, and not the proxy's choice, selects the visitor
-	values   []string // of the current line, by role
+	namedURI bool // it wins over the request line; a usual field may hold a rewritten path
+	usePeer  bool // --trusted, and not the proxy's choice, selects the visitor
 
-	found     []bool // by role: some request in JSON had a value
+	exact, common []format
+	logFormat     *layout // if not nil, the only format
+	columns       *layout // of the latest #Fields, or nil
+
+	found     []bool // by role: some request had a value in a field with a name
 	forwarded bool   // some address came from a trusted proxy
 }
 
 func newParser(o *Options) *parser {
 	n := len(o.Fields.roleNames())
+	r := &record{uses: o.Fields.uses(), values: make([]string, n), ranks: make([]int, n)}
 	return &parser{
-		trusted:  address.Proxies{Trusted: o.Trusted},
-		json:     jsonParser{uses: o.Fields.uses(), ranks: make([]int, n)},
-		namedURI: o.Fields.has(roleURI),
-		usePeer:  len(o.Trusted) > 0 && !o.Fields.has(roleAddress),
-		values:   make([]string, n),
-		found:    make([]bool, n),
+		record:    r,
+		trusted:   address.Proxies{Trusted: o.Trusted},
+		json:      jsonParser{record: r},
+		exact:     append(exactFormats(), haproxyFormats()...),
+		common:    commonFormats(len(o.Trusted) > 0),
+		logFormat: o.layout(),
+		namedURI:  o.Fields.has(roleURI),
+		usePeer:   len(o.Trusted) > 0 && !o.Fields.has(roleAddress),
+		found:     make([]bool, n),
 	}
 }
 
 // parse reads a line that is not empty. The entry shares no memory with it.
 func (p *parser) parse(line []byte) (*Entry, error) {
-	clear(p.values)
+	p.reset()
 	var syntaxErr error
-	isJSON := line[0] == '{'
-	if isJSON {
-		syntaxErr = p.json.parse(line, p.values)
+	if line[0] == '{' && p.logFormat == nil {
+		syntaxErr = p.json.parse(line)
 	} else {
-		syntaxErr = parseText(line, p.values, len(p.trusted.Trusted) > 0)
+		syntaxErr = p.readText(string(line))
 	}
 	e, err := p.entry()
 	if err != nil {
 		return nil, cmp.Or(syntaxErr, err)
 	}
-	for r, value := range p.values {
-		p.found[r] = p.found[r] || isJSON && value != ""
+	for r, rank := range p.ranks {
+		p.found[r] = p.found[r] || rank > 0
 	}
 	return e, nil // whatever is damaged after the values does not matter
+}
+
+// readText removes a wrapper only if the line has no format with it, because a format may begin like one.
+func (p *parser) readText(line string) error {
+	for n, wrapped := 0, true; wrapped && n <= maxWrappers; n++ {
+		if err := p.readExact(line); !errors.Is(err, errFormat) {
+			return err
+		}
+		line, wrapped = cutWrapper(line)
+	}
+	if p.logFormat != nil {
+		return errLogFormat
+	}
+	err := p.readKnown(p.common, line)
+	if p.columns != nil && errors.Is(err, errFormat) {
+		return errColumns
+	}
+	return err
+}
+
+// readExact returns errFormat for a line that may have a wrapper or a common format.
+func (p *parser) readExact(line string) error {
+	switch {
+	case line == "":
+		return errNoRequest
+	case p.logFormat != nil:
+		return p.readLogFormat(line)
+	case line[0] == '{' && strings.HasPrefix(strings.TrimSpace(line[1:]), `"`):
+		return p.json.parse([]byte(line))
+	case p.columns != nil && p.readColumns(line):
+		return nil
+	case line[0] == '#':
+		return p.readDirective(line)
+	case strings.HasPrefix(strings.TrimLeft(line, digits+"."), " "): // for speed: none begins with a bare address
+		return errFormat
+	}
+	return p.readKnown(p.exact, line)
 }
 
 func (p *parser) entry() (*Entry, error) {
@@ -96,6 +141,12 @@ func (p *parser) entry() (*Entry, error) {
 	// Caddy repeats a request in its other logs.
 	if logger := v[roleLogger]; strings.HasPrefix(logger, "http.") && !strings.HasPrefix(logger, "http.log.access") {
 		return nil, errors.New("the line is from another of Caddy's logs")
+	}
+	if v[roleDate] != "" && strings.IndexByte(v[roleTime], ':') == len("09") {
+		v[roleTime] = v[roleDate] + " " + v[roleTime]
+	}
+	for r := int(roleHost); r < len(v); r++ {
+		v[r] = strings.Clone(v[r]) // or the whole line would stay in memory
 	}
 	e := &Entry{Host: v[roleHost]}
 	if err := cmp.Or(e.setTime(v[roleTime]), p.setRequest(e), p.setAddress(e)); err != nil {
@@ -199,6 +250,7 @@ func isAddress(text string) bool {
 var timeLayouts = [...]string{
 	"2/Jan/2006:15:04:05 -0700", time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05",
 	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", time.DateTime, "2006/01/02 15:04:05",
+	"2/Jan/2006:15:04:05",
 }
 
 func (e *Entry) setTime(text string) error {
@@ -216,6 +268,9 @@ func parseTime(text string) time.Time {
 		return parseUnixTime(text)
 	}
 	for _, layout := range timeLayouts {
+		if strings.Contains(layout, " ") != strings.Contains(text, " ") {
+			continue // an error is slow
+		}
 		if t, err := time.ParseInLocation(layout, text, time.UTC); err == nil {
 			return t
 		}

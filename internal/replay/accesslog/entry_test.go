@@ -171,3 +171,23 @@ func FuzzLine(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkLine(b *testing.B) {
+	const agent = `"Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0 Safari/537.36"`
+	const combined = common + ` "GET /api/items/7?page=2 HTTP/1.1" 200 512 "https://shop.example/" ` + agent
+	for name, text := range map[string]string{
+		"combined": combined,
+		"envoy":    envoy + `"192.0.2.7" ` + agent + ` "id" "shop" "10.0.0.9:80"`,
+		"json":     object(`,"agent":` + agent + "}"),
+		"wrapped":  "2026-01-31T09:00:00.123456789Z " + combined,
+	} {
+		b.Run(name, func(b *testing.B) {
+			p, line := newParser(&Options{}), []byte(text)
+			for b.Loop() {
+				if _, err := p.parse(line); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

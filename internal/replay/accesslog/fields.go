@@ -14,6 +14,11 @@ type role int
 
 const (
 	roleLogger role = iota
+	roleLog         // the line within Docker's JSON
+	roleStream
+	roleHead // this and roleTail are texts that a known format takes apart itself
+	roleTail
+	roleDate // if the time lacks it
 	roleDuration
 	roleStartMS // a sign that the time is the request's start, and the duration in milliseconds
 	roleStartNS // the same for nanoseconds
@@ -33,11 +38,14 @@ const (
 
 type roleInfo struct {
 	name  string
-	usual string // the JSON fields of nginx, Caddy, Traefik and Envoy; the first that has a value counts
+	usual string // the fields of nginx, Caddy, Traefik, Envoy and W3C logs; the first that has a value counts
 }
 
 var roles = [roleAttrs]roleInfo{
 	roleLogger:   {"", "logger"},
+	roleLog:      {"", "log"},
+	roleStream:   {"", "stream"},
+	roleDate:     {"", "date"},
 	roleDuration: {"", "duration"},
 	roleStartMS:  {"", "start_time"},
 	roleStartNS:  {"", "StartUTC StartLocal"},
@@ -46,19 +54,21 @@ var roles = [roleAttrs]roleInfo{
 	roleTime: {"time", "msec start_time StartUTC StartLocal ts time_iso8601 time_local @timestamp timestamp time"},
 	roleAddress: {"address", "request.client_ip request.remote_ip request.remote_addr ClientHost ClientAddr " +
 		"remote_addr remote_ip downstream_remote_address downstream_remote_address_without_port " +
-		"remote_address client_ip ip"},
+		"remote_address client_ip ip c-ip"},
 	roleForwarded: {"forwarded", "http_x_forwarded_for x_forwarded_for x-forwarded-for " +
-		"request.headers.X-Forwarded-For request_X-Forwarded-For"},
+		"request.headers.X-Forwarded-For request_X-Forwarded-For cs(X-Forwarded-For)"},
 	roleRequest: {"request", "request"},
-	roleMethod:  {"method", "request_method request.method RequestMethod method"},
-	roleURI:     {"uri", "request_uri request.uri RequestPath x-envoy-origin-path path uri url request"},
-	roleHost:    {"host", "request.host RequestHost authority :authority http_host host vhost"},
-	roleClient:  {name: "client"},
-	roleAPIKey:  {name: "api_key"},
-	roleTier:    {name: "tier"},
+	roleMethod:  {"method", "request_method request.method RequestMethod method cs-method"},
+	roleURI: {"uri", "request_uri request.uri RequestPath x-envoy-origin-path path uri url request " +
+		"cs-uri-stem cs-uri"},
+	roleHost: {"host", "request.host RequestHost authority :authority http_host host vhost " +
+		"x-host-header cs-host cs(Host)"},
+	roleClient: {name: "client"},
+	roleAPIKey: {name: "api_key"},
+	roleTier:   {name: "tier"},
 }
 
-// Fields names the JSON fields to read instead of the usual ones. It is a flag.Value.
+// Fields names the fields to read instead of the usual ones. It is a flag.Value.
 type Fields struct {
 	Attrs []string // the names of the attributes among them
 
@@ -113,7 +123,7 @@ func (f *Fields) roleNames() (names []string) {
 // use is a role of a field. Of several fields with the same role, the lowest rank counts.
 type use struct {
 	role role
-	rank int
+	rank int // from 1
 }
 
 // uses returns the roles of each field, by its name in lower case.
@@ -126,10 +136,32 @@ func (f *Fields) uses() map[string][]use {
 		}
 		for rank, field := range fields {
 			field = string(appendLower(nil, []byte(field)))
-			all[field] = append(all[field], use{role(i), rank})
+			all[field] = append(all[field], use{role(i), rank + 1})
 		}
 	}
 	return all
+}
+
+// record holds the values of the current line.
+type record struct {
+	uses   map[string][]use
+	values []string // by role
+	ranks  []int    // of the fields that the values are from, or 0
+}
+
+// set gives the text of a field to its roles.
+func (r *record) set(uses []use, text string) {
+	for _, u := range uses {
+		if !isAbsent(text) && (r.ranks[u.role] == 0 || u.rank < r.ranks[u.role]) {
+			r.values[u.role] = text
+			r.ranks[u.role] = u.rank
+		}
+	}
+}
+
+func (r *record) reset() {
+	clear(r.values)
+	clear(r.ranks)
 }
 
 func appendLower(dst, text []byte) []byte {

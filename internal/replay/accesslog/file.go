@@ -22,7 +22,11 @@ const (
 const expected = `Expected one request per line, in plain text or gzip, in one of these formats:
   common, combined  192.0.2.7 - - [31/Jan/2026:09:00:00 +0000] "GET / HTTP/1.1" 200 5 ...
   Envoy's default   [2026-01-31T09:00:00.000Z] "GET / HTTP/1.1" 200 - 0 5 1 1 "192.0.2.7" ...
-  JSON              of nginx, Caddy, Traefik or Envoy; --field names other fields`
+  JSON              of nginx, Caddy, Traefik or Envoy; --field names other fields
+  AWS               of an Application or Classic Load Balancer
+  W3C               of CloudFront or IIS, after its line #Fields
+  HAProxy           with option httplog
+Docker, Kubernetes, Compose or syslog may wrap the lines; --log-format describes any other format`
 
 // File is an open log.
 type File struct {
@@ -53,6 +57,10 @@ type fileReader struct {
 	hideText bool
 	batches  chan []*Entry
 
+	held     [2]piece // of a container's stdout and stderr
+	lineEnds bool     // some piece from Docker had a line end
+	bare     bool     // some request was not a piece, so a line that looks like one may begin with a visitor's text
+
 	requests, skipped int64
 	firstSkipped      *Problem
 	fractions         bool // some time has a fraction of a second
@@ -73,6 +81,8 @@ func startReading(ctx context.Context, file File, o *Options) *fileReader {
 			f.trailing = true
 		case err != nil:
 			f.err = fmt.Errorf("%s cannot be read: %w", f.Name, err)
+		case f.requests == 0 && f.skipped > 0 && f.logFormat != nil:
+			f.err = fmt.Errorf("%s has no request.\n%v\nExpected %q", f.Name, f.firstSkipped, o.LogFormat.text)
 		case f.requests == 0 && f.skipped > 0:
 			f.err = fmt.Errorf("%s has no request in a known format.\n%v\n%s", f.Name, f.firstSkipped, expected)
 		}
@@ -90,7 +100,15 @@ func (f *fileReader) read(ctx context.Context) error {
 	}}
 	lines := scanLines(f.Reader)
 	for n := int64(1); ctx.Err() == nil && lines.Scan(); n++ {
-		if e := f.readLine(lines.Bytes(), Place{f.Name, n}); e != nil {
+		if e := f.readPiece(lines.Bytes(), Place{f.Name, n}); e != nil {
+			finder.add(e)
+		}
+	}
+	for _, held := range f.held {
+		if !held.partial {
+			continue
+		}
+		if e := f.readLine(held.text, held.place); e != nil {
 			finder.add(e)
 		}
 	}
@@ -110,7 +128,7 @@ func (f *fileReader) send(ctx context.Context, batch []*Entry) {
 
 // readLine returns nil for a line that is blank or skipped.
 func (f *fileReader) readLine(line []byte, place Place) *Entry {
-	line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+	line = bytes.TrimSpace(line)
 	if len(line) == 0 {
 		return nil
 	}
@@ -120,6 +138,9 @@ func (f *fileReader) readLine(line []byte, place Place) *Entry {
 		f.requests++
 		f.fractions = f.fractions || e.Time%int64(time.Second) != 0
 		return e
+	}
+	if errors.Is(err, errNoRequest) {
+		return nil
 	}
 	if f.skipped++; f.skipped == 1 {
 		f.firstSkipped = &Problem{Place: place, Reason: err.Error()}

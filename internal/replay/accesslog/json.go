@@ -11,9 +11,7 @@ import (
 var errJSON = errors.New("the line is not a whole JSON object")
 
 type jsonParser struct {
-	uses   map[string][]use
-	values []string // by role
-	ranks  []int    // of the fields that the values are from
+	*record
 
 	decoder jsontext.Decoder
 	path    []byte // of the current field, in lower case
@@ -21,11 +19,10 @@ type jsonParser struct {
 }
 
 // parse fills values from a JSON object. After an error, they have what came before the damage.
-func (p *jsonParser) parse(line []byte, values []string) error {
+func (p *jsonParser) parse(line []byte) error {
 	if bytes.Contains(line, []byte(`\x`)) {
-		line = withJSONEscapes(line)
+		line = withJSONEscapes(string(line))
 	}
-	p.values = values
 	p.path = p.path[:0]
 	p.decoder.Reset(bytes.NewBuffer(line), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
 	if p.object() != nil {
@@ -68,16 +65,10 @@ func (p *jsonParser) value(uses []use) error {
 		return p.decoder.SkipValue()
 	}
 	text, err := p.text()
-	if err != nil || isAbsent(text) {
-		return err
+	if err == nil {
+		p.set(uses, text)
 	}
-	for _, u := range uses {
-		if p.values[u.role] == "" || u.rank < p.ranks[u.role] {
-			p.values[u.role] = text
-			p.ranks[u.role] = u.rank
-		}
-	}
-	return nil
+	return err
 }
 
 // text reads any value. It joins an array with commas, like a repeated header.
@@ -103,7 +94,7 @@ func (p *jsonParser) text() (string, error) {
 func isAbsent(text string) bool { return text == "" || text == "-" || text == "REDACTED" }
 
 // withJSONEscapes replaces each \xHH, which nginx writes without escape=json.
-func withJSONEscapes(line []byte) (out []byte) {
+func withJSONEscapes(line string) (out []byte) {
 	for len(line) > 0 {
 		c, size := nextByte(line)
 		switch {

@@ -13,8 +13,9 @@ import (
 
 // Options says how to read logs.
 type Options struct {
-	Fields  Fields
-	Trusted []netip.Prefix // proxies whose X-Forwarded-For counts
+	Fields    Fields
+	LogFormat LogFormat
+	Trusted   []netip.Prefix // proxies whose X-Forwarded-For counts
 }
 
 // Summary describes the logs that were read.
@@ -58,6 +59,9 @@ func (c *cursor) advance(ctx context.Context) error {
 // Read merges at least one file by time, and calls yield for each request. It fails if a file has lines
 // but no request, or if all are empty. After an error, a read of a file may still be in progress.
 func Read(ctx context.Context, files []File, o *Options, yield func(*Entry)) (Summary, error) {
+	if err := o.checkLogFormat(); err != nil {
+		return Summary{}, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var cursors []*cursor
@@ -114,7 +118,7 @@ func (s *Summary) addFile(f *fileReader, o *Options) {
 	}
 	for r, name := range o.Fields.roleNames() {
 		if field := o.Fields.named[name]; field != "" && !f.found[r] {
-			s.Warnf("--field %s has no effect on %s: no request has a value in the JSON field %q", name, f.Name, field)
+			s.Warnf("--field %s has no effect on %s: no request has a value in the field %q", name, f.Name, field)
 		}
 	}
 }

@@ -1,0 +1,230 @@
+package accesslog
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// format is a text format that is known without --log-format.
+type format struct {
+	*layout
+
+	finish func(*parser) error // interprets the values
+}
+
+// knownVariables explains the descriptions of known formats. Values with names in capitals are not used.
+func knownVariables() map[string]variable {
+	as := func(r role) []use { return []use{{role: r}} }
+	return map[string]variable{
+		"ANY":           {},
+		"N":             {shape: numberShape()},
+		"WORD":          {shape: without(" ")},
+		"TYPE":          {shape: madeOf(1, alphanumeric)},
+		"TEXT":          {shape: without(`"`)},
+		"ESCAPED":       {escaped: true},
+		"time":          {uses: as(roleTime), shape: madeOf(0, alphanumeric+" /:.,+-")},
+		"iso_time":      {uses: as(roleTime), shape: madeOf(len("2026-01-31T09:00:00"), digits+"-:.TZ")},
+		"duration":      {uses: as(roleDuration), shape: numberShape()},
+		"address":       {uses: as(roleAddress), shape: addressShape()},
+		"addresses":     {uses: as(roleAddress), shape: without(`"`)},
+		"forwarded":     {uses: as(roleForwarded), escaped: true},
+		"request":       {uses: as(roleRequest), escaped: true},
+		"plain_request": {uses: as(roleRequest), shape: without(`"`)},
+		"before_query":  {uses: as(roleRequest), shape: without(`"?`)},
+		"raw_request":   {uses: as(roleRequest)},
+		"head":          {uses: as(roleHead), shape: beforeTime},
+		"captures":      {uses: as(roleHead), shape: without(`"`)},
+		"numbers":       {uses: as(roleHead)},
+		"tail":          {uses: as(roleTail)},
+	}
+}
+
+func known(description string, finish func(*parser) error) format {
+	variables := knownVariables()
+	return format{newLayout(description, func(name string) variable { return variables[name] }), finish}
+}
+
+func refuse(reason string) func(*parser) error {
+	return func(*parser) error { return errors.New(reason) }
+}
+
+const (
+	cutRequest  = "the line ends within its request"
+	noForwarded = "the line has no X-Forwarded-For, which Envoy sets with use_remote_address: true"
+)
+
+// exactFormats cannot match a line that still has a wrapper. The first that matches counts.
+func exactFormats() []format {
+	const (
+		envoy = `[$time] "$raw_request HTTP/$TEXT"$numbers"$addresses"`
+		aws   = `$iso_time $WORD $address:$N $WORD $N $N $N $N $N $N $N "$request"$ANY`
+	)
+	return []format{
+		known(envoy+` "$tail`, finishEnvoy),
+		known(envoy, finishEnvoy),
+		known(`[$time] "$ANY HTTP/$ANY`, refuse(noForwarded)),
+		known(`[$time] "$ANY`, refuse("the line has no whole HTTP request")),
+		known(`$TYPE `+aws, finishAWS),
+		known(aws, finishAWS),
+		known(`tls $N $iso_time net/$ANY`, refuse("a Network Load Balancer logs connections, not requests; "+
+			"replay the log of the server behind it")),
+		known(`$N/$N/$N $WORD [$TYPE] $N#$N: $ANY`, refuse("the line is from nginx's error log")), // it escapes nothing
+	}
+}
+
+// haproxyFormats are exact too. HAProxy escapes all but captured cookies, and cuts lines at 1,024 bytes.
+func haproxyFormats() (all []format) {
+	const (
+		start = `$address:$N [$time] $WORD $WORD $N/$N/$N`
+		http  = start + `/$N/$duration $N $N $ANY $N/$N/$N/$N/$N $N/$N `
+	)
+	for _, request := range []string{`"$plain_request"`, `"$plain_request" $TEXT`, `"$before_query?$TEXT`} {
+		for _, captures := range []string{"", "{$captures} "} {
+			f := known(http+captures+request, finishHAProxy)
+			f.unique = true
+			all = append(all, f)
+		}
+	}
+	return append(all,
+		known(http+`$TEXT"$TEXT`, refuse(cutRequest)),
+		known(start+` $TEXT`, refuse("HAProxy's TCP log has no requests; use mode http and option httplog")))
+}
+
+// commonFormats may begin with any text, so they are tried last.
+func commonFormats(needForwarded bool) []format {
+	const common = `$head[$time] "$request"`
+	all := []format{
+		known(common+`$TEXT"$ESCAPED" "$ESCAPED" "$forwarded"$tail`, finishCommon), // nginx's "main"
+		known(common+`$tail`, finishCommon),
+		known(`$head[$time] "$ANY`, refuse(cutRequest)),
+	}
+	if needForwarded {
+		return all
+	}
+	return all[1:]
+}
+
+// readKnown returns errFormat if the line has none of the formats.
+func (p *parser) readKnown(formats []format, line string) error {
+	for _, f := range formats {
+		switch err := f.match(line); {
+		case err == nil:
+			f.fill(func(uses []use, value string) { p.values[uses[0].role] = value })
+			return f.finish(p)
+		case errors.Is(err, errAmbiguous):
+			return err
+		}
+	}
+	return errFormat
+}
+
+func finishAWS(p *parser) error {
+	p.values[roleRequest] = decodeBackslashes(p.values[roleRequest])
+	p.takeHostFromURL()
+	return nil
+}
+
+// finishHAProxy offers the captured request headers to --field, because the log does not name them.
+func finishHAProxy(p *parser) error {
+	v := p.values
+	v[roleRequest] = decodeHAProxy(v[roleRequest])
+	v[roleStartMS] = v[roleTime]
+	headers, _, _ := strings.Cut(v[roleHead], "}")
+	for i, header := range strings.Split(headers, "|") {
+		p.set(p.uses["capture"+strconv.Itoa(i+1)], decodeHAProxy(header))
+	}
+	p.takeHostFromURL()
+	return nil
+}
+
+// takeHostFromURL is for a request such as GET https://host/path.
+func (p *parser) takeHostFromURL() {
+	_, target, _ := strings.Cut(p.values[roleRequest], " ")
+	if scheme, rest, found := strings.Cut(target, "://"); found && !strings.Contains(scheme, "/") {
+		p.values[roleHost] = cmp.Or(p.values[roleHost], rest[:strings.IndexAny(rest+"/", "/? ")])
+	}
+}
+
+// finishEnvoy counts from the right, because Envoy escapes nothing and Istio adds numbers:
+//
+//	200 - 0 5 duration 1 "X-Forwarded-For" "user agent" "request ID" "host" "upstream"
+func finishEnvoy(p *parser) error {
+	v := p.values
+	if quote := strings.LastIndexByte(v[roleHead], '"'); v[roleAddress] == "" && quote >= 0 { // it ends in a quote
+		v[roleAddress] = v[roleHead][quote+1:]
+		v[roleHead] = v[roleHead][:quote]
+	}
+	if isAbsent(v[roleAddress]) {
+		return errors.New(noForwarded)
+	}
+	numbers := strings.TrimSpace(v[roleHead])
+	setMilliseconds(numbers[:max(strings.LastIndexByte(numbers, ' '), 0)], v)
+	if texts := strings.Split(v[roleTail], `" "`); len(texts) >= 4 && !isAbsent(texts[len(texts)-2]) {
+		v[roleHost] = texts[len(texts)-2]
+	}
+	return nil
+}
+
+func finishCommon(p *parser) error {
+	v := p.values
+	v[roleRequest] = decodeBackslashes(v[roleRequest])
+	parseAddresses(v[roleHead], v)
+	if before, isTraefik := strings.CutSuffix(v[roleTail], "ms"); isTraefik {
+		setMilliseconds(before, v)
+	}
+	if v[roleForwarded] = decodeBackslashes(v[roleForwarded]); isAbsent(v[roleForwarded]) {
+		v[roleForwarded] = ""
+	}
+	if len(p.trusted.Trusted) > 0 && isAddress(v[rolePeer]) {
+		v[roleForwarded] += "," + v[roleAddress]
+	}
+	return nil
+}
+
+// parseAddresses reads the start of a line: [host] address [peer] - user. The address may be a whole
+// X-Forwarded-For, whose first entries can be any text.
+func parseAddresses(head string, values []string) {
+	words, _, _ := strings.Cut(head, " - ")
+	if first, rest, found := strings.Cut(words, " "); found && isHost(first) {
+		if _, last, _ := cutList(rest); isAddress(last) {
+			values[roleHost] = first
+			words = rest
+		}
+	}
+	list, _, rest := cutList(words)
+	peer, _, _ := strings.Cut(rest, " ")
+	if isAbsent(list) && peer != "" {
+		list = peer
+	}
+	values[roleAddress] = list
+	values[rolePeer] = peer
+}
+
+// isHost reports whether word can be Apache's %v or %v:%p. An address without a port is the visitor's.
+func isHost(word string) bool {
+	if _, err := netip.ParseAddrPort(word); err == nil {
+		return true
+	}
+	return !isAbsent(word) && !strings.Contains(word, ",") && !isAddress(word)
+}
+
+// cutList splits words after the address that follows the last comma, or else after the first word.
+func cutList(words string) (list, last, rest string) {
+	if comma := strings.LastIndexByte(words, ','); comma >= 0 {
+		last, rest, _ = strings.Cut(strings.TrimLeft(words[comma+1:], " "), " ")
+		if isAddress(last) {
+			return words[:comma+1] + last, last, rest
+		}
+	}
+	list, rest, _ = strings.Cut(words, " ")
+	return list, list, rest
+}
+
+// setMilliseconds takes the last word of text as the duration of a request that began at the line's time.
+func setMilliseconds(text string, values []string) {
+	values[roleDuration] = text[strings.LastIndexByte(text, ' ')+1:]
+	values[roleStartMS] = values[roleTime]
+}

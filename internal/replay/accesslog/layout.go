@@ -1,0 +1,173 @@
+package accesslog
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	errFormat    = errors.New("the line is in no known format")
+	errAmbiguous = errors.New("the line can be split in several ways; a visitor's text must be in quotes and escaped")
+)
+
+// layout reads the lines of one text format: fixed texts with values between them. It is for one goroutine.
+type layout struct {
+	start     string
+	variables []variable
+	decode    func(string) string // nil if nothing is escaped
+	unique    bool                // all ways to split a line must agree; otherwise the shortest values win
+
+	values   []string // of the line that matched last, by variable
+	trying   []string
+	deadEnds []deadEnd // by variable
+	budget   int       // bytes that may still be searched; negative if the line is ambiguous
+}
+
+// variable is a value in a layout.
+type variable struct {
+	uses    []use
+	shape   shape  // nil for any text
+	escaped bool   // it has no quote without a backslash
+	end     string // the fixed text that follows
+}
+
+// deadEnd is a stretch in which a value cannot end. Both numbers count the bytes up to the line's end.
+type deadEnd struct{ from, to int }
+
+var variablePattern = makeVariablePattern()
+
+func makeVariablePattern() *regexp.Regexp { return regexp.MustCompile(`\$(\w+|\{\w+\})`) }
+
+// newLayout reads a description, in which $name or ${name} stands for a value.
+func newLayout(description string, lookUp func(name string) variable) *layout {
+	texts := variablePattern.Split(description, -1)
+	l := &layout{start: texts[0]}
+	for i, name := range variablePattern.FindAllString(description, -1) {
+		v := lookUp(strings.Trim(name, "${}"))
+		v.end = texts[i+1]
+		l.variables = append(l.variables, v)
+	}
+	return l
+}
+
+// match sets l.values, or returns errFormat or errAmbiguous.
+func (l *layout) match(line string) error {
+	rest, found := strings.CutPrefix(line, l.start)
+	if !found {
+		return errFormat
+	}
+	if l.trying == nil {
+		l.trying = make([]string, len(l.variables))
+		l.deadEnds = make([]deadEnd, len(l.variables))
+	}
+	clear(l.deadEnds)
+	l.values = l.values[:0]
+	l.budget = 1<<22 + 64*len(line)
+	found = l.split(0, rest)
+	switch {
+	case l.budget < 0:
+		return errAmbiguous
+	case !found:
+		return errFormat
+	}
+	return nil
+}
+
+// split reports whether text matches the variables from i on.
+func (l *layout) split(i int, text string) (found bool) {
+	if i == len(l.variables) {
+		return text == "" && l.accept()
+	}
+	v := &l.variables[i]
+	least, most := v.bounds(text, i == len(l.variables)-1)
+	stretch := deadEnd{len(text) - least + 1, len(text) - most}
+	l.budget -= max(most, 1)
+	if dead := l.deadEnds[i]; least > most || stretch.from <= dead.from && stretch.to >= dead.to {
+		return false
+	}
+	within := text[:min(most+len(v.end), len(text))]
+	for n := least; n <= most && l.budget >= 0 && (l.unique || !found); n++ {
+		skip := strings.Index(within[n:], v.end)
+		if skip < 0 {
+			break
+		}
+		n += skip
+		l.trying[i] = text[:n]
+		found = l.split(i+1, text[n+len(v.end):]) || found
+	}
+	if !found {
+		l.deadEnds[i] = stretch
+	}
+	return found
+}
+
+// bounds is the variable's shape, narrowed by what follows it.
+func (v *variable) bounds(text string, isLast bool) (least, most int) {
+	most = len(text)
+	if v.shape != nil {
+		if least, most = v.shape(text); v.end == "" { // as in $host$request_uri
+			least = max(least, most)
+		}
+	}
+	if v.escaped {
+		most = closingQuote(text[:most])
+		if quote := strings.IndexByte(v.end, '"'); quote >= 0 {
+			least = max(least, most-quote)
+		}
+	}
+	if isLast {
+		least = max(least, len(text)-len(v.end))
+	}
+	return least, most
+}
+
+// accept keeps the first way to split a line, and reports whether a further one has the same meaning.
+func (l *layout) accept() bool {
+	if len(l.values) == 0 {
+		l.values = append(l.values, l.trying...)
+		return true
+	}
+	for i, v := range l.variables {
+		afterProtocol := v.has(roleRequest) && strings.HasPrefix(l.trying[i], l.values[i]) &&
+			strings.Contains(l.values[i], " HTTP/")
+		if len(v.uses) > 0 && l.trying[i] != l.values[i] && !afterProtocol {
+			l.budget = -1
+		}
+	}
+	return l.budget >= 0
+}
+
+// fill passes on the values of the line that matched last.
+func (l *layout) fill(set func([]use, string)) {
+	for i, value := range l.values {
+		if uses := l.variables[i].uses; len(uses) > 0 {
+			if l.decode != nil {
+				value = l.decode(value)
+			}
+			set(uses, value)
+		}
+	}
+}
+
+func (v *variable) has(r role) bool {
+	return slices.ContainsFunc(v.uses, func(u use) bool { return u.role == r })
+}
+
+func (l *layout) has(r role) bool {
+	return slices.ContainsFunc(l.variables, func(v variable) bool { return v.has(r) })
+}
+
+// lacks names a part of a request that the layout does not have, or returns "".
+func (l *layout) lacks() string {
+	switch {
+	case !l.has(roleTime):
+		return "time"
+	case !l.has(roleAddress) && !l.has(roleForwarded) && !l.has(roleClient):
+		return "address"
+	case !l.has(roleRequest) && (!l.has(roleMethod) || !l.has(roleURI)):
+		return "request"
+	}
+	return ""
+}
