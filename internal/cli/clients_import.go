@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/recordfile"
@@ -28,12 +29,19 @@ are sent. Keys are added, never revoked. An empty cell removes its value, and
 an absent column keeps it. The whole file is checked before the first change.
 An import that stops halfway exits with 2, and can be repeated.
 
+For a billing system's export, name its columns with --column. Other columns
+are not sent, unless they have one of the headers above. An anchor in Unix
+seconds, with Z, UTC or an offset, or below a header like "Created (UTC)" is
+converted to the ZONE of the policies with months.
+
 Harmful effects, such as "moves 96 billing dates", come first, on standard
 error. On a terminal, the command then asks before it changes anything.
 
 Examples:
   rlserver clients import --dry-run customers.csv
   rlserver clients import --replace --password-file admin.secret customers.csv
+  rlserver clients import subscriptions.csv --column client='Customer ID' \
+    --column tier=Plan --column anchor='Start Date (UTC)'
 `
 
 const (
@@ -47,6 +55,9 @@ type importer struct {
 	*call
 
 	dryRun, replace bool
+	options         recordfile.Options
+	zone            string // of --policy-zone
+	zoneUsed        bool
 	warnings        []string // of the server, without repeats
 	effects         []string // the harmful ones
 }
@@ -55,6 +66,12 @@ func importClients(c *call) action {
 	im := importer{call: c}
 	c.boolFlag(&im.dryRun, "dry-run", "check the file and count the changes, but change nothing")
 	c.boolFlag(&im.replace, "replace", "delete the records of the clients that the file does not name")
+	c.flags.Func("column", "read a field from the column with another header, as `field=header`; may be repeated",
+		im.options.SetColumn)
+	c.flags.Func("date-order", "`order` of anchors like 03/04/2026: dmy, mdy or ymd (default: that of the anchors "+
+		"with only one meaning)", im.options.SetDateOrder)
+	c.flags.Func("policy-zone", "the policies' `zone`, if they have several, do not exist yet, or the user may not "+
+		"read them", im.setZone)
 	return im.run
 }
 
@@ -82,7 +99,8 @@ func (im *importer) run(ctx context.Context) error {
 
 // plan reads the file and the server's records, and returns the changes if all can be made.
 func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
-	name, file, err := im.readRecordFile(im.words[0])
+	im.options.Zone = func() (*time.Location, error) { return im.findZone(ctx) }
+	name, file, err := im.readRecordFile(im.words[0], im.options)
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
@@ -92,6 +110,9 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 		return recordfile.Plan{}, err
 	}
 	plan, err := file.Plan(existing, im.replace)
+	if err == nil && im.zone != "" && !im.zoneUsed {
+		err = errors.New("--policy-zone has no effect, because no anchor is in Unix seconds or has Z, UTC or an offset")
+	}
 	if err == nil {
 		err = im.checkRights(ctx, plan.Changes)
 	}
@@ -122,12 +143,12 @@ func (im *importer) effectsOf(ctx context.Context, plan recordfile.Plan) (effect
 }
 
 // readRecordFile reads the file at path, or stdin if path is -. It prints the file's notes only if it fails.
-func (c *call) readRecordFile(path string) (name string, _ *recordfile.File, _ error) {
+func (c *call) readRecordFile(path string, o recordfile.Options) (name string, _ *recordfile.File, _ error) {
 	name, raw, err := readLargeArgument(path, c.Stdin)
 	if err != nil {
 		return "", nil, err
 	}
-	file, err := recordfile.Read(raw)
+	file, err := recordfile.Read(raw, o)
 	if err != nil {
 		c.warn(name+": ", file.Notes)
 		return "", nil, fmt.Errorf("%s: %w", name, err)

@@ -154,7 +154,7 @@ func (c *replayCommand) readClients() error {
 	if c.clients == "" {
 		return nil
 	}
-	name, file, err := c.readRecordFile(c.clients)
+	name, file, err := c.readRecordFile(c.clients, inZoneOf(c.options.Policies))
 	if err != nil {
 		return err
 	}

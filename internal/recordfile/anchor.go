@@ -1,6 +1,7 @@
 package recordfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,49 +12,110 @@ import (
 	"github.com/rlserver/rlserver/internal/calendar"
 )
 
-// dateLayouts are the dates that spreadsheets write. With dots, the day is first in all countries.
-var dateLayouts = [...]string{
-	"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006", "2.1.06",
-	"2/1/2006", "1/2/2006", "2-1-2006", "1-2-2006", "2/1/06", "1/2/06", "06/01/02",
-	"2-Jan-2006", "2-Jan-06", "2 Jan 2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006",
+var errNoDate = errors.New("must be a date from 1970 to 2199 with an optional time and Z, UTC or an offset, " +
+	"such as 2026-01-31 or 2026-01-31T09:00+01:00, or Unix seconds")
+
+var (
+	// utcHeader matches "Created (UTC)" and created_utc, but not "Created (UTC+1)".
+	utcHeader = regexp.MustCompile(`(?i)[ _(\[](UTC|GMT)[)\]]?$`)
+	// dottedDate has the day first in all countries, so it says nothing about the other dates.
+	dottedDate = regexp.MustCompile(`^\d+\.`)
+)
+
+// anchorReader is the state of reading the column anchor.
+type anchorReader struct {
+	given   dateOrders // by --date-order, or 0
+	settled dateOrders // by an earlier pass over the file, or 0
+	inUTC   bool       // the header says so
+	zone    func() (*time.Location, error)
+	known   map[string]string // results of read, because many clients share a date
+
+	ruledOut   dateOrders // by the dates so far
+	witness    string     // the last date that ruled out an order, and its line
+	conflict   error      // about the first date that ruled out all the rest
+	hasOrder   bool       // some date does not fit every order
+	ambiguous  bool       // some date was refused for its several meanings
+	hasInstant bool
 }
 
-var timeLayouts = [...]string{"", " 15:04", " 15:04:05", " 3:04 PM", " 3:04:05 PM"}
-
-// timeMark matches the T between a date and a time.
-var timeMark = regexp.MustCompile(`(\d)T(\d)`)
-
-// readAnchor returns a date with an optional time as records store it, or "" for "". It drops fractions
-// of a second.
-func readAnchor(text string) (string, error) {
-	if text == "" {
-		return "", nil
+// read returns a date with an optional time as records store it, or "" for "". It drops fractions of a second.
+func (r *anchorReader) read(text string, line int) (string, error) {
+	if anchor, ok := r.known[text]; ok || text == "" {
+		return anchor, nil
 	}
-	whole, fraction, _ := strings.Cut(text, ".")
-	if len(whole) == len(time.DateTime) && strings.Trim(fraction, "0123456789") == "" {
-		text = whole // so that the timestamps of databases take the fast path
+	readings, instant := readDate(text)
+	if len(readings) == 0 {
+		return "", errNoDate
 	}
-	if t, ok := calendar.ParseAnchor(text); ok {
-		return calendar.FormatAnchor(t), nil
-	}
-	spaced := timeMark.ReplaceAllString(strings.ToUpper(text), "$1 $2")
-	var meanings []string
-	for _, clock := range timeLayouts {
-		if strings.Count(clock, ":") != strings.Count(spaced, ":") {
-			continue
+	zone := time.UTC
+	if instant || r.inUTC {
+		r.hasInstant = true
+		if local, err := r.zone(); err == nil { // Read reports the error, once for all rows
+			zone = local
 		}
-		for _, date := range dateLayouts {
-			t, err := time.Parse(date+clock, spaced)
-			if err == nil && !slices.Contains(meanings, calendar.FormatAnchor(t)) {
-				meanings = append(meanings, calendar.FormatAnchor(t))
-			}
+	}
+	orders := cmp.Or(r.given, anyOrder)
+	if !dottedDate.MatchString(text) {
+		r.learn(readings, text, line)
+		orders = cmp.Or(r.settled, orders)
+	}
+	var meanings []string
+	for _, one := range readings {
+		r.hasOrder = r.hasOrder || one.orders != anyOrder
+		anchor := calendar.FormatAnchor(one.time.In(zone))
+		if one.orders&orders != 0 && !slices.Contains(meanings, anchor) {
+			meanings = append(meanings, anchor)
 		}
 	}
 	switch len(meanings) {
 	case 0:
-		return "", errors.New("must be " + calendar.AnchorSyntax)
+		return "", fmt.Errorf("%s is not in the order of --date-order", text)
 	case 1:
+		r.known[text] = meanings[0]
 		return meanings[0], nil
 	}
-	return "", fmt.Errorf("%s is ambiguous; write %s", text, strings.Join(meanings, " or "))
+	r.ambiguous = true
+	return "", fmt.Errorf("%s is ambiguous; write %s, or import with --date-order dmy, mdy or ymd",
+		text, strings.Join(meanings, " or "))
+}
+
+// learn rules out the orders in which a date has no meaning.
+func (r *anchorReader) learn(readings []reading, text string, line int) {
+	impossible := anyOrder
+	for _, one := range readings {
+		impossible &^= one.orders
+	}
+	if impossible&^r.ruledOut == 0 {
+		return
+	}
+	r.ruledOut |= impossible
+	date := fmt.Sprintf("%s in line %d", text, line)
+	if r.ruledOut == anyOrder {
+		r.conflict = fmt.Errorf("the anchors %s and %s have day and month in different orders", r.witness, date)
+	}
+	r.witness = date
+}
+
+// checkAnchors judges the column as a whole. Mixed orders are an error only if some date depends on the order.
+func (f *File) checkAnchors() error {
+	r := &f.anchors
+	switch {
+	case r.conflict != nil && r.ambiguous:
+		return fmt.Errorf("%w; write all dates in one order", r.conflict)
+	case r.conflict != nil:
+		f.notef("%v", r.conflict)
+	case r.settled != 0:
+		f.notef("all anchors are read in the order of %s", r.witness)
+	case r.given != 0 && !r.hasOrder && len(r.known) > 0:
+		return errors.New("--date-order has no effect, because no anchor is written like 03/04/2026; leave it out")
+	}
+	if !r.hasInstant {
+		return nil
+	}
+	zone, err := r.zone()
+	if err == nil && zone != time.UTC {
+		f.notef("anchors are converted to the time of %s; later windows follow its clocks and its calendar, "+
+			"not those of UTC", zone)
+	}
+	return err
 }

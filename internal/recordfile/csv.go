@@ -35,13 +35,13 @@ func newCSVReader(text []byte, separator rune) *csv.Reader {
 
 // findHeader returns the first row that names client and another column. Without one it returns the
 // widest row that names client, because a title may be "Client" too. A line sep=; needs no special case.
-func findHeader(text []byte) (best header) {
+func (o *Options) findHeader(text []byte) (best header) {
 	const maxHeader = 1 << 20 // bytes; bounds the search after a quote that does not end
 	offset, lines := 0, 0
 	for line := range bytes.Lines(text) {
 		for _, separator := range ",;\t|" {
 			cells, err := newCSVReader(text[offset:min(len(text), offset+maxHeader)], separator).Read()
-			known := slices.DeleteFunc(columnsOf(cells), func(column string) bool { return column == "" })
+			known := o.knownColumns(cells)
 			switch {
 			case err != nil || !slices.Contains(known, clientColumn):
 			case len(known) > 1:
@@ -58,13 +58,6 @@ func findHeader(text []byte) (best header) {
 	return best
 }
 
-func columnsOf(headers []string) (columns []string) {
-	for _, header := range headers {
-		columns = append(columns, columnOf(header))
-	}
-	return columns
-}
-
 // table is the state of reading the rows below a header.
 type table struct {
 	header
@@ -74,11 +67,14 @@ type table struct {
 }
 
 func (f *File) readCSV(text []byte) error {
-	t := table{header: findHeader(text)}
+	t := table{header: f.options.findHeader(text)}
+	if chosen := f.options.headers[clientColumn]; t.cells == nil && chosen != "" {
+		return fmt.Errorf("--column client: none of the first %d lines has the header %q", maxHeaderLine, chosen)
+	}
 	if t.cells == nil {
 		return fmt.Errorf("no header in the first %d lines: want a row with the column client, and any of tier, "+
-			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {",
-			maxHeaderLine)
+			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {\n"+
+			"If the column has another name, import with --column client=HEADER", maxHeaderLine)
 	}
 	above := input.LineAt(text, t.offset) - 1
 	r := newCSVReader(text[t.offset:], t.separator)
@@ -126,7 +122,7 @@ func (f *File) useHeaders(t *table) error {
 		t.columns = append(t.columns, column)
 		t.unnamed = append(t.unnamed, isBlank(header))
 	}
-	return nil
+	return f.options.checkHeaders(t.cells)
 }
 
 func isBlank(cell string) bool  { return strings.TrimSpace(cell) == "" }

@@ -7,9 +7,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math/bits"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
@@ -22,9 +25,10 @@ import (
 type File struct {
 	Notes []string // what was skipped or guessed
 
+	options  Options
 	clients  []*Change // in the order of their first rows, until Read sorts them by name
 	byName   map[string]*Change
-	anchors  map[string]string // results of readAnchor, because many clients share a date
+	anchors  anchorReader
 	problems Problems
 
 	listLines []int // the lines in which one key looks like several
@@ -43,15 +47,17 @@ var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*[{\]])`)
 
 // Read reads a file in either format. It fails if no row can be read; Plan reports the errors of single
 // rows. Even after an error, the File has its Notes.
-func Read(raw []byte) (*File, error) {
-	f := &File{byName: map[string]*Change{}, anchors: map[string]string{}}
-	text, err := f.decode(raw)
-	switch {
-	case err != nil || len(bytes.TrimSpace(text)) == 0:
-	case jsonStart.Match(text):
-		f.readJSON(text)
-	default:
-		err = f.readCSV(text)
+func Read(raw []byte, o Options) (*File, error) {
+	if o.Zone == nil {
+		o.Zone = func() (*time.Location, error) { return time.UTC, nil }
+	}
+	o.Zone = sync.OnceValues(o.Zone)
+	f, err := readRows(raw, o, 0)
+	if left := anyOrder &^ f.anchors.ruledOut; f.anchors.ambiguous && bits.OnesCount8(uint8(left)) == 1 {
+		f, err = readRows(raw, o, left) // the date that settles the order may be the last
+	}
+	if err == nil {
+		err = f.checkAnchors()
 	}
 	f.noteListsOfKeys()
 	f.noteOddNames()
@@ -59,12 +65,25 @@ func Read(raw []byte) (*File, error) {
 	return f, err
 }
 
+func readRows(raw []byte, o Options, settled dateOrders) (*File, error) {
+	f := &File{options: o, byName: map[string]*Change{}}
+	f.anchors = anchorReader{given: o.order, settled: settled, zone: o.Zone, known: map[string]string{}}
+	text, err := f.decode(raw)
+	switch {
+	case err != nil || len(bytes.TrimSpace(text)) == 0:
+		return f, err
+	case jsonStart.Match(text):
+		return f, f.readJSON(text)
+	}
+	return f, f.readCSV(text)
+}
+
 // decode returns the file as UTF-8 with \n at the end of lines.
 func (f *File) decode(raw []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(raw, []byte("PK\x03\x04")), bytes.HasPrefix(raw, []byte("\xd0\xcf\x11\xe0")):
 		return nil, errors.New(`this is a workbook (.xlsx, .xls, .ods) or a ZIP archive; save the sheet as "CSV UTF-8"`)
-	case bytes.HasPrefix(raw, []byte("\x1f\x8b")):
+	case input.IsGzip(raw):
 		return nil, errors.New("this file is compressed; use gunzip -c FILE | rlserver clients import -")
 	}
 	text, err := input.Decode(raw)

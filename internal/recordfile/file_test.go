@@ -25,7 +25,7 @@ func withKeys(text string) string {
 
 // imported returns existing after the changes of a file.
 func imported(existing *policy.Records, text string, replace bool) (*policy.Records, Plan, []string, error) {
-	f, err := Read([]byte(text))
+	f, err := Read([]byte(text), Options{})
 	if err != nil {
 		return nil, Plan{}, f.Notes, err
 	}
@@ -173,6 +173,12 @@ func TestOddNames(t *testing.T) {
 	}
 }
 
+func readAnchor(text string) (string, error) {
+	records, _, _, err := imported(nil, "client;anchor\na;"+text, false)
+	record, _ := records.Get("a")
+	return record.Anchor, err
+}
+
 func TestDates(t *testing.T) {
 	for want, texts := range map[string][]string{
 		"2026-01-31": {
@@ -182,7 +188,12 @@ func TestDates(t *testing.T) {
 		"2026-01-31T09:00": {"2026-01-31 09:00:00", "2026-01-31T09:00:00.123", "31.01.2026 9:00", "1/31/2026 9:00 am"},
 		"2026-04-03":       {"03.04.2026"},
 		"2026-04-04":       {"4/4/2026"},
-		"":                 {"03/04/2026", "3-4-2026", "31/01/26", "46053", "2026-02-30", "2026-01-31T09:00:00Z", "2026-01-31 09:00:00.1+01"},
+		"":                 {"03/04/2026", "3-4-2026", "31/01/26", "46053", "2026-02-30"},
+		"2026-01-12T09:00": {
+			"1768208400", "1768208400.5", "2026-01-12T09:00:00Z", "2026-01-12t09:00z", "2026-01-12 10:00:00.1+01",
+			"2026-01-12 09:00:00 UTC", "2026-01-12T05:30-03:30", "2026-01-12 14:45:00 +0545", "2026-01-11T23:00-10",
+			"Jan 12, 2026, 10:00 AM GMT+1", "2026-01-12 09:00:00 +0000 UTC", "2026-01-12T08:30-00:30",
+		},
 	} {
 		for _, text := range texts {
 			if got, err := readAnchor(text); got != want || (err != nil) != (want == "") {

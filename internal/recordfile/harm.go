@@ -2,6 +2,7 @@ package recordfile
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/calendar"
 	"github.com/rlserver/rlserver/policy"
@@ -40,6 +41,19 @@ func findHarm(changes []*Change, before, after *policy.Records) Harm {
 	return h
 }
 
+func followsAnchors(r *policy.Rule) bool { return r.Months > 0 && r.Per == nil }
+
+// AnchorZones returns the distinct time zones in which rules read the anchors of records.
+func AnchorZones(rules []*policy.Rule) (zones []string) {
+	for _, r := range rules {
+		if followsAnchors(r) && r.Mode != policy.Off {
+			zones = append(zones, cmp.Or(r.Zone, "UTC"))
+		}
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
+}
+
 // MovedDates counts the records whose windows begin at other times under one of the rules. If no rule
 // follows the anchors of records, it counts every changed anchor.
 func (h Harm) MovedDates(rules []*policy.Rule) (n int) {
@@ -49,7 +63,7 @@ func (h Harm) MovedDates(rules []*policy.Rule) (n int) {
 	}
 	schedules := map[schedule]bool{}
 	for _, r := range rules {
-		if r.Months > 0 && r.Per == nil {
+		if followsAnchors(r) {
 			schedules[schedule{r.Months, r.Anchor}] = true
 		}
 	}

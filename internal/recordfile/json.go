@@ -3,6 +3,8 @@ package recordfile
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/input"
@@ -25,7 +27,7 @@ type jsonRows struct {
 	invalid error           // the first error in a value of row
 }
 
-func (f *File) readJSON(text []byte) {
+func (f *File) readJSON(text []byte) error {
 	r := jsonRows{
 		Reader: recordjson.NewReader(text), file: f, columns: map[string]string{}, text: text, line: 1,
 		seen: map[string]bool{},
@@ -45,7 +47,9 @@ func (f *File) readJSON(text []byte) {
 	}
 	if len(f.clients) == 0 {
 		f.Notes = nil // the file has another form, in which the names of fields may be keys
+		return nil
 	}
+	return f.options.checkHeaders(slices.Sorted(maps.Keys(r.columns)))
 }
 
 func (r *jsonRows) readRow() error {

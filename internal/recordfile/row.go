@@ -40,12 +40,14 @@ func columnOf(header string) string {
 		return attrPrefix + strings.TrimSpace(name)
 	}
 	for _, column := range fixedColumns {
-		if strings.EqualFold(withoutGaps(header), withoutGaps(column)) {
+		if sameHeader(header, column) {
 			return column
 		}
 	}
 	return ""
 }
+
+func sameHeader(a, b string) bool { return strings.EqualFold(withoutGaps(a), withoutGaps(b)) }
 
 func withoutGaps(header string) string {
 	return strings.Map(func(c rune) rune {
@@ -60,9 +62,13 @@ func withoutGaps(header string) string {
 // place is the text before the header in a note.
 func (f *File) useHeader(header, place string) string {
 	header = strings.TrimSpace(header)
-	column := columnOf(header)
+	column := f.options.columnOf(header)
 	attr, isAttr := strings.CutPrefix(column, attrPrefix)
 	switch {
+	case column == anchorColumn:
+		f.anchors.inUTC = utcHeader.MatchString(header)
+	case f.options.headers[column] != "":
+	case column == "" && f.options.headers != nil: // an export has dozens of other columns
 	case isAttr && !strings.HasSuffix(header, attr):
 		f.notef("%s %s is read as %s", place, input.QuoteLabel(header), input.QuoteLabel(column))
 	case column == "":
@@ -89,7 +95,7 @@ func suggestion(header string) string {
 }
 
 // set stores the text of a cell in a row.
-func (f *File) set(row *Change, column, text string) (err error) {
+func (f *File) set(row *Change, column, text string) error {
 	if i := strings.IndexFunc(text, func(c rune) bool { return !unicode.IsPrint(c) }); i >= 0 {
 		return fmt.Errorf("has the unprintable character %U", []rune(text[i:])[0])
 	}
@@ -99,12 +105,9 @@ func (f *File) set(row *Change, column, text string) (err error) {
 	case tierColumn:
 		row.Tier = new(text)
 	case anchorColumn:
-		anchor, known := f.anchors[text]
-		if !known {
-			if anchor, err = readAnchor(text); err != nil {
-				return err
-			}
-			f.anchors[text] = anchor
+		anchor, err := f.anchors.read(text, row.Line)
+		if err != nil {
+			return err
 		}
 		row.Anchor = &anchor
 	case keyColumn, hashColumn:
@@ -142,6 +145,9 @@ func (c *Change) addKey(column, text string) (err error) {
 // add adds a row to the earlier rows of its client.
 func (f *File) add(row *Change) error {
 	if row.Name == "" {
+		if chosen := f.options.headers[clientColumn]; chosen != "" {
+			return fmt.Errorf("client is empty: %q has no value", chosen)
+		}
 		return errors.New("client is empty")
 	}
 	if err := row.Check(); err != nil {
