@@ -75,7 +75,7 @@ paths:
       - {name: range, in: query, description: An address or a CIDR range. It stands alone., schema: {type: string}}
       - name: list
         in: query
-        description: The name of a blocklist, of letters, digits, dots, hyphens and underscores. It stands alone.
+        description: The name of a list, of letters, digits, dots, hyphens and underscores. It stands alone.
         schema: {type: string, maxLength: 100}
     get:
       operationId: explain
@@ -102,7 +102,11 @@ paths:
         for CLIENT and for ATTR address; an error says if only the first was stored. The status page posts a form
         to this route, to /v1/unblock and to /v1/reset, which is accepted only from that page and answered with a
         redirect.
-      parameters:
+      parameters: &blockOptions
+        - name: dry_run
+          in: query
+          description: Only for a list. Count its changes, but change nothing.
+          schema: {type: boolean, default: false}
         - name: shorten
           in: query
           description: Use for even if the earlier block would end later.
@@ -111,9 +115,9 @@ paths:
           in: query
           description: |
             Accept addresses that look cut off, such as 203.0.113.0/2: a range that is wider than /8 (IPv6: /16)
-            and has bits after its prefix.
+            and has bits after its prefix. An allow list needs this for any range of that width.
           schema: {type: boolean, default: false}
-      requestBody:
+      requestBody: &blockBody
         required: true
         content:
           application/json:
@@ -138,6 +142,31 @@ paths:
       summary: Delete the blocks that name only the subject.
       description: |
         The messages name whatever still denies it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false}
+      responses:
+        "200": {$ref: "#/components/responses/Action"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/exempt:
+    parameters: &allowList
+      - {name: list, in: query, required: true, description: The list's name., schema: {type: string, maxLength: 100}}
+    post:
+      operationId: exempt
+      summary: Store an allow list, which lifts all limits, but no block, for requests from its addresses.
+      description: It replaces the earlier allow list of its name, but keeps its end if that is later.
+      parameters: *blockOptions
+      requestBody: *blockBody
+      responses:
+        "200": {$ref: "#/components/responses/Action"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/unexempt:
+    parameters: *allowList
+    post:
+      operationId: unexempt
+      summary: Delete an allow list.
       requestBody:
         required: true
         content:
@@ -639,9 +668,13 @@ components:
                     penalized: {type: boolean}
                     shared_by: {$ref: "#/components/schemas/Texts"}
               kept: {type: boolean, description: "The earlier block ends later than asked, and that end stays."}
+              overlaps:
+                type: array
+                items: {type: string}
+                description: The messages about addresses of a list that are both blocked and exempt.
               list:
                 type: object
-                description: How a blocklist differs from the earlier list of its name.
+                description: How a list differs from the earlier list of its name.
                 additionalProperties: false
                 required: [replaced, entries, added, removed]
                 properties:

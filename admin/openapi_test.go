@@ -80,6 +80,12 @@ func probes() []probe {
 		{"POST /v1/block?list=drop", `{"addresses": ["192.0.2.0/24"]}`, 200},
 		{"GET /v1/explain?client=192.0.2.7&tier=pro", "", 200},
 		{"GET /v1/explain", "", 400},
+		{"POST /v1/exempt?list=office", `{"addresses": ["192.0.2.9"]}`, 200},
+		{"POST /v1/exempt?list=office", `{"addresses": ["192.0.0.0/2"]}`, 400},
+		{"POST /v1/exempt?list=office&allow_wide=true", `{"addresses": ["::/0"]}`, 400},
+		{"POST /v1/exempt?client=a", `{}`, 400},
+		{"POST /v1/unexempt?list=office&dry_run=true", `{}`, 400},
+		{"POST /v1/unexempt?list=office", `{}`, 200},
 		{"POST /v1/unblock?list=drop", `{}`, 200},
 		{"POST /v1/reset?client=a", `{}`, 200},
 

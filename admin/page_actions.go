@@ -41,9 +41,11 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 // managesClients reports whether the status page can explain, block and reset clients.
 func (s *Server) managesClients() bool { return s.ops.Policies != nil && s.ops.Clients != nil }
 
-// postsAction reports whether r is a POST that asks for a block, an unblock, a reset or the client of a key.
+// postsAction reports whether r is a POST that asks for an action of ops.Core.Act, or for the client of a key.
 func (s *Server) postsAction(r *http.Request) bool {
-	routes := []string{adminapi.BlockPath, adminapi.UnblockPath, adminapi.ResetPath}
+	routes := []string{
+		adminapi.BlockPath, adminapi.UnblockPath, adminapi.ExemptPath, adminapi.UnexemptPath, adminapi.ResetPath,
+	}
 	return s.managesClients() && r.Method == http.MethodPost &&
 		(strings.HasPrefix(r.URL.Path, clientPath) || slices.Contains(routes, r.URL.Path))
 }
@@ -89,7 +91,7 @@ func (p *page) post(action ops.Action) apiHandler {
 func (s *Server) act(w http.ResponseWriter, r *http.Request, action ops.Action) (adminapi.ActionResult, error) {
 	question, badSubject := questionOf(r)
 	body, err := s.readAction(w, r)
-	if err = cmp.Or(badSubject, refuseDryRun(r), err); err == nil && action == ops.Reset {
+	if err = cmp.Or(badSubject, err); err == nil && action == ops.Reset {
 		err = checkResetQuery(r.URL.RawQuery)
 	}
 	if err != nil {
@@ -107,14 +109,17 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBody)
 		body.For = cmp.Or(r.PostFormValue("for"), " ") // a form cannot block for good
 		body.Shorten = r.PostFormValue(adminapi.ShortenParameter) != ""
-		return &body, nil
+		return &body, refuseDryRun(r)
 	}
 	text, err := s.readBody(w, r, maxSetBody)
 	if err != nil {
 		return nil, err
 	}
 	var fields any = &body
-	if r.URL.Path != adminapi.BlockPath {
+	if r.URL.Path != adminapi.BlockPath && r.URL.Path != adminapi.ExemptPath {
+		if err := refuseDryRun(r); err != nil {
+			return nil, err
+		}
 		fields = &struct{}{} // an unblock that ignored addresses would delete the whole list
 	}
 	if !decodeObject(text, fields) {
@@ -156,8 +161,9 @@ func checkResetQuery(raw string) error {
 
 // readBlockOptions reads the query parameters of a block.
 func readBlockOptions(r *http.Request, body *adminapi.BlockRequest) error {
-	var err1, err2 error
+	var err1, err2, err3 error
 	body.Shorten, err1 = boolParameter(r, adminapi.ShortenParameter)
 	body.AllowWide, err2 = boolParameter(r, adminapi.AllowWideParameter)
-	return cmp.Or(err1, err2)
+	body.DryRun, err3 = boolParameter(r, adminapi.DryRunParameter)
+	return cmp.Or(err1, err2, err3)
 }

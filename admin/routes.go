@@ -101,6 +101,8 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"GET", adminapi.ExplainPath, mayRun("rl.explain"), s.explain},
 		{"POST", adminapi.BlockPath, mayDo(ops.Block), page.post(ops.Block)},
 		{"POST", adminapi.UnblockPath, mayDo(ops.Unblock), page.post(ops.Unblock)},
+		{"POST", adminapi.ExemptPath, mayDo(ops.Exempt), page.post(ops.Exempt)},
+		{"POST", adminapi.UnexemptPath, mayDo(ops.Unexempt), page.post(ops.Unexempt)},
 		{"POST", adminapi.ResetPath, mayDo(ops.Reset), page.post(ops.Reset)},
 	})
 	return append(all, []route{

@@ -16,14 +16,14 @@ func TestHelpLayout(t *testing.T) {
 		"policies", "policies check", "policies apply", "policies export",
 		"envoy", "envoy apply", "envoy export",
 		"clients", "clients import", "clients export", "usage", "backup", "restore", "replay",
-		"status", "top", "explain", "block", "unblock", "reset", "grant",
+		"status", "top", "explain", "block", "unblock", "exempt", "unexempt", "reset", "grant",
 	} {
 		var out strings.Builder
 		code := run(t.Context(), node.SystemPlatform(), strings.Fields(command+" --help"), noEnv, nil, &out, &out)
 		if code != 0 || !strings.Contains(out.String(), "\nExample") {
 			t.Errorf("%s --help: exit %d, want 0 and an example:\n%s", command, code, &out)
 		}
-		changes := regexp.MustCompile(`^(policies|envoy|clients)( apply| import)?$|block|reset|grant|restore`).MatchString(command)
+		changes := regexp.MustCompile(`^(policies|envoy|clients)( apply| import)?$|block|exempt|reset|grant|restore`).MatchString(command)
 		if strings.Contains(out.String(), "\n  2  ") != changes {
 			t.Errorf("%s --help: exit code 2 is only for commands that change something", command)
 		}

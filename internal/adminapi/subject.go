@@ -16,6 +16,9 @@ const (
 	BlockPath   = "/v1/block"   // POST a BlockRequest; responds with an ActionResult
 	UnblockPath = "/v1/unblock" // POST {}; responds with an ActionResult
 	ResetPath   = "/v1/reset"   // POST {}; responds with an ActionResult
+
+	ExemptPath   = "/v1/exempt"   // like BlockPath, for an allow list
+	UnexemptPath = "/v1/unexempt" // like UnblockPath
 )
 
 // KeyHeader is the request header that has a percent-encoded API key in place of Subject.Client, because a URL
@@ -39,7 +42,7 @@ type Subject struct {
 
 	Key   string // a key of RL.ALLOW
 	Range string // an address or a CIDR range
-	List  string // the name of a blocklist
+	List  string // the name of a blocklist or an allow list
 }
 
 // parameters returns the fields by their names in a query.

@@ -11,75 +11,111 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
+const listHelp = `--from FILE has an address, a CIDR range, or a start and an end at the start of
+each line, as CSV files and the lists of FireHOL, Spamhaus DROP, ipsum and Tor
+have. Or it is JSON with arrays of ranges, as from AWS, Google and GitHub. It
+may be gzip, and have 16 MiB when unpacked. It replaces the earlier list of the
+same name. With FILE, the default --timeout is 1m.
+
+If the earlier one ends later, its end stays, unless you add --shorten.
+`
+
 const blockHelp = `WHO is a client, an address or a CIDR range. A script that does not control the
 name must use --client, because a client can be named like a range.
 
---from FILE has an address or a range at the start of each line, as the lists
-of FireHOL, Spamhaus DROP, ipsum and Tor have, or in the first column of a CSV
-file. It replaces the earlier list of the same name, and the reply counts the
-entries that came and went. With FILE, the default --timeout is 1m.
-
-If the earlier block ends later, its end stays, unless you add --shorten.
-
+` + listHelp + `
 Examples:
   rlserver block mallory --for 1h
   rlserver block 203.0.113.0/24
   rlserver block --from drop.txt
+  rlserver block --from aws.json --select service=EC2 --select region=us-east-1
 `
+
+// blockFlags holds the flags that block and exempt share.
+type blockFlags struct {
+	listOptions
+
+	body       adminapi.BlockRequest
+	from, name string
+}
+
+// register adds the flags. what is the thing that the command stores.
+func (f *blockFlags) register(c *call, what string) {
+	f.selected = selection{}
+	c.flags.Func("for", "`time` until the "+what+" ends, such as 15m or 7d; without it, until it is removed",
+		notEmpty(&f.body.For))
+	c.boolFlag(&f.body.Shorten, "shorten", "use --for even if the earlier "+what+" would end later")
+	c.flags.StringVar(&f.from, "from", "", "a `file` with a list, or - for standard input")
+	c.flags.StringVar(&f.name, "name", "", "`name` of the list (default: the file's name without its extension)")
+	c.flags.Func("select", "a `part` of a JSON file: an array such as hooks, or a field such as service=S3,EC2; "+
+		"if repeated, an entry needs one value of each field", f.selected.add)
+	c.boolFlag(&f.allowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
+	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")
+}
 
 func block(c *call) action {
 	var who subjectFlags
-	var body adminapi.BlockRequest
+	var f blockFlags
 	who.register(c.flags)
-	c.flags.Func("for", "`time` until the block ends, such as 15m or 7d; without it, until it is removed",
-		notEmpty(&body.For))
-	c.boolFlag(&body.Shorten, "shorten", "use --for even if the earlier block would end later")
-	from := c.flags.String("from", "", "in place of WHO: a `file` with a blocklist, or - for standard input")
-	name := c.flags.String("name", "", "`name` of the blocklist (default: the file's name without its extension)")
-	c.boolFlag(&body.AllowWide, "allow-wide", "accept a range in the blocklist that looks cut off, "+
-		"such as 203.0.113.0/2")
+	f.register(c, "block")
 	return func(ctx context.Context) (err error) {
-		if who.List, err = listName(*from, *name); err != nil {
+		if who.List, err = listName(f.from, f.name); err != nil {
 			return err
 		}
-		return c.sendBlock(ctx, &who, body, *from)
+		about, ok := who.subject(c.words)
+		switch {
+		case !ok:
+			return c.wrongArguments("one client, address or range, or else --from FILE")
+		case who.Policy != "" && who.Bucket == "":
+			return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
+		case f.allowWide && f.from == "":
+			return errors.New("--allow-wide needs --from FILE; for one range, write --range")
+		case (len(f.selected) > 0 || f.body.DryRun) && f.from == "":
+			return errors.New("--select and --dry-run need --from FILE")
+		case len(c.words) == 1 && isHuge(about.Range):
+			return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
+		}
+		return f.send(ctx, c, adminapi.BlockPath, about)
 	}
 }
 
-func (c *call) sendBlock(ctx context.Context, who *subjectFlags, body adminapi.BlockRequest, from string) (err error) {
-	about, ok := who.subject(c.words)
-	if !ok {
-		return c.wrongArguments("one client, address or range, or else --from FILE")
+func (f *blockFlags) send(ctx context.Context, c *call, path string, about adminapi.Subject) (err error) {
+	if f.body.Shorten && f.body.For == "" {
+		return fmt.Errorf("--shorten needs --for; to end it at once, use rlserver un%s", f.verb())
 	}
-	if who.Policy != "" && who.Bucket == "" {
-		return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
-	}
-	if body.AllowWide && from == "" {
-		return errors.New("--allow-wide needs --from FILE; for one range, write --range")
-	}
-	if body.Shorten && body.For == "" {
-		return errors.New("--shorten needs --for; to end a block at once, use rlserver unblock")
-	}
-	if len(c.words) == 1 && isHuge(about.Range) {
-		return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
-	}
-	if from != "" {
-		if body.Addresses, err = c.loadBlocklist(from, body.AllowWide); err != nil {
+	if f.from != "" {
+		if f.body.Addresses, err = c.loadBlocklist(f.from, f.listOptions); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
 			fmt.Fprintf(c.Stdout, "Addresses and ranges for the list %s: %d.\n",
-				input.Visible(about.List), len(body.Addresses))
+				input.Visible(about.List), len(f.body.Addresses))
 		}
 		if !c.isSet("timeout") {
 			c.server.timeout = time.Minute // every node compiles the list before the response
 		}
 	}
 	query := about.Query()
-	if body.Shorten {
-		query.Set(adminapi.ShortenParameter, "true")
+	for name, set := range map[string]bool{
+		adminapi.ShortenParameter:   f.body.Shorten,
+		adminapi.AllowWideParameter: f.allowWide,
+		adminapi.DryRunParameter:    f.body.DryRun,
+	} {
+		if set {
+			query.Set(name, "true")
+		}
 	}
-	return c.act(ctx, postRequest(adminapi.BlockPath, query, body))
+	q := postRequest(path, query, f.body)
+	q.changes = !f.body.DryRun
+	return c.act(ctx, q)
+}
+
+// namedAfterFile stores the name of the list that was loaded from a flag's file.
+func namedAfterFile(name *string) func(string) error {
+	return func(path string) (err error) {
+		*name, err = listName(path, "")
+		return err
+	}
 }
 
 // notEmpty stores a flag's value. It refuses an empty one, as from a shell variable that is not set.
@@ -111,10 +147,7 @@ func unblock(c *call) action {
 	var who subjectFlags
 	who.register(c.flags)
 	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
-	c.flags.Func("from", "in place of WHO: the `file` after which a blocklist is named", func(path string) (err error) {
-		who.List, err = listName(path, "")
-		return err
-	})
+	c.flags.Func("from", "in place of WHO: the `file` after which a blocklist is named", namedAfterFile(&who.List))
 	return c.withSubject(&who, func(ctx context.Context, about adminapi.Subject) error {
 		return c.act(ctx, postRequest(adminapi.UnblockPath, about.Query(), struct{}{}))
 	})

@@ -2,9 +2,9 @@ package cli
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -13,11 +13,14 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/recordfile"
 )
 
 // fileSuffix matches an extension, with what a browser or wget adds to the name of a second download.
-var fileSuffix = regexp.MustCompile(`( ?\(\d+\))?(\.[a-zA-Z]+)?(\.\d)?$`)
+var fileSuffix = regexp.MustCompile(`( ?\(\d+\))?(\.[a-zA-Z]+)?(( ?\(\d+\))?\.gz)?(\.\d)?$`)
+
+var descriptorPath = regexp.MustCompile(`^/(dev|dev/fd|proc/[^/]+/fd)/[^/]+$`)
 
 var notInListName = regexp.MustCompile(`[^\pL\pN_.-]+`)
 
@@ -36,34 +39,37 @@ func listName(from, name string) (string, error) {
 }
 
 // loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
-func (c *call) loadBlocklist(path string, allowWide bool) ([]string, error) {
+func (c *call) loadBlocklist(path string, o listOptions) ([]string, error) {
 	name, file, err := readArgument(path, c.Stdin)
+	if input.IsGzip(file.Raw) {
+		file, err = input.Unpack(file.Raw, name)
+	}
 	if err != nil {
 		return nil, err
 	}
-	networks, warning, err := readBlocklist(string(file.Text), allowWide)
+	all, warnings, err := readBlocklist(string(file.Text), o)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if warning != "" {
+	for _, warning := range warnings {
 		printWrapped(c.Stderr, "warning: ", name+": "+warning)
 	}
-	var all, local, wide []string
+	var local, wide []string
 	noVisitors := netip.MustParsePrefix("224.0.0.0/3") // multicast and reserved
-	for _, network := range networks {
-		text := network.String()
-		if network.IsSingleIP() {
-			text = network.Addr().String()
-		}
-		all = append(all, text)
+	for _, text := range all {
+		network, _ := address.ParseRange(text)
 		switch first := network.Addr(); {
 		case first.IsPrivate() || first.IsLoopback():
 			local = append(local, text)
-		case address.IsWide(network) && !noVisitors.Contains(first) && !allowWide: // 192.0.0.0/24 cut off
+		case address.IsWide(network) && !noVisitors.Contains(first) && !o.allowWide: // 192.0.0.0/24 cut off
 			wide = append(wide, text)
 		}
 	}
-	c.warnOfEntries(name+" has private addresses, so it may block your own machines", local)
+	risk := "block your own machines"
+	if o.exempt {
+		risk = "exempt all visitors behind a proxy that is not trusted"
+	}
+	c.warnOfEntries(name+" has private addresses, so it may "+risk, local)
 	c.warnOfEntries(name+" blocks a large part of all addresses", wide)
 	return all, nil
 }
@@ -75,122 +81,94 @@ func (c *call) warnOfEntries(warning string, entries []string) {
 	}
 }
 
-// blocklistReader is the state of reading the lines of a blocklist.
+// listOptions says how a blocklist or an allow list is read.
+type listOptions struct {
+	exempt    bool // it is an allow list
+	allowWide bool
+	selected  selection
+}
+
+// verb returns the subcommand that loads the list.
+func (o listOptions) verb() string {
+	if o.exempt {
+		return "exempt"
+	}
+	return "block"
+}
+
+// blocklistReader is the state of reading a list.
 type blocklistReader struct {
-	allowWide bool // a range may look cut off
-	header    listHeader
-	numbers   listNumbers
+	listOptions
+
+	networks map[netip.Prefix]bool // false for what is only a piece of START-END
+	problems recordfile.Problems
+	warnings []string
+	header   listHeader
+	numbers  listNumbers
 }
 
-// readBlocklist returns the networks of a decoded file, sorted and without duplicates.
-func readBlocklist(text string, allowWide bool) (networks []netip.Prefix, warning string, err error) {
-	r := blocklistReader{allowWide: allowWide}
-	var problems recordfile.Problems
-	for i, line := range strings.Split(text, "\n") {
-		network, err := r.readLine(i+1, line)
-		switch {
-		case err != nil:
-			problems.Add(i+1, err)
-		case network.IsValid():
-			networks = append(networks, network)
-		}
-	}
-	slices.SortFunc(networks, netip.Prefix.Compare)
-	networks = slices.Compact(networks)
-	warning, doubt := r.numbers.verdict()
-	switch err := errors.Join(problems.Err(), doubt); {
-	case err != nil:
-		return nil, "", err
-	case len(networks) == 0: // as after a failed download, which must not lift the block
-		return nil, "", errors.New("it has no address; to remove a list, use rlserver unblock --list NAME")
-	case len(networks) > adminapi.MaxBlockList:
-		return nil, "", fmt.Errorf("it has %d addresses and ranges, and a list may have %d; split the file",
-			len(networks), adminapi.MaxBlockList)
-	}
-	return networks, warning, nil
-}
-
-var (
-	descriptorPath = regexp.MustCompile(`^/(dev|dev/fd|proc/[^/]+/fd)/[^/]+$`)
-	lineComment    = regexp.MustCompile(`(#|(^|\s);|^\s*//).*`)
-	// spacedCell matches a semicolon that starts no comment, because only a number or an address follows it.
-	spacedCell = regexp.MustCompile(`(\S)\s+;(\s*(/?[\d.]+|[[:xdigit:]]*:[[:xdigit:]:]+)\s*(;|$))`)
-	// noAddress matches the first word of a table's header, and of Tor's lines without an address.
-	noAddress = regexp.MustCompile(`^(?i:sep=|ExitNode|Published|LastStatus|(src|source|client|remote)?[_-]?` +
-		`(ip|ipv4|ipv6)?[_-]?(addr|address|cidr|net|network|prefix|range|subnet)?(s|es)?)$`)
-)
-
-// firstCell splits a line without its comment into the first cell and the text after it.
-func firstCell(line string) (cell, rest string) {
-	if strings.Contains(line, ";") {
-		line = spacedCell.ReplaceAllString(line, "$1;$2")
-	}
-	line = strings.TrimLeftFunc(lineComment.ReplaceAllString(line, ""), isListSeparator)
-	end := strings.IndexFunc(line+" ", isListSeparator)
-	return line[:end], line[end:]
-}
-
-// readLine returns the network in a line, or the zero value for a line that needs none.
-func (r *blocklistReader) readLine(number int, line string) (netip.Prefix, error) {
-	line = strings.TrimSpace(line)
-	if strings.HasPrefix(line, "{") {
-		return r.readSpamhausJSON(line)
-	}
-	cell, rest := firstCell(line)
+// readBlocklist returns the entries of a decoded file, sorted and without duplicates.
+func readBlocklist(text string, o listOptions) (entries, warnings []string, err error) {
+	r := blocklistReader{listOptions: o, networks: map[netip.Prefix]bool{}}
 	switch {
-	case noAddress.MatchString(cell):
-		r.header.read(line)
-		return netip.Prefix{}, nil
-	case cell == "ExitAddress" && rest != "":
-		cell, rest = firstCell(rest)
-	case r.header.names != nil:
-		plain, err := r.header.rewrite(line)
-		if err != nil {
-			return netip.Prefix{}, err
+	case isJSONDocument(text):
+		err = r.readJSON(text)
+	case len(o.selected) > 0:
+		err = errors.New("--select needs a JSON document with arrays of ranges, and this is none")
+	default:
+		r.readLines(text)
+	}
+	warning, doubt := r.numbers.verdict()
+	switch err := errors.Join(err, r.problems.Err(), doubt); {
+	case err != nil:
+		return nil, nil, err
+	case len(r.networks) == 0: // as after a failed download, which must not lift the block
+		return nil, nil, fmt.Errorf("it has no address; to remove a list, use rlserver un%s --list NAME", o.verb())
+	case r.tooLong():
+		return nil, nil, fmt.Errorf("it has more than the %d addresses and CIDR ranges that a list may have; "+
+			"split the file", adminapi.MaxBlockList)
+	case warning != "":
+		r.warnings = append(r.warnings, warning)
+	}
+	for _, network := range slices.SortedFunc(maps.Keys(r.networks), netip.Prefix.Compare) {
+		entry := address.FormatRange(network)
+		if network.Addr().Is6() && !r.networks[network] {
+			entry = network.String() // without /128, the server would block its /64
 		}
-		cell, rest = firstCell(plain)
+		entries = append(entries, entry)
 	}
-	if withPort, err := netip.ParseAddrPort(cell); err == nil { // as in lists of open proxies
-		cell = withPort.Addr().String()
-		if withPort.Addr().Is4() {
-			rest = fmt.Sprint(",", withPort.Port(), rest) // it may be a prefix length too
-		}
-	}
-	network, err := r.readNetwork(cell)
-	if err != nil || rest == "" {
-		return network, err
-	}
-	bare := !strings.Contains(cell, "/")
-	if continuesNetwork(network, bare, rest) {
-		return network, fmt.Errorf("want one address or CIDR range in a line, such as 192.0.2.0/24, got %.80q", line)
-	}
-	if bare {
-		r.numbers.add(number, network.Addr(), listWords(rest))
-	}
-	return network, nil
+	return entries, r.warnings, nil
 }
 
-// readSpamhausJSON reads a line such as {"cidr":"192.0.2.0/24","sblid":"SBL1"}.
-func (r *blocklistReader) readSpamhausJSON(line string) (netip.Prefix, error) {
-	var entry struct{ CIDR, Type string }
-	switch err := json.Unmarshal([]byte(line), &entry); {
-	case err == nil && entry.CIDR != "":
-		return r.readNetwork(entry.CIDR)
-	case err == nil && entry.Type == "metadata":
-		return netip.Prefix{}, nil
-	}
-	return netip.Prefix{}, fmt.Errorf(`want JSON like {"cidr": "192.0.2.0/24"}, got %.80q`, line)
-}
+func (r *blocklistReader) tooLong() bool { return len(r.networks) > adminapi.MaxBlockList }
 
-func (r *blocklistReader) readNetwork(text string) (netip.Prefix, error) {
+// addEntry adds an address, a CIDR range or START-END. where is its place, for an error.
+func (r *blocklistReader) addEntry(text, where string) error {
+	if r.tooLong() { // one entry can be hundreds of ranges
+		return nil
+	}
 	network, ok := address.ParseRange(text)
-	switch cutOff := address.CheckCutOff(text); {
-	case !ok:
-		return network, fmt.Errorf("want an IP address or a CIDR range in the first column, got %.80q", text)
-	case network.Bits() == 0:
-		return network, fmt.Errorf("%s would block every address", text)
-	case cutOff != nil && !r.allowWide:
-		return network, fmt.Errorf("%w; if you mean that, add --allow-wide", cutOff)
+	networks := []netip.Prefix{network}
+	start, end, dashed := strings.Cut(text, "-")
+	if first, isAddress := bareAddress(start); dashed && isAddress {
+		last, isAddress := bareAddress(end)
+		if networks = address.Between(first, last); networks == nil || !isAddress {
+			return fmt.Errorf("want a full address as the end, of the start's IP version and not below it, got %.100q", text)
+		}
+	} else if !ok {
+		return fmt.Errorf("want an IP address or a CIDR range%s, got %.80q", where, text)
 	}
-	return network, nil
+	switch cutOff := address.CheckCutOff(text); {
+	case networks[0].Bits() == 0:
+		return fmt.Errorf("%s would %s every address", input.Visible(text), r.verb())
+	case r.allowWide:
+	case (dashed || r.exempt) && slices.ContainsFunc(networks, address.IsWide):
+		return fmt.Errorf("%s is a large part of all addresses; if you mean that, add --allow-wide", input.Visible(text))
+	case cutOff != nil:
+		return fmt.Errorf("%w; if you mean that, add --allow-wide", cutOff)
+	}
+	for _, network := range networks {
+		r.networks[network] = r.networks[network] || !dashed
+	}
+	return nil
 }

@@ -18,21 +18,25 @@ import (
 
 // listHeader is what a header says about the columns after the address.
 type listHeader struct {
-	separator rune     // ' ' for any white space
-	names     []string // in lower case, with only their letters and digits
+	separator  rune     // ' ' for any white space
+	names      []string // in lower case, with only their letters and digits
+	hasColumns bool     // a row names several columns, even if none is known
 }
 
 var (
 	lengthName = regexp.MustCompile(`^(ip(v[46])?|net|network|subnet|cidr)?(mask|prefix|cidr)(len|length|bits|size)?$`)
-	endName    = regexp.MustCompile(`^(ip|range)?(end|last|stop|to)(ip|addr|address)?$`)
+	startName  = regexp.MustCompile(`^(ip(v[46])?)?(range)?(start|starting|first|begin|from)(ip(v[46])?)?(addr|address)?$`)
+	endName    = regexp.MustCompile(`^(ip(v[46])?)?(range)?(end|ending|last|stop|to)(ip(v[46])?)?(addr|address)?$`)
 	countName  = regexp.MustCompile(`^(count|hits|reports|score|port|numberofblacklists)$`) // the last is ipsum's
 	notInName  = regexp.MustCompile(`[^a-z0-9]`)
 )
 
-// read takes a line without an address as the header if it names a known column. It may be a comment.
-func (h *listHeader) read(line string) {
+func columnName(cell string) string { return notInName.ReplaceAllString(strings.ToLower(cell), "") }
+
+// read takes a line without an address as the header if it names a known column. Unless isRow, it is a comment.
+func (h *listHeader) read(line string, isRow bool) {
 	line = strings.TrimLeftFunc(strings.TrimLeft(line, "#/"), isListSeparator)
-	if first, _ := firstCell(line); !noAddress.MatchString(first) {
+	if first, _ := firstCell(line); !isRow && !noAddress.MatchString(first) {
 		return
 	}
 	next := listHeader{separator: ' '}
@@ -41,14 +45,20 @@ func (h *listHeader) read(line string) {
 	}
 	known := false
 	for i, cell := range next.split(line) {
-		name := notInName.ReplaceAllString(strings.ToLower(cell), "")
+		name := columnName(cell)
 		next.names = append(next.names, name)
 		known = known || i > 0 && (lengthName.MatchString(name) || endName.MatchString(name) || countName.MatchString(name))
 	}
 	if known {
 		*h = next
 	}
+	if isRow {
+		h.hasColumns = next.separator != ' ' && itemAt(next.names, 1) != ""
+	}
 }
+
+// hasRanges is false for a header such as ip,last, whose second column may be a date.
+func (h *listHeader) hasRanges() bool { return startName.MatchString(h.names[0]) }
 
 func (h *listHeader) split(line string) []string {
 	if h.separator == ' ' {
@@ -74,6 +84,7 @@ func (h *listHeader) rewrite(line string) (string, error) {
 		_, isNetwork := address.ParseRange(cell)
 		first, err := netip.ParseAddr(itemAt(cells, 0))
 		isLength := err == nil && !isNetwork && lengthName.MatchString(name)
+		isEnd := err == nil && endName.MatchString(name) && (name != "to" || h.hasRanges()) // "IPs to block"
 		switch {
 		case i == 0:
 			cells = append(cells, cell)
@@ -82,8 +93,8 @@ func (h *listHeader) rewrite(line string) (string, error) {
 		case isLength && (cell != "" || lastByte(first) == 0):
 			return "", fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", name, cell)
 		case isNumber && countName.MatchString(name):
-		case isNetwork && endName.MatchString(name):
-			cells[0] += " - " + cell
+		case isEnd && isNetwork, isEnd && h.hasRanges() && (cell != "" || lastByte(first) == 0):
+			return cells[0] + "-" + cell, nil
 		default:
 			cells = append(cells, cell)
 		}
@@ -126,18 +137,25 @@ var (
 	maskWord = regexp.MustCompile(`^(?i:/\d{0,3}|255(\.\d+){3}|0(\.\d+){2}\.\d*[13579]|0xff[\da-f]{6}|ffff:[\da-f:]+)$`)
 	// labeledMask matches "netmask 255.255.255.0" and "prefixlen=24".
 	labeledMask = regexp.MustCompile(`(?i)(mask|wildcard|prefix|cidr)[ _-]?(len|length|bits)?[\s:=]+(\d|ffff)`)
+	// firstGroups matches 192.0. or 2001:db8: at the start of an address.
+	firstGroups = regexp.MustCompile(`^(\w*[.:]){2}`)
+	// dottedYear matches a date such as 31.10.2026.
+	dottedYear = regexp.MustCompile(`^\d+\.\d+\.\d{4}`)
 	// shortEnd matches the rest of "192.0.2.1 - 9".
 	shortEnd = regexp.MustCompile(`^\s+(?i:[-–—~]|\.\.+|to|through|thru)\s*\d+(\.\d+){0,2}\s*$`)
 )
 
 // continuesNetwork reports whether the text after a network has a mask, the end of a range or, at its
-// start, another address. bare says that the network is an address without a prefix length.
-func continuesNetwork(network netip.Prefix, bare bool, rest string) bool {
+// start, another address. bare says that the network is addr, without a prefix length.
+func continuesNetwork(addr netip.Addr, bare bool, rest string) bool {
 	atStart := true
 	for _, word := range listWords(rest) {
-		other, isNetwork := address.ParseRange(word)
+		start, _, _ := strings.Cut(word, "-")
+		other, isNetwork := address.ParseRange(start)
 		switch {
-		case isNetwork && atStart, isNetwork && bare && mayEndRange(network.Addr(), other.Addr()):
+		case atStart && bare && beginsAlike(addr, word):
+			return true
+		case isNetwork && atStart, isNetwork && bare && mayEndRange(addr, other.Addr()):
 			return true
 		case (atStart || bare) && maskWord.MatchString(word):
 			return true
@@ -145,6 +163,12 @@ func continuesNetwork(network netip.Prefix, bare bool, rest string) bool {
 		atStart = atStart && joiningWord.MatchString(word)
 	}
 	return bare && (labeledMask.MatchString(rest) || shortEnd.MatchString(rest))
+}
+
+// beginsAlike reports whether word may be the end of a range from addr, even a damaged one.
+func beginsAlike(addr netip.Addr, word string) bool {
+	groups := firstGroups.FindString(strings.ToLower(word))
+	return groups != "" && strings.HasPrefix(addr.String(), groups) && !dottedYear.MatchString(word)
 }
 
 // mayEndRange reports whether last is more likely the end of a range from first than an unrelated address.
@@ -201,7 +225,7 @@ func (l *listNumbers) addFit(line, n int, err error) {
 }
 
 func numberWarning(line, n int) string {
-	return fmt.Sprintf("line %d: %d is not read as a prefix length, so only one address is blocked; "+
+	return fmt.Sprintf("line %d: %d is not read as a prefix length, so only one address is listed; "+
 		"a header such as ip,prefix or ip,count says what the column is", line, n)
 }
 

@@ -12,8 +12,8 @@ func TestRangeInSeveralCellsIsRefused(t *testing.T) {
 		" netmask 255.255.255.0", " mask 255.255.255.0", " Subnet Mask: 255.255.255.0", " netmask:255.255.255.0",
 		" netmask 0xffffff00", " 0xffffff00", " ; 255.255.255.0", ",spam,255.255.255.0", " Maske 255.255.255.0",
 		" 0.0.0.255", " wildcard 0.0.0.255", ",spam,0.0.0.255",
-		" to 198.51.100.255", " TO 199.0.0.7", " through 198.51.100.9", " jusqu'à 198.51.100.9", ",spam,198.60.0.255",
-		" — 198.51.100.255", " -> 199.0.0.7", " .. 198.51.100.255", " ..198.51.100.255", " ~ 198.51.100.255",
+		" through 198.51.100.9", " jusqu'à 198.51.100.9", ",spam,198.60.0.255",
+		" -> 199.0.0.7", " .. 198.51.100.255", " ..198.51.100.255", " ~ 198.51.100.255",
 		" ; 198.51.100.255", "/24 to 198.51.101.0/24",
 	} {
 		if got, _ := load("192.0.2.7\n198.51.100.0" + rest + "\n"); !strings.Contains(got, "line 2: ") {
@@ -24,12 +24,10 @@ func TestRangeInSeveralCellsIsRefused(t *testing.T) {
 		"2001:db8::,32":                             "write 2001:db8::/32",
 		"2001:db8:1::\t48":                          "write 2001:db8:1::/48",
 		"2001:db8:: prefixlen 64":                   "line 1: ",
-		"2001:db8:: to 2001:db8::ffff":              "line 1: ",
 		"2001:db8::,spam,ffff:ffff::":               "line 1: ",
 		"224.0.0.0,3":                               "write 224.0.0.0/3",
 		"192.0.2.7,32\n192.0.2.9,24\n192.0.2.0,24":  "line 3: ",
 		"network,bits,count\n198.51.100.0,24,5":     "line 2: ",
-		"ip,reason,end_ip\n192.0.2.7,x,193.0.0.9":   "line 2: ",
 		"network,netmask\n198.51.100.0,255.255.0.0": "line 2: ",
 		"network,prefix\n198.51.100.0,240":          `got "198.51.100.0/240"`,
 		"network,prefix\n192.0.2.8,2.4E+01":         `in the column prefix, got "2.4E+01"`,

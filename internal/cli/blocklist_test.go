@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -11,10 +10,12 @@ import (
 )
 
 // load reads a blocklist from standard input, and returns its addresses or the error as text.
-func load(text string) (got, stderr string) {
+func load(text string) (got, stderr string) { return loadWith(text, listOptions{}) }
+
+func loadWith(text string, o listOptions) (got, stderr string) {
 	var warnings strings.Builder
 	c := call{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
-	all, err := c.loadBlocklist("-", false)
+	all, err := c.loadBlocklist("-", o)
 	if err != nil {
 		return err.Error(), warnings.String()
 	}
@@ -39,6 +40,14 @@ func blocklists() map[string]string {
 			"LastStatus 2026-01-01 11:00:00\nExitAddress 192.0.2.7 2026-01-01 11:05:00\n198.51.100.0/24\n2001:db8::/32\n",
 		"CSV":         "IP Address,Reason\n\"192.0.2.7\",\"spam, twice\"\n198.51.100.0/24,\n,\n2001:db8::/32,x\n",
 		"spreadsheet": "\ufeffsep=;\r\nipAddress;count\r\n192.0.2.7;1\r\n198.51.100.0/24;2\r\n2001:db8::/32;3\r\n;\r\n",
+		"gzip":        packed("192.0.2.7\r\n") + packed("198.51.100.0/24\r\n2001:db8::/32"),
+		"start and end": "Start IP,End IP,Country\n192.0.2.7,192.0.2.7,US\n\"198.51.100.0\",\"198.51.100.255\",DE\n" +
+			"2001:db8::,2001:db8:ffff:ffff:ffff:ffff:ffff:ffff,FR\n",
+		"AWS":         awsRanges,
+		"AWS in gzip": packed(awsRanges),
+		"Google":      googleRanges,
+		"GitHub":      githubRanges,
+		"JSON array":  `["192.0.2.7", "198.51.100.0-198.51.100.255", "2001:db8::/32"]`,
 		"UTF-16":      "\xff\xfe" + utf16.String(),
 		"spellings": " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n" +
 			"198.51.100.9/24 - spam\n2001:DB8:0::/32#b\n192.0.2.7\u00a0\n",
@@ -68,9 +77,6 @@ func TestBlocklistErrors(t *testing.T) {
 		"mallory\n192.0.2.7\n":        `line 1: want an IP address`,
 		"192.0.2.0/33":                `got "192.0.2.0/33"`,
 		"192.000.002.007":             `got "192.000.002.007"`,
-		"192.0.2.1-192.0.2.9":         `got "192.0.2.1-192.0.2.9"`,
-		"192.0.2.1 - 192.0.2.9":       "want one address or CIDR range in a line",
-		"192.0.2.1,192.0.2.9":         "want one address or CIDR range in a line",
 		"192.0.2.0 255.255.255.0":     "want one address or CIDR range in a line",
 		"192.0.2.0 /24":               "want one address or CIDR range in a line",
 		"192.0.2.7\n,192.0.2.8\n::/0": "line 3: ::/0 would block every address",
@@ -96,7 +102,7 @@ func TestListName(t *testing.T) {
 		"lists/drop.txt": "drop", "drop (1).txt": "drop", "drop.txt.1": "drop", "drop": "drop", "drop_v6.json": "drop_v6",
 		"blocklist.de.ipset": "blocklist.de", "my list.csv": "my-list", "3.txt": "3",
 		".netset": ".netset", "-": "", "/dev/fd/63": "", "/dev/stdin": "", "/proc/self/fd/11": "",
-		"/dev/shm/drop.txt": "drop",
+		"/dev/shm/drop.txt": "drop", "drop.txt.gz": "drop", "drop.gz": "drop", "drop.txt (1).gz": "drop",
 	} {
 		if got, err := listName(from, ""); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: got %q, %v", from, got, err)
@@ -110,7 +116,7 @@ func FuzzBlocklist(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		networks, _, err := readBlocklist(text, false)
+		networks, _, err := readBlocklist(text, listOptions{})
 		if err != nil {
 			return
 		}
@@ -118,9 +124,9 @@ func FuzzBlocklist(f *testing.F) {
 		for _, network := range networks {
 			fmt.Fprintln(&written, network)
 		}
-		again, _, err := readBlocklist(written.String(), false)
-		if !slices.Equal(again, networks) ||
-			slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Bits() < 1 }) {
+		again, _, err := readBlocklist(written.String(), listOptions{})
+		same := func(a, b string) bool { return strings.TrimSuffix(a, "/128") == b && !strings.HasSuffix(a, "/0") }
+		if !slices.EqualFunc(networks, again, same) {
 			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)
 		}
 	})

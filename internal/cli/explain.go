@@ -30,7 +30,7 @@ func explain(c *call) action {
 	var who subjectFlags
 	who.register(c.flags)
 	who.registerRequest(c.flags)
-	c.flags.StringVar(&who.List, "list", "", listFlagUsage)
+	c.flags.StringVar(&who.List, "list", "", listFlagUsage+" or an allow list")
 	return c.withSubject(&who, func(ctx context.Context, about adminapi.Subject) error {
 		var e adminapi.Explanation
 		q, err := who.withKey(getRequest(adminapi.ExplainPath, about.Query()), c.Stdin)

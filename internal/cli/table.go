@@ -69,6 +69,14 @@ func commands() []*command { //nolint:funlen // a table
 		help: unblockHelp, exits: writeExits, define: unblock,
 		rights: "unblock needs the ACL category @admin", json: true,
 	}, {
+		name: "exempt", args: "--from FILE", summary: "lift the limits for the addresses of an allow list",
+		help: exemptHelp, exits: writeExits, define: exempt,
+		rights: "exempt needs the ACL category @admin", json: true,
+	}, {
+		name: "unexempt", args: "--list NAME", summary: "remove an allow list",
+		help: unexemptHelp, exits: writeExits, define: unexempt,
+		rights: "unexempt needs the ACL category @admin", json: true,
+	}, {
 		name: "reset", args: "WHO", summary: "refill someone's buckets, and end their penalties",
 		help: resetHelp, exits: writeExits, define: reset,
 		rights: "reset needs the ACL category @admin", json: true,

@@ -60,3 +60,12 @@ func (g *gzipMembers) openNext() error {
 	g.open = true
 	return err
 }
+
+// Unpack is Read for the content of a gzip file.
+func Unpack(raw []byte, name string) (File, error) {
+	file, err := Read(Gunzip(bytes.NewReader(raw)), name+" (unpacked)")
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New(name + " ends in the middle of its gzip data; download it again")
+	}
+	return file, err
+}

@@ -28,7 +28,11 @@ const (
 
 // IsBlock reports whether rule denies all its requests at the time now.
 func IsBlock(rule *policy.Rule, now int64) bool {
-	return rule.Blocks() && rule.Mode == policy.Enforce && !rule.Expired(now)
+	return rule.Blocks() && inForce(rule, now)
+}
+
+func inForce(rule *policy.Rule, now int64) bool {
+	return rule.Mode == policy.Enforce && !rule.Expired(now)
 }
 
 // isFromRoute reports whether rule is named as the blocks that the admin routes make.
@@ -39,31 +43,40 @@ func isFromRoute(rule *policy.Rule) bool {
 // outlasts reports whether the end of a block is later than another. An end of 0 means never.
 func outlasts(end, other int64) bool { return other != 0 && (end == 0 || end > other) }
 
-// block denies all requests of the subject until the time end, or for good if that is 0. It replaces the
-// subject's earlier block from these routes, and no other policy. A later end of that block stays, unless
-// the request shortens it. block fills q.blocked, and returns the names of the stored policies, even after
-// an error.
-func (q *inquiry) block(
-	ctx context.Context, policies Policies, view *policy.View, request *adminapi.BlockRequest, end int64,
-) (stored []string, _ error) {
+// newRules returns the policies of a block or an allow list that lasts until the time end, or for good if that is 0.
+func (q *inquiry) newRules(
+	action Action, view *policy.View, request *adminapi.BlockRequest, end int64,
+) ([]*policy.Rule, error) {
+	if action == Exempt {
+		return q.newAllowList(view, request, end)
+	}
 	if err := refuseCutOff(request); err != nil {
 		return nil, err
 	}
-	blocks, err := q.newBlocks(view, request.Addresses, end)
-	if err != nil {
-		return nil, err
-	}
-	for _, rule := range blocks {
+	return q.newBlocks(view, request.Addresses, end)
+}
+
+// store writes the result of newRules. It replaces what these routes have stored for the subject, and no other
+// policy. A later end of that stays, unless the request shortens it. store fills q.blocked, and returns the names
+// of the stored policies, even after an error.
+func (q *inquiry) store(
+	ctx context.Context, policies Policies, view *policy.View, request *adminapi.BlockRequest, rules []*policy.Rule,
+) (stored []string, _ error) {
+	for _, rule := range rules {
+		end := rule.Expires
 		var version uint64
 		if old := view.Get(rule.Name); old != nil {
 			version = old.Version
-			if !request.Shorten && IsBlock(old, q.now) && outlasts(old.Expires, end) {
+			if !request.Shorten && inForce(old, q.now) && outlasts(old.Expires, end) {
 				q.blocked.Kept = true
 				rule.Expires = old.Expires
 			}
 			if rule.Expires != end && old.Equal(&rule.Policy) {
 				continue
 			}
+		}
+		if request.DryRun {
+			continue
 		}
 		_, err := Wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
 		if err != nil && stored != nil {
@@ -75,7 +88,8 @@ func (q *inquiry) block(
 		stored = append(stored, rule.Name)
 	}
 	if q.kind == kindList {
-		q.blocked.List = q.compareList(view, blocks[0].ClientValues())
+		q.blocked.List = q.compareList(view, rules)
+		q.blocked.Overlaps = q.listOverlaps(view, rules[0])
 	}
 	return stored, nil
 }
@@ -91,11 +105,12 @@ func refuseCutOff(request *adminapi.BlockRequest) error {
 	return nil
 }
 
-// compareList compares distinct entries with the subject's list in view. It prefers the half that is
+// compareList compares the policies of a list with those in view. It prefers the half that is
 // stored last, so that the repetition of a block that failed halfway has the right counts.
-func (q *inquiry) compareList(view *policy.View, entries []string) *adminapi.ListChange {
+func (q *inquiry) compareList(view *policy.View, rules []*policy.Rule) *adminapi.ListChange {
+	entries := blockedValues(rules[0])
 	earlier := map[string]bool{}
-	old := cmp.Or(view.Get(addressListBlock+q.name), view.Get(clientListBlock+q.name))
+	old := cmp.Or(view.Get(rules[len(rules)-1].Name), view.Get(rules[0].Name))
 	if old != nil && !old.Expired(q.now) {
 		for _, entry := range blockedValues(old) {
 			earlier[entry] = true
@@ -115,7 +130,7 @@ func (q *inquiry) compareList(view *policy.View, entries []string) *adminapi.Lis
 	}
 }
 
-// newBlocks returns the policies that block stores.
+// newBlocks returns the policies of a block.
 func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks []*policy.Rule, _ error) {
 	values, err := q.blockValues(list)
 	if err != nil {
@@ -279,10 +294,10 @@ func subjectOfBlock(rule *policy.Rule) search {
 	return search{}
 }
 
-// unblock deletes the blocks that name only the subject, and returns their number.
-func (q *inquiry) unblock(ctx context.Context, a *attempt, view *policy.View) (_ int64, err error) {
+// deleteRules returns the number of policies that it has deleted.
+func (a *attempt) deleteRules(ctx context.Context, rules []*policy.Rule) (_ int64, err error) {
 	var deleted []string
-	for _, rule := range q.ownBlocks(view) {
+	for _, rule := range rules {
 		_, err = Wait(ctx, func(done func(bool, error)) { a.stores().Policies.Delete(rule.Name, &rule.Version, done) })
 		if err != nil {
 			break

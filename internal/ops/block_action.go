@@ -33,7 +33,11 @@ func (q *inquiry) blockAction(
 		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
 		a.add("until", display.Time(end))
 	}
-	stored, err := q.block(ctx, a.stores().Policies, view, body, end)
+	rules, err := q.newRules(a.action, view, body, end)
+	if err != nil {
+		return 0, err
+	}
+	stored, err := q.store(ctx, a.stores().Policies, view, body, rules)
 	a.addNames("stored", stored)
 	if q.blocked.Kept {
 		a.add("kept_longer", true)
@@ -53,7 +57,7 @@ func (q *inquiry) blockResult(n int64) []string {
 	}
 	own := slices.DeleteFunc(q.ownBlocks(q.view), func(rule *policy.Rule) bool { return !isFromRoute(rule) })
 	if len(own) == 0 { // this node's policies are behind, or the block has ended
-		return append(all, q.describeOutcome(n)...)
+		return append(all, q.describeOutcome(n, "block", howToShorten)...)
 	}
 	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
 	who := display.Readable(display.Conditions(newest))
@@ -67,7 +71,7 @@ func (q *inquiry) blockResult(n int64) []string {
 		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
 			"add it to your file, apply with --keep, or block for a time.")
 	}
-	all = append(all, q.describeOutcome(n)...)
+	all = append(all, q.describeOutcome(n, "block", howToShorten)...)
 	for _, other := range q.blocking() {
 		if outlasts(other.rule.Expires, newest.Expires) {
 			rule := display.Readable(q.describeRule(&other))
@@ -80,13 +84,13 @@ func (q *inquiry) blockResult(n int64) []string {
 	return append(all, q.notes...)
 }
 
-// describeOutcome says what has become of the earlier block.
-func (q *inquiry) describeOutcome(n int64) (all []string) {
+// describeOutcome says what has become of the earlier block or list. advice is how to shorten it.
+func (q *inquiry) describeOutcome(n int64, what, advice string) (all []string) {
 	switch {
 	case n == 0:
-		all = append(all, howToShorten)
+		all = append(all, advice)
 	case q.blocked.Kept:
-		all = append(all, "The earlier block was longer, so its end stays. "+howToShorten)
+		all = append(all, "The earlier "+what+" was longer, so its end stays. "+advice)
 	}
 	switch list := q.blocked.List; {
 	case list == nil:
@@ -96,5 +100,15 @@ func (q *inquiry) describeOutcome(n int64) (all []string) {
 	default:
 		all = append(all, "The list "+q.name+" is new.")
 	}
-	return all
+	return append(all, q.blocked.Overlaps...)
+}
+
+func (q *inquiry) dryRunResult() []string {
+	list := q.blocked.List
+	all := []string{fmt.Sprintf("A dry run: %d to add, %d to remove, %d unchanged.",
+		list.Added, list.Removed, list.Entries-list.Added)}
+	if q.blocked.Kept {
+		all = append(all, "The earlier list lasts longer, so its end would stay.")
+	}
+	return append(all, q.blocked.Overlaps...)
 }

@@ -33,14 +33,19 @@ func isSecondHalf(rule *policy.Rule, policies *policy.View, caller Caller) bool 
 	return false
 }
 
-// ListBlocks lists the topShown newest blocks that the caller may see.
-func ListBlocks(policies *policy.View, now int64, caller Caller) (list BlockList) {
-	var blocks []*policy.Rule
+// visibleBlocks returns one policy of each block that the caller may see.
+func visibleBlocks(policies *policy.View, now int64, caller Caller) (blocks []*policy.Rule) {
 	for rule := range policies.From("") {
 		if IsBlock(rule, now) && caller.SeesPolicy(rule) && !isSecondHalf(rule, policies, caller) {
 			blocks = append(blocks, rule)
 		}
 	}
+	return blocks
+}
+
+// ListBlocks lists the topShown newest blocks that the caller may see.
+func ListBlocks(policies *policy.View, now int64, caller Caller) (list BlockList) {
+	blocks := visibleBlocks(policies, now, caller)
 	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
 	for _, rule := range blocks[:min(len(blocks), topShown)] {
 		row := blockRow{Who: display.Readable(cmp.Or(display.Conditions(rule), "all requests")), Policy: display.Readable(rule.Name)}

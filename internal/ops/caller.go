@@ -64,6 +64,8 @@ const (
 	Grant         Action = "grant"
 	Block         Action = "block"
 	Unblock       Action = "unblock"
+	Exempt        Action = "exempt" // stores an allow list
+	Unexempt      Action = "unexempt"
 	Reset         Action = "reset"
 	Restore       Action = "restore"
 	Undo          Action = "undo" // needs only the commands for its edits
@@ -72,9 +74,9 @@ const (
 // Commands returns the commands that a caller needs for the action.
 func (a Action) Commands() []string {
 	switch a {
-	case SetPolicy, Block:
+	case SetPolicy, Block, Exempt:
 		return []string{"rl.policy.set"}
-	case DeletePolicy, Unblock:
+	case DeletePolicy, Unblock, Unexempt:
 		return []string{"rl.policy.del"}
 	case ApplyPolicies, ApplyDomains:
 		return []string{"rl.policy.set", "rl.policy.del"}

@@ -42,10 +42,11 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 		if err != nil {
 			return &Error{Invalid, err}
 		}
+		covered := c.blocklistWarnings(caller, view, policy.Change{Name: rule.Name, New: rule})
 		a.stores().Policies.Set(&rule.Policy, ref.IfVersion, func(version uint64, err error) {
 			stored := StoredPolicy{Rule: rule.WithVersion(version), Created: view.Active(ref.Name, now) == nil}
 			if err == nil {
-				stored.Warnings = view.Warnings(rule)
+				stored.Warnings = append(view.Warnings(rule), covered...)
 				WarnOfPolicy(c.Log, ref.Name, stored.Warnings...)
 			}
 			done(stored, err)
@@ -106,6 +107,7 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 	for _, warning := range warnings {
 		result.Warnings = append(result.Warnings, warning.String())
 	}
+	result.Warnings = append(result.Warnings, c.blocklistWarnings(caller, view, result.Changes...)...)
 	if put.DryRun {
 		// The policies that stay may share a bucket with those of the file, or use up its scopes.
 		next, err := view.Apply(result.Changes, 0)

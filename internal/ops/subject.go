@@ -57,7 +57,7 @@ type inquiry struct {
 	byForm    bool   // the status page asks, and not a command
 	confirmed string // the used units that the form's confirmation has shown
 
-	blocked  adminapi.BlockOutcome     // of the method block
+	blocked  adminapi.BlockOutcome     // of the method store
 	refilled []adminapi.RefilledBucket // by a reset
 }
 

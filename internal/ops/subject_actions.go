@@ -53,12 +53,13 @@ func (q *inquiry) findNow(ctx context.Context, report *activity.Report) error {
 	return err
 }
 
-// Act runs the action Block, Unblock or Reset on a subject. Only a block reads request. The result for a form has
+// Act runs the action Block, Unblock, Exempt, Unexempt or Reset on a subject. The result for a form has
 // neither After nor Messages, because the page asks for a Panel next.
 func (c *Core) Act(
 	ctx context.Context, caller Caller, action Action, question Question, request *adminapi.BlockRequest,
 ) (adminapi.ActionResult, error) {
 	a := c.begin(caller, action)
+	a.dryRun = request.DryRun
 	q, changed, err := a.act(ctx, question, request)
 	if q != nil {
 		a.attrs = append(q.logged(), a.attrs...)
@@ -67,7 +68,9 @@ func (c *Core) Act(
 		return adminapi.ActionResult{}, err
 	}
 	result := adminapi.ActionResult{Changed: changed, Buckets: q.refilled, BlockOutcome: q.blocked}
-	if !question.ByForm {
+	if a.dryRun {
+		result.Messages = q.dryRunResult()
+	} else if !question.ByForm {
 		if q.findNow(ctx, new(c.Report(ctx))) == nil {
 			result.After = new(q.explanation())
 		}
@@ -89,14 +92,20 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 	a.joinWrites()
 	var changed int64
 	switch {
+	case a.dryRun && q.kind != kindList:
+		err = errorf(Invalid, "dry_run is only for storing a list")
+	case q.kind != kindList && (a.action == Exempt || a.action == Unexempt):
+		err = errorf(Invalid, "an allow list needs the parameter list, with its name")
 	case a.action == Reset: // it needs no leader
 		changed, err = q.reset(ctx, a)
 	case stale != nil:
 		err = stale
-	case a.action == Block:
+	case a.action == Block, a.action == Exempt:
 		changed, err = q.blockAction(ctx, a, view, request)
+	case a.action == Unexempt:
+		changed, err = a.deleteRules(ctx, q.ownAllowList(view))
 	default:
-		changed, err = q.unblock(ctx, a, view)
+		changed, err = a.deleteRules(ctx, q.ownBlocks(view))
 	}
 	return q, changed, err
 }

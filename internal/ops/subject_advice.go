@@ -95,6 +95,12 @@ func (q *inquiry) result(action Action, n int64) []string {
 	switch {
 	case action == Block:
 		return q.blockResult(n)
+	case action == Exempt:
+		return q.exemptResult(n)
+	case action == Unexempt && n == 0:
+		return []string{"No allow list has this name, so nothing was removed."}
+	case action == Unexempt:
+		return []string{"The allow list was removed."}
 	case action == Unblock && n == 0:
 		all = []string{"No block names only this " + q.kind + ", so nothing was removed."}
 	case action == Unblock:

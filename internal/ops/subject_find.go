@@ -59,6 +59,11 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 		recent = append(recent, bucketname.Name{Policy: top.Policy, Bucket: top.Bucket})
 	}
 	q.findBlocks(recent)
+	for _, rule := range exemptionsAmong(q.ownAllowList(q.view), q.now) {
+		row := foundRow{rule: rule}
+		row.Decision.Allowed = 1
+		q.add(row)
+	}
 	if q.kind == kindRange && len(report.Health) < len(report.Nodes) { // older releases report no health
 		q.notes = append(q.notes, "Some nodes run a release before 0.3.0. "+
 			"They ignore a block of a range until they are upgraded.")

@@ -161,6 +161,7 @@ func newRunner(t *testing.T) *runner {
 		"redis-cli": fmt.Sprintf(`exec '%s' -h %s --no-raw "$@"`, cli, r.address),
 		"rlserver": fmt.Sprintf(`case "$1 $2" in
 *" check") ;;
+"exempt "* | "unexempt "* | \
 "status "* | "top "* | "explain "* | "block "* | "unblock "* | "reset "* | "grant "* | "backup "* | "restore "* | \
 "history "* | "undo "*)
 	verb=$1; shift

@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"compress/gzip"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/input"
+)
+
+const (
+	awsRanges = `{
+  "syncToken": "1769850000", "createDate": "2026-01-31-09-00-00",
+  "prefixes": [
+    {"ip_prefix": "192.0.2.7/32", "region": "eu-west-1", "service": "AMAZON", "network_border_group": "eu-west-1"},
+    {"ip_prefix": "192.0.2.7", "region": "eu-west-1", "service": "S3", "network_border_group": "eu-west-1"},
+    {"ip_prefix": "198.51.100.0/24", "region": "us-east-1", "service": "EC2", "network_border_group": "us-east-1"}
+  ],
+  "ipv6_prefixes": [
+    {"ipv6_prefix": "2001:db8::/32", "region": "eu-west-1", "service": "EC2", "network_border_group": "eu-west-1"}
+  ]
+}`
+	googleRanges = `{"syncToken": "1769850000000", "creationTime": "2026-01-31T09:00:00.000000", "prefixes": [
+  {"ipv4Prefix": "192.0.2.7/32", "service": "Google Cloud", "scope": "asia-east1"},
+  {"ipv4Prefix": "198.51.100.0/24", "service": "Google Cloud", "scope": "global"},
+  {"ipv6Prefix": "2001:db8::/32", "service": "Google Cloud", "scope": "asia-east1"}]}`
+	githubRanges = `{"verifiable_password_authentication": false, "ssh_key_fingerprints": {"SHA256_RSA": "a/b"}, ` +
+		`"ssh_keys": ["ssh-rsa AAAA/b"], "hooks": ["192.0.2.7/32", "2001:db8::/32"], "importer": ["192.0.2.7"], ` +
+		`"actions": ["198.51.100.0/24"], "domains": {"actions": ["*.example.com"], "website": ["example.com"]}}`
+)
+
+func packed(text string) string {
+	var out strings.Builder
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write([]byte(text))
+	_ = w.Close()
+	return out.String()
+}
+
+func TestSelectedParts(t *testing.T) {
+	for _, test := range []struct{ text, parts, want, refusal string }{
+		{text: githubRanges, parts: "hooks", want: "192.0.2.7 2001:db8::/32"},
+		{text: githubRanges, parts: "importer actions", want: "192.0.2.7 198.51.100.0/24"},
+		{text: awsRanges, parts: "service=ec2", want: "198.51.100.0/24 2001:db8::/32"},
+		{text: awsRanges, parts: "service=EC2,S3 region=eu-west-1", want: "192.0.2.7 2001:db8::/32"},
+		{text: awsRanges, parts: "prefixes service=EC2", want: "198.51.100.0/24"},
+		{text: googleRanges, parts: "scope=asia-east1", want: "192.0.2.7 2001:db8::/32"},
+		{text: `{"prefixes": [{"ipv4Prefix": "192.0.2.0/27"}]}`, want: "192.0.2.0/27"},
+		{text: githubRanges, refusal: "choose a part"},
+		{text: githubRanges, parts: "hooks,wbe", refusal: "no part wbe; it has:\n  --select actions, hooks, importer"},
+		{text: awsRanges, parts: "S3", refusal: "--select service=AMAZON, EC2, S3"},
+		{text: awsRanges, parts: "service=S3 region=us-east-1", refusal: "matches the other --select"},
+		{text: "192.0.2.7", parts: "hooks", refusal: "--select needs a JSON document"},
+		{text: "192.0.0.0/2", refusal: "line 1: 192.0.0.0/2 is a large part"},
+	} {
+		o := listOptions{exempt: true, selected: selection{}}
+		for part := range strings.FieldsSeq(test.parts) {
+			if err := o.selected.add(part); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, _ := loadWith(test.text, o); !strings.Contains(got, test.refusal) || test.want != "" && got != test.want {
+			t.Errorf("%q of %.30q: got %s", test.parts, test.text, got)
+		}
+	}
+}
+
+func TestStartAndEnd(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"192.0.2.1 192.0.2.2/31 192.0.2.4/30 192.0.2.8/31": {
+			"192.0.2.1-192.0.2.9", "192.0.2.1 - 192.0.2.9 # spam", "192.0.2.1–192.0.2.9", "192.0.2.1 — 192.0.2.9",
+			"192.0.2.1 TO 192.0.2.9", "192.0.2.1,192.0.2.9", `"192.0.2.1";"192.0.2.9";US`, "192.0.2.1\t192.0.2.9\t9",
+			"range,count\n192.0.2.1-192.0.2.9,5", "ip_from|ip_to\n192.0.2.1|192.0.2.9", "Start End\n192.0.2.1 192.0.2.9",
+		},
+		"192.255.255.255 193.0.0.0/31":    {"ip,reason,end_ip\n192.255.255.255,x,193.0.0.1", "from,to\n192.255.255.255,193.0.0.1"},
+		"2001:db8::/112":                  {"2001:db8:: to 2001:db8::ffff", "2001:db8::,2001:db8::ffff"},
+		"2001:db8::1/128 2001:db8::2/127": {"2001:db8::1-2001:db8::3"},
+		"31.10.2.7":                       {"start,end\n31.10.2.7,", "ip,last\n31.10.2.7,31.10.2026", "31.10.2.7 - bad"},
+	} {
+		for _, text := range texts {
+			if got, stderr := load(text); got != want || stderr != "" {
+				t.Errorf("%q: got %s %s", text, got, stderr)
+			}
+		}
+	}
+}
+
+func TestTitlesOfLists(t *testing.T) {
+	for _, title := range []string{
+		"Blocklist", "Bad hosts, 31.01.2026 09:00:00", "[draft]", "2026 report;;\n;;\nip;count", "offenders\nip",
+		"indicator,reason",
+	} {
+		if got, stderr := load(title + "\n192.0.2.7\n"); got != "192.0.2.7" || !strings.Contains(stderr, "line 1 is skipped") {
+			t.Errorf("%q: got %s %s", title, got, stderr)
+		}
+	}
+}
+
+func TestDamagedLists(t *testing.T) {
+	whole := packed("192.0.2.7\n")
+	for _, test := range [][2]string{
+		{whole[:len(whole)-3], "standard input ends in the middle of its gzip data"},
+		{whole + "192.0.2.8", "other data follows"},
+		{packed(strings.Repeat("\n", input.MaxFile+1)), "(unpacked) is longer than"},
+		{packed("192.0.2.7\nx y"), "standard input: line 2: "},
+		{"192.0.2\n\n192.0.2.7", "line 1: "},
+		{"Spam 192.0.2.1\n192.0.2.7", "line 1: "},
+		{"From 192.0.2.1\n192.0.2.7", "line 1: "},
+		{"192.0.2.9-192.0.2.1", "line 1: want a full address as the end"},
+		{"192.0.2.1-2001:db8::", "line 1: want a full address as the end"},
+		{"192.0.2.1-9", "line 1: want a full address as the end"},
+		{"192.0.2.1 - 192.0.2.300", "line 1: want a full address as the end"},
+		{"start,end\n192.0.2.1,19", "line 2: want a full address as the end"},
+		{"start,end\n192.0.2.0", "line 2: want a full address as the end"},
+		{"192.0.2.1,192.0.2.", "line 1: want one address"},
+		{"2001:db8::,2001:db8:ff", "line 1: want one address"},
+		{"192.0.2.1,198.51.100.7", "below the header start,end"},
+		{"192.0.2.1,192.0.2.9,192.0.2.20", "line 1: want one address"},
+		{"192.0.2.1-192.0.2.3,192.0.2.7-192.0.2.9", "line 1: want one address"},
+		{"src_ip,dst_ip\n192.0.2.1,192.0.2.9", "line 2: want one address"},
+		{"IPs to block\n192.0.2.1 193.0.2.9", "line 2: want one address"},
+		{"19.0.2.1-192.0.2.9", "--allow-wide"},
+		{"0.0.0.0-255.255.255.255", "every address"},
+		{awsRanges[:300], "line 5: want JSON"},
+		{awsRanges + awsRanges, "other text follows"},
+		{strings.Replace(awsRanges, "198.51.100.0/24", "none", 1), `line 6: want an IP address or a CIDR range, got "none"`},
+		{`{"message": "too many requests", "ip": "192.0.2.7"}`, "it has no address"},
+		{`[{"start": "192.0.2.1", "end": "192.0.2.9"}]`, "half of a range"},
+		{`[{"ip": "192.0.2.0", "prefix": 24}]`, "half of a range"},
+		{`[["192.0.2.1", "192.0.2.9"]]`, "half of a range"},
+		{strings.Repeat("[", 99), "16 levels"},
+	} {
+		if got, _ := load(test[0]); !strings.Contains(got, test[1]) {
+			t.Errorf("%.60q: got %.200s, want %s", test[0], got, test[1])
+		}
+	}
+}

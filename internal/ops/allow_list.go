@@ -1,0 +1,61 @@
+package ops
+
+import (
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// allowListPrefix begins the name of an allow list's exemption.
+const allowListPrefix = "allowlist:"
+
+// newAllowList returns the one policy of an allow list. Unlike a block, it has no half for CLIENT, because a
+// visitor may name itself like an address, and an IPv6 address does not stand for its /64.
+func (q *inquiry) newAllowList(view *policy.View, request *adminapi.BlockRequest, end int64) ([]*policy.Rule, error) {
+	if _, err := q.blockValues(request.Addresses); err != nil {
+		return nil, err
+	}
+	p := policy.Policy{Name: allowListPrefix + q.name, Exempt: true, Expires: end}
+	if old := view.Get(p.Name); old != nil && !old.Exempt {
+		return nil, errorf(Conflict, "the policy %s is no exemption; choose another name for the list", p.Name)
+	}
+	for i, text := range request.Addresses {
+		network, _ := address.ParseRange(text) // blockValues has checked it
+		if network.Bits() == 0 || address.IsWide(network) && !request.AllowWide {
+			return nil, errorf(Invalid, "item %d of the list: %s is a large part of all addresses; "+
+				"%s=true in the query accepts any range but /0", i+1, text, adminapi.AllowWideParameter)
+		}
+		p.Attrs = append(p.Attrs, policy.Attr{Name: address.Attr, Pattern: address.FormatRange(network)})
+	}
+	rule, err := policy.Compile(p, q.core.Policies.Bounds())
+	if err != nil {
+		return nil, &Error{Invalid, err}
+	}
+	return []*policy.Rule{rule}, nil
+}
+
+// ownAllowList returns the policy of the allow list that the subject names, if there is one.
+func (q *inquiry) ownAllowList(view *policy.View) []*policy.Rule {
+	if rule := view.Active(allowListPrefix+q.name, q.now); q.kind == kindList && rule != nil && rule.Exempt {
+		return []*policy.Rule{rule}
+	}
+	return nil
+}
+
+// exemptResult is like blockResult.
+func (q *inquiry) exemptResult(n int64) []string {
+	all := []string{"The allow list was stored. It lifts all limits, but no block, for requests with such an ADDRESS."}
+	if n == 0 {
+		all = []string{"The same list lasts longer, so nothing was changed."}
+	}
+	for _, rule := range q.ownAllowList(q.view) {
+		if rule.Temporary() {
+			all = append(all, "It ends at "+display.Time(rule.Expires)+".")
+		} else {
+			all = append(all, "It lasts until rlserver unexempt or rlserver policies apply deletes it: "+
+				"add it to your file, apply with --keep, or use --for.")
+		}
+	}
+	return append(all, q.describeOutcome(n, "list", "To shorten it, add --shorten, or send shorten=true.")...)
+}
