@@ -23,6 +23,8 @@ type check struct {
 
 	exemptions []*policy.Rule // those that match; the reply names the first if no policy applies
 
+	client requester // its name is the request's until Check returns; a copy of the check has its own
+
 	keys []byte // backing array of those bucket keys that the check owns
 }
 
@@ -36,8 +38,7 @@ type checkOptions struct {
 	uncached bool // the denial cache neither answers nor keeps a denial
 	separate bool // the caller reads each decision from Pipeline.check; none is combined or counted
 
-	envoy  envoyOptions
-	client requester // its name is the request's until Check returns; a copy of the check has its own
+	envoy envoyOptions
 }
 
 // noPolicy is the rule of a bucket that belongs to no policy.
@@ -351,8 +352,7 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 // copyFrom makes k a copy of src that shares no buffer with it. It copies no decisions.
 func (k *check) copyFrom(src *check) {
 	k.reset(src.checkOptions)
-	k.keys = append(k.keys, src.client.name...)
-	k.client.name = slices.Clip(k.keys)
+	k.client = requester{append(k.client.name[:0], src.client.name...), src.client.known}
 	for i, rule := range src.rules {
 		k.add(rule, &src.buckets[i], src.remoteVersions[i])
 		k.ownKey(&k.buckets[i])

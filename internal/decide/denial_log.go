@@ -16,7 +16,7 @@ func (e *Engine) logDenials(k *check, source Source, now int64) {
 	}
 	who := k.client
 	if k.keyed {
-		who.name = k.buckets[0].Key
+		who = requester{name: k.buckets[0].Key}
 	}
 	for i, rule := range k.rules {
 		if isDenial(k.decisions[i]) {
