@@ -131,7 +131,7 @@ func (*replayTerminal) Stat() (fs.FileInfo, error) {
 
 func TestReplayProgress(t *testing.T) {
 	var out replayTerminal
-	log := strings.NewReader(strings.Repeat("::1 - - [1769850000.5] \"GET /\"\n", 1<<16))
+	log := strings.NewReader(strings.Repeat("192.0.2.1 - - [1769850000.5] \"GET /\"\n", 1<<16))
 	Run(t.Context(), []string{"replay"}, Process{Stdin: log, Stdout: &out, Stderr: &out})
 	if want := "replayed 65536 requests, up to 2026-01-31 09:00:00 UTC\r\x1b[Kperiod"; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %q", &out, want)

@@ -90,7 +90,7 @@ func (r *replay) add(e *accesslog.Entry) {
 	r.first = min(r.first, e.Time)
 	r.last = max(r.last, e.Time)
 	r.requests.add(e.Time)
-	if e.Address.IsPrivate() || e.Address.Is4() && e.Address.IsLoopback() {
+	if e.Address.IsPrivate() || e.Address.IsLoopback() {
 		r.private++
 		r.lastPrivate = e.Address
 	}

@@ -36,9 +36,7 @@ type variable struct {
 // deadEnd is a stretch in which a value cannot end. Both numbers count the bytes up to the line's end.
 type deadEnd struct{ from, to int }
 
-var variablePattern = makeVariablePattern()
-
-func makeVariablePattern() *regexp.Regexp { return regexp.MustCompile(`\$(\w+|\{\w+\})`) }
+var variablePattern = regexp.MustCompile(`\$(\w+|\{\w+\})`)
 
 // newLayout reads a description, in which $name or ${name} stands for a value.
 func newLayout(description string, lookUp func(name string) variable) *layout {
