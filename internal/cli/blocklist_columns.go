@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -49,11 +50,12 @@ func (h *listHeader) read(line string, isRow bool) {
 		next.names = append(next.names, name)
 		known = known || i > 0 && (lengthName.MatchString(name) || endName.MatchString(name) || countName.MatchString(name))
 	}
-	if known {
+	next.hasColumns = isRow && next.separator != ' ' && itemAt(next.names, 1) != ""
+	if known || next.hasColumns && next.hasRanges() {
 		*h = next
 	}
 	if isRow {
-		h.hasColumns = next.separator != ' ' && itemAt(next.names, 1) != ""
+		h.hasColumns = next.hasColumns
 	}
 }
 
@@ -98,6 +100,9 @@ func (h *listHeader) rewrite(line string) (string, error) {
 		default:
 			cells = append(cells, cell)
 		}
+	}
+	if _, bare := bareAddress(cells[0]); bare && h.hasRanges() && !slices.ContainsFunc(h.names, endName.MatchString) {
+		return "", fmt.Errorf("the header names %s as a start; want a column named end or prefix too", cells[0])
 	}
 	return strings.Join(cells, string(h.separator)), nil
 }

@@ -112,6 +112,8 @@ func TestDamagedLists(t *testing.T) {
 		{"192.0.2.1 - 192.0.2.300", "line 1: want a full address as the end"},
 		{"start,end\n192.0.2.1,19", "line 2: want a full address as the end"},
 		{"start,end\n192.0.2.0", "line 2: want a full address as the end"},
+		{"start,count\n192.0.2.0,256", "line 2: the header names 192.0.2.0 as a start"},
+		{"start,size\n192.0.2.1,9", "want a column named end"},
 		{"192.0.2.1,192.0.2.", "line 1: want one address"},
 		{"2001:db8::,2001:db8:ff", "line 1: want one address"},
 		{"192.0.2.1,198.51.100.7", "below the header start,end"},

@@ -19,11 +19,13 @@ const (
 	anyOrder = dayFirst | monthFirst | yearFirst
 )
 
-// dateLayouts are the dates that spreadsheets and billing systems write.
-var dateLayouts = [...]struct {
+type layoutGroup struct {
 	orders  dateOrders
 	layouts []string
-}{
+}
+
+// dateLayouts are the dates that spreadsheets and billing systems write.
+var dateLayouts = [...]layoutGroup{
 	{dayFirst, []string{"2/1/2006", "2-1-2006", "2/1/06", "2.1.2006", "2.1.06"}},
 	{monthFirst, []string{"1/2/2006", "1-2-2006", "1/2/06"}},
 	{yearFirst, []string{"06/01/02"}},

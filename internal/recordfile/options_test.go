@@ -40,25 +40,30 @@ func TestBillingExports(t *testing.T) {
 			"id,Customer ID,Customer Email,Plan,Created (UTC),Start Date (UTC)\n" +
 				"sub_1,a,a@example.com,pro,2025-01-01 10:00,2026-03-04 00:00\n" +
 				"sub_2,b,b@example.com,free,2025-01-01 10:00,2026-01-30 15:00\n",
-			[]string{"client=Customer ID", "tier=plan", "anchor=Start Date (UTC)"}, "Asia/Tokyo",
+			[]string{"client=Customer ID", "tier=plan", "anchor=Start Date (UTC)"},
+			"Asia/Tokyo",
 		},
 		"like Chargebee": {
 			"customers.id,customers.email,subscriptions.plan_id,subscriptions.started_at\n" +
 				"a,a@example.com,pro,04-Mar-2026 09:00\nb,b@example.com,free,31-Jan-2026 00:00\n",
-			[]string{"client=customers.id", "tier=subscriptions.plan_id", "anchor=subscriptions.started_at"}, "",
+			[]string{"client=customers.id", "tier=subscriptions.plan_id", "anchor=subscriptions.started_at"},
+			"",
 		},
 		"like Paddle": {
 			"customer_id;tier;first_billed_at\na;pro;2026-03-04T00:00:00.123456Z\nb;free;2026-01-30T10:00:00-05:00\n",
-			[]string{"client=customer_id", "anchor=first_billed_at"}, "Asia/Tokyo",
+			[]string{"client=customer_id", "anchor=first_billed_at"},
+			"Asia/Tokyo",
 		},
 		"JSON": {
 			`[{"customer": "a", "tier": "pro", "billing_cycle_anchor": 1772582400, "items": {"data": []}},
 			  {"customer": "b", "tier": "free", "billing_cycle_anchor": 1769785200}]`,
-			[]string{"client=customer", "anchor=billing_cycle_anchor"}, "Asia/Tokyo",
+			[]string{"client=customer", "anchor=billing_cycle_anchor"},
+			"Asia/Tokyo",
 		},
 		"Client is not the client": {
 			"Client,ID,tier,anchor\na@example.com,a,pro,2026-03-04 09:00\nb@example.com,b,free,2026-01-31\n",
-			[]string{"client=ID"}, "",
+			[]string{"client=ID"},
+			"",
 		},
 		"month first":  {head + "a,pro,3/4/2026 9:00\nb,free,1/31/2026\n", nil, "order of 1/31/2026 in line 3"},
 		"day first":    {head + "b,free,31/01/2026\na,pro,04/03/2026 9:00\n", nil, "order of 31/01/2026 in line 2"},
