@@ -14,6 +14,7 @@ import (
 // of the same slot. The owner of the buckets goes on counting the old way, in case the edit is undone.
 type Detour struct {
 	Edit     uint64 // Edit.ID
+	At       int64  // Edit.At
 	UndoneBy uint64 // the ID of the edit that has undone it, or 0
 
 	From, To []byte     // the keys of the quota's bucket before and after the edit
@@ -66,7 +67,7 @@ func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
 		if now >= edit.end() || n.isAnchor() && !former.takeAnchors {
 			continue
 		}
-		d := Detour{Edit: n.edit, UndoneBy: edit.undoneBy, Spec: former.with(anchor), Since: since}
+		d := Detour{Edit: n.edit, At: edit.at, UndoneBy: edit.undoneBy, Spec: former.with(anchor), Since: since}
 		d.From, d.To = n.keys(key)
 		d.Counts = bytes.Equal(d.To, key) && (n.limit == 0 || n.limit == chargedLimit)
 		all = withDetour(all, &d)

@@ -11,6 +11,9 @@ func IsQuota(spec limit.Spec) bool {
 	return spec.Window >= QuotaWindow && spec.Algorithm != limit.Concurrency
 }
 
+// KeepsPrevious reports whether the buckets of a policy with spec keep the used units of their previous window.
+func KeepsPrevious(spec limit.Spec) bool { return spec.Algorithm == limit.FixedWindow && IsQuota(spec) }
+
 // QuotaEffect is what the change of a policy does to the used units of its quota.
 type QuotaEffect uint8
 

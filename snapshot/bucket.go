@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // This file encodes bucket state as durations relative to the writer's current time. The decoder
@@ -78,14 +79,15 @@ func (d *decoder) bucket(spec limit.Spec, flags byte, now int64) (b limit.Bucket
 }
 
 // calendarWindow decodes a fixed window that follows a calendar, and returns an unused bucket if
-// the window has ended. The end is stored as an absolute time, because a month must end at midnight
-// however long the data took to reach the reader.
+// the window has ended and cannot be a quota's previous one. The end is stored as an absolute time, because a month
+// must end at midnight however long the data took to reach the reader.
 //
 // A writer whose clock is slightly ahead may already be in the next window. Any later end comes from
 // a wrong clock, and is clamped to the end of that window.
 func (d *decoder) calendarWindow(spec limit.Spec, now int64) limit.Bucket {
 	end, used := d.AtMost(math.MaxInt64), d.AtMost(limit.MaxUnits)
-	if used == 0 || end <= now {
+	mayBePrevious := policy.KeepsPrevious(spec) && now-end < 2*spec.Window // Window is only the nominal length
+	if used == 0 || end <= now && !mayBePrevious {
 		return limit.Bucket{}
 	}
 	if _, current := spec.Calendar.Window(now); end > current {
@@ -123,7 +125,7 @@ func clampBacklog(spec *limit.Spec, debt, ns, fraction int64) (_, _ int64) {
 // window becomes zero, and a window that begins in the future gets age 0.
 func normalizeWindow(spec limit.Spec, b limit.Bucket, age int64) (limit.Bucket, int64) {
 	windows := int64(1)
-	if spec.Algorithm == limit.SlidingWindow {
+	if spec.Algorithm == limit.SlidingWindow || policy.KeepsPrevious(spec) {
 		windows = 2
 	}
 	if b.B == 0 && b.C == 0 || age >= windows*spec.Window {

@@ -220,6 +220,9 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 	if !taken {
 		return 0, nil
 	}
+	if q.mayHaveEnded(e, stored) {
+		s.putClosed(q.slot, s.endedUnder(q.slot, e, &q.spec, q.now), q.now)
+	}
 	grown = stateBytes(&b) - before
 	q.slot.putCharged(e, &b, q.now, fullInAtLeast(d))
 	e.bits = e.bits&^flags | q.flags()

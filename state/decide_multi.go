@@ -257,6 +257,9 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, er
 		s.keepBase(p.slot, p.entry, &b, p.now)
 		before := stateBytes(&b)
 		stored := s.specs.at(p.entry.bits)
+		if p.mayHaveEnded(p.entry, stored) {
+			s.putClosed(p.slot, s.endedUnder(p.slot, p.entry, &p.spec, p.now), p.now)
+		}
 		out[i], _ = limit.DecideSince(*stored, p.spec, &b, s.since(p.entry, stored, &p.spec, p.now), p.now, p.req)
 		p.slot.putCharged(p.entry, &b, p.now, fullInAtLeast(&out[i]))
 		grown += stateBytes(&b) - before

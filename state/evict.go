@@ -84,9 +84,16 @@ func costsMore(cost, other int64) bool { return cost-cost/5 > other }
 // evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
 // until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
 // because its owner still has the bucket, and so does a kept count. A penalty costs more than any other bucket.
+// A previous window costs as much as if its units were used in the current one.
 func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)
 	fullIn := limit.FullIn(spec, &b, now)
+	if fullIn == 0 {
+		if ended := s.ended(sl, e, now); ended != nil {
+			b, spec = ended.Bucket, ended.Spec
+			fullIn = limit.FullIn(spec, &b, now)
+		}
+	}
 	switch {
 	case fullIn == 0 && s.isRedundant(sl, e, now):
 		return 0
@@ -101,7 +108,7 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 // evictable returns e's evictionCost, and whether e may be evicted at all.
 func (s *Store) evictable(sl *slot, e *entry, now int64) (cost int64, ok bool) {
 	cost = s.evictionCost(sl, e, now)
-	return cost, cost == 0 || sl.replica || !s.protected(e, now)
+	return cost, cost == 0 || sl.replica || !s.protected(e, now) || s.isRedundant(sl, e, now)
 }
 
 // reserveOrEvict reserves n bytes, evicting buckets until they fit. If nothing more can be evicted,

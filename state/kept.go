@@ -19,6 +19,7 @@ const (
 	keptPrefix = "\x81\x00"
 	keptUnits  = keptPrefix + "u"
 	keptReset  = keptPrefix + "r" // has no units; says that the bucket to which a quota moved was reset
+	keptClosed = keptPrefix + "c" // the closed window of a kept count
 )
 
 func (e *entry) isKept() bool  { return e.policy() && bytes.HasPrefix(e.key(), []byte(keptPrefix)) }
@@ -26,7 +27,7 @@ func (r *Record) isKept() bool { return r.Policy && bytes.HasPrefix(r.Key, []byt
 
 func (s *Store) hasKept(slot uint16) bool { return s.kept[slot].Load() > 0 }
 
-// locateKept returns the address of an entry of d. kind is keptUnits or keptReset.
+// locateKept returns the address of an entry of d. kind is one of the prefixes above.
 func (s *Store) locateKept(sl *slot, kind string, d *policy.Detour) *address {
 	from := wire.NewReader(d.From)
 	name := from.Bytes()
@@ -144,7 +145,9 @@ func (s *Store) keepRefund(at *address, units, now int64) {
 // keepReset must accompany the reset of a bucket, so that no undo brings its units back.
 func (s *Store) keepReset(at *address, now int64) {
 	for _, d := range s.detoursOf(at, 0, now) {
-		s.takeKept(s.locateKept(at.slot, keptUnits, &d))
+		kept := s.locateKept(at.slot, keptUnits, &d)
+		s.keepPrevious(kept, now)
+		s.takeKept(kept)
 		if d.UndoneBy == 0 && !bytes.Equal(d.From, at.key) {
 			s.put(s.locateKept(at.slot, keptReset, &d), &Record{Spec: d.Spec}, now)
 		}
@@ -161,6 +164,7 @@ func (s *Store) startKept(at *address, d *policy.Detour, now int64) *entry {
 	if s.memory.excess()+r.mostBytes() > 0 {
 		return nil
 	}
+	s.keepClosed(at, d, now)
 	return s.put(at, &r, now)
 }
 
@@ -196,6 +200,7 @@ func (s *Store) takeKept(at *address) (r Record, found bool) {
 
 // count applies limit.Count to e.
 func (s *Store) count(sl *slot, e *entry, units, now int64) {
+	s.putClosed(sl, s.ended(sl, e, now), now)
 	before, b := sl.bytes(e), sl.bucket(e)
 	s.keepBase(sl, e, &b, now)
 	limit.Count(*s.specs.at(e.bits), &b, now, units)

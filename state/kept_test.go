@@ -127,6 +127,7 @@ func TestUndoEqualsARunWithoutTheMistake(t *testing.T) {
 					if got, want := wrong.charge(cost), right.charge(cost); got != want {
 						t.Fatalf("cost %d: got %+v, want %+v", cost, got, want)
 					}
+					wrong.expectPrevious(right.lastWindow())
 					right.wait(2 * day)
 					wrong.wait(2 * day)
 				}

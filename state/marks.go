@@ -23,12 +23,12 @@ const (
 func (e *entry) isMark() bool  { return e.policy() && bytes.HasPrefix(e.key(), []byte(markPrefix)) }
 func (r *Record) isMark() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(markPrefix)) }
 
-// markKey returns the key of the mark for a bucket, its penalty or its kept count.
+// markKey returns the key of the mark for a bucket, its penalty, its closed window or its kept count.
 func markKey(at *address) []byte {
 	if at.namespace == 0 {
 		return append([]byte(keyMark), at.key...)
 	}
-	bucket := bytes.TrimPrefix(at.key, []byte(penaltyPrefix))
+	bucket := bytes.TrimPrefix(withoutClosed(at.key), []byte(penaltyPrefix))
 	if bytes.HasPrefix(at.key, []byte(keptPrefix)) {
 		_, bucket = parseKept(at.key)
 	}

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"bytes"
+
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -22,9 +24,16 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 // Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice. The only error is ErrNoRoom.
 func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
+	if closed := r.closed(now); closed != nil && !r.isKept() {
+		if err := s.mergeClosed(slot, version, closed, now); err != nil {
+			return err
+		}
+	}
 	switch {
-	case r.Gone || !r.merges():
+	case r.Gone || !r.merges() || r.isKept() && bytes.HasPrefix(r.Key, []byte(keptClosed)):
 		return nil
+	case r.isClosed():
+		return s.mergeClosed(slot, version, r, now)
 	case r.isMark():
 		return s.mergeMark(&s.slots[slot%Slots], r, now)
 	}
@@ -47,6 +56,24 @@ func (s *Store) mergeBucket(slot uint16, version uint64, r *Record, now int64) e
 		default:
 			return own.merge(r, g.versions, version, s.resetSince(at), now)
 		}
+	})
+}
+
+// mergeClosed is mergeBucket for a closed window. Of two different windows, the later one stays.
+func (s *Store) mergeClosed(slot uint16, version uint64, r *Record, now int64) error {
+	bucket := s.locatePolicy(slot, withoutClosed(r.Key))
+	return s.update(slot, r, now, func(at *address, own *Record) bool {
+		s.followUndo(&bucket, now)
+		previous := s.previous(&bucket, s.scheduleOf(bucket.key), now)
+		switch end := previous.window().End; {
+		case at.slot.gaps.latest() == 0 || end > r.window().End:
+			return false
+		case end == r.window().End:
+			*own = *previous
+		default:
+			*own = Record{Key: r.Key, Policy: true, Spec: r.Spec}
+		}
+		return own.merge(r, at.slot.gaps.versions, version, s.resetSince(at), now)
 	})
 }
 
@@ -106,6 +133,7 @@ func (s *Store) update(slot uint16, r *Record, now int64, change func(at *addres
 			at.slot.mu.Unlock()
 			return nil
 		}
+		s.keepPrevious(&at, now)
 		need := own.mostBytes()
 		if need <= reserved || s.memory.reserve(need-reserved) {
 			reserved = max(reserved-need, 0)

@@ -105,6 +105,7 @@ func (s *Store) fillPolicy(q *decideArgs) bool {
 		used = s.fullIn(q.slot, e, now) > 0
 	}
 	if spent {
+		s.keepPrevious(&q.address, now)
 		s.keepReset(&q.address, now)
 	}
 	q.slot.mu.Unlock()
@@ -146,6 +147,7 @@ func (s *Store) Lose(slot uint16, at int64) {
 	if at != 0 && at <= sl.lossAt {
 		return
 	}
+	s.retireStrict(sl, at)
 	sl.lossAt = at
 	sl.sweepSoon()
 	sl.takes = nil // drop the recorded charges, so that GiveBack cannot refill the emptied buckets

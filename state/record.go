@@ -31,8 +31,8 @@ const (
 // The batch may be empty.
 type Visit func(lossAt int64, records []Record)
 
-// Records calls visit with all buckets of a slot, except full ones that have no IDs and are not
-// strict. It may miss buckets created during the call; Changed reports those later.
+// Records calls visit with all buckets of a slot, except full ones that have no IDs, hold no previous window
+// and are not strict. It may miss buckets created during the call; Changed reports those later.
 func (s *Store) Records(slot uint16, now int64, visit Visit) {
 	for pos, more := uint64(0), true; more; {
 		pos, more = s.recordsAt(slot, pos, now, false, visit)
@@ -63,7 +63,7 @@ func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, vi
 			}
 			s.followAnchor(sl, e, now)
 		}
-		if e.strict() || !s.isRedundant(sl, e, now) {
+		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)
 		}
 	})
@@ -230,7 +230,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		case r.All:
 			s.deleteIf(&s.slots[slot%Slots], &SweepResult{}, new(timeSlice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
-		case r.Gone || r.unused(now):
+		case r.Gone || r.unused(now) && r.closed(now) == nil:
 			// Delete the local entry if the record is a deletion or a full bucket that need not be
 			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
@@ -339,6 +339,7 @@ func (s *Store) installLocked(at address, r *Record, now int64, collectors Colle
 	if e == nil {
 		e = s.insertEntry(&q, id, &b, collectors)
 	} else {
+		s.keepBeforeInstall(at.slot, e, r, now)
 		old := at.slot.bucket(e)
 		stored := s.specs.at(e.bits)
 		d, _ := limit.DecideSince(*stored, r.Spec, &old, s.since(e, stored, &r.Spec, now), now, limit.Request{})

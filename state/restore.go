@@ -28,6 +28,9 @@ const (
 // stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
 // deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
 func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (RestoreOutcome, error) {
+	if closed := r.closed(now); closed != nil {
+		r = *closed
+	}
 	if r.unused(now) || r.isKept() {
 		return RestoreRefilled, nil
 	}
@@ -38,11 +41,14 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (Res
 	at := s.locateRecord(slot, &r)
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
-	s.followUndo(&at, now)
+	bucket := at
+	if r.isClosed() {
+		bucket.key = withoutClosed(r.Key)
+	}
+	s.followUndo(&bucket, now)
 	outcome := RestoreAdded
-	if e := at.slot.find(&at); e != nil && (s.fullIn(at.slot, e, now) > 0 || s.hasIDs(at.slot, e, now)) {
-		stored := at.slot.bucket(e)
-		switch order := r.compareLeft(*s.specs.at(e.bits), &stored, now); {
+	if order, found := s.compareStored(&r, &bucket, now); found {
+		switch {
 		case order == 0:
 			return RestoreSame, nil
 		case order > 0 && !o.Force:
@@ -56,10 +62,26 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (Res
 	if !s.memory.reserve(r.mostBytes()) {
 		return outcome, ErrNoRoom
 	}
+	s.retire(&bucket, now)
 	if _, ok := s.installLocked(at, &r, now, s.collect); !ok {
 		return outcome, ErrNoRoom
 	}
 	return outcome, nil
+}
+
+// compareStored is compareLeft for what the store has in r's place. Of two previous windows, the later or else
+// the higher counts as having less left.
+func (s *Store) compareStored(r *Record, bucket *address, now int64) (order int, found bool) {
+	if r.isClosed() {
+		stored := s.previous(bucket, s.scheduleOf(bucket.key), now)
+		return stored.window().compare(r.window()), stored != nil
+	}
+	sl := bucket.slot
+	e := sl.find(bucket)
+	if e == nil || s.fullIn(sl, e, now) == 0 && !s.hasIDs(sl, e, now) {
+		return 0, false
+	}
+	return r.compareLeft(*s.specs.at(e.bits), new(sl.bucket(e)), now), true
 }
 
 // compareLeft returns a negative number if r has less left than the bucket b of spec, and a positive one

@@ -15,8 +15,17 @@ import (
 func (s *Store) ScanPolicies(
 	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 ) (next uint64, more bool, examined int) {
-	var found []Ask
 	sl := &s.slots[slot%Slots]
+	return s.scanPolicies(sl, pos, now, visit, func(e *entry) ([]byte, bool) {
+		return e.key(), bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0
+	})
+}
+
+// scanPolicies visits the policy buckets that match selects, under the keys that it returns.
+func (s *Store) scanPolicies(
+	sl *slot, pos uint64, now int64, visit func([]byte, limit.Spec), match func(*entry) (key []byte, ok bool),
+) (next uint64, more bool, examined int) {
+	var found []Ask
 	if pos == 0 {
 		s.bringBackSlot(sl, now)
 	}
@@ -24,8 +33,11 @@ func (s *Store) ScanPolicies(
 	if !sl.replica && sl.policies > 0 {
 		next, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) {
 			examined++
-			if e.policy() && bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0 {
-				found = append(found, Ask{Key: bytes.Clone(e.key()), Spec: *s.specs.at(e.bits)})
+			if !e.policy() {
+				return
+			}
+			if key, ok := match(e); ok {
+				found = append(found, Ask{Key: bytes.Clone(key), Spec: *s.specs.at(e.bits)})
 			}
 		})
 	}

@@ -61,7 +61,13 @@ func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
 	}
 	stored := *s.specs.at(e.bits)
 	spec, _, ok := seen.view.Schedule(e.key())
-	if !ok || !limit.Reschedules(stored, spec) || !s.keepSchedule(sl, e, spec, now) {
+	if !ok || !limit.Reschedules(stored, spec) {
+		return
+	}
+	if ended := s.endedUnder(sl, e, &spec, now); ended != nil && ended.follows(stored) {
+		return // a window that has ended by its own schedule keeps its dates
+	}
+	if !s.keepSchedule(sl, e, spec, now) {
 		return
 	}
 	spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own

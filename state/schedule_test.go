@@ -219,8 +219,8 @@ func TestFollowSchedules(t *testing.T) {
 				q.follow(now)
 			}
 			checkStore(t, q.s)
-			if test.days > 0 && q.s.Sweep(now+test.days*day, Slots).Deleted != 1 {
-				t.Error("the sweep kept a bucket whose window has ended")
+			if test.days > 0 && q.s.Sweep(now+(test.days+31)*day, Slots).Deleted != 1 {
+				t.Error("the sweep kept a bucket whose window and the next one have ended")
 			}
 		})
 	}

@@ -157,9 +157,9 @@ func (s *Store) locate(key []byte) address {
 }
 
 // locatePolicy returns the address of a policy bucket. The policy, not the key, determines the
-// slot.
+// slot. A closed window has the hash of its bucket, so that a scan meets both in one step.
 func (s *Store) locatePolicy(slot uint16, key []byte) address {
-	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(key), key: key, namespace: policyFlag}
+	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(withoutClosed(key)), key: key, namespace: policyFlag}
 }
 
 // locateEntry returns the address of one of the slot's entries.
@@ -236,6 +236,7 @@ func (s *Store) reset(holder *Held, at address, now int64) bool {
 	s.markReset(&at)
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
+	s.keepPrevious(&at, now)
 	s.keepReset(&at, now)
 	e := at.slot.find(&at)
 	if e == nil {

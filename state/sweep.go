@@ -64,7 +64,11 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlic
 			s.trimIDs(sl, e, now)
 		}
 		if now-e.charged(now) > idle && s.isRedundant(sl, e, now) {
-			return true
+			ended := s.ended(sl, e, now)
+			if ended != nil {
+				sl.include(&ended.Bucket, e.charged(now), ended.Bucket.A+ended.Spec.Window)
+			}
+			return ended == nil
 		}
 		b := sl.bucket(e)
 		sl.include(&b, e.charged(now), now+limit.FullIn(*s.specs.at(e.bits), &b, now))

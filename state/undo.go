@@ -96,8 +96,13 @@ func (s *Store) bringBack(sl *slot, detours []policy.Detour, now int64) {
 
 // convertBack replaces a bucket with the kept count of d, which is one of its detours.
 func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour, now int64) {
+	at := s.locatePolicy(sl.number, d.From)
+	closed := s.takeClosed(sl, d, now)
 	kept, found := s.takeKept(s.locateKept(sl, keptUnits, d))
 	if !found {
+		if closed != nil { // it outlasts a reset
+			s.replaceClosed(closed, &at, d, now)
+		}
 		return
 	}
 	for _, other := range detours {
@@ -109,9 +114,10 @@ func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour,
 			same := kept
 			same.Bucket = withOwnLog(kept.Spec, kept.Bucket, now)
 			s.put(s.locateKept(sl, keptUnits, &other), &same, now)
+			s.replaceClosed(closed, s.locateKept(sl, keptUnits, &other), d, now)
 		}
 	}
-	at := s.locatePolicy(sl.number, d.From)
+	s.replaceClosed(closed, &at, d, now)
 	if e := sl.find(&at); e != nil && s.specs.at(e.bits).Algorithm != limit.Concurrency {
 		kept.Bucket.Reservations = sl.extra(e).reservations() // so that requests in flight can be settled
 	}
@@ -121,6 +127,8 @@ func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour,
 // moveBack takes the units that were charged during d from the bucket d.To, and adds them to d.From.
 func (s *Store) moveBack(sl *slot, d *policy.Detour, now int64) {
 	from, to := s.locatePolicy(sl.number, d.From), s.locatePolicy(sl.number, d.To)
+	s.keepPrevious(&from, now)
+	s.moveClosedBack(&from, &to, d, now)
 	kept, found := s.takeKept(s.locateKept(sl, keptUnits, d))
 	if _, reset := s.takeKept(s.locateKept(sl, keptReset, d)); reset {
 		s.keepReset(&from, now)

@@ -1,0 +1,107 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// A closed window is a fixed window with the units and the limit of an ended one. It begins when that ended, and
+// lasts until the next boundary. So it expires, travels and merges like any bucket, and every release can read it.
+
+// closedPrefix turns a bucket's key into that of its closed window. No policy's key begins with these bytes,
+// because they are an overlong encoding of a name's length. Files contain them.
+const closedPrefix = "\x80\x80\x80\x00"
+
+// maxDrift is the most nanoseconds by which transfers between nodes are taken to have moved a window without a
+// calendar. It is less than any difference between time zones.
+const maxDrift = 600 * 1_000_000_000
+
+// Window is a fixed window that has ended.
+type Window struct {
+	Start, End int64 // Unix nanoseconds
+	Limit      int64 // at the last charge, with any grant
+	Used       int64 // it can exceed Limit
+}
+
+// compare orders windows by their ends, and copies of one window by their units.
+func (w Window) compare(other Window) int {
+	return cmp.Or(cmp.Compare(w.End, other.End), cmp.Compare(w.Used, other.Used))
+}
+
+func (r *Record) isClosed() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(closedPrefix)) }
+
+// closedKey returns the key of the closed window of a bucket or a kept count.
+func closedKey(key []byte) []byte {
+	if rest, ok := bytes.CutPrefix(key, []byte(keptUnits)); ok {
+		return slices.Concat([]byte(keptClosed), rest)
+	}
+	return slices.Concat([]byte(closedPrefix), key)
+}
+
+// withoutClosed returns the key of the bucket whose closed window has the given key, or else key itself.
+func withoutClosed(key []byte) []byte {
+	if len(key) > len(closedPrefix) && string(key[:len(closedPrefix)]) == closedPrefix {
+		return key[len(closedPrefix):]
+	}
+	return key
+}
+
+// keepsPrevious reports whether r is the bucket or the kept count of a quota with fixed windows.
+func (r *Record) keepsPrevious() bool {
+	if !r.Policy || !policy.KeepsPrevious(r.Spec) {
+		return false
+	}
+	if r.isKept() {
+		return bytes.HasPrefix(r.Key, []byte(keptUnits))
+	}
+	ofDomain := bytes.HasPrefix(r.Key, []byte{0})
+	return !ofDomain && !r.isClosed() && !r.isMark()
+}
+
+// closed returns r as a closed window. It returns nil unless r's window has ended, and the next one has not.
+func (r *Record) closed(now int64) *Record {
+	if !r.keepsPrevious() || r.Bucket.B == 0 || now-r.Bucket.A < r.Spec.Window {
+		return nil
+	}
+	spec, end := r.Spec, boundary(r.Spec, r.Bucket.A+r.Spec.Window)
+	if spec.Calendar != nil {
+		_, next := spec.Calendar.Window(end)
+		spec.Window = min(next-end, limit.MaxWindow)
+	}
+	if now-end >= spec.Window {
+		return nil
+	}
+	closed := &Record{Key: closedKey(r.Key), Policy: true, Spec: spec, Bucket: limit.Bucket{A: end, B: r.Bucket.B}}
+	for _, base := range r.Bases {
+		units := limit.Used(base.Spec, &base.Bucket, closed.window().Start+maxDrift) // 0 for an earlier window
+		closed.Bases = append(closed.Bases, Base{base.Version, spec, limit.Bucket{A: end, B: units}})
+	}
+	return closed
+}
+
+// window returns what the closed window r stands for, or a zero Window if r is nil.
+func (r *Record) window() Window {
+	if r == nil {
+		return Window{}
+	}
+	end := boundary(r.Spec, r.Bucket.A)
+	start := limit.WindowStart(r.Spec, limit.Bucket{A: end - r.Spec.Window})
+	return Window{Start: start, End: end, Limit: r.Spec.Limit, Used: r.Bucket.B}
+}
+
+// follows reports whether the closed window r is one of the windows of spec.
+func (r *Record) follows(spec limit.Spec) bool {
+	return r.Spec.Calendar == spec.Calendar && (spec.Calendar != nil || limit.SameWindows(r.Spec, spec))
+}
+
+// boundary returns the end of a window of spec without its drift, in whole milliseconds.
+func boundary(spec limit.Spec, end int64) int64 {
+	if drift := (end+maxDrift)%spec.Window - maxDrift; spec.Calendar == nil && drift < maxDrift {
+		return end - drift
+	}
+	return end - end%limit.MinWindow
+}

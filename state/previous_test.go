@@ -1,0 +1,259 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// The client of an owner starts on January 10, and has its billing date on the 20th.
+func untilJanuary(used int64) Window {
+	return Window{Start: january(20) - 31*day, End: january(20), Limit: 1000, Used: used}
+}
+
+func (o *owner) lastWindow() Window { return o.Previous(0, o.ask().Key, o.now) }
+
+// expectPrevious checks the previous window, and that a scan finds it once.
+func (o *owner) expectPrevious(want Window) {
+	o.t.Helper()
+	var listed int64
+	o.ScanPrevious(0, 0, o.ask().Key, o.now, func([]byte, limit.Spec) { listed++ })
+	if got := o.lastWindow(); got != want || listed != min(want.Used, 1) {
+		o.t.Errorf("got the previous window %+v, listed %d times; want %+v", got, listed, want)
+	}
+}
+
+func (o *owner) restoreAll(records []Record, options RestoreOptions) {
+	for _, r := range records {
+		_, err := o.Restore(0, r, o.now, options)
+		o.must(err)
+	}
+}
+
+func TestPreviousWindowOutlasts(t *testing.T) {
+	events := map[string]func(o *owner){
+		"idleness": func(o *owner) { o.wait(day) },
+		"charge":   func(o *owner) { o.charge(500) },
+		"reset":    func(o *owner) { o.ResetPolicy(o.ask(), o.now) },
+		"loss":     func(o *owner) { o.Lose(0, o.now) },
+		"move":     func(o *owner) { o.load(o.copy()) },
+		"refund":   func(o *owner) { _, _, _, _ = o.RefundPolicy(0, o.ask().Key, 5, o.now) },
+		"settling": func(o *owner) { o.decideBy(o.view, limit.Request{ID: 1, Cost: 1, End: true}) },
+		"new date": func(o *owner) { o.record("pro", "2026-01-19T12:00") },
+		"take": func(o *owner) {
+			_, _ = o.Take(TakeID{By: 1}, []Ask{o.ask()}, take(9), o.now, make([]limit.Decision, 1))
+		},
+		"fallback": func(o *owner) {
+			ask := o.ask()
+			o.must(o.Add(0, &Record{Key: ask.Key, Policy: true, Spec: ask.Spec, Bucket: limit.Spent(ask.Spec, o.now)}, o.now))
+		},
+		"backup": func(o *owner) {
+			o.wait(second)
+			o.RecordsAt(0, 0, o.now, func(_ int64, records []Record) {
+				o.load(nil)
+				o.restoreAll(records, RestoreOptions{})
+			})
+		},
+	}
+	for _, onLoss := range []string{"keep", "empty"} {
+		for first := range events {
+			t.Run(onLoss+"/"+first, func(t *testing.T) {
+				o := newOwner(t, month+" ONLOSS "+onLoss)
+				o.wait(10*day - minute)
+				o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
+				o.expectPrevious(Window{})
+				o.wait(2 * minute)
+				events[first](o)
+				for _, event := range events {
+					o.expectPrevious(untilJanuary(100))
+					event(o)
+				}
+				o.expectPrevious(untilJanuary(100))
+			})
+		}
+	}
+}
+
+func TestPreviousWindowEndsWithTheNext(t *testing.T) {
+	for _, window := range []string{"1mo", "1y", "1d", "7d", "36h", "1d ZONE Europe/Berlin", "3mo ZONE America/New_York"} {
+		t.Run(window, func(t *testing.T) {
+			o := newOwner(t, "p WINDOW "+window)
+			var want Window
+			for i, used := range []int64{7, 1500, 3, 0, 0, 5, 0, 0} {
+				spec := o.ask().Spec
+				current := limit.Spent(spec, o.now)
+				end := current.A + spec.Window
+				o.expectPrevious(want)
+				o.decideBy(o.view, limit.Request{ID: uint64(i + 1), Cost: used, End: true})
+				o.wait(end - 1 - o.now)
+				o.expectPrevious(want)
+				o.now++
+				if want = (Window{}); used > 0 {
+					want = Window{Start: limit.WindowStart(spec, current), End: end, Limit: 1000, Used: used}
+				}
+			}
+			if left := o.Stats().MemoryBytes; left != 0 {
+				t.Errorf("%d bytes are left", left)
+			}
+		})
+	}
+}
+
+func TestNewAnchorEndsTheWindowOfAnIdleClient(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	o.wait(minute)
+	o.record("pro", "2026-01-15T12:00")
+	o.wait(6 * day)
+	for range 2 {
+		o.expectPrevious(Window{Start: january(15) - 31*day, End: january(15), Limit: 1000, Used: 100})
+		o.charge(1)
+	}
+}
+
+func TestUndoBringsBackThePreviousWindow(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	o.wait(11 * day)
+	o.charge(5)
+	edit := o.record("pro", "2026-01-21T12:01")
+	traffic(o)
+	if got := o.lastWindow().Used; got != 12 {
+		t.Fatalf("the mistake ended a window with %d units", got)
+	}
+	o.undo(edit)
+	o.expectPrevious(untilJanuary(100))
+	o.expectUsed(26)
+}
+
+func TestRestoreOfAPreviousWindow(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(60)
+	early := o.copy()
+	o.charge(40)
+	late := o.copy()
+	o.wait(11 * day)
+	o.restoreAll(early, RestoreOptions{})
+	o.restoreAll(early, RestoreOptions{Force: true, DryRun: true})
+	o.expectPrevious(untilJanuary(100))
+	o.restoreAll(early, RestoreOptions{Force: true})
+	o.expectPrevious(untilJanuary(60))
+	o.restoreAll(late, RestoreOptions{})
+	o.expectPrevious(untilJanuary(100))
+}
+
+func TestCountsReturnToThePreviousWindow(t *testing.T) {
+	for _, next := range []int64{0, 9} {
+		o := newOwner(t, month)
+		o.charge(60)
+		replica := o.copy()
+		o.charge(40)
+		returning := o.copy()
+		o.load(replica)
+		o.SetGaps(0, []uint64{5}, o.now)
+		o.charge(7)
+		o.wait(11 * day)
+		o.charge(next)
+		o.expectPrevious(untilJanuary(67))
+		for range 2 {
+			for _, r := range returning {
+				o.must(o.Merge(0, 4, &r, o.now))
+			}
+			o.expectPrevious(untilJanuary(107))
+			o.expectUsed(next)
+		}
+	}
+}
+
+func TestCrashBetweenABucketAndItsClosedWindow(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	journal := o.copy()
+	o.wait(11 * day)
+	o.charge(1)
+	o.load(slices.DeleteFunc(append(journal, o.copy()...), func(r Record) bool { return r.isClosed() }))
+	o.expectPrevious(untilJanuary(100))
+}
+
+func TestLossCountsAsTheLimitOfAStrictBucket(t *testing.T) {
+	o := newOwner(t, month+" ONLOSS empty")
+	o.charge(1)
+	o.Lose(0, o.now)
+	o.wait(11 * day)
+	o.Lose(0, o.now)
+	o.expectPrevious(untilJanuary(1000))
+	o.wait(31 * day)
+	o.expectPrevious(Window{}) // it was idle in the window of the second loss
+}
+
+func TestEvictionOfAPreviousWindow(t *testing.T) {
+	for _, next := range []int64{0, 1} {
+		o := newOwner(t, month)
+		o.charge(100)
+		o.wait(11 * day)
+		o.charge(next)
+		o.SetMaxMemory(64 << 10)
+		for i := range 5000 {
+			stranger := Ask{Key: fmt.Append(o.ask().Key, i), Spec: o.ask().Spec}
+			_, err := o.DecideAll([]Ask{stranger}, take(1), o.now, make([]limit.Decision, 1))
+			o.must(err)
+		}
+		if got := o.lastWindow(); got != untilJanuary(100) {
+			t.Errorf("a flood of lighter clients left %+v", got)
+		}
+		before := o.Stats()
+		o.SetMaxMemory(1)
+		o.Sweep(o.now, Slots)
+		o.expectPrevious(Window{})
+		if got := o.Stats().EvictedNotFull - before.EvictedNotFull; got != before.PolicyKeys {
+			t.Errorf("%d of %d evictions were counted as losses", got, before.PolicyKeys)
+		}
+	}
+}
+
+func TestScanFindsWindowsThatCloseMeanwhile(t *testing.T) {
+	o := newOwner(t, month)
+	var asks []Ask
+	for i := range 1000 {
+		asks = append(asks, Ask{Key: fmt.Append(o.ask().Key, i), Spec: o.ask().Spec})
+		_, err := o.DecideAll(asks[i:], take(1), o.now, make([]limit.Decision, 1))
+		o.must(err)
+	}
+	o.wait(11 * day)
+	var found []string
+	add := func(key []byte, _ limit.Spec) { found = append(found, string(key)) }
+	for pos, more := uint64(0), true; more; {
+		pos, more, _ = o.ScanPrevious(0, pos, nil, o.now, add)
+		for _, ask := range asks {
+			o.ResetPolicy(ask, o.now)
+		}
+	}
+	if slices.Sort(found); len(found) != len(asks) || len(slices.Compact(found)) != len(asks) {
+		t.Errorf("want each of %d buckets once, got %d", len(asks), len(found))
+	}
+}
+
+func TestOtherBucketsKeepNothing(t *testing.T) {
+	o := newOwner(t, "p WINDOW 1d")
+	daily := o.ask().Spec
+	asks := []Ask{
+		{Key: []byte("\x00domain"), Spec: daily},
+		{Key: []byte("short"), Spec: o.rules("p WINDOW 23h")[0].Spec},
+		{Key: []byte("tokens"), Spec: o.rules("p WINDOW 1d ALGO token-bucket")[0].Spec},
+	}
+	for range 3 {
+		_, err := o.DecideAll(asks, take(1), o.now, make([]limit.Decision, len(asks)))
+		o.must(err)
+		_, err = o.Decide([]byte("key"), daily, take(1), o.now)
+		o.must(err)
+		if got, want := o.Stats().MemoryBytes, int64(4*72+3*specBytes); got != want {
+			t.Errorf("got %d bytes, want %d", got, want)
+		}
+		o.now += day
+	}
+	if got := o.Sweep(o.now, Slots).Deleted; got != 4 {
+		t.Errorf("the sweep deleted %d buckets, want all", got)
+	}
+}
