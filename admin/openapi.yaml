@@ -543,6 +543,27 @@ paths:
                   usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
                   next: {$ref: "#/components/schemas/Next"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/usage/{name}/previous:
+    get:
+      operationId: listPreviousUsage
+      summary: List the clients that have used their previous window. It needs fixed windows of a day or more.
+      parameters:
+        - $ref: "#/components/parameters/Name"
+        - $ref: "#/components/parameters/From"
+        - {name: above, in: query, description: The least percentage of that window's limit., schema: {type: string}, example: 80%}
+      responses:
+        "200":
+          description: One page, unsorted. It may be empty although it has a next.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [usage]
+                properties:
+                  usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
+                  next: {$ref: "#/components/schemas/Next"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/backup:
     get:
       operationId: backup
@@ -892,6 +913,7 @@ components:
         wait_ms: {type: integer, format: int64, description: "At most this long until a request passes; -1 for never."}
         left: {type: string, example: 0 of 5}
         again: {type: string, example: in 12m 0s}
+        previous: {type: string, description: "The units and dates of the previous window in words, if it was used."}
         shadow: {type: boolean}
         other: {type: boolean, description: It applies only to some of the subject's requests.}
         shared: {type: boolean, description: "Others use the bucket too, so only a reset of query refills it."}
@@ -1002,3 +1024,13 @@ components:
         remaining: {type: integer, format: int64}
         reset_ms: {type: integer, format: int64}
         granted: {type: integer, format: int64, description: The part of the limit that comes from a grant.}
+        previous:
+          type: object
+          description: Only in the list of previous windows. The other fields describe the current one.
+          additionalProperties: false
+          required: [limit, used, start_ms, end_ms]
+          properties:
+            limit: {type: integer, format: int64, description: "At the window's last charge, with any grant."}
+            used: {type: integer, format: int64, description: It can exceed limit.}
+            start_ms: {type: integer, format: int64, description: Unix milliseconds.}
+            end_ms: {type: integer, format: int64, description: Unix milliseconds.}

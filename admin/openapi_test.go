@@ -35,6 +35,9 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	cfg.Backups = noBuckets{}
 	s := newServer(t, cfg)
 	s.ops.History = newOneChange("acme")
+	s.ops.ListPrevious = func(context.Context, string, string) (activity.UsagePage, error) {
+		return activity.UsagePage{Usage: []activity.Usage{{Previous: &activity.Window{Limit: 5, Used: 1}}}}, nil
+	}
 	doc, err := openapi3.NewLoader().LoadFromData(call(s, "GET /v1/openapi.yaml", "").Body.Bytes())
 	if err == nil {
 		err = doc.Validate(t.Context())
@@ -119,6 +122,7 @@ func probes() []probe {
 		{"PUT /v1/restore", emptyBackup()[1:], 400},
 
 		{"GET /v1/usage/monthly?above=1", "", 200},
+		{"GET /v1/usage/monthly/previous?above=1", "", 200},
 	}
 }
 

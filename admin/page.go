@@ -36,6 +36,8 @@ func parseTemplates() *template.Template {
 		"readable": display.Readable, "ranking": func(counts string, rows []keyRow) ranking { return ranking{counts, rows} },
 		"time":    func(ms int64) string { return display.Time(ms * 1e6) },
 		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
+
+		"previous": ops.DescribePrevious,
 	}).ParseFS(web, "web/*.html"))
 }
 

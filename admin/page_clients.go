@@ -14,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const (
@@ -34,6 +35,9 @@ type clientsView struct {
 
 	Filter          string
 	Matching, Total int64 // records
+
+	Previous    bool   // the buckets are those that were used in their previous window
+	OtherWindow string // URL of the list for the other window; empty if the policy keeps no previous one
 }
 
 type clientRow struct {
@@ -58,6 +62,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 	caller := s.caller(r)
 	name, from := r.URL.Query().Get("usage"), r.URL.Query().Get("from")
 	if name != "" && s.ops.ListUsage != nil {
+		v.Previous = r.URL.Query().Has("previous")
 		s.listBuckets(ctx, v, name, from, caller)
 		return
 	}
@@ -85,18 +90,26 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 }
 
 func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, caller ops.Caller) {
-	page, err := s.ops.Usage(ctx, caller, name, from)
+	page, err := s.ops.Usage(ctx, caller, name, from, v.Previous)
 	if v.Policy = display.Readable(name); err != nil {
 		v.Err = err.Error()
 		return
 	}
+	first := "/clients?usage=" + url.QueryEscape(name)
+	list := url.Values{"usage": {name}, "from": {page.Next}}
+	if v.Previous {
+		list.Set("previous", "1")
+		v.OtherWindow = first
+	} else if rule := s.ops.View().Get(name); rule != nil && policy.KeepsPrevious(rule.Spec) {
+		v.OtherWindow = first + "&previous=1"
+	}
 	v.Partial = page.Next != "" || from != ""
 	if page.Next != "" {
-		v.Next = "/clients?" + url.Values{"usage": {name}, "from": {page.Next}}.Encode()
+		v.Next = "/clients?" + list.Encode()
 	}
 	all := page.Usage
 	slices.SortFunc(all, func(a, b activity.Usage) int {
-		return cmp.Or(cmp.Compare(display.Share(b.Used, b.Limit), display.Share(a.Used, a.Limit)), cmp.Compare(a.Bucket, b.Bucket))
+		return cmp.Or(cmp.Compare(display.Share(b.Listed()), display.Share(a.Listed())), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for _, u := range all[:min(len(all), bucketsShown)] {
 		link := topSubject(activity.Top{Policy: u.Policy, Bucket: u.Bucket, Client: u.Client}).URL("/")

@@ -75,7 +75,10 @@ func (s *Server) apiRoutes(page *page) []route {
 			all = append(all, routes...)
 		}
 	}
-	addIf(s.ops.ListUsage != nil, []route{{"GET", "/v1/usage/{name}", mayRun("rl.usage").as(RoleReader), s.listUsage}})
+	addIf(s.ops.ListUsage != nil, []route{
+		{"GET", "/v1/usage/{name}", mayRun("rl.usage").as(RoleReader), s.listUsage},
+		{"GET", "/v1/usage/{name}/previous", mayRun("rl.usage").as(RoleReader), s.listPrevious},
+	})
 	if s.ops.Policies == nil {
 		return all
 	}

@@ -9,9 +9,17 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 )
 
-// listUsage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
-// The query parameter from is the next of the previous page, and above is the least percentage of the limit.
 func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
+	return s.usagePage(w, r, false)
+}
+
+func (s *Server) listPrevious(w http.ResponseWriter, r *http.Request) error {
+	return s.usagePage(w, r, true)
+}
+
+// usagePage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
+// The query parameter from is the next of the previous page, and above is the least percentage of the limit.
+func (s *Server) usagePage(w http.ResponseWriter, r *http.Request, previous bool) error {
 	query := r.URL.Query()
 	var above int64 // in hundredths of a percent
 	if text := query.Get("above"); query.Has("above") {
@@ -20,10 +28,10 @@ func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
 			return problemf(http.StatusBadRequest, "above %v, got %q", err, text)
 		}
 	}
-	page, err := s.ops.Usage(r.Context(), s.caller(r), r.PathValue("name"), query.Get("from"))
+	page, err := s.ops.Usage(r.Context(), s.caller(r), r.PathValue("name"), query.Get("from"), previous)
 	shown := []activity.Usage{}
 	for _, u := range page.Usage {
-		if u.Used*10_000 < above*u.Limit {
+		if used, limit := u.Listed(); used*10_000 < above*limit {
 			continue
 		}
 		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one

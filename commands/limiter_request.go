@@ -113,7 +113,7 @@ func (r *reader) attr(about *policy.Request) {
 	r.check(decide.AddAttr(about, policy.RequestAttr{Name: r.take("ATTR"), Value: r.take("ATTR")}, r.maxKey))
 }
 
-// readCheck reads the arguments of RL.USAGE and RL.EXPLAIN.
+// readCheck reads the arguments of RL.EXPLAIN.
 func (c *Call) readCheck(req *decide.Request) error { return c.readForm(checkForm, req) }
 
 func (c *Call) readForm(f *form, req *decide.Request) error {

@@ -1,6 +1,11 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/decide"
+import (
+	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/decide"
+)
+
+var usageForm = newForm(decide.FieldsOf(decide.InCheck | decide.InUsage)) //nolint:gochecknoglobals // a read-only table
 
 func usageCommand() Command {
 	return Command{
@@ -8,7 +13,7 @@ func usageCommand() Command {
 		Summary:    "Shows how much a client has used of each policy that applies to a request.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
 		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
-		Args:  checkForm.declare(),
+		Args:  usageForm.declare(),
 		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
 		Help: []string{
 			"The options are those of RL.CHECK. Nothing is charged or counted, " +
@@ -18,6 +23,8 @@ func usageCommand() Command {
 			"remaining: the units that are available now; 0 during a PENALTY.",
 			"reset_ms: the time until the bucket is full; for a fixed window, until it ends, even if it is unused. " +
 				"For a block, the time until it expires, or -1.",
+			"PREVIOUS adds previous: limit, used, start_ms and end_ms (Unix time) of the window before this one. " +
+				"It is null unless that was a used fixed window of a day or more.",
 			"Shadow policies, exemptions and the policies that they lift are not listed.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
 		},
@@ -30,7 +37,7 @@ func runUsage(c *Call) error {
 		return decide.ErrUsageLost
 	}
 	var req decide.Request
-	if err := c.readCheck(&req); err != nil {
+	if err := c.readForm(usageForm, &req); err != nil {
 		return err
 	}
 	view, err := c.d.engine.Policies()
@@ -41,28 +48,47 @@ func runUsage(c *Call) error {
 	if _, err := decide.Identify(view, &req.About); err != nil {
 		return err
 	}
-	query, err := c.pipeline.NewUsageQuery(view, &req.About)
+	query, err := c.pipeline.NewUsageQuery(view, &req.About, req.Previous)
 	if err != nil {
 		return err
 	}
 	return c.startAndReply(query.Start, func() error {
 		all, err := query.Results()
 		if err == nil {
-			c.writeUsage(all)
+			c.writeUsage(all, req.Previous)
 		}
 		return err
 	})
 }
 
-func (c *Call) writeUsage(all []decide.Usage) {
+func (c *Call) writeUsage(all []decide.Usage, previous bool) {
+	fields := 6
+	if previous {
+		fields++
+	}
 	c.W.Array(len(all))
 	for _, u := range all {
-		c.W.Map(6)
+		c.W.Map(fields)
 		c.field("policy").BulkString(u.Rule.Name)
 		c.field("limit").Int(u.Limit)
 		c.field("used").Int(u.Used)
 		c.field("remaining").Int(u.Remaining)
 		c.field("reset_ms").Int(u.ResetMS)
 		c.field("granted").Int(u.Granted)
+		if previous {
+			c.writePrevious(u.Previous)
+		}
 	}
+}
+
+func (c *Call) writePrevious(w *activity.Window) {
+	if w == nil {
+		c.field("previous").Null()
+		return
+	}
+	c.field("previous").Map(4)
+	c.field("limit").Int(w.Limit)
+	c.field("used").Int(w.Used)
+	c.field("start_ms").Int(w.StartMS)
+	c.field("end_ms").Int(w.EndMS)
 }

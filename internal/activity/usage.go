@@ -24,4 +24,22 @@ type Usage struct {
 	Remaining int64  `json:"remaining"`
 	ResetMS   int64  `json:"reset_ms"`
 	Granted   int64  `json:"granted"`
+
+	Previous *Window `json:"previous,omitempty"`
+}
+
+// Listed returns the numbers of the window that a list is about: the previous one, if u has it.
+func (u *Usage) Listed() (used, limit int64) {
+	if u.Previous != nil {
+		return u.Previous.Used, u.Previous.Limit
+	}
+	return u.Used, u.Limit
+}
+
+// Window is the previous window of a bucket. Its times are Unix milliseconds.
+type Window struct {
+	Limit   int64 `json:"limit"` // at the window's last charge, with any grant
+	Used    int64 `json:"used"`
+	StartMS int64 `json:"start_ms"`
+	EndMS   int64 `json:"end_ms"`
 }

@@ -56,6 +56,8 @@ type ExplainedRow struct {
 	Left      string `json:"left"`    // Remaining and Limit in words, such as "0 of 5"
 	Again     string `json:"again"`   // WaitMS in words, such as "now" or "in 12m 0s"
 
+	Previous string `json:"previous,omitempty"` // the previous window in words, if it was used
+
 	Shadow bool `json:"shadow,omitempty"` // it counts, but never denies
 	Other  bool `json:"other,omitempty"`  // it applies only to some requests, such as those of one endpoint
 	Shared bool `json:"shared,omitempty"` // others use the bucket too, so only a reset of Query refills it

@@ -17,23 +17,34 @@ of all its policies are listed. The list covers the whole cluster, is not
 sorted, and leaves out clients that have used nothing. If a node does not
 answer, the command fails, and what it has printed is incomplete.
 
-Example:
+--previous needs fixed windows of a day or more. It lists each client's window
+before the current one, with the limit at its last charge and its dates in UTC.
+The policy is the client's present one.
+
+Examples:
   rlserver usage monthly --above 80% --format csv > heavy-users.csv
+  rlserver usage monthly --previous --format csv > last-month.csv
 `
 
 func listUsage(c *call) action {
 	above := c.flags.String("above", "0%", "list only clients that have used at least this `percentage` of their limit")
 	format := c.flags.String("format", "table", "`format` of the output: table, csv or json")
+	var previous bool
+	c.boolFlag(&previous, "previous", "list the previous window instead of the current one")
 	return func(ctx context.Context) error {
 		if _, err := input.Percent(*above); err != nil {
 			return fmt.Errorf("--above %w, got %q", err, *above)
 		}
 		out := bufio.NewWriter(c.Stdout)
-		list, err := newUsageWriter(*format, out)
+		path, columns := "/v1/usage/"+url.PathEscape(c.words[0]), usageColumns(currentColumns{})
+		if previous {
+			path, columns = path+"/previous", previousColumns{}
+		}
+		list, err := newUsageWriter(*format, columns, out)
 		if err != nil {
 			return err
 		}
-		q := getRequest("/v1/usage/"+url.PathEscape(c.words[0]), url.Values{"above": {*above}})
+		q := getRequest(path, url.Values{"above": {*above}})
 		return c.server.copyUsage(ctx, q, list, out)
 	}
 }

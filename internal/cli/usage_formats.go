@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -24,33 +23,35 @@ type usageWriter interface {
 	end(complete bool)
 }
 
-func newUsageWriter(format string, w io.Writer) (usageWriter, error) {
+func newUsageWriter(format string, columns usageColumns, w io.Writer) (usageWriter, error) {
 	switch strings.ToLower(format) {
 	case "table":
-		return &usageTable{w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}, nil
+		return &usageTable{columns: columns, w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}, nil
 	case "csv":
-		return usageCSV{bufio.NewWriter(w)}, nil
+		return usageCSV{columns, bufio.NewWriter(w)}, nil
 	case "json":
-		return &usageJSON{w: w}, nil
+		return &usageJSON{columns: columns, w: w}, nil
 	}
 	return nil, fmt.Errorf("--format must be table, csv or json, got %q", format)
 }
 
 type usageTable struct {
-	w    *tabwriter.Writer
-	rows int
+	columns usageColumns
+	w       *tabwriter.Writer
+	rows    int
 }
 
 // alignedRows is how many rows a table keeps in memory to align their columns.
 const alignedRows = 10_000
 
 func (t *usageTable) begin() {
-	fmt.Fprintln(t.w, "CLIENT\tPOLICY\tLIMIT\tUSED\tSHARE\tREMAINING\tRESET\tGRANTED")
+	fmt.Fprintln(t.w, "CLIENT\tPOLICY\tLIMIT\tUSED\tSHARE\t"+t.columns.tableHead())
 }
 
 func (t *usageTable) add(u *activity.Usage) {
-	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%d\t%s\t%d\n", input.Visible(u.Bucket), input.Visible(u.Policy),
-		u.Limit, u.Used, u.Used*100/max(u.Limit, 1), u.Remaining, formatReset(u.ResetMS), u.Granted)
+	used, limit := u.Listed()
+	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%s\n", input.Visible(u.Bucket), input.Visible(u.Policy),
+		limit, used, used*100/max(limit, 1), t.columns.tableCells(u))
 	if t.rows++; t.rows%alignedRows == 0 {
 		_ = t.w.Flush()
 	}
@@ -68,16 +69,21 @@ func formatReset(ms int64) string {
 	return (time.Duration(seconds) * time.Second).String()
 }
 
-type usageCSV struct{ w *bufio.Writer }
+type usageCSV struct {
+	columns usageColumns
+	w       *bufio.Writer
+}
 
 func (c usageCSV) begin() {
-	_, _ = c.w.WriteString(input.CSVRow("client", "policy", "limit", "used", "remaining", "reset_ms", "granted"))
+	head := append([]string{"client", "policy", "limit", "used"}, c.columns.csvHead()...)
+	_, _ = c.w.WriteString(input.CSVRow(head...))
 }
 
 func (c usageCSV) add(u *activity.Usage) {
 	cells := []string{input.SpreadsheetCell(input.Visible(u.Bucket)), input.SpreadsheetCell(input.Visible(u.Policy))}
-	for _, n := range []int64{u.Limit, u.Used, u.Remaining, u.ResetMS, u.Granted} {
-		cells = append(cells, strconv.FormatInt(n, 10))
+	used, limit := u.Listed()
+	for _, value := range append([]any{limit, used}, c.columns.csvCells(u)...) {
+		cells = append(cells, fmt.Sprint(value))
 	}
 	_, _ = c.w.WriteString(input.CSVRow(cells...))
 }
@@ -85,14 +91,15 @@ func (c usageCSV) add(u *activity.Usage) {
 func (c usageCSV) end(bool) { _ = c.w.Flush() }
 
 type usageJSON struct {
-	w     io.Writer
-	comma string
+	columns usageColumns
+	w       io.Writer
+	comma   string
 }
 
 func (j *usageJSON) begin() { fmt.Fprint(j.w, `{"usage": [`) }
 
 func (j *usageJSON) add(u *activity.Usage) {
-	text, _ := json.Marshal(u) // strings and integers cannot fail
+	text, _ := json.Marshal(j.columns.object(u)) // strings and integers cannot fail
 	fmt.Fprintf(j.w, "%s\n  %s", j.comma, escapeUnprintable(string(text)))
 	j.comma = ","
 }

@@ -9,7 +9,7 @@ import (
 
 func TestUsageCSVHasNoFormulaAtAnySeparator(t *testing.T) {
 	var text strings.Builder
-	w, err := newUsageWriter("csv", &text)
+	w, err := newUsageWriter("csv", currentColumns{}, &text)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -26,6 +27,7 @@ type Explained struct {
 	// Unmatched is set if the policy applies only to the client's other requests, such as those with
 	// a tier or an endpoint that was not given.
 	Unmatched bool
+	Previous  *activity.Window // set by Engine.Explain, if the owner tells of one
 }
 
 // Explain returns what the policies that apply to about would do with a request of one unit, for
@@ -43,6 +45,7 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 	}
 	x := c.p.NewExplanation(limit.Request{Cost: 1})
 	x.readState = true
+	x.readPrevious = true
 	for _, pick := range view.Resolve(&c.about, nil) {
 		for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow, pick.Exempt} {
 			if rule == nil {
@@ -101,6 +104,8 @@ type Explanation struct {
 	readUsage bool // make the peeks of a UsageQuery instead
 	peeks     []policyPeek
 	now       int64
+
+	readPrevious bool // also read the previous windows
 }
 
 // policyPeek is one policy of an Explanation.
@@ -113,6 +118,7 @@ type policyPeek struct {
 	// penalty denies. The third, for a strict bucket, is that of lossProbe.
 	decisions [3]limit.Decision
 	forwarded []*ownerRequest // one for each decision, if another node owns the bucket
+	previous  previousPeek
 }
 
 // NewExplanation returns an Explanation for req, without any policies.
@@ -151,7 +157,9 @@ func (x *Explanation) Start(now int64) (queued bool, err error) {
 		}
 	}
 	for i := range x.peeks {
-		if peek := &x.peeks[i]; !peek.local {
+		peek := &x.peeks[i]
+		peek.previous = x.startPrevious(peek)
+		if !peek.local {
 			for _, bucket := range x.requests(peek) {
 				r := x.p.newRequest(opDecide, &bucket.ref, checkOptions{req: bucket.req})
 				r.encode()
@@ -237,6 +245,7 @@ func (x *Explanation) Results() []Explained {
 		if r.Unknown = peek.readReplies() != nil; r.Unknown {
 			continue
 		}
+		r.Previous, _ = peek.previous.result() // an older owner still explains the rest
 		state := peek.rule.CapWait(peek.decisions[1], x.now)
 		if r.Decision = peek.rule.CapWait(peek.decisions[0], x.now); x.readState {
 			r.Decision.Remaining, r.Decision.ResetMS = state.Remaining, state.ResetMS

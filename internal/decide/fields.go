@@ -19,6 +19,7 @@ type Request struct {
 	Policy []byte
 
 	WithAlgo bool // the reply names the policy's algorithm
+	Previous bool // a reading of usage includes the previous window
 
 	URI, Address []byte // as sent; see ApplyVisitor
 	Alias        []byte // likewise
@@ -66,6 +67,7 @@ const (
 	InAllow Operation = 1 << iota
 	InCheck
 	InRefund
+	InUsage // only what a reading of usage has beyond a check
 )
 
 // Place says where a command has a field, and whether a request needs it.
@@ -168,6 +170,7 @@ func makeFields() []Field {
 			Help: "END: ends the request with its final cost. For 10 seconds, the same ID gets the same reply. " +
 				"Without END, an ID expires 10 minutes after its last call.",
 		},
+		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Previous }},
 	}
 	for i := range all {
 		all[i].Bit = 1 << i

@@ -25,6 +25,10 @@ const (
 
 	opScan   byte = 7 // a scanCursor and a key prefix; owners before 0.3.0 refuse it
 	opCharge byte = 8 // a bucket with the units that a fallback allowed; owners before 0.4.0 refuse it
+
+	// Owners before 0.4.0 refuse these two.
+	opScanPrevious byte = 9  // like opScan, for the buckets that have a previous window
+	opPrevious     byte = 10 // a slot and a key; the reply has the start, end, limit and units of its previous window
 )
 
 // hasDecisions reports whether the reply to op has one decision for each bucket.

@@ -68,8 +68,10 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 		return b, f.countDenials(body)
 	case opCharge:
 		return b, f.charge(body)
-	case opScan:
-		return f.scan(b, body)
+	case opScan, opScanPrevious:
+		return f.scan(b, op, body)
+	case opPrevious:
+		return f.previous(b, body)
 	}
 	if err := r.read(body); err != nil {
 		return b, err

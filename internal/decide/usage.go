@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -19,18 +20,29 @@ type Usage struct {
 	Remaining int64 // 0 during a penalty
 	ResetMS   int64 // until the bucket is full or a block expires; for an unused fixed window, until it ends
 	Granted   int64
+
+	Previous *activity.Window // nil unless it was asked for, and the bucket has one
 }
 
 // Usage returns one element for each enforced policy that applies to about, in the order of the scopes.
 // It charges and counts nothing. If an owner does not answer, it fails with ErrNotExecuted.
 func (e *Engine) Usage(ctx context.Context, about *policy.Request) ([]Usage, error) {
+	return e.usage(ctx, about, false)
+}
+
+// UsageWithPrevious is like Usage, and also reads the previous windows. It can fail with ErrNoPrevious.
+func (e *Engine) UsageWithPrevious(ctx context.Context, about *policy.Request) ([]Usage, error) {
+	return e.usage(ctx, about, true)
+}
+
+func (e *Engine) usage(ctx context.Context, about *policy.Request, previous bool) ([]Usage, error) {
 	c := e.beginCall()
 	defer c.end()
 	view, err := c.beginClientCall(about)
 	if err != nil {
 		return nil, err
 	}
-	q, err := c.p.NewUsageQuery(view, &c.about)
+	q, err := c.p.NewUsageQuery(view, &c.about, previous)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +70,9 @@ func (p *Pipeline) emptyUsageQuery() UsageQuery {
 
 // NewUsageQuery finds the buckets that Engine.Usage reads. about must have Now and the client's
 // record; see View.Identify.
-func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request) (UsageQuery, error) {
+func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, previous bool) (UsageQuery, error) {
 	q := p.emptyUsageQuery()
+	q.x.readPrevious = previous
 	for _, pick := range view.Resolve(about, nil) {
 		switch rule := pick.Rule; {
 		case rule == nil:
@@ -98,6 +111,10 @@ func (q UsageQuery) Results() ([]Usage, error) {
 		if err := peek.readReplies(); err != nil {
 			return nil, forwardError(err)
 		}
+		previous, err := peek.previous.result()
+		if err != nil {
+			return nil, err
+		}
 		state, wide := peek.decisions[0], peek.decisions[1]
 		used := wide.Limit - wide.Remaining
 		if !isDenial(state) {
@@ -111,6 +128,7 @@ func (q UsageQuery) Results() ([]Usage, error) {
 			Remaining: min(state.Remaining, max(state.Limit-used, 0)), // a charge may come between the peeks
 			ResetMS:   state.ResetMS,
 			Granted:   peek.granted,
+			Previous:  previous,
 		}
 		if spec := peek.bucket.Spec; state.ResetMS == 0 && spec.Algorithm == limit.FixedWindow {
 			// A customer's billing date does not depend on whether it has used anything.

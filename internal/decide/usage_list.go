@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/topk"
@@ -21,7 +20,16 @@ const (
 // ListUsage returns one page of the used buckets of a policy or a shared bucket, from all nodes and in
 // no particular order. If a policy shares its buckets, they are all listed. cursor is "" for the first
 // page. A bucket that is in use throughout appears on exactly one page, or else a page fails.
-func (e *Engine) ListUsage(ctx context.Context, name, cursor string) (page activity.UsagePage, err error) {
+func (e *Engine) ListUsage(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
+	return e.list(ctx, opScan, name, cursor)
+}
+
+// ListPrevious is like ListUsage, for the buckets that were used in their previous window. Each has Previous.
+func (e *Engine) ListPrevious(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
+	return e.list(ctx, opScanPrevious, name, cursor)
+}
+
+func (e *Engine) list(ctx context.Context, op byte, name, cursor string) (page activity.UsagePage, err error) {
 	at, err := parseCursor(cursor)
 	if err != nil {
 		return page, err
@@ -30,16 +38,21 @@ func (e *Engine) ListUsage(ctx context.Context, name, cursor string) (page activ
 	if err != nil {
 		return page, err
 	}
+	previous := op == opScanPrevious
+	if previous && !policy.KeepsPrevious(plans.first.Spec) {
+		return page, errorf(activity.ErrNoBuckets,
+			"%s keeps no previous window: that needs ALGO fixed-window and a WINDOW of 1d or more", Quote([]byte(name)))
+	}
 	var buckets []policy.Ask
 	for scans := 0; scans < scansPerPage && len(buckets) < usagePage && !at.done(); scans++ {
-		if buckets, at, err = e.scanOwner(ctx, at, plans.first.KeyPrefix(), buckets); err != nil {
+		if buckets, at, err = e.scanOwner(ctx, op, at, plans.first.KeyPrefix(), buckets); err != nil {
 			return page, err
 		}
 	}
 	if !at.done() {
 		page.Next = hex.EncodeToString(at.append(nil))
 	}
-	page.Usage, err = e.usageOf(ctx, plans, buckets)
+	page.Usage, err = e.usageOf(ctx, plans, buckets, previous)
 	return page, err
 }
 
@@ -57,15 +70,18 @@ func parseCursor(text string) (at scanCursor, err error) {
 
 // scanOwner appends the next buckets with the prefix to all. It asks the owner of the cursor's slot.
 func (e *Engine) scanOwner(
-	ctx context.Context, at scanCursor, prefix string, all []policy.Ask,
+	ctx context.Context, op byte, at scanCursor, prefix string, all []policy.Ask,
 ) (_ []policy.Ask, next scanCursor, err error) {
-	reply, err := e.askOwner(ctx, at.slot, scanRequest(at, prefix))
+	reply, err := e.askOwner(ctx, at.slot, scanRequest(op, at, prefix))
 	if err == nil {
 		return readScanned(reply, all)
 	}
-	// An owner's error arrives as text. These words are in every release's refusal of an unknown operation.
-	if strings.Contains(err.Error(), "upgrade this node") {
-		err = fmt.Errorf("it runs a release that cannot list usage; upgrade all nodes first (%w)", err)
+	if isUnknownOperation(err) {
+		what := "usage"
+		if op == opScanPrevious {
+			what = "previous windows"
+		}
+		err = fmt.Errorf("it runs a release that cannot list %s; upgrade all nodes first (%w)", what, err)
 	}
 	return nil, at, fmt.Errorf("cannot list slot %d of node %s: %w", at.slot, e.cfg.Ownership.Owner(at.slot), err)
 }
@@ -92,10 +108,13 @@ func (e *Engine) askOwner(ctx context.Context, slot uint16, request []byte) (rep
 }
 
 // usageOf reads scanned buckets as Engine.Usage does, and leaves out those that are unused by now.
-func (e *Engine) usageOf(ctx context.Context, plans *plans, buckets []policy.Ask) ([]activity.Usage, error) {
+func (e *Engine) usageOf(
+	ctx context.Context, plans *plans, buckets []policy.Ask, previous bool,
+) ([]activity.Usage, error) {
 	c := e.beginCall()
 	defer c.end()
 	q := c.p.emptyUsageQuery()
+	q.x.readPrevious = previous
 	for i := range buckets {
 		q.x.peeks = append(q.x.peeks, plans.peek(&buckets[i]))
 	}
@@ -105,13 +124,14 @@ func (e *Engine) usageOf(ctx context.Context, plans *plans, buckets []policy.Ask
 	}
 	rows := make([]activity.Usage, 0, len(all))
 	for i, u := range all {
-		if u.Used == 0 {
+		if previous && u.Previous == nil || !previous && u.Used == 0 {
 			continue
 		}
 		described := describeBucket(topk.Key{Key: string(buckets[i].Key)})
 		rows = append(rows, activity.Usage{
 			Bucket: described.Bucket, Client: described.Client, Policy: u.Rule.Name,
 			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
+			Previous: u.Previous,
 		})
 	}
 	return rows, nil

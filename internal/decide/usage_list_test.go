@@ -215,8 +215,10 @@ func FuzzScan(f *testing.F) {
 		}
 		var call decide.ForwardedCall
 		c.Nodes[1].BeginForwarded(&call, 1, c.Now())
-		if reply, err := call.Execute(nil, append([]byte{7}, b...)); (err == nil) == (len(reply) == 0) {
-			t.Errorf("request %x: %x, %v", b, reply, err)
+		for _, op := range []byte{7, 9, 10} {
+			if reply, err := call.Execute(nil, append([]byte{op}, b...)); (err == nil) == (len(reply) == 0) {
+				t.Errorf("request %x: %x, %v", b, reply, err)
+			}
 		}
 		c.Link = func(m *memcluster.Message) {
 			if m.Request[0] == 7 {
@@ -230,4 +232,13 @@ func FuzzScan(f *testing.F) {
 			t.Errorf("reply %x: %+v", b, page)
 		}
 	})
+}
+
+func TestListPreviousNeedsALongFixedWindow(t *testing.T) {
+	for _, window := range []string{"30d", "23h ALGO fixed-window"} {
+		c := usageCluster(t, "RL.POLICY.SET p LIMIT 5 WINDOW "+window)
+		if _, err := c.Nodes[0].ListPrevious(t.Context(), "p", ""); !errors.Is(err, activity.ErrNoBuckets) {
+			t.Errorf("WINDOW %s: got %v", window, err)
+		}
+	}
 }

@@ -7,15 +7,20 @@ import (
 	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // This file has opScan, with which an owner lists the buckets whose keys have a prefix.
 
-// PolicyScanner lists the buckets of policies; see state.Store.ScanPolicies.
+// PolicyScanner lists the buckets of policies, and reads their previous windows; see state.Store.
 type PolicyScanner interface {
 	ScanPolicies(
 		slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 	) (next uint64, more bool, examined int)
+	ScanPrevious(
+		slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
+	) (next uint64, more bool, examined int)
+	Previous(slot uint16, key []byte, now int64) state.Window
 }
 
 // Other forwarded requests wait behind a scan, so it ends after scanWork steps. A step is a slot, an
@@ -44,13 +49,13 @@ func readCursor(r *wire.Reader) scanCursor {
 	return scanCursor{slot: uint16(r.AtMost(MaxSlot + 1)), pos: r.Uvarint(), engine: r.Uvarint()}
 }
 
-func scanRequest(from scanCursor, prefix string) []byte {
-	return wire.AppendBytes(from.append([]byte{opScan}), prefix)
+func scanRequest(op byte, from scanCursor, prefix string) []byte {
+	return wire.AppendBytes(from.append([]byte{op}), prefix)
 }
 
-// scan executes opScan. It continues through the following slots while this node serves them. It stops
+// scan executes a scan. It continues through the following slots while this node serves them. It stops
 // within a slot only if that slot alone is too much work, so that most slots can move between two calls.
-func (f *ForwardedCall) scan(b, body []byte) ([]byte, error) {
+func (f *ForwardedCall) scan(b []byte, op byte, body []byte) ([]byte, error) {
 	r := wire.NewReader(body)
 	at, prefix := readCursor(&r), r.Bytes()
 	if endOfMessage(&r) != nil || at.done() || f.e.cfg.Scanner == nil {
@@ -67,7 +72,7 @@ func (f *ForwardedCall) scan(b, body []byte) ([]byte, error) {
 	}
 	var buckets []byte
 	for work := 0; ; {
-		steps := f.scanSlot(&at, prefix, &buckets)
+		steps := f.scanSlot(op, &at, prefix, &buckets)
 		if work += steps; work >= scanWork || at.done() || f.UseSlot(at.slot) != nil {
 			return append(at.append(b), buckets...), nil
 		}
@@ -75,15 +80,19 @@ func (f *ForwardedCall) scan(b, body []byte) ([]byte, error) {
 }
 
 // scanSlot appends buckets of the cursor's slot to *b, and moves the cursor past them.
-func (f *ForwardedCall) scanSlot(at *scanCursor, prefix []byte, b *[]byte) (steps int) {
+func (f *ForwardedCall) scanSlot(op byte, at *scanCursor, prefix []byte, b *[]byte) (steps int) {
 	slot, pos := at.slot, at.pos
 	add := func(key []byte, spec limit.Spec) {
 		*b = binary.AppendUvarint(*b, uint64(slot))
 		*b = appendSpec(wire.AppendBytes(*b, key), &policy.Ask{Spec: spec})
 		steps += len(key) / scanStepBytes
 	}
+	scan := f.e.cfg.Scanner.ScanPolicies
+	if op == opScanPrevious {
+		scan = f.e.cfg.Scanner.ScanPrevious
+	}
 	for steps < scanWork {
-		next, more, examined := f.e.cfg.Scanner.ScanPolicies(slot, pos, prefix, f.now, add)
+		next, more, examined := scan(slot, pos, prefix, f.now, add)
 		steps += examined
 		if !more {
 			*at = scanCursor{slot: slot + 1}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"net/http"
 	"strconv"
 	"time"
@@ -92,7 +93,11 @@ func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 	if err := c.req.Charge.Check(); err != nil { // these fields have no effect, but check would refuse them
 		return nil, invalidf("%v", err)
 	}
-	all, err := s.cfg.Engine.Usage(s.ctx, &c.req.About)
+	read := s.cfg.Engine.Usage
+	if c.req.Previous {
+		read = s.cfg.Engine.UsageWithPrevious
+	}
+	all, err := read(s.ctx, &c.req.About)
 	b = append(b, `"usage":[`...)
 	for i, u := range all {
 		if i > 0 {
@@ -104,6 +109,10 @@ func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 		b = appendInt(b, `,"remaining":`, u.Remaining)
 		b = appendInt(b, `,"reset_ms":`, u.ResetMS)
 		b = appendInt(b, `,"granted":`, u.Granted)
+		if c.req.Previous {
+			previous, _ := json.Marshal(u.Previous) // integers cannot fail
+			b = append(append(b, `,"previous":`...), previous...)
+		}
 		b = append(b, '}')
 	}
 	return append(b, ']'), err

@@ -39,7 +39,7 @@ func TestReplies(t *testing.T) {
 }
 
 func allFields() decide.FieldSet {
-	return decide.FieldsOf(decide.InAllow | decide.InCheck | decide.InRefund)
+	return decide.FieldsOf(decide.InAllow | decide.InCheck | decide.InRefund | decide.InUsage)
 }
 
 func requiredFields() decide.FieldSet { return allFields().At(decide.Key, decide.Required) }
@@ -49,7 +49,7 @@ func routeFields() map[string]decide.FieldSet {
 	return map[string]decide.FieldSet{
 		"/v1/allow":  decide.FieldsOf(decide.InAllow),
 		"/v1/check":  decide.FieldsOf(decide.InCheck),
-		"/v1/usage":  decide.FieldsOf(decide.InCheck),
+		"/v1/usage":  decide.FieldsOf(decide.InCheck | decide.InUsage),
 		"/v1/refund": decide.FieldsOf(decide.InRefund),
 	}
 }

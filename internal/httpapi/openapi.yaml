@@ -94,7 +94,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {$ref: "#/components/schemas/CheckRequest"}
+            schema: {$ref: "#/components/schemas/UsageRequest"}
             example: {client: alice, endpoint: POST /login}
       responses:
         "200":
@@ -358,6 +358,25 @@ components:
         peek: {$ref: "#/components/schemas/Peek"}
         id: {$ref: "#/components/schemas/ID"}
         end: {$ref: "#/components/schemas/End"}
+    UsageRequest:
+      type: object
+      additionalProperties: false
+      required: [client]
+      properties:
+        client: {$ref: "#/components/schemas/Key"}
+        tier: {$ref: "#/components/schemas/Tier"}
+        endpoint: {$ref: "#/components/schemas/Endpoint"}
+        uri: {$ref: "#/components/schemas/URI"}
+        alias: {$ref: "#/components/schemas/Alias"}
+        address: {$ref: "#/components/schemas/Address"}
+        api_key: {$ref: "#/components/schemas/APIKey"}
+        attrs: {$ref: "#/components/schemas/Attrs"}
+        cost: {$ref: "#/components/schemas/Cost"}
+        at_most: {$ref: "#/components/schemas/AtMost"}
+        peek: {$ref: "#/components/schemas/Peek"}
+        id: {$ref: "#/components/schemas/ID"}
+        end: {$ref: "#/components/schemas/End"}
+        previous: {type: boolean, nullable: true, description: Adds the previous window to each policy.}
     RefundRequest:
       type: object
       additionalProperties: false
@@ -465,6 +484,16 @@ components:
         remaining: {$ref: "#/components/schemas/Remaining"}
         reset_ms: {type: integer, format: int64, minimum: -1, description: "The time until the bucket is full, or until an unused fixed window ends. For a block, the time until it expires, or -1."}
         granted: {type: integer, format: int64, description: The units that RL.GRANT has added to the limit of this window.}
+        previous:
+          type: object
+          nullable: true
+          description: Only on request. It is null unless the window before this one was a used fixed window of a day or more.
+          required: [limit, used, start_ms, end_ms]
+          properties:
+            limit: {type: integer, format: int64, description: "At the window's last charge, with any grant."}
+            used: {type: integer, format: int64, description: It can exceed limit.}
+            start_ms: {type: integer, format: int64, description: Unix milliseconds.}
+            end_ms: {type: integer, format: int64, description: Unix milliseconds.}
     Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
     Capacity: {type: integer, format: int64, description: The bucket's capacity.}
     Remaining: {type: integer, format: int64, description: The whole units that are available now.}

@@ -90,7 +90,7 @@ func New(cfg Config) *Server {
 		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
 		"/v1/check":        {"check", post, s.jsonRoute(access.Check, decide.InCheck, s.check)},
 		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund, s.refund)},
-		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck, s.usage)},
+		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck|decide.InUsage, s.usage)},
 		"/v1/forward-auth": {"forward-auth", nil, s.forwardAuth},
 		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
 		"/healthcheck":     {otherRoute, get, s.healthcheck},

@@ -44,6 +44,7 @@ type testServer struct {
 	*Server
 
 	view           *policy.View
+	store          *state.Store
 	log            bytes.Buffer
 	starting       error
 	commandTimeout atomic.Int64
@@ -91,8 +92,10 @@ func newTestServer(tb testing.TB) *testServer {
 	if err != nil {
 		tb.Fatal(err)
 	}
+	s.store = store
 	engine := decide.New(decide.Config{
-		Keys: store, PolicyBuckets: store, Ownership: s, Policies: s, Bounds: limit.DefaultBounds(), MaxKey: 512,
+		Scanner: store,
+		Keys:    store, PolicyBuckets: store, Ownership: s, Policies: s, Bounds: limit.DefaultBounds(), MaxKey: 512,
 		Clock: func() int64 { return 1e18 }, Starting: func() error { return s.starting },
 	})
 	s.Server = New(Config{

@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/system"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -79,9 +80,15 @@ func (a *adminServer) shutdown(ctx context.Context) error {
 
 // clientUsage implements admin.Config.ClientUsage.
 func (n *Node) clientUsage(ctx context.Context, client string) (all []activity.Usage, err error) {
-	usage, err := n.engine.Usage(ctx, &policy.Request{Client: []byte(client)})
+	about := &policy.Request{Client: []byte(client)}
+	usage, err := n.engine.UsageWithPrevious(ctx, about)
+	if errors.Is(err, decide.ErrNoPrevious) {
+		usage, err = n.engine.Usage(ctx, about)
+	}
 	for _, u := range usage {
-		all = append(all, activity.Usage{Policy: u.Rule.Name, Limit: u.Limit, Used: u.Used, ResetMS: u.ResetMS})
+		all = append(all, activity.Usage{
+			Policy: u.Rule.Name, Limit: u.Limit, Used: u.Used, ResetMS: u.ResetMS, Previous: u.Previous,
+		})
 	}
 	return all, err
 }

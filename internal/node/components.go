@@ -134,6 +134,8 @@ func (n *Node) openOps() {
 		Activity:  n.activity.Request,
 		Denials:   n.findDenials,
 		ListUsage: n.engine.ListUsage,
+
+		ListPrevious: n.engine.ListPrevious,
 	}
 	if n.member != nil {
 		n.ops.History = n.member.History()

@@ -66,6 +66,8 @@ type Core struct {
 	Backups   backup.Cluster
 	Activity  func(done func(activity.Report)) // gathers the report of all nodes
 	ListUsage func(ctx context.Context, name, from string) (activity.UsagePage, error)
+	// ListPrevious is ListUsage for the buckets that have a previous window.
+	ListPrevious func(ctx context.Context, name, from string) (activity.UsagePage, error)
 
 	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
 	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)

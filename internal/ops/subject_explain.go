@@ -173,6 +173,7 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 		State: "allows", Denies: r.denies(), Limit: d.Limit, Remaining: d.Remaining,
 		Left: display.Count(d.Remaining) + " of " + display.Count(d.Limit), Again: "now",
 		Shadow: r.Shadow, Other: r.other, Shared: r.shared, Quota: r.isQuota(), Resets: r.used() && q.reaches(r),
+		Previous: DescribePrevious(r.previous),
 	}
 	if d.Limit == 0 {
 		row.Left = "–"

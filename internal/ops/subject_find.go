@@ -30,6 +30,8 @@ type foundRow struct {
 	named  bool         // the subject is this bucket
 	unmet  bool         // no request of the subject can match the policy
 	stray  bool         // a block of the subject does not reach the requests that use the bucket
+
+	previous *activity.Window // may be nil
 }
 
 func (r *foundRow) used() bool   { return !r.Unknown && (r.Decision.ResetMS > 0 || r.Penalized) }
@@ -49,7 +51,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 			return err
 		}
 		for _, e := range withoutLifted(all) {
-			q.add(foundRow{rule: e.Rule, other: e.Unmatched, State: bucketname.State{
+			q.add(foundRow{rule: e.Rule, other: e.Unmatched, previous: e.Previous, State: bucketname.State{
 				Name: e.Bucket, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown,
 			}})
 		}

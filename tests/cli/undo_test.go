@@ -2,6 +2,8 @@ package cli_test
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,10 +77,14 @@ func (s *shop) traffic(second, idle int) {
 	}
 }
 
-// accounts returns the plan, usage and billing date of each customer, and the length of each list of usage.
+// accounts returns the plan, usage and billing date of each customer, the length of each list of usage, and
+// the previous windows.
 func (s *shop) accounts() (all []string) {
 	for _, bucket := range []string{"monthly", "team"} {
 		all = append(all, fmt.Sprint(bucket, " lines: ", strings.Count(s.run("usage", bucket), "\n")))
+		previous := s.run("usage", bucket, "--previous", "--format", "csv")
+		withoutLimits := regexp.MustCompile(`,\d000,`).ReplaceAllString(previous, ",") // a kept count knows no plan
+		all = append(all, strings.Join(slices.Sorted(strings.Lines(withoutLimits)), ""))
 	}
 	c := harness.Dial(s.t, s.nodes[1].Addr, nil)
 	for i := range shopCustomers {

@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+func TestPreviousWindow(t *testing.T) {
+	s := newTestServer(t)
+	const file = "policies: [{name: day, limit: 9, window: 1d, algo: fixed-window}]"
+	rules, err := policy.ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.view = new(policy.View).Set(rules[0])
+	bucket, err := s.cfg.Engine.Bucket(rules[0], &policy.Request{Client: []byte("a")})
+	if err == nil {
+		const yesterday = 1e18 - policy.QuotaWindow
+		_, err = s.store.DecideAll([]policy.Ask{bucket}, limit.Request{Cost: 4}, yesterday, make([]limit.Decision, 1))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for body, want := range map[string]string{
+		`{"client":"a"}`:                 `"granted":0}]}`,
+		`{"client":"b","previous":true}`: `"granted":0,"previous":null}]}`,
+		`{"client":"a","previous":true}`: `"previous":{"limit":9,"used":4,"start_ms":999907200000,"end_ms":999993600000}}]}`,
+	} {
+		if got := summary(s.do(newRequest("POST", "/v1/usage", body))); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", body, got, want)
+		}
+	}
+}
