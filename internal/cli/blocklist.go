@@ -100,7 +100,7 @@ func (o listOptions) verb() string {
 type blocklistReader struct {
 	listOptions
 
-	networks map[netip.Prefix]bool // false for what is only a piece of START-END
+	networks map[netip.Prefix]bool // true for what is written as a single address
 	problems recordfile.Problems
 	warnings []string
 	header   listHeader
@@ -168,7 +168,7 @@ func (r *blocklistReader) addEntry(text, where string) error {
 		return fmt.Errorf("%w; if you mean that, add --allow-wide", cutOff)
 	}
 	for _, network := range networks {
-		r.networks[network] = r.networks[network] || !dashed
+		r.networks[network] = r.networks[network] || !dashed && !strings.Contains(text, "/")
 	}
 	return nil
 }

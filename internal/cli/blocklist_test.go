@@ -125,7 +125,7 @@ func FuzzBlocklist(f *testing.F) {
 			fmt.Fprintln(&written, network)
 		}
 		again, _, err := readBlocklist(written.String(), listOptions{})
-		same := func(a, b string) bool { return strings.TrimSuffix(a, "/128") == b && !strings.HasSuffix(a, "/0") }
+		same := func(a, b string) bool { return a == b && !strings.HasSuffix(a, "/0") }
 		if !slices.EqualFunc(networks, again, same) {
 			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)
 		}
