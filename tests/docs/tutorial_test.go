@@ -36,7 +36,7 @@ func TestTutorials(t *testing.T) {
 // TestTranscripts runs longer shell sessions in the format of TestTutorials. They check behavior
 // that the guides describe without an example.
 func TestTranscripts(t *testing.T) {
-	for _, page := range []string{"policies.md", "cluster.md", "gateways.md", "persistence.md"} {
+	for _, page := range []string{"policies.md", "command-line.md", "cluster.md", "gateways.md", "persistence.md"} {
 		t.Run(page, func(t *testing.T) { runPage(t, filepath.Join("testdata", page)) })
 	}
 }
