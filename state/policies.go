@@ -50,7 +50,9 @@ func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now 
 
 // setPolicyArgs fills q for a decision on a policy's bucket.
 func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.Request, now int64) {
-	q.address, q.spec, q.strict = s.locatePolicy(ask.Slot, ask.Key), ask.Spec, ask.Strict
+	// This is locatePolicy without its test for a closed window, which no request names.
+	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(ask.Key), key: ask.Key, namespace: policyFlag}
+	q.spec, q.strict = ask.Spec, ask.Strict
 	q.req, q.now, q.holder = *req, now, holder
 	if ask.HasCost {
 		q.req.Cost = ask.Cost
