@@ -276,7 +276,7 @@ func TestSubjectsFollowKeyPatterns(t *testing.T) {
 		"policy=api&bucket=other&client=10.0.0.1", "policy=logins&bucket=address%3D10.0.0.1&client=10.0.0.1",
 	} {
 		expectPage(t, browse(s, "u", "/v1/explain?"+query, ""), http.StatusForbidden, "key patterns")
-		for _, action := range []string{"block", "unblock", "reset"} {
+		for _, action := range []string{"block", "unblock", "exempt", "unexempt", "reset"} {
 			expectPage(t, browse(s, "u", "/v1/"+action+"?"+query, "for=1h"), http.StatusForbidden, "key patterns")
 		}
 	}
