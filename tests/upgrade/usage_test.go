@@ -32,7 +32,8 @@ func testUsage(t *testing.T, bin binaries) {
 	must(t, matches(n.http(t, http.MethodGet, "/v1/usage/p", ""), "^503 .* node n[23]: it runs a release that cannot list usage"))
 }
 
-// testPrevious checks that no previous window of an older owner passes for unused.
+// testPrevious checks that no previous window of an older owner passes for unused, and that explain
+// names the members without recent denials.
 func testPrevious(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -49,6 +50,7 @@ func testPrevious(t *testing.T, bin binaries) {
 		must(t, matches(n.http(t, http.MethodGet, fmt.Sprint("/v1/explain?client=c", i), ""), "10 of 10"))
 	}
 	must(t, matches(fmt.Sprint(replies), "keeps no previous windows; upgrade all nodes"))
+	must(t, matches(n.http(t, http.MethodGet, "/v1/explain?client=c0", ""), "Recent denials are missing from n2.* n3"))
 	list := n.http(t, http.MethodGet, "/v1/usage/p/previous", "")
 	must(t, matches(list, "^503 .* node n[23]: it runs a release that cannot list previous windows"))
 }
