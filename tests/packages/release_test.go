@@ -36,7 +36,7 @@ func testPythonRelease(t *testing.T, p *project, python string) {
 
 func testNodeRelease(t *testing.T, p *project) {
 	t.Helper()
-	inParallel(t, "names", func(t *testing.T) {
+	t.Run("names", func(t *testing.T) { // the compiler needs the cores
 		old := p.output(t, "node", "../public-names.mjs", "old/src/index.ts")
 		now := p.output(t, "node", "../public-names.mjs", "../node_modules/rlserver/dist/index.d.ts")
 		checkNames(t, old, now, "Limiter.allow(3: options).peek")

@@ -4,7 +4,10 @@ import { dirname, resolve } from "node:path";
 import ts from "typescript";
 
 const file = resolve(process.argv[2]);
-const program = ts.createProgram([file], { module: ts.ModuleKind.Node16, lib: ["lib.es2022.d.ts"], types: [] });
+// Only the package's own files are read, because the types of ioredis and Node.js are slow to load.
+const ownFiles = ts.sys.readDirectory(dirname(file), [".ts"]);
+const options = { module: ts.ModuleKind.Node16, lib: ["lib.es2022.d.ts"], types: [], noResolve: true };
+const program = ts.createProgram(ownFiles, options);
 const checker = program.getTypeChecker();
 const isOwn = (symbol) => symbol.declarations?.[0].getSourceFile().fileName.startsWith(dirname(file));
 
