@@ -14,13 +14,6 @@ import (
 func appendNumber(b []byte, n uint64) []byte  { return binary.AppendUvarint(b, n) }
 func appendText(b []byte, text string) []byte { return wire.AppendBytes(b, text) }
 
-func appendBool(b []byte, v bool) []byte {
-	if v {
-		return append(b, 1)
-	}
-	return append(b, 0)
-}
-
 // decoder reads the values that the append functions encode.
 type decoder struct{ wire.Reader }
 

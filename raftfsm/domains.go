@@ -16,7 +16,7 @@ type DomainReplace struct {
 
 func (DomainReplace) kind() Type { return TypeDomainReplace }
 func (c DomainReplace) append(b []byte) []byte {
-	return wire.AppendList(appendBool(b, c.Keep), c.Domains, appendDomain)
+	return wire.AppendList(wire.AppendBool(b, c.Keep), c.Domains, appendDomain)
 }
 
 func readDomainReplace(d *decoder) DomainReplace {

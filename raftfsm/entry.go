@@ -199,7 +199,7 @@ func (r *Result) err() error {
 // Append appends the binary encoding of the result to b.
 func (r *Result) Append(b []byte) []byte {
 	b = append(appendNumber(appendNumber(b, r.Index), r.Version), byte(r.Refusal))
-	b = appendBool(b, r.Existed)
+	b = wire.AppendBool(b, r.Existed)
 	return appendText(appendNumber(appendNumber(b, r.Want), r.Have), r.Reason)
 }
 

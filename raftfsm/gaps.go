@@ -200,7 +200,7 @@ func readStamp(d *decoder) Stamp { return Stamp{d.Uvarint(), d.Uvarint()} }
 
 func appendGap(b []byte, g gap) []byte {
 	b = wire.AppendList(appendNumber(b, g.version), g.holders, appendText)
-	return appendStamp(appendBool(b, g.found), g.newest)
+	return appendStamp(wire.AppendBool(b, g.found), g.newest)
 }
 
 func readGap(d *decoder) gap {

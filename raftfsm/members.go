@@ -132,7 +132,7 @@ type NodeDrain struct {
 
 func (NodeDrain) kind() Type { return TypeNodeDrain }
 func (c NodeDrain) append(b []byte) []byte {
-	return appendBool(appendBool(appendText(b, c.ID), c.Drains), c.Leaves)
+	return wire.AppendBool(wire.AppendBool(appendText(b, c.ID), c.Drains), c.Leaves)
 }
 func readNodeDrain(d *decoder) NodeDrain { return NodeDrain{readID(d), d.bool(), d.bool()} }
 
@@ -179,7 +179,7 @@ func (s *state) saveMembers(write func([]byte)) {
 	write(wire.AppendList(nil, slices.Sorted(maps.Keys(s.members)), func(b []byte, id string) []byte {
 		m := s.members[id]
 		b = appendNumber(appendMember(b, &m), m.Epoch)
-		return appendBool(appendBool(b, m.Drains), m.Leaves)
+		return wire.AppendBool(wire.AppendBool(b, m.Drains), m.Leaves)
 	}))
 }
 

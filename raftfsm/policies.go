@@ -73,9 +73,9 @@ func (c policyCodec) read(d *decoder) *policy.Rule {
 // appendIfVersion encodes the policy version that a command requires; nil means any version.
 func appendIfVersion(b []byte, version *uint64) []byte {
 	if version == nil {
-		return appendBool(b, false)
+		return wire.AppendBool(b, false)
 	}
-	return appendNumber(appendBool(b, true), *version)
+	return appendNumber(wire.AppendBool(b, true), *version)
 }
 
 func readIfVersion(d *decoder) *uint64 {
@@ -159,7 +159,7 @@ type PolicyReplace struct {
 
 func (PolicyReplace) kind() Type { return TypePolicyReplace }
 func (c PolicyReplace) append(b []byte) []byte {
-	return wire.AppendList(appendBool(b, c.Keep), c.Rules, newPolicyCodec().append)
+	return wire.AppendList(wire.AppendBool(b, c.Keep), c.Rules, newPolicyCodec().append)
 }
 
 func readPolicyReplace(d *decoder) PolicyReplace {

@@ -46,7 +46,7 @@ func (c RecordsChange) apply(s *state, index uint64) Result {
 
 func appendRecordChange(b []byte, c policy.RecordChange) []byte {
 	b = appendIfVersion(appendText(b, c.Name), c.IfVersion)
-	b = appendBool(appendBool(b, c.Delete), c.Replace)
+	b = wire.AppendBool(wire.AppendBool(b, c.Delete), c.Replace)
 	b = appendOptional(appendOptional(b, c.Tier), c.Anchor)
 	b = appendAttrs(b, c.Attrs)
 	return wire.AppendList(wire.AppendList(b, c.AddKeys, appendKeyHash), c.DelKeys, appendKeyHash)
@@ -62,9 +62,9 @@ func readRecordChange(d *decoder) policy.RecordChange {
 
 func appendOptional(b []byte, text *string) []byte {
 	if text == nil {
-		return appendBool(b, false)
+		return wire.AppendBool(b, false)
 	}
-	return appendText(appendBool(b, true), *text)
+	return appendText(wire.AppendBool(b, true), *text)
 }
 
 func readOptional(d *decoder) *string {

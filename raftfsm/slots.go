@@ -230,7 +230,7 @@ func (c TakeOver) append(b []byte) []byte {
 	b = appendNumber(appendText(b, c.Node), c.Epoch)
 	b = wire.AppendList(b, c.Targets, appendText)
 	b = wire.AppendList(b, c.Witnesses, func(b []byte, w Witness) []byte { return appendNumber(appendText(b, w.ID), w.Epoch) })
-	return appendBool(b, c.Forced)
+	return wire.AppendBool(b, c.Forced)
 }
 
 func readTakeOver(d *decoder) TakeOver {

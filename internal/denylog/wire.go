@@ -50,7 +50,7 @@ func (t *table) take(b []byte) []byte {
 		e := entryOf(oldest)
 		t.order.Remove(oldest)
 		delete(t.byID, e.ID)
-		b = appendBool(appendID(b, e.ID), e.Known)
+		b = wire.AppendBool(appendID(b, e.ID), e.Known)
 		b = wire.AppendList(b, e.runs, appendRun)
 	}
 	return b
@@ -76,7 +76,7 @@ func readID(r *wire.Reader) ID        { return ID(r.LittleEndian64()) }
 
 func appendRun(b []byte, r Run) []byte {
 	b = wire.AppendBytes(b, r.Policy[:min(len(r.Policy), maxPolicy)])
-	b = appendBool(b, r.Fallback)
+	b = wire.AppendBool(b, r.Fallback)
 	for _, n := range []int64{r.First, r.Last, r.Count} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
@@ -90,11 +90,4 @@ func readRun(r *wire.Reader) Run {
 	}
 	r.Require(len(run.Policy) <= maxPolicy && run.First <= run.Last)
 	return run
-}
-
-func appendBool(b []byte, value bool) []byte {
-	if value {
-		return append(b, 1)
-	}
-	return append(b, 0)
 }

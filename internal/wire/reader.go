@@ -17,6 +17,14 @@ var (
 	errPadded = errors.New("a number is not in its shortest form")
 )
 
+// AppendBool appends 1 or 0.
+func AppendBool(b []byte, value bool) []byte {
+	if value {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
 // AppendBytes appends value after its length, a uvarint. Reader.Bytes reads it.
 func AppendBytes[T ~string | ~[]byte](b []byte, value T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(value))), value...)
