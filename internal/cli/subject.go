@@ -72,12 +72,7 @@ func (s *subjectFlags) withKey(q request, stdin io.Reader) (_ request, err error
 // readKey returns the API key in the file that a flag names. No error names the file, because the key itself
 // may be in its place.
 func readKey(flag, path string, stdin io.Reader) (key string, err error) {
-	var file input.File
-	if path == "-" {
-		file, err = input.Read(stdin, "standard input")
-	} else {
-		file, err = input.ReadFile(path)
-	}
+	_, file, err := readArgument(path, stdin)
 	if err != nil {
 		return "", fmt.Errorf("%s cannot be read; want the name of a text file, or - for standard input", flag)
 	}
