@@ -34,7 +34,7 @@ func (c *Core) ListRecords(ctx context.Context, caller Caller, filter, from stri
 			continue
 		}
 		p.Total++
-		if !hasWords(&record, words) {
+		if len(words) > 0 && !hasWords(&record, words) {
 			continue
 		}
 		p.Matching++

@@ -36,7 +36,7 @@ func (q *inquiry) findDenials(report *activity.Report) {
 	}
 }
 
-// deniedAs returns the names under which the subject's denials may be logged, if the caller sees them.
+// deniedAs returns the IDs of the names under which the subject's denials may be logged, if the caller sees them.
 func (q *inquiry) deniedAs() (ids []denylog.ID) {
 	if q.kind != kindClient && q.kind != kindAddress && q.kind != kindKey {
 		return nil
