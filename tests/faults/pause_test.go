@@ -65,7 +65,7 @@ func TestFaultOwnerReturns(t *testing.T) {
 	since := s.failNode(t, victim, syscall.SIGSTOP)
 	s.expectServed(t, victim, since, slots)
 	// A request to the paused node would have an unknown outcome. The replica may lack the first charge.
-	take(t, s.Others(victim), key, 50)
+	onNewOwner := take(t, s.Others(victim), key, 50)
 	const left = 850
 	victim.Signal(t, syscall.SIGCONT)
 	servertest.Eventually(t, "the node that returned knows the new owners of its keys", func() bool {
@@ -77,7 +77,10 @@ func TestFaultOwnerReturns(t *testing.T) {
 		// The resumed node may decide for the key only if it owns the slot again, and has the charges
 		// that were made during its pause.
 		back := strings.HasPrefix(reply, fmt.Sprintf("[:1 :1000 :%d ", left))
-		if counts && !back {
+		// It forwards a request that is under way when it learns of the takeover. The new owner may
+		// then still await the first charge.
+		forwarded := strings.HasPrefix(reply, fmt.Sprintf("[:1 :1000 :%d ", onNewOwner))
+		if counts && !back && !forwarded {
 			t.Errorf("%s still counts: %s", victim.Name, reply)
 		}
 		return back || strings.HasPrefix(reply, "-MOVED ")
