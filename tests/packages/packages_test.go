@@ -34,7 +34,7 @@ func TestPython(t *testing.T) {
 	p := newProject(t, "client/python/tests", "client/python/rlserver")
 	p.env = append(p.env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"), "PYTHONPATH="+filepath.Join(p.dir, "site"))
 	p.pack(t, "wheel")
-	p.run(t, python, "-m", "pip", "install", "--target", "site", "--no-compile",
+	p.run(t, python, "-m", "pip", "install", "--target", "site",
 		"--constraint", inCheckout(t, "client/python/requirements-dev.txt"), "rlserver-1.2.3rc1-py3-none-any.whl")
 	p.run(t, python, "-S", "-c", "import rlserver.asgi, rlserver.wsgi; open('site/rlserver/py.typed')") // no framework
 	p.run(t, python, "-m", "pip", "install", "--target", "from-path", "--no-deps", inCheckout(t, "client/python"))
