@@ -131,6 +131,11 @@ func (p *Tab) ExpectCleanConsole() {
 // the next page has loaded.
 func (p *Tab) Click(selector string) {
 	p.t.Helper()
+	// The page holds still while the pointer is on a link or a button. Point at it before its place is
+	// read, because a refresh could otherwise move it before the mouse arrives.
+	var ok bool
+	p.Eval(&ok, `document.querySelector(`+strconv.Quote(selector)+`)
+		.dispatchEvent(new PointerEvent("pointermove", {bubbles: true}))`)
 	p.Mouse(selector, "mouseMoved", "mousePressed", "mouseReleased")
 	p.Wait("Page.loadEventFired", nil)
 }
