@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/rlserver/rlserver/internal/system"
-	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // FS is the directory in which a Disk keeps its files. One goroutine at a time calls its methods.
@@ -103,7 +103,7 @@ func (d Dir) Remove(name string) error {
 		if err := os.Truncate(path, size); err != nil {
 			break // truncating can fail on a full disk; delete the rest of the file at once
 		}
-		state.GiveWay()
+		yield.Now()
 	}
 	return os.Remove(path)
 }

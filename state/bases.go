@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -62,7 +63,7 @@ func (s *Store) SetGaps(slot uint16, versions []uint64, now int64) {
 	sl := &s.slots[slot%Slots]
 	if len(versions) == 0 {
 		if s.gapSlots.Load() > 0 && s.dropGaps(sl) {
-			s.deleteIf(sl, &SweepResult{}, new(timeSlice), (*entry).isMark)
+			s.deleteIf(sl, &SweepResult{}, new(yield.Slice), (*entry).isMark)
 		}
 		return
 	}

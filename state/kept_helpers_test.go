@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -111,7 +112,7 @@ func (o *owner) wait(ns int64) {
 		o.now += step
 		o.TidyKept(o.now, func(uint16) bool { return true })
 		o.FollowSchedules(o.view, o.now)
-		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(timeSlice))
+		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(yield.Slice))
 	}
 }
 

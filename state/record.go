@@ -1,6 +1,9 @@
 package state
 
-import "github.com/rlserver/rlserver/limit"
+import (
+	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/limit"
+)
 
 // Record is a bucket or a deletion in the form that is passed to files, replicas and a slot's next
 // owner. Its times are Unix nanoseconds on the local clock.
@@ -74,7 +77,7 @@ func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, vi
 	if len(b.records) > 0 || b.lossAt != 0 {
 		visit(b.lossAt, b.records)
 	}
-	b.slice.yieldIfDue()
+	b.slice.Check()
 	return next, more
 }
 
@@ -117,7 +120,7 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 		if len(b.records) > 0 || first && n.dirty {
 			visit(b.lossAt, b.records)
 		}
-		b.slice.yieldIfDue()
+		b.slice.Check()
 	}
 }
 
@@ -129,7 +132,7 @@ type batch struct {
 	ids     []*limit.Reservations // reusable copies of request IDs
 	usedIDs int                   // how many of ids the records use
 	work    int
-	slice   timeSlice // makes the scan that fills the batch yield the CPU
+	slice   yield.Slice // makes the scan that fills the batch yield the CPU
 }
 
 // getBatch returns a batch from the pool, which saves allocations for each of the many small slots.
@@ -228,7 +231,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		r := &records[i]
 		switch {
 		case r.All:
-			s.deleteIf(&s.slots[slot%Slots], &SweepResult{}, new(timeSlice), func(*entry) bool { return true })
+			s.deleteIf(&s.slots[slot%Slots], &SweepResult{}, new(yield.Slice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
 		case r.Gone || r.unused(now) && r.closed(now) == nil:
 			// Delete the local entry if the record is a deletion or a full bucket that need not be

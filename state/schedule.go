@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -24,11 +25,11 @@ type seenPolicies struct {
 func (s *Store) FollowSchedules(view *policy.View, now int64) {
 	seen := &seenPolicies{view, now}
 	if last := s.seen.Load(); last != nil && last.view.LastReschedule() != view.LastReschedule() {
-		var slice timeSlice
+		var slice yield.Slice
 		for i := range s.slots {
 			for pos, more := uint64(0), true; more; {
 				pos, more = s.rescheduleBatch(&s.slots[i], pos, seen)
-				slice.yieldIfDue()
+				slice.Check()
 			}
 		}
 	}

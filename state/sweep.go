@@ -3,6 +3,7 @@ package state
 import (
 	"math"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -27,7 +28,7 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 	slots = min(max(slots, 0), Slots)
 	first := s.sweepNext.Add(uint64(slots)) - uint64(slots)
 	idle := s.sweepIdle.Load()
-	var slice timeSlice
+	var slice yield.Slice
 	for i := range uint64(slots) {
 		s.sweepSlot(&s.slots[(first+i)%Slots], now, idle, &r, &slice)
 	}
@@ -45,7 +46,7 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 }
 
 // sweepSlot deletes the slot's full buckets that have been idle for longer than idle nanoseconds.
-func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *timeSlice) {
+func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *yield.Slice) {
 	sl.mu.Lock()
 	sl.expireTakes(now)
 	due := now-sl.firstCharge > idle && now >= sl.firstFull || sl.wasteful()
@@ -108,7 +109,7 @@ func fullInAtLeast(d *limit.Decision) int64 { return (d.ResetMS - 1) * 1e6 }
 // works slot by slot, so buckets created during the call may survive.
 func (s *Store) Flush() (n int64) {
 	var r SweepResult
-	var slice timeSlice
+	var slice yield.Slice
 	for i := range s.slots {
 		if s.isReplica(uint16(i)) {
 			continue // skip replica slots: their owner flushes them and replicates the result
@@ -126,17 +127,17 @@ func (s *Store) Flush() (n int64) {
 
 // deleteIf deletes the slot's entries for which match returns true. It unlocks the slot between
 // batches, so that even a slot with a million keys keeps serving requests.
-func (s *Store) deleteIf(sl *slot, r *SweepResult, t *timeSlice, match func(*entry) bool) {
+func (s *Store) deleteIf(sl *slot, r *SweepResult, t *yield.Slice, match func(*entry) bool) {
 	for pos, more := uint64(0), true; more; {
 		pos, more = s.deleteBatch(sl, pos, r, match)
-		t.yieldIfDue()
+		t.Check()
 	}
 	for more := true; more; {
 		sl.mu.Lock()
 		more = s.compact(sl)
 		sl.mu.Unlock()
 		if more {
-			t.yieldIfDue()
+			t.Check()
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -30,9 +31,9 @@ func (s *Store) TidyKept(now int64, serves func(slot uint16) bool) {
 		return
 	}
 	s.tidied = tidying{now, lastUndo}
-	var slice timeSlice
+	var slice yield.Slice
 	for slot := range uint16(Slots) {
-		for pos, more := uint64(0), s.hasKept(slot); more; slice.yieldIfDue() {
+		for pos, more := uint64(0), s.hasKept(slot); more; slice.Check() {
 			pos, more = s.tidyBatch(&s.slots[slot], pos, now, serves(slot))
 		}
 	}

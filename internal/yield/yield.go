@@ -1,0 +1,58 @@
+// Package yield has the rule by which background work leaves the CPU to decisions.
+package yield
+
+import (
+	"runtime"
+	"time"
+)
+
+const (
+	// sliceDuration is how long a background scan runs before it yields the CPU. A count of entries
+	// would not do, because an entry takes 30 ns, or 10 µs with a page fault.
+	sliceDuration = 50 * time.Microsecond
+
+	// goschedEvery is the number of time slices between yields to the Go scheduler. The other
+	// slices yield only to the kernel, which is cheaper.
+	goschedEvery = 8
+
+	// After a yield, a scan runs for at least 1/catchUp of the time that it was paused. Otherwise,
+	// on a busy machine, a replication scan that is due every 50 ms could take a second.
+	catchUp = 4
+)
+
+// Slice measures how long a background scan has run, so that it yields the CPU regularly. The
+// zero value starts measuring at the first call of Check.
+//
+// The kernel may let a thread run until the next tick, 1 to 10 ms later. With more busy threads
+// than cores, clients would otherwise wait that long for a snapshot or a sweep.
+type Slice struct {
+	began  time.Time
+	count  int
+	paused time.Duration // how long the last yield lasted
+}
+
+// Check yields the CPU if the time slice is used up. Call it with no slot locked.
+//
+//nolint:forbidigo // real time is used only for scheduling and affects no decision
+func (t *Slice) Check() {
+	if t.began.IsZero() {
+		t.began = time.Now()
+	}
+	ran := time.Since(t.began) // reads only the monotonic clock, so it is cheaper than time.Now
+	if ran < max(sliceDuration, t.paused/catchUp) {
+		return
+	}
+	if t.count++; t.count%goschedEvery == 0 {
+		Now()
+	} else {
+		toThreads()
+	}
+	t.paused = time.Since(t.began) - ran
+	t.began = time.Now()
+}
+
+// Now yields the CPU to waiting goroutines and, on Linux, to waiting threads.
+func Now() {
+	runtime.Gosched()
+	toThreads()
+}
