@@ -157,6 +157,17 @@ func sortedNames(attrs map[string]string) []string {
 	return slices.Sorted(maps.Keys(attrs))
 }
 
+// Preview returns what Records.Apply would make of a record, apart from Version and AnchorSince, and whether that
+// differs. It ignores Delete, IfVersion and the keys of other records.
+func (c *RecordChange) Preview(before Record) (after Record, differs bool, err error) {
+	if err := c.Check(); err != nil {
+		return before, false, err
+	}
+	old := pack(&before)
+	after, err = c.appliedTo(old.unpack(), before.AnchorSince)
+	return after, !bytes.Equal(pack(&after), old), err
+}
+
 // appliedTo returns the record that the valid change makes of r. It may modify r.Attrs and r.Keys.
 func (c *RecordChange) appliedTo(r Record, now int64) (Record, error) {
 	anchor := r.Anchor

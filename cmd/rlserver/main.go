@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -39,6 +40,9 @@ func runOn(platform node.Platform) int {
 func run(ctx context.Context, platform node.Platform, args []string, lookupEnv func(string) (string, bool), hangup <-chan os.Signal, stdout, stderr io.Writer) int {
 	process := cli.Process{LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
 	process.Interactive = cli.AreTerminals(os.Stdin, stderr)
+	if gogc, _ := lookupEnv("GOGC"); gogc == "" {
+		process.SaveMemory = func() { debug.SetGCPercent(25) }
+	}
 	if code, found := cli.Run(ctx, args, process); found {
 		return code
 	}

@@ -25,6 +25,10 @@ type Process struct {
 	// Dial connects to the server. nil means the operating system's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
+	// SaveMemory, unless it is nil, makes the garbage collector run sooner. A command calls it before it keeps much
+	// data without pointers, which is cheap to collect.
+	SaveMemory func()
+
 	// tick is time.Tick if it is nil.
 	tick ticker
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"net/url"
 	"os"
@@ -76,6 +77,9 @@ func importClients(c *call) action {
 }
 
 func (im *importer) run(ctx context.Context) error {
+	if im.SaveMemory != nil {
+		im.SaveMemory()
+	}
 	plan, err := im.plan(ctx)
 	if err != nil {
 		return err
@@ -89,7 +93,7 @@ func (im *importer) run(ctx context.Context) error {
 	format := "a dry run: %d to add, %d to change, %d to delete, %d unchanged\n"
 	if !im.dryRun {
 		format = "%d added, %d changed, %d deleted, %d unchanged\n"
-		if err := im.write(ctx, plan.Changes); err != nil {
+		if err := im.write(ctx, &plan); err != nil {
 			return err
 		}
 	}
@@ -100,36 +104,38 @@ func (im *importer) run(ctx context.Context) error {
 // plan reads the file and the server's records, and returns the changes if all can be made.
 func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	im.options.Zone = func() (*time.Location, error) { return im.findZone(ctx) }
+	im.options.Rules = func() []*policy.Rule {
+		if rules, err := im.server.policies(ctx); err == nil {
+			return rules
+		}
+		return nil // a user with only @clients cannot read them
+	}
 	name, file, err := im.readRecordFile(im.words[0], im.options)
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
 	defer func() { im.warn(name+": ", slices.Concat(im.effects, file.Notes, im.warnings)) }()
-	existing := (*policy.Records)(nil).Copy()
-	if err := im.server.eachRecord(ctx, true, existing.Put); err != nil {
-		return recordfile.Plan{}, err
+	var unread error
+	plan, err := file.Plan(func(use func(policy.Record) bool) {
+		unread = im.server.eachRecord(ctx, true, func(r *policy.Record) { use(*r) }) // Plan takes them all
+	}, im.replace)
+	if unread != nil {
+		return plan, unread
 	}
-	plan, err := file.Plan(existing, im.replace)
 	if err == nil && im.zone != "" && !im.zoneUsed {
 		err = errors.New("--policy-zone has no effect, because no anchor is in Unix seconds or has Z, UTC or an offset")
 	}
 	if err == nil {
-		err = im.checkRights(ctx, plan.Changes)
+		err = im.checkRights(ctx, &plan)
 	}
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
-	im.effects = im.effectsOf(ctx, plan)
+	im.effects = effectsOfImport(&plan)
 	return plan, nil
 }
 
-func (im *importer) effectsOf(ctx context.Context, plan recordfile.Plan) (effects []string) {
-	var rules []*policy.Rule
-	if len(plan.Harm.Anchors) > 0 {
-		if all, err := im.server.policies(ctx); err == nil { // a user with only @clients cannot read them
-			rules = all
-		}
-	}
+func effectsOfImport(plan *recordfile.Plan) (effects []string) {
 	add := func(verb string, n int, noun string) {
 		if n > 0 {
 			effects = append(effects, verb+" "+amount(int64(n), noun, noun+"s"))
@@ -137,18 +143,30 @@ func (im *importer) effectsOf(ctx context.Context, plan recordfile.Plan) (effect
 	}
 	add("deletes", plan.Deleted, "record")
 	add("revokes", plan.Harm.RevokedKeys, "API key")
-	add("moves", plan.Harm.MovedDates(rules), "billing date")
+	add("moves", plan.Harm.MovedDates, "billing date")
 	add("removes the tier of", plan.Harm.LostTiers, "client")
 	return effects
 }
 
 // readRecordFile reads the file at path, or stdin if path is -. It prints the file's notes only if it fails.
 func (c *call) readRecordFile(path string, o recordfile.Options) (name string, _ *recordfile.File, _ error) {
-	name, raw, err := readLargeArgument(path, c.Stdin)
-	if err != nil {
-		return "", nil, err
+	const tooLong = "%s is longer than 1 GiB; import it in parts"
+	name, source := "standard input", &io.LimitedReader{R: c.Stdin, N: maxImportFile + 1}
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", nil, err
+		}
+		defer f.Close() //nolint:errcheck // it was only read
+		if info, err := f.Stat(); err == nil && info.Size() > maxImportFile {
+			return "", nil, fmt.Errorf(tooLong, path)
+		}
+		name, source.R = path, f
 	}
-	file, err := recordfile.Read(raw, o)
+	file, err := recordfile.Read(source, o)
+	if source.N == 0 {
+		return "", nil, fmt.Errorf(tooLong, name)
+	}
 	if err != nil {
 		c.warn(name+": ", file.Notes)
 		return "", nil, fmt.Errorf("%s: %w", name, err)
@@ -156,53 +174,35 @@ func (c *call) readRecordFile(path string, o recordfile.Options) (name string, _
 	return name, file, nil
 }
 
-// readLargeArgument is like readArgument, but takes up to maxImportFile bytes and does not decode them.
-func readLargeArgument(path string, stdin io.Reader) (name string, raw []byte, err error) {
-	name, source := "standard input", stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return "", nil, err
-		}
-		defer f.Close() //nolint:errcheck // it was only read
-		name, source = path, f
-	}
-	raw, err = io.ReadAll(io.LimitReader(source, maxImportFile+1))
-	if len(raw) > maxImportFile {
-		err = fmt.Errorf("%s is longer than 1 GiB; import it in parts", name)
-	}
-	return name, raw, err
-}
-
 // checkRights asks the server about the clients that the user's key patterns hide, and for its warnings.
-func (im *importer) checkRights(ctx context.Context, changes []*recordfile.Change) error {
+func (im *importer) checkRights(ctx context.Context, plan *recordfile.Plan) error {
 	var problems recordfile.Problems
-	for len(changes) > 0 {
-		n, refused, err := im.sendBatch(ctx, changes, true)
+	for body, lines := range importBatches(plan) {
+		refused, err := im.sendBatch(ctx, body, true)
 		if err != nil {
 			return err
 		}
 		for _, r := range refused {
-			problems.Add(changes[min(r.Index, uint(n-1))].Line, errors.New(input.Visible(r.Detail)))
+			problems.Add(lines[min(r.Index, uint(len(lines)-1))], errors.New(input.Visible(r.Detail)))
 		}
-		changes = changes[n:]
 	}
 	return problems.Err()
 }
 
 // write makes the changes. Its error says how far it came.
-func (im *importer) write(ctx context.Context, changes []*recordfile.Change) error {
+func (im *importer) write(ctx context.Context, plan *recordfile.Plan) error {
 	im.server.beginBatch()
-	for done := 0; done < len(changes); {
-		n, _, err := im.sendBatch(ctx, changes[done:], false)
+	done := 0
+	for body, lines := range importBatches(plan) {
+		_, err := im.sendBatch(ctx, body, false)
 		if err != nil && done == 0 && !im.server.unknown {
 			return err
 		}
 		if err != nil {
 			return unfinishedError{fmt.Errorf("%w\nThe import stopped after %d of %d changes. Run it again to finish it",
-				err, done, len(changes))}
+				err, done, plan.Len())}
 		}
-		done += n
+		done += len(lines)
 	}
 	return nil
 }
@@ -220,19 +220,31 @@ type refusal struct {
 	Detail string
 }
 
-// sendBatch sends the first n changes, which fit into one request.
-func (im *importer) sendBatch(
-	ctx context.Context, changes []*recordfile.Change, dryRun bool,
-) (n int, _ []refusal, _ error) {
-	body, before := make([]byte, 0, maxBatchSize), byte('[')
-	for ; n < min(len(changes), policy.MaxRecordChanges) && len(body) < maxBatchSize; n++ {
-		body = recordjson.AppendChange(append(body, before), &changes[n].RecordChange)
-		before = ','
+// importBatches iterates over the bodies of a plan's requests, each with the line of each of its changes.
+func importBatches(plan *recordfile.Plan) iter.Seq2[[]byte, []int] {
+	return func(yield func([]byte, []int) bool) {
+		var body []byte
+		var lines []int
+		left := plan.Len()
+		for c := range plan.Changes {
+			body = recordjson.AppendChange(append(body, ','), &c.RecordChange)
+			lines = append(lines, c.Line)
+			if left--; left > 0 && len(lines) < policy.MaxRecordChanges && len(body) < maxBatchSize {
+				continue
+			}
+			if !yield(slices.Concat([]byte("["), body[1:], []byte("]")), lines) {
+				return
+			}
+			body, lines = body[:0], lines[:0]
+		}
 	}
+}
+
+func (im *importer) sendBatch(ctx context.Context, body []byte, dryRun bool) ([]refusal, error) {
 	q := request{
 		method: http.MethodPatch, path: clientsPath, retry: true,
 		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}},
-		body:    append(body, ']'),
+		body:    body,
 		changes: !dryRun,
 	}
 	var result struct {
@@ -240,10 +252,10 @@ func (im *importer) sendBatch(
 		Warnings []string
 	}
 	if _, err := im.server.decode(ctx, q, "refused", &result); err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	im.warnings = append(im.warnings, result.Warnings...)
 	slices.Sort(im.warnings)
 	im.warnings = slices.Compact(im.warnings)
-	return n, result.Refused, nil
+	return result.Refused, nil
 }

@@ -65,8 +65,8 @@ func Read(r io.Reader, name string) (File, error) {
 func Decode(raw []byte) (text []byte, err error) {
 	text = raw
 	if order := utf16Order(raw); order != nil {
-		if text, err = fromUTF16(raw, order); err != nil {
-			return nil, err
+		if text, raw = fromUTF16(raw, order); len(raw) > 0 {
+			return nil, errNotUTF16(LineAt(text, len(text)))
 		}
 	}
 	lineEnd := "\r\n"
@@ -91,8 +91,9 @@ func utf16Order(raw []byte) binary.ByteOrder {
 	return nil
 }
 
-func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
-	text := make([]byte, 0, len(raw)/2)
+// fromUTF16 decodes raw up to the first character that is invalid or incomplete.
+func fromUTF16(raw []byte, order binary.ByteOrder) (text, rest []byte) {
+	text = make([]byte, 0, len(raw)/2)
 	for len(raw) >= 2 {
 		c, size := rune(order.Uint16(raw)), 2
 		if utf16.IsSurrogate(c) && len(raw) >= 4 {
@@ -103,10 +104,11 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 		}
 		text, raw = utf8.AppendRune(text, c), raw[size:]
 	}
-	if len(raw) > 0 {
-		return nil, fmt.Errorf("line %d: the text is neither UTF-8 nor valid UTF-16; save it as UTF-8", LineAt(text, len(text)))
-	}
-	return text, nil
+	return text, raw
+}
+
+func errNotUTF16(line int) error {
+	return fmt.Errorf("line %d: the text is neither UTF-8 nor valid UTF-16; save it as UTF-8", line)
 }
 
 // LineAt returns the number of the line that contains a byte offset, starting at 1.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/bits"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +16,10 @@ import (
 var errNoDate = errors.New("must be a date from 1970 to 2199 with an optional time and Z, UTC or an offset, " +
 	"such as 2026-01-31 or 2026-01-31T09:00+01:00, or Unix seconds")
 
+var errAmbiguous = errors.New("is ambiguous")
+
+const maxKnownDates = 20_000
+
 var (
 	// utcHeader matches "Created (UTC)" and created_utc, but not "Created (UTC+1)".
 	utcHeader = regexp.MustCompile(`(?i)[ _(\[](UTC|GMT)[)\]]?$`)
@@ -25,7 +30,7 @@ var (
 // anchorReader is the state of reading the column anchor.
 type anchorReader struct {
 	given   dateOrders // by --date-order, or 0
-	settled dateOrders // by an earlier pass over the file, or 0
+	settled dateOrders // by all dates of the file, or 0
 	inUTC   bool       // the header says so
 	zone    func() (*time.Location, error)
 	known   map[string]string // results of read, because many clients share a date
@@ -71,12 +76,14 @@ func (r *anchorReader) read(text string, line int) (string, error) {
 	case 0:
 		return "", fmt.Errorf("%s is not in the order of --date-order", text)
 	case 1:
-		r.known[text] = meanings[0]
+		if len(r.known) < maxKnownDates {
+			r.known[strings.Clone(text)] = meanings[0] // text would keep its whole row in memory
+		}
 		return meanings[0], nil
 	}
 	r.ambiguous = true
-	return "", fmt.Errorf("%s is ambiguous; write %s, or import with --date-order dmy, mdy or ymd",
-		text, strings.Join(meanings, " or "))
+	return "", fmt.Errorf("%s %w; write %s, or import with --date-order dmy, mdy or ymd",
+		text, errAmbiguous, strings.Join(meanings, " or "))
 }
 
 // learn rules out the orders in which a date has no meaning.
@@ -94,6 +101,21 @@ func (r *anchorReader) learn(readings []reading, text string, line int) {
 		r.conflict = fmt.Errorf("the anchors %s and %s have day and month in different orders", r.witness, date)
 	}
 	r.witness = date
+}
+
+// settleDates reads the ambiguous anchors again, because the date that settles the order may be the last.
+func (f *File) settleDates() {
+	if left := anyOrder &^ f.anchors.ruledOut; f.anchors.ambiguous && bits.OnesCount8(uint8(left)) == 1 {
+		f.anchors.settled = left
+	}
+	f.undated.drain(func(row *Change) {
+		var err error
+		if *row.Anchor, err = f.anchors.read(*row.Anchor, row.Line); err != nil {
+			f.problems.Add(row.Line, fmt.Errorf("%s %w", anchorColumn, err))
+		} else if err := f.add(row); err != nil {
+			f.problems.Add(row.Line, err)
+		}
+	})
 }
 
 // checkAnchors judges the column as a whole. Mixed orders are an error only if some date depends on the order.

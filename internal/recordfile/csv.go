@@ -13,8 +13,10 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// maxHeaderLine is the last line in which the header is looked for.
-const maxHeaderLine = 100
+const (
+	maxHeaderLine = 100     // the last line in which the header is looked for
+	maxHeader     = 1 << 20 // bytes of the header, and of the lines above it
+)
 
 // header is a row that names the column client.
 type header struct {
@@ -24,8 +26,8 @@ type header struct {
 	guessed   bool // it names no other known column, so it may be a row of data
 }
 
-func newCSVReader(text []byte, separator rune) *csv.Reader {
-	r := csv.NewReader(bytes.NewReader(text))
+func newCSVReader(text io.Reader, separator rune) *csv.Reader {
+	r := csv.NewReader(text)
 	r.Comma = separator
 	r.FieldsPerRecord = -1
 	r.TrimLeadingSpace = separator != '\t' // it would also trim the tabs of empty cells
@@ -36,11 +38,11 @@ func newCSVReader(text []byte, separator rune) *csv.Reader {
 // findHeader returns the first row that names client and another column. Without one it returns the
 // widest row that names client, because a title may be "Client" too. A line sep=; needs no special case.
 func (o *Options) findHeader(text []byte) (best header) {
-	const maxHeader = 1 << 20 // bytes; bounds the search after a quote that does not end
 	offset, lines := 0, 0
 	for line := range bytes.Lines(text) {
 		for _, separator := range ",;\t|" {
-			cells, err := newCSVReader(text[offset:min(len(text), offset+maxHeader)], separator).Read()
+			row := bytes.NewReader(text[offset:min(len(text), offset+maxHeader)])
+			cells, err := newCSVReader(row, separator).Read()
 			known := o.knownColumns(cells)
 			switch {
 			case err != nil || !slices.Contains(known, clientColumn):
@@ -51,7 +53,7 @@ func (o *Options) findHeader(text []byte) (best header) {
 			}
 		}
 		offset += len(line)
-		if lines++; lines == maxHeaderLine {
+		if lines++; lines == maxHeaderLine || offset > maxHeader {
 			break
 		}
 	}
@@ -66,7 +68,8 @@ type table struct {
 	unnamed []bool   // the column has no header, and no value so far
 }
 
-func (f *File) readCSV(text []byte) error {
+// readCSV reads a file that begins with text, which includes the header.
+func (f *File) readCSV(text []byte, rest io.Reader) error {
 	t := table{header: f.options.findHeader(text)}
 	if chosen := f.options.headers[clientColumn]; t.cells == nil && chosen != "" {
 		return fmt.Errorf("--column client: none of the first %d lines has the header %q", maxHeaderLine, chosen)
@@ -77,7 +80,7 @@ func (f *File) readCSV(text []byte) error {
 			"If the column has another name, import with --column client=HEADER", maxHeaderLine)
 	}
 	above := input.LineAt(text, t.offset) - 1
-	r := newCSVReader(text[t.offset:], t.separator)
+	r := newCSVReader(io.MultiReader(bytes.NewReader(text[t.offset:]), rest), t.separator)
 	_, _ = r.Read() // findHeader has read this row
 	headerLine, _ := r.FieldPos(0)
 	if len(bytes.TrimSpace(text[:t.offset])) > 0 {
@@ -94,6 +97,9 @@ func (f *File) readCSV(text []byte) error {
 		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
 			f.problems.Add(above+bad.StartLine, fmt.Errorf(`%w; put the cell in quotes, and write " in it as ""`, bad.Err))
 			continue
+		}
+		if err != nil {
+			return err
 		}
 		line, _ := r.FieldPos(0)
 		if err := f.readCells(&t, cells, above+line); err != nil {

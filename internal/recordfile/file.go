@@ -7,15 +7,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/bits"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
 
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
@@ -26,8 +23,8 @@ type File struct {
 	Notes []string // what was skipped or guessed
 
 	options  Options
-	clients  []*Change // in the order of their first rows, until Read sorts them by name
-	byName   map[string]*Change
+	rows     rowList // sorted at the end of Read
+	undated  rowList // the rows with an ambiguous anchor, until all dates are known
 	anchors  anchorReader
 	problems Problems
 
@@ -38,8 +35,8 @@ type File struct {
 type Change struct {
 	policy.RecordChange
 
-	Line     int   // of the client's first row
-	keyLines []int // of each of AddKeys
+	Line    int  // of the client's first row
+	undated bool // Anchor is still the text of the cell
 }
 
 // jsonStart matches the start of an object or a list of objects, but not a title in brackets.
@@ -47,61 +44,49 @@ var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*[{\]])`)
 
 // Read reads a file in either format. It fails if no row can be read; Plan reports the errors of single
 // rows. Even after an error, the File has its Notes.
-func Read(raw []byte, o Options) (*File, error) {
+func Read(source io.Reader, o Options) (*File, error) {
 	if o.Zone == nil {
 		o.Zone = func() (*time.Location, error) { return time.UTC, nil }
 	}
-	o.Zone = sync.OnceValues(o.Zone)
-	f, err := readRows(raw, o, 0)
-	if left := anyOrder &^ f.anchors.ruledOut; f.anchors.ambiguous && bits.OnesCount8(uint8(left)) == 1 {
-		f, err = readRows(raw, o, left) // the date that settles the order may be the last
+	if o.Rules == nil {
+		o.Rules = func() []*policy.Rule { return nil }
 	}
+	f := &File{options: o}
+	f.anchors = anchorReader{given: o.order, zone: sync.OnceValues(o.Zone), known: map[string]string{}}
+	text := &textReader{blocks: input.NewBlocks(source, blockSize)}
+	err := f.readRows(text)
+	if text.err != nil && !errors.Is(text.err, io.EOF) {
+		return &File{}, text.err
+	}
+	if text.otherLine > 0 {
+		note := fmt.Sprintf("line %d is not UTF-8, so the file is read as Windows-1252", text.otherLine)
+		f.Notes = slices.Insert(f.Notes, 0, note)
+	}
+	f.settleDates()
 	if err == nil {
 		err = f.checkAnchors()
 	}
+	f.rows.sort()
+	for first := range f.rows.firsts() {
+		if f.rows.continues(first + 1) {
+			f.client(first) // reports the rows that disagree
+		}
+	}
 	f.noteListsOfKeys()
 	f.noteOddNames()
-	slices.SortFunc(f.clients, func(a, b *Change) int { return strings.Compare(a.Name, b.Name) })
 	return f, err
 }
 
-func readRows(raw []byte, o Options, settled dateOrders) (*File, error) {
-	f := &File{options: o, byName: map[string]*Change{}}
-	f.anchors = anchorReader{given: o.order, settled: settled, zone: o.Zone, known: map[string]string{}}
-	text, err := f.decode(raw)
+func (f *File) readRows(text io.Reader) error {
+	const startSize = 2 * maxHeader
+	start, err := io.ReadAll(io.LimitReader(text, startSize))
 	switch {
-	case err != nil || len(bytes.TrimSpace(text)) == 0:
-		return f, err
-	case jsonStart.Match(text):
-		return f, f.readJSON(text)
+	case err != nil || len(start) < startSize && len(bytes.TrimSpace(start)) == 0:
+		return err
+	case jsonStart.Match(start):
+		return f.readJSON(io.MultiReader(bytes.NewReader(start), text))
 	}
-	return f, f.readCSV(text)
-}
-
-// decode returns the file as UTF-8 with \n at the end of lines.
-func (f *File) decode(raw []byte) ([]byte, error) {
-	switch {
-	case bytes.HasPrefix(raw, []byte("PK\x03\x04")), bytes.HasPrefix(raw, []byte("\xd0\xcf\x11\xe0")):
-		return nil, errors.New(`this is a workbook (.xlsx, .xls, .ods) or a ZIP archive; save the sheet as "CSV UTF-8"`)
-	case input.IsGzip(raw):
-		return nil, errors.New("this file is compressed; use gunzip -c FILE | rlserver clients import -")
-	}
-	text, err := input.Decode(raw)
-	if err != nil {
-		return nil, err
-	}
-	if bytes.IndexByte(text, '\r') >= 0 { // no value may contain it, so it ends a line
-		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
-	}
-	if utf8.Valid(text) {
-		return text, nil
-	}
-	line := input.LineAt(text, bytes.IndexRune(text, utf8.RuneError))
-	if bytes.ContainsFunc(text, func(c rune) bool { return c >= utf8.RuneSelf && c != utf8.RuneError }) {
-		return nil, fmt.Errorf("line %d is not UTF-8, but other text is; save the whole file as UTF-8", line)
-	}
-	f.notef("line %d is not UTF-8, so the file is read as Windows-1252", line)
-	return charmap.Windows1252.NewDecoder().Bytes(text)
+	return f.readCSV(start, text)
 }
 
 func (f *File) notef(format string, args ...any) {
@@ -126,15 +111,24 @@ func (f *File) noteListsOfKeys() {
 
 // noteOddNames notes the names that are valid, but more often a mistake.
 func (f *File) noteOddNames() {
-	for i, c := range f.clients {
-		plain := strings.ToLower(strings.TrimSpace(c.Name))
-		switch {
-		case plain != c.Name && f.byName[plain] != nil:
-			f.notef("the clients in lines %d and %d differ only in case or spaces, and get two records",
-				c.Line, f.byName[plain].Line)
-		case i == len(f.clients)-1 && (plain == "total" || plain == "grand total" || plain == "sum"):
-			f.notef("line %d looks like a total, and is read as a client", c.Line)
+	var lastName string
+	lastLine := 0
+	for first := range f.rows.firsts() {
+		row := f.rows.head(first)
+		plain := strings.ToLower(strings.TrimSpace(string(row.name)))
+		if row.line > lastLine {
+			lastName, lastLine = plain, row.line
 		}
+		if plain == string(row.name) {
+			continue
+		}
+		if other, found := f.rows.find(plain); found {
+			f.notef("the clients in lines %d and %d differ only in case or spaces, and get two records",
+				row.line, f.rows.head(other).line)
+		}
+	}
+	if lastName == "total" || lastName == "grand total" || lastName == "sum" {
+		f.notef("line %d looks like a total, and is read as a client", lastLine)
 	}
 }
 

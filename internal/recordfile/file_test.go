@@ -25,16 +25,16 @@ func withKeys(text string) string {
 
 // imported returns existing after the changes of a file.
 func imported(existing *policy.Records, text string, replace bool) (*policy.Records, Plan, []string, error) {
-	f, err := Read([]byte(text), Options{})
+	f, err := Read(strings.NewReader(text), Options{})
 	if err != nil {
 		return nil, Plan{}, f.Notes, err
 	}
-	plan, err := f.Plan(existing, replace)
+	plan, err := f.Plan(existing.From(""), replace)
 	if err != nil {
 		return nil, plan, f.Notes, err
 	}
 	records := existing.Copy()
-	for _, c := range plan.Changes {
+	for c := range plan.Changes {
 		if _, err := records.Apply(&c.RecordChange, 1, 0); err != nil {
 			panic(fmt.Sprint("a planned change fails: ", err))
 		}
@@ -239,8 +239,8 @@ func expectRoundTrip(t *testing.T, records *policy.Records) {
 		if got := exported(restored, WriteJSONLines); err != nil || got != want {
 			t.Errorf("%q is read as %s, %v, want %s", file, got, err, want)
 		}
-		if _, plan, _, err := imported(records, file, false); err != nil || len(plan.Changes) > 0 {
-			t.Errorf("%q makes %d changes, %v", file, len(plan.Changes), err)
+		if _, plan, _, err := imported(records, file, false); err != nil || plan.Len() > 0 {
+			t.Errorf("%q makes %d changes, %v", file, plan.Len(), err)
 		}
 	}
 }
@@ -257,8 +257,8 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, plan, _, err := imported(records, string(raw), false); err != nil || len(plan.Changes) > 0 {
-			t.Errorf("a second import makes %d changes, %v", len(plan.Changes), err)
+		if _, plan, _, err := imported(records, string(raw), false); err != nil || plan.Len() > 0 {
+			t.Errorf("a second import makes %d changes, %v", plan.Len(), err)
 		}
 		expectRoundTrip(t, records)
 	})

@@ -32,8 +32,11 @@ func TestMovedDates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := Harm{Anchors: map[AnchorChange]int{{c.before, c.after}: 3}}
-		if got := h.MovedDates(rules); got != c.want {
+		h := newHarm(func() []*policy.Rule { return rules })
+		for range 3 {
+			h.count(&policy.Record{Anchor: c.before}, &policy.Record{Anchor: c.after})
+		}
+		if got := h.MovedDates; got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

@@ -3,6 +3,7 @@ package recordfile
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -19,21 +20,32 @@ type jsonRows struct {
 	file    *File
 	columns map[string]string // by field
 
-	text         []byte
-	offset, line int // a position in text, and its line
+	text *lineCounter
+	line int // of row
 
 	row     *Change
 	seen    map[string]bool // the columns of row
 	invalid error           // the first error in a value of row
 }
 
-func (f *File) readJSON(text []byte) error {
-	r := jsonRows{
-		Reader: recordjson.NewReader(text), file: f, columns: map[string]string{}, text: text, line: 1,
-		seen: map[string]bool{},
-	}
-	end := int64(len(bytes.TrimRight(text, " \t\n")))
-	for r.InputOffset() < end {
+// lineCounter counts the ends of lines that are read.
+type lineCounter struct {
+	io.Reader
+
+	ended int
+}
+
+// Read implements io.Reader. It reads little at a time, because readRow counts the lines that are buffered.
+func (c *lineCounter) Read(b []byte) (int, error) {
+	n, err := c.Reader.Read(b[:min(len(b), 4<<10)])
+	c.ended += bytes.Count(b[:n], []byte("\n"))
+	return n, err
+}
+
+func (f *File) readJSON(text io.Reader) error {
+	r := jsonRows{file: f, columns: map[string]string{}, text: &lineCounter{Reader: text}, seen: map[string]bool{}}
+	r.Reader = recordjson.NewStreamReader(r.text)
+	for r.PeekKind() != 0 || len(bytes.TrimLeft(r.UnreadBuffer(), " \t\n")) > 0 {
 		var err error
 		if r.PeekKind() == '[' {
 			err = r.List(r.readRow)
@@ -45,7 +57,7 @@ func (f *File) readJSON(text []byte) error {
 			break
 		}
 	}
-	if len(f.clients) == 0 {
+	if f.rows.len()+f.undated.len() == 0 {
 		f.Notes = nil // the file has another form, in which the names of fields may be keys
 		return nil
 	}
@@ -53,9 +65,8 @@ func (f *File) readJSON(text []byte) error {
 }
 
 func (r *jsonRows) readRow() error {
-	start := len(r.text) - len(bytes.TrimLeft(r.text[r.InputOffset():], ", \t\n"))
-	r.line += bytes.Count(r.text[r.offset:start], []byte("\n"))
-	r.offset = start
+	ahead := bytes.TrimLeft(r.UnreadBuffer(), ", \t\n") // the caller has peeked at the row
+	r.line = 1 + r.text.ended - bytes.Count(ahead, []byte("\n"))
 	r.row, r.invalid = &Change{Line: r.line}, nil
 	clear(r.seen)
 	if err := r.Object(r.readField); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // Options says how to read the export of another system.
@@ -16,6 +17,8 @@ type Options struct {
 	// Zone returns the time zone in which the policies read anchors. It is called at most once, and only if an
 	// anchor is an instant. nil means UTC.
 	Zone func() (*time.Location, error)
+	// Rules returns the policies. Plan calls it at most once, and only if an anchor changes. nil means none.
+	Rules func() []*policy.Rule
 
 	headers map[string]string // by column
 	order   dateOrders

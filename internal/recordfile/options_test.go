@@ -20,7 +20,7 @@ func readExport(text string, flags ...string) (csv string, notes []string, _ err
 			return "", nil, err
 		}
 	}
-	f, err := Read([]byte(text), o)
+	f, err := Read(strings.NewReader(text), o)
 	if err != nil {
 		return "", f.Notes, err
 	}

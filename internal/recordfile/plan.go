@@ -3,6 +3,7 @@ package recordfile
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/rlserver/rlserver/policy"
@@ -10,88 +11,141 @@ import (
 
 // Plan is what importing a file does.
 type Plan struct {
-	// Changes has the deletions first, because they may free keys. Each part is sorted by name. Every
-	// change may be repeated.
-	Changes []*Change
-
 	Added, Changed, Unchanged, Deleted int
 
 	Harm Harm
+
+	file     *File
+	outcomes []outcome // by the first row of a client
+	omitted  rowList   // the names of the records to delete
 }
 
-// Plan applies the file to a copy of existing. With replace, it deletes the records that the file omits.
-// The error lists the invalid rows, or else those that conflict with each other or with a record.
-func (f *File) Plan(existing *policy.Records, replace bool) (Plan, error) {
-	records := existing.Copy()
-	p, err := f.apply(existing, records, replace)
-	p.Harm = findHarm(p.Changes, existing, records)
-	return p, err
+type outcome uint8
+
+const (
+	added outcome = iota
+	changed
+	unchanged
+)
+
+// Len returns the number of changes.
+func (p *Plan) Len() int { return p.Added + p.Changed + p.Deleted }
+
+// Changes iterates over the deletions, which may free keys, and then over the other changes by name. Every
+// change may be repeated.
+func (p *Plan) Changes(yield func(*Change) bool) {
+	for i := range p.omitted.len() {
+		c := p.omitted.at(i)
+		c.Delete = true
+		if !yield(c) {
+			return
+		}
+	}
+	for first := range p.file.rows.firsts() {
+		if p.outcomes[first] != unchanged && !yield(p.file.client(first)) {
+			return
+		}
+	}
+}
+
+// planner is the state of making a Plan.
+type planner struct {
+	Plan
+
+	keys      keyIndex
+	conflicts Problems
+}
+
+// Plan compares the file with the existing records, of which it keeps none. With replace, it deletes those that the
+// file omits. The error lists the invalid rows, or else those that conflict with each other or with a record.
+func (f *File) Plan(existing iter.Seq[policy.Record], replace bool) (Plan, error) {
+	if err := f.problems.Err(); err != nil {
+		return Plan{}, err
+	}
+	if replace && f.rows.len() == 0 {
+		return Plan{}, errors.New("the file has no rows, so --replace would delete all records")
+	}
+	p := planner{Plan: Plan{file: f, outcomes: make([]outcome, f.rows.len()), Harm: newHarm(f.options.Rules)}}
+	p.keys = indexKeys(&f.rows, &p.conflicts)
+	total := 0
+	for record := range existing {
+		total++
+		switch first, listed := f.rows.find(record.Name); {
+		case listed:
+			p.change(&record, first)
+		case replace:
+			p.delete(&record)
+		default:
+			p.keepKeys(&record, nil)
+		}
+	}
+	for first := range f.rows.firsts() {
+		if p.outcomes[first] == added {
+			p.Added++
+			p.preview(f.client(first), &policy.Record{})
+		}
+	}
+	if total += p.Added - p.Deleted; total > policy.MaxRecords {
+		return Plan{}, fmt.Errorf("there would be %d records; at most %d records are allowed", total, policy.MaxRecords)
+	}
+	return p.Plan, p.conflicts.Err()
+}
+
+// change compares a record with its rows.
+func (p *planner) change(record *policy.Record, first int) {
+	c := p.file.client(first)
+	p.keepKeys(record, c.AddKeys)
+	if after, differs := p.preview(c, record); differs {
+		p.outcomes[first] = changed
+		p.Changed++
+		p.Harm.count(record, &after)
+	} else {
+		p.outcomes[first] = unchanged
+		p.Unchanged++
+	}
+}
+
+func (p *planner) preview(c *Change, record *policy.Record) (after policy.Record, differs bool) {
+	after, differs, err := c.Preview(*record)
+	if err != nil {
+		p.conflicts.Add(c.Line, err)
+	}
+	return after, differs
+}
+
+// keepKeys reports the rows that take a key from a record. indexKeys has checked the keys that its own rows list.
+func (p *planner) keepKeys(record *policy.Record, listed []policy.KeyHash) {
+	for _, key := range record.Keys {
+		if slices.Contains(listed, key) {
+			continue
+		}
+		if row, _ := p.keys.find(key[:]); row.name != nil {
+			p.conflicts.Add(row.line, fmt.Errorf("the API key belongs to client %q; revoke it there first", record.Name))
+		}
+	}
+}
+
+func (p *planner) delete(record *policy.Record) {
+	p.Deleted++
+	p.omitted.add(&Change{RecordChange: policy.RecordChange{Name: record.Name}})
+	for _, key := range record.Keys {
+		if heir, _ := p.keys.find(key[:]); heir.name == nil {
+			p.Harm.RevokedKeys++
+		}
+	}
 }
 
 // Records returns what an import into an empty server stores. It fails as Plan does.
 func (f *File) Records() (*policy.Records, error) {
 	records := (*policy.Records)(nil).Copy()
-	_, err := f.apply(nil, records, false)
-	return records, err
-}
-
-// apply changes records, which is a copy of existing.
-func (f *File) apply(existing, records *policy.Records, replace bool) (p Plan, err error) {
-	if err := f.problems.Err(); err != nil {
-		return p, err
+	plan, err := f.Plan(records.From(""), false)
+	if err != nil {
+		return nil, err
 	}
-	if replace {
-		if len(f.clients) == 0 {
-			return p, errors.New("the file has no rows, so --replace would delete all records")
-		}
-		p.Changes = f.deleteOmitted(existing, records)
-		p.Deleted = len(p.Changes)
-	}
-	const changed = 1<<64 - 1 // a version that no existing record has
-	var conflicts Problems
-	for _, c := range f.clients {
-		result, err := records.Apply(&c.RecordChange, changed, 0)
-		switch {
-		case err != nil:
-			conflicts.Add(f.locate(c, records, err))
-			continue
-		case result.Version != changed:
-			p.Unchanged++
-			continue
-		case result.Existed:
-			p.Changed++
-		default:
-			p.Added++
-		}
-		p.Changes = append(p.Changes, c)
-	}
-	return p, conflicts.Err()
-}
-
-// deleteOmitted deletes the existing records without a row from records, and returns those changes.
-func (f *File) deleteOmitted(existing, records *policy.Records) (all []*Change) {
-	for record := range existing.From("") {
-		if f.byName[record.Name] == nil {
-			c := &Change{RecordChange: policy.RecordChange{Name: record.Name, Delete: true}}
-			_, _ = records.Apply(&c.RecordChange, 0, 0) // deleting a record cannot fail
-			all = append(all, c)
+	for c := range plan.Changes {
+		if _, err := records.Apply(&c.RecordChange, 1, 0); err != nil {
+			return nil, err
 		}
 	}
-	return all
-}
-
-// locate returns the line and the reason for which records refused c with err.
-func (f *File) locate(c *Change, records *policy.Records, err error) (line int, _ error) {
-	for i, key := range c.AddKeys {
-		name, taken := records.Owner(key)
-		if !taken || name == c.Name {
-			continue
-		}
-		if other := f.byName[name]; other != nil && slices.Contains(other.AddKeys, key) {
-			a, b := c.keyLines[i], other.keyLines[slices.Index(other.AddKeys, key)]
-			return max(a, b), fmt.Errorf("another client has the same API key in line %d", min(a, b))
-		}
-		return c.keyLines[i], fmt.Errorf("the API key belongs to client %q; revoke it there first", name)
-	}
-	return c.Line, err
+	return records, nil
 }

@@ -106,7 +106,9 @@ func (f *File) set(row *Change, column, text string) error {
 		row.Tier = new(text)
 	case anchorColumn:
 		anchor, err := f.anchors.read(text, row.Line)
-		if err != nil {
+		if row.undated = errors.Is(err, errAmbiguous); row.undated {
+			anchor = text
+		} else if err != nil {
 			return err
 		}
 		row.Anchor = &anchor
@@ -116,12 +118,16 @@ func (f *File) set(row *Change, column, text string) error {
 		}
 		return row.addKey(column, text)
 	default:
-		if row.Attrs == nil {
-			row.Attrs = map[string]string{}
-		}
-		row.Attrs[strings.TrimPrefix(column, attrPrefix)] = text
+		row.setAttr(strings.TrimPrefix(column, attrPrefix), text)
 	}
 	return nil
+}
+
+func (c *Change) setAttr(name, value string) {
+	if c.Attrs == nil {
+		c.Attrs = map[string]string{}
+	}
+	c.Attrs[name] = value
 }
 
 func (c *Change) addKey(column, text string) (err error) {
@@ -138,11 +144,10 @@ func (c *Change) addKey(column, text string) (err error) {
 		return errors.New(invalid.Msg)
 	}
 	c.AddKeys = append(c.AddKeys, key)
-	c.keyLines = append(c.keyLines, c.Line)
 	return nil
 }
 
-// add adds a row to the earlier rows of its client.
+// add keeps a row, unless it is invalid.
 func (f *File) add(row *Change) error {
 	if row.Name == "" {
 		if chosen := f.options.headers[clientColumn]; chosen != "" {
@@ -150,15 +155,27 @@ func (f *File) add(row *Change) error {
 		}
 		return errors.New("client is empty")
 	}
+	if row.undated {
+		f.undated.add(row)
+		return nil
+	}
 	if err := row.Check(); err != nil {
 		return err
 	}
-	if earlier := f.byName[row.Name]; earlier != nil {
-		return earlier.merge(row)
-	}
-	f.byName[row.Name] = row
-	f.clients = append(f.clients, row)
+	f.rows.add(row)
 	return nil
+}
+
+// client returns what all rows of a client say, given its first. A row that disagrees becomes a problem.
+func (f *File) client(first int) *Change {
+	c := f.rows.at(first)
+	for i := first + 1; f.rows.continues(i); i++ {
+		row := f.rows.at(i)
+		if err := c.merge(row); err != nil {
+			f.problems.Add(row.Line, err)
+		}
+	}
+	return c
 }
 
 // merge adds a later row to c. An empty value gives way to any other.
@@ -192,7 +209,6 @@ func (c *Change) merge(row *Change) error {
 			return fmt.Errorf("a client may have at most %d API keys", policy.MaxRecordKeys)
 		}
 		c.AddKeys = append(c.AddKeys, key)
-		c.keyLines = append(c.keyLines, row.Line)
 	}
 	return nil
 }

@@ -22,6 +22,9 @@ type Reader struct{ *jsontext.Decoder }
 // NewReader returns a Reader of text.
 func NewReader(text []byte) Reader { return Reader{jsontext.NewDecoder(bytes.NewBuffer(text))} }
 
+// NewStreamReader returns a Reader of a text that is too long to keep.
+func NewStreamReader(text io.Reader) Reader { return Reader{jsontext.NewDecoder(text)} }
+
 // Object reads an object. field is called with each name, and must read the value.
 func (r Reader) Object(field func(name string) error) error {
 	return r.between('{', '}', "an object", func() error {
