@@ -13,9 +13,9 @@ import (
 type Blocks struct {
 	source *bufio.Reader
 	order  binary.ByteOrder // nil unless the text is UTF-16
-	begun  bool
-	held   []byte // the end of the last block, whose meaning may depend on what follows
-	lines  int    // that have ended in the blocks so far
+	begun  bool             // some block had text
+	held   []byte           // the end of the last block, whose meaning may depend on what follows
+	lines  int              // that have ended in the blocks so far
 }
 
 // NewBlocks returns Blocks that read size bytes of r at a time.
@@ -27,7 +27,7 @@ func (b *Blocks) Next() (text []byte, line int, err error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, 0, err
 	}
-	if !b.begun {
+	if b.held == nil { // the first block
 		b.order = utf16Order(raw)
 	}
 	var rest []byte
@@ -49,7 +49,7 @@ func (b *Blocks) Next() (text []byte, line int, err error) {
 	if !b.begun {
 		text = bytes.TrimLeft(text, "\ufeff")
 	}
-	b.begun = true
+	b.begun = b.begun || len(text) > 0
 	line = b.lines + 1
 	b.lines += bytes.Count(text, []byte("\n"))
 	if last && len(rest) > 0 {
