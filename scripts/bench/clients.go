@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -155,12 +156,32 @@ func (b *bench) writeRecords(n int) (string, error) {
 	return file, os.WriteFile(file, text, 0o600)
 }
 
-// importFile runs "rlserver clients import", and returns the CPU seconds of that command.
-func (b *bench) importFile(ctx context.Context, node *process, file string) (cpu float64, err error) {
+// commandCost is what a run of a subcommand took.
+type commandCost struct {
+	cpu  float64 // seconds
+	peak int64   // resident bytes
+}
+
+// importFile runs "rlserver clients import".
+func (b *bench) importFile(ctx context.Context, node *process, file string) (cost commandCost, err error) {
 	b.logf("importing %s", filepath.Base(file))
 	cmd := command(ctx, b.programs[rlserver], "clients", "import", "--url", node.adminURL, file)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("clients import: %w\n%s", err, bytes.TrimSpace(out))
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		return cost, err
 	}
-	return (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), nil
+	// The peak that Wait reports is at least that of this program, so /proc is read until the command has ended.
+	for wait(ctx, 10*time.Millisecond) == nil {
+		peak, ended := peakBytes(cmd.Process.Pid)
+		if ended != nil {
+			break
+		}
+		cost.peak = peak
+	}
+	if err := cmd.Wait(); err != nil {
+		return cost, fmt.Errorf("clients import: %w\n%s", err, bytes.TrimSpace(out.Bytes()))
+	}
+	cost.cpu = (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()
+	return cost, nil
 }

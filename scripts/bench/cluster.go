@@ -20,8 +20,8 @@ const (
 	maxFallbacks = 0.001
 )
 
-// cluster compares requests that go directly to the key's owner with requests to any node, and with
-// a Redis Cluster.
+// cluster compares requests that go directly to the key's owner with requests to any node, with a single
+// node, and with a Redis Cluster.
 func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 	var targets []*target
 	for _, r := range rows {
@@ -43,13 +43,18 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 			return "", err
 		}
 		r.counter = "fallbacks"
+		r.label = "one node"
+		alone, err := b.startFilled(ctx, []row{r})
+		if err != nil {
+			return "", err
+		}
 		direct := &target{row: r, servers: nodes, load: b.turn(ownedKeys(r.command, owned))}
 		anyNode := &target{row: r, servers: nodes, load: b.turn(randomKeys(r.command, b.keys))}
 		direct.label, anyNode.label = "direct", "any key on any node"
 		if err := b.fill(ctx, anyNode); err != nil {
 			return "", err
 		}
-		targets = append(targets, direct, anyNode)
+		targets = append(targets, alone[0], direct, anyNode)
 	}
 	if err := wait(ctx, 2*tailTime); err != nil {
 		return "", err
@@ -63,7 +68,7 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 		}
 	}
 	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets,
-		over(targets, redis, "INCREX"), over(targets, rlserver, "direct")), nil
+		over(targets, redis, "INCREX"), over(targets, rlserver, "one node"), over(targets, rlserver, "direct")), nil
 }
 
 // startCluster starts three nodes and waits until each owns a third of the slots. It also returns

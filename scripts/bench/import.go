@@ -23,7 +23,8 @@ const (
 type importSample struct {
 	seconds float64 // until every process has all records
 
-	commandCPU, leaderCPU, followerCPU, gatewayCPU float64 // seconds; of the busier follower
+	command                            commandCost
+	leaderCPU, followerCPU, gatewayCPU float64 // seconds; of the busier follower
 
 	resident, peak    float64 // largest growth of a node or the gateway, in bytes per record
 	lapses, fallbacks float64
@@ -65,7 +66,8 @@ func importLines(small, large []importSample) [][]string {
 	}
 	return [][]string{
 		medians("until every process has all records, s", func(s importSample) float64 { return s.seconds }),
-		medians("CPU s of the command", func(s importSample) float64 { return s.commandCPU }),
+		medians("CPU s of the command", func(s importSample) float64 { return s.command.cpu }),
+		medians("peak MB of the command", func(s importSample) float64 { return float64(s.command.peak) / 1e6 }),
 		medians("CPU s of the leader", func(s importSample) float64 { return s.leaderCPU }),
 		medians("CPU s of the busier follower", func(s importSample) float64 { return s.followerCPU }),
 		medians("CPU s of the gateway", func(s importSample) float64 { return s.gatewayCPU }),
@@ -90,8 +92,10 @@ func (b *bench) importOnce(ctx context.Context, records int) (s importSample, er
 		return s, err
 	}
 	err = underLoad(ctx, []*process{c.gateway, c.followers[1]}, func(ctx context.Context) (err error) {
-		s, err = b.watchImport(ctx, c, file, records)
-		return err
+		if s, err = b.watchImport(ctx, c, file, records); err != nil {
+			return err
+		}
+		return b.watchNewcomer(ctx, c, records, &s)
 	})
 	if err != nil {
 		return s, err
@@ -99,18 +103,20 @@ func (b *bench) importOnce(ctx context.Context, records int) (s importSample, er
 	killed := c.followers[1]
 	killed.stop()
 	same := []string{"--dir", filepath.Join(filepath.Dir(killed.log), "data")}
-	if s.restart, err = b.timeStart(ctx, records, slices.Concat(killed.flags, same)); err != nil {
-		return s, err
-	}
-	s.newcomer, err = b.timeStart(ctx, records, slices.Concat(c.gateway.flags, []string{"--node-name", "gateway2"}))
+	_, s.restart, err = b.timeStart(ctx, records, slices.Concat(killed.flags, same))
 	return s, err
+}
+
+func steadyLoad(seconds int) load {
+	keys := randomKeys(check().command, importClients)
+	return load{source: keys, pipeline: 1, requests: seconds * importRate, rate: importRate}
 }
 
 // underLoad calls f while the servers get a steady load. If a request fails, the context of f ends.
 func underLoad(ctx context.Context, servers []*process, f func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	// Each run lasts a minute, because its connections have a deadline.
-	l := load{source: randomKeys(check().command, importClients), pipeline: 1, requests: 60 * importRate, rate: importRate}
+	l := steadyLoad(60)
 	ended := make(chan error)
 	go func() {
 		var err error
@@ -134,7 +140,7 @@ func (b *bench) watchImport(ctx context.Context, c importCluster, file string, r
 	if err != nil {
 		return s, err
 	}
-	if s.commandCPU, err = b.importFile(ctx, c.followers[0], file); err != nil {
+	if s.command, err = b.importFile(ctx, c.followers[0], file); err != nil {
 		return s, err
 	}
 	for _, p := range c.all() {
@@ -155,9 +161,8 @@ func (b *bench) watchImport(ctx context.Context, c importCluster, file string, r
 	for _, p := range c.all() {
 		s.resident = max(s.resident, float64(after.of[p].resident-before.of[p].resident)/float64(records))
 		s.peak = max(s.peak, float64(last.of[p].peak-before.of[p].resident)/float64(records))
-		s.lapses += last.of[p].lapses - before.of[p].lapses
-		s.fallbacks += last.of[p].fallbacks - before.of[p].fallbacks
 	}
+	s.countFaults(before, last)
 	cpu := func(p *process) float64 { return after.of[p].cpu - before.of[p].cpu }
 	s.leaderCPU = cpu(c.leader)
 	s.followerCPU = max(cpu(c.followers[0]), cpu(c.followers[1]))
@@ -165,18 +170,48 @@ func (b *bench) watchImport(ctx context.Context, c importCluster, file string, r
 	return s, nil
 }
 
+// watchNewcomer starts a second gateway, which gets load too once it is ready.
+func (b *bench) watchNewcomer(ctx context.Context, c importCluster, records int, s *importSample) error {
+	before, err := c.readAfter(ctx, 0)
+	if err != nil {
+		return err
+	}
+	flags := slices.Concat(c.gateway.flags, []string{"--node-name", "gateway2"})
+	gateway, seconds, err := b.timeStart(ctx, records, flags)
+	if err != nil {
+		return err
+	}
+	defer gateway.stop()
+	s.newcomer = seconds
+	if _, err := steadyLoad(1).run(ctx, []*process{gateway}, check().want); err != nil {
+		return err
+	}
+	own, err1 := infoNumber(ctx, gateway.addr, "fallbacks")
+	after, err2 := c.readAfter(ctx, 0)
+	s.fallbacks += own
+	s.countFaults(before, after)
+	return errors.Join(err1, err2)
+}
+
+func (s *importSample) countFaults(before, after reading) {
+	for p, now := range after.of {
+		s.lapses += now.lapses - before.of[p].lapses
+		s.fallbacks += now.fallbacks - before.of[p].fallbacks
+	}
+}
+
 // timeStart starts a node or a gateway, and returns the seconds until it is ready and has all records.
-func (b *bench) timeStart(ctx context.Context, records int, flags []string) (float64, error) {
+func (b *bench) timeStart(ctx context.Context, records int, flags []string) (*process, float64, error) {
 	began := time.Now()
 	p, err := b.start(ctx, rlserver, flags...)
 	if err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	if err := p.waitForStatus(ctx, "ready", "yes"); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	err = p.waitForRecords(ctx, records)
-	return time.Since(began).Seconds(), err
+	return p, time.Since(began).Seconds(), err
 }
 
 // waitForRecords waits until the process has that number of records.
