@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/recordjson"
 	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -45,7 +46,9 @@ func (s *Server) listRecords(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	caller, now := s.caller(r), s.cfg.Now()
+	var slice yield.Slice
 	for record := range view.Records().From(r.FormValue("from")) {
+		slice.Check()
 		if !caller.Sees(record.Name) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -32,8 +33,12 @@ func (s *Server) changeRecords(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) readChanges(w http.ResponseWriter, r *http.Request) (all []policy.RecordChange, err error) {
+	const shortChange = 32 // bytes
+	all = make([]policy.RecordChange, 0, min(r.ContentLength/shortChange, policy.MaxRecordChanges))
 	err = s.readJSON(w, r, func(body recordjson.Reader) error {
+		var slice yield.Slice
 		return body.List(func() error {
+			slice.Check()
 			if len(all) == policy.MaxRecordChanges {
 				return fmt.Errorf("a request may have at most %d changes", policy.MaxRecordChanges)
 			}

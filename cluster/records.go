@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -33,7 +34,9 @@ func checkRecordChanges(changes []policy.RecordChange) error {
 	if len(changes) == 0 || len(changes) > policy.MaxRecordChanges {
 		return refusal("one write may change 1 to %d records, got %d", policy.MaxRecordChanges, len(changes))
 	}
+	var slice yield.Slice
 	for i := range changes {
+		slice.Check()
 		if err := changes[i].Check(); err != nil {
 			return err
 		}

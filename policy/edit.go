@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -26,7 +27,9 @@ type Edit struct {
 // edit that it reverses are marked, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
 	notes := v.policyNotes(before, e.Policies)
+	var slice yield.Slice
 	for _, client := range e.Clients {
+		slice.Check()
 		// A new client has no counts to lose, and a first import should not slow its decisions.
 		if before.records.named([]byte(client)) != nil || e.Undoes != 0 {
 			notes = append(notes, v.clientNotes(before, client, e.At)...)

@@ -43,7 +43,8 @@ func (c DomainReplace) touches(s *state) (keys []history.Key) {
 	return keys
 }
 
-func (c RecordsChange) touches(*state) (keys []history.Key) {
+func (c RecordsChange) touches(*state) []history.Key {
+	keys := make([]history.Key, 0, len(c.Changes))
 	for i := range c.Changes {
 		keys = append(keys, history.Key{Kind: history.Record, Name: c.Changes[i].Name})
 	}

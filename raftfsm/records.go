@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -20,17 +21,33 @@ type RecordsChange struct {
 
 func (RecordsChange) kind() Type { return TypeRecordsChange }
 func (c RecordsChange) append(b []byte) []byte {
-	return wire.AppendList(appendNumber(b, uint64(c.Now)), c.Changes, appendRecordChange)
+	const usualSize = 80 // of a change with one key
+	b = slices.Grow(appendNumber(b, uint64(c.Now)), usualSize*len(c.Changes))
+	var slice yield.Slice
+	return wire.AppendList(b, c.Changes, func(b []byte, change policy.RecordChange) []byte {
+		slice.Check()
+		return appendRecordChange(b, change)
+	})
 }
 
 func readRecordsChange(d *decoder) RecordsChange {
-	return RecordsChange{Now: d.time(), Changes: wire.ReadList(d, readRecordChange)}
+	c := RecordsChange{Now: d.time()}
+	count := d.Count()
+	c.Changes = slices.Grow(c.Changes, min(count, policy.MaxRecordChanges))
+	var slice yield.Slice
+	for len(c.Changes) < count && d.Err() == nil {
+		slice.Check()
+		c.Changes = append(c.Changes, readRecordChange(d))
+	}
+	return c
 }
 
 func (c RecordsChange) apply(s *state, index uint64) Result {
 	records := s.policies.Records().Copy()
 	var last policy.RecordResult
+	var slice yield.Slice
 	for i := range c.Changes {
+		slice.Check()
 		var err error
 		last, err = records.Apply(&c.Changes[i], index, c.Now)
 		if wrong, ok := errors.AsType[*policy.VersionError](err); ok {
@@ -112,7 +129,9 @@ func (s *state) saveRecords(write func([]byte)) {
 
 func (s *state) restoreRecords(d *decoder) {
 	records := s.restoredRecords()
+	var slice yield.Slice
 	for n := d.Count(); n > 0 && d.Err() == nil; n-- {
+		slice.Check()
 		records.Put(&policy.Record{
 			Version: d.Uvarint(), Name: d.text(), Tier: d.text(), Anchor: d.text(),
 			AnchorSince: d.time(), Attrs: readAttrs(d), Keys: wire.ReadList(d, readKeyHash),

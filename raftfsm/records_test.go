@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"reflect"
@@ -81,6 +82,32 @@ func TestManyRecords(t *testing.T) {
 		if v.Policies.Records().Len() != len(changes) || !bytes.Equal(stateBytes(t, v), stateBytes(t, m.View())) {
 			t.Errorf("a copy of the state has %d records, or differs", v.Policies.Records().Len())
 		}
+	}
+}
+
+// A member applies entries while a gateway is slow to read the records. The gateway then needs only those entries.
+func TestChangeDuringFetch(t *testing.T) {
+	m, gateway := newMachine(t), NewFollower(nodeID(9))
+	var changes []policy.RecordChange
+	for i := range 3 * perSection {
+		changes = append(changes, policy.RecordChange{Name: fmt.Sprint("c", i)})
+	}
+	m.must(recordsOf(changes...))
+	from, to := io.Pipe()
+	go func() {
+		w := bufio.NewWriter(to)
+		_, err := m.sendUpdates(w, 0, BuildLevel)
+		to.CloseWithError(errors.Join(err, w.Flush()))
+	}()
+	r := bufio.NewReader(from)
+	_, _ = r.Peek(1) // the member has begun, and waits for the gateway
+	m.must(recordsOf(policy.RecordChange{Name: "c999", Delete: true}))
+	if _, err := gateway.Hear(r); err != nil || gateway.View().Policies.Records().Len() != len(changes) {
+		t.Fatalf("the gateway has %d records: %v", gateway.View().Policies.Records().Len(), err)
+	}
+	sent := syncFollower(t, m, gateway)
+	if sent > 100 || !bytes.Equal(stateBytes(t, gateway.View()), stateBytes(t, m.View())) {
+		t.Errorf("the change took %d bytes, or the states differ", sent)
 	}
 }
 

@@ -36,6 +36,20 @@ type room struct {
 	used      atomic.Int64 // bytes up to the end of the content
 	copies    atomic.Int64 // bytes that the next writes may need for copies of the last page
 	allocated atomic.Int64 // bytes at the start of the file that are known to have disk space
+
+	written [lastPageEntries]entrySize // by index, so that measure need not read them back
+}
+
+type entrySize struct {
+	index uint64
+	bytes int
+}
+
+// note remembers the sizes of entries that are about to be written. No other write may be in progress.
+func (r *room) note(entries []*raft.Log) {
+	for _, e := range entries {
+		r.written[e.Index%lastPageEntries] = entrySize{e.Index, len(e.Data)}
+	}
 }
 
 // measure updates used and copies, and refills the spare space if possible. No write may be in progress. Errors
@@ -58,7 +72,9 @@ func (r *room) measure(log raft.LogStore) {
 	last, _ := log.LastIndex()
 	for i := range min(last, lastPageEntries) {
 		var entry raft.Log
-		if log.GetLog(last-i, &entry) == nil {
+		if known := r.written[(last-i)%lastPageEntries]; known.index == last-i {
+			copies += lastPageCopies * int64(known.bytes)
+		} else if log.GetLog(last-i, &entry) == nil {
 			copies += lastPageCopies * int64(len(entry.Data))
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // A Raft snapshot consists of a magic string, a version byte and sections. Each section has a kind,
@@ -103,13 +105,16 @@ func (s *state) write(w io.Writer) error {
 // writeChunks writes a list that may be too long for one section. A section ends after perSection
 // elements, or after the element with which it exceeds sectionBytes.
 func writeChunks[T any](write func([]byte), list iter.Seq[T], appendOne func([]byte, T) []byte) {
-	var elements []byte
+	var elements, payload []byte
 	count := uint64(0)
 	flush := func() {
-		write(append(appendNumber(nil, count), elements...))
+		payload = append(appendNumber(payload[:0], count), elements...)
+		write(payload)
 		elements, count = elements[:0], 0
 	}
+	var slice yield.Slice
 	for element := range list {
+		slice.Check()
 		elements = appendOne(elements, element)
 		if count++; count == perSection || len(elements) > sectionBytes {
 			flush()
@@ -136,13 +141,20 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 func writeSection(w io.Writer, kind byte, payload []byte) error {
 	head := binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(payload)))
-	sum := crc32.Update(crc32.Checksum(head, castagnoli()), castagnoli(), payload)
-	for _, part := range [][]byte{head, payload, binary.BigEndian.AppendUint32(nil, sum)} {
-		if _, err := w.Write(part); err != nil {
+	if _, err := w.Write(head); err != nil {
+		return err
+	}
+	sum := crc32.Checksum(head, castagnoli())
+	var slice yield.Slice
+	for piece := range slices.Chunk(payload, 32<<10) { // the history of one import may have 32 MiB
+		slice.Check()
+		sum = crc32.Update(sum, castagnoli(), piece)
+		if _, err := w.Write(piece); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := w.Write(binary.BigEndian.AppendUint32(nil, sum))
+	return err
 }
 
 // readSnapshot decodes a Raft snapshot and rejects trailing bytes.

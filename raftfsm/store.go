@@ -253,6 +253,7 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 		// still use a leader's new configuration, and still count entries that it has just deleted.
 		optional := !s.cutBack && (len(logs) != 1 || logs[0].Type != raft.LogConfiguration || !s.leads())
 		s.cutBack = false
+		s.room.note(summed)
 		return optional, s.bolt.StoreLogs(summed)
 	})
 }

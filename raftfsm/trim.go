@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // snapshotBytes is how many bytes of new log entries trigger a Raft snapshot. If the last Raft
@@ -77,7 +79,9 @@ func (n *Node) trailingEntries(bytes int64) (count uint64) {
 	if slices.ContainsFunc(n.View().Members(), func(m Member) bool { return m.Epoch == 0 }) {
 		return trailingLogs
 	}
+	var slice yield.Slice
 	for last := n.raft.LastIndex(); bytes > 0 && count < trailingLogs; count++ {
+		slice.Check()
 		var entry raft.Log
 		if n.store.GetLog(last-count, &entry) != nil {
 			break // no older entry exists; the store itself reports other errors

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // The encodings in this file are part of the Raft log and its snapshots; see raftfsm/DESIGN.md.
@@ -29,7 +30,10 @@ func ReadOrigin(r *wire.Reader) Origin {
 
 // AppendEdits encodes edits.
 func AppendEdits(b []byte, edits []Edit) []byte {
+	b = append(make([]byte, 0, len(b)+sizeOf(edits)), b...) // unlike slices.Grow, make can be preempted
+	var slice yield.Slice
 	return wire.AppendList(b, edits, func(b []byte, e Edit) []byte {
+		slice.Check()
 		b = wire.AppendBytes(append(b, byte(e.Kind)), e.Name)
 		return wire.AppendBytes(wire.AppendBytes(b, e.In), e.values)
 	})
@@ -37,7 +41,9 @@ func AppendEdits(b []byte, edits []Edit) []byte {
 
 // ReadEdits decodes the output of AppendEdits.
 func ReadEdits(r *wire.Reader) []Edit {
+	var slice yield.Slice
 	return wire.ReadList(r, func(r *wire.Reader) Edit {
+		slice.Check()
 		key := Key{Kind: Kind(r.AtMost(int64(kindCount - 1))), Name: readText(r), In: readText(r)}
 		return Edit{key, append([]byte(nil), r.Bytes()...)}
 	})

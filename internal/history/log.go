@@ -73,6 +73,9 @@ func (p *part) extend(edits []Edit) {
 		p.omitted.add(Counts{}, edits)
 		return
 	}
+	if cap(p.edits) < len(p.edits)+len(edits) { // append would copy the edits of an import five times
+		p.edits = slices.Grow(p.edits, len(p.edits)+len(edits))
+	}
 	p.edits = append(p.edits, edits...)
 	p.bytes += sizeOf(edits)
 	if p.bytes > p.class.bounds().bytesOfOne {
@@ -114,9 +117,9 @@ func (l *Log) Add(origin Origin, edits []Edit) (id uint64) {
 	}
 	id, origin = l.begin(origin)
 	var byClass [classCount][]Edit
-	for _, e := range edits {
+	for i, e := range edits {
 		c := e.class()
-		byClass[c] = append(byClass[c], e)
+		byClass[c] = append(slices.Grow(byClass[c], len(edits)-i), e)
 	}
 	// The lists of a policy file stay as long as its other policies.
 	if len(byClass[settings]) > 0 || l.part(settings, id) != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -33,8 +34,11 @@ type State struct {
 
 // Compare returns the edits, without secrets, for those of keys whose values differ. Keys may repeat.
 func Compare(before, after State, keys []Key) (edits []Edit) {
+	edits = slices.Grow(edits, len(keys))
 	seen := make(map[Key]bool, len(keys))
+	var slice yield.Slice
 	for _, key := range keys {
+		slice.Check()
 		if seen[key] {
 			continue
 		}
@@ -87,7 +91,7 @@ func policyValue(p *policy.Policy) (v Value) {
 }
 
 func recordValue(r *policy.Record) Value {
-	v := Value{}
+	v := make(Value, 0, 2+len(r.Attrs))
 	if r.Tier != "" {
 		v = v.with(tierWord, r.Tier)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -81,7 +82,9 @@ func (c *Core) ChangeRecords(
 		return nil, nil, err
 	}
 	names := map[bool][]string{} // by whether they are deleted
+	var slice yield.Slice
 	for i := range changes {
+		slice.Check()
 		change := &changes[i]
 		names[change.Delete] = append(names[change.Delete], change.Name)
 		if err := caller.mayChange(change, view.Records()); err != nil {

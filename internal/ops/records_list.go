@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -26,7 +27,9 @@ func (c *Core) ListRecords(ctx context.Context, caller Caller, filter, from stri
 	if all { // nothing needs counting
 		start = from
 	}
+	var slice yield.Slice
 	for record := range records.From(start) {
+		slice.Check()
 		if all && p.Next != "" || ctx.Err() != nil {
 			break
 		}

@@ -144,6 +144,42 @@ func TestGatewayGetsRecordsAsChanges(t *testing.T) {
 	})
 }
 
+// TestNewGatewayUnderLoad checks that nobody waits for a gateway that fetches many records over slow links, and
+// that the gateway decides nothing without them.
+func TestNewGatewayUnderLoad(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		members := harness.BalancedNodes(t, withGateways(t)...)
+		apply(t, members[0], "policies: [{name: free, tier: free, limit: 1000000, window: 1h}]")
+		importRecords(t, members[0], 100_000)
+		catchUp(t, members[0], members...)
+		faults := func(nodes ...*harness.Node) (sum float64) {
+			for _, n := range nodes {
+				sum += metric(t, n, "rlserver_fallbacks_total") + metric(t, n, "rlserver_lease_lapses_total")
+			}
+			return sum
+		}
+		before := faults(members...)
+		const check = "RL.CHECK nobody APIKEY key-of-c99999" // the last record
+		load := harness.StartLoad(t, members, 6, check)
+
+		g := &harness.Node{Name: "g1", Host: servertest.Network(t).NewAddr()}
+		for _, n := range members {
+			servertest.Network(t).Delay(n.IP, g.Host, 40*time.Millisecond)
+		}
+		g.Start(t, append(withGateways(t), "--role", "gateway", "--join", members[0].BusAddr)...).ExpectReady(t)
+		if reply := g.Do(t, check); !strings.HasPrefix(reply, "[:1 :1000000 ") {
+			t.Errorf("the gateway's first decision is %s", reply)
+		}
+		load.After(3 * time.Second)
+		allowed, _ := load.Stop()
+		load.ExpectNoErrors()
+		if more := faults(members...) + faults(g) - before; more != 0 || allowed == 0 {
+			t.Errorf("%g fallbacks and lapsed leases, with %d allowed requests", more, allowed)
+		}
+	})
+}
+
 // storedClients returns the records and grants of n, and the records that their present and former keys select.
 func storedClients(t *testing.T, n *harness.Node) string {
 	t.Helper()
