@@ -64,7 +64,7 @@ func (s *Server) Policies() (all []policy.Policy) {
 	now := s.node.Now()
 	for rule := range s.node.Ops().View().From("") {
 		if !rule.Expired(now) {
-			all = append(all, clonePolicy(&rule.Policy))
+			all = append(all, clonePolicy(rule.Unpacked()))
 		}
 	}
 	return all

@@ -128,9 +128,9 @@ paths:
                 for: {type: string, description: "1s to 365d. Without it, the block lasts until it is deleted."}
                 addresses:
                   type: array
-                  maxItems: 100000
+                  maxItems: 1000000
                   items: {type: string}
-                  description: The addresses and ranges of list.
+                  description: The addresses and ranges of list, or one packed list as a policy shows it.
             example: {for: 1h}
       responses:
         "200": {$ref: "#/components/responses/Action"}

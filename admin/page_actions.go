@@ -111,18 +111,20 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 		body.Shorten = r.PostFormValue(adminapi.ShortenParameter) != ""
 		return &body, refuseDryRun(r)
 	}
-	text, err := s.readBody(w, r, maxSetBody)
+	text, err := s.readBody(w, r, adminapi.MaxListBytes)
 	if err != nil {
 		return nil, err
 	}
-	var fields any = &body
+	var valid bool
 	if r.URL.Path != adminapi.BlockPath && r.URL.Path != adminapi.ExemptPath {
 		if err := refuseDryRun(r); err != nil {
 			return nil, err
 		}
-		fields = &struct{}{} // an unblock that ignored addresses would delete the whole list
+		valid = decodeObject(text, &struct{}{}) // an unblock that ignored addresses would delete the whole list
+	} else {
+		valid = decodeBlock(text, &body)
 	}
-	if !decodeObject(text, fields) {
+	if !valid {
 		return nil, problemf(http.StatusBadRequest,
 			`the body must be {}, or for a block like {"for": "1h", "addresses": ["192.0.2.7"]}`)
 	}

@@ -245,6 +245,24 @@ func (p Policies) Replace(set []*policy.Rule, keep bool, done func(error)) {
 	p.propose(raftfsm.PolicyReplace{Rules: set, Keep: keep}, func(_ raftfsm.Result, err error) { done(err) })
 }
 
+// ChangeList stores or deletes the policies of one list, as raftfsm.ChangeList describes. It may change.
+func (p Policies) ChangeList(changes []policy.Change, done func(error)) {
+	var rules []*policy.Rule
+	for _, change := range changes {
+		if change.New != nil {
+			rules = append(rules, change.New)
+		}
+	}
+	p.n.write(func(ctx context.Context) {
+		// An old gateway gets the resulting policies in place of the entry.
+		err := p.n.checkReaders(raftfsm.PolicyReplace{Rules: rules})
+		if err == nil {
+			_, err = p.n.proposeAs(ctx, p.origin, raftfsm.ChangeList(changes))
+		}
+		done(err)
+	}, done)
+}
+
 func (p Policies) propose(c raftfsm.Command, done func(raftfsm.Result, error)) {
 	p.n.write(func(ctx context.Context) {
 		if err := p.n.checkReaders(c); err != nil {

@@ -109,7 +109,10 @@ func rangeList(b *testing.B, n int) (*Rule, []*Request) {
 func BenchmarkRanges(b *testing.B) {
 	r, requests := rangeList(b, MaxCombinations)
 	v, picks := new(View).Set(r), make([]Pick, 0, MaxScopes)
+	ranges := rangesFrom(len(r.Attrs), func(i int) string { return r.Attrs[i].Pattern })
+	packed := new(View).Set(compiled(b, r.WithRanges(ranges)))
 	for name, run := range map[string]func(i int){
+		"packed":    func(i int) { picks = packed.Resolve(requests[i*7919%len(requests)], picks[:0]) },
 		"resolve":   func(i int) { picks = v.Resolve(requests[i*7919%len(requests)], picks[:0]) },
 		"explain":   func(i int) { v.Explain(requests[i%len(requests)]); v.Warnings(r) },
 		"set":       func(int) { new(View).Set(r) },

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // combination is a rule with one condition chosen from each of its lists. Matching, precedence and
@@ -23,10 +25,12 @@ type combination struct {
 
 // combinations yields all combinations of the rule.
 func (r *Rule) combinations() iter.Seq[*combination] {
-	return func(yield func(*combination) bool) {
+	return func(use func(*combination) bool) {
 		var key []byte
 		var lastKey string // long lists mostly have one key, which they then share
+		var slice yield.Slice
 		for number := range r.countCombinations() {
+			slice.Check()
 			c := &combination{rule: r, conditions: make([]*condition, len(r.lists)), number: int32(number)}
 			for i, list := range r.lists {
 				x := &list[number%len(list)]
@@ -43,7 +47,7 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 			}
 			c.sortKey, c.rankLen = lastKey, uint16(len(lastKey)-len(r.Name))
 			c.kind, c.audience = c.classify(), audienceOf(c.client())
-			if !yield(c) {
+			if !use(c) {
 				return
 			}
 		}

@@ -217,11 +217,17 @@ func (v *View) Check(r *Rule) error {
 
 func (v *View) checkRoom(r *Rule) error {
 	scopes, listed := v.scopes(), v.listed
+	long := v.longRanges + r.longRanges()
 	if old := v.Get(r.Name); old != nil {
 		listed -= old.listedCombinations()
+		long -= old.longRanges()
 		if old.Scope != r.Scope && len(scopes) >= MaxScopes {
 			scopes = v.Delete(r.Name).scopes()
 		}
+	}
+	if long > maxAllPacked {
+		return invalidf("policy", "%s would bring the lists of over %d ranges to %d; at most %d are allowed together, "+
+			"and a blocklist counts twice", quote(r.Name), MaxCombinations, long, maxAllPacked)
 	}
 	return r.checkRoom(scopes, listed)
 }

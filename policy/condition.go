@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/internal/urlpath"
 )
 
@@ -29,6 +30,8 @@ type condition struct {
 	form     form
 	network  netip.Prefix // valid for rangeForm
 	endpoint *pattern     // set for ENDPOINT
+
+	ranges *rangeset.Set // the list of a packed policy; text and network are then one of its ranges
 }
 
 // conditionList holds the conditions of a policy on one field. A request must meet one of them.
@@ -68,7 +71,9 @@ func (x *condition) word() string {
 func (x *condition) String() string { return x.word() + " " + x.text }
 
 // isWide reports whether the condition is a range of more than one address.
-func (x *condition) isWide() bool { return x.form == rangeForm && !x.network.IsSingleIP() }
+func (x *condition) isWide() bool {
+	return x.form == rangeForm && (!x.network.IsSingleIP() || x.ranges != nil)
+}
 
 // isPrefix reports whether the condition is a range, or a text and a final *. A prefix tree finds these
 // for exactly the values that match.
@@ -83,7 +88,7 @@ func (x *condition) compare(y *condition) int {
 		return order
 	}
 	if x.form == rangeForm {
-		return x.network.Compare(y.network)
+		return cmp.Or(x.network.Compare(y.network), cmp.Compare(x.ranges.Checksum(), y.ranges.Checksum()))
 	}
 	return strings.Compare(x.text, y.text)
 }
@@ -108,6 +113,10 @@ func (x *condition) matches(p *lookup) bool {
 
 // contains reports whether network lies within the condition's range.
 func (x *condition) contains(network netip.Prefix) bool {
+	if x.ranges != nil {
+		_, found := x.ranges.Longest(network)
+		return found
+	}
 	return network.Bits() >= x.network.Bits() && x.network.Contains(network.Addr())
 }
 
@@ -128,8 +137,11 @@ func (l conditionList) String() string {
 	for i := range min(len(l), maxNamed) {
 		values = append(values, l[i].text)
 	}
-	if len(l) > maxNamed {
-		values = append(values, fmt.Sprintf("%d more", len(l)-maxNamed))
+	if ranges := l[0].ranges; ranges != nil {
+		values = new(Policy).rangeTexts(ranges, maxNamed)
+	}
+	if n := max(len(l), l[0].ranges.Len()); n > maxNamed {
+		values = append(values, fmt.Sprintf("%d more", n-maxNamed))
 	}
 	return l[0].word() + " " + strings.Join(values, " or ")
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // Change describes a policy that is added, deleted or modified.
@@ -18,7 +20,9 @@ type Change struct {
 func (v *View) Diff(set []*Rule, keep bool) []Change {
 	var all []Change
 	wanted := map[string]bool{}
+	var slice yield.Slice
 	for _, r := range set {
+		slice.Check()
 		wanted[r.Name] = true
 		if old := v.Get(r.Name); old == nil || !old.Temporary() && !old.Equal(&r.Policy) {
 			all = append(all, Change{r.Name, old, r})
@@ -39,7 +43,9 @@ func (v *View) Diff(set []*Rule, keep bool) []Change {
 // the given version. Apply fails without a partial result if View.Check refuses a change.
 func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 	next := v.copy()
+	var slice yield.Slice
 	for _, change := range changes {
+		slice.Check()
 		if change.New == nil {
 			next.delete(change.Name)
 		}
@@ -48,6 +54,7 @@ func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 		if change.New == nil {
 			continue
 		}
+		slice.Check()
 		if err := next.checkRoom(change.New); err != nil {
 			return nil, fmt.Errorf("policy %s: %w", change.Name, err)
 		}
@@ -103,7 +110,12 @@ func (p *Policy) words() []string {
 
 // wordTexts formats each occurrence of one option of p, such as "LIMIT 5" or "ATTR a 1".
 func wordTexts(word Word, p *Policy) (all []string) {
+	if p.ranges.Len() > MaxCombinations {
+		p = p.WithValues(p.ranges.String())
+	}
+	var slice yield.Slice
 	for _, values := range word.Get(p) {
+		slice.Check()
 		text := []string{word.Name}
 		for _, value := range values {
 			if strings.ContainsAny(value, " \"") {

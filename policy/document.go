@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -50,7 +51,9 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 	var scopes []string // of the policies so far, sorted
 	listed := 0
 	charging := map[string]*Rule{} // one policy for each BucketName
+	var slice yield.Slice
 	for i, node := range list {
+		slice.Check()
 		rule, line, err := readRule(node, "", words, func(p Policy) (*Rule, error) {
 			if seen[p.Name] {
 				return nil, invalidf("policy", "%s is in the document twice", quote(p.Name))

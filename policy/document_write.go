@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // node returns the policy as a YAML mapping, including its version unless that is 0.
@@ -45,7 +46,9 @@ func textNode(value string) *yaml.Node {
 // otherwise a list. A long list has a line for each item, so that a change of it is easy to review.
 func valuesNode(occurrences [][]string) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode}
+	var slice yield.Slice
 	for _, values := range occurrences {
+		slice.Check()
 		list.Content = append(list.Content, textNode(values[len(values)-1]))
 	}
 	switch n := len(list.Content); {
@@ -115,7 +118,9 @@ func appendJSON(dst []byte, node *yaml.Node) []byte {
 	}
 	if node.Kind == yaml.SequenceNode {
 		dst = append(dst, '[')
+		var slice yield.Slice
 		for i, item := range node.Content {
+			slice.Check()
 			if i > 0 {
 				dst = append(dst, ", "...)
 			}

@@ -40,6 +40,7 @@ type group struct {
 	all    candidates
 	ranges *bart.Table[candidates]
 	starts *iradix.Tree[candidates]
+	packed []*packedList // beside ranges; only in the group of a shape that hashes no field
 
 	generation uint64 // of the index that last changed ranges
 	changes    int    // of ranges, in that generation
@@ -121,11 +122,21 @@ func (g *group) setRange(network netip.Prefix, list candidates, generation uint6
 // whose literal start begins it.
 func (g *group) search(s *shape, p *lookup, visit func(candidates)) {
 	switch {
-	case s.byRange && g.ranges != nil:
-		for _, list := range g.ranges.Supernets(p.network(s.searched)) {
-			visit(list)
+	case s.byRange:
+		network := p.network(s.searched)
+		for _, l := range g.packed {
+			if length, found := l.rule.ranges.Longest(network); found {
+				var list candidates
+				list[l.rule.Mode] = l.byLength[length : length+1]
+				visit(list)
+			}
 		}
-	case !s.byRange && g.starts != nil:
+		if g.ranges != nil {
+			for _, list := range g.ranges.Supernets(network) {
+				visit(list)
+			}
+		}
+	case g.starts != nil:
 		value := p.path
 		if s.searched != attrEndpoint {
 			value, _ = p.attr(s.searched)

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // index finds the combinations that may match a request, by tuple space search. Those of one scope that
@@ -38,7 +40,9 @@ func (x *index) copy() index { return index{x.groups.Copy(), x.shapes, x.generat
 // under its folded endpoints.
 func placesOf(seed maphash.Seed, combinations []*combination) map[place][]*combination {
 	all := make(map[place][]*combination, len(combinations))
+	var slice yield.Slice
 	for _, c := range combinations {
+		slice.Check()
 		forms := []*pattern{c.endpoint}
 		if !c.rule.Exempt {
 			forms = c.endpoint.appendFolded(forms)
@@ -77,20 +81,29 @@ func (x *index) groupAt(s *usedShape, key uint64) *group {
 // update adds all combinations of one rule, or removes them. The index must not be shared yet.
 func (x *index) update(seed maphash.Seed, combinations []*combination, add bool) {
 	x.shapes = slices.Clone(x.shapes)
+	var slice yield.Slice
 	for at, placed := range placesOf(seed, combinations) {
+		slice.Check()
 		i, found := x.findShape(&at.shape)
 		if !found {
 			x.shapes = slices.Insert(x.shapes, i, usedShape{shape: at.shape, salt: at.salt(seed)})
 		}
 		s := &x.shapes[i]
+		if add {
+			s.count += len(placed)
+		} else {
+			s.count -= len(placed)
+		}
+		if placed[0].rule.ranges != nil {
+			s.only = s.only.withPacked(placed[0], add)
+			continue
+		}
 		g := x.groupAt(s, at.key)
 		list := g.at(&at)
 		if add {
 			list.insert(placed)
-			s.count += len(placed)
 		} else {
 			list.remove(placed[0].rule)
-			s.count -= len(placed)
 		}
 		switch g = g.with(&at, list, x.generation); {
 		case !s.hashesFields():
@@ -152,7 +165,7 @@ func (x *index) matching(p *lookup) (all []*combination) {
 		add := func(list candidates) {
 			for _, c := range slices.Concat(list[:]...) {
 				if c.rule.Scope == s.scope && c.matches(p) {
-					all = append(all, c)
+					all = append(all, c.exact(p))
 				}
 			}
 		}

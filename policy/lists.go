@@ -3,6 +3,8 @@ package policy
 import (
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // ClientValues returns Client and Clients as one list, or nil if the policy matches any client. The
@@ -42,6 +44,9 @@ func listWord(name, help string, fields listFields) Word {
 	w.Repeat, w.List = true, true
 	w.Get = func(p *Policy) [][]string {
 		one, more := fields(p)
+		if *more != nil {
+			one, more = fields(p.Unpacked())
+		}
 		return slices.Collect(slices.Chunk(joinValues(*one, *more), 1))
 	}
 	return w
@@ -50,6 +55,9 @@ func listWord(name, help string, fields listFields) Word {
 // compileConditions validates CLIENT, TIER, ENDPOINT and ATTR, and fills r.lists in this order. It
 // drops repeated values, and sorts the attributes by name.
 func compileConditions(r *Rule) error {
+	if r.isPacked() {
+		return compilePacked(r)
+	}
 	for _, builtin := range []struct {
 		field  string
 		fields listFields
@@ -73,7 +81,9 @@ func compileConditions(r *Rule) error {
 func compileAttrs(r *Rule) error {
 	byName := map[string][]string{}
 	var names []string
+	var slice yield.Slice
 	for _, attr := range r.Attrs {
+		slice.Check()
 		if byName[attr.Name] == nil {
 			names = append(names, attr.Name)
 		}
@@ -108,8 +118,10 @@ func (r *Rule) addList(field string, values []string) (distinct []string, _ erro
 	if len(values) == 0 {
 		return nil, emptyListError(word)
 	}
-	seen := map[string]bool{}
+	seen := make(map[string]bool, min(len(values), MaxCombinations))
+	var slice yield.Slice
 	for _, value := range values {
+		slice.Check()
 		if !seen[value] {
 			seen[value], distinct = true, append(distinct, value)
 		}
@@ -120,6 +132,7 @@ func (r *Rule) addList(field string, values []string) (distinct []string, _ erro
 	}
 	list := make(conditionList, len(distinct))
 	for i, value := range distinct {
+		slice.Check()
 		var err error
 		if list[i], err = newCondition(field, value); err != nil {
 			return nil, aboutValue(err, value)
@@ -147,8 +160,8 @@ func (r *Rule) countCombinations() int {
 
 // listedCombinations returns what the rule counts towards MaxListed.
 func (r *Rule) listedCombinations() int {
-	if n := r.countCombinations(); n > 1 {
-		return n
+	if n := max(r.countCombinations(), r.ranges.Len()); n > 1 {
+		return n - r.longRanges()
 	}
 	return 0
 }
@@ -168,7 +181,7 @@ func (r *Rule) CallerWord() string {
 	}
 	for _, list := range r.lists {
 		switch x := &list[0]; {
-		case len(list) > 1:
+		case len(list) > 1 || x.ranges != nil:
 			return "a list for " + x.word()
 		case x.endpoint != nil && slices.ContainsFunc(x.endpoint.segments, isPartial):
 			return x.String()

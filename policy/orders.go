@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // kind groups the policies that conflict with others in the same way.
@@ -118,7 +120,9 @@ func compareConditions(a, b *combination) int {
 func (o orders) copy() orders { return orders{o.byClient.Copy(), o.byKind.Copy()} }
 
 func (o orders) add(combinations []*combination) {
+	var slice yield.Slice
 	for _, c := range combinations {
+		slice.Check()
 		if c.kind != kindExempt {
 			o.byClient.Set(c)
 			o.byKind.Set(c)
@@ -127,7 +131,9 @@ func (o orders) add(combinations []*combination) {
 }
 
 func (o orders) remove(combinations []*combination) {
+	var slice yield.Slice
 	for _, c := range combinations {
+		slice.Check()
 		o.byClient.Delete(c)
 		o.byKind.Delete(c)
 	}

@@ -30,6 +30,10 @@ func (x *condition) overlaps(y *condition) bool {
 		return x.endpoint.overlaps(y.endpoint)
 	case x.form == globForm:
 		return y.form == globForm || y.isWide() || globMatches(x.text, []byte(y.text))
+	case x.ranges != nil:
+		return x.overlapsPacked(y)
+	case y.ranges != nil:
+		return y.overlapsPacked(x)
 	case x.form == rangeForm:
 		return x.network.Overlaps(y.network)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -84,7 +85,8 @@ type Policy struct {
 
 	// Clients, Tiers and Endpoints hold further values, of which one must match. If both fields of a
 	// condition are unset, it matches any request; a list that is empty but not nil is an error. Compile
-	// puts a single value into Client, Tier or Endpoint, and several values only into the list.
+	// puts a single value into Client, Tier or Endpoint, and several values only into the list. For a
+	// blocklist or an allow list, see Unpacked.
 	Clients, Tiers, Endpoints []string
 
 	// Per lists the attributes that select the bucket. If it is nil, each client has its own
@@ -107,6 +109,8 @@ type Policy struct {
 	Mode      Mode
 
 	Version uint64 // Raft log index of the policy's last change; 0 if it is not stored yet
+
+	ranges *rangeset.Set // see Unpacked
 }
 
 // Equal reports whether two policies are equal except for their versions. Both must be compiled,
@@ -116,8 +120,8 @@ func (p *Policy) Equal(o *Policy) bool {
 		p.Limit == o.Limit && p.Window == o.Window && p.Burst == o.Burst && p.Algorithm == o.Algorithm &&
 		p.Block == o.Block && p.Penalty == o.Penalty && p.Expires == o.Expires && p.ExpiresIn == o.ExpiresIn &&
 		p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
-		p.Client == o.Client && p.Tier == o.Tier && p.Endpoint == o.Endpoint && slices.Equal(p.Attrs, o.Attrs) &&
-		slices.Equal(p.Clients, o.Clients) && slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
+		p.Tier == o.Tier && p.Endpoint == o.Endpoint && p.sameLists(o) &&
+		slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
 		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
 		p.Scope == o.Scope && p.Priority == o.Priority &&

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // maxTypos limits a policy's warnings about the values of one list.
@@ -29,7 +30,9 @@ func (r *Rule) findTypos() (all []Warning) {
 			add("ATTR", list[0].field, nameTypo(list[0].field))
 		}
 		word, enough := list[0].word(), len(all)+maxTypos
+		var slice yield.Slice
 		for i := 0; i < len(list) && len(all) < enough; i++ {
+			slice.Check()
 			x := &list[i]
 			if x.endpoint != nil {
 				add(word, x.text, x.endpoint.methodTypo())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -30,6 +31,7 @@ type View struct {
 	uses        usedFields
 	folded      int // number of rules that have folded patterns
 	listed      int // sum of listedCombinations
+	longRanges  int // sum of Rule.longRanges
 	seed        maphash.Seed
 	newest      uint64
 
@@ -137,7 +139,9 @@ func (v *View) From(name string) iter.Seq[*Rule] {
 // Set returns a copy of v with the rules added. Each rule replaces any policy with the same name.
 func (v *View) Set(rules ...*Rule) *View {
 	next := v.copy()
+	var slice yield.Slice
 	for _, r := range rules {
+		slice.Check()
 		next.set(r)
 	}
 	return next
@@ -203,7 +207,7 @@ func (v *View) copy() *View {
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
 		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
-		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours,
+		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
 }
@@ -249,6 +253,7 @@ func (v *View) remove(r *Rule) {
 // summarize updates the view's counts after r was added (sign 1) or removed (sign -1).
 func (v *View) summarize(r *Rule, sign int) {
 	v.listed += sign * r.listedCombinations()
+	v.longRanges += sign * r.longRanges()
 	v.countTiers(r, sign)
 	v.countQuota(r, sign)
 	if r.hasFolded() {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -94,7 +95,9 @@ func (v *View) Warnings(r *Rule) []string {
 
 // firstFound returns the warnings about the first combination that has any.
 func firstFound(combinations []*combination, find func(*combination) []Warning) []Warning {
+	var slice yield.Slice
 	for _, c := range combinations {
+		slice.Check()
 		if found := find(c); found != nil {
 			return found
 		}
@@ -128,7 +131,9 @@ func (v *View) Conflicts(changes []Change) []Warning {
 
 func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	s, replaced := newSearch(v.copy().orders, maxCompared), map[string]bool{}
+	var slice yield.Slice
 	for _, change := range changes {
+		slice.Check()
 		if change.Old != nil {
 			s.remove(slices.Collect(change.Old.combinations()))
 			replaced[change.Name] = true
@@ -138,6 +143,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	var twins, overlaps, others []Warning
 	gaveUp := false
 	for _, change := range changes {
+		slice.Check()
 		r := change.New
 		if r == nil {
 			continue

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -164,8 +165,13 @@ func attrWord() Word {
 			return nil
 		},
 		Get: func(p *Policy) [][]string {
+			if len(p.Attrs) == 0 {
+				return nil
+			}
 			var all [][]string
-			for _, attr := range p.Attrs {
+			var slice yield.Slice
+			for _, attr := range p.Unpacked().Attrs {
+				slice.Check()
 				all = append(all, []string{attr.Name, attr.Pattern})
 			}
 			return all

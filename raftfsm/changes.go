@@ -111,6 +111,8 @@ func (c signed) checkFirstUse(v *View) error {
 // mayHaveEffect may change s. It only compares policies, because indexing a long list takes most of a write's time.
 func (c signed) mayHaveEffect(s *state) bool {
 	switch change := c.change.(type) {
+	case listChange:
+		return true
 	case PolicyReplace:
 		return len(change.touches(s)) > 0
 	case PolicySet:

@@ -45,6 +45,9 @@ const (
 	typeSigned         Type = 24 // another entry with its origin, for the history
 	typeUndo           Type = 25
 	typeResetsNoted    Type = 26
+	typeListChange     Type = 27
+	typePiece          Type = 28 // a part of a large entry
+	typePiecesDrop     Type = 29
 )
 
 // kind describes one type of Raft log entry.
@@ -86,6 +89,9 @@ func kinds() map[Type]kind {
 		typeSigned:         {"signed", GapLevel, readAs(readSigned)},
 		typeUndo:           {"undo", GapLevel, readAs(readUndo)},
 		typeResetsNoted:    {"resets-noted", GapLevel, readAs(readResetsNoted)},
+		typeListChange:     {"list-change", GapLevel, readAs(readListChange)},
+		typePiece:          {"piece", GapLevel, readAs(readPiece)},
+		typePiecesDrop:     {"pieces-drop", GapLevel, readAs(readPiecesDrop)},
 	}
 }
 

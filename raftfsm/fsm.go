@@ -36,6 +36,7 @@ type state struct {
 	balance     Balance
 	requests    requests
 	history     history.Log
+	uploads     []upload // copied on write
 }
 
 func newState() *state {
@@ -69,6 +70,7 @@ type View struct {
 	gaps    gapTable
 	zones   map[string]string
 	history history.Log
+	uploads []upload
 
 	oldest          *Member                 // member with the lowest feature level; nil if all support BuildLevel
 	policiesRequire func() (uint64, string) // calls policiesRequire for all policies; cached
@@ -154,7 +156,7 @@ func (f *FSM) publish() {
 	view := &View{
 		Index: s.index, Cluster: s.cluster, Policies: s.policies, Voters: s.voters, VotersIndex: s.votersIndex, Balance: s.balance,
 		level: s.level, members: s.members, removed: s.removed, slots: s.slots, oldest: s.oldestMember(), Domains: s.domains,
-		gaps: s.gaps, zones: s.zones, history: s.history,
+		gaps: s.gaps, zones: s.zones, history: s.history, uploads: s.uploads,
 	}
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
 		view.policiesRequire = last.policiesRequire
@@ -215,6 +217,10 @@ func (f *FSM) Apply(log *raft.Log) any {
 		f.keepRecent(indexedEntry{index: log.Index}, false)
 		return result
 	}
+	entry := log.Data
+	if p, ok := command.(piece); ok {
+		entry, command = f.state.complete(p)
+	}
 	level, feature := Requires(command)
 	var result Result
 	// Refuse the entry if a member's release is too old for it, but only if the entry needs more
@@ -235,7 +241,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: log.Data, level: level}, id, command, result), false)
+	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: entry, level: level}, id, command, result), false)
 	return result
 }
 

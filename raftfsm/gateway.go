@@ -53,7 +53,7 @@ func forGateways(e indexedEntry, id RequestID, c Command, result Result) indexed
 		e.optional = c.Level == GapLevel
 	case CopiesReturned, SetZone:
 		e.optional = true
-	case resetsNoted:
+	case resetsNoted, piece, piecesDrop:
 		return indexedEntry{index: e.index}
 	case signed:
 		if result.Refusal != Done {

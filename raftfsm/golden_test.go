@@ -65,6 +65,12 @@ func golden(t *testing.T) map[string]Command {
 		"signed-1":          byAda(PolicySet{Rule: full}),
 		"undo-1":            goldenUndo(t, full),
 		"resets-noted-1":    goldenResets(),
+		"list-change-1": listChange{
+			[]listPolicy{{name: "a", version: 7}, {"b", 8, rule(t, "b", `"limit": 0, "client": "-"`), true}},
+			scattered(0, 3).Diff(scattered(1, 5)),
+		},
+		"piece-1":       piece{requestID(2), 9, 3, []byte("abc")},
+		"pieces-drop-1": piecesDrop{7},
 	}
 }
 

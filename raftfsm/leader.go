@@ -69,7 +69,7 @@ func (n *Node) maintain() error {
 			return err
 		}
 	}
-	return errors.Join(n.adjustVoters(ctx), n.deleteExpired(ctx), n.deleteEndedGrants(ctx))
+	return errors.Join(n.adjustVoters(ctx), n.deleteExpired(ctx), n.deleteEndedGrants(ctx), n.dropLeftovers(ctx))
 }
 
 // adjustSnapshotThreshold scales the number of entries between Raft snapshots with the number of

@@ -113,6 +113,9 @@ func Requires(c Command) (level uint64, feature string) {
 // that needs it. It returns 0 if every release can read r. To give a new option a level, add a case
 // here; higher levels come first.
 func policyRequires(r *policy.Rule) (level uint64, word string) {
+	if r.Ranges().Len() > policy.MaxCombinations {
+		return GapLevel, fmt.Sprintf("a list of more than %d ranges", policy.MaxCombinations)
+	}
 	if word := r.CallerWord(); word != "" {
 		return CallerLevel, word
 	}

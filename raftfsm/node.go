@@ -38,6 +38,7 @@ type Node struct {
 	note levelNote
 
 	downSince map[raft.ServerID]time.Time // when this leader first saw each server down; used only by maintain
+	leftovers indexAt                     // when dropLeftovers last looked
 
 	busAddrsMu sync.Mutex
 	busAddrs   map[string]string // bus addresses by node id; they override those in the Raft log

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -16,32 +17,35 @@ func bounds() limit.Bounds { return limit.Bounds{MaxLog: limit.MaxUnits} }
 
 // policyCodec encodes policies with the keywords of policy.Words, which are too costly to build for
 // each policy.
-type policyCodec struct{ words []policy.Word }
+type policyCodec struct {
+	words []policy.Word
+	slice *yield.Slice
+}
 
-func newPolicyCodec() policyCodec { return policyCodec{policy.Words()} }
+func newPolicyCodec() policyCodec { return policyCodec{policy.Words(), new(yield.Slice)} }
 
 // append encodes a policy as its name and a list of keywords, such as LIMIT, with their values. A
 // repeatable keyword appears once per use.
-func (c policyCodec) append(b []byte, r *policy.Rule) []byte {
-	type option struct {
-		word   string
-		values []string
-	}
-	var all []option
+func (c policyCodec) append(b []byte, r *policy.Rule) []byte { return c.appendPolicy(b, &r.Policy) }
+
+func (c policyCodec) appendPolicy(b []byte, p *policy.Policy) []byte {
+	var options []byte
+	var count uint64
 	for _, word := range c.words {
-		for _, values := range word.Get(&r.Policy) {
-			all = append(all, option{word.Name, values})
+		for _, values := range word.Get(p) {
+			c.slice.Check()
+			options = wire.AppendList(appendText(options, word.Name), values, appendText)
+			count++
 		}
 	}
-	return wire.AppendList(appendText(b, r.Name), all, func(b []byte, o option) []byte {
-		return wire.AppendList(appendText(b, o.word), o.values, appendText)
-	})
+	return append(appendNumber(appendText(b, p.Name), count), options...)
 }
 
 // read reads a policy and compiles it.
 func (c policyCodec) read(d *decoder) *policy.Rule {
 	p := policy.Policy{Name: d.text()}
 	for range d.Count() {
+		c.slice.Check()
 		name, values := d.text(), wire.ReadList(d, (*decoder).Bytes)
 		if d.Err() != nil {
 			return nil
@@ -180,7 +184,11 @@ func (c PolicyReplace) apply(s *state, index uint64) Result {
 func (s *state) savePolicies(write func([]byte)) {
 	codec := newPolicyCodec()
 	writeChunks(write, s.policies.From(""), func(b []byte, r *policy.Rule) []byte {
-		return codec.append(appendNumber(b, r.Version), r)
+		p := &r.Policy
+		if p.Ranges() != nil && s.level >= GapLevel { // the state for an older gateway has a lower level
+			p = p.WithValues(p.Ranges().Text())
+		}
+		return codec.appendPolicy(appendNumber(b, r.Version), p)
 	})
 }
 

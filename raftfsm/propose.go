@@ -53,7 +53,7 @@ const retryInterval = 50 * time.Millisecond
 
 // Propose appends a command to the Raft log through the leader. It then waits until this node has
 // applied the command, so that View shows the change. It returns after at most 2.5 s times
-// Config.Multiplier, or when ctx ends.
+// Config.Multiplier, or when ctx ends. An entry of more than 256 KiB has more time.
 //
 // An error is a *policy.VersionError or a *RefusedError, or wraps policy.ErrNotWritten or
 // policy.ErrOutcomeUnknown.
@@ -73,6 +73,12 @@ func (n *Node) proposeWithin(ctx context.Context, timeout time.Duration, c Comma
 	// Lists make it easy to exceed what a gateway reads. Earlier releases accept any size without them.
 	if level >= CallerLevel && len(entry) > maxSection {
 		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts (policies with --keep)", len(entry), maxSection)}
+	}
+	if len(entry) > maxEntry {
+		timeout += time.Duration(len(entry)) * applyPerByte
+		if max(level, n.View().level) >= GapLevel {
+			return n.proposePieces(ctx, timeout, c, entry)
+		}
 	}
 	r, err := n.askLeaderWithin(ctx, timeout, append([]byte{requestEntry}, entry...))
 	return r, cmp.Or(err, r.err())
@@ -172,6 +178,17 @@ func (n *Node) askLeaderWithin(ctx context.Context, timeout time.Duration, reque
 	limit := n.scaled(timeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	r, err := n.retryLeader(ctx, limit, request)
+	if err == nil {
+		n.waitFor(ctx, r.Index)
+	}
+	return r, err
+}
+
+// retryLeader does not wait until this node has applied the request.
+func (n *Node) retryLeader(ctx context.Context, limit time.Duration, request []byte) (Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	// Stop retrying 100 ms (two retryIntervals) before the timeout. The leader could not answer a
 	// later retry in time, which would turn a certain failure into an unknown outcome.
 	retries, stop := context.WithTimeout(ctx, limit-2*retryInterval)
@@ -182,7 +199,6 @@ func (n *Node) askLeaderWithin(ctx context.Context, timeout time.Duration, reque
 		var refused *RefusedError
 		switch {
 		case err == nil:
-			n.waitFor(ctx, r.Index)
 			return r, nil
 		case errors.As(err, &refused):
 			return Result{}, err
@@ -360,11 +376,14 @@ func (n *Node) apply(ctx context.Context, entry []byte) (Result, error) {
 	if err != nil {
 		return Result{}, &RefusedError{err.Error()}
 	}
-	switch c.(type) {
+	switch c := c.(type) {
 	case userChange, signed, resetsNoted:
-		if err := n.store.room.check(len(entry)); err != nil {
-			return Result{}, err
-		}
+		err = n.store.room.check(len(entry))
+	case piece:
+		err = n.store.room.check(c.total - c.offset)
+	}
+	if err != nil {
+		return Result{}, err
 	}
 	if c, ok := c.(signed); ok {
 		if err := c.checkFirstUse(n.View()); err != nil {

@@ -55,6 +55,7 @@ func sections() []section {
 		{11, (*state).saveGrants, (*state).restoreGrants},
 		{14, (*state).saveHistory, (*state).restoreHistory},
 		{15, (*state).saveDetours, (*state).restoreDetours},
+		{16, (*state).saveUploads, (*state).restoreUpload},
 		{5, (*state).saveRequests, (*state).restoreRequests},
 	}
 }

@@ -2,8 +2,8 @@ package address
 
 import (
 	"net/netip"
-	"slices"
 	"sort"
+	"strings"
 )
 
 // Between returns the fewest ranges that hold exactly the addresses from first to last. It returns nil if
@@ -30,41 +30,22 @@ func lastOf(network netip.Prefix) netip.Addr {
 	return last
 }
 
-// Set holds sorted ranges that do not overlap.
-type Set []netip.Prefix
-
-// NewSet returns the addresses and ranges among texts.
-func NewSet(texts []string) (set Set) {
-	var all []netip.Prefix
-	for _, text := range texts {
-		if network, ok := ParseRange(text); ok {
-			all = append(all, network)
-		}
+// ParseListed is ParseRange for an entry of a list. If it is to be blocked, an IPv6 address without a prefix length
+// stands for its visitor, which is its /64.
+func ParseListed(text string, blocked bool) (netip.Prefix, bool) {
+	network, ok := ParseRange(text)
+	if blocked && network.Addr().Is6() && !strings.Contains(text, "/") {
+		network = netip.PrefixFrom(network.Addr(), KeyBits).Masked()
 	}
-	slices.SortFunc(all, netip.Prefix.Compare) // a range precedes those within it
-	for _, network := range all {
-		if len(set) == 0 || !set[len(set)-1].Overlaps(network) {
-			set = append(set, network)
-		}
-	}
-	return set
+	return network, ok
 }
 
-// Intersect returns the addresses that are in both sets.
-func (s Set) Intersect(other Set) (both Set) {
-	if len(s) > len(other) {
-		return other.Intersect(s)
+// FormatListed is the reverse of ParseListed.
+func FormatListed(network netip.Prefix, blocked bool) string {
+	if blocked && network.Addr().Is6() {
+		return network.String()
 	}
-	for _, network := range s {
-		i, _ := slices.BinarySearchFunc(other, network, netip.Prefix.Compare)
-		if i > 0 && other[i-1].Overlaps(network) {
-			both = append(both, network)
-		}
-		for ; i < len(other) && other[i].Overlaps(network); i++ {
-			both = append(both, other[i])
-		}
-	}
-	return both
+	return FormatRange(network)
 }
 
 // FormatRange leaves out the prefix length of a single address.

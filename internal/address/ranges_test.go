@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/rlserver/rlserver/internal/rangeset"
 )
 
 func TestRangesHoldEachAddressOnce(t *testing.T) {
@@ -21,7 +23,8 @@ func TestRangesHoldEachAddressOnce(t *testing.T) {
 			}
 			return texts
 		}
-		both := NewSet(append(texts(0), texts(1)...)).Intersect(NewSet(texts(2)))
+		set := func(texts []string) *rangeset.Set { return rangeset.Parse(texts, ParseRange).Set() }
+		both := set(append(texts(0), texts(1)...)).Intersect(set(texts(2)))
 		for i, addr := range all {
 			within := func(pair int) bool { return ends[2*pair] <= i && i <= ends[2*pair+1] }
 			n := 0

@@ -1,7 +1,10 @@
 package adminapi
 
 // MaxBlockList is the most addresses and ranges in a blocklist.
-const MaxBlockList = 100_000
+const MaxBlockList = 1_000_000
+
+// MaxListBytes is the size of the largest file or request with a list.
+const MaxListBytes = 64 << 20
 
 // The boolean query parameters of BlockPath. They are not in the body, because release 0.3.0 refuses
 // unknown fields there.
@@ -15,6 +18,7 @@ const (
 type BlockRequest struct {
 	For string `json:"for,omitempty"` // a duration of 1s to 365d, such as 1h; empty means until it is unblocked
 	// Addresses holds the addresses and ranges of Subject.List. They replace the earlier list of that name.
+// The text of a rangeset.List may stand for all of them.
 	Addresses []string `json:"addresses,omitempty"`
 
 	Shorten   bool `json:"-"` // For also applies if the earlier block would end later

@@ -4,17 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/rangeset"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const listHelp = `--from FILE has an address, a CIDR range, or a start and an end at the start of
 each line, as CSV files and the lists of FireHOL, Spamhaus DROP, ipsum and Tor
 have. Or it is JSON with arrays of ranges, as from AWS, Google and GitHub. It
-may be gzip, and have 16 MiB when unpacked. It replaces the earlier list of the
+may be gzip, and have 64 MiB when unpacked. It replaces the earlier list of the
 same name. With FILE, the default --timeout is 1m.
 
 If the earlier one ends later, its end stays, unless you add --shorten.
@@ -92,7 +96,7 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 				input.Visible(about.List), len(f.body.Addresses))
 		}
 		if !c.isSet("timeout") {
-			c.server.timeout = time.Minute // every node compiles the list before the response
+			c.server.timeout = time.Minute // a long list takes many writes
 		}
 	}
 	query := about.Query()
@@ -105,9 +109,27 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 			query.Set(name, "true")
 		}
 	}
-	q := postRequest(path, query, f.body)
-	q.changes = !f.body.DryRun
-	return c.act(ctx, q)
+	post := func(body adminapi.BlockRequest) error {
+		q := postRequest(path, query, body)
+		q.changes = !body.DryRun
+		return c.act(ctx, q)
+	}
+	if len(f.body.Addresses) >= policy.MinPacked {
+		// A server before 0.4.0 refuses the packed list as a bad address.
+		err := post(f.packed())
+		if refusal, ok := errors.AsType[*responseError](err); !ok || refusal.code != http.StatusBadRequest {
+			return err
+		}
+	}
+	return post(f.body)
+}
+
+// packed returns the body in the form that takes the server the least time.
+func (f *blockFlags) packed() adminapi.BlockRequest {
+	body := f.body
+	parse := func(text string) (netip.Prefix, bool) { return address.ParseListed(text, !f.exempt) }
+	body.Addresses = []string{rangeset.Parse(body.Addresses, parse).Text()}
+	return body
 }
 
 // namedAfterFile stores the name of the list that was loaded from a flag's file.

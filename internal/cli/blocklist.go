@@ -40,9 +40,9 @@ func listName(from, name string) (string, error) {
 
 // loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
 func (c *call) loadBlocklist(path string, o listOptions) ([]string, error) {
-	name, file, err := readArgument(path, c.Stdin)
+	name, file, err := readArgumentUpTo(path, c.Stdin, adminapi.MaxListBytes)
 	if input.IsGzip(file.Raw) {
-		file, err = input.Unpack(file.Raw, name)
+		file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes)
 	}
 	if err != nil {
 		return nil, err

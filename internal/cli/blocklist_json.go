@@ -134,7 +134,7 @@ func (j *jsonList) currentLine() int {
 
 // readValue collects the strings of the next value. labels is nil outside of arrays.
 func (j *jsonList) readValue(place jsonPlace, labels *jsonLabels) error {
-	const maxDepth, maxValues = 16, 1_000_000
+	const maxDepth, maxValues = 16, 2 * adminapi.MaxBlockList
 	if j.values++; j.values > maxValues || j.StackDepth() > maxDepth {
 		return fmt.Errorf("it has more than %d values or %d levels", maxValues, maxDepth)
 	}

@@ -38,7 +38,13 @@ func firstCell(line string) (cell, rest string) {
 	return line[:end], line[end:]
 }
 
+const mostLines = 16 << 20 // even an empty line takes memory
+
 func (r *blocklistReader) readLines(text string) {
+	if strings.Count(text, "\n") > mostLines {
+		r.problems.Add(mostLines, fmt.Errorf("a list may have %d lines; split the file", mostLines))
+		return
+	}
 	lines := strings.Split(text, "\n")
 	firstEntry := slices.IndexFunc(lines, func(line string) bool {
 		return likeAddress.MatchString(lineComment.ReplaceAllString(line, ""))
@@ -67,6 +73,9 @@ func (r *blocklistReader) readLine(number int, line string) error {
 			return err
 		}
 		return r.addEntry(cidr, "")
+	}
+	if _, alone := address.ParseRange(line); alone && r.header.names == nil { // saves the time of the patterns
+		return r.addEntry(line, "")
 	}
 	cell, rest := firstCell(line)
 	switch {

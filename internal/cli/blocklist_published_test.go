@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/adminapi"
 )
 
 const (
@@ -102,7 +102,7 @@ func TestDamagedLists(t *testing.T) {
 	for _, test := range [][2]string{
 		{whole[:len(whole)-3], "standard input ends in the middle of its gzip data"},
 		{whole + "192.0.2.8", "other data follows"},
-		{packed(strings.Repeat("\n", input.MaxFile+1)), "(unpacked) is longer than"},
+		{packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), "(unpacked) is longer than"},
 		{packed("192.0.2.7\nx y"), "standard input: line 2: "},
 		{"192.0.2\n\n192.0.2.7", "line 1: "},
 		{"Spam 192.0.2.1\n192.0.2.7", "line 1: "},

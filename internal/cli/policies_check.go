@@ -73,12 +73,16 @@ func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (policyFi
 
 // readArgument reads the file at path, or stdin if path is -. It also returns a name for messages.
 func readArgument(path string, stdin io.Reader) (name string, file input.File, err error) {
+	return readArgumentUpTo(path, stdin, input.MaxFile)
+}
+
+func readArgumentUpTo(path string, stdin io.Reader, most int) (name string, file input.File, err error) {
 	if path == "-" {
 		name = "standard input"
-		file, err = input.Read(stdin, name)
+		file, err = input.ReadUpTo(stdin, name, most)
 		return name, file, err
 	}
-	file, err = input.ReadFile(path)
+	file, err = input.ReadFileUpTo(path, most)
 	return path, file, err
 }
 

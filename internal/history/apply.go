@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -26,7 +27,7 @@ func (s State) Apply(edits []Edit, version uint64, now int64) (State, error) {
 		if before.equal(after) {
 			continue
 		}
-		if err := w.add(e.Key, s.revealed(e.Key, after)); err != nil {
+		if err := w.add(e, s.revealed(e.Key, after)); err != nil {
 			return s, fmt.Errorf("%s: %w", e.Key, err)
 		}
 	}
@@ -54,10 +55,10 @@ type writes struct {
 	grants   []policy.Grant
 }
 
-func (w *writes) add(key Key, v Value) error {
-	switch key.Kind {
+func (w *writes) add(e Edit, v Value) error {
+	switch key := e.Key; key.Kind {
 	case Policy:
-		return w.addPolicy(key.Name, v)
+		return w.addPolicy(key.Name, v, w.state.rangesAfter(e))
 	case Domain:
 		return w.addDomain(key.Name, v)
 	case Record:
@@ -69,18 +70,18 @@ func (w *writes) add(key Key, v Value) error {
 	}
 }
 
-func (w *writes) addPolicy(name string, v Value) (err error) {
+func (w *writes) addPolicy(name string, v Value, ranges *rangeset.Set) (err error) {
 	change := policy.Change{Name: name, Old: w.state.Policies.Get(name)}
 	if v != nil {
-		change.New, err = compilePolicy(name, v)
+		change.New, err = compilePolicy(name, v, ranges)
 	}
 	w.policies = append(w.policies, change)
 	return err
 }
 
-func compilePolicy(name string, v Value) (*policy.Rule, error) {
+func compilePolicy(name string, v Value, ranges *rangeset.Set) (*policy.Rule, error) {
 	p, words := policy.Policy{Name: name}, policy.Words()
-	for _, f := range v {
+	for _, f := range v.replace(packedWord, nil) {
 		word, attr, _ := strings.Cut(f.Word, " ")
 		i := slices.IndexFunc(words, func(w policy.Word) bool { return w.Name == word })
 		if i < 0 {
@@ -95,6 +96,9 @@ func compilePolicy(name string, v Value) (*policy.Rule, error) {
 				return nil, err
 			}
 		}
+	}
+	if v.isPacked() {
+		p = *p.WithRanges(ranges)
 	}
 	return policy.Recompile(p, limit.Bounds{MaxLog: limit.MaxUnits})
 }

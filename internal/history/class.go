@@ -39,9 +39,10 @@ func (e Edit) class() class {
 	passing := func(v Value) bool { return v == nil || v.text(limitWord) == "0" || v.expires() != 0 }
 	noList := func(word string) bool {
 		was, is := len(before.field(word).Texts), len(after.field(word).Texts)
-		return word != clientWord && !strings.HasPrefix(word, attrPrefix) || min(was, is) == 0 || max(was, is) == 1
+		return word != clientWord && !strings.HasPrefix(word, attrPrefix) || min(was, is) == 0 ||
+			max(was, is) == 1 && !before.isPacked() && !after.isPacked()
 	}
-	words := differingWords(before, after)
+	words := slices.DeleteFunc(differingWords(before, after), func(word string) bool { return word == packedWord })
 	if passing(before) && passing(after) || len(words) > 0 && !slices.ContainsFunc(words, noList) {
 		return lists
 	}

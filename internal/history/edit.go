@@ -47,7 +47,7 @@ func (k Key) String() string {
 // Edit is what a change did to one policy, domain, record, grant or bucket. It is immutable.
 type Edit struct {
 	Key
-	values []byte // both, encoded
+	values []byte // both, encoded; then the deltas of a packed policy
 }
 
 func newEdit(key Key, before, after Value) Edit {
@@ -78,6 +78,9 @@ func (e Edit) size() int {
 // clients concerns only those that enter or leave it, unless the policy changes otherwise too.
 func (e Edit) Concerns(name string) bool {
 	if e.Name == name || e.In == name || e.Kind == Domain && envoyconfig.NamePrefix+e.Name == name {
+		return true
+	}
+	if e.Kind == Policy && e.movesClient(name) {
 		return true
 	}
 	if e.Kind != Policy || !bytes.Contains(e.values, []byte(name)) {

@@ -20,6 +20,7 @@ type Change struct {
 	ID uint64 // counts from 1
 	Origin
 	parts []*part
+	log   *Log // that has it
 }
 
 // Edits iterates over the edits that are kept. A batch may have several for one key, in their order.
@@ -198,7 +199,7 @@ func (l *Log) noteLoss(dropped *part) {
 
 // Get returns the change with an ID.
 func (l *Log) Get(id uint64) (_ Change, ok bool) {
-	change := Change{ID: id}
+	change := Change{ID: id, log: l}
 	for c := range classCount {
 		if p := l.part(c, id); p != nil {
 			change.Origin = p.origin

@@ -44,7 +44,7 @@ func Compare(before, after State, keys []Key) (edits []Edit) {
 		}
 		seen[key] = true
 		if was, is := before.withheld(key), after.withheld(key); !was.equal(is) {
-			edits = append(edits, newEdit(key, was, is))
+			edits = append(edits, newEdit(key, was, is).withDeltas(before, after, was, is))
 		}
 	}
 	return edits
@@ -78,8 +78,13 @@ func (s State) value(key Key) Value {
 }
 
 func policyValue(p *policy.Policy) (v Value) {
+	if p.Ranges() != nil {
+		return policyValue(p.WithValues(p.Ranges().String())).with(packedWord)
+	}
 	for _, word := range policy.Words() {
+		var slice yield.Slice
 		for _, texts := range word.Get(p) {
+			slice.Check()
 			if word.Values == 2 {
 				v = v.with(word.Name+" "+texts[0], texts[1])
 			} else {

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -32,6 +33,10 @@ func (e Edit) String() string {
 	default:
 		for _, word := range differingWords(before, after) {
 			parts = append(parts, describeChange(before.field(word).inLines(), after.field(word).inLines()))
+		}
+		if before.isPacked() && after.isPacked() {
+			change, _ := e.deltas()
+			parts = slices.Concat(parts, describeRanges("also", change.Added), describeRanges("no", change.Removed))
 		}
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s %s  %s", sign, e.Key, strings.Join(parts, separator)))

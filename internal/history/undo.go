@@ -68,7 +68,7 @@ func (s State) Reverse(c Change, now int64) Plan {
 	for _, r := range all {
 		plan.dropMovedKeys(s, r, byKey)
 		if !r.skipped {
-			plan.Edits = append(plan.Edits, newEdit(r.Key, r.current, r.target))
+			plan.addEdit(s, c, r)
 		}
 	}
 	return plan

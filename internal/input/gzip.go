@@ -61,9 +61,9 @@ func (g *gzipMembers) openNext() error {
 	return err
 }
 
-// Unpack is Read for the content of a gzip file.
-func Unpack(raw []byte, name string) (File, error) {
-	file, err := Read(Gunzip(bytes.NewReader(raw)), name+" (unpacked)")
+// Unpack is ReadUpTo for the content of a gzip file.
+func Unpack(raw []byte, name string, most int) (File, error) {
+	file, err := ReadUpTo(Gunzip(bytes.NewReader(raw)), name+" (unpacked)", most)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errors.New(name + " ends in the middle of its gzip data; download it again")
 	}

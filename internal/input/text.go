@@ -20,7 +20,11 @@ import (
 const MaxFile = 16 << 20
 
 // ErrTooLong is returned for a file of more than MaxFile bytes.
-var ErrTooLong = fmt.Errorf("longer than %d bytes", MaxFile)
+var ErrTooLong error = tooLongError(MaxFile)
+
+type tooLongError int
+
+func (e tooLongError) Error() string { return fmt.Sprintf("longer than %d bytes", int(e)) }
 
 // File is the content of a text file.
 type File struct {
@@ -30,7 +34,10 @@ type File struct {
 
 // ReadFile reads a text file and normalizes its encoding and line ends with Decode. Errors name the
 // file and never quote its content. If only the decoding fails, File.Raw is still set.
-func ReadFile(name string) (File, error) {
+func ReadFile(name string) (File, error) { return ReadFileUpTo(name, MaxFile) }
+
+// ReadFileUpTo is ReadFile with another limit, in bytes.
+func ReadFileUpTo(name string, most int) (File, error) {
 	if strings.Contains(name, "\n") || strings.Contains(name, "-----BEGIN") { // the name may be a pasted private key, so do not quote it
 		return File{}, errors.New("a setting has the content of a file; want the file's name")
 	}
@@ -39,18 +46,21 @@ func ReadFile(name string) (File, error) {
 		return File{}, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	return Read(f, name)
+	return ReadUpTo(f, name, most)
 }
 
 // Read reads and decodes text like ReadFile, but from an open file such as standard input. name is
 // used only in errors.
-func Read(r io.Reader, name string) (File, error) {
-	raw, err := io.ReadAll(io.LimitReader(r, MaxFile+1))
+func Read(r io.Reader, name string) (File, error) { return ReadUpTo(r, name, MaxFile) }
+
+// ReadUpTo is Read with another limit, in bytes.
+func ReadUpTo(r io.Reader, name string, most int) (File, error) {
+	raw, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
 	switch {
 	case err != nil:
 		return File{}, fmt.Errorf("%s cannot be read: %w", name, err)
-	case len(raw) > MaxFile:
-		return File{}, fmt.Errorf("%s is %w", name, ErrTooLong)
+	case len(raw) > most:
+		return File{}, fmt.Errorf("%s is %w", name, tooLongError(most))
 	}
 	text, err := Decode(raw)
 	if err != nil {

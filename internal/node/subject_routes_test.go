@@ -92,7 +92,7 @@ func TestBlockOfARange(t *testing.T) {
 
 func TestBlockOfAList(t *testing.T) {
 	n := startPageNode(t)
-	const size = 3000 // a much longer list can miss the time limit of a write on a busy machine
+	const size = 3000
 	list := []string{"2001:db8:9::1"}
 	for i := 1; i < size; i++ {
 		list = append(list, fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255))
@@ -125,7 +125,7 @@ func TestSubjectErrors(t *testing.T) {
 		{"/v1/explain?policy=rooms", "", "needs a bucket"},
 		{"/v1/block?key=a", "{}", "RL.ALLOW ignores policies"},
 		{"/v1/block?list=a:b", `{"addresses": ["10.0.0.1"]}`, "the name of a list"},
-		{"/v1/block?list=a", "{}", "1 to 100000 addresses"},
+		{"/v1/block?list=a", "{}", "1 to 1000000 addresses"},
 		{"/v1/block?list=taken", `{"addresses": ["10.0.0.1"]}`, "is no block"},
 		{"/v1/block?client=a", `{"addresses": ["10.0.0.1"]}`, "need the name of a list"},
 		{"/v1/block?client=a", `{"fro": "1h"}`, "the body must be"},

@@ -12,23 +12,20 @@ const allowListPrefix = "allowlist:"
 
 // newAllowList returns the one policy of an allow list. Unlike a block, it has no half for CLIENT, because a
 // visitor may name itself like an address, and an IPv6 address does not stand for its /64.
-func (q *inquiry) newAllowList(view *policy.View, request *adminapi.BlockRequest, end int64) ([]*policy.Rule, error) {
-	if _, err := q.blockValues(request.Addresses); err != nil {
+func (q *inquiry) newAllowList(
+	a *attempt, view *policy.View, request *adminapi.BlockRequest, end int64,
+) ([]*policy.Rule, error) {
+	p := policy.Policy{Name: allowListPrefix + q.name, Exempt: true, Expires: end}
+	p.Attrs = []policy.Attr{{Name: address.Attr}}
+	old := view.Get(p.Name)
+	ranges, err := q.newRanges(a, request, old)
+	if err != nil {
 		return nil, err
 	}
-	p := policy.Policy{Name: allowListPrefix + q.name, Exempt: true, Expires: end}
-	if old := view.Get(p.Name); old != nil && !old.Exempt {
+	if old != nil && !old.Exempt {
 		return nil, errorf(Conflict, "the policy %s is no exemption; choose another name for the list", p.Name)
 	}
-	for i, text := range request.Addresses {
-		network, _ := address.ParseRange(text) // blockValues has checked it
-		if network.Bits() == 0 || address.IsWide(network) && !request.AllowWide {
-			return nil, errorf(Invalid, "item %d of the list: %s is a large part of all addresses; "+
-				"%s=true in the query accepts any range but /0", i+1, text, adminapi.AllowWideParameter)
-		}
-		p.Attrs = append(p.Attrs, policy.Attr{Name: address.Attr, Pattern: address.FormatRange(network)})
-	}
-	rule, err := policy.Compile(p, q.core.Policies.Bounds())
+	rule, err := policy.Compile(*p.WithRanges(ranges), q.core.Policies.Bounds())
 	if err != nil {
 		return nil, &Error{Invalid, err}
 	}

@@ -45,110 +45,89 @@ func outlasts(end, other int64) bool { return other != 0 && (end == 0 || end > o
 
 // newRules returns the policies of a block or an allow list that lasts until the time end, or for good if that is 0.
 func (q *inquiry) newRules(
-	action Action, view *policy.View, request *adminapi.BlockRequest, end int64,
+	a *attempt, view *policy.View, request *adminapi.BlockRequest, end int64,
 ) ([]*policy.Rule, error) {
-	if action == Exempt {
-		return q.newAllowList(view, request, end)
+	if a.action == Exempt {
+		return q.newAllowList(a, view, request, end)
 	}
-	if err := refuseCutOff(request); err != nil {
+	if q.kind != kindList && len(request.Addresses) > 0 {
+		return nil, errorf(Invalid, "addresses need the name of a list")
+	}
+	if q.kind != kindList {
+		return q.newBlocks(view, end)
+	}
+	byClient, byAddress := blockHalves(end)
+	byClient.Name, byAddress.Name = clientListBlock, addressListBlock
+	// Compare with the half that is stored last, in case an earlier block has failed halfway.
+	ranges, err := q.newRanges(a, request, cmp.Or(view.Get(addressListBlock+q.name), view.Get(clientListBlock+q.name)))
+	if err != nil {
 		return nil, err
 	}
-	return q.newBlocks(view, request.Addresses, end)
+	return q.compileBlocks(view, byClient.WithRanges(ranges), byAddress.WithRanges(ranges))
 }
 
 // store writes the result of newRules. It replaces what these routes have stored for the subject, and no other
 // policy. A later end of that stays, unless the request shortens it. store fills q.blocked, and returns the names
 // of the stored policies, even after an error.
 func (q *inquiry) store(
-	ctx context.Context, policies Policies, view *policy.View, request *adminapi.BlockRequest, rules []*policy.Rule,
-) (stored []string, _ error) {
+	ctx context.Context, a *attempt, view *policy.View, request *adminapi.BlockRequest, rules []*policy.Rule,
+) (stored []string, err error) {
+	var changes []policy.Change
 	for _, rule := range rules {
-		end := rule.Expires
-		var version uint64
-		if old := view.Get(rule.Name); old != nil {
-			version = old.Version
-			if !request.Shorten && inForce(old, q.now) && outlasts(old.Expires, end) {
-				q.blocked.Kept = true
-				rule.Expires = old.Expires
-			}
-			if rule.Expires != end && old.Equal(&rule.Policy) {
+		old := view.Get(rule.Name)
+		if old != nil && !request.Shorten && inForce(old, q.now) && outlasts(old.Expires, rule.Expires) {
+			q.blocked.Kept = true
+			if rule.Expires = old.Expires; old.Equal(&rule.Policy) {
 				continue
 			}
 		}
-		if request.DryRun {
-			continue
-		}
-		_, err := Wait(ctx, func(done func(uint64, error)) { policies.Set(&rule.Policy, &version, done) })
-		if err != nil && stored != nil {
-			return stored, fmt.Errorf("only the policy %s was stored, so repeat the block: %w", stored[0], err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		stored = append(stored, rule.Name)
+		changes = append(changes, policy.Change{Name: rule.Name, Old: old, New: rule})
 	}
 	if q.kind == kindList {
-		q.blocked.List = q.compareList(view, rules)
 		q.blocked.Overlaps = q.listOverlaps(view, rules[0])
 	}
-	return stored, nil
+	if request.DryRun {
+		return nil, nil
+	}
+	if stored, err = q.write(ctx, a, changes); err != nil && stored != nil {
+		err = fmt.Errorf("only the policy %s was stored, so repeat the block: %w", stored[0], err)
+	}
+	return stored, err
 }
 
-// refuseCutOff fails if a list looks like a download that was cut off, unless the request allows that.
-func refuseCutOff(request *adminapi.BlockRequest) error {
-	for i, text := range request.Addresses {
-		if err := address.CheckCutOff(text); err != nil && !request.AllowWide {
-			return errorf(Invalid, "item %d of the list: %w; if you mean that, add %s=true to the query",
-				i+1, err, adminapi.AllowWideParameter)
+// write makes the changes of a list at once if it can, and others one by one. It returns the names of those
+// that it has made, even after an error.
+func (q *inquiry) write(ctx context.Context, a *attempt, changes []policy.Change) (names []string, err error) {
+	if store, unable := a.listStore(); q.kind == kindList && unable == nil {
+		if err := changeList(ctx, store, changes); err != nil {
+			return nil, err
 		}
+		return slices.Concat(namesByChange(changes)), nil
 	}
-	return nil
+	policies := a.stores().Policies
+	for _, c := range changes {
+		version := &cmp.Or(c.Old, &policy.Rule{}).Version
+		if c.New == nil {
+			_, err = Wait(ctx, func(done func(bool, error)) { policies.Delete(c.Name, version, done) })
+		} else {
+			_, err = Wait(ctx, func(done func(uint64, error)) { policies.Set(c.New.Unpacked(), version, done) })
+		}
+		if err != nil {
+			break
+		}
+		names = append(names, c.Name)
+	}
+	return names, err
 }
 
-// compareList compares the policies of a list with those in view. It prefers the half that is
-// stored last, so that the repetition of a block that failed halfway has the right counts.
-func (q *inquiry) compareList(view *policy.View, rules []*policy.Rule) *adminapi.ListChange {
-	entries := blockedValues(rules[0])
-	earlier := map[string]bool{}
-	old := cmp.Or(view.Get(rules[len(rules)-1].Name), view.Get(rules[0].Name))
-	if old != nil && !old.Expired(q.now) {
-		for _, entry := range blockedValues(old) {
-			earlier[entry] = true
-		}
-	}
-	unchanged := 0
-	for _, entry := range entries {
-		if earlier[entry] {
-			unchanged++
-		}
-	}
-	return &adminapi.ListChange{
-		Replaced: len(earlier) > 0,
-		Entries:  len(entries),
-		Added:    len(entries) - unchanged,
-		Removed:  len(earlier) - unchanged,
-	}
-}
-
-// newBlocks returns the policies of a block.
-func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks []*policy.Rule, _ error) {
-	values, err := q.blockValues(list)
-	if err != nil {
-		return nil, err
-	}
-	byClient := policy.Policy{Name: clientBlock, Block: true, Priority: policy.MaxPriority, Expires: end}
-	byAddress := byClient
-	byAddress.Name = addressBlock
-	if q.kind == kindList {
-		byClient.Name, byAddress.Name = clientListBlock, addressListBlock
-	}
-	byClient.Clients = values
-	for _, value := range values {
-		byAddress.Attrs = append(byAddress.Attrs, policy.Attr{Name: address.Attr, Pattern: value})
-	}
-	all := []policy.Policy{byClient}
+// compileBlocks names and compiles those of the two policies that a block needs.
+func (q *inquiry) compileBlocks(
+	view *policy.View, byClient, byAddress *policy.Policy,
+) (blocks []*policy.Rule, _ error) {
+	values := byClient.Clients
+	all := []policy.Policy{*byClient}
 	if isNetwork(values[0]) && q.caller.Sees("") { // the attribute also blocks other clients
-		all = append(all, byAddress)
+		all = append(all, *byAddress)
 	}
 	scope, err := scopeForBlock(view, values[0])
 	if err != nil {
@@ -171,33 +150,27 @@ func (q *inquiry) newBlocks(view *policy.View, list []string, end int64) (blocks
 	return blocks, nil
 }
 
-// blockValues returns the clients, addresses or ranges that a block of the subject names.
-func (q *inquiry) blockValues(list []string) (values []string, _ error) {
-	switch client := q.client(); {
-	case q.kind == kindList:
-	case len(list) > 0:
-		return nil, errorf(Invalid, "addresses need the name of a list")
+// newBlocks returns the policies of a block of the subject, which is no list.
+func (q *inquiry) newBlocks(view *policy.View, end int64) ([]*policy.Rule, error) {
+	client := q.client()
+	switch {
 	case client == "":
 		return nil, errorf(Invalid, "%s", q.whyNoBlock(q.bucket.Policy))
 	case isRange(client) && q.kind != kindRange: // a visitor may have chosen the name 0.0.0.0/0
 		return nil, errorf(Invalid, "%q is a range, so a block would deny every address in it; "+
 			"if you mean that, use rlserver block --range", client)
-	default:
-		return []string{client}, nil
 	}
-	if len(list) == 0 || len(list) > adminapi.MaxBlockList {
-		return nil, errorf(Invalid, "a list must have 1 to %d addresses and ranges, got %d",
-			adminapi.MaxBlockList, len(list))
-	}
-	for i, text := range list {
-		network, ok := blockedNetwork(text)
-		if !ok {
-			return nil, errorf(Invalid,
-				"item %d of the list must be an IP address or a CIDR range, got %.100q", i+1, text)
-		}
-		values = append(values, network)
-	}
-	return values, nil
+	byClient, byAddress := blockHalves(end)
+	return q.compileBlocks(view, byClient.WithValues(client), byAddress.WithValues(client))
+}
+
+// blockHalves returns the two policies of a block, without values.
+func blockHalves(end int64) (byClient, byAddress policy.Policy) {
+	byClient = policy.Policy{Name: clientBlock, Block: true, Priority: policy.MaxPriority, Expires: end}
+	byAddress = byClient
+	byAddress.Name = addressBlock
+	byAddress.Attrs = []policy.Attr{{Name: address.Attr}}
+	return byClient, byAddress
 }
 
 // blockName returns the name for the block p of one value: the prefix in p.Name, and the value or its
@@ -295,15 +268,12 @@ func subjectOfBlock(rule *policy.Rule) search {
 }
 
 // deleteRules returns the number of policies that it has deleted.
-func (a *attempt) deleteRules(ctx context.Context, rules []*policy.Rule) (_ int64, err error) {
-	var deleted []string
+func (q *inquiry) deleteRules(ctx context.Context, a *attempt, rules []*policy.Rule) (int64, error) {
+	var changes []policy.Change
 	for _, rule := range rules {
-		_, err = Wait(ctx, func(done func(bool, error)) { a.stores().Policies.Delete(rule.Name, &rule.Version, done) })
-		if err != nil {
-			break
-		}
-		deleted = append(deleted, rule.Name)
+		changes = append(changes, policy.Change{Name: rule.Name, Old: rule})
 	}
+	deleted, err := q.write(ctx, a, changes)
 	a.addNames("deleted", deleted)
 	return int64(len(deleted)), err
 }

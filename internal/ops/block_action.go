@@ -33,16 +33,16 @@ func (q *inquiry) blockAction(
 		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
 		a.add("until", display.Time(end))
 	}
-	rules, err := q.newRules(a.action, view, body, end)
+	rules, err := q.newRules(a, view, body, end)
 	if err != nil {
 		return 0, err
 	}
-	stored, err := q.store(ctx, a.stores().Policies, view, body, rules)
+	stored, err := q.store(ctx, a, view, body, rules)
 	a.addNames("stored", stored)
 	if q.blocked.Kept {
 		a.add("kept_longer", true)
 	}
-	if list := q.blocked.List; list != nil {
+	if list := q.blocked.List; list != nil && err == nil {
 		a.add("added", list.Added, "removed", list.Removed)
 	}
 	return int64(len(stored)), err

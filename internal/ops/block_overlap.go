@@ -6,21 +6,22 @@ import (
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // overlaps says which addresses are both blocked and exempt, and which policy wins. It names at most topShown pairs.
 func overlaps(blocks, exemptions []*policy.Rule) (all []string) {
 	const named = 4
-	sets := map[*policy.Rule]address.Set{}
-	setOf := func(rule *policy.Rule) address.Set {
+	sets := map[*policy.Rule]*rangeset.Set{}
+	setOf := func(rule *policy.Rule) *rangeset.Set {
 		if _, ok := sets[rule]; !ok {
-			sets[rule] = address.NewSet(slices.Concat(rule.ClientValues(), conditionsOf(rule)[address.Attr]))
+			sets[rule] = rangesOf(rule)
 		}
 		return sets[rule]
 	}
 	for _, exemption := range exemptions {
-		for i := 0; i < len(blocks) && len(setOf(exemption)) > 0; i++ {
+		for i := 0; i < len(blocks) && setOf(exemption) != nil; i++ {
 			var both []string
 			for _, network := range setOf(exemption).Intersect(setOf(blocks[i])) {
 				both = append(both, address.FormatRange(network))

@@ -27,6 +27,9 @@ func (c Caller) Sees(name string) bool { return c.Patterns == nil || c.Patterns(
 
 // SeesPolicy reports whether the caller sees all clients that rule names.
 func (c Caller) SeesPolicy(rule *policy.Rule) bool {
+	if rule.Ranges() != nil && rule.Clients != nil {
+		return c.Sees("") // as for loading the list
+	}
 	return !slices.ContainsFunc(rule.ClientValues(), func(client string) bool { return !c.Sees(client) })
 }
 

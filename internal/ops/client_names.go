@@ -2,7 +2,6 @@ package ops
 
 import (
 	"net/netip"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/policy"
@@ -24,7 +23,8 @@ func isRange(client string) bool {
 // ForOneClient reports whether the CLIENT of rule is a single client, and not a list or a range.
 func ForOneClient(rule *policy.Rule) bool { return rule.Client != "" && !isRange(rule.Client) }
 
-// blockedValues returns the values of a block's CLIENT, or else those of its ATTR address.
+// blockedValues returns the values of a block's CLIENT, or else those of its ATTR address. Of a packed list,
+// it returns only the first ones.
 func blockedValues(rule *policy.Rule) []string {
 	if clients := rule.ClientValues(); clients != nil {
 		return clients
@@ -48,12 +48,8 @@ func isClient(value string, about *policy.Request) bool {
 	return named == own || named == netip.PrefixFrom(about.Address, about.Address.BitLen())
 }
 
-// blockedNetwork returns what a block of an address or a range names. An IPv6 address without a
-// prefix length stands for its visitor, which is its /64.
+// blockedNetwork returns what a block of an address or a range names.
 func blockedNetwork(text string) (string, bool) {
-	network, ok := address.ParseRange(text)
-	if ok && network.IsSingleIP() && (network.Addr().Is4() || !strings.Contains(text, "/")) {
-		return address.Key(network.Addr()), true
-	}
-	return network.String(), ok
+	network, ok := address.ParseListed(text, true)
+	return address.FormatListed(network, true), ok
 }

@@ -103,9 +103,9 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 	case a.action == Block, a.action == Exempt:
 		changed, err = q.blockAction(ctx, a, view, request)
 	case a.action == Unexempt:
-		changed, err = a.deleteRules(ctx, q.ownAllowList(view))
+		changed, err = q.deleteRules(ctx, a, q.ownAllowList(view))
 	default:
-		changed, err = a.deleteRules(ctx, q.ownBlocks(view))
+		changed, err = q.deleteRules(ctx, a, q.ownBlocks(view))
 	}
 	return q, changed, err
 }

@@ -14,7 +14,7 @@ func (q *inquiry) offerBlock() adminapi.Offer {
 	if q.kind == kindList || q.secret != "" && q.client() == "" {
 		return adminapi.Offer{}
 	}
-	blocks, err := q.newBlocks(q.view, nil, 0)
+	blocks, err := q.newBlocks(q.view, 0)
 	if err != nil {
 		return adminapi.Offer{Why: "No block is possible: " + err.Error() + "."}
 	}

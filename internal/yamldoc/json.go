@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // AppendJSONString appends s as a JSON string. It leaves <, > and & unescaped for readability, so
@@ -30,9 +32,11 @@ type jsonParser struct {
 	text    []byte
 	offset  int64 // the end of the last token that started a node
 	line    int   // the line at offset
+	slice   yield.Slice
 }
 
 func (p *jsonParser) value() (*yaml.Node, error) {
+	p.slice.Check()
 	token, err := p.decoder.Token()
 	if err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // ErrEmpty is returned for a document without content.
@@ -73,7 +74,7 @@ func IsValue(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && !IsN
 // parseYAML returns the top node of the only non-empty YAML document in text. It skips empty
 // documents, such as the one after a trailing ---, and fails unless exactly one document remains.
 func parseYAML(text []byte, skipped int) (top *yaml.Node, err error) {
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder := yaml.NewDecoder(&yieldingReader{text: bytes.NewReader(text)})
 	for {
 		var part yaml.Node
 		switch err := decoder.Decode(&part); {
@@ -90,6 +91,18 @@ func parseYAML(text []byte, skipped int) (top *yaml.Node, err error) {
 			top = part.Content[0]
 		}
 	}
+}
+
+// yieldingReader makes the YAML parser yield to decisions, which reads a few hundred bytes at a time.
+type yieldingReader struct {
+	text  io.Reader
+	slice yield.Slice
+}
+
+// Read implements io.Reader.
+func (r *yieldingReader) Read(b []byte) (int, error) {
+	r.slice.Check()
+	return r.text.Read(b)
 }
 
 var (

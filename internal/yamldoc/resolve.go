@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 const (
@@ -21,6 +23,7 @@ type resolver struct {
 	expanded int                // bytes that aliases have added so far
 	replaced bool               // bytes that were not UTF-8 have become U+FFFD
 	skipped  int                // lines of the file before the current document
+	slice    yield.Slice
 }
 
 func newResolver() *resolver { return &resolver{sizes: map[*yaml.Node]int{}} }
@@ -28,6 +31,7 @@ func newResolver() *resolver { return &resolver{sizes: map[*yaml.Node]int{}} }
 // resolve replaces the aliases and merge keys below node. It returns node itself, or the target if
 // node is an alias, and the size of that subtree in bytes with all aliases expanded.
 func (r *resolver) resolve(node *yaml.Node) (*yaml.Node, int, error) {
+	r.slice.Check()
 	node.Line += r.skipped
 	if node.Kind == yaml.AliasNode {
 		size, finished := r.sizes[node.Alias]
