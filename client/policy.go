@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -123,7 +124,21 @@ func checkSize(name, key string, words []string) error {
 
 // Policy returns the named policy, or false if it does not exist.
 func (c *Client) Policy(ctx context.Context, name string) (Policy, bool, error) {
-	reply, err := c.command(ctx, "RL.POLICY.GET", name)
+	return readPolicy(c.command(ctx, "RL.POLICY.GET", name))
+}
+
+// briefPolicy is like Policy, but may cut an allow list short, of which each refresh is a new version.
+func (c *Client) briefPolicy(ctx context.Context, name string) (Policy, bool, error) {
+	if strings.HasPrefix(name, "allowlist:") {
+		policy, found, err := readPolicy(c.command(ctx, "RL.POLICY.GET", name, "BRIEF"))
+		if err == nil || errors.Is(err, ErrUnavailable) { // a server before 0.4.0 refuses the option
+			return policy, found, err
+		}
+	}
+	return c.Policy(ctx, name)
+}
+
+func readPolicy(reply rueidis.RedisMessage, err error) (Policy, bool, error) {
 	if err != nil || reply.IsNil() {
 		return Policy{}, false, err
 	}

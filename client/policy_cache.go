@@ -199,7 +199,7 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 		return cached, nil
 	}
 	name := id.name
-	policy, found, err := c.Policy(ctx, name)
+	policy, found, err := c.briefPolicy(ctx, name)
 	if err != nil {
 		return nil, err
 	}

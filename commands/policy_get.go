@@ -13,24 +13,34 @@ func policyGetCommand() Command {
 		Summary:    "Shows a policy as this node knows it.",
 		Complexity: "O(log n) in the policies",
 		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: CategoryRead,
-		Args:  []Arg{{Name: "name", Type: TypeKey}},
+		Args:  []Arg{{Name: "name", Type: TypeKey}, {Name: "brief", Type: TypeToken, Token: "BRIEF", Optional: true}},
 		Reply: "map, or null if the policy does not exist",
 		Help: []string{
 			"The map has name, each non-default option of RL.POLICY.SET in lower case, and the integer version.",
 			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force and exempt are 1. expires is a time in UTC.",
 			"client, tier and endpoint are arrays if they have several values.",
+			"BRIEF: may show only the first ranges of a long blocklist or allow list.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()
 			if err != nil {
 				return err
 			}
-			rule := view.Active(string(c.Args[1]), c.Now)
+			r := c.reader()
+			rule := view.Active(string(r.take("name")), c.Now)
+			brief := r.more() && r.option("BRIEF") != ""
+			if err := r.end(); err != nil {
+				return err
+			}
 			if rule == nil {
 				c.W.Null()
 				return nil
 			}
-			c.writePolicy(&rule.Policy)
+			p := &rule.Policy
+			if brief {
+				p = p.Brief()
+			}
+			c.writePolicy(p)
 			return nil
 		},
 	}
