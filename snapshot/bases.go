@@ -15,7 +15,7 @@ func (w *Writer) base(b *state.Base, now int64) {
 	w.kind = kindSlot3
 	w.records = append(w.records, flagsBase|flagsOf(&state.Record{Spec: b.Spec, Bucket: b.Bucket}))
 	w.records = binary.AppendUvarint(w.records, b.Version)
-	w.records = binary.AppendUvarint(w.records, w.spec(b.Spec))
+	w.records = binary.AppendUvarint(w.records, w.spec(&b.Spec))
 	if b.Spec.Algorithm == limit.SlidingLog {
 		w.records = appendLog(w.records, appendLiveEntries(w.log[:0], b.Spec, b.Bucket.Log, now))
 	} else {

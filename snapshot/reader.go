@@ -176,12 +176,10 @@ func (r *Reader) readSection() (kind byte, err error) {
 		return kind, err
 	}
 	var sum [4]byte
-	if err := r.readPayload(int(length)); err != nil {
+	if err := r.readPayload(int(length) + len(sum)); err != nil {
 		return kind, err
 	}
-	if _, err := io.ReadFull(r.r, sum[:]); err != nil {
-		return kind, unexpectedEOF(err)
-	}
+	r.payload, sum = r.payload[:length], [4]byte(r.payload[length:])
 	if kind == 0 && length == 0 && sum == [4]byte{} {
 		// Treat a section of only zeros as truncated input: the file was extended, but a crash
 		// prevented the data from being written.

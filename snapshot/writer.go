@@ -35,6 +35,7 @@ type Writer struct {
 	out     []byte     // reusable buffer for an encoded section
 	log     []logEntry // reusable buffer for a short sliding log
 	err     error      // first write error
+	checked limit.Spec // the last valid spec; its Burst is 0 before the first
 
 	// The remaining fields hold the slot section that is being built.
 	kind          byte // section kind: kindSlot, until a record needs a newer format
@@ -69,19 +70,18 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 // records still gets a section, which carries its metadata. If a record has an oversized key or an
 // invalid spec, Slot writes nothing and returns an error.
 func (w *Writer) Slot(s *Slot) error {
-	var checked *limit.Spec
 	for i := range s.Records {
 		r := &s.Records[i]
 		if len(r.Key) > maxKey {
 			return fmt.Errorf("snapshot: a key may have at most %d bytes, got %d", maxKey, len(r.Key))
 		}
-		if r.Gone || checked != nil && r.Spec == *checked {
+		if r.Gone || r.Spec == w.checked && r.Spec.Burst > 0 {
 			continue
 		}
-		checked = &r.Spec
 		if err := checkSpec(r.Spec); err != nil {
 			return err
 		}
+		w.checked = r.Spec
 	}
 	w.resetSection()
 	for i := range s.Records {
@@ -180,30 +180,30 @@ func (w *Writer) beginRecord(r *state.Record, flags byte) {
 	}
 	w.records = wire.AppendBytes(w.records, r.Key)
 	if flags&flagGone == 0 {
-		w.records = binary.AppendUvarint(w.records, w.spec(r.Spec))
+		w.records = binary.AppendUvarint(w.records, w.spec(&r.Spec))
 	}
 }
 
 // spec returns the index of a spec in the section's spec table, and adds the spec if it is new.
-func (w *Writer) spec(spec limit.Spec) uint64 {
-	if spec == w.lastSpec {
+func (w *Writer) spec(spec *limit.Spec) uint64 {
+	if *spec == w.lastSpec {
 		return w.lastSpecIndex
 	}
 	if w.specCount == 1 {
 		w.specIndexes[w.lastSpec] = 0
 	}
-	n, ok := w.specIndexes[spec]
+	n, ok := w.specIndexes[*spec]
 	if !ok {
 		if n = w.specCount; n > 0 {
-			w.specIndexes[spec] = n
+			w.specIndexes[*spec] = n
 		}
 		w.specCount++
-		w.specs = appendSpec(w.specs, spec)
-		if needsFormat2(spec) {
+		w.specs = appendSpec(w.specs, *spec)
+		if needsFormat2(*spec) {
 			w.kind = max(w.kind, kindSlot2)
 		}
 	}
-	w.lastSpec, w.lastSpecIndex = spec, n
+	w.lastSpec, w.lastSpecIndex = *spec, n
 	return n
 }
 

@@ -42,6 +42,12 @@ func prefetchEnds[T any](f *prefetcher, p *T, size int) {
 	f.add(unsafe.Pointer(p), size-1)
 }
 
+// prefetchTail queues the part of a slot after slotHead, which reading and installing records need too.
+func prefetchTail(f *prefetcher, sl *slot) {
+	f.add(unsafe.Pointer(sl), slotHead)
+	f.add(unsafe.Pointer(sl), int(unsafe.Sizeof(*sl))-1)
+}
+
 // The sizes for prefetchEnds.
 const (
 	slotHead        = 2 * cacheLine // the part of a slot that every decision needs

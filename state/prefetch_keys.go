@@ -53,6 +53,9 @@ func (s *Store) prefetchAll(all []expected, create bool) {
 		if cells := all[i].slot.cache.cells(all[i].hash); cells != nil {
 			prefetchEnds(&f, &cells[0], cellsSize)
 		}
+		if all[i].slot.replica {
+			prefetchTail(&f, all[i].slot)
+		}
 	}
 	f.start()
 	missing, extras := false, false
@@ -168,6 +171,7 @@ func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 	var f prefetcher
 	for _, slot := range slots {
 		prefetchEnds(&f, &s.slots[slot%Slots], slotHead)
+		prefetchTail(&f, &s.slots[slot%Slots])
 	}
 	f.start()
 	for _, slot := range slots {
@@ -175,7 +179,7 @@ func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 		sl.mu.Lock()
 		for left := uint64(sl.dirtyChunks[w.index()]); left != 0; left &= left - 1 {
 			if i := bits.TrailingZeros64(left); i < len(sl.chunks) {
-				prefetch(&f, &sl.chunks[i].dirty[w.index()])
+				prefetchEnds(&f, &sl.chunks[i], descriptionSize)
 				f.startIfFull()
 			}
 		}

@@ -133,6 +133,10 @@ type batch struct {
 	usedIDs int                   // how many of ids the records use
 	work    int
 	slice   yield.Slice // makes the scan that fills the batch yield the CPU
+
+	// gatherDirty keeps these here, because zeroing them for each slot takes as long as copying a record.
+	dirty      [batchWork + 1]*entry
+	prefetcher prefetcher
 }
 
 // getBatch returns a batch from the pool, which saves allocations for each of the many small slots.
@@ -154,7 +158,9 @@ func (s *Store) putBatch(b *batch) {
 // reset empties the batch and copies the slot's loss time. sl must be locked.
 func (b *batch) reset(sl *slot) {
 	clear(b.records) // let the garbage collector free copied logs, which can be large
-	*b = batch{lossAt: sl.lossAt, records: b.records[:0], keys: b.keys[:0], ids: b.ids, slice: b.slice}
+	b.records, b.keys = b.records[:0], b.keys[:0]
+	b.usedIDs, b.work = 0, 0
+	b.lossAt = sl.lossAt
 }
 
 // gather visits the entries in hash order, starting at position pos, until b holds the work for one
@@ -177,11 +183,11 @@ func (sl *slot) gather(pos uint64, b *batch, visit func(*entry)) (next uint64, m
 // until b holds the work for one locking of the slot. It returns the number at which to continue, and
 // whether entries remain.
 func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64, b *batch, now int64) (next uint64, more bool) {
-	var buf [batchWork + 1]*entry
-	var f prefetcher
-	entries := sl.dirtyEntries(&f, w, chunks, from, buf[:0])
+	f := &b.prefetcher
+	entries := sl.dirtyEntries(f, w, chunks, from, b.dirty[:0])
+	defer clear(entries)
 	f.start()
-	sl.prefetchExtras(&f, len(entries), func(i int) *entry { return entries[i] })
+	sl.prefetchExtras(f, len(entries), func(i int) *entry { return entries[i] })
 	for _, e := range entries {
 		if b.work >= batchWork {
 			return sl.numberOf(e), true
@@ -343,7 +349,8 @@ func (s *Store) installLocked(at address, r *Record, now int64, collectors Colle
 		e = s.insertEntry(&q, id, &b, collectors)
 	} else {
 		s.keepBeforeInstall(at.slot, e, r, now)
-		old := at.slot.bucket(e)
+		var old limit.Bucket
+		at.slot.load(e, &old)
 		stored := s.specs.at(e.bits)
 		d, _ := limit.DecideSince(*stored, r.Spec, &old, s.since(e, stored, &r.Spec, now), now, limit.Request{})
 		remained = d.Remaining

@@ -37,10 +37,15 @@ type memberBuckets struct {
 // but only for keys that this node owns. Checking the owner also brings each slot's ownership
 // record into that cache before the command needs it.
 func (b memberBuckets) Expect(keys [][]byte) {
+	var slots [state.MaxExpected]uint16
+	keys = keys[:min(len(keys), len(slots))]
+	for i, key := range keys { // apart from the next loop, so that the cache misses of that one overlap
+		slots[i] = state.Slot(key)
+	}
 	var own [state.MaxExpected][]byte
 	n := 0
-	for _, key := range keys[:min(len(keys), len(own))] {
-		if _, serves := b.member.Serve(state.Slot(key)); serves {
+	for i, key := range keys {
+		if _, serves := b.member.Serve(slots[i]); serves {
 			own[n] = key
 			n++
 		}
