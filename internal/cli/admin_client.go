@@ -47,7 +47,8 @@ func (r *adminClient) flags(fs *flag.FlagSet) {
 	fs.StringVar(&r.user, "user", "admin", "user `name`; sent only with a password")
 	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password (default: $"+adminPasswordVariable+")")
 	r.tls.Register(fs)
-	fs.Var((*config.Duration)(&r.timeout), "timeout", "maximum `time` to wait for each response")
+	fs.Var((*config.Duration)(&r.timeout), "timeout",
+		"maximum `time` to wait for each response; unless set, 1m for a large file")
 }
 
 // open validates all flags, reads the password and certificate files, and creates the HTTP client.

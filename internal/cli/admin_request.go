@@ -24,6 +24,7 @@ import (
 
 const (
 	maxResponse = 256 << 20 // bytes of a response body
+	largeBody   = 256 << 10 // bytes of a request above which the cluster takes more time for a change
 	retryPause  = 500 * time.Millisecond
 	retryTime   = 30 * time.Second // for each request
 )
@@ -96,6 +97,9 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 }
 
 func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
+	if len(q.body) > largeBody && !r.call.isSet("timeout") {
+		r.timeout = time.Minute
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	body, err := r.stream(ctx, q, r.passwords)
