@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -139,5 +141,25 @@ func TestCutOffListIsRefused(t *testing.T) {
 	postBlock(t, s, "list=drop&allow_wide=true", `{"addresses": ["203.0.113.0/2"]}`)
 	if got := c.View().Get("blocklist:drop").Client; got != "192.0.0.0/2" {
 		t.Errorf("the list has %q", got)
+	}
+}
+
+func TestBodiesOfLists(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	s := newServer(t, cfg)
+	wide := rangeset.Parse([]string{"0.0.0.0/1"}, address.ParseRange).Text()
+	for body, want := range map[string]string{
+		`{"addresses": ["` + wide + `"]}`:               "0.0.0.0/1 is a large part",
+		`{"addresses": ["` + wide[:len(wide)-1] + `"]}`: "damaged or cut off",
+		`{"addresses": null, "for": null}`:              "1 to 1000000 addresses",
+		`{"addresses": [7]}`:                            "item 1 of the list",
+		`{"addresses": "192.0.2.7"}`:                    "the body must be",
+		`{"addresses": ["192.0.2.7"`:                    "the body must be",
+		`{"addresses": ["192.0.2.7"], "for": 5}`:        "the body must be",
+	} {
+		expectPage(t, call(s, "POST /v1/exempt?list=a | Content-Type: application/json", body), http.StatusBadRequest, want)
+	}
+	if c.View().Len() > 0 {
+		t.Error("a refused list was stored")
 	}
 }

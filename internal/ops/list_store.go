@@ -53,8 +53,12 @@ func (q *inquiry) newRanges(a *attempt, request *adminapi.BlockRequest, old *pol
 	if err != nil {
 		return nil, err
 	}
-	if n := max(list.Len(), len(request.Addresses)); list.Len() == 0 || n > adminapi.MaxBlockList {
-		return nil, errorf(Invalid, "a list must have 1 to %d addresses and ranges", adminapi.MaxBlockList)
+	const wrongSize = "a list must have 1 to %d addresses and ranges, got %s"
+	if list.Len() == 0 {
+		return nil, errorf(Invalid, wrongSize, adminapi.MaxBlockList, "0")
+	}
+	if max(list.Len(), len(request.Addresses)) > adminapi.MaxBlockList { // the entrance may have stopped counting
+		return nil, errorf(Invalid, wrongSize, adminapi.MaxBlockList, "more")
 	}
 	if _, err := a.listStore(); err != nil && list.Len() > policy.MaxCombinations {
 		return nil, errorf(Conflict, "the list has %d addresses and ranges, and cannot have more than %d, because %w",

@@ -73,6 +73,9 @@ func TestMillionRangesUnderLoad(t *testing.T) {
 			t.Errorf("one refresh and two writes without effect took %v entries, with a barrier", n)
 		}
 		expectListFile(t, 501, all...)
+		if got := leader.Do(t, "RL.POLICY.GET blocklist:drop BRIEF"); len(got) > 300 || !strings.Contains(got, "20.1.245.7") {
+			t.Errorf("the brief policy is %.300s", got)
+		}
 		run("blocklist:drop", "explain", listedAddress(900_000))
 
 		t.Log("the list returns from the history, and from a backup")

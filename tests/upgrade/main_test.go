@@ -38,6 +38,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	t.Run("0.2.0/status", func(t *testing.T) { testStatus(t, second) })
 	t.Run("0.2.0/usage", func(t *testing.T) { testUsage(t, second) })
 	t.Run("0.3.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
+	t.Run("0.3.0/lists", func(t *testing.T) { testLists(t, last) })
 	t.Run("0.3.0/previous", func(t *testing.T) { testPrevious(t, last) })
 	t.Run("0.3.0/backup", func(t *testing.T) { testBackup(t, last, last.released, current) })
 	t.Run("0.3.0/backup/rollback", func(t *testing.T) { testBackup(t, last, current, last.released) })
