@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 )
 
@@ -44,6 +45,7 @@ func suites() []suite {
 	newRows := []row{increx("86400"), allow("86400")}
 	return []suite{
 		{"existing", "decisions for existing keys, beside Redis and Valkey", true, million, 1, existingRows(), (*bench).existing},
+		{"latency", "the slowest replies at a fixed rate, during other work", true, million, 1, latencyRows(), (*bench).latency},
 		{"new", "CPU time and memory for new keys", true, 2 * million, 1, newRows, (*bench).newKeys},
 		{"steady", "new keys arrive while old ones are deleted", true, 0, 1, steadyRows(), (*bench).steady},
 		{"full", "new keys at a memory limit of 128 MiB", true, 2 * million, 1, fullRows("128mb"), (*bench).full},
@@ -63,6 +65,9 @@ func suites() []suite {
 // run runs the suites that args selects, until they finish or ctx ends. It stops all servers before
 // it returns.
 func run(ctx context.Context, args []string, stdout, progress io.Writer) (err error) {
+	if slices.Equal(args, []string{generatorArg}) {
+		return generate(ctx, stdout)
+	}
 	o, err := parseOptions(args, progress)
 	if errors.Is(err, flag.ErrHelp) {
 		return nil

@@ -36,12 +36,17 @@ type sample struct {
 	counted  float64 // growth of the row's counter
 	resident float64 // bytes of memory, in the suites that measure it
 	keys     float64 // keys in the server, in the suites that count them
-	p99      float64 // seconds within which 99 % of the replies came, in the suite nginx
+	latency  latency // in the suites that measure it
 }
 
 func (s sample) perSecond() float64         { return s.requests / s.seconds }
 func (s sample) cpuPerMillion() float64     { return s.cpu * 1e6 / s.requests }
 func (s sample) countedPerRequest() float64 { return s.counted / s.requests }
+
+// The percentiles of the latency, in milliseconds.
+func (s sample) p50() float64  { return 1000 * s.latency.P50 }
+func (s sample) p99() float64  { return 1000 * s.latency.P99 }
+func (s sample) p999() float64 { return 1000 * s.latency.P999 }
 
 // each returns a value of each sample.
 func (t *target) each(value func(sample) float64) (xs []float64) {

@@ -88,7 +88,7 @@ func (b *bench) nginx(ctx context.Context, _ []row) (string, error) {
 	}
 	return strings.TrimSpace(string(version)) + ". " + b.keysLine("possible") +
 		results("proxy", targets, over(targets, nginx, "limit_req"),
-			medianOf("p99, ms", func(s sample) float64 { return s.p99 * 1000 })), nil
+			medianOf("p99, ms", sample.p99)), nil
 }
 
 // startNginx returns nginx, and rlserver with one policy.
@@ -147,9 +147,7 @@ func (b *bench) visit(ctx context.Context, t *target, addr string) (sample, erro
 		calls, err := b.callFor(ctx, 2*turnTime, callers)
 		return int(calls), err
 	})
-	if all := known(slices.Concat(latencies...)); len(all) > 0 {
-		s.p99 = all[len(all)*99/100]
-	}
+	s.latency = latencyOf(slices.Concat(latencies...))
 	return s, err
 }
 

@@ -1,0 +1,57 @@
+package main
+
+import "time"
+
+// fixedRate is the number of requests per second with which latency is measured.
+const fixedRate = 10_000
+
+// sockets is the clock and the connections of a load with a fixed rate.
+type sockets interface {
+	// now returns the time since the load began.
+	now() time.Duration
+	send(conn int) error
+	// receive waits at most until the given time, and calls answered for each reply on one of the
+	// connections. It reports whether the load should end.
+	receive(conns []int, until time.Duration, answered func(conn int)) (end bool, err error)
+}
+
+// sendOnSchedule sends requests at fixedRate, whether or not the earlier ones are answered. It returns the
+// seconds from the time at which each was due until its reply. So a stall counts for every request that it
+// delays, even if it is the generator that stalls.
+func sendOnSchedule(s sockets) ([]float64, error) {
+	const interval = time.Second / fixedRate
+	latencies := make([]float64, 0, 60*fixedRate)
+	var unanswered [connections][]time.Duration // when each request was due
+	answered := func(conn int) {
+		latencies = append(latencies, (s.now() - unanswered[conn][0]).Seconds())
+		unanswered[conn] = unanswered[conn][1:]
+	}
+	var waiting []int
+	var due time.Duration
+	for ended := false; ; {
+		for now := s.now(); due <= now; due += interval {
+			if ended {
+				continue
+			}
+			conn := int(due/interval) % connections
+			unanswered[conn] = append(unanswered[conn], due)
+			if err := s.send(conn); err != nil {
+				return nil, err
+			}
+		}
+		waiting = waiting[:0]
+		for conn := range unanswered {
+			if len(unanswered[conn]) > 0 {
+				waiting = append(waiting, conn)
+			}
+		}
+		if ended && len(waiting) == 0 {
+			return latencies, nil
+		}
+		end, err := s.receive(waiting, due, answered)
+		if err != nil {
+			return nil, err
+		}
+		ended = ended || end
+	}
+}
