@@ -43,7 +43,7 @@ func (e *Engine) list(ctx context.Context, op byte, name, cursor string) (page a
 		return page, errorf(activity.ErrNoBuckets,
 			"%s keeps no previous window: that needs ALGO fixed-window and a WINDOW of 1d or more", Quote([]byte(name)))
 	}
-	var buckets []policy.Ask
+	buckets := make([]policy.Ask, 0, usagePage)
 	for scans := 0; scans < scansPerPage && len(buckets) < usagePage && !at.done(); scans++ {
 		if buckets, at, err = e.scanOwner(ctx, op, at, plans.first.KeyPrefix(), buckets); err != nil {
 			return page, err

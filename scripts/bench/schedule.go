@@ -1,6 +1,9 @@
 package main
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // fixedRate is the number of requests per second with which latency is measured.
 const fixedRate = 10_000
@@ -20,11 +23,12 @@ type sockets interface {
 // delays, even if it is the generator that stalls.
 func sendOnSchedule(s sockets) ([]float64, error) {
 	const interval = time.Second / fixedRate
-	latencies := make([]float64, 0, 60*fixedRate)
+	// Filling it now avoids page faults, which can take milliseconds in a virtual machine.
+	latencies := slices.Repeat([]float64{0}, 60*fixedRate)[:0]
 	var unanswered [connections][]time.Duration // when each request was due
 	answered := func(conn int) {
 		latencies = append(latencies, (s.now() - unanswered[conn][0]).Seconds())
-		unanswered[conn] = unanswered[conn][1:]
+		unanswered[conn] = slices.Delete(unanswered[conn], 0, 1)
 	}
 	var waiting []int
 	var due time.Duration
