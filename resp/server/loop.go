@@ -1,7 +1,6 @@
 package server
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +49,7 @@ type loop struct {
 	// the previous goroutine that it no longer runs the loop.
 	serveSeq atomic.Uint64
 
-	// shouldYield makes the loop call runtime.Gosched before its next poll.
+	// shouldYield makes the loop call reschedule before its next poll.
 	shouldYield atomic.Bool
 }
 
@@ -136,10 +135,10 @@ func (ls *loops) pick() *loop { return ls.all[int(ls.next.Add(1))%len(ls.all)] }
 
 // run serves connections until the loop is handed to another goroutine or stopped.
 //
-// run calls Gosched before its first poll. The command that caused the hand-off may have woken
+// run calls reschedule before its first poll. The command that caused the hand-off may have woken
 // goroutines on this processor, and during the poll only another thread could run them.
 //
-// run also calls Gosched every few milliseconds. If a goroutine is not rescheduled for 10 ms, the
+// run also calls reschedule every few milliseconds. If a goroutine is not rescheduled for 10 ms, the
 // Go runtime takes its processor away at the next system call. The runtime then wastes CPU time by
 // checking again thousands of times per second.
 func (l *loop) run() {
@@ -148,7 +147,7 @@ func (l *loop) run() {
 		if len(l.ready) == 0 {
 			if l.shouldYield.Load() {
 				l.shouldYield.Store(false)
-				runtime.Gosched()
+				reschedule()
 			}
 			if l.ready = l.poller.wait(); len(l.ready) == 0 {
 				return
@@ -189,7 +188,7 @@ func (ls *loops) watchSlow() {
 	seen := make([]uint64, len(ls.all))
 	const (
 		sleepAfter = 8 // checks without activity before this goroutine sleeps
-		yieldEvery = 3 // a busy event loop is told to call Gosched at every third check
+		yieldEvery = 3 // a busy event loop is told to call reschedule at every third check
 	)
 	tick := time.NewTicker(slowCheckInterval)
 	defer tick.Stop()

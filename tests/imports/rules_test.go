@@ -92,6 +92,8 @@ func restrictions() []restriction {
 				"resp/server/epoll_linux.go":          "raw system calls on non-blocking sockets avoid the scheduler's overhead",
 				"internal/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
 				"internal/address/bytes.go":           "package netip parses only strings, and a copy would allocate in each RL.CHECK with an address",
+				"resp/server/reschedule.go":           "runtime.Gosched moves an event loop between threads, which delays replies beside a busy process",
+				"scripts/bench/sockets_linux.go":      "the scheduler's timers and threads would add to the measured latency",
 				"state/slab.go":                       "entries and keys in memory without pointers need fewer bytes, and the garbage collector skips them",
 				"state/prefetch.go":                   "prefetching 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
 			},
