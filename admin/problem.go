@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // problem is an error with the HTTP status to respond with.
@@ -79,13 +80,13 @@ func writeProblem(w http.ResponseWriter, err error) {
 	}{http.StatusText(status), status, err.Error()})
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(text, '\n')) // fails only if the client has disconnected
+	_, _ = yield.Write(w, append(text, '\n')) // fails only if the client has disconnected
 }
 
 func writeJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(text, '\n')) // fails only if the client has disconnected
+	_, _ = yield.Write(w, append(text, '\n')) // fails only if the client has disconnected
 }
 
 // respond responds with result as JSON, unless err is set.

@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"bytes"
+	"encoding/json"
 	"net/http"
 	"unicode/utf8"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
@@ -29,15 +32,31 @@ func (s *Server) usagePage(w http.ResponseWriter, r *http.Request, previous bool
 		}
 	}
 	page, err := s.ops.Usage(r.Context(), s.caller(r), r.PathValue("name"), query.Get("from"), previous)
-	shown := []activity.Usage{}
-	for _, u := range page.Usage {
+	if err != nil {
+		return err
+	}
+	var slice yield.Slice
+	shown := bytes.NewBufferString(`{"usage":[`)
+	shown.Grow(128 * len(page.Usage))
+	rows, comma := json.NewEncoder(shown), ""
+	for i := range page.Usage {
+		slice.Check()
+		u := &page.Usage[i]
 		if used, limit := u.Listed(); used*10_000 < above*limit {
 			continue
 		}
 		if !utf8.ValidString(u.Bucket) { // JSON would turn different names into the same one
 			u.Bucket = display.Readable(u.Bucket)
 		}
-		shown = append(shown, u)
+		shown.WriteString(comma)
+		_ = rows.Encode(u) // strings and integers cannot fail
+		shown.Truncate(shown.Len() - len("\n"))
+		comma = ","
 	}
-	return respond(w, activity.UsagePage{Usage: shown, Next: page.Next}, err)
+	text := append(shown.Bytes(), ']')
+	if page.Next != "" {
+		text = yamldoc.AppendJSONString(append(text, `,"next":`...), page.Next)
+	}
+	writeJSON(w, http.StatusOK, append(text, '}'))
+	return nil
 }

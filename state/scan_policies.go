@@ -25,11 +25,13 @@ func (s *Store) ScanPolicies(
 func (s *Store) scanPolicies(
 	sl *slot, pos uint64, now int64, visit func([]byte, limit.Spec), match func(*entry) (key []byte, ok bool),
 ) (next uint64, more bool, examined int) {
-	var found []Ask
 	if pos == 0 {
 		s.bringBackSlot(sl, now)
 	}
+	b := s.getBatch()
+	defer s.putBatch(b)
 	sl.mu.Lock()
+	b.reset(sl)
 	if !sl.replica && sl.policies > 0 {
 		next, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) {
 			examined++
@@ -37,13 +39,14 @@ func (s *Store) scanPolicies(
 				return
 			}
 			if key, ok := match(e); ok {
-				found = append(found, Ask{Key: bytes.Clone(key), Spec: *s.specs.at(e.bits)})
+				b.records = append(b.records, Record{Key: b.copyKey(key), Spec: *s.specs.at(e.bits)})
 			}
 		})
 	}
 	sl.mu.Unlock()
-	for i := range found {
-		visit(found[i].Key, found[i].Spec)
+	for i := range b.records {
+		visit(b.records[i].Key, b.records[i].Spec)
 	}
+	b.slice.Check()
 	return next, more, examined
 }

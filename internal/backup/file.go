@@ -12,6 +12,7 @@ import (
 	"io"
 
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // Magic is how every backup begins. The format's version follows in one byte.
@@ -61,7 +62,8 @@ func (p *Part) add(item []byte) { p.items = wire.AppendBytes(p.items, item) }
 
 // each passes the items to use, until that fails.
 func (p *Part) each(use func(item []byte) error) error {
-	for r := wire.NewReader(p.items); r.Len() > 0; {
+	var slice yield.Slice
+	for r := wire.NewReader(p.items); r.Len() > 0; slice.Check() {
 		item := r.Bytes()
 		if r.Err() != nil {
 			return r.Err()
@@ -76,10 +78,11 @@ func (p *Part) each(use func(item []byte) error) error {
 // Writer writes a backup. It holds one part in memory. After an error, it writes nothing more, and its
 // methods return that error.
 type Writer struct {
-	w    io.Writer
-	sum  hash.Hash // of everything written
-	open Part
-	err  error
+	w     io.Writer
+	sum   hash.Hash // of everything written
+	open  Part
+	slice yield.Slice
+	err   error
 }
 
 // NewWriter writes the beginning of a backup to w.
@@ -92,6 +95,7 @@ func NewWriter(w io.Writer, h Header) *Writer {
 
 // add appends items that must be in one part.
 func (w *Writer) add(kind Kind, items ...[]byte) {
+	w.slice.Check()
 	if w.open.Kind != kind || len(w.open.items) >= fullPart {
 		w.flush()
 	}
@@ -120,8 +124,7 @@ func (w *Writer) Part(p Part) {
 
 func (w *Writer) write(b []byte) {
 	if w.err == nil {
-		w.sum.Write(b)
-		_, w.err = w.w.Write(b)
+		_, w.err = yield.Write(io.MultiWriter(w.sum, w.w), b)
 	}
 }
 

@@ -31,6 +31,7 @@ func (w *Writer) Replicated(view *policy.View, domains *envoyconfig.Set) {
 	for _, rules := range byBucket(slices.Collect(view.From(""))) {
 		var items [][]byte
 		for _, rule := range rules {
+			w.slice.Check()
 			items = append(items, rule.AppendJSON(nil))
 		}
 		w.add(KindPolicies, items...)

@@ -55,6 +55,7 @@ type Engine struct {
 	shadowsInFlight atomic.Int64
 
 	blockingCalls sync.Pool // idle *blockingCall values
+	listings      sync.Pool // idle *listing values
 	lastCaller    atomic.Int64
 }
 

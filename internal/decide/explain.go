@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -106,6 +107,17 @@ type Explanation struct {
 	now       int64
 
 	readPrevious bool // also read the previous windows
+
+	background *yield.Slice // set for a list of buckets, for which no decision waits
+	// These save allocations.
+	scratch [3]bucketRequest
+	asked   [1]policy.Ask
+}
+
+func (x *Explanation) pause() {
+	if x.background != nil {
+		x.background.Check()
+	}
 }
 
 // policyPeek is one policy of an Explanation.
@@ -152,11 +164,13 @@ func (x *Explanation) Add(rule *policy.Rule, about *policy.Request) (err error) 
 func (x *Explanation) Start(now int64) (queued bool, err error) {
 	x.now = now
 	for i := range x.peeks {
+		x.pause()
 		if err := x.peekLocally(&x.peeks[i], now); err != nil {
 			return false, err
 		}
 	}
 	for i := range x.peeks {
+		x.pause()
 		peek := &x.peeks[i]
 		peek.previous = x.startPrevious(peek)
 		if !peek.local {
@@ -176,12 +190,12 @@ type bucketRequest struct {
 	req limit.Request
 }
 
-// requests returns the requests that give peek.decisions.
+// requests returns the requests that give peek.decisions. They are valid until its next call.
 func (x *Explanation) requests(peek *policyPeek) []bucketRequest {
 	if x.readUsage {
-		return usageRequests(&peek.bucket)
+		return appendUsageRequests(x.scratch[:0], &peek.bucket)
 	}
-	all := []bucketRequest{{peek.bucket, x.req}}
+	all := append(x.scratch[:0], bucketRequest{peek.bucket, x.req})
 	if x.readState || peek.rule.Penalty != 0 || peek.bucket.Strict {
 		state := peek.bucket
 		state.HasCost = false
@@ -215,7 +229,8 @@ func (x *Explanation) peekLocally(peek *policyPeek, now int64) (err error) {
 	}
 	x.p.AvoidDeadlock(peek.bucket.Slot)
 	for i, bucket := range x.requests(peek) {
-		if _, err := x.p.policies.DecideAll([]policy.Ask{bucket.ref}, bucket.req, now, peek.decisions[i:i+1]); err != nil {
+		x.asked[0] = bucket.ref
+		if _, err := x.p.policies.DecideAll(x.asked[:], bucket.req, now, peek.decisions[i:i+1]); err != nil {
 			return err
 		}
 	}

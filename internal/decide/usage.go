@@ -93,14 +93,14 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, previ
 // Start is like Explanation.Start.
 func (q UsageQuery) Start(now int64) (queued bool, err error) { return q.x.Start(now) }
 
-// usageRequests returns two peeks with a cost of 0. The first shows bucket as a client finds it. Its
+// appendUsageRequests appends two peeks with a cost of 0. The first shows bucket as a client finds it. Its
 // Remaining stops at 0, so the second has the largest capacity, from which all used units are missing.
 // The rate stays the same, because another one would refill the bucket differently.
-func usageRequests(bucket *policy.Ask) []bucketRequest {
+func appendUsageRequests(all []bucketRequest, bucket *policy.Ask) []bucketRequest {
 	wide := policy.Ask{Slot: bucket.Slot, Key: bucket.Key, Spec: bucket.Spec}
 	wide.Spec.Burst = limit.MaxUnits
 	peek := limit.Request{Peek: true}
-	return []bucketRequest{{*bucket, peek}, {wide, peek}}
+	return append(all, bucketRequest{*bucket, peek}, bucketRequest{wide, peek})
 }
 
 // Results returns the usage of each bucket, or the error of the first owner that did not answer.

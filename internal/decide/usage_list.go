@@ -8,6 +8,7 @@ import (
 	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -16,6 +17,12 @@ const (
 	usagePage    = 1000
 	scansPerPage = 64
 )
+
+// listing is the memory for one page. Pages share it, because each garbage collection delays decisions.
+type listing struct {
+	buckets []policy.Ask
+	peeks   []policyPeek
+}
 
 // ListUsage returns one page of the used buckets of a policy or a shared bucket, from all nodes and in
 // no particular order. If a policy shares its buckets, they are all listed. cursor is "" for the first
@@ -43,16 +50,21 @@ func (e *Engine) list(ctx context.Context, op byte, name, cursor string) (page a
 		return page, errorf(activity.ErrNoBuckets,
 			"%s keeps no previous window: that needs ALGO fixed-window and a WINDOW of 1d or more", Quote([]byte(name)))
 	}
-	buckets := make([]policy.Ask, 0, usagePage)
-	for scans := 0; scans < scansPerPage && len(buckets) < usagePage && !at.done(); scans++ {
-		if buckets, at, err = e.scanOwner(ctx, op, at, plans.first.KeyPrefix(), buckets); err != nil {
+	l, reused := e.listings.Get().(*listing)
+	if !reused {
+		l = new(listing)
+	}
+	defer e.listings.Put(l)
+	l.buckets = l.buckets[:0]
+	for scans := 0; scans < scansPerPage && len(l.buckets) < usagePage && !at.done(); scans++ {
+		if l.buckets, at, err = e.scanOwner(ctx, op, at, plans.first.KeyPrefix(), l.buckets); err != nil {
 			return page, err
 		}
 	}
 	if !at.done() {
 		page.Next = hex.EncodeToString(at.append(nil))
 	}
-	page.Usage, err = e.usageOf(ctx, plans, buckets, previous)
+	page.Usage, err = e.usageOf(ctx, plans, l, previous)
 	return page, err
 }
 
@@ -108,26 +120,29 @@ func (e *Engine) askOwner(ctx context.Context, slot uint16, request []byte) (rep
 }
 
 // usageOf reads scanned buckets as Engine.Usage does, and leaves out those that are unused by now.
-func (e *Engine) usageOf(
-	ctx context.Context, plans *plans, buckets []policy.Ask, previous bool,
-) ([]activity.Usage, error) {
+func (e *Engine) usageOf(ctx context.Context, plans *plans, l *listing, previous bool) ([]activity.Usage, error) {
 	c := e.beginCall()
 	defer c.end()
 	q := c.p.emptyUsageQuery()
 	q.x.readPrevious = previous
-	for i := range buckets {
-		q.x.peeks = append(q.x.peeks, plans.peek(&buckets[i]))
+	var slice yield.Slice
+	l.peeks = l.peeks[:0]
+	for i := range l.buckets {
+		slice.Check()
+		l.peeks = append(l.peeks, plans.peek(&l.buckets[i]))
 	}
+	q.x.peeks, q.x.background = l.peeks, &slice
 	all, err := c.readUsage(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	rows := make([]activity.Usage, 0, len(all))
 	for i, u := range all {
+		slice.Check()
 		if previous && u.Previous == nil || !previous && u.Used == 0 {
 			continue
 		}
-		described := describeBucket(topk.Key{Key: string(buckets[i].Key)})
+		described := describeBucket(topk.Key{Key: string(l.buckets[i].Key)})
 		rows = append(rows, activity.Usage{
 			Bucket: described.Bucket, Client: described.Client, Policy: u.Rule.Name,
 			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,

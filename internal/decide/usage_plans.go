@@ -18,6 +18,11 @@ type plans struct {
 	first     *policy.Rule
 	general   []*policy.Rule // the enforced ones without CLIENT
 	endpoints []string       // one value of each ENDPOINT; a pattern matches its own text
+
+	// These save allocations for each bucket.
+	about, atEndpoint policy.Request
+	picks             []policy.Pick
+	key               []byte
 }
 
 // plansOf returns the plans of a policy's buckets, or else those of the shared bucket with that name.
@@ -64,7 +69,8 @@ func newPlans(view *policy.View, bucket string, now int64) *plans {
 // peek returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
 // client's record selects, or else that of the last charge.
 func (p *plans) peek(scanned *policy.Ask) policyPeek {
-	about := requestOf(scanned.Key)
+	p.about = requestOf(scanned.Key)
+	about := &p.about
 	about.Now = p.now
 	hasRecord := p.view.Identify(about)
 	candidates := p.selected(about, scanned.Key)
@@ -94,20 +100,23 @@ func (p *plans) takesGrants(rule *policy.Rule, about *policy.Request) bool {
 // selected returns the policies that charge the bucket with the given key for about, at any endpoint.
 func (p *plans) selected(about *policy.Request, key []byte) (rules []*policy.Rule) {
 	add := func(req *policy.Request) {
-		for _, pick := range p.view.Resolve(req, nil) {
+		p.picks = p.view.Resolve(req, p.picks[:0])
+		for _, pick := range p.picks {
 			for _, rule := range []*policy.Rule{pick.Rule, pick.Shadow} {
-				charges := rule != nil && !rule.Blocks() && bytes.Equal(rule.Bucket(nil, req), key)
-				if charges && !slices.Contains(rules, rule) {
+				if rule == nil || rule.Blocks() || slices.Contains(rules, rule) {
+					continue
+				}
+				if p.key = rule.Bucket(p.key[:0], req); bytes.Equal(p.key, key) {
 					rules = append(rules, rule)
 				}
 			}
 		}
 	}
 	add(about)
-	req := *about
+	p.atEndpoint = *about
 	for _, endpoint := range p.endpoints {
-		req.Endpoint = []byte(endpoint)
-		add(&req)
+		p.atEndpoint.Endpoint = []byte(endpoint)
+		add(&p.atEndpoint)
 	}
 	return rules
 }
@@ -127,8 +136,7 @@ func likeliest(rules []*policy.Rule, last, granted int64) (best *policy.Rule) {
 }
 
 // requestOf returns a request with the values in a bucket's key.
-func requestOf(key []byte) *policy.Request {
-	about := &policy.Request{}
+func requestOf(key []byte) (about policy.Request) {
 	_, per, values, _ := policy.ParseBucket(key)
 	for i, value := range values {
 		switch per[i] {

@@ -70,7 +70,7 @@ func (f *ForwardedCall) scan(b []byte, op byte, body []byte) ([]byte, error) {
 	if at.pos != 0 && at.engine != f.e.id {
 		return b, fmt.Errorf("slot %d moved, or its owner restarted, while it was being listed", at.slot)
 	}
-	var buckets []byte
+	buckets := make([]byte, 0, scanWork*scanStepBytes/2)
 	for work := 0; ; {
 		steps := f.scanSlot(op, &at, prefix, &buckets)
 		if work += steps; work >= scanWork || at.done() || f.UseSlot(at.slot) != nil {

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
@@ -93,7 +95,8 @@ func (o *BackupOwner) read(r *wire.Reader, used usedSlots) ([]byte, error) {
 	if at.store != o.id {
 		at.pos, at.store = 0, o.id
 	}
-	w := chunkWriter{now: o.now, size: math.MaxInt, buf: new(bytes.Buffer), send: func([]byte) error { return nil }}
+	buf := bytes.NewBuffer(make([]byte, 0, chunkBytes+chunkBytes/8))
+	w := chunkWriter{now: o.now, size: math.MaxInt, buf: buf, send: func([]byte) error { return nil }}
 	add := func(_ int64, records []state.Record) {
 		if len(records) > 0 {
 			w.slot(&snapshot.Slot{Slot: at.slot, Records: records})
@@ -109,7 +112,7 @@ func (o *BackupOwner) read(r *wire.Reader, used usedSlots) ([]byte, error) {
 		return nil, errNotServed
 	}
 	w.end()
-	return append(at.append(nil), w.buf.Bytes()...), w.err
+	return slices.Insert(buf.Bytes(), 0, at.append(nil)...), w.err
 }
 
 // restore merges the listed slots of a chunk into the store, and writes them to disk.
@@ -129,7 +132,9 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 		}
 	}
 	var report backup.Report
+	var slice yield.Slice
 	err := backup.ReadChunk(r.Rest(), snapshot.Since(o.now()), func(section *snapshot.Slot) error {
+		slice.Check()
 		if _, listed := used[section.Slot]; !listed {
 			return nil
 		}

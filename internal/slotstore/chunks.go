@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
@@ -66,6 +67,7 @@ func (c *chunkWriter) end() {
 func (s *Store) readChunk(chunk []byte, now int64, apply func(*snapshot.Slot)) error {
 	r, err := snapshot.NewReader(bytes.NewReader(chunk), snapshot.At(now))
 	var batch sectionBatch
+	var slice yield.Slice
 	for err == nil {
 		var section *snapshot.Slot
 		if section, err = r.Next(); err != nil || batch.add(section) {
@@ -75,6 +77,7 @@ func (s *Store) readChunk(chunk []byte, now int64, apply func(*snapshot.Slot)) e
 		if !batch.add(section) {
 			apply(section)
 		}
+		slice.Check()
 	}
 	batch.flush(s.buckets, apply)
 	if errors.Is(err, io.EOF) && r.Ended() {
