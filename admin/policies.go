@@ -3,7 +3,6 @@ package admin
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -187,7 +187,8 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 func (s *Server) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	// If extending the response deadline fails, the shorter writeTimeout applies.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, s.cfg.Now()).Add(setTimeout))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
+	expected := min(max(r.ContentLength, 512), maxBytes, 4<<20) // a mere header must not reserve more
+	body, err := yield.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes), int(expected))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, problemf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBytes)
 	}

@@ -47,6 +47,5 @@ func (s *Store) scanPolicies(
 	for i := range b.records {
 		visit(b.records[i].Key, b.records[i].Spec)
 	}
-	b.slice.Check()
 	return next, more, examined
 }

@@ -114,12 +114,6 @@ type Explanation struct {
 	asked   [1]policy.Ask
 }
 
-func (x *Explanation) pause() {
-	if x.background != nil {
-		x.background.Check()
-	}
-}
-
 // policyPeek is one policy of an Explanation.
 type policyPeek struct {
 	rule    *policy.Rule
@@ -164,13 +158,13 @@ func (x *Explanation) Add(rule *policy.Rule, about *policy.Request) (err error) 
 func (x *Explanation) Start(now int64) (queued bool, err error) {
 	x.now = now
 	for i := range x.peeks {
-		x.pause()
+		x.background.Check()
 		if err := x.peekLocally(&x.peeks[i], now); err != nil {
 			return false, err
 		}
 	}
 	for i := range x.peeks {
-		x.pause()
+		x.background.Check()
 		peek := &x.peeks[i]
 		peek.previous = x.startPrevious(peek)
 		if !peek.local {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -19,6 +20,8 @@ type ForwardedCall struct {
 	request   wireRequest
 	decisions [maxWireBuckets]limit.Decision
 	keys      [][]byte
+
+	background *yield.Slice // set if no decision waits behind this call
 }
 
 // BeginForwarded prepares f for a call with about n requests.

@@ -103,6 +103,7 @@ func (e *Engine) askOwner(ctx context.Context, slot uint16, request []byte) (rep
 	if e.cfg.Forwarding == nil || e.Serves(slot) {
 		var f ForwardedCall
 		e.BeginForwarded(&f, 1, e.cfg.Clock())
+		f.background = new(yield.Slice)
 		if reply, err = f.Execute(nil, request); err == nil && !f.Confirmed() {
 			return nil, ErrUsageLost
 		}

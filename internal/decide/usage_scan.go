@@ -94,6 +94,7 @@ func (f *ForwardedCall) scanSlot(op byte, at *scanCursor, prefix []byte, b *[]by
 	for steps < scanWork {
 		next, more, examined := scan(slot, pos, prefix, f.now, add)
 		steps += examined
+		f.background.Check()
 		if !more {
 			*at = scanCursor{slot: slot + 1}
 			return steps + 1

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// sliceDuration is how long a background scan runs before it yields the CPU. A count of entries
+	// sliceDuration is how long background work runs before it yields the CPU. A count of entries
 	// would not do, because an entry takes 30 ns, or 10 µs with a page fault.
 	sliceDuration = 50 * time.Microsecond
 
@@ -15,13 +15,13 @@ const (
 	// slices yield only to the kernel, which is cheaper.
 	goschedEvery = 8
 
-	// After a yield, a scan runs for at least 1/catchUp of the time that it was paused. Otherwise,
+	// After a yield, work runs for at least 1/catchUp of the time that it was paused. Otherwise,
 	// on a busy machine, a replication scan that is due every 50 ms could take a second.
 	catchUp = 4
 )
 
-// Slice measures how long a background scan has run, so that it yields the CPU regularly. The
-// zero value starts measuring at the first call of Check.
+// Slice measures how long background work has run, so that it yields the CPU regularly. The
+// zero value starts measuring at the first call of Check. A nil Slice never yields.
 //
 // The kernel may let a thread run until the next tick, 1 to 10 ms later. With more busy threads
 // than cores, clients would otherwise wait that long for a snapshot or a sweep.
@@ -31,10 +31,14 @@ type Slice struct {
 	paused time.Duration // how long the last yield lasted
 }
 
-// Check yields the CPU if the time slice is used up. Call it with no slot locked.
+// Check yields the CPU if the time slice is used up. Call it only where no decision waits for the caller,
+// so with no slot locked.
 //
 //nolint:forbidigo // real time is used only for scheduling and affects no decision
 func (t *Slice) Check() {
+	if t == nil {
+		return
+	}
 	if t.began.IsZero() {
 		t.began = time.Now()
 	}

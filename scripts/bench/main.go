@@ -45,12 +45,12 @@ func suites() []suite {
 	newRows := []row{increx("86400"), allow("86400")}
 	return []suite{
 		{"existing", "decisions for existing keys, beside Redis and Valkey", true, million, 1, existingRows(), (*bench).existing},
-		{"latency", "the slowest replies at a fixed rate, during other work", true, million, 1, latencyRows(), (*bench).latency},
 		{"new", "CPU time and memory for new keys", true, 2 * million, 1, newRows, (*bench).newKeys},
 		{"steady", "new keys arrive while old ones are deleted", true, 0, 1, steadyRows(), (*bench).steady},
 		{"full", "new keys at a memory limit of 128 MiB", true, 2 * million, 1, fullRows("128mb"), (*bench).full},
 		{"cluster", "three nodes, with and without forwarding", true, million, 1, newRows, (*bench).cluster},
 		{"nginx", "forward-auth beside limit_req and no limit", true, million, 1, nil, (*bench).nginx},
+		{"latency", "the slowest replies at a fixed rate, during other work", false, million, 1, latencyRows(), (*bench).latency},
 		{"large", "like new, with ten million keys", false, 10 * million, 1, newRows, (*bench).newKeys},
 		{"full-large", "like full, at 1 GiB", false, 8 * million, 1, fullRows("1gb"), (*bench).full},
 		{"disk", "the --sync modes, and a restart after a crash", false, million, 1, diskRows(), (*bench).disk},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -22,7 +23,7 @@ type sockets interface {
 // seconds from the time at which each was due until its reply. So a stall counts for every request that it
 // delays, even if it is the generator that stalls.
 func sendOnSchedule(s sockets) ([]float64, error) {
-	const interval = time.Second / fixedRate
+	const interval, forever = time.Second / fixedRate, time.Duration(math.MaxInt64)
 	// Filling it now avoids page faults, which can take milliseconds in a virtual machine.
 	latencies := slices.Repeat([]float64{0}, 60*fixedRate)[:0]
 	var unanswered [connections][]time.Duration // when each request was due
@@ -32,9 +33,9 @@ func sendOnSchedule(s sockets) ([]float64, error) {
 	}
 	var waiting []int
 	var due time.Duration
-	for ended := false; ; {
+	for last := forever; ; { // no request is due after last
 		for now := s.now(); due <= now; due += interval {
-			if ended {
+			if due > last {
 				continue
 			}
 			conn := int(due/interval) % connections
@@ -49,13 +50,15 @@ func sendOnSchedule(s sockets) ([]float64, error) {
 				waiting = append(waiting, conn)
 			}
 		}
-		if ended && len(waiting) == 0 {
+		if due > last && len(waiting) == 0 {
 			return latencies, nil
 		}
 		end, err := s.receive(waiting, due, answered)
 		if err != nil {
 			return nil, err
 		}
-		ended = ended || end
+		if end {
+			last = min(last, s.now())
+		}
 	}
 }
