@@ -74,7 +74,7 @@ func runOn(ctx context.Context, cores []string) error {
 
 // latencyTurn measures r with new servers, because even the idle ones of other rows would delay replies.
 func (b *bench) latencyTurn(ctx context.Context, r row, generatorCores, serverCores []string) (s sample, err error) {
-	defer b.stopAll()
+	defer func() { err = errors.Join(err, b.discardAll()) }()
 	if err := runOn(ctx, serverCores); err != nil {
 		return s, err
 	}
@@ -106,6 +106,16 @@ func (b *bench) latencyTurn(ctx context.Context, r row, generatorCores, serverCo
 	}
 	s.latency, s.seconds = l, s.requests/fixedRate
 	return s, err
+}
+
+// discardAll stops all servers and deletes their files, which the kernel would write during the next turn.
+func (b *bench) discardAll() (err error) {
+	all := b.running
+	b.stopAll()
+	for _, p := range all {
+		err = errors.Join(err, os.RemoveAll(filepath.Dir(p.log)))
+	}
+	return err
 }
 
 // startForLatency starts the servers of r, and returns the keys for which the first one is asked.
