@@ -67,7 +67,8 @@ func TestPackedPoliciesDecideAsOthers(t *testing.T) {
 		{Name: "shadow", Block: true, Mode: Shadow, Scope: "other"},
 		{Name: "office", Exempt: true, Attrs: byAddress},
 	} {
-		r := compiled(t, p.WithRanges(rangesFrom(1500, func(int) string { return fmt.Sprint(addr(), "/", 26+random.IntN(7)) })))
+		ranges := rangesFrom(1500, func(int) string { return fmt.Sprint(addr(), "/", 26+random.IntN(7)) })
+		r := compiled(t, p.WithRanges(ranges))
 		same := compiled(t, r.Unpacked())
 		if r.Ranges() == nil || same.Ranges() != nil || !r.Equal(&same.Policy) {
 			t.Fatalf("%s is not the same in both forms", p.Name)
@@ -89,7 +90,9 @@ func TestPackedPoliciesDecideAsOthers(t *testing.T) {
 }
 
 func TestLongListAsText(t *testing.T) {
-	ranges := rangesFrom(MaxCombinations+1, func(i int) string { return fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255) })
+	ranges := rangesFrom(MaxCombinations+1, func(i int) string {
+		return fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255)
+	})
 	r := compiled(t, (&Policy{Name: "p", Block: true}).WithRanges(ranges))
 	var file bytes.Buffer
 	if err := WriteYAML(&file, []*Rule{r}); err != nil {

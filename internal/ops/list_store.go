@@ -85,7 +85,8 @@ func readList(request *adminapi.BlockRequest, action Action) (none rangeset.List
 		slice.Check()
 		network, ok := address.ParseListed(text, action == Block)
 		if !ok {
-			return none, errorf(Invalid, "item %d of the list must be an IP address or a CIDR range, got %.100q", i+1, text)
+			return none, errorf(Invalid,
+				"item %d of the list must be an IP address or a CIDR range, got %.100q", i+1, text)
 		}
 		if address.IsWide(network) {
 			if err := checkWide(request, action, i+1, text, network); err != nil {

@@ -22,10 +22,20 @@ func (d Delta) Append(b []byte) []byte { return d.Added.append(d.Removed.append(
 func ReadDelta(r *wire.Reader) Delta { return Delta{readList(r), readList(r)} }
 
 // Diff returns the change from s to next. It skips the pages that they share.
-func (s *Set) Diff(next *Set) Delta { return diff(s.cursor(0), next.cursor(0)) }
+func (s *Set) Diff(next *Set) Delta {
+	if s == nil || next == nil {
+		return Delta{s.List(), next.List()}
+	}
+	return diff(s.cursor(0), next.cursor(0))
+}
 
 // DiffList returns the change from s to the ranges of next.
-func (s *Set) DiffList(next List) Delta { return diff(s.cursor(0), next.cursor()) }
+func (s *Set) DiffList(next List) Delta {
+	if s == nil {
+		return Delta{Added: next}
+	}
+	return diff(s.cursor(0), next.cursor())
+}
 
 func diff(old, next *cursor) Delta {
 	var removed, added encoder

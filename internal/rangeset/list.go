@@ -77,7 +77,11 @@ type encoder struct {
 }
 
 func (e *encoder) add(r *Range) {
-	b := append(e.list.data, r.family*firstOfIPv6+r.length) //nolint:gocritic // it is stored below
+	b := e.list.data
+	if cap(b)-len(b) <= 2*binary.MaxVarintLen64 {
+		b = slices.Grow(b, 2*len(b)) // append would copy a long list dozens of times
+	}
+	b = append(b, r.family*firstOfIPv6+r.length)
 	if step := r.high - e.high; r.family == 0 {
 		b = binary.AppendUvarint(b, step>>32)
 	} else {

@@ -15,6 +15,7 @@ type Set struct {
 	outers   []int     // for each page, the nearest earlier one with a range around its first, or -1
 	count    int
 	checksum uint64
+	list     func() List
 	text     func() string
 }
 
@@ -47,8 +48,13 @@ func (s *Set) Equal(other *Set) bool {
 // Text is List.Text for a set that is not empty. It is computed once.
 func (s *Set) Text() string { return s.text() }
 
-// List returns the encoded ranges.
-func (s *Set) List() List { return (*Set)(nil).Diff(s).Added }
+// List returns the encoded ranges. They are computed once.
+func (s *Set) List() List {
+	if s == nil {
+		return List{}
+	}
+	return s.list()
+}
 
 // All iterates over the ranges in their order.
 func (s *Set) All() iter.Seq[netip.Prefix] {
@@ -198,6 +204,7 @@ func (b *builder) finish() *Set {
 	if s.count == 0 {
 		return nil
 	}
+	s.list = sync.OnceValue(func() List { return diff(List{}.cursor(), s.cursor(0)).Added })
 	s.text = sync.OnceValue(func() string { return s.List().Text() })
 	return s
 }
