@@ -61,8 +61,10 @@ func (b *Blocks) Next() (text []byte, line int, err error) {
 // settledLength returns the length of text without its last character and a line end before that.
 func settledLength(text []byte) int {
 	end := len(text) - 1
-	for end > len(text)-utf8.UTFMax && !utf8.RuneStart(text[end]) {
-		end--
+	for i := len(text) - utf8.UTFMax; i < len(text); i++ {
+		if utf8.RuneStart(text[i]) {
+			end = i
+		}
 	}
 	return len(bytes.TrimSuffix(bytes.TrimSuffix(text[:end], []byte("\n")), []byte("\r")))
 }
