@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/yield"
 )
 
 const (
@@ -74,14 +76,24 @@ func (p *part) extend(edits []Edit) {
 		p.omitted.add(Counts{}, edits)
 		return
 	}
-	if cap(p.edits) < len(p.edits)+len(edits) { // append would copy the edits of an import five times
-		p.edits = slices.Grow(p.edits, len(p.edits)+len(edits))
+	if need := len(p.edits) + len(edits); need > cap(p.edits) {
+		p.edits = appendInSteps(make([]Edit, 0, len(p.edits)+need), p.edits)
 	}
-	p.edits = append(p.edits, edits...)
+	p.edits = appendInSteps(p.edits, edits)
 	p.bytes += sizeOf(edits)
 	if p.bytes > p.class.bounds().bytesOfOne {
 		p.shorten(sampleBytes)
 	}
+}
+
+// appendInSteps appends as background work, because the edits of an import take megabytes.
+func appendInSteps(to, edits []Edit) []Edit {
+	var slice yield.Slice
+	for step := range slices.Chunk(edits, 64) {
+		slice.Check()
+		to = append(to, step...)
+	}
+	return to
 }
 
 // shorten omits the edits beyond a number of bytes.
@@ -118,7 +130,9 @@ func (l *Log) Add(origin Origin, edits []Edit) (id uint64) {
 	}
 	id, origin = l.begin(origin)
 	var byClass [classCount][]Edit
+	var slice yield.Slice
 	for i, e := range edits {
+		slice.Check()
 		c := e.class()
 		byClass[c] = append(slices.Grow(byClass[c], len(edits)-i), e)
 	}
