@@ -11,13 +11,12 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/policy"
 )
 
 func TestAllowListIsFetchedWithoutItsRanges(t *testing.T) {
 	admin := servertest.FreeAddr(t)
 	s, c := withPolicies(t, []string{"--admin-addr", admin})
-	networks := make([]string, policy.MaxCombinations+1)
+	networks := make([]string, 100_001)
 	for i := range networks {
 		networks[i] = fmt.Sprintf("2001:%x:%x::/48", i>>16, i&0xffff)
 	}

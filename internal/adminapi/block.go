@@ -18,7 +18,7 @@ const (
 type BlockRequest struct {
 	For string `json:"for,omitempty"` // a duration of 1s to 365d, such as 1h; empty means until it is unblocked
 	// Addresses holds the addresses and ranges of Subject.List. They replace the earlier list of that name.
-// The text of a rangeset.List may stand for all of them.
+	// The text of a rangeset.List may stand for all of them.
 	Addresses []string `json:"addresses,omitempty"`
 
 	Shorten   bool `json:"-"` // For also applies if the earlier block would end later
