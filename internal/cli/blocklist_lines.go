@@ -28,12 +28,19 @@ var (
 	dashedRange = regexp.MustCompile(`^([[:xdigit:].:]+)(?:\s*[-–—]\s*|\s+(?i:to)\s+)([[:xdigit:].:]+)($|[\s,;|"'].*)`)
 )
 
+func withoutComment(line string) string {
+	if !strings.ContainsAny(line, "#;") && !strings.Contains(line, "//") { // saves the time of the pattern
+		return line
+	}
+	return lineComment.ReplaceAllString(line, "")
+}
+
 // firstCell splits a line without its comment into the first cell and the text after it.
 func firstCell(line string) (cell, rest string) {
 	if strings.Contains(line, ";") {
 		line = spacedCell.ReplaceAllString(line, "$1;$2")
 	}
-	line = strings.TrimLeftFunc(lineComment.ReplaceAllString(line, ""), isListSeparator)
+	line = strings.TrimLeftFunc(withoutComment(line), isListSeparator)
 	end := strings.IndexFunc(line+" ", isListSeparator)
 	return line[:end], line[end:]
 }
@@ -47,7 +54,7 @@ func (r *blocklistReader) readLines(text string) {
 	}
 	lines := strings.Split(text, "\n")
 	firstEntry := slices.IndexFunc(lines, func(line string) bool {
-		return likeAddress.MatchString(lineComment.ReplaceAllString(line, ""))
+		return likeAddress.MatchString(withoutComment(line))
 	})
 	for i, line := range lines {
 		const mostTitles = 5
