@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/rangeset"
@@ -119,4 +120,30 @@ func (c listChange) appliedTo(view *policy.View, index uint64) (_ *policy.View, 
 		}
 	}
 	return view.Apply(changes, index)
+}
+
+// timeForLists returns what c gets beyond the usual timeout. Even a small entry can change most pages of a
+// packed list, or move all of it into the history.
+func (v *View) timeForLists(c Command) time.Duration {
+	const perRange = 20 * time.Microsecond
+	user, _ := c.(signed)
+	var keys []history.Key
+	switch change := user.change.(type) {
+	case listChange, PolicyDelete:
+		keys = change.touches(v.state())
+	case undo:
+		for _, e := range change.edits {
+			keys = append(keys, e.Key)
+		}
+	}
+	longest := 0
+	for _, key := range keys {
+		if key.Kind != history.Policy {
+			continue
+		}
+		if rule := v.Policies.Get(key.Name); rule != nil {
+			longest = max(longest, rule.Ranges().Len())
+		}
+	}
+	return time.Duration(longest) * perRange
 }

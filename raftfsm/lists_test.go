@@ -6,7 +6,9 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -130,5 +132,19 @@ func TestOldGatewayGetsListsAsText(t *testing.T) {
 	}
 	if !bytes.Equal(restored(t, m.bytes(), m.index).bytes(), m.bytes()) {
 		t.Error("a snapshot changes the state")
+	}
+}
+
+func TestSmallChangeOfALongListHasMoreTime(t *testing.T) {
+	m := newMachine(t)
+	m.must(byAda(loadList(t, m.View(), scattered(0, 5000), 0)))
+	back := undo{edits: []history.Edit{{Key: history.Key{Kind: history.Policy, Name: "b"}}}}
+	for _, c := range []userChange{loadList(t, m.View(), scattered(1, 5001), 0), back, PolicyDelete{Name: "a"}} {
+		if got := m.View().timeForLists(byAda(c)); got != 100*time.Millisecond {
+			t.Errorf("%T gets %v more", c, got)
+		}
+	}
+	if got := m.View().timeForLists(byAda(PolicyDelete{Name: "other"})); got != 0 {
+		t.Errorf("another policy gets %v more", got)
 	}
 }

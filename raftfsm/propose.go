@@ -53,7 +53,7 @@ const retryInterval = 50 * time.Millisecond
 
 // Propose appends a command to the Raft log through the leader. It then waits until this node has
 // applied the command, so that View shows the change. It returns after at most 2.5 s times
-// Config.Multiplier, or when ctx ends. An entry of more than 256 KiB has more time.
+// Config.Multiplier, or when ctx ends. An entry of more than 256 KiB, or for a packed list, has more time.
 //
 // An error is a *policy.VersionError or a *RefusedError, or wraps policy.ErrNotWritten or
 // policy.ErrOutcomeUnknown.
@@ -74,6 +74,7 @@ func (n *Node) proposeWithin(ctx context.Context, timeout time.Duration, c Comma
 	if level >= CallerLevel && len(entry) > maxSection {
 		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts (policies with --keep)", len(entry), maxSection)}
 	}
+	timeout += n.View().timeForLists(c)
 	if len(entry) > maxEntry {
 		timeout += time.Duration(len(entry)) * applyPerByte
 		if max(level, n.View().level) >= GapLevel {
