@@ -67,7 +67,10 @@ func (c *chunkWriter) end() {
 func (s *Store) readChunk(chunk []byte, now int64, apply func(*snapshot.Slot)) error {
 	r, err := snapshot.NewReader(bytes.NewReader(chunk), snapshot.At(now))
 	var batch sectionBatch
-	var slice yield.Slice
+	var slice *yield.Slice
+	if len(chunk) >= chunkBytes { // as in a resync; a pause in an ordinary update would let the replica lag
+		slice = new(yield.Slice)
+	}
 	for err == nil {
 		var section *snapshot.Slot
 		if section, err = r.Next(); err != nil || batch.add(section) {
