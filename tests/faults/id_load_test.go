@@ -76,6 +76,7 @@ func (s *testCluster) callWithIDs(t *testing.T, client string) *idLoad {
 		}
 	}
 	l.expectProgress(t)
+	harness.WaitReplicated(t, servertest.Timeout, s.Nodes...) // the ledger relies on its first ID surviving
 	return l
 }
 
