@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
-	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -142,19 +141,13 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 func writeSection(w io.Writer, kind byte, payload []byte) error {
 	head := binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(payload)))
-	if _, err := w.Write(head); err != nil {
-		return err
-	}
-	sum := crc32.Checksum(head, castagnoli())
-	var slice yield.Slice
-	for piece := range slices.Chunk(payload, 32<<10) { // the history of one import may have 32 MiB
-		slice.Check()
-		sum = crc32.Update(sum, castagnoli(), piece)
-		if _, err := w.Write(piece); err != nil {
+	sum := crc32.New(castagnoli())
+	for _, part := range [][]byte{head, payload} { // the history of one import may have 32 MiB
+		if _, err := yield.Write(io.MultiWriter(sum, w), part); err != nil {
 			return err
 		}
 	}
-	_, err := w.Write(binary.BigEndian.AppendUint32(nil, sum))
+	_, err := w.Write(sum.Sum(nil))
 	return err
 }
 
