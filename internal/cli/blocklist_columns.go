@@ -81,7 +81,7 @@ func (h *listHeader) rewrite(line string) (string, error) {
 	var cells []string
 	for i := range max(len(row), len(h.names)) {
 		cell, name := itemAt(row, i), itemAt(h.names, i)
-		cell = strings.TrimFunc(lineComment.ReplaceAllString(cell, ""), isListSeparator)
+		cell = strings.TrimFunc(withoutComment(cell), isListSeparator)
 		length, isNumber := wholeNumber(strings.TrimPrefix(cell, "/"))
 		_, isNetwork := address.ParseRange(cell)
 		first, err := netip.ParseAddr(itemAt(cells, 0))
