@@ -39,8 +39,11 @@ func writeRecordPage(w io.Writer, from string) {
 // exceeds the bound. The server is a stand-in, which reads the command's peak at each request.
 func TestImportMemory(t *testing.T) {
 	servertest.Long(t)
-	if runtime.GOOS != "linux" || harness.Race() {
-		t.Skip("it needs /proc, and a command without the race detector")
+	if runtime.GOOS != "linux" {
+		servertest.Missing(t, "Linux, for /proc")
+	}
+	if harness.Race() {
+		t.Skip("*** SKIPPED: the race detector multiplies the command's memory")
 	}
 	note := strings.Repeat("x", 250)
 	for name, format := range map[string]struct{ header, row string }{
