@@ -18,6 +18,9 @@ func (n *forwarder) Risks() activity.Risks {
 	return r
 }
 
+// LacksCopy reports whether a slot is served without its earlier counts; see raftfsm.Gaps.LackCopy.
+func (n *forwarder) LacksCopy(slot uint16) bool { return n.log.View().Gaps(slot).LackCopy() }
+
 func awaitedFrom(view *raftfsm.View, m raftfsm.Member) activity.Awaited {
 	a := activity.Awaited{Node: m.Name}
 	for _, gaps := range view.AllGaps() {

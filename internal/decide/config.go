@@ -39,6 +39,10 @@ type Config struct {
 	// EnableIDs is called before each request with an ID. If it fails, the request is refused.
 	EnableIDs func() error
 
+	// LacksCopy reports whether a slot is served without its earlier counts, because they are on nodes that
+	// have failed. It is also true for a moment after a replica has taken over. No decision calls it.
+	LacksCopy func(slot uint16) bool
+
 	// OnFallback is called whenever the fallback mode replaces a decision of a bucket's owner.
 	// cause is why the owner's decision is missing.
 	OnFallback func(mode policy.OnError, cause error)

@@ -42,6 +42,7 @@ func (n *Node) openGateway() (r role, err error) {
 		Ownership:  gatewayOwnership{gateway},
 		Forwarding: n.forwarding(gateway, n.buckets),
 		EnableIDs:  gateway.EnableIDs,
+		LacksCopy:  gateway.LacksCopy,
 	}
 	r.commands = commands.Config{
 		Buckets: commandstore.Store{Store: n.buckets},
