@@ -130,9 +130,19 @@ func (t *detourTable) list(subject string, n *note) {
 	t.lists.set(i, list)
 }
 
-// undo marks an edit as undone at the given time, unless it is too old.
+// canUndo reports whether an edit has notes, and is neither undone nor too old at the given time. t may be nil.
+func (t *detourTable) canUndo(id uint64, at int64) bool {
+	if t == nil {
+		return false
+	}
+	edit, ok := t.edits.Get(id)
+	return ok && edit.undoneBy == 0 && at-edit.at <= CountsKeptFor
+}
+
+// undo marks an edit as undone at the given time, if it can be.
 func (t *detourTable) undo(id, by uint64, at int64) {
-	if edit, ok := t.edits.Get(id); ok && edit.undoneBy == 0 && at-edit.at <= CountsKeptFor {
+	if t.canUndo(id, at) {
+		edit, _ := t.edits.Get(id)
 		edit.undoneBy = by
 		t.edits.Set(id, edit)
 		t.lastUndo = max(t.lastUndo, by)

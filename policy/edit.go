@@ -26,6 +26,24 @@ type Edit struct {
 // Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
 // edit that it reverses are marked, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
+	notes := v.notes(before, e)
+	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {
+		return v
+	}
+	t := v.detours.copy()
+	t.undo(e.Undoes, e.ID, e.At)
+	t.add(e.ID, e.At, notes)
+	t.trim(e.At)
+	return v.withTable(t)
+}
+
+// MovesCounts reports whether e, which would make v of before, brings kept counts back or begins a detour.
+func (v *View) MovesCounts(before *View, e Edit) bool {
+	return before.detours.canUndo(e.Undoes, e.At) || len(v.notes(before, e)) > 0
+}
+
+// notes returns the detours of e between before and v.
+func (v *View) notes(before *View, e Edit) []note {
 	notes := v.policyNotes(before, e.Policies)
 	var slice yield.Slice
 	for _, client := range e.Clients {
@@ -35,14 +53,7 @@ func (v *View) Edited(before *View, e Edit) *View {
 			notes = append(notes, v.clientNotes(before, client, e.At)...)
 		}
 	}
-	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {
-		return v
-	}
-	t := v.detours.copy()
-	t.undo(e.Undoes, e.ID, e.At)
-	t.add(e.ID, e.At, notes)
-	t.trim(e.At)
-	return v.withTable(t)
+	return notes
 }
 
 // policyNotes returns the detours of the named policies between before and v.

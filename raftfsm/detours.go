@@ -15,16 +15,8 @@ func (s *state) noteDetours(before *policy.View, c signed, id uint64, edits []hi
 	if u, ok := c.change.(undo); ok {
 		edit.Undoes = u.of
 	}
-	if change, ok := s.history.Get(id); !ok || change.Irreversible() != nil {
-		edits = nil
-	}
-	for _, e := range edits {
-		if e.Kind == history.Policy {
-			edit.Policies = append(edit.Policies, e.Name)
-		}
-		if e.Kind == history.Record {
-			edit.Clients = append(edit.Clients, e.Name)
-		}
+	if change, ok := s.history.Get(id); ok && change.Irreversible() == nil {
+		edit.Policies, edit.Clients = history.Subjects(edits)
 	}
 	s.policies = s.policies.Edited(before, edit)
 }

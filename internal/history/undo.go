@@ -33,6 +33,8 @@ type Plan struct {
 	Edits     []Edit
 	Conflicts []string // if there are any, Edits are those of a forced undo
 	Notes     []string // on what has ended by itself
+	// MovesCounts says that the undo brings kept counts back, or gives quotas other windows, anchors or buckets.
+	MovesCounts bool
 }
 
 // reversal is the undo for one key.
@@ -71,7 +73,25 @@ func (s State) Reverse(c Change, now int64) Plan {
 			plan.addEdit(s, c, r)
 		}
 	}
+	if after, err := s.Apply(plan.Edits, 0, now); err == nil { // otherwise the undo fails
+		undo := policy.Edit{At: now, Undoes: c.ID}
+		undo.Policies, undo.Clients = Subjects(plan.Edits)
+		plan.MovesCounts = after.Policies.MovesCounts(s.Policies, undo)
+	}
 	return plan
+}
+
+// Subjects returns the names of the policies and of the records in edits.
+func Subjects(edits []Edit) (policies, clients []string) {
+	for _, e := range edits {
+		if e.Kind == Policy {
+			policies = append(policies, e.Name)
+		}
+		if e.Kind == Record {
+			clients = append(clients, e.Name)
+		}
+	}
+	return policies, clients
 }
 
 func reversals(c Change) (all []*reversal, byKey map[Key]*reversal) {
