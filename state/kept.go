@@ -142,16 +142,21 @@ func (s *Store) keepRefund(at *address, units, now int64) {
 	s.keepUnits(at.slot, s.detoursOf(at, lastLimit, now), -units, now)
 }
 
-// keepReset must accompany the reset of a bucket, so that no undo brings its units back.
-func (s *Store) keepReset(at *address, now int64) {
+// keepReset must accompany the reset of a bucket, so that no undo brings its units back. It reports
+// whether a kept count had any.
+func (s *Store) keepReset(at *address, now int64) (used bool) {
 	for _, d := range s.detoursOf(at, 0, now) {
 		kept := s.locateKept(at.slot, keptUnits, &d)
 		s.keepPrevious(kept, now)
-		s.takeKept(kept)
+		r, found := s.takeKept(kept)
+		used = used || found && limit.Used(r.Spec, &r.Bucket, now) > 0
 		if d.UndoneBy == 0 && !bytes.Equal(d.From, at.key) {
 			s.put(s.locateKept(at.slot, keptReset, &d), &Record{Spec: d.Spec}, now)
+			e := at.slot.find(new(s.locatePolicy(at.slot.number, d.From)))
+			used = used || e != nil && s.fullIn(at.slot, e, now) > 0
 		}
 	}
+	return used
 }
 
 // startKept stores the kept count of d at the given address. It evicts nothing, and returns nil instead.

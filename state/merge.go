@@ -6,9 +6,27 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Add charges the units that r uses to the bucket with r's key, even beyond its limit. If it returns
-// ErrNoRoom, it has charged nothing.
+// Add charges the units that r uses to the bucket with r's key. Only a fixed window is charged beyond its limit.
+// The units of a quota's ended window go to its previous window. After ErrNoRoom, nothing is charged.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
+	r = s.inOwnSchedule(r, now)
+	if closed := r.closed(now); closed != nil {
+		bucket := s.locatePolicy(slot, r.Key)
+		return s.update(slot, closed, now, func(at *address, own *Record) bool {
+			s.followUndo(&bucket, now)
+			switch previous := s.previous(&bucket, s.scheduleOf(bucket.key), now); {
+			case previous.window().End > closed.window().End:
+				return false
+			case previous.window().End == closed.window().End:
+				*own = *previous
+			default:
+				*own = Record{Key: closed.Key, Policy: true, Spec: closed.Spec}
+			}
+			s.addBases(at.slot.gaps, own, now)
+			limit.Add(own.Spec, &own.Bucket, closed.Spec, &closed.Bucket, now, limit.MaxUnits)
+			return true
+		})
+	}
 	counted := false // update may call its function again
 	return s.update(slot, r, now, func(at *address, own *Record) bool {
 		if !counted {
@@ -16,9 +34,29 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 			counted = true
 		}
 		s.addBases(at.slot.gaps, own, now)
-		limit.Add(own.Spec, &own.Bucket, r.Spec, &r.Bucket, now, limit.MaxUnits)
+		own.add(r, limit.MaxUnits, now)
 		return true
 	})
+}
+
+// add is limit.Add, but as in limit.Count, only a fixed window counts beyond its capacity.
+func (r *Record) add(other *Record, units, now int64) {
+	if r.Spec.Algorithm != limit.FixedWindow {
+		units = min(units, limit.Remaining(r.Spec, &r.Bucket, now))
+	}
+	limit.Add(r.Spec, &r.Bucket, other.Spec, &other.Bucket, now, units)
+}
+
+// inOwnSchedule returns r in the schedule that its bucket has now, if the time of the change is known.
+func (s *Store) inOwnSchedule(r *Record, _ int64) *Record {
+	spec, since, _ := s.view().Schedule(r.Key)
+	if !r.Policy || !limit.Reschedules(r.Spec, spec) || since <= limit.WindowStart(r.Spec, r.Bucket) {
+		return r
+	}
+	moved := *r
+	moved.Bucket = limit.Rescheduled(r.Spec, spec, r.Bucket, since)
+	moved.Spec.Window, moved.Spec.Calendar = spec.Window, spec.Calendar
+	return &moved
 }
 
 // Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may

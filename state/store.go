@@ -237,12 +237,12 @@ func (s *Store) reset(holder *Held, at address, now int64) bool {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
 	s.keepPrevious(&at, now)
-	s.keepReset(&at, now)
+	used := s.keepReset(&at, now)
 	e := at.slot.find(&at)
 	if e == nil {
-		return false
+		return used
 	}
-	used := s.fullIn(at.slot, e, now) > 0
+	used = used || s.fullIn(at.slot, e, now) > 0
 	s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
 	s.compact(at.slot)
 	return used
