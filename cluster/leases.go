@@ -178,10 +178,14 @@ const releaseEvery = 10 * time.Second
 // prepare readies the buckets of newly owned slots for serving, and lets the store delete unneeded
 // buckets of other nodes' slots. It has its own goroutine, because deleting many buckets would
 // delay lease renewals.
+//
+// After a change in the Raft log, it visits only the slots that have changed. The first pass and the
+// periodic ones visit all, because the store's answer also depends on the time and on received data.
 func (l *leaseLoop) prepare() {
 	before := l.current.Load().view.view
 	l.n.catchUp(before)
 	var prepared [slots]uint64 // the last prepared version of each slot
+	var visited *raftfsm.View  // the view of the last pass; nil if the next one must visit all slots
 	ticker := time.NewTicker(releaseEvery)
 	defer ticker.Stop()
 	for {
@@ -190,11 +194,12 @@ func (l *leaseLoop) prepare() {
 			return
 		case <-l.slotsChanged:
 		case <-ticker.C:
+			visited = nil
 		}
 		s := l.current.Load()
 		var lost [LostAll + 1]int
 		dead := map[string]bool{}
-		for slot := range uint16(slots) {
+		for slot := range s.view.view.ChangedSlots(visited) {
 			owner, version := s.view.view.OwnerNumber(slot)
 			if copies := l.n.cfg.Copies; copies != nil {
 				gaps := s.view.view.Gaps(slot)
@@ -225,7 +230,7 @@ func (l *leaseLoop) prepare() {
 			}
 		}
 		l.n.reportLosses(lost, dead)
-		before = s.view.view
+		before, visited = s.view.view, s.view.view
 	}
 }
 
