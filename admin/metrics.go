@@ -181,9 +181,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that fallbacks allowed: charged afterwards, dropped for lack of memory, left to the next call " +
-				"with their ID, or not sent again because the owner may have them.",
-			labels: []label{{"outcome", "`charged`, `dropped`, `reserved`, `unknown`"}},
+			help: "Units that fallbacks allowed: charged afterwards, dropped for lack of memory or at a stop, left to the next " +
+				"call with their ID, not sent again because the owner may have them, or waived because they no longer count.",
+			labels: []label{{"outcome", "`charged`, `dropped`, `reserved`, `unknown`, `waived`"}},
 			read:   byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{

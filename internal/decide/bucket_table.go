@@ -14,7 +14,8 @@ const (
 )
 
 // bucketTable holds a value for each of some buckets, in bounded memory. If that is full, it evicts the
-// values that end first, so short windows make room for long ones. It is safe for concurrent use.
+// values that end first, so short windows make room for long ones, and customers' quotas only if nothing
+// else is left. It is safe for concurrent use.
 type bucketTable[V any] struct {
 	seed    maphash.Seed
 	evicted func(*V) // may be nil
@@ -25,9 +26,10 @@ type bucketTable[V any] struct {
 }
 
 type tableShard[V any] struct {
-	mu    sync.Mutex
-	rows  map[bucketID]*row[V]
-	bytes int64
+	mu        sync.Mutex
+	rows      map[bucketID]*row[V]
+	bytes     int64
+	customers int // rows with that flag
 }
 
 type bucketID struct {
@@ -40,6 +42,16 @@ type row[V any] struct {
 	until int64 // when the value stops to matter
 	extra int64 // its bytes beyond rowBytes
 	id    bucketID
+
+	customer bool // the bucket is the quota of a client with a record
+}
+
+// goesBefore reports whether r is evicted rather than other.
+func (r *row[V]) goesBefore(other *row[V]) bool {
+	if r.customer != other.customer {
+		return other.customer
+	}
+	return r.until < other.until
 }
 
 func (r *row[V]) bytes() int64 { return rowBytes + int64(len(r.id.key)) + r.extra }
@@ -68,25 +80,33 @@ func (t *bucketTable[V]) put(slot uint16, key []byte, change func(*row[V])) {
 		t.rows.Add(1)
 		t.count(hash).Add(1)
 	} else {
-		s.bytes -= r.bytes()
+		s.account(r, -1)
 	}
 	change(r)
-	for s.bytes += r.bytes(); s.bytes > tableBytes/tableShards; {
-		first := s.firstToEnd(r) // if that is r, the shard fits again
+	for s.account(r, 1); s.bytes > tableBytes/tableShards; {
+		first := s.firstToGo(r) // if that is r, the shard fits again
 		if t.remove(s, first); t.evicted != nil {
 			t.evicted(&first.value)
 		}
 	}
 }
 
-// firstToEnd compares first with a sample of the rows.
-func (s *tableShard[V]) firstToEnd(first *row[V]) *row[V] {
+// account adds r to the shard's sums if sign is 1, and takes it out if sign is -1.
+func (s *tableShard[V]) account(r *row[V], sign int) {
+	s.bytes += int64(sign) * r.bytes()
+	if r.customer {
+		s.customers += sign
+	}
+}
+
+// firstToGo compares first with a sample of the rows. The sample grows until it has a stranger, if there is one.
+func (s *tableShard[V]) firstToGo(first *row[V]) *row[V] {
 	left := tableSamples
 	for _, r := range s.rows {
-		if r.until < first.until {
+		if r.goesBefore(first) {
 			first = r
 		}
-		if left--; left == 0 {
+		if left--; left <= 0 && (!first.customer || s.customers == len(s.rows)) {
 			break
 		}
 	}
@@ -97,7 +117,7 @@ func (t *bucketTable[V]) remove(s *tableShard[V], r *row[V]) {
 	if delete(s.rows, r.id); len(s.rows) == 0 {
 		s.rows = nil // a map never shrinks
 	}
-	s.bytes -= r.bytes()
+	s.account(r, -1)
 	t.rows.Add(-1)
 	t.count(maphash.String(t.seed, r.id.key)).Add(-1)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/rlserver/rlserver/internal/topk"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
-	"github.com/rlserver/rlserver/state"
 )
 
 const (
@@ -43,9 +42,10 @@ type Engine struct {
 	denials           *denialCache // nil on a standalone node
 	id                uint64       // random nonzero ID of this Engine, used as TakeID.By
 
-	// What the fallback knows, and what it has allowed. Both are nil on a standalone node.
+	// What the fallback knows, and what it has allowed. The tables are nil on a standalone node.
 	lastDenials  *bucketTable[denial]
-	unpaid       *bucketTable[state.Record]
+	unpaid       *bucketTable[[]unpaid]
+	charging     chan struct{} // a semaphore for ChargeFallbacks
 	denialSweeps atomic.Uint64
 
 	counters        counters
@@ -70,7 +70,8 @@ func New(cfg Config) *Engine {
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}
 		e.lastDenials = newBucketTable[denial](nil)
-		e.unpaid = newBucketTable(func(r *state.Record) { e.countUnits(UnitsDropped, r) })
+		e.unpaid = newBucketTable(func(all *[]unpaid) { e.countDropped(*all) })
+		e.charging = make(chan struct{}, 1)
 	}
 	return e
 }

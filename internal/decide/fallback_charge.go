@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/rlserver/rlserver/limit"
@@ -12,68 +13,33 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
-// The units that a fallback has allowed are unpaid until ChargeFallbacks has sent them to their owner.
+// chargeBatch is the number of buckets in one call, which the owner must answer as quickly as any other.
+const chargeBatch = 64
 
-const (
-	chargeBatch  = 64       // buckets in one call, which the owner must answer as quickly as any other
-	maxUnpaidLog = 64 << 10 // bytes of one sliding log; further units are dropped
-)
-
-// noteUnpaid records the units that the fallback has allowed for k, after the owner failed with cause. The
-// whole request must have been allowed.
-func (e *Engine) noteUnpaid(k *check, cause error, now int64) {
-	for i := range k.buckets {
-		bucket := &k.buckets[i]
-		req := bucket.Request(k.req)
-		units := min(allowedUnits(req, k.decisions[i]), bucket.Spec.MaxUsed())
-		switch {
-		case req.Peek || units == 0 || bucket.Spec.Algorithm == limit.Concurrency:
-		case !errors.Is(cause, ErrNotExecuted):
-			e.counters.fallbackUnits[UnitsUnknown].Add(uint64(units))
-		case req.ID != 0: // the owner does not know the ID, so its next call charges the whole cost
-			e.counters.fallbackUnits[UnitsReserved].Add(uint64(units))
-		default:
-			one := bucket.Spec
-			one.Burst = units
-			r := state.Record{Key: bucket.Key, Policy: !k.keyed, Strict: bucket.Strict, Spec: bucket.Spec}
-			e.addUnpaid(bucket.Slot, &r, one, new(limit.Spent(one, now)), now)
-		}
-	}
+// charge is a request that carries unpaid units to the owner of a slot. Without units, it is a probe.
+type charge struct {
+	slot  uint16
+	units *unpaid
 }
 
-// addUnpaid adds the units of b, a bucket of spec, to the unpaid ones of the bucket that like describes.
-func (e *Engine) addUnpaid(slot uint16, like *state.Record, spec limit.Spec, b *limit.Bucket, now int64) {
-	e.unpaid.put(slot, like.Key, func(r *row[state.Record]) {
-		sum := &r.value
-		if now >= r.until {
-			*sum = state.Record{Policy: like.Policy, Strict: like.Strict, Spec: like.Spec}
-		}
-		if sum.Policy != like.Policy || sum.Bucket.Log.Bytes() > maxUnpaidLog {
-			e.countUnits(UnitsDropped, &state.Record{Spec: spec, Bucket: *b})
-			return
-		}
-		limit.Add(sum.Spec, &sum.Bucket, spec, b, now, limit.MaxUnits)
-		r.until = now + min(limit.FullIn(sum.Spec, &sum.Bucket, now), 2*limit.MaxWindow)
-		r.extra = sum.Bucket.Log.Bytes()
-	})
-}
-
-func (e *Engine) countUnits(fate UnitFate, r *state.Record) {
-	e.counters.fallbackUnits[fate].Add(uint64(limit.Used(r.Spec, &r.Bucket, e.cfg.Clock())))
-}
-
-// ChargeFallbacks sends the unpaid units to those owners that answer. Call it several times per second, and
-// after the last decision. It starts no call after ctx has ended.
-func (e *Engine) ChargeFallbacks(ctx context.Context) {
+// ChargeFallbacks sends the unpaid units to those owners that answer, and reports whether none are left. Call
+// it several times per second, and after the last decision. It waits for a call of it that is still running,
+// and sends nothing after ctx has ended.
+func (e *Engine) ChargeFallbacks(ctx context.Context) (paid bool) {
 	if e.cfg.Forwarding == nil {
-		return
+		return true
 	}
+	e.charging <- struct{}{}
+	defer func() { <-e.charging }()
 	now := e.cfg.Clock()
 	e.sweepDenials(now)
 	var all []bucketID
-	e.unpaid.visitAll(func(r *row[state.Record]) bool {
-		all = append(all, r.id)
-		return now >= r.until
+	e.unpaid.visitAll(func(r *row[[]unpaid]) bool {
+		empty := e.waive(r, now, func(u *unpaid) bool { return now >= u.until })
+		if !empty {
+			all = append(all, r.id)
+		}
+		return empty
 	})
 	byOwner := map[string][]bucketID{}
 	for _, id := range all {
@@ -82,88 +48,99 @@ func (e *Engine) ChargeFallbacks(ctx context.Context) {
 	}
 	for _, ids := range byOwner {
 		// A charge without a reply is never repeated. So an empty one first shows whether the owner answers.
-		answers := ctx.Err() == nil && e.sendCharges([]snapshot.Slot{{Slot: ids[0].slot, Written: now}})
+		answers := ctx.Err() == nil && e.sendCharges([]charge{{slot: ids[0].slot}})
 		for batch := range slices.Chunk(ids, chargeBatch) {
 			answers = answers && ctx.Err() == nil && e.sendCharges(e.takeUnpaid(batch))
 		}
 	}
+	return e.unpaid.rows.Load() == 0
 }
 
-func (e *Engine) takeUnpaid(ids []bucketID) (charges []snapshot.Slot) {
+func (e *Engine) takeUnpaid(ids []bucketID) (charges []charge) {
 	for _, id := range ids {
 		key := []byte(id.key)
-		e.unpaid.visit(id.slot, key, func(r *row[state.Record]) bool {
-			r.value.Key = key
-			charges = append(charges, snapshot.Slot{Slot: id.slot, Written: e.cfg.Clock(), Records: []state.Record{r.value}})
+		e.unpaid.visit(id.slot, key, func(r *row[[]unpaid]) bool {
+			for _, u := range r.value {
+				u.Key = key
+				charges = append(charges, charge{id.slot, &u})
+			}
 			return true
 		})
 	}
 	return charges
 }
 
-// sendCharges waits for the replies, and reports whether the owner has executed all charges. Each has at
-// most one record.
-func (e *Engine) sendCharges(charges []snapshot.Slot) (all bool) {
+// sendCharges waits for the replies, and reports whether the owner has answered all charges for good.
+func (e *Engine) sendCharges(charges []charge) (all bool) {
 	var requests ownerRequests
 	var answered sync.WaitGroup
 	answered.Add(len(charges))
-	for i := range charges {
-		r := &ownerRequest{data: encodeCharge(&charges[i])}
-		r.exchange = exchange{e: e, next: continueWith(answered.Done), op: opCharge, slot: charges[i].Slot}
+	sent := e.cfg.Clock()
+	for _, c := range charges {
+		section := snapshot.Slot{Slot: c.slot, Written: sent}
+		if c.units != nil {
+			section.Records = []state.Record{c.units.Record}
+		}
+		r := &ownerRequest{data: encodeCharge(&section)}
+		r.exchange = exchange{e: e, next: continueWith(answered.Done), op: opCharge, slot: c.slot}
 		r.charges = true
 		requests.add(r)
 	}
 	e.cfg.Forwarding.Forwarder.Ask(&requests)
 	answered.Wait()
-	for i, r := range requests {
-		for _, record := range charges[i].Records {
-			e.finishCharge(r.slot, &record, r.err)
+	for i, c := range charges {
+		if c.units != nil {
+			e.finishCharge(c, sent, requests[i].err)
 		}
 	}
-	return !slices.ContainsFunc(requests, func(r *ownerRequest) bool { return r.err != nil })
+	return !slices.ContainsFunc(requests, func(r *ownerRequest) bool { return r.err != nil && !hasNoRoom(r.err) })
 }
 
-func (e *Engine) finishCharge(slot uint16, r *state.Record, err error) {
-	now := e.cfg.Clock()
+// hasNoRoom reports whether an owner has refused a request for lack of memory. Its error arrives as text.
+func hasNoRoom(err error) bool { return strings.Contains(err.Error(), state.ErrNoRoom.Error()) }
+
+func (e *Engine) finishCharge(c charge, sent int64, err error) {
 	switch {
-	case errors.Is(err, ErrNotExecuted):
-		e.addUnpaid(slot, r, r.Spec, &r.Bucket, now)
-	case err != nil:
-		e.countUnits(UnitsUnknown, r)
-	default:
-		e.countUnits(UnitsCharged, r)
+	case err == nil:
+		e.countUnits(UnitsCharged, c.units, sent)
 		// This node's copy has the units now. They must not also count against its share of the rest.
-		if f := e.cfg.Forwarding; f.hasCopy(slot) {
-			f.FallbackKeys.Reset(r.Key, now)
+		if f := e.cfg.Forwarding; f.hasCopy(c.slot) {
+			f.FallbackKeys.Reset(c.units.Key, e.cfg.Clock())
 		}
+	case hasNoRoom(err):
+		e.countUnits(UnitsDropped, c.units, sent)
+	case errors.Is(err, ErrNotExecuted):
+		e.addUnpaid(c.slot, c.units.Key, *c.units, e.cfg.Clock())
+	default:
+		e.countUnits(UnitsUnknown, c.units, sent)
 	}
 }
 
 // encodeCharge returns an opCharge. After an error, it is incomplete, and the owner refuses it.
-func encodeCharge(charge *snapshot.Slot) []byte {
+func encodeCharge(section *snapshot.Slot) []byte {
 	b := bytes.NewBuffer([]byte{opCharge})
-	if w, err := snapshot.NewWriter(b, snapshot.Header{Written: charge.Written}); err == nil {
-		_ = w.Slot(charge)
+	if w, err := snapshot.NewWriter(b, snapshot.Header{Written: section.Written}); err == nil {
+		_ = w.Slot(section)
 	}
 	return b.Bytes()
 }
 
 // charge executes an opCharge.
 func (f *ForwardedCall) charge(body []byte) error {
-	var charge *snapshot.Slot
+	var section *snapshot.Slot
 	r, err := snapshot.NewReader(bytes.NewReader(body), snapshot.At(f.now))
 	if err == nil {
-		charge, err = r.Next()
+		section, err = r.Next()
 	}
 	forwarding := f.e.cfg.Forwarding
-	if err != nil || len(charge.Records) > 1 || forwarding == nil || forwarding.Copies == nil {
+	if err != nil || len(section.Records) > 1 || forwarding == nil || forwarding.Copies == nil {
 		return ErrMalformed
 	}
-	if err := f.UseSlot(charge.Slot); err != nil || len(charge.Records) == 0 {
+	if err := f.UseSlot(section.Slot); err != nil || len(section.Records) == 0 {
 		return err
 	}
-	record := &charge.Records[0]
-	if record.Gone || record.Spec.Algorithm == limit.Concurrency || !record.Policy && f.e.cfg.Ownership.Slot(record.Key) != charge.Slot {
+	record := &section.Records[0]
+	if record.Gone || record.Spec.Algorithm == limit.Concurrency || !record.Policy && f.e.cfg.Ownership.Slot(record.Key) != section.Slot {
 		return ErrMalformed
 	}
 	if record.Spec.Algorithm <= limit.LeakyBucket { // a node without IDs cannot read their debt
@@ -171,5 +148,5 @@ func (f *ForwardedCall) charge(body []byte) error {
 			return err
 		}
 	}
-	return forwarding.Copies.Add(charge.Slot, record, f.now)
+	return forwarding.Copies.Add(section.Slot, record, f.now)
 }

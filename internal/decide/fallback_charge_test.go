@@ -25,8 +25,8 @@ func TestUnpaidUnitsPreferLongWindows(t *testing.T) {
 	allow(quotas, limit.MaxWindow)
 	allow(flood, second)
 	kept, bytes := map[int64]uint64{}, int64(0)
-	e.unpaid.visitAll(func(r *row[state.Record]) bool {
-		kept[r.value.Spec.Window]++
+	e.unpaid.visitAll(func(r *row[[]unpaid]) bool {
+		kept[r.value[0].Spec.Window]++
 		bytes += r.bytes()
 		return true
 	})

@@ -49,18 +49,19 @@ func (r *ownerRequest) rememberDenials() {
 	for i := range r.decisions {
 		switch bucket, d := &r.buckets[i], &r.decisions[i]; {
 		case d.Allowed == 0 && d.WaitMS > denialTime/millisecond && bucket.Spec.Algorithm != limit.Concurrency:
-			r.e.rememberDenial(r.remoteBucket(i), r.req, *d, r.sent)
+			r.e.rememberDenial(r.remoteBucket(i), !r.keyed, r.req, *d, r.sent)
 		case d.Allowed > 0 && r.e.lastDenials.rows.Load() > 0 && (d.Remaining > 0 || bucket.Request(r.req).Cost > 0):
 			r.e.lastDenials.delete(bucket.Slot, bucket.Key)
 		}
 	}
 }
 
-func (e *Engine) rememberDenial(b remoteBucket, req limit.Request, d limit.Decision, sent int64) {
+func (e *Engine) rememberDenial(b remoteBucket, ofPolicy bool, req limit.Request, d limit.Decision, sent int64) {
 	last := newDenial(b, req, d, sent, e.cfg.Clock())
 	last.ref.Key = nil // the row has it
 	e.lastDenials.put(b.ref.Slot, b.ref.Key, func(r *row[denial]) {
 		r.value, r.until = last, last.allowedAt
+		r.customer = ofPolicy && e.isCustomerQuota(b.ref.Key, b.ref.Spec)
 		if refillsSteadily(b.ref) { // its remaining units stay known after the wait
 			r.until = last.fullAt
 		}
@@ -84,7 +85,7 @@ func (e *Engine) forget(bucket *policy.Ask, reset bool) {
 		return
 	}
 	if e.lastDenials.delete(bucket.Slot, bucket.Key); reset {
-		e.unpaid.delete(bucket.Slot, bucket.Key)
+		e.cancelUnpaid(bucket)
 	}
 }
 

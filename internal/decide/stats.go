@@ -36,21 +36,22 @@ func (c *Counter) Reset() {
 	}
 }
 
-// UnitFate says what became of units that a fallback allowed.
+// UnitFate says what became of units that a fallback allowed. Each unit has exactly one in the end.
 type UnitFate int
 
 // The values of UnitFate.
 const (
 	UnitsCharged  UnitFate = iota // the owner has added them
-	UnitsDropped                  // there was no memory for them
+	UnitsDropped                  // there was no memory for them, or the node stopped
 	UnitsReserved                 // their request has an ID, whose next call charges them
 	UnitsUnknown                  // the owner may have charged them
+	UnitsWaived                   // they have refilled, their window is over, they exceed the capacity, or a reset followed
 	unitFates
 )
 
 // String returns the label of the fate in the metrics.
 func (f UnitFate) String() string {
-	return [unitFates]string{"charged", "dropped", "reserved", "unknown"}[f]
+	return [unitFates]string{"charged", "dropped", "reserved", "unknown", "waived"}[f]
 }
 
 // Stats holds the counts since the start of an Engine.
