@@ -50,6 +50,40 @@ func (n *Node) chargeFallbacks(ctx context.Context) {
 	}
 }
 
+// chargeLastFallbacks follows the last decision of a stopping node. It sends the unpaid units until none are
+// left or ctx ends, and logs those that are lost. While the whole cluster stops, it tries only once.
+func (n *Node) chargeLastFallbacks(ctx context.Context) {
+	for tries := 0; !n.engine.ChargeFallbacks(ctx) && !n.clusterStops(); tries++ {
+		if tries == 0 {
+			n.log.Info("waiting for the owners of units that the fallback has allowed")
+		}
+		if !background.Sleep(ctx, chargeInterval) {
+			break
+		}
+	}
+	if units, buckets := n.engine.DropUnpaid(); units > 0 {
+		n.log.Warn("stopping without charging units that the fallback has allowed", "units", units, "buckets", buckets)
+	}
+}
+
+// clusterStops reports whether this node is a member, and so many other voters have announced their stop that
+// the rest is no majority. Voters that have failed or are cut off do not count, because they may return any time.
+func (n *Node) clusterStops() bool {
+	if n.member == nil {
+		return false
+	}
+	voters, stopping := 0, 0
+	for _, m := range n.member.Members() {
+		if !m.Votes {
+			continue
+		}
+		if voters++; m.Leaves && m.ID != n.member.ID() {
+			stopping++
+		}
+	}
+	return 2*stopping >= voters
+}
+
 // forwarder adapts the cluster to decide.Forwarder.
 type forwarder struct{ to clusterClient }
 

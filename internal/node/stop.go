@@ -45,9 +45,9 @@ func (n *Node) shutdown() error {
 	}
 }
 
-// drain stops the node in an orderly way. It hands the slots over to other nodes and lets clients
-// finish their commands, both within --drain-timeout. Then it saves the buckets and disconnects
-// from the cluster.
+// drain stops the node in an orderly way. It hands the slots over to other nodes, lets clients
+// finish their commands, and charges what its fallback has allowed, all within --drain-timeout. Then
+// it saves the buckets and disconnects from the cluster.
 func (n *Node) drain() {
 	n.stats.serving.Store(false)
 	n.dispatcher.Unpause()
@@ -55,6 +55,9 @@ func (n *Node) drain() {
 	n.log.Info("stopping", "drain-timeout", timeout.String())
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	// The handover or a slow client may use up the timeout, so the charges do not wait for them.
+	deciding, endDeciding := context.WithCancel(ctx)
+	n.tasks.Go(func() { n.chargeFallbacks(deciding) })
 	n.listeners.close() // also closes listeners that were never passed to the RESP server
 	if n.member != nil {
 		n.followSchedules()
@@ -79,7 +82,8 @@ func (n *Node) drain() {
 		n.log.Warn("closed client connections that did not finish in time", "err", err)
 	}
 	others.Wait()
-	n.engine.ChargeFallbacks(ctx)
+	endDeciding()
+	n.chargeLastFallbacks(ctx)
 	if err := n.admin.shutdown(ctx); err != nil {
 		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
 	}
