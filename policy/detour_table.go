@@ -93,6 +93,18 @@ func (t *detourTable) has(subject, client []byte) bool {
 	return false
 }
 
+// holds reports whether the edit with the given ID still has a note for the detour of n. t may be nil.
+func (t *detourTable) holds(id uint64, n *note) bool {
+	if t == nil {
+		return false
+	}
+	same := func(other *note) bool {
+		return other.edit == id && other.client == n.client && other.from == n.from && other.to == n.to
+	}
+	lacks := func(subject string) bool { return !slices.ContainsFunc(t.lists.at(t.listOf([]byte(subject))), same) }
+	return !slices.ContainsFunc(n.subjects(), lacks)
+}
+
 // add stores notes of the edit with the given ID, which may already have some.
 func (t *detourTable) add(id uint64, at int64, notes []note) {
 	if len(notes) == 0 {

@@ -48,12 +48,17 @@ func (v *View) notes(before *View, e Edit) []note {
 	var slice yield.Slice
 	for _, client := range e.Clients {
 		slice.Check()
-		// A new client has no counts to lose, and a first import should not slow its decisions.
-		if before.records.named([]byte(client)) != nil || e.Undoes != 0 {
+		if !e.creates(before, client) {
 			notes = append(notes, v.clientNotes(before, client, e.At)...)
 		}
 	}
 	return notes
+}
+
+// creates reports whether e adds a client that is new. That has no counts to lose, and a first import should not
+// slow its decisions.
+func (e *Edit) creates(before *View, client string) bool {
+	return e.Undoes == 0 && before.records.named([]byte(client)) == nil
 }
 
 // policyNotes returns the detours of the named policies between before and v.
@@ -161,9 +166,6 @@ func (v *View) clientNotes(before *View, client string, now int64) (notes []note
 	if !bytes.Equal(old.anchor, next.anchor) {
 		notes = append(notes, note{client: client, anchor: string(old.anchor), anchorSince: old.anchorSince})
 	}
-	if v.Len() == 0 || bytes.Equal(old.tier, next.tier) && bytes.Equal(old.attrs, next.attrs) {
-		return notes
-	}
 	changes := v.planChanges(before, client, now)
 	for _, c := range changes {
 		if c.Old == nil || c.Old.Per != nil || !IsQuota(c.Old.Spec) || !c.Old.movesTo(c.New) {
@@ -182,7 +184,13 @@ func (v *View) clientNotes(before *View, client string, now int64) (notes []note
 
 // planChanges pairs each policy of v that decides for a client with the one that its record in before selects.
 // It tries a request without an endpoint, and the endpoints of quotas; a pattern matches its own text.
+// It returns nil if both records have the same tier and attributes.
 func (v *View) planChanges(before *View, client string, now int64) (changes []Change) {
+	old := before.records.named([]byte(client)).fields()
+	next := v.records.named([]byte(client)).fields()
+	if v.Len() == 0 || bytes.Equal(old.tier, next.tier) && bytes.Equal(old.attrs, next.attrs) {
+		return nil
+	}
 	endpoints := []string{""}
 	v.quotaEndpoints.Scan(func(endpoint string, _ int) bool {
 		endpoints = append(endpoints, endpoint)

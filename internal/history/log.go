@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -229,6 +230,17 @@ func (l *Log) Before(id uint64) iter.Seq[Change] {
 		change, ok := l.previous(id)
 		for ok && yield(change) {
 			change, ok = l.previous(change.ID)
+		}
+	}
+}
+
+// later iterates over the changes after c, the latest first.
+func (c Change) later() iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		for later := range c.log.Before(math.MaxUint64) {
+			if later.ID <= c.ID || !yield(later) {
+				return
+			}
 		}
 	}
 }

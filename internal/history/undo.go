@@ -32,9 +32,11 @@ type Plan struct {
 	// Edits are for State.Apply. They include what has its old value again, because only an undo returns its counts.
 	Edits     []Edit
 	Conflicts []string // if there are any, Edits are those of a forced undo
-	Notes     []string // on what has ended by itself
+	Notes     []string // on the counts of quotas, and on what has ended by itself
 	// MovesCounts says that the undo brings kept counts back, or gives quotas other windows, anchors or buckets.
 	MovesCounts bool
+
+	grants []strandedGrant
 }
 
 // reversal is the undo for one key.
@@ -51,9 +53,6 @@ type reversal struct {
 // not versions, so several changes of one thing can be undone from the last to the first.
 func (s State) Reverse(c Change, now int64) Plan {
 	var plan Plan
-	if now-c.Time >= policy.CountsKeptFor {
-		plan.Notes = append(plan.Notes, "the change is over 24 hours old, so any counts that it ended do not return")
-	}
 	all, byKey := reversals(c)
 	for _, r := range all {
 		r.current = s.withheld(r.Key).at(now)
@@ -73,11 +72,7 @@ func (s State) Reverse(c Change, now int64) Plan {
 			plan.addEdit(s, c, r)
 		}
 	}
-	if after, err := s.Apply(plan.Edits, 0, now); err == nil { // otherwise the undo fails
-		undo := policy.Edit{At: now, Undoes: c.ID}
-		undo.Policies, undo.Clients = Subjects(plan.Edits)
-		plan.MovesCounts = after.Policies.MovesCounts(s.Policies, undo)
-	}
+	plan.noteCounts(s, c, all, byKey, now)
 	return plan
 }
 

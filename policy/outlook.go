@@ -1,0 +1,118 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/yield"
+)
+
+// This file says what the undo of an edit does to the counts of quotas. It compares the detours that edit.go
+// finds for the edit with those that are still noted.
+
+// Fate is what an undo does to the count of a quota.
+type Fate uint8
+
+// The values of Fate.
+const (
+	FateUntouched Fate = iota // the edit gave the quota no other windows and no other bucket
+	FateReturns               // the count returns, with the units that were used since the edit
+	FateStays                 // the units since the edit stay in the bucket that was charged
+	FateUncounted             // no quota has counted the units since the edit
+	FateEnds                  // only the edit has made it a quota
+	FateNewClient             // the edit has created the client's record, so no count was kept
+	FateLost                  // the detour is undone, too old, or no longer noted
+)
+
+// Outlook is the Fate of a policy's counts, or of one client's.
+type Outlook struct {
+	Fate     Fate
+	Client   string // empty for all clients of a policy
+	Old, New *Rule  // the policy without the edit and with it; either may be nil, and both are for a client's anchor
+}
+
+// Outlooks returns what an undo of e at the time e.At does to the quotas that e has touched. v has the detours,
+// and e makes after of before. undoneBy is the ID of an earlier undo that has brought the counts back, or 0.
+func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy uint64) {
+	all = v.policyOutlooks(before, after, &e)
+	takesAnchors := false
+	for r := range before.From("") {
+		if takesAnchors = r.takesAnchors(); takesAnchors || len(e.Clients) == 0 {
+			break
+		}
+	}
+	var slice yield.Slice
+	for _, client := range e.Clients {
+		slice.Check()
+		notes := after.clientNotes(before, client, e.At)
+		if takesAnchors && len(notes) > 0 && notes[0].isAnchor() {
+			all = append(all, Outlook{Fate: v.fateOf(&notes[0], before, &e), Client: client})
+		}
+		all = append(all, v.planOutlooks(before, after, &e, client, notes)...)
+	}
+	if v.detours != nil {
+		noted, _ := v.detours.edits.Get(e.ID)
+		undoneBy = noted.undoneBy
+	}
+	return all, undoneBy
+}
+
+// fateOf returns the fate of a count that needs the detour n of e.
+func (v *View) fateOf(n *note, before *View, e *Edit) Fate {
+	switch {
+	case v.detours.canUndo(e.ID, e.At) && v.detours.holds(e.ID, n):
+		return FateReturns
+	case n.client != "" && e.creates(before, n.client) && !v.detours.holds(e.ID, n): // an undo keeps its count
+		return FateNewClient
+	}
+	return FateLost
+}
+
+func (v *View) policyOutlooks(before, after *View, e *Edit) (all []Outlook) {
+	notes := map[[2]string]*note{}
+	for _, n := range after.policyNotes(before, e.Policies) {
+		notes[[2]string{n.from, n.to}] = &n
+	}
+	successors := map[*Rule]bool{}
+	for _, c := range after.quotaChanges(before, e.Policies) {
+		successors[c.New] = true
+		to := c.Old.keyPrefix
+		if c.Old.movesTo(c.New) {
+			to = c.New.keyPrefix
+		}
+		o := Outlook{Old: c.Old, New: c.New}
+		switch n, effect := notes[[2]string{c.Old.keyPrefix, to}], c.QuotaEffect(after); {
+		case effect == QuotaDeleted:
+			o.Fate = FateUncounted
+		case effect == QuotaMoved && (n == nil || n.from == n.to):
+			o.Fate = FateStays
+		case n != nil:
+			o.Fate = v.fateOf(n, before, e)
+		}
+		all = append(all, o)
+	}
+	for _, name := range e.Policies {
+		reverse := Change{name, after.Get(name), before.Get(name)}
+		if !successors[reverse.Old] && reverse.QuotaEffect(before).EndsCounts() {
+			all = append(all, Outlook{Fate: FateEnds, Old: reverse.New, New: reverse.Old})
+		}
+	}
+	return all
+}
+
+// planOutlooks returns the outlooks of the quotas that a client's record has selected only before e. notes are the
+// client's detours.
+func (v *View) planOutlooks(before, after *View, e *Edit, client string, notes []note) (all []Outlook) {
+	for _, reverse := range before.planChanges(after, client, e.At) {
+		o := Outlook{Fate: FateStays, Client: client, Old: reverse.New, New: reverse.Old}
+		if !IsQuota(o.Old.Spec) || o.New != nil && o.New.keyPrefix == o.Old.keyPrefix {
+			continue
+		}
+		if o.New == nil || !o.New.hasBuckets() {
+			o.Fate = FateUncounted
+		} else if i := slices.IndexFunc(notes, func(n note) bool { return n.from == o.Old.keyPrefix }); i >= 0 {
+			o.Fate = v.fateOf(&notes[i], before, e)
+		}
+		all = append(all, o)
+	}
+	return all
+}
