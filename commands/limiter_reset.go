@@ -21,6 +21,7 @@ func resetKeyCommand() Command {
 			"POLICY * resets the client's buckets in all policies, also in those for other tiers, endpoints and attributes; at most 10000 of those are searched. It skips a bucket that clients share, and one whose PER needs a value that neither the command nor the policy gives. If a policy is named *, POLICY * means only that policy.",
 			domainFormHelp,
 			"The user's key patterns must match the bucket's client, and be ~* for a bucket without one.",
+			"A full bucket counts too if an undo or a failed node might have brought units back to it. The reset prevents that.",
 			"A block (LIMIT 0) is a policy and has no bucket, so no reset lifts it. Delete it with RL.POLICY.DEL.",
 			"Other nodes may repeat a cached denial for up to one second.",
 		},

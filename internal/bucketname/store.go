@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // Store reads and refills named buckets, on whichever nodes own them. Its methods are safe for concurrent
@@ -26,4 +27,16 @@ type State struct {
 	Penalized bool
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
+
+	// With one of these, the bucket may stand for units that Used lacks.
+	Detoured bool // a quota is on a detour to it, so an undo may bring a count back; see policy.Detour
+	Awaited  bool // its slot has no copy, so failed nodes may bring a count back
+}
+
+// Partial reports whether a reset may erase more units than s.Used, even if the bucket looks full.
+func (s *State) Partial() bool { return s.Detoured || s.Awaited }
+
+// IsQuota reports whether the bucket has a window of a day or more, had one before a recent change, or may have one.
+func (s *State) IsQuota() bool {
+	return policy.IsQuota(s.Spec) || s.Detoured || s.Spec.Window == 0 && (s.Unknown || s.Awaited)
 }

@@ -49,6 +49,7 @@ func (e *Engine) InspectBucket(ctx context.Context, name bucketname.Name) (bucke
 		return bucketname.State{}, err
 	}
 	s := bucketname.State{Name: name}
+	e.notePartial(&s, &bucket, e.cfg.Clock())
 	var rule *envoyconfig.Rule
 	if domain := e.Domain([]byte(name.Policy)); domain != nil {
 		rule, s.Name.Bucket = describeDescriptor(domain, name.Bucket, bucket.Name)

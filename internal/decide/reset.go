@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/limit"
@@ -94,16 +95,39 @@ func (r *Reset) Start(now int64) (queued bool, err error) {
 		} else {
 			b.changed = p.policies.ResetPolicy(b.Ref, now)
 		}
+		b.changed = b.changed || p.e.awaits(&b.NamedBucket)
 	}
 	return queued, nil
+}
+
+// Detoured reports whether a detour that has not been undone leads to a bucket.
+func Detoured(view *policy.View, bucket []byte, now int64) bool {
+	return slices.ContainsFunc(view.Detours(bucket, 0, now), func(d policy.Detour) bool {
+		return d.UndoneBy == 0 && bytes.Equal(d.To, bucket)
+	})
+}
+
+// awaits reports whether b may have units on nodes that have failed.
+func (e *Engine) awaits(b *NamedBucket) bool {
+	return e.cfg.LacksCopy != nil && e.cfg.LacksCopy(b.Ref.Slot)
+}
+
+// notePartial says in s whether b may stand for more units than it has.
+func (e *Engine) notePartial(s *bucketname.State, b *NamedBucket, now int64) {
+	s.Detoured = b.Rule != nil && e.cfg.Policies != nil && Detoured(e.cfg.Policies.View(), b.Ref.Key, now)
+	s.Awaited = e.awaits(b)
 }
 
 // read sets b.before, and reports whether it has queued a request for that.
 func (r *Reset) read(b *resetBucket, now int64) (queued bool) {
 	s := bucketname.State{Name: b.Listed(), Spec: b.Ref.Spec, Unknown: true}
+	r.p.e.notePartial(&s, &b.NamedBucket, now)
 	b.before = func() bucketname.State { return s }
 	stored := func(info state.Info, err error) bucketname.State {
-		return bucketname.State{Name: s.Name, Spec: info.Spec, Used: info.Spec.Burst - info.Remaining, Unknown: err != nil}
+		s.Spec = info.Spec
+		s.Used = info.Spec.Burst - info.Remaining
+		s.Unknown = err != nil
+		return s
 	}
 	switch {
 	case r.Inspect == nil:
@@ -128,7 +152,8 @@ func (r *Reset) read(b *resetBucket, now int64) (queued bool) {
 	return false
 }
 
-// Result returns the buckets that were not full or had a penalty, as they were, and the first owner's error.
+// Result returns the buckets that the reset has changed, as they were, and the first owner's error. A full bucket
+// is among them if it had a penalty, or if an undo or a failed node would have brought units back to it.
 func (r *Reset) Result() (refilled []bucketname.State, first error) {
 	for i := range r.buckets {
 		b := &r.buckets[i]

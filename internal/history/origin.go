@@ -27,4 +27,8 @@ type Erased struct {
 	Bucket string // as it is shown, so without an API key
 	Client string // what a key pattern must match; empty if the bucket has no client
 	Units  int64  // the used units; -1 if they are not known
+	// Partial says that an undo or a failed node might have brought more units back.
+	Partial bool
+	// Detoured says that the bucket stands for a quota, whatever its policy is now.
+	Detoured bool
 }

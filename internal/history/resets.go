@@ -21,19 +21,22 @@ type Resets struct {
 // Empty reports whether there is nothing to write.
 func (r *Resets) Empty() bool { return len(r.parts) == 0 }
 
-// Note adds a reset, unless all its buckets were full. policies tell which buckets are quotas.
+// Note adds a reset, unless it has erased no units. policies tell which buckets are quotas.
 func (r *Resets) Note(origin Origin, buckets []Erased, policies *policy.View) {
 	p := part{class: otherResets, origin: origin}
 	for _, b := range buckets {
-		if b.Units == 0 {
+		if b.Units == 0 && !b.Partial {
 			continue
 		}
-		if isQuota(policies.Get(b.Policy)) || slices.ContainsFunc(policies.Sharing(b.Policy), isQuota) {
+		if b.Detoured || isQuota(policies.Get(b.Policy)) || slices.ContainsFunc(policies.Sharing(b.Policy), isQuota) {
 			p.class = quotaResets
 		}
 		v := Value{}.with(bucketWord, b.Bucket)
 		if b.Units > 0 {
 			v = v.with(usedWord, strconv.FormatInt(b.Units, 10))
+		}
+		if b.Units > 0 && b.Partial {
+			v = v.with(moreWord)
 		}
 		p.edits = append(p.edits, newEdit(Key{Bucket, b.Client, b.Policy}, v, nil))
 	}

@@ -24,6 +24,7 @@ const (
 	unitsWord   = "UNITS"
 	bucketWord  = "BUCKET"
 	usedWord    = "USED"
+	moreWord    = "MORE" // a flag: the reset may have erased more than USED
 )
 
 // State is the part of the replicated state that has a history.

@@ -17,7 +17,11 @@ func (e Edit) String() string {
 	before, after := e.Values()
 	if e.Kind == Bucket {
 		bucket := Key{Bucket, before.text(bucketWord), e.In}
-		return fmt.Sprintf("- %s  units erased: %s", bucket, cmp.Or(before.text(usedWord), "not known"))
+		units := cmp.Or(before.text(usedWord), "not known")
+		if before.field(moreWord).Word != "" {
+			units = "at least " + units
+		}
+		return fmt.Sprintf("- %s  units erased: %s", bucket, units)
 	}
 	sign, separator := "~", ", "
 	var parts []string

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/address"
 	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
@@ -17,13 +18,22 @@ import (
 
 // This file chooses the buckets that a reset reaches, refills them, and says what they held.
 
-// isQuota reports whether the row's window is a day or more, or is not known.
+// isQuota is State.IsQuota with the window of the row's policy.
 func (r *foundRow) isQuota() bool {
-	spec := r.Spec
+	s := r.State
 	if r.rule != nil {
-		spec = r.rule.Spec
+		s.Spec = r.rule.Spec
 	}
-	return !r.blocks() && !r.exempt() && (policy.IsQuota(spec) || spec.Window == 0 && r.Unknown)
+	return !r.blocks() && !r.exempt() && s.IsQuota()
+}
+
+// noteDetour sets Detoured in the row of a policy, which a search has not read from Core.Buckets.
+func (q *inquiry) noteDetour(r *foundRow) {
+	about := q.identified(nil) // Core.Clients need not name the bucket
+	if values, named := r.Name.Values(r.rule); named {
+		about = bucketname.With(policy.Request{}, values)
+	}
+	r.Detoured = decide.Detoured(q.view, r.rule.Bucket(nil, about), q.now)
 }
 
 // narrowing returns the fields by which a search selects some of a client's requests. A tier counts only
@@ -50,7 +60,7 @@ func (q *inquiry) namesBucket() bool { return q.bucket != bucketname.Name{} || q
 // reaches reports whether a reset of the subject refills the bucket of a row.
 func (q *inquiry) reaches(r *foundRow) bool {
 	switch {
-	case r.blocks(), r.shared:
+	case r.blocks(), r.exempt(), r.shared:
 		return false
 	case q.namesBucket():
 		return r.named
@@ -78,7 +88,10 @@ func (q *inquiry) reset(ctx context.Context, a *attempt) (int64, error) {
 	if err := q.checkResettable(); err != nil {
 		return 0, err
 	}
-	if err := q.findNow(ctx, new(q.core.Report(ctx))); err != nil {
+	q.findsFull = true
+	err := q.findNow(ctx, new(q.core.Report(ctx)))
+	q.findsFull = false
+	if err != nil {
 		return 0, err
 	}
 	if q.core.Buckets == nil {
@@ -126,15 +139,17 @@ func (q *inquiry) ownRows(about *policy.Request) (rows []foundRow) {
 			row := foundRow{rule: own.Rule, other: !own.Matches}
 			row.Name = bucketname.Of(own.Rule, own.Request)
 			row.named = row.Name == q.bucket
+			q.noteDetour(&row)
 			rows = append(rows, row)
 		}
 	}
 	return rows
 }
 
-// chooseBuckets returns the rows to refill. Some may be full.
+// chooseBuckets returns the rows to refill. It includes those that look full, because their units may be in a kept
+// count or on a failed node, which only the owner's reset keeps from returning.
 func (q *inquiry) chooseBuckets() []foundRow {
-	rows := q.refillable()
+	rows := slices.Clone(q.rows)
 	for _, own := range q.ownRows(q.identified(nil)) {
 		if !q.has(own.Name) {
 			rows = append(rows, own)
@@ -156,8 +171,8 @@ func (q *inquiry) resetClient(ctx context.Context) (int64, error) {
 	return changed, err
 }
 
-// readAgain returns the rows with their used units, and without those that are full.
-func (q *inquiry) readAgain(ctx context.Context, rows []foundRow) (inUse []foundRow, _ error) {
+// readAgain returns the rows with their used units, and without those that name no bucket.
+func (q *inquiry) readAgain(ctx context.Context, rows []foundRow) (read []foundRow, _ error) {
 	for some := range slices.Chunk(rows, maxGuesses) {
 		names := make([]bucketname.Name, len(some))
 		for i := range some {
@@ -168,12 +183,12 @@ func (q *inquiry) readAgain(ctx context.Context, rows []foundRow) (inUse []found
 			if errs[i] != nil && row.used() {
 				return nil, errs[i]
 			}
-			if row.State = states[i]; errs[i] == nil && (row.used() || row.Unknown) {
-				inUse = append(inUse, row)
+			if row.State = states[i]; errs[i] == nil {
+				read = append(read, row)
 			}
 		}
 	}
-	return inUse, nil
+	return read, nil
 }
 
 // refill resets the buckets of rows, and lists in q.refilled those that it has changed. It returns
@@ -187,7 +202,10 @@ func (q *inquiry) refill(ctx context.Context, rows []foundRow) (refilled []bucke
 		changed, err := q.core.Buckets.ResetBucket(ctx, row.Name)
 		first = cmp.Or(first, err)
 		if changed {
-			q.refilled = append(q.refilled, q.describeRefilled(row))
+			b := q.describeRefilled(row)
+			b.Used = erasedUnits(&row.State)
+			q.refilled = append(q.refilled, b)
+			q.caveats = append(q.caveats, row.caveats()...)
 			row.Name.Bucket = q.withoutSecret(row.Name.Bucket)
 			refilled = append(refilled, row.State)
 		}
@@ -199,9 +217,6 @@ func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
 	b := adminapi.RefilledBucket{
 		Policy: r.policyName(), Bucket: display.Readable(q.withoutSecret(r.Name.Bucket)),
 		Used: r.Used, Limit: r.Decision.Limit, Penalized: r.Penalized,
-	}
-	if r.Unknown {
-		b.Used = -1
 	}
 	if r.rule == nil {
 		return b
@@ -216,9 +231,20 @@ func (q *inquiry) describeRefilled(r *foundRow) adminapi.RefilledBucket {
 	return b
 }
 
+// caveats returns a sentence for each reason why a reset of the row erases more units than it shows.
+func (r *foundRow) caveats() (all []string) {
+	if r.Detoured {
+		all = append(all, "A reset of "+r.policyName()+" also erases the count that an undo of a recent change would bring back.")
+	}
+	if r.Awaited {
+		all = append(all, "A reset of "+r.policyName()+" also erases any units that only failed nodes have.")
+	}
+	return all
+}
+
 // resetResult returns the sentences about a reset of n buckets. The rows of q must be from after it.
 func (q *inquiry) resetResult(n int64) []string {
-	kept := filter(q.refillable(), func(r *foundRow) bool { return r.used() && !q.resets(r) })
+	kept := filter(q.rows, func(r *foundRow) bool { return !r.blocks() && !r.shared && (r.used() || r.Detoured) && !q.resets(r) })
 	var all []string
 	switch {
 	case n > 0:
@@ -233,6 +259,7 @@ func (q *inquiry) resetResult(n int64) []string {
 	for i := range q.refilled {
 		all = append(all, refilledSentence(&q.refilled[i]))
 	}
+	all = append(all, slices.Compact(q.caveats)...)
 	if q.namesBucket() {
 		return all
 	}
@@ -252,7 +279,7 @@ func refilledSentence(b *adminapi.RefilledBucket) string {
 		name += ", bucket " + b.Bucket
 	}
 	if b.Used < 0 {
-		return name + ": its owner did not say how many units were used."
+		return name + ": the number of used units is not known."
 	}
 	if b.Limit > 0 {
 		used += " of " + display.Count(b.Limit)

@@ -45,7 +45,7 @@ func (c *Core) RecordReset(caller Caller, client string, refilled []bucketname.S
 		return
 	}
 	a := c.begin(caller, Reset)
-	a.routine = !slices.ContainsFunc(refilled, func(s bucketname.State) bool { return policy.IsQuota(s.Spec) })
+	a.routine = !slices.ContainsFunc(refilled, func(s bucketname.State) bool { return s.IsQuota() })
 	switch view := c.View(); {
 	case client != "":
 		a.add("client", display.Readable(withoutKeys(view, client)))
@@ -72,16 +72,21 @@ func (a *attempt) noteRefilled(refilled []bucketname.State) (names []string) {
 	view := a.core.View()
 	for _, s := range refilled {
 		e := history.Erased{
-			Policy: s.Name.Policy,
-			Bucket: withoutKeys(view, s.Name.Bucket),
-			Client: withoutKeys(view, clientOf(view, s.Name)),
-			Units:  s.Used,
-		}
-		if s.Unknown {
-			e.Units = -1
+			Policy:   s.Name.Policy,
+			Bucket:   withoutKeys(view, s.Name.Bucket),
+			Client:   withoutKeys(view, clientOf(view, s.Name)),
+			Units:    erasedUnits(&s),
+			Partial:  s.Partial(),
+			Detoured: s.Detoured,
 		}
 		all = append(all, e)
-		names = append(names, fmt.Sprintf("%s %s (%d used)", cmp.Or(e.Policy, keyPolicy), e.Bucket, e.Units))
+		used := fmt.Sprint(e.Units, " used")
+		if e.Units < 0 {
+			used = "units not known"
+		} else if e.Partial {
+			used = "at least " + used
+		}
+		names = append(names, fmt.Sprintf("%s %s (%s)", cmp.Or(e.Policy, keyPolicy), e.Bucket, used))
 	}
 	slices.Sort(names)
 	a.add("buckets", len(all))
@@ -90,6 +95,14 @@ func (a *attempt) noteRefilled(refilled []bucketname.State) (names []string) {
 		a.core.NoteReset(a.origin(), all)
 	}
 	return names
+}
+
+// erasedUnits returns the units that the reset of a bucket has erased at least, or -1 if nothing is known of them.
+func erasedUnits(s *bucketname.State) int64 {
+	if s.Unknown || s.Used == 0 && s.Partial() {
+		return -1
+	}
+	return s.Used
 }
 
 // withoutKeys returns the name of a client or a bucket, with hashes in place of the API keys of records and the

@@ -31,7 +31,7 @@ func TestResetsAreRecordedWithoutSecrets(t *testing.T) {
 	} {
 		out.Reset()
 		core.RecordReset(Caller{}, key, []bucketname.State{{Name: name, Used: 7}}, nil)
-		if got := out.String(); strings.Contains(got, key) || !strings.Contains(got, " 7}]") || !strings.Contains(got, "(7 used)") {
+		if got := out.String(); strings.Contains(got, key) || !strings.Contains(got, " 7 false") || !strings.Contains(got, "(7 used)") {
 			t.Errorf("%v: %s", name, got)
 		}
 	}

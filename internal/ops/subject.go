@@ -50,6 +50,8 @@ type inquiry struct {
 	typedKey  bool     // that key was given as a name
 	narrowing []string // see search.narrowing
 
+	findsFull bool // rows also gets the guessed buckets that look full
+
 	rows    []foundRow
 	notes   []string
 	denials []adminapi.Denials
@@ -59,6 +61,7 @@ type inquiry struct {
 
 	blocked  adminapi.BlockOutcome     // of the method store
 	refilled []adminapi.RefilledBucket // by a reset
+	caveats  []string                  // on what else that reset has erased
 }
 
 // newInquiry reads a subject, or the API key that stands for its client. It asks no other node.

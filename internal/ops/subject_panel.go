@@ -31,6 +31,8 @@ type ResetOffers struct {
 	Button       string                   // the label of the button for all that needs no confirmation, if any
 	Quotas       []adminapi.ExplainedRow  // each needs a confirmation; first those that deny
 	Confirmation *adminapi.RefilledBucket // nil unless the user is asked for one
+
+	caveats []string // on the units in Confirmation
 }
 
 // Panel is Explain for the status page, which has a report already.
@@ -51,6 +53,7 @@ func (c *Core) Panel(
 	p := Panel{Explanation: q.explanation(), Result: strings.Join(q.result(options.Done, options.Changed), " ")}
 	if caller.Check(Reset.Commands()...) == nil && c.ReadOnly() == nil {
 		p.Resets = q.newResetOffers(ctx, options.Confirm)
+		p.Notes = append(p.Notes, p.Resets.caveats...)
 	}
 	return p, nil
 }
@@ -58,10 +61,11 @@ func (c *Core) Panel(
 func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers ResetOffers) {
 	inUse := filter(q.refillable(), (*foundRow).used)
 	inUse = append(filter(inUse, (*foundRow).denies), filter(inUse, func(r *foundRow) bool { return !r.denies() })...)
+	inUse = append(inUse, q.partialQuotas(ctx)...)
 	for i := range inUse {
 		switch row := &inUse[i]; {
 		case row.isQuota() && row.named && confirm:
-			offers.Confirmation = q.newConfirmation(ctx, row)
+			offers.Confirmation, offers.caveats = q.newConfirmation(ctx, row)
 		case row.isQuota() && q.queryOf(row) != "":
 			offers.Quotas = append(offers.Quotas, q.describe(row))
 		case row.isQuota():
@@ -74,16 +78,26 @@ func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers Rese
 	return offers
 }
 
-// newConfirmation returns nil if the used units of the row cannot be read.
-func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) *adminapi.RefilledBucket {
+// partialQuotas returns the quotas that look full, although an undo or a failed node may bring units back.
+func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
 	if q.core.Buckets == nil {
 		return nil
 	}
-	rows, _ := q.readAgain(ctx, []foundRow{*row})
-	if len(rows) == 0 || rows[0].Unknown {
-		return nil
+	full := filter(q.rows, func(r *foundRow) bool { return r.isQuota() && !r.shared && !r.used() && !r.Unknown })
+	read, _ := q.readAgain(ctx, full) // it fails only for a used row
+	return filter(read, (*foundRow).Partial)
+}
+
+// newConfirmation returns nil if the row has no units to erase, or if they cannot be read.
+func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) (_ *adminapi.RefilledBucket, caveats []string) {
+	if q.core.Buckets == nil {
+		return nil, nil
 	}
-	return new(q.describeRefilled(&rows[0]))
+	rows, _ := q.readAgain(ctx, []foundRow{*row})
+	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() && !rows[0].Partial() {
+		return nil, nil
+	}
+	return new(q.describeRefilled(&rows[0])), rows[0].caveats()
 }
 
 // checkConfirmed fails if a form would reset a quota without the used units that its confirmation shows.
@@ -97,6 +111,7 @@ func (q *inquiry) checkConfirmed(rows []foundRow) error {
 		switch {
 		case row.Unknown:
 			return errorf(Unavailable, "the owner of the bucket did not say how many units are used")
+		case !row.used() && !row.Partial():
 		case err != nil, row.Used-int64(shown) > row.Decision.Limit/100:
 			return errorf(Conflict, "%s needs a confirmation of the units that are used now", row.policyName())
 		}

@@ -1,0 +1,161 @@
+package faults_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+// runOn runs a subcommand, and returns its output with single spaces.
+func runOn(t *testing.T, n *harness.Node, command string) string {
+	t.Helper()
+	r := harness.Run(t, append(strings.Fields(command), "--url", "http://"+n.AdminAddr)...)
+	if r.Exit != 0 {
+		t.Fatalf("rlserver %s: %+v", command, r)
+	}
+	return strings.Join(strings.Fields(r.Stdout), " ")
+}
+
+// postReset submits a form of the status page.
+func postReset(t *testing.T, n *harness.Node, query, form string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.AdminAddr+"/client/reset?"+query,
+		strings.NewReader(form))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	request.Header.Set("Origin", "http://"+n.AdminAddr)
+	response, err := servertest.HTTPClient(t).Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if page, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK {
+		t.Fatalf("the form for %s: %s\n%s", query, response.Status, page)
+	}
+}
+
+// resetByEntrance resets the quota of client i through one of the entrances, and returns what the user is told.
+func resetByEntrance(t *testing.T, n *harness.Node, i int) string {
+	t.Helper()
+	client := quotaClient(i)
+	switch i % 5 {
+	case 0:
+		return n.Do(t, "RL.RESET "+client+" POLICY quota")
+	case 1:
+		return n.Do(t, "RL.RESET "+client+" POLICY *")
+	case 2:
+		return runOn(t, n, "reset "+client)
+	case 3:
+		return runOn(t, n, "reset --policy quota --bucket "+client)
+	}
+	query := "client=" + client + "&policy=quota"
+	page := adminGet(t, n, "/?"+query+"&confirm=reset")
+	_, used, offered := strings.Cut(page, `name="used" value="`)
+	if !offered {
+		t.Fatalf("the page does not offer to reset the quota of %s", client)
+	}
+	used, _, _ = strings.Cut(used, `"`)
+	postReset(t, n, query, "used="+used)
+	return ":1"
+}
+
+// resetAndExpectRecords resets the first clients, and checks the replies, the audit log and the history.
+func (q *quotas) resetAndExpectRecords(n *harness.Node, clients int) {
+	t := q.t
+	t.Helper()
+	for i := range clients {
+		if told := resetByEntrance(t, n, i); told != ":1" && !strings.Contains(told, "quota, bucket "+quotaClient(i)+": ") {
+			t.Errorf("the reset of client %d: %s", i, told)
+		}
+		q.used[i] = 0
+	}
+	<-time.After(2 * time.Second) // resets are written each second
+	history, log := runOn(t, n, "history --kind bucket --count 1000"), strings.Split(n.Log.String(), "\n")
+	for i := range clients {
+		audited := false
+		for _, line := range log {
+			audited = audited || strings.Contains(line, "quota "+quotaClient(i)+" (") && strings.Contains(line, "audit")
+		}
+		if listed := strings.Contains(history, "bucket "+quotaClient(i)+" in quota units erased: "); !listed || !audited {
+			t.Errorf("the reset of client %d: in the history %v, in the audit log %v", i, listed, audited)
+		}
+	}
+}
+
+func TestResetsDuringAMistake(t *testing.T) {
+	for name, mistake := range map[string]string{"window": "WINDOW 1s", "bucket": "WINDOW 1mo BUCKET other"} {
+		t.Run(name, func(t *testing.T) {
+			servertest.Simulate(t, func(t *testing.T) {
+				s := newTestCluster(t, nil)
+				n := s.Nodes[0]
+				q := s.newQuotas(t, 11, "")
+				q.useAll(n, 7)
+				n.Do(t, fmt.Sprintf("RL.POLICY.SET quota LIMIT %d ALGO fixed-window %s", quotaLimit, mistake))
+				<-time.After(3 * time.Second)
+				postReset(t, n, "client="+quotaClient(10), "") // this form names no quota
+				if reply := n.Do(t, "RL.RESET nobody POLICY quota"); reply != ":0" {
+					t.Errorf("the reset of an unknown client: %s", reply)
+				}
+				q.resetAndExpectRecords(n, 10)
+				if history := runOn(t, n, "history "+quotaClient(0)); !strings.Contains(history, "units erased: not known") {
+					t.Error(history)
+				}
+				runOn(t, n, "undo 2")
+				<-time.After(time.Second)
+				q.expectExact(n)
+			})
+		})
+	}
+}
+
+// The word finds the bucket of a team only by a guess.
+func TestResetOfAGuessedBucketDuringAMistake(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := newTestCluster(t, nil).Nodes[0]
+		const set = "RL.POLICY.SET teams PER team LIMIT 1000 ALGO fixed-window WINDOW "
+		n.Do(t, set+"1mo")
+		n.Do(t, "RL.CHECK ada ATTR team red COST 900")
+		n.Do(t, set+"1s")
+		<-time.After(3 * time.Second)
+		if told := runOn(t, n, "reset red"); !strings.Contains(told, "is not known. A reset of teams also erases the count that an undo") {
+			t.Error(told)
+		}
+		runOn(t, n, "undo 2")
+		<-time.After(time.Second)
+		if reply := n.Do(t, "RL.CHECK ada ATTR team red"); !strings.HasPrefix(reply, "[:1 :1000 :999 ") {
+			t.Error(reply)
+		}
+	})
+}
+
+func TestResetsOfAwaitedCounts(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		const clients = 150
+		s := newTestClusterOf(t, 5, nil)
+		q := s.newQuotas(t, clients, loosely)
+		q.useAll(s.Nodes[0], 7)
+		q.send(s.Nodes[0], "RL.ALLOW key-%s 1 30d")
+		alive, dead := s.loseTwo(t)
+		if fewer, _ := q.compare(alive[0]); fewer == 0 {
+			t.Fatal("no slot had both copies on the dead nodes")
+		}
+		q.resetAndExpectRecords(alive[0], clients)
+		for i, reply := range q.send(alive[0], "DEL key-%s") {
+			if reply != ":1" {
+				t.Errorf("DEL of key %d: %s", i, reply)
+			}
+		}
+		startTogether(t, dead...)
+		s.expectHealed(t)
+		q.expectExact(alive[0])
+	})
+}
