@@ -48,7 +48,7 @@ func TestPython(t *testing.T) {
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
 	t.Run("FastAPI", func(t *testing.T) { testPackage(t, p.serve(serveFastAPI)) })
 	t.Run("Flask", func(t *testing.T) { testPackage(t, p.serve(serveFlask)) })
-	t.Run("0.3.0", func(t *testing.T) {
+	t.Run("last release", func(t *testing.T) {
 		testPythonRelease(t, p.release(t, "client/python/tests", "client/python/rlserver"), python)
 	})
 }
@@ -70,7 +70,7 @@ func TestNode(t *testing.T) {
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
 	t.Run("Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
-	t.Run("0.3.0", func(t *testing.T) { testNodeRelease(t, old) })
+	t.Run("last release", func(t *testing.T) { testNodeRelease(t, old) })
 }
 
 func TestVersionsAreTheServers(t *testing.T) {

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// This file runs what was written for release 0.3.0 with the current packages and server. None of its
+// This file runs what was written for the last release with the current packages and server. None of its
 // expectations is left out.
 
 // release returns a project below p that has the packages of p, but the files in tests and the manual
 // of the release. Its folder old has the release's files in sources.
 func (p *project) release(t *testing.T, tests, sources string) *project {
 	t.Helper()
-	source := strings.TrimSpace(p.output(t, inCheckout(t, "scripts/last-release"), "0.3.0"))
+	source := strings.TrimSpace(p.output(t, inCheckout(t, "scripts/last-release")))
 	old := &project{dir: filepath.Join(p.dir, ".release"), env: p.env, source: source} // pytest skips a dot folder
 	noError(t, os.CopyFS(old.dir, os.DirFS(filepath.Join(source, tests))))
 	noError(t, os.CopyFS(filepath.Join(old.dir, "old", filepath.Base(sources)), os.DirFS(filepath.Join(source, sources))))
@@ -41,7 +41,9 @@ func testNodeRelease(t *testing.T, p *project) {
 		now := p.output(t, "node", "../public-names.mjs", "../node_modules/rlserver/dist/index.d.ts")
 		checkNames(t, old, now, "Limiter.allow(3: options).peek")
 	})
-	inParallel(t, "tests", func(t *testing.T) { p.runSuite(t, "node", "--test-reporter=spec", "limiter.test.mjs") })
+	inParallel(t, "tests", func(t *testing.T) {
+		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")
+	})
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	inParallel(t, "Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
 	inParallel(t, "Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
