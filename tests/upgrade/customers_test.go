@@ -104,7 +104,7 @@ func checkCustomer(t *testing.T, n *node, confirmed int) {
 	}
 }
 
-// checkMixedStatus checks that n, in a cluster of two releases with feature level 6, knows the health of
+// checkMixedStatus checks that n, in a cluster of two releases with feature level 6 or more, knows the health of
 // every process, lists usage and writes a backup. The subcommands are those of the binary in bin.
 func checkMixedStatus(t *testing.T, bin string, n *node) {
 	t.Helper()
@@ -131,6 +131,7 @@ func testBackup(t *testing.T, bin binaries, from, to string) {
 	used := useFeatures(t, bin, source[0], "saved")
 	buckets := slices.Concat(newBuckets(t, source[0], "saved", 10), used.buckets)
 	chargeAll(t, source[0], buckets)
+	mistaken := makeMistakes(t, bin, source, "saved")
 	file := filepath.Join(t.TempDir(), "limits.backup")
 	run(t, from, "backup", file, "--url", source[0].adminURL(t))
 
@@ -138,6 +139,7 @@ func testBackup(t *testing.T, bin binaries, from, to string) {
 	run(t, to, "restore", file, "--url", target[0].adminURL(t))
 	checkBuckets(t, target, buckets)
 	used.checkAndEnd(t, target)
+	mistaken.check(t, target[0]) // a backup has previous windows, but nothing for an undo
 	for _, export := range [][]string{{"policies", "export"}, {"clients", "export"}} {
 		want := run(t, bin.current, append(export, "--url", source[0].adminURL(t))...)
 		if diff := cmp.Diff(want, run(t, bin.current, append(export, "--url", target[0].adminURL(t))...)); diff != "" {

@@ -26,7 +26,7 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 	// join.
 	start(t, bin.released, first)
 	setPolicies(t, first, "raft-snapshot")
-	early := useFeatures(t, bin, first, "early")
+	early, earlyQuotas := useFeatures(t, bin, first, "early"), makeMistakes(t, bin, nodes[:1], "early")
 	stop(t, syscall.SIGTERM, first)
 	run(t, bin.released, "cluster", "recover", "--dir", filepath.Join(first.dir, "data"))
 	start(t, bin.released, first)
@@ -43,7 +43,7 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 		n.retry(t, "RL.SAVE")
 	}
 	// What follows RL.SAVE is in the journal, but not in that snapshot.
-	late := useFeatures(t, bin, first, "late")
+	late, lateQuotas := useFeatures(t, bin, first, "late"), makeMistakes(t, bin, nodes, "late")
 	added = append(added, late.buckets...)
 	chargeAll(t, first, slices.Concat(changed, added))
 	wantPolicies := policies(t, first)
@@ -78,6 +78,8 @@ func testDirectories(t *testing.T, bin binaries, size int, kill bool) {
 	checkBuckets(t, nodes, buckets)
 	early.checkAndEnd(t, nodes)
 	late.checkAndEnd(t, nodes)
+	earlyQuotas.checkAndUndo(t, bin, nodes)
+	lateQuotas.checkAndUndo(t, bin, nodes)
 	if !kill {
 		checkBuckets(t, nodes, strict)
 	} else if used := strict[0].used(t, first); used != strict[0].limit {

@@ -218,6 +218,20 @@ func testRollbackKeepsFeatures(t *testing.T, bin binaries) {
 	used.checkAndEnd(t, nodes)
 }
 
+// testRollbackKeepsQuotas lets a release with feature level 7 undo mistakes from the files of the current code.
+func testRollbackKeepsQuotas(t *testing.T, bin binaries) {
+	t.Helper()
+	t.Parallel()
+	nodes := newNodes(t, 1, "--sync", "always")
+	start(t, bin.current, nodes...)
+	mistaken := makeMistakes(t, bin, nodes, "current")
+	nodes[0].retry(t, "RL.SAVE")
+	mistaken.useMore(t, nodes) // for the journal
+	stop(t, syscall.SIGKILL, nodes...)
+	start(t, bin.released, nodes...)
+	mistaken.checkAndUndo(t, bin, nodes)
+}
+
 func restart(t *testing.T, bin string, n *node) {
 	t.Helper()
 	stop(t, syscall.SIGTERM, n)

@@ -59,3 +59,54 @@ func testLists(t *testing.T, bin binaries) {
 	run(t, bin.current, "undo", "1", "--url", nodes[0].adminURL(t))
 	startsAt(2)
 }
+
+// testPackedLists checks that the current code reads a release's packed lists from a Raft snapshot, from the log
+// and from a backup, and undoes a refresh of one.
+func testPackedLists(t *testing.T, bin binaries) {
+	t.Helper()
+	t.Parallel()
+	// A list of this length is one packed value. The distance makes it so large that the log has it in pieces.
+	const length, distance = 100_001, 150
+	n, target := newNodes(t, 1)[0], newNodes(t, 1)[0]
+	block := func(name string, first int) {
+		var file strings.Builder
+		for i := range length {
+			fmt.Fprintln(&file, listed(first+i*distance))
+		}
+		run(t, bin.released, "block", "--from", servertest.WriteFile(t, "drop.txt", file.String()), "--name", name, "--url", n.adminURL(t))
+	}
+	export := func(n *node) string { return run(t, bin.released, "policies", "export", "--url", n.adminURL(t)) }
+	check := func(n *node, wantExport string, firsts ...int) {
+		t.Helper()
+		for _, first := range firsts {
+			for i, allowed := range map[int]string{-1: "1", 0: "0", length / 2: "0", length - 1: "0", length: "1"} {
+				exchange{"RL.CHECK " + listed(first+i*distance), allowed}.check(t, n)
+			}
+		}
+		if got := export(n); got != wantExport {
+			t.Errorf("the export of %d bytes differs from the release's, which has %d", len(got), len(wantExport))
+		}
+	}
+
+	const saved, refreshed, logged = 1000, 1000 + distance, 2000
+	start(t, bin.released, n)
+	block("saved", saved)
+	stop(t, syscall.SIGTERM, n)
+	run(t, bin.released, "cluster", "recover", "--dir", filepath.Join(n.dir, "data")) // writes a Raft snapshot
+	start(t, bin.released, n)
+	block("logged", logged)
+	before := export(n)
+	block("saved", refreshed)
+	after, refresh := export(n), lastChange(t, n)
+	backup := filepath.Join(t.TempDir(), "limits.backup")
+	run(t, bin.released, "backup", backup, "--url", n.adminURL(t))
+
+	restart(t, bin.current, n)
+	check(n, after, refreshed, logged)
+	run(t, bin.current, "undo", refresh, "--url", n.adminURL(t))
+	check(n, before, saved, logged)
+
+	start(t, bin.current, target)
+	run(t, bin.current, "restore", backup, "--url", target.adminURL(t))
+	check(target, after, refreshed, logged)
+}

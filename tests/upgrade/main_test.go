@@ -25,30 +25,48 @@ func TestUpgradeFromRelease(t *testing.T) {
 	servertest.Long(t)
 	current := t.TempDir()
 	must(t, servertest.Build("../..", "./cmd/rlserver", current))
-	first := binaries{released: buildRelease(t, "0.1.0"), current: current, level: 3}
-	second := binaries{released: buildRelease(t, "0.2.0"), current: current, level: 5}
-	last := binaries{released: buildRelease(t, "0.3.0"), current: current, level: 6}
-
-	t.Run("0.1.0/level", func(t *testing.T) { testLevel(t, first) })
-	t.Run("0.1.0/rollback", func(t *testing.T) { testRollbackEnds(t, first) })
-	t.Run("0.1.0/usage", func(t *testing.T) { testUsage(t, first) })
-	t.Run("0.2.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, second) })
-	t.Run("0.2.0/conditions", func(t *testing.T) { testConditions(t, second) })
-	t.Run("0.2.0/records", func(t *testing.T) { testRecords(t, second) })
-	t.Run("0.2.0/status", func(t *testing.T) { testStatus(t, second) })
-	t.Run("0.2.0/usage", func(t *testing.T) { testUsage(t, second) })
-	t.Run("0.3.0/rollback", func(t *testing.T) { testRollbackKeepsFeatures(t, last) })
-	t.Run("0.3.0/lists", func(t *testing.T) { testLists(t, last) })
-	t.Run("0.3.0/previous", func(t *testing.T) { testPrevious(t, last) })
-	t.Run("0.3.0/backup", func(t *testing.T) { testBackup(t, last, last.released, current) })
-	t.Run("0.3.0/backup/rollback", func(t *testing.T) { testBackup(t, last, current, last.released) })
-	for version, bin := range map[string]binaries{"0.1.0": first, "0.2.0": second, "0.3.0": last} {
-		t.Run(version+"/rolling", func(t *testing.T) { testRolling(t, bin) })
-		t.Run(version+"/standalone/stop", func(t *testing.T) { testDirectories(t, bin, 1, false) })
-		t.Run(version+"/standalone/kill", func(t *testing.T) { testDirectories(t, bin, 1, true) })
-		t.Run(version+"/cluster/stop", func(t *testing.T) { testDirectories(t, bin, 3, false) })
-		t.Run(version+"/cluster/kill", func(t *testing.T) { testDirectories(t, bin, 3, true) })
+	levels := map[string]int{"0.1.0": 3, "0.2.0": 5, "0.3.0": 6, "0.4.0": 7}
+	built := map[string]string{}
+	// add runs a case, whose name begins with its release. A release is built only if -run selects one of its cases.
+	add := func(name string, test func(*testing.T, binaries)) {
+		t.Run(name, func(t *testing.T) {
+			version, _, _ := strings.Cut(name, "/")
+			if built[version] == "" {
+				built[version] = buildRelease(t, version)
+			}
+			test(t, binaries{released: built[version], current: current, level: levels[version]})
+		})
 	}
+	directories := func(size int, kill bool) func(*testing.T, binaries) {
+		return func(t *testing.T, bin binaries) { testDirectories(t, bin, size, kill) }
+	}
+	backup := func(t *testing.T, bin binaries) { testBackup(t, bin, bin.released, current) }
+
+	add("0.1.0/level", testLevel)
+	add("0.1.0/rollback", testRollbackEnds)
+	add("0.1.0/usage", testUsage)
+	add("0.2.0/rollback", testRollbackKeepsFeatures)
+	add("0.2.0/conditions", testConditions)
+	add("0.2.0/records", testRecords)
+	add("0.2.0/status", testStatus)
+	add("0.2.0/usage", testUsage)
+	add("0.3.0/rollback", testRollbackKeepsFeatures)
+	add("0.3.0/lists", testLists)
+	add("0.3.0/previous", testPrevious)
+	add("0.3.0/backup", backup)
+	add("0.3.0/backup/rollback", func(t *testing.T, bin binaries) { testBackup(t, bin, current, bin.released) })
+	add("0.4.0/awaited", testAwaitedCounts)
+	add("0.4.0/lists", testPackedLists)
+	add("0.4.0/rollback", testRollbackKeepsQuotas)
+	add("0.4.0/backup", backup)
+	for version := range levels {
+		add(version+"/rolling", testRolling)
+		add(version+"/standalone/stop", directories(1, false))
+		add(version+"/cluster/kill", directories(3, true))
+	}
+	// These read no other formats than the cases above, so one release is enough.
+	add("0.4.0/standalone/kill", directories(1, true))
+	add("0.4.0/cluster/stop", directories(3, false))
 }
 
 // buildRelease builds a released version, and returns the directory of its binary.

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/state"
 )
 
 // node is a server that keeps its directory and flags across restarts.
@@ -164,7 +165,7 @@ func (n *node) status(t *testing.T) map[string]string {
 	return status
 }
 
-// settle waits until the cluster is stable: all nodes are Raft voters and own equal shares of the
+// settle waits until the cluster is stable: up to three nodes are Raft voters, all own equal shares of the
 // slots, and every slot has a replica.
 func settle(t *testing.T, nodes []*node) {
 	t.Helper()
@@ -176,11 +177,56 @@ func settle(t *testing.T, nodes []*node) {
 			s := n.status(t)
 			owned, err := strconv.Atoi(s["slots_owned"])
 			must(t, err)
-			if s["state"] != "ok" || s["voters_alive"] != strconv.Itoa(len(nodes)) ||
+			if s["state"] != "ok" || s["voters_alive"] != strconv.Itoa(min(len(nodes), 3)) ||
 				owned < 16384/len(nodes) || s["slots_to_move"] != "0" || s["slots_without_replica"] != "0" {
 				return fmt.Errorf("the cluster has not settled: %v", s)
 			}
 		}
 		return nil
 	})
+}
+
+// owners returns a function that finds the member with the buckets of a key or client, until slots move.
+func owners(t *testing.T, members []*node) func(key string) *node {
+	t.Helper()
+	if len(members) == 1 {
+		return func(string) *node { return members[0] }
+	}
+	ranges, err := members[0].do("RL.SLOT.LIST").ToAny()
+	must(t, err)
+	return func(key string) *node {
+		slot := int64(state.Slot([]byte(key)))
+		for _, r := range ranges.([]any) {
+			fields := r.([]any) // first, last, owner
+			for _, n := range members {
+				if fields[0].(int64) <= slot && slot <= fields[1].(int64) && fields[2] == n.name {
+					return n
+				}
+			}
+		}
+		t.Fatalf("none of the members owns slot %d: %v", slot, ranges)
+		return nil
+	}
+}
+
+// awaitApplied waits until all members have applied what any of them has.
+func awaitApplied(t *testing.T, members []*node) {
+	t.Helper()
+	applied := func(n *node) int {
+		index, err := strconv.Atoi(n.status(t)["applied"])
+		must(t, err)
+		return index
+	}
+	latest := 0
+	for _, n := range members {
+		latest = max(latest, applied(n))
+	}
+	for _, n := range members {
+		eventually(t, func() error {
+			if index := applied(n); index < latest {
+				return fmt.Errorf("%s has applied entry %d of %d", n.name, index, latest)
+			}
+			return nil
+		})
+	}
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // testRolling upgrades three nodes and two gateways from a release to the current code, one at a time
-// and under load. No charge, ID, penalty, domain, list, or confirmed policy, record or grant may be lost.
+// and under load. No charge, ID, penalty, domain, list, or confirmed policy, record or grant may be lost,
+// nor the history, a kept count or a previous window.
 func testRolling(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -31,6 +32,7 @@ func testRolling(t *testing.T, bin binaries) {
 	buckets = append(buckets, newStrictBucket(t, nodes[0]))
 	used := useFeatures(t, bin, nodes[0], "rolling")
 	buckets = append(buckets, used.buckets...)
+	mistaken := makeMistakes(t, bin, nodes, "rolling")
 	checkPolicies(t, all, policies(t, nodes[0]))
 	checkRecords(t, bin, all, records(t, bin, nodes[0]))
 
@@ -62,6 +64,8 @@ func testRolling(t *testing.T, bin binaries) {
 			chargeAll(t, n, buckets)
 		}
 		used.check(t, all)
+		mistaken.useMore(t, nodes)
+		mistaken.check(t, n)
 	}
 
 	// checkRefusals checks what an old node or gateway keeps n from accepting.
@@ -105,6 +109,7 @@ func testRolling(t *testing.T, bin binaries) {
 	clients.Wait()
 	checkBuckets(t, all, buckets)
 	used.checkAndEnd(t, all)
+	mistaken.checkAndUndo(t, bin, nodes)
 	last.retry(t, "RL.POLICY.SET", "upgraded", "LIMIT", "1", "WINDOW", "1s")
 	checkPolicies(t, all, policies(t, last))
 	checkRecords(t, bin, all, records(t, bin, last))
@@ -133,7 +138,9 @@ func testRolling(t *testing.T, bin binaries) {
 		chargeAll(t, old, buckets)
 		checkBuckets(t, []*node{old}, buckets)
 	}
-	checkFirstTakeover(t, bin, nodes, gatewayOf(t, "oldest", nodes, flags...), wide)
+	if bin.level < 7 { // later releases have gaps themselves; see testAwaitedCounts
+		checkFirstTakeover(t, bin, nodes, gatewayOf(t, "oldest", nodes, flags...), wide)
+	}
 }
 
 // checkFirstTakeover checks that a crash opens gaps, whose feature level an old gateway need not have.
