@@ -282,3 +282,25 @@ func (l *Log) resize(entries int) {
 	}
 	l.ring, l.head = ring, 0
 }
+
+// Shortened returns l if it has at most n entries, and otherwise a copy with no more. Neighbors are joined at the
+// time of the later one, so the copy never seems to have fewer units than l. n must be positive.
+func (l *Log) Shortened(n int) *Log {
+	left := 0
+	for range l.All() {
+		left++
+	}
+	if left <= n {
+		return l
+	}
+	group := (left + n - 1) / n
+	short, sum := new(Log), int64(0)
+	for at, units := range l.All() {
+		sum += units
+		if left--; left%group == 0 {
+			short.Add(at, sum)
+			sum = 0
+		}
+	}
+	return short
+}
