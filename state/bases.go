@@ -63,7 +63,7 @@ func (s *Store) SetGaps(slot uint16, versions []uint64, now int64) {
 	sl := &s.slots[slot%Slots]
 	if len(versions) == 0 {
 		if s.gapSlots.Load() > 0 && s.dropGaps(sl) {
-			s.deleteIf(sl, &SweepResult{}, new(yield.Slice), (*entry).isMark)
+			s.deleteIf(sl, &SweepResult{}, new(yield.Slice), func(e *entry) bool { return kinds[e.kind()].sweep == withGaps })
 		}
 		return
 	}
@@ -133,35 +133,26 @@ func basesInUse(bases []Base, now int64) bool {
 	return false
 }
 
-// keepBase must accompany every change of e's units. b is e's bucket before the change, or nil if e is new.
+// keepBase gives e the bases that it lacks. b is its bucket before a change.
 func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
-	if s.gapSlots.Load() > 0 {
-		s.keepBaseInGap(sl, e, b, now)
-	}
-}
-
-func (s *Store) keepBaseInGap(sl *slot, e *entry, b *limit.Bucket, now int64) {
 	if sl.gaps == nil {
 		return
 	}
-	r := Record{Strict: e.strict(), Spec: *s.specs.at(e.bits), Bases: sl.gaps.bases[e]}
-	if b != nil {
-		r.Bucket = *b
-	}
-	if s.addBases(sl.gaps, &r, now) {
+	r := s.recordOf(sl, e)
+	if r.Bucket = *b; s.addBases(sl.gaps, &r, now) {
 		s.setBases(sl, e, r.Bases)
 	}
 }
 
-// addBases gives r a base for each gap, and reports whether it needed any. While memory is full, r gets
-// none: Merge may then add too little, which is better than evicting another bucket.
+// addBases gives r a base for each gap, and reports whether it needed any. While memory is full, a stranger's
+// bucket gets none: Merge may then add too little, which is better than evicting another bucket.
 func (s *Store) addBases(g *slotGaps, r *Record, now int64) bool {
 	if g.latest() == 0 || r.baseAt(g.latest()) >= 0 || !r.merges() {
 		return false
 	}
 	// Units from before the gap are gone after two refills, which a sliding window needs.
 	refill := float64(r.Spec.Window) * float64(r.Spec.Burst) / float64(r.Spec.Limit)
-	if float64(now-g.since) > 2*refill || s.memory.excess() > -baseListBytes-baseBytes {
+	if float64(now-g.since) > 2*refill || !s.hasRoomFor(r, baseListBytes+baseBytes) {
 		return false
 	}
 	r.Bases = frozen(r.stages(g.versions)[:len(g.versions)], now)
@@ -204,30 +195,8 @@ func frozen(all stages, now int64) []Base {
 	bases := slices.Clone(all)
 	for i := range bases {
 		if b := &bases[i]; b.Bucket.Log != nil {
-			b.Bucket.Log = shortened(b.Bucket.Log.After(now - b.Spec.Window))
+			b.Bucket.Log = b.Bucket.Log.After(now - b.Spec.Window).Shortened(maxBaseLog)
 		}
 	}
 	return bases
-}
-
-// shortened returns log with at most maxBaseLog entries. Neighbors are joined at the time of the later
-// one, so a base never seems to have fewer units than it has.
-func shortened(log *limit.Log) *limit.Log {
-	left := 0
-	for range log.All() {
-		left++
-	}
-	if left <= maxBaseLog {
-		return log
-	}
-	group := (left + maxBaseLog - 1) / maxBaseLog
-	short, sum := new(limit.Log), int64(0)
-	for at, units := range log.All() {
-		sum += units
-		if left--; left%group == 0 {
-			short.Add(at, sum)
-			sum = 0
-		}
-	}
-	return short
 }

@@ -279,11 +279,10 @@ func BenchmarkSweepOneSlot(b *testing.B) {
 			mustDecide(b, s, "{tag}"+string(key[:]), perMinute, take(1), start)
 		}
 		sl := &s.slots[Slot([]byte("{tag}"))]
-		var r SweepResult
 		b.StartTimer()
 		for pos, more := uint64(0), true; more; {
 			began := b.Elapsed()
-			pos, more = s.deleteBatch(sl, pos, &r, func(*entry) bool { return true })
+			pos, more = sl.walk(pos, walkBatch, func(h uint64, e *entry) { s.deleteEntry(sl, h, e) })
 			longest = max(longest, b.Elapsed()-began)
 		}
 	}

@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -11,10 +10,6 @@ import (
 
 // A closed window is a fixed window with the units and the limit of an ended one. It begins when that ended, and
 // lasts until the next boundary. So it expires, travels and merges like any bucket, and every release can read it.
-
-// closedPrefix turns a bucket's key into that of its closed window. No policy's key begins with these bytes,
-// because they are an overlong encoding of a name's length. Files contain them.
-const closedPrefix = "\x80\x80\x80\x00"
 
 // maxDrift is the most nanoseconds by which transfers between nodes are taken to have moved a window without a
 // calendar. It is less than any difference between time zones.
@@ -32,34 +27,18 @@ func (w Window) compare(other Window) int {
 	return cmp.Or(cmp.Compare(w.End, other.End), cmp.Compare(w.Used, other.Used))
 }
 
-func (r *Record) isClosed() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(closedPrefix)) }
-
 // closedKey returns the key of the closed window of a bucket or a kept count.
 func closedKey(key []byte) []byte {
-	if rest, ok := bytes.CutPrefix(key, []byte(keptUnits)); ok {
-		return slices.Concat([]byte(keptClosed), rest)
+	if k := kindOf(key); k == keptKind {
+		return k.rekey(key, keptClosedKind)
 	}
-	return slices.Concat([]byte(closedPrefix), key)
-}
-
-// withoutClosed returns the key of the bucket whose closed window has the given key, or else key itself.
-func withoutClosed(key []byte) []byte {
-	if len(key) > len(closedPrefix) && string(key[:len(closedPrefix)]) == closedPrefix {
-		return key[len(closedPrefix):]
-	}
-	return key
+	return bucketKind.rekey(key, closedKind)
 }
 
 // keepsPrevious reports whether r is the bucket or the kept count of a quota with fixed windows.
 func (r *Record) keepsPrevious() bool {
-	if !r.Policy || !policy.KeepsPrevious(r.Spec) {
-		return false
-	}
-	if r.isKept() {
-		return bytes.HasPrefix(r.Key, []byte(keptUnits))
-	}
 	ofDomain := bytes.HasPrefix(r.Key, []byte{0})
-	return !ofDomain && !r.isClosed() && !r.isMark()
+	return policy.KeepsPrevious(r.Spec) && (r.kind() == bucketKind && !ofDomain || r.kind() == keptKind)
 }
 
 // closed returns r as a closed window. It returns nil unless r's window has ended, and the next one has not.
@@ -93,9 +72,23 @@ func (r *Record) window() Window {
 	return Window{Start: start, End: end, Limit: r.Spec.Limit, Used: r.Bucket.B}
 }
 
-// follows reports whether the closed window r is one of the windows of spec.
+// follows reports whether r, which may be a closed window, has the windows of spec.
 func (r *Record) follows(spec limit.Spec) bool {
 	return r.Spec.Calendar == spec.Calendar && (spec.Calendar != nil || limit.SameWindows(r.Spec, spec))
+}
+
+// in returns r if it has the windows of spec, and otherwise a bucket of spec with r's units. They include those of
+// a fixed window that has ended.
+func (r *Record) in(spec limit.Spec, now int64) *Record {
+	if r.follows(spec) {
+		return r
+	}
+	units, converted := limit.Used(r.Spec, &r.Bucket, now), Record{Key: r.Key, Policy: r.Policy, Strict: r.Strict, Spec: spec}
+	if r.Spec.Algorithm == limit.FixedWindow {
+		units = r.Bucket.B
+	}
+	limit.Count(spec, &converted.Bucket, now, units)
+	return &converted
 }
 
 // boundary returns the end of a window of spec without its drift, in whole milliseconds.

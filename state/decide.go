@@ -9,20 +9,9 @@ import (
 
 // decideArgs holds the arguments of a decision on one bucket.
 type decideArgs struct {
-	address
-	spec   limit.Spec
+	change
 	req    limit.Request
-	now    int64
 	holder *Held // the caller's reservation of the slot; nil outside a transaction
-	strict bool
-}
-
-// flags returns the policy and strict flags that the bucket's entry must have.
-func (q *decideArgs) flags() uint32 {
-	if q.strict {
-		return q.namespace | strictFlag
-	}
-	return q.namespace
 }
 
 // Decide decides req for key under spec, and charges the bucket if the request is allowed. A
@@ -57,37 +46,38 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 	reserved := int64(0) // bytes reserved for a new bucket
 	for {
 		sl.lockFor(q.holder)
-		e := sl.find(&q.address)
-		if e != nil {
-			var grown int64
-			if stored := s.specs.at(e.bits); *stored == q.spec {
-				grown, err = s.charge(e, stored, q, d)
-			} else if q.namespace != 0 && !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
+		if e := sl.find(&q.address); e != nil {
+			if q.kind != keyKind && s.changesQuota(e, q) {
 				sl.mu.Unlock()
 				s.memory.adjust(-reserved)
 				return s.decideAlone(q, d) // see useOwnWindows
-			} else {
-				grown, err = s.decideNewSpec(e, *stored, q, d)
 			}
+			grown, err := s.charge(e, q, d)
 			sl.mu.Unlock()
-			s.memory.adjust(-reserved)
-			s.grow(grown, q.now, requester{slot: sl, hash: q.hash})
+			if s.memory.adjust(grown - reserved); grown > 0 {
+				s.evictExcess(q.now, s.requesterOf(&q.address, &q.spec))
+			}
 			return err
 		}
-		var need int64
-		*d, need, err = s.decideNew(q, reserved)
+		need := s.decideNew(q, d, reserved)
 		sl.mu.Unlock()
-		if err != nil || need <= reserved {
-			return err
+		if need == 0 {
+			return nil
 		}
 		// Eviction runs without the slot's lock, so the next iteration looks the key up again.
-		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, q.now, requester{sl, q.hash, costAfter(d)}) {
-			s.memory.adjust(-reserved)
+		req := s.requesterOf(&q.address, &q.spec)
+		if req.cost = costAfter(&q.spec, d); !s.reserveOrEvict(need, reserved, q.now, req) {
 			*d, err = outOfMemory(q)
 			return err
 		}
-		reserved = need
+		reserved = max(reserved, need)
 	}
+}
+
+// changesQuota reports whether q would give other windows to e, the bucket of a quota.
+func (s *Store) changesQuota(e *entry, q *decideArgs) bool {
+	stored := s.specs.at(e.bits)
+	return policy.IsQuota(*stored) && !q.req.Overdraw && !limit.SameWindows(*stored, q.spec)
 }
 
 func (s *Store) countError(err error) {
@@ -107,131 +97,67 @@ func outOfMemory(q *decideArgs) (limit.Decision, error) {
 	return limit.Decision{Limit: q.spec.Capacity(), WaitMS: retryMS, ResetMS: retryMS}, nil
 }
 
-// initialBucket returns the bucket for a key without an entry. It is full, except that a strict
-// bucket (of a policy with ONLOSS empty) counts as emptied at the slot's last data loss.
-func (q *decideArgs) initialBucket() limit.Bucket {
-	if q.strict && q.slot.lossAt != 0 {
-		return limit.Spent(q.spec, q.slot.lossAt)
-	}
-	return limit.Bucket{}
-}
-
 // decideNew decides for a key without an entry, and creates the entry if units are charged. If it
 // cannot reserve enough memory, it changes nothing and returns the bytes needed. Otherwise it uses
-// or releases the bytes that the caller reserved.
-func (s *Store) decideNew(q *decideArgs, reserved int64) (d limit.Decision, need int64, err error) {
-	b := q.initialBucket()
-	d, taken := limit.Decide(q.spec, q.spec, &b, q.now, q.req)
-	if !taken {
-		s.memory.adjust(-reserved)
-		return d, 0, nil
-	}
-	size := newBytes(len(q.key), &b)
-	need = size + specBytes
-	if need > reserved {
-		if !s.memory.reserve(need - reserved) {
-			return d, need, nil
+// or releases the bytes that the caller reserved, and returns 0.
+func (s *Store) decideNew(q *decideArgs, d *limit.Decision, reserved int64) (need int64) {
+	grown := s.apply(&q.change, nil, func() (taken bool) {
+		if *d, taken = limit.Decide(q.spec, q.spec, &q.bucket, q.now, q.req); !taken {
+			return false
 		}
-		reserved = need
+		q.fullIn, need = fullInAtLeast(d), newBytes(len(q.key), &q.bucket)+specBytes
+		if !s.specs.nearlyFull() && (need <= reserved || s.memory.reserve(need-reserved)) {
+			reserved, need = max(reserved, need), 0
+		}
+		return need == 0
+	})
+	if q.bucket = (limit.Bucket{}); need == 0 {
+		s.memory.adjust(grown - reserved)
 	}
-	id, added, ok := s.specs.acquire(q.spec)
-	if !ok {
-		s.memory.adjust(-reserved)
-		return limit.Decision{}, 0, ErrNoRoom
-	}
-	if added {
-		size += specBytes
-	}
-	s.memory.adjust(size - reserved)
-	s.keepBase(q.slot, s.insertEntry(q, id, &b, s.collect), nil, q.now)
-	return d, 0, nil
+	return need
 }
 
-// insertEntry creates the entry for q's bucket and marks it as changed for the given collectors
-// (journal, replica). The entry takes over the caller's reference to the spec id.
-func (s *Store) insertEntry(q *decideArgs, id uint32, b *limit.Bucket, collectors Collector) *entry {
-	e := q.slot.insert(&q.address)
-	e.bits = id | q.flags()
-	q.slot.putCharged(e, b, q.now, limit.FullIn(*s.specs.at(id), b, q.now))
-	s.markDirty(q.slot, e, collectors)
-	s.keyCounter(q.slot, q.namespace != 0).Add(1)
-	if e.isKept() {
-		s.kept[q.slot.number].Add(1)
-	}
-	if q.slot.keys == 1 {
-		s.filledLike(q.slot).add(q.slot.number)
-	}
-	return e
-}
-
-// decideNewSpec decides a request whose spec differs from the one stored in e. If it charges the
-// bucket, e takes the request's spec. grown is the change in memory use, in bytes.
-func (s *Store) decideNewSpec(e *entry, stored limit.Spec, q *decideArgs, d *limit.Decision) (grown int64, err error) {
-	// Peek first, so that the new spec enters the spec table only if the bucket is charged. The
-	// extra work is small, because a key's spec rarely changes.
-	b := q.slot.bucket(e)
-	peek := q.req
-	peek.Peek = true
-	*d, _ = limit.DecideSince(stored, q.spec, &b, s.since(e, &stored, &q.spec, q.now), q.now, peek)
-	if d.Allowed == 0 && !q.req.Overdraw || !q.req.Charges() {
+// charge decides on e's bucket, and updates e if units are taken. grown is the change in memory use, in bytes,
+// which the caller must add to the memory account.
+func (s *Store) charge(e *entry, q *decideArgs, d *limit.Decision) (grown int64, err error) {
+	if q.req.Peek || (q.spec.Algorithm == limit.SlidingLog || s.specs.nearlyFull()) && s.lacksRoom(e, q) {
+		if *d = s.peek(e, q, q.req); q.req.Charges() && (d.Allowed > 0 || q.req.Overdraw) {
+			return 0, ErrNoRoom
+		}
 		return 0, nil
 	}
-	id, added, ok := s.specs.acquire(q.spec)
-	if !ok {
-		return 0, ErrNoRoom
-	}
-	grown, err = s.charge(e, &stored, q, d)
-	if err != nil {
-		s.specs.release(id)
-		return 0, err
-	}
-	if added {
-		grown += specBytes
-	}
-	if s.specs.release(e.bits) {
-		grown -= specBytes
-	}
-	e.bits = id | q.flags()
-	s.specChanged(q.slot, e)
-	return grown, nil
+	stored := s.specs.at(e.bits)
+	return s.apply(&q.change, e, func() (taken bool) {
+		*d, taken = limit.DecideSince(*stored, q.spec, &q.bucket, s.since(e, stored, &q.spec, q.now), q.now, q.req)
+		q.fullIn = fullInAtLeast(d)
+		return taken
+	}), nil
 }
 
-// charge decides on e's bucket, which has the spec stored, and updates e if units are taken.
-// grown is the change in e's size, in bytes, which the caller must add to the memory account.
-func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Decision) (grown int64, err error) {
+// peek decides req on q's bucket without charging it. e is its entry, or nil.
+func (s *Store) peek(e *entry, q *decideArgs, req limit.Request) (d limit.Decision) {
+	req.Peek = true
+	if e == nil {
+		d, _ = limit.Decide(q.spec, q.spec, new(q.initialBucket()), q.now, req)
+		return d
+	}
 	var b limit.Bucket
 	q.slot.load(e, &b)
-	before := stateBytes(&b)
-	if b.Log != nil && q.spec.Algorithm == limit.SlidingLog && s.outgrowsMemory(e, b.Log, q) {
-		// A charge would grow this log beyond the memory limit, so it must fail. Denials and peeks
-		// still work.
-		peek := q.req
-		peek.Peek = true
-		if *d, _ = limit.DecideSince(*stored, q.spec, &b, e.charged(q.now), q.now, peek); d.Allowed == 0 || !q.req.Charges() {
-			return 0, nil
-		}
-		return 0, ErrNoRoom
-	}
-	if !q.req.Peek {
-		s.keepBase(q.slot, e, &b, q.now)
-	}
-	var taken bool
-	*d, taken = limit.DecideSince(*stored, q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, q.req)
-	if !taken {
-		return 0, nil
-	}
-	if q.mayHaveEnded(e, stored) {
-		s.putClosed(q.slot, s.endedUnder(q.slot, e, &q.spec, q.now), q.now)
-	}
-	grown = stateBytes(&b) - before
-	q.slot.putCharged(e, &b, q.now, fullInAtLeast(d))
-	e.bits = e.bits&^flags | q.flags()
-	s.markDirty(q.slot, e, s.collect)
-	return grown, nil
+	stored := s.specs.at(e.bits)
+	d, _ = limit.DecideSince(*stored, q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, req)
+	return d
 }
 
-// outgrowsMemory reports whether another charge would make e alone exceed the store's memory limit.
-func (s *Store) outgrowsMemory(e *entry, log *limit.Log, q *decideArgs) bool {
+// lacksRoom reports whether a charge must fail whatever is evicted: it needs a spec while their table is full, or
+// would make a sliding log alone exceed the memory limit. e is the bucket's entry, or nil.
+func (s *Store) lacksRoom(e *entry, q *decideArgs) bool {
+	if s.specs.nearlyFull() && (e == nil || *s.specs.at(e.bits) != q.spec) {
+		return true
+	}
+	if e == nil || q.spec.Algorithm != limit.SlidingLog {
+		return false
+	}
+	log := q.slot.bucket(e).Log
 	grown := log.BytesAfter(q.spec, q.now) - log.Bytes()
-	return grown > 0 && q.slot.bytes(e)+grown > s.memory.ceiling.Load()
+	return log != nil && grown > 0 && q.slot.bytes(e)+grown > s.memory.ceiling.Load()
 }

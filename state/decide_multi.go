@@ -25,19 +25,14 @@ type part struct {
 	decideArgs
 	slotNumber uint16
 	entry      *entry        // nil if the bucket is new
-	id         uint32        // ID of the requested spec; valid if acquired is set
 	need       int64         // bytes to reserve for a new bucket or a request ID
 	charges    bool          // the bucket changes if the request is allowed
 	idState    limit.IDState // whether the request ID was unknown, in flight or ended before this call
-	acquired   bool          // a spec reference was acquired, because the bucket or its spec is new
-	added      bool          // acquiring the spec added it to the spec table
 
 	penalty      int64  // Ask.Penalty
 	trial        bool   // Ask.Trial
 	endedPenalty *entry // the bucket's penalty if it has ended; a charge deletes it
 	penaltyHash  uint64 // the hash of endedPenalty
-
-	detours []policy.Detour
 }
 
 // multiDecide is one all-or-nothing decision over several buckets.
@@ -47,7 +42,7 @@ type multiDecide struct {
 	holder *Held
 	id     TakeID // if non-zero, charges are recorded under this ID for GiveBack
 
-	penaltyBytes int64 // size of the penalties that a denial has started
+	penalized bool // a denial has started a penalty
 }
 
 func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
@@ -88,38 +83,44 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 // evicting other buckets if necessary, and then charges them.
 func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) {
 	first := &t.parts[0]
-	now, protected := first.now, requester{slot: first.slot, hash: first.hash}
 	reserved := int64(0) // bytes of memory reserved so far for new buckets and request IDs
 	for {
 		t.lock()
 		need, allowed, err := s.peekAll(t, s.followDetours(t), out)
-		if err != nil || !allowed || first.req.Peek {
-			t.unlock()
-			s.grow(t.penaltyBytes-reserved, now, protected)
-			return allowed, err
-		}
-		if need > reserved && s.memory.reserve(need-reserved) {
+		charges := err == nil && allowed && !first.req.Peek
+		if charges && need > reserved && s.memory.reserve(need-reserved) {
 			reserved = need
 		}
-		if need <= reserved {
-			grown, err := s.chargeAll(t, out)
+		if !charges || need <= reserved {
+			grown := -reserved
+			if charges {
+				grown += s.chargeAll(t, out)
+			}
 			t.unlock()
-			s.grow(grown-reserved, now, protected)
-			return err == nil, err
+			if s.memory.adjust(grown); grown > 0 || t.penalized {
+				s.evictExcess(first.now, s.requesterOfAll(t, out))
+			}
+			return allowed, err
 		}
 		t.unlock()
-		for i := range t.parts {
-			if t.parts[i].entry == nil {
-				protected.cost = max(protected.cost, costAfter(&out[i]))
-			}
-		}
 		// Eviction runs without the slots' locks, so the next iteration looks the keys up again.
-		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, now, protected) {
-			s.memory.adjust(-reserved)
+		if !s.reserveOrEvict(need, reserved, first.now, s.requesterOfAll(t, out)) {
 			return t.outOfMemory(out)
 		}
 		reserved = need
 	}
+}
+
+// requesterOfAll returns the first bucket of t, with the highest rank of all and the highest cost of the new ones.
+func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
+	req := requester{slot: t.parts[0].slot, hash: t.parts[0].hash}
+	for i := range t.parts {
+		p := &t.parts[i]
+		if req.rank = max(req.rank, s.rankOf(p.kind, p.key, &p.spec)); p.entry == nil {
+			req.cost = max(req.cost, costAfter(&p.spec, &out[i]))
+		}
+	}
+	return req
 }
 
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
@@ -174,25 +175,16 @@ func (s *Store) peekAll(
 		if p.detours != nil || p.entry != nil && *s.specs.at(p.entry.bits) != p.spec {
 			s.useOwnWindows(p, view)
 		}
-		stored, b, since := p.spec, limit.Bucket{}, p.now
-		if p.entry != nil {
-			stored, b = *s.specs.at(p.entry.bits), p.slot.bucket(p.entry)
-			since = s.since(p.entry, &stored, &p.spec, p.now)
-		} else {
-			b = p.initialBucket()
-		}
-		p.need, p.charges = 0, p.req.Charges()
-		if p.req.ID != 0 {
-			p.idState = limit.StateOf(stored, p.spec, &b, p.now, p.req.ID)
+		p.need, p.charges, p.idState = 0, p.req.Charges(), limit.IDUnknown
+		if p.req.ID != 0 && p.entry != nil {
+			p.idState = limit.StateOf(*s.specs.at(p.entry.bits), p.spec, new(p.slot.bucket(p.entry)), p.now, p.req.ID)
 			p.charges = p.charges && p.idState != limit.IDEnded
 		}
 		// A call that ends its request is never denied. Skip its peek, which would copy the bucket.
 		if p.charges && p.req.End {
 			out[i] = limit.Decision{Allowed: 1}
 		} else {
-			peek := p.req
-			peek.Peek = true
-			out[i], _ = limit.DecideSince(stored, p.spec, &b, since, p.now, peek)
+			out[i] = s.peek(p.entry, &p.decideArgs, p.req)
 		}
 		if p.penalty != 0 {
 			s.applyPenalty(t, p, &out[i])
@@ -201,13 +193,14 @@ func (s *Store) peekAll(
 			continue
 		}
 		if p.entry == nil {
-			// A new sliding log's size is known only after the charge; grow accounts for it then.
-			p.need = newBytes(len(p.key), &b) + specBytes
-		} else if b.Log != nil && p.spec.Algorithm == limit.SlidingLog && s.outgrowsMemory(p.entry, b.Log, &p.decideArgs) {
+			// A new sliding log's size is known only after the charge, and is accounted for then.
+			p.need = newBytes(len(p.key), new(p.initialBucket())) + specBytes
+		}
+		if (p.spec.Algorithm == limit.SlidingLog || s.specs.nearlyFull()) && s.lacksRoom(p.entry, &p.decideArgs) {
 			err = ErrNoRoom
 		}
 		if p.req.ID != 0 && err == nil {
-			err = s.admitID(p, &b)
+			err = s.admitID(p)
 		}
 		need += p.need
 	}
@@ -219,73 +212,43 @@ func (s *Store) peekAll(
 
 // chargeAll charges all buckets after peekAll has allowed the request. Their slots must be locked.
 // grown is the total change in bytes, which the caller must add to the memory account.
-func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64, err error) {
+func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 	for i := range t.parts {
-		p := &t.parts[i]
-		p.acquired = p.charges && (p.entry == nil || *s.specs.at(p.entry.bits) != p.spec)
-		if !p.acquired {
-			continue
-		}
-		var ok bool
-		if p.id, p.added, ok = s.specs.acquire(p.spec); !ok {
-			return s.releaseSpecs(t.parts[:i]), ErrNoRoom
-		}
-		if p.added {
-			grown += specBytes
-		}
-	}
-	for i := range t.parts {
-		p := &t.parts[i]
+		p, d := &t.parts[i], &out[i]
 		if !p.charges {
 			continue
 		}
 		if p.detours != nil {
-			s.keepCharge(p, &out[i])
+			p.units = s.unitsOf(p, d)
 		}
 		if p.endedPenalty != nil {
 			s.deleteAndRecord(p.slot, p.penaltyHash, p.endedPenalty, s.collect, mustRecord)
 		}
-		if p.entry == nil {
-			b := p.initialBucket()
-			out[i], _ = limit.Decide(p.spec, p.spec, &b, p.now, p.req)
-			s.keepBase(p.slot, s.insertEntry(&p.decideArgs, p.id, &b, s.collect), nil, p.now)
-			grown += newBytes(len(p.key), &b)
-			t.recordTake(p, &b)
-			continue
+		stored, since := &p.spec, p.now
+		if p.entry != nil {
+			stored = s.specs.at(p.entry.bits)
+			since = s.since(p.entry, stored, &p.spec, p.now)
 		}
-		b := p.slot.bucket(p.entry)
-		s.keepBase(p.slot, p.entry, &b, p.now)
-		before := stateBytes(&b)
-		stored := s.specs.at(p.entry.bits)
-		if p.mayHaveEnded(p.entry, stored) {
-			s.putClosed(p.slot, s.endedUnder(p.slot, p.entry, &p.spec, p.now), p.now)
-		}
-		out[i], _ = limit.DecideSince(*stored, p.spec, &b, s.since(p.entry, stored, &p.spec, p.now), p.now, p.req)
-		p.slot.putCharged(p.entry, &b, p.now, fullInAtLeast(&out[i]))
-		grown += stateBytes(&b) - before
-		if p.acquired {
-			if s.specs.release(p.entry.bits) {
-				grown -= specBytes
-			}
-			p.entry.bits = p.id
-			s.specChanged(p.slot, p.entry)
-		}
-		p.entry.bits = p.entry.bits&^flags | p.flags()
-		s.markDirty(p.slot, p.entry, s.collect)
-		t.recordTake(p, &b)
-	}
-	return grown, nil
-}
-
-// releaseSpecs releases the spec references of a failed chargeAll. It returns the bytes of the
-// newly added specs that stay in the table because another goroutine now uses them.
-func (s *Store) releaseSpecs(parts []part) (grown int64) {
-	for i := range parts {
-		if p := &parts[i]; p.acquired && !s.specs.release(p.id) && p.added {
-			grown += specBytes
-		}
+		grown += s.apply(&p.change, p.entry, func() bool {
+			*d, _ = limit.DecideSince(*stored, p.spec, &p.bucket, since, p.now, p.req)
+			p.fullIn = fullInAtLeast(d)
+			return true
+		})
+		t.recordTake(p, &p.bucket)
 	}
 	return grown
+}
+
+// unitsOf returns by how many units a charge changes p's bucket, for which a peek has returned d.
+func (s *Store) unitsOf(p *part, d *limit.Decision) int64 {
+	units := p.req.Cost
+	if p.req.AtMost {
+		units = d.Allowed
+	}
+	if p.idState == limit.IDInFlight {
+		units -= limit.Reserved(*s.specs.at(p.entry.bits), new(p.slot.bucket(p.entry)), p.now, p.req.ID)
+	}
+	return units
 }
 
 // outOfMemory returns the result if new buckets or request IDs do not fit in memory, normally

@@ -17,7 +17,7 @@ type entry struct {
 // counts is the part of an entry that stays the same when the entry moves.
 type counts struct {
 	a, b        int64  // limit.Bucket's A and B; the high 24 bits of b refine the last charge's time
-	bits        uint32 // spec ID and flags
+	bits        uint32 // spec ID, kind and flags
 	chargedStep uint32 // time of the last charge, in steps of about 268 ms
 }
 
@@ -35,24 +35,32 @@ type rare struct {
 	copied [collectorCount]uint64 // how many ended requests the journal and the replica have each read
 }
 
-// The flags occupy the three highest bits of entry.bits, above the spec ID.
+// Above the spec ID, entry.bits has the kind in four bits, and then the flags.
 const (
-	policyFlag = 1 << 31 // the bucket belongs to a policy, not to an RL.ALLOW key
+	kindShift  = 24
+	kindMask   = 15 << kindShift
 	strictFlag = 1 << 30 // the bucket must not be evicted while it has used units
 	// installedFlag is set until the first charge of a bucket from the disk or from another node.
 	installedFlag = 1 << 29
-	flags         = policyFlag | strictFlag | installedFlag
 )
 
+func (e *entry) kind() kind { return kind(e.bits & kindMask >> kindShift) }
+
 // policy reports whether e belongs to a policy rather than to an RL.ALLOW key.
-func (e *entry) policy() bool { return e.bits&policyFlag != 0 }
+func (e *entry) policy() bool { return e.bits&kindMask != 0 }
 
 // strict reports whether e is protected from eviction and emptied after a data loss.
 func (e *entry) strict() bool { return e.bits&strictFlag != 0 }
 
-// matches reports whether e has the address's key and namespace. It does not compare hashes.
+func (e *entry) setStrict(strict bool) {
+	if e.bits &^= strictFlag; strict {
+		e.bits |= strictFlag
+	}
+}
+
+// matches reports whether e has the address's key and kind. It does not compare hashes.
 func (e *entry) matches(at *address) bool {
-	return e.bits&policyFlag == at.namespace && string(e.key()) == string(at.key)
+	return e.kind() == at.kind && string(e.key()) == string(at.key)
 }
 
 // bucket unpacks e's state for package limit.

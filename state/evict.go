@@ -7,12 +7,13 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // If a new bucket does not fit, the store takes a sample of buckets. It deletes the full ones, which
 // changes no decision. If none is full, it evicts the eighth with the lowest cost: the used share of
 // the capacity times the time until the bucket is full. So, unlike with LRU, a flood of new keys evicts
-// its own keys and not those being limited.
+// its own keys and not those being limited. That holds within each rank; see rank.go.
 //
 // Both factors are needed. By time alone, an exhausted sliding log would be evicted before newer
 // logs with one unit each, and any per-day bucket would outlast any per-minute bucket. By share
@@ -51,7 +52,7 @@ func (s *Store) KeepStrict(needed func(bucket []byte) bool) { s.strictFilter.Sto
 
 // protected reports whether e is a strict bucket that must not be evicted while it has used units.
 func (s *Store) protected(e *entry, now int64) bool {
-	if !e.strict() || e.isKept() {
+	if !e.strict() || e.kind().isKept() {
 		return false
 	}
 	needed := s.strictFilter.Load()
@@ -62,16 +63,26 @@ func (s *Store) protected(e *entry, now int64) bool {
 type requester struct {
 	slot *slot
 	hash uint64
+	rank rank
 	cost int64 // its evictionCost after the charge, or 0 if unknown
 }
 
-// costAfter estimates the evictionCost of a bucket after the charge d.
-func costAfter(d *limit.Decision) int64 {
-	return usedShare(d.Remaining, max(d.Limit, 1), min(max(d.ResetMS, 0), math.MaxInt64/1_000_000)*1e6)
+func (s *Store) requesterOf(at *address, spec *limit.Spec) requester {
+	return requester{slot: at.slot, hash: at.hash, rank: s.rankOf(at.kind, at.key, spec)}
 }
 
-// usedShare returns the used share of the capacity times fullIn, and at least 1.
-func usedShare(remaining, capacity, fullIn int64) int64 {
+// costAfter estimates the evictionCost of a bucket after the charge d.
+func costAfter(spec *limit.Spec, d *limit.Decision) int64 {
+	return costOfUse(spec, d.Remaining, min(max(d.ResetMS, 0), math.MaxInt64/1_000_000)*1e6)
+}
+
+// costOfUse returns the used share of the capacity times fullIn, and at least 1. The units of a quota's fixed window
+// may be billed, so they cost as much on its last day as on its first.
+func costOfUse(spec *limit.Spec, remaining, fullIn int64) int64 {
+	if policy.KeepsPrevious(*spec) {
+		fullIn = spec.Window
+	}
+	capacity := max(spec.Capacity(), 1)
 	used := min(max(capacity-remaining, 0), capacity) // so Div64 cannot overflow
 	high, low := bits.Mul64(uint64(used), uint64(fullIn))
 	share, _ := bits.Div64(high, low, uint64(capacity))
@@ -81,105 +92,109 @@ func usedShare(remaining, capacity, fullIn int64) int64 {
 // costsMore reports whether cost exceeds other by more than a quarter.
 func costsMore(cost, other int64) bool { return cost-cost/5 > other }
 
-// evictionCost rates the loss from evicting e: the used share of its capacity times the nanoseconds
-// until it is full. The cost is 0 if deleting e changes no decision. A replica costs at most 1,
-// because its owner still has the bucket, and so does a kept count. A penalty costs more than any other bucket.
-// A previous window costs as much as if its units were used in the current one.
+// evictionCost rates the loss from evicting e; see costOfUse. It is 0 if deleting e changes no decision. The replica
+// of a short window costs 1, because its owner still has the bucket. A bucket that holds only its previous window
+// costs as much as if those units were used in the current one.
 func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
-	b, spec := sl.bucket(e), *s.specs.at(e.bits)
-	fullIn := limit.FullIn(spec, &b, now)
+	b, spec := sl.bucket(e), s.specs.at(e.bits)
+	fullIn := limit.FullIn(*spec, &b, now)
 	if fullIn == 0 {
 		if ended := s.ended(sl, e, now); ended != nil {
-			b, spec = ended.Bucket, ended.Spec
-			fullIn = limit.FullIn(spec, &b, now)
+			b, spec = ended.Bucket, &ended.Spec
+			fullIn = limit.FullIn(*spec, &b, now)
+		} else if s.isRedundant(sl, e, now) {
+			return 0
 		}
 	}
-	switch {
-	case fullIn == 0 && s.isRedundant(sl, e, now):
-		return 0
-	case fullIn == 0 || sl.replica || e.isKept():
+	switch when := kinds[e.kind()].evict; {
+	case fullIn == 0, when == first, sl.replica && !e.kind().isQuota(s.specs.at(e.bits)):
 		return 1
-	case e.isPenalty():
+	case when == last:
 		return 1<<62 | fullIn
 	}
-	return usedShare(limit.Remaining(spec, &b, now), spec.Capacity(), fullIn)
+	return costOfUse(spec, limit.Remaining(*spec, &b, now), fullIn)
 }
 
-// evictable returns e's evictionCost, and whether e may be evicted at all.
-func (s *Store) evictable(sl *slot, e *entry, now int64) (cost int64, ok bool) {
-	cost = s.evictionCost(sl, e, now)
-	return cost, cost == 0 || sl.replica || !s.protected(e, now) || s.isRedundant(sl, e, now)
+// evictable rates e, and reports whether it may be evicted at all. What changes no decision has the lowest rank.
+func (s *Store) evictable(sl *slot, e *entry, now int64) (c candidate, ok bool) {
+	if c.cost = s.evictionCost(sl, e, now); c.cost == 0 {
+		return c, true
+	}
+	if spec := s.specs.at(e.bits); e.kind().isQuota(spec) {
+		c.quota, c.rank = true, s.rankOf(e.kind(), e.key(), spec)
+	}
+	return c, sl.replica || !s.protected(e, now) || s.isRedundant(sl, e, now)
 }
 
-// reserveOrEvict reserves n bytes, evicting buckets until they fit. If nothing more can be evicted,
-// it reserves nothing and returns false. The caller must not hold a slot's lock.
-func (s *Store) reserveOrEvict(n, now int64, req requester) bool {
-	for !s.memory.reserve(n) {
-		if s.evict(now, req) == 0 {
-			return false
+// reserveOrEvict raises a reservation to need bytes, evicting buckets until they fit. If nothing more can be evicted,
+// it releases the reservation and returns false. The caller must not hold a slot's lock.
+func (s *Store) reserveOrEvict(need, reserved, now int64, req requester) bool {
+	for possible := need <= s.memory.ceiling.Load() && !s.specs.nearlyFull(); possible; possible = s.evict(now, req) > 0 {
+		if s.memory.reserve(need - reserved) {
+			return true
 		}
 	}
-	return true
+	s.memory.adjust(-reserved)
+	return false
 }
 
-// grow adds n bytes to the memory account, then evicts buckets while the limit is exceeded. This
-// order is needed because a bucket's growth is known only after the charge. The caller must not
-// hold a slot's lock.
-func (s *Store) grow(n, now int64, req requester) {
-	s.memory.adjust(n)
-	for n > 0 && s.memory.excess() > 0 && s.evict(now, req) > 0 {
+// evictExcess evicts buckets while the limit is exceeded. That is needed after a change whose size was not known
+// before. The caller must not hold a slot's lock.
+func (s *Store) evictExcess(now int64, req requester) {
+	for s.memory.excess() > 0 && s.evict(now, req) > 0 {
 	}
 }
 
 // evict tries to delete buckets, and returns their number, which is 0 if it finds no candidate. The
 // number includes candidates that another goroutine charged or deleted first.
 func (s *Store) evict(now int64, req requester) int {
-	if left := s.searchAt.Load() - now; left > 0 && left <= searchBackoff {
-		return s.evictReplicas(now)
-	}
-	if s.evictNeighbor(now, req) {
-		return 1
-	}
-	p := sample{store: s, now: now, req: req, from: &s.filledOwn}
-	// Always look for eviction candidates in the slot of the bucket that needs memory. Otherwise a
-	// flood of keys with one hash tag, all in one of 16,384 slots, would rarely be sampled and would
-	// evict all other keys.
-	if req.slot != nil {
-		p.addSlot(req.slot, maxEvicted+1)
-	}
-	if p.extend(p.candidates+firstSampleKeys, firstSampleKeys/sampleSlots); p.full > 0 {
-		return p.full
-	}
-	if n := s.evictReplicas(now); n > 0 {
+	if n := s.evictStrangers(now, req); n > 0 || req.rank == strangerRank || s.lacksRecords() {
 		return n
 	}
-	if p.candidates > 0 && costsMore(p.best[0].cost, req.cost) {
-		return s.evictAll(p.best[:1], now)
+	return s.evictCustomers(now, req)
+}
+
+// evictStrangers is evict for the lowest rank. Replicas go first, but that of a quota only before another quota that
+// costs about as much or more.
+func (s *Store) evictStrangers(now int64, req requester) int {
+	var own, replicas sample
+	left := s.searchAt.Load() - now
+	paused := left > 0 && left <= searchBackoff
+	if !paused {
+		if s.evictNeighbor(now, req) {
+			return 1
+		}
+		if own = s.newSample(ownStrangers, firstSampleKeys, firstSampleKeys/sampleSlots, now, req); own.full > 0 {
+			return own.full
+		}
 	}
-	if p.extend(sampleKeys, sampleKeys/sampleSlots); p.full > 0 {
-		return p.full
+	if s.replicas.Load() > 0 {
+		if replicas = s.newSample(replicatedStrangers, maxEvicted, maxEvicted, now, req); replicas.full > 0 {
+			return replicas.full
+		}
 	}
-	if p.candidates == 0 && p.examined >= maxExamined {
+	switch {
+	case paused || replicas.candidates > 0 && replicas.best[0].cost == 1:
+		return s.evictAll(replicas.cheapest(maxEvicted, 1), now)
+	case replicas.candidates == 0 && own.candidates > 0 && costsMore(own.best[0].cost, req.cost):
+		return s.evictAll(own.best[:1], now)
+	}
+	if own.extend(sampleKeys, sampleKeys/sampleSlots); own.full > 0 {
+		return own.full
+	}
+	if own.candidates == 0 && own.examined >= maxExamined {
 		s.searchAt.Store(now + searchBackoff)
 	}
-	chosen := p.cheapest(p.candidates/evictOneIn, req.cost)
+	if cheapest := &own.best[0]; replicas.candidates > 0 &&
+		(own.candidates == 0 || cheapest.quota && !costsMore(replicas.best[0].cost, cheapest.cost)) {
+		return s.evictAll(replicas.cheapest(maxEvicted, replicas.best[0].cost), now)
+	}
+	chosen := own.cheapest(own.candidates/evictOneIn, req.cost)
 	if len(chosen) == maxEvicted {
 		s.price.cost.Store(chosen[maxEvicted/2].cost)
 		s.price.at.Store(now)
 	}
 	return s.evictAll(chosen, now)
-}
-
-// evictReplicas is evict for the buckets in replica slots.
-func (s *Store) evictReplicas(now int64) int {
-	if s.replicas.Load() == 0 {
-		return 0
-	}
-	p := sample{store: s, now: now, from: &s.filledReplicas}
-	if p.extend(maxEvicted, maxEvicted); p.full > 0 {
-		return p.full
-	}
-	return s.evictAll(p.cheapest(maxEvicted, 1), now)
 }
 
 // evictAll evicts the candidates in order until enough memory is free, and returns how many it tried.
@@ -201,20 +216,27 @@ func (s *Store) evictCandidate(c candidate, now int64) {
 	if _, stored := sl.tree.Get(c.item); !stored {
 		return
 	}
-	if cost, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && cost <= c.cost {
-		s.evictItem(sl, c.item)
+	if is, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && is.cost <= c.cost && is.rank <= c.rank {
+		s.evictItem(sl, c.item, is.rank)
 	}
 }
 
 // evictItem deletes a bucket that is not full, and counts that. sl must be locked.
-func (s *Store) evictItem(sl *slot, it item) {
+func (s *Store) evictItem(sl *slot, it item, r rank) {
 	s.deleteAndRecord(sl, uint64(it), sl.at(it.number()), s.collect, mayOmit)
 	s.compact(sl)
+	s.countEviction(sl, r)
+}
+
+func (s *Store) countEviction(sl *slot, r rank) {
 	if sl.replica {
 		s.counters.evictedReplicas.Add(1)
 		s.evictedSlots.add(sl.number)
-	} else {
-		s.counters.evictedNotFull.Add(1)
+		return
+	}
+	s.counters.evictedNotFull.Add(1)
+	if r != strangerRank {
+		s.counters.evictedCustomers.Add(1)
 	}
 }
 
@@ -231,13 +253,13 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		freed += specBytes
 	}
 	counter := s.keyCounter(sl, e.policy())
-	if e.isKept() {
+	if e.kind().isKept() {
 		s.kept[sl.number].Add(-1)
 	}
 	sl.redirectTakes(e, nil)
 	s.setBases(sl, e, nil)
 	if sl.remove(h, e); sl.keys == 0 {
-		s.filledLike(sl).remove(sl.number)
+		s.pools[sl.level(strangerRank)].remove(sl.number)
 	}
 	s.memory.adjust(-freed)
 	counter.Add(-1)

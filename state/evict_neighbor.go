@@ -25,7 +25,7 @@ type price struct {
 // evictNeighbor evicts a cheap bucket next to the requester's, and reports whether it found one.
 func (s *Store) evictNeighbor(now int64, req requester) bool {
 	sl, age := req.slot, now-s.price.at.Load()
-	if sl == nil || max(age, -age) > priceLifetime || s.replicas.Load() > 0 {
+	if sl == nil || max(age, -age) > priceLifetime || s.hasStrangersReplicas() {
 		return false
 	}
 	sl.mu.Lock()
@@ -33,7 +33,7 @@ func (s *Store) evictNeighbor(now int64, req requester) bool {
 	var buf [maxNeighbors]lookupCell
 	for _, cell := range sl.cache.neighbors(req.hash, buf[:0]) {
 		if e := sl.at(cell.number()); s.isCheap(sl, e, now) {
-			s.evictItem(sl, newItem(s.locateEntry(sl, e).hash, cell.number()))
+			s.evictItem(sl, newItem(s.locateEntry(sl, e).hash, cell.number()), strangerRank)
 			return true
 		}
 	}
@@ -54,10 +54,10 @@ func (c lookupCache) neighbors(h uint64, buf []lookupCell) []lookupCell {
 	return buf
 }
 
-// isCheap reports whether e costs at most a quarter more than the price, and is far from its limit.
+// isCheap reports whether e is a stranger's, costs at most a quarter more than the price, and is far from its limit.
 func (s *Store) isCheap(sl *slot, e *entry, now int64) bool {
-	cost, ok := s.evictable(sl, e, now)
-	if !ok || cost == 0 || costsMore(cost, s.price.cost.Load()) { // a search deletes full buckets
+	c, ok := s.evictable(sl, e, now)
+	if !ok || c.cost == 0 || c.rank != strangerRank || costsMore(c.cost, s.price.cost.Load()) { // a search deletes full buckets
 		return false
 	}
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)

@@ -153,7 +153,7 @@ func TestEvictionRechecksCandidate(t *testing.T) {
 	at := s.locate([]byte("k"))
 	h, sl := at.hash, at.slot
 	choose := func(req requester) []candidate {
-		p := sample{store: s, now: start, req: req}
+		p := sample{store: s, now: start, req: req, from: &s.pools[ownStrangers]}
 		p.addSlot(sl, maxEvicted)
 		return p.cheapest(1, 0)
 	}

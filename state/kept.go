@@ -10,29 +10,17 @@ import (
 )
 
 // While a quota is on a detour, the store goes on counting it the old way in a kept count, which decides
-// nothing; see DESIGN.md. Like a penalty, it is stored as another policy bucket in the same slot. This file
-// maintains kept counts, and undo.go brings them back. Unexported functions need the slot locked.
-
-// The prefixes of the keys of kept counts. No policy's key begins with keptPrefix, because it is an overlong
-// encoding of a name's length. Files contain them.
-const (
-	keptPrefix = "\x81\x00"
-	keptUnits  = keptPrefix + "u"
-	keptReset  = keptPrefix + "r" // has no units; says that the bucket to which a quota moved was reset
-	keptClosed = keptPrefix + "c" // the closed window of a kept count
-)
-
-func (e *entry) isKept() bool  { return e.policy() && bytes.HasPrefix(e.key(), []byte(keptPrefix)) }
-func (r *Record) isKept() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(keptPrefix)) }
+// nothing; see DESIGN.md. This file maintains kept counts, and undo.go brings them back. Unexported functions need
+// the slot locked.
 
 func (s *Store) hasKept(slot uint16) bool { return s.kept[slot].Load() > 0 }
 
-// locateKept returns the address of an entry of d. kind is one of the prefixes above.
-func (s *Store) locateKept(sl *slot, kind string, d *policy.Detour) *address {
+// locateKept returns the address of an entry of d.
+func (s *Store) locateKept(sl *slot, k kind, d *policy.Detour) *address {
 	from := wire.NewReader(d.From)
 	name := from.Bytes()
-	key := make([]byte, 0, len(kind)+2*binary.MaxVarintLen64+len(name)+len(d.To))
-	key = binary.AppendUvarint(append(key, kind...), d.Edit)
+	key := make([]byte, 0, len(kinds[k].prefix)+2*binary.MaxVarintLen64+len(name)+len(d.To))
+	key = binary.AppendUvarint(append(key, kinds[k].prefix...), d.Edit)
 	key = append(wire.AppendBytes(key, name), d.To...)
 	return new(s.locatePolicy(sl.number, key))
 }
@@ -40,14 +28,15 @@ func (s *Store) locateKept(sl *slot, kind string, d *policy.Detour) *address {
 // parseKept returns Edit and To of the detour in the key of a kept count.
 func parseKept(key []byte) (edit uint64, bucket []byte) {
 	r := wire.NewReader(key)
-	r.Take(len(keptUnits))
+	r.Take(len(kinds[keptKind].prefix))
 	edit = r.Uvarint()
 	r.Bytes()
 	return edit, r.Rest()
 }
 
 // KeepCounts makes the store follow the detours in the policies that current returns; see policy.Detour.
-// current runs in every decision of a policy, possibly with a slot locked. Also call TidyKept regularly.
+// current runs in every decision of a policy, possibly with a slot locked. Also call TidyKept and
+// FollowSchedules regularly. The records in these policies say which clients are customers, who are evicted last.
 func (s *Store) KeepCounts(current func() *policy.View) { s.currentView.Store(&current) }
 
 // view returns the node's policies. To act on them, read them after locking the slot: with older ones, a
@@ -59,18 +48,19 @@ func (s *Store) view() *policy.View {
 	return &s.noPolicies
 }
 
-// detoursOf is View.Detours for any address.
+// detoursOf is View.Detours for the bucket to which an entry belongs.
 func (s *Store) detoursOf(at *address, chargedLimit, now int64) []policy.Detour {
-	if at.namespace == 0 {
+	bucket := at.kind.bucketKey(at.key)
+	if bucket == nil {
 		return nil
 	}
-	return s.view().Detours(at.key, chargedLimit, now)
+	return s.view().Detours(bucket, chargedLimit, now)
 }
 
 // followDetours finds the detours of t's buckets, and brings back what has been undone. It returns the
 // policies that it has used.
 func (s *Store) followDetours(t *multiDecide) *policy.View {
-	if t.parts[0].namespace == 0 {
+	if t.parts[0].kind == keyKind {
 		return &s.noPolicies
 	}
 	view := s.view()
@@ -102,75 +92,58 @@ func (s *Store) useOwnWindows(p *part, view *policy.View) {
 	p.spec = own
 }
 
-// keepCharge must precede the charge of p's bucket, for which a peek has returned d.
-func (s *Store) keepCharge(p *part, d *limit.Decision) {
-	units := p.req.Cost
-	if p.req.AtMost {
-		units = d.Allowed
-	}
-	if p.idState == limit.IDInFlight {
-		units -= limit.Reserved(*s.specs.at(p.entry.bits), new(p.slot.bucket(p.entry)), p.now, p.req.ID)
-	}
-	s.keepUnits(p.slot, p.detours, units, p.now)
-}
-
-// keepUnits repeats a charge in the kept counts of a bucket's detours, or a refund if units is negative.
-// It must precede the change of the bucket, from which it may start a kept count.
-func (s *Store) keepUnits(sl *slot, detours []policy.Detour, units, now int64) {
+// countInKept repeats a charge in the kept counts of a bucket's detours, or a refund if units is negative.
+func (s *Store) countInKept(sl *slot, detours []policy.Detour, units, now int64) {
 	for i := range detours {
-		d := &detours[i]
-		if !d.Counts || d.UndoneBy != 0 && !s.hasKept(sl.number) {
-			continue
-		}
-		at := s.locateKept(sl, keptUnits, d)
-		e := sl.find(at)
-		if e == nil && d.UndoneBy == 0 {
-			e = s.startKept(at, d, now)
-		}
-		if e != nil && units != 0 {
-			s.count(sl, e, units, now)
+		if kept := s.keptCount(sl, &detours[i], now); kept != nil && units != 0 {
+			s.count(kept, units, now)
 		}
 	}
 }
 
-// keepRefund must precede a refund of units to a bucket. Its kept counts may have them even if it is full.
-func (s *Store) keepRefund(at *address, units, now int64) {
-	lastLimit := int64(0)
-	if e := at.slot.find(at); e != nil {
-		lastLimit = s.specs.at(e.bits).Limit
+// keptCount returns the address of the kept count that repeats the changes of d's bucket, or nil. It starts a
+// missing one from what the bucket has, so call it before the bucket changes.
+func (s *Store) keptCount(sl *slot, d *policy.Detour, now int64) *address {
+	if !d.Counts || d.UndoneBy != 0 && !s.hasKept(sl.number) {
+		return nil
 	}
-	s.keepUnits(at.slot, s.detoursOf(at, lastLimit, now), -units, now)
-}
-
-// keepReset must accompany the reset of a bucket, so that no undo brings its units back. It reports
-// whether a kept count had any.
-func (s *Store) keepReset(at *address, now int64) (used bool) {
-	for _, d := range s.detoursOf(at, 0, now) {
-		kept := s.locateKept(at.slot, keptUnits, &d)
-		s.keepPrevious(kept, now)
-		r, found := s.takeKept(kept)
-		used = used || found && limit.Used(r.Spec, &r.Bucket, now) > 0
-		if d.UndoneBy == 0 && !bytes.Equal(d.From, at.key) {
-			s.put(s.locateKept(at.slot, keptReset, &d), &Record{Spec: d.Spec}, now)
-			e := at.slot.find(new(s.locatePolicy(at.slot.number, d.From)))
-			used = used || e != nil && s.fullIn(at.slot, e, now) > 0
-		}
+	at := s.locateKept(sl, keptKind, d)
+	if sl.find(at) != nil {
+		return at
 	}
-	return used
-}
-
-// startKept stores the kept count of d at the given address. It evicts nothing, and returns nil instead.
-func (s *Store) startKept(at *address, d *policy.Detour, now int64) *entry {
+	if d.UndoneBy != 0 {
+		return nil
+	}
 	r := Record{Spec: d.Spec}
 	if !d.Moves() {
-		r = s.beforeDetour(at.slot, d, now)
+		r = s.beforeDetour(sl, d, now)
 	}
-	r.Key = at.key
-	if s.memory.excess()+r.mostBytes() > 0 {
+	if r.Key, r.Policy = at.key, true; !s.hasRoomFor(&r, r.mostBytes()) {
 		return nil
 	}
 	s.keepClosed(at, d, now)
-	return s.put(at, &r, now)
+	s.put(at, &r, now)
+	return at
+}
+
+// resetKept repeats the reset of a bucket for one of its detours, and reports whether that erases any units. The kept
+// count stays, so that an undo still replaces a window that only the mistake has ended.
+func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) {
+	sl := at.slot
+	s.keptCount(sl, d, now)
+	kept := s.locateKept(sl, keptKind, d)
+	if e := sl.find(kept); e != nil {
+		used = s.fullIn(sl, e, now) > 0
+		s.put(kept, &Record{Spec: d.Spec, Strict: e.strict()}, now)
+	}
+	noted := s.locateKept(sl, keptResetKind, d)
+	if d.UndoneBy != 0 || bytes.Equal(d.From, at.key) || sl.find(noted) != nil {
+		return used
+	}
+	r := Record{Spec: d.Spec}
+	limit.Count(d.Spec, &r.Bucket, now, 1)
+	s.put(noted, &r, now)
+	return used || s.fullIn(sl, sl.find(new(s.locatePolicy(sl.number, d.From))), now) > 0
 }
 
 // beforeDetour returns a copy of d's bucket, in the windows that it had before d, and without request IDs.
@@ -189,47 +162,4 @@ func (s *Store) beforeDetour(sl *slot, d *policy.Detour, now int64) Record {
 		limit.Count(d.Spec, &like.Bucket, now, limit.Used(r.Spec, &r.Bucket, now))
 	}
 	return like
-}
-
-// takeKept deletes an entry, and returns what it had.
-func (s *Store) takeKept(at *address) (r Record, found bool) {
-	e := at.slot.find(at)
-	if e == nil {
-		return r, false
-	}
-	r = Record{Strict: e.strict(), Spec: *s.specs.at(e.bits), Bucket: at.slot.bucket(e), Bases: s.basesOf(at.slot, e)}
-	r.Bucket.Reservations = nil // Merge may have copied some
-	s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
-	return r, true
-}
-
-// count applies limit.Count to e.
-func (s *Store) count(sl *slot, e *entry, units, now int64) {
-	s.putClosed(sl, s.ended(sl, e, now), now)
-	before, b := sl.bytes(e), sl.bucket(e)
-	s.keepBase(sl, e, &b, now)
-	limit.Count(*s.specs.at(e.bits), &b, now, units)
-	sl.putCharged(e, &b, now, limit.FullIn(*s.specs.at(e.bits), &b, now))
-	s.markDirty(sl, e, s.collect)
-	s.memory.adjust(sl.bytes(e) - before)
-}
-
-// put stores r at an address, as charged at now, even if memory is full. Unlike installLocked, it lets the
-// charges of the slot's other buckets be given back. It returns nil if the spec table is full.
-func (s *Store) put(at *address, r *Record, now int64) *entry {
-	id, added, ok := s.specs.acquire(r.Spec)
-	if !ok {
-		return nil
-	}
-	if added {
-		s.memory.adjust(specBytes)
-	}
-	if old := at.slot.find(at); old != nil {
-		at.slot.clean(old, anyCollector) // the new entry replaces it in files and replicas
-		s.deleteEntry(at.slot, at.hash, old)
-	}
-	e := s.insertEntry(&decideArgs{address: *at, now: now, strict: r.Strict}, id, &r.Bucket, s.collect)
-	s.memory.adjust(at.slot.bytes(e))
-	s.setBases(at.slot, e, r.Bases)
-	return e
 }

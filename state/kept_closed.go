@@ -1,9 +1,6 @@
 package state
 
-import (
-	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
-)
+import "github.com/rlserver/rlserver/policy"
 
 // A kept count has a closed window of its own, so that an undo also corrects the previous window. The
 // slot must be locked, and a closed window may be nil.
@@ -20,43 +17,33 @@ func (s *Store) keepClosed(kept *address, d *policy.Detour, now int64) {
 
 // takeClosed returns the previous window of the kept count of d, and must precede its deletion.
 func (s *Store) takeClosed(sl *slot, d *policy.Detour, now int64) *Record {
-	closed := s.previous(s.locateKept(sl, keptUnits, d), &d.Spec, now)
-	s.takeKept(s.locateKept(sl, keptClosed, d))
+	closed := s.previous(s.locateKept(sl, keptKind, d), &d.Spec, now)
+	s.take(s.locateKept(sl, keptClosedKind, d))
 	return closed
 }
 
 // replaceClosed gives the closed window r to a bucket or a kept count. It first deletes one that is not of the
 // windows before d, because its units count in their true window.
 func (s *Store) replaceClosed(r *Record, to *address, d *policy.Detour, now int64) {
-	key := closedKey(to.key)
-	if old := s.closedAt(to.slot, key, now); old != nil && !old.follows(d.Spec) {
-		s.takeKept(new(s.locatePolicy(to.slot.number, key)))
+	at := s.locateClosed(to)
+	if old := s.closedAt(at, now); old != nil && !old.follows(d.Spec) {
+		s.take(at)
 	}
 	if r != nil {
 		same := *r
-		same.Key = key
+		same.Key = at.key
 		s.putClosed(to.slot, &same, now)
 	}
 }
 
 // moveClosedBack is moveBack for the units of a window that has ended during d.
-func (s *Store) moveClosedBack(from, to *address, d *policy.Detour, now int64) {
-	sl := from.slot
-	moved := s.takeClosed(sl, d, now)
-	if moved == nil {
-		return
-	}
+func (s *Store) moveClosedBack(from, to *address, moved *Record, d *policy.Detour, now int64) {
 	for _, at := range s.withKept(to, now) {
 		s.refundSince(at, d.At, moved.Bucket.B, now)
 	}
 	for _, at := range s.withKept(from, now) {
-		sum := moved
-		if own := s.previous(at, &d.Spec, now); own.window().End == moved.window().End {
-			s.addBases(sl.gaps, own, now)
-			limit.Count(own.Spec, &own.Bucket, now, moved.Bucket.B)
-			sum = own
-		}
-		s.replaceClosed(sum, at, d, now)
+		s.replaceClosed(nil, at, d, now)
+		s.add(at, moved, now)
 	}
 }
 
@@ -64,7 +51,7 @@ func (s *Store) moveClosedBack(from, to *address, d *policy.Detour, now int64) {
 func (s *Store) withKept(bucket *address, now int64) []*address {
 	all := []*address{bucket}
 	for _, d := range s.detoursOf(bucket, 0, now) {
-		if kept := s.locateKept(bucket.slot, keptUnits, &d); !d.Moves() && kept.slot.find(kept) != nil {
+		if kept := s.locateKept(bucket.slot, keptKind, &d); !d.Moves() && kept.slot.find(kept) != nil {
 			all = append(all, kept)
 		}
 	}
@@ -73,18 +60,9 @@ func (s *Store) withKept(bucket *address, now int64) []*address {
 
 // refundSince takes units from the window that a bucket or a kept count had at the time since.
 func (s *Store) refundSince(at *address, since, units, now int64) {
-	sl := at.slot
-	if ended := s.ended(sl, sl.find(at), now); ended != nil {
-		s.putClosed(sl, ended, now)
-		e := sl.find(at)
-		sl.put(e, &limit.Bucket{Reservations: sl.extra(e).reservations()}) // or else its higher count would win
-		sl.sweepSoon()
-		s.markDirty(sl, e, s.collect)
+	s.retire(at, now)
+	if closed := s.locateClosed(at); s.closedAt(closed, now).window().End > since {
+		at = closed
 	}
-	if closed := s.closedAt(sl, closedKey(at.key), now); closed.window().End > since {
-		at = new(s.locatePolicy(sl.number, closed.Key))
-	}
-	if e := sl.find(at); e != nil {
-		s.count(sl, e, -units, now)
-	}
+	s.count(at, -units, now)
 }

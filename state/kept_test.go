@@ -309,7 +309,10 @@ func TestListingsShowKeptCountsOnlyAfterTheUndo(t *testing.T) {
 }
 
 func TestKeptCountsGiveWayToBuckets(t *testing.T) {
-	o, _ := mistaken(t, typo)
+	o := newOwner(t, month)
+	o.record("", "") // a customer's kept count stays
+	o.wait(2 * day)
+	o.apply(typo)
 	o.charge(1)
 	o.SetMaxMemory(o.Stats().MemoryBytes)
 	mustDecide(t, o.Store, "k", perYear, take(1), o.now)

@@ -87,7 +87,7 @@ func checkStore(tb rapid.TB, s *Store) {
 		var inSlot, policiesInSlot, kept int32
 		sl.ascend(func(h uint64, e *entry) bool {
 			inSlot++
-			if e.isKept() {
+			if e.kind().isKept() {
 				kept++
 			}
 			memory += sl.bytes(e)
@@ -111,8 +111,9 @@ func checkStore(tb rapid.TB, s *Store) {
 		if got := s.kept[i].Load(); got != kept {
 			tb.Errorf("slot %d: kept = %d, want %d", i, got, kept)
 		}
-		if listed := s.filledLike(sl).slotSet[i/64].Load()>>(i%64)&1 == 1; listed != (inSlot > 0) {
-			tb.Errorf("slot %d has %d keys, but filled is %t", i, inSlot, listed)
+		listed := func(r rank) bool { return s.pools[sl.level(r)].has(uint16(i)) }
+		if inSlot == 0 && listed(strangerRank) || inSlot > 0 && !listed(strangerRank) && !listed(detailRank) && !listed(customerRank) {
+			tb.Errorf("slot %d has %d keys, but is in the wrong pools", i, inSlot)
 		}
 		if err := checkSlab(sl); err != nil {
 			tb.Errorf("slot %d: %v", i, err)

@@ -2,122 +2,89 @@ package state
 
 import (
 	"bytes"
-	"math"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 )
 
-// A mark records a reset or a flush in a slot with gaps, so that a returning copy does not undo it. Like a
-// penalty, it is stored as a policy bucket. Its count is the slot version of the last gap before the reset.
+// A mark records a reset or a flush in a slot with gaps, so that a returning copy does not undo it. Its count is
+// the slot version of the last gap before the reset. The functions in this file need the slot locked.
 
-// The prefixes that turn a key into that of its mark. No policy's key begins with markPrefix, because it is
-// an overlong encoding of a name's length. Files contain them.
-const (
-	markPrefix = "\x80\x80\x00"
-	keyMark    = markPrefix + "k"
-	policyMark = markPrefix + "p"
-	flushMark  = markPrefix + "f" // a whole key; it stands for all RL.ALLOW keys of the slot
-)
-
-func (e *entry) isMark() bool  { return e.policy() && bytes.HasPrefix(e.key(), []byte(markPrefix)) }
-func (r *Record) isMark() bool { return r.Policy && bytes.HasPrefix(r.Key, []byte(markPrefix)) }
-
-// markKey returns the key of the mark for a bucket, its penalty, its closed window or its kept count.
-func markKey(at *address) []byte {
-	if at.namespace == 0 {
-		return append([]byte(keyMark), at.key...)
+// locateMark returns the address of the mark for the bucket to which an entry belongs.
+func (s *Store) locateMark(at *address) *address {
+	if at.kind == keyKind {
+		return s.related(at, keyMarkKind)
 	}
-	bucket := bytes.TrimPrefix(withoutClosed(at.key), []byte(penaltyPrefix))
-	if bytes.HasPrefix(at.key, []byte(keptPrefix)) {
-		_, bucket = parseKept(at.key)
-	}
-	return append([]byte(policyMark), bucket...)
+	return s.related(&address{slot: at.slot, kind: bucketKind, key: at.kind.bucketKey(at.key)}, bucketMarkKind)
 }
 
-// markReset must precede the reset of a bucket. Its slot must not be locked.
-func (s *Store) markReset(at *address) {
-	if s.gapSlots.Load() > 0 {
-		s.mark(at.slot, markKey(at))
-	}
+func (s *Store) locateFlushMark(sl *slot) *address {
+	return s.related(&address{slot: sl}, flushMarkKind)
 }
 
-func (s *Store) mark(sl *slot, key []byte) {
+// mark stores a mark in a slot that has gaps.
+func (s *Store) mark(at *address, now int64) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: limit.MaxUnits, Burst: limit.MaxUnits, Window: limit.MaxWindow}
-	r := Record{Key: key, Policy: true, Spec: spec}
-	sl.mu.Lock()
-	if version := sl.gaps.latest(); version != 0 {
-		r.Bucket = limit.Bucket{A: sl.gaps.since, B: int64(version)}
-	}
-	sl.mu.Unlock()
-	if r.Bucket.B != 0 {
-		s.install(s.locatePolicy(sl.number, key), &r, r.Bucket.A, s.collect, sl.mu.Lock)
-	}
+	g := at.slot.gaps
+	s.put(at, &Record{Spec: spec, Bucket: limit.Bucket{A: g.since, B: int64(g.latest())}}, now)
 }
 
-// marked returns the slot version in the mark with the given key, or 0. sl must be locked.
-func (s *Store) marked(sl *slot, key []byte) uint64 {
-	if e := sl.find(new(s.locatePolicy(sl.number, key))); e != nil {
-		return uint64(sl.bucket(e).B)
+// marked returns the slot version in the mark at an address, or 0.
+func marked(at *address) uint64 {
+	if e := at.slot.find(at); e != nil {
+		return uint64(at.slot.bucket(e).B)
 	}
 	return 0
 }
 
-// resetSince returns the last gap after which a bucket was reset or flushed, or 0. Its slot must be locked.
+// resetSince returns the last gap after which the bucket of an entry was reset or flushed, or 0.
 func (s *Store) resetSince(at *address) uint64 {
-	version := s.marked(at.slot, markKey(at))
-	if at.namespace == 0 {
-		version = max(version, s.marked(at.slot, []byte(flushMark)))
+	version := marked(s.locateMark(at))
+	if at.kind == keyKind {
+		version = max(version, marked(s.locateFlushMark(at.slot)))
 	}
 	return version
 }
 
 // mergeMark repeats a reset that only a returning copy knows of, on the units that came back before it.
-func (s *Store) mergeMark(sl *slot, mark *Record, now int64) error {
+func (s *Store) mergeMark(at *address, mark *Record, now int64) {
 	version := uint64(mark.Bucket.B)
-	sl.mu.Lock()
-	known := s.marked(sl, mark.Key) >= version
-	sl.mu.Unlock()
-	if known {
-		return nil
+	if marked(at) >= version {
+		return
 	}
-	for _, r := range s.markedBuckets(sl, mark.Key, now) {
-		forgot := false
-		err := s.update(sl.number, &r, now, func(_ *address, own *Record) bool {
-			forgot = sl.gaps != nil && own.forget(sl.gaps.versions, version, now)
-			return forgot
-		})
-		if err != nil {
-			return err
+	for _, count := range s.markedCounts(at, now) {
+		e := at.slot.find(count)
+		if e == nil {
+			continue
 		}
-		if forgot && r.Policy {
-			s.endPenalty(nil, new(s.locatePolicy(sl.number, r.Key)), 0, now)
+		own := s.current(count, &Record{Spec: *s.specs.at(e.bits)}, now)
+		if own.forget(at.slot.gaps.versions, version, now) {
+			s.put(count, &own, now)
+			if count.kind == bucketKind {
+				s.take(s.related(count, penaltyKind))
+			}
 		}
 	}
-	if dropped, _ := s.Install(sl.number, []Record{*mark}, now, 0); dropped > 0 {
-		return ErrNoRoom
-	}
-	return nil
+	s.put(at, mark, now)
 }
 
-// markedBuckets returns the keys and specs of the used buckets to which a mark applies.
-func (s *Store) markedBuckets(sl *slot, mark []byte, now int64) (all []Record) {
-	add := func(key []byte, policy bool) {
-		r := Record{Key: bytes.Clone(key), Policy: policy}
-		if info, used := s.inspect(nil, s.locateRecord(sl.number, &r), now); used {
-			r.Spec = info.Spec
-			all = append(all, r)
+// markedCounts returns the buckets and kept counts to which a mark applies.
+func (s *Store) markedCounts(mark *address, now int64) (all []*address) {
+	switch mark.kind {
+	case keyMarkKind:
+		return []*address{new(s.locate(mark.kind.rekey(mark.key, keyKind)))}
+	case bucketMarkKind:
+		all = []*address{s.related(mark, bucketKind)}
+		for _, d := range s.detoursOf(mark, 0, now) {
+			all = append(all, s.locateKept(mark.slot, keptKind, &d))
 		}
-	}
-	if key, ok := bytes.CutPrefix(mark, []byte(policyMark)); ok {
-		add(key, true)
-		for _, d := range s.view().Detours(key, 0, now) {
-			add(s.locateKept(sl, keptUnits, &d).key, true)
-		}
-	} else if key, ok := bytes.CutPrefix(mark, []byte(keyMark)); ok {
-		add(key, false)
-	} else {
-		s.KeysInSlot(sl.number, math.MaxInt, now, func(key []byte) { add(key, false) })
+	default:
+		mark.slot.ascend(func(_ uint64, e *entry) bool {
+			if !e.policy() {
+				all = append(all, new(s.locate(bytes.Clone(e.key()))))
+			}
+			return true
+		})
 	}
 	return all
 }

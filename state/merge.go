@@ -1,42 +1,136 @@
 package state
 
 import (
-	"bytes"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
+
+// This file combines a bucket with units that were counted elsewhere. Unexported methods of Store need the slot locked.
 
 // Add charges the units that r uses to the bucket with r's key. Only a fixed window is charged beyond its limit.
 // The units of a quota's ended window go to its previous window. After ErrNoRoom, nothing is charged.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
-	r = s.inOwnSchedule(r, now)
-	if closed := r.closed(now); closed != nil {
-		bucket := s.locatePolicy(slot, r.Key)
-		return s.update(slot, closed, now, func(at *address, own *Record) bool {
-			s.followUndo(&bucket, now)
-			switch previous := s.previous(&bucket, s.scheduleOf(bucket.key), now); {
-			case previous.window().End > closed.window().End:
-				return false
-			case previous.window().End == closed.window().End:
-				*own = *previous
-			default:
-				*own = Record{Key: closed.Key, Policy: true, Spec: closed.Spec}
+	return s.update(slot, r, now, func(at *address, detours []policy.Detour) {
+		for i := range detours {
+			if kept := s.keptCount(at.slot, &detours[i], now); kept != nil {
+				s.add(kept, r.in(detours[i].Spec, now), now)
 			}
-			s.addBases(at.slot.gaps, own, now)
-			limit.Add(own.Spec, &own.Bucket, closed.Spec, &closed.Bucket, now, limit.MaxUnits)
-			return true
-		})
-	}
-	counted := false // update may call its function again
-	return s.update(slot, r, now, func(at *address, own *Record) bool {
-		if !counted {
-			s.keepUnits(at.slot, s.detoursOf(at, r.Spec.Limit, now), limit.Used(r.Spec, &r.Bucket, now), now)
-			counted = true
 		}
-		s.addBases(at.slot.gaps, own, now)
-		own.add(r, limit.MaxUnits, now)
-		return true
+		if s.isMistaken(r, 0, now) {
+			r = r.in(*s.scheduleOf(r.Key), now)
+		}
+		s.add(at, r, now)
 	})
+}
+
+// add charges the count at an address, or its previous window, with the units of r.
+func (s *Store) add(at *address, r *Record, now int64) {
+	s.combine(at, r, now, func(own, other *Record) bool {
+		s.addBases(at.slot.gaps, own, now)
+		own.add(other, limit.MaxUnits, now)
+		return !other.isIdle(now)
+	})
+}
+
+// Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
+// come in any order and any number of times: no unit is added twice. The only error is ErrNoRoom.
+func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
+	return s.update(slot, r, now, func(at *address, detours []policy.Detour) {
+		if r.Gone || at.slot.gaps.latest() == 0 {
+			return
+		}
+		reset := s.resetSince(at)
+		switch kinds[at.kind].merge {
+		case repeatReset:
+			s.mergeMark(at, r, now)
+		case ifMissing:
+			if len(s.countsOf(at, r, detours, now)) > 0 && at.slot.find(at) == nil {
+				s.put(at, r, now)
+			}
+		case longerPenalty:
+			s.combine(at, r, now, func(own, other *Record) bool { return reset <= version && own.mergePenalty(other, now) })
+		default:
+			for _, count := range s.countsOf(at, r, detours, now) {
+				s.combine(count, r, now, func(own, other *Record) bool {
+					return other.merges() && own.merge(other, at.slot.gaps.versions, version, reset, now)
+				})
+			}
+		}
+	})
+}
+
+// update locks the slot, and calls do with the address of r and the detours of its bucket. It then evicts as much
+// as do has added beyond the memory limit.
+func (s *Store) update(slot uint16, r *Record, now int64, do func(at *address, detours []policy.Detour)) error {
+	if r.mostBytes() > s.memory.ceiling.Load() {
+		return ErrNoRoom
+	}
+	at := s.locateRecord(slot, r)
+	at.slot.lockFor(nil)
+	do(&at, s.followUndo(&at, r.Spec.Limit, now))
+	at.slot.mu.Unlock()
+	s.evictExcess(now, s.requesterOf(&at, &r.Spec))
+	return nil
+}
+
+// combine calls edit with a copy of the count at an address and with r, and stores the copy if edit returns true.
+// If r is or holds an ended window, it does the same with the count's previous window, unless that is a later one.
+func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other *Record) bool) {
+	closed := r
+	if !r.kind().isClosed() {
+		other := *r
+		other.Key = at.key
+		s.followSchedule(&other, now)
+		if own := s.current(at, &other, now); edit(&own, &other) {
+			s.put(at, &own, now)
+		}
+		closed = other.closed(now)
+	}
+	if closed == nil {
+		return
+	}
+	to, own := s.locateClosed(at), s.previous(at, s.scheduleOf(at.key), now)
+	if own.window().End < closed.window().End {
+		own = &Record{Key: to.key, Policy: true, Spec: closed.Spec}
+	} else if own.window().End > closed.window().End {
+		return
+	}
+	if edit(own, closed) {
+		s.retire(at, now)
+		s.put(to, own, now)
+	}
+}
+
+// countsOf returns the counts to which r, the copy of the entry at an address, belongs. A copy from before an edit
+// also belongs in the kept count, and a kept count from before an undo belongs only in its bucket.
+func (s *Store) countsOf(at *address, r *Record, detours []policy.Detour, now int64) (all []*address) {
+	count := at
+	if at.kind == closedKind {
+		count = s.related(at, bucketKind)
+	} else if at.kind.isKept() {
+		count = s.related(at, keptKind)
+	}
+	for i := range detours {
+		d := &detours[i]
+		kept := s.keptCount(at.slot, d, now)
+		switch {
+		case !at.kind.isKept():
+			if kept != nil && !d.Moves() && r.follows(d.Spec) {
+				all = append(all, kept)
+			}
+		case d.UndoneBy == 0 || !slices.Equal(count.key, s.locateKept(at.slot, keptKind, d).key):
+		case d.Moves():
+			return nil // nothing tells which of its units have moved back
+		default:
+			count = new(s.locatePolicy(at.slot.number, d.From))
+		}
+	}
+	if s.isMistaken(r, at.slot.gaps.since, now) { // its kept count has its units
+		return all
+	}
+	return append(all, count)
 }
 
 // add is limit.Add, but as in limit.Count, only a fixed window counts beyond its capacity.
@@ -45,74 +139,6 @@ func (r *Record) add(other *Record, units, now int64) {
 		units = min(units, limit.Remaining(r.Spec, &r.Bucket, now))
 	}
 	limit.Add(r.Spec, &r.Bucket, other.Spec, &other.Bucket, now, units)
-}
-
-// inOwnSchedule returns r in the schedule that its bucket has now, if the time of the change is known.
-func (s *Store) inOwnSchedule(r *Record, _ int64) *Record {
-	spec, since, _ := s.view().Schedule(r.Key)
-	if !r.Policy || !limit.Reschedules(r.Spec, spec) || since <= limit.WindowStart(r.Spec, r.Bucket) {
-		return r
-	}
-	moved := *r
-	moved.Bucket = limit.Rescheduled(r.Spec, spec, r.Bucket, since)
-	moved.Spec.Window, moved.Spec.Calendar = spec.Window, spec.Calendar
-	return &moved
-}
-
-// Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
-// come in any order and any number of times: no unit is added twice. The only error is ErrNoRoom.
-func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
-	if closed := r.closed(now); closed != nil && !r.isKept() {
-		if err := s.mergeClosed(slot, version, closed, now); err != nil {
-			return err
-		}
-	}
-	switch {
-	case r.Gone || !r.merges() || r.isKept() && bytes.HasPrefix(r.Key, []byte(keptClosed)):
-		return nil
-	case r.isClosed():
-		return s.mergeClosed(slot, version, r, now)
-	case r.isMark():
-		return s.mergeMark(&s.slots[slot%Slots], r, now)
-	}
-	keyed := *r
-	for _, keyed.Key = range s.mergeKeys(&s.slots[slot%Slots], r, now) {
-		if err := s.mergeBucket(slot, version, &keyed, now); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *Store) mergeBucket(slot uint16, version uint64, r *Record, now int64) error {
-	return s.update(slot, r, now, func(at *address, own *Record) bool {
-		switch g := at.slot.gaps; {
-		case g.latest() == 0:
-			return false
-		case r.isPenalty():
-			return s.resetSince(at) <= version && own.mergePenalty(r, now)
-		default:
-			return own.merge(r, g.versions, version, s.resetSince(at), now)
-		}
-	})
-}
-
-// mergeClosed is mergeBucket for a closed window. Of two different windows, the later one stays.
-func (s *Store) mergeClosed(slot uint16, version uint64, r *Record, now int64) error {
-	bucket := s.locatePolicy(slot, withoutClosed(r.Key))
-	return s.update(slot, r, now, func(at *address, own *Record) bool {
-		s.followUndo(&bucket, now)
-		previous := s.previous(&bucket, s.scheduleOf(bucket.key), now)
-		switch end := previous.window().End; {
-		case at.slot.gaps.latest() == 0 || end > r.window().End:
-			return false
-		case end == r.window().End:
-			*own = *previous
-		default:
-			*own = Record{Key: r.Key, Policy: true, Spec: r.Spec}
-		}
-		return own.merge(r, at.slot.gaps.versions, version, s.resetSince(at), now)
-	})
 }
 
 // merges reports whether a copy can add to the bucket. A strict one was emptied at the takeover, which
@@ -134,14 +160,15 @@ func (r *Record) merge(other *Record, versions []uint64, version, reset uint64, 
 			continue
 		}
 		for k := i; k < len(own); k++ {
-			stage := &own[k]
-			stage.Bucket = withOwnLog(stage.Spec, stage.Bucket, now)
-			limit.Add(stage.Spec, &stage.Bucket, theirs[i].Spec, &theirs[i].Bucket, now, lacking)
+			stage := Record{Spec: own[k].Spec, Bucket: withOwnLog(own[k].Spec, own[k].Bucket, now)}
+			stage.add(&Record{Spec: theirs[i].Spec, Bucket: theirs[i].Bucket}, lacking, now)
+			own[k].Bucket = stage.Bucket
 		}
 		bases, changed = max(bases, i), true
 	}
+	ids := r.Bucket.Reservations
 	r.Bases, r.Bucket = frozen(own[:bases], now), own[len(versions)].Bucket
-	if wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
+	if r.Bucket.Reservations = ids; wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
 		r.Bucket.Reservations = other.withOwnIDs(now).Bucket.Reservations
 	}
 	return changed
@@ -157,50 +184,23 @@ func (r *Record) mergePenalty(other *Record, now int64) bool {
 	return true
 }
 
-// update calls change, while the slot is locked, with a copy of the bucket that has r's key. It stores the
-// copy if change returns true. A bucket that is missing or unused gets r's spec.
-func (s *Store) update(slot uint16, r *Record, now int64, change func(at *address, own *Record) bool) error {
-	at := s.locateRecord(slot, r)
-	protected, reserved := requester{slot: at.slot, hash: at.hash}, int64(0)
-	defer func() { s.memory.adjust(-reserved) }()
-	for {
-		at.slot.lockFor(nil)
-		s.followUndo(&at, now)
-		own := s.recordAt(&at, r, now)
-		if !change(&at, &own) {
-			at.slot.mu.Unlock()
-			return nil
-		}
-		s.keepPrevious(&at, now)
-		need := own.mostBytes()
-		if need <= reserved || s.memory.reserve(need-reserved) {
-			reserved = max(reserved-need, 0)
-			_, ok := s.installLocked(at, &own, now, s.collect)
-			at.slot.mu.Unlock()
-			if !ok {
-				return ErrNoRoom
-			}
-			return nil
-		}
-		at.slot.mu.Unlock()
-		// Eviction runs without the slot's lock, so the next iteration reads the bucket again.
-		if need > s.memory.ceiling.Load() || !s.reserveOrEvict(need-reserved, now, protected) {
-			return ErrNoRoom
-		}
-		reserved = need
+// recordOf returns e as a record, which shares its key, log and request IDs.
+func (s *Store) recordOf(sl *slot, e *entry) Record {
+	return Record{
+		Key: e.key(), Policy: e.policy(), Strict: e.strict(),
+		Spec: *s.specs.at(e.bits), Bucket: sl.bucket(e), Bases: s.basesOf(sl, e),
 	}
 }
 
+// recordAt returns a copy of the bucket at an address. One that is missing or unused gets the spec of like.
 func (s *Store) recordAt(at *address, like *Record, now int64) Record {
-	r := Record{Key: like.Key, Policy: like.Policy, Strict: like.Strict, Spec: like.Spec}
 	e := at.slot.find(at)
 	if e == nil || s.isRedundant(at.slot, e, now) {
-		q := decideArgs{address: *at, spec: r.Spec, strict: r.Strict}
-		r.Bucket = q.initialBucket()
-		return r
+		missing := change{address: *at, spec: like.Spec, strict: like.Strict}
+		return Record{Key: at.key, Policy: at.kind != keyKind, Strict: like.Strict, Spec: like.Spec, Bucket: missing.initialBucket()}
 	}
-	r.Strict, r.Spec = e.strict(), *s.specs.at(e.bits)
-	r.Bucket, r.Bases = withOwnLog(r.Spec, at.slot.bucket(e), now), s.basesOf(at.slot, e)
+	r := s.recordOf(at.slot, e)
+	r.Key, r.Bucket = at.key, withOwnLog(r.Spec, r.Bucket, now)
 	return r.withOwnIDs(now)
 }
 

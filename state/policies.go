@@ -50,8 +50,8 @@ func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now 
 
 // setPolicyArgs fills q for a decision on a policy's bucket.
 func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.Request, now int64) {
-	// This is locatePolicy without its test for a closed window, which no request names.
-	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(ask.Key), key: ask.Key, namespace: policyFlag}
+	// This is locatePolicy without its search for a prefix, because a request names only buckets.
+	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(ask.Key), key: ask.Key, kind: bucketKind}
 	q.spec, q.strict = ask.Spec, ask.Strict
 	q.req, q.now, q.holder = *req, now, holder
 	if ask.HasCost {
@@ -83,42 +83,14 @@ func (s *Store) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, r
 // ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
 func (s *Store) ResetPolicy(ask Ask, now int64) bool { return s.resetPolicy(nil, &ask, now) }
 
-// resetPolicy fills the bucket before it ends the penalty, because a request in between would
-// otherwise start the next penalty.
 func (s *Store) resetPolicy(holder *Held, ask *Ask, now int64) bool {
-	var q decideArgs
-	s.setPolicyArgs(&q, ask, holder, &limit.Request{}, now)
-	s.markReset(&q.address)
-	used := s.fillPolicy(&q)
-	return s.endPenalty(holder, &q.address, ask.Penalty, now) || used
-}
-
-// fillPolicy makes a policy bucket full, normally by deleting it. After a recent data loss, a
-// missing strict bucket counts as emptied, so fillPolicy stores a full bucket instead.
-func (s *Store) fillPolicy(q *decideArgs) bool {
-	holder, now := q.holder, q.now
-	lock := func() { q.slot.lockFor(holder) }
-	lock()
-	s.followUndo(&q.address, now)
-	missing := q.initialBucket()
-	spent := limit.FullIn(q.spec, &missing, now) > 0
-	used := spent
-	if e := q.slot.find(&q.address); e != nil {
-		used = s.fullIn(q.slot, e, now) > 0
-	}
-	if spent {
-		s.keepPrevious(&q.address, now)
-		s.keepReset(&q.address, now)
-	}
-	q.slot.mu.Unlock()
-	switch {
-	case !spent:
-		return s.reset(holder, q.address, now)
-	case !used:
-		return false
-	}
-	_, ok := s.install(q.address, &Record{Key: q.key, Policy: true, Strict: true, Spec: q.spec}, now, s.collect, lock)
-	return ok
+	c := change{address: s.locatePolicy(ask.Slot, ask.Key), now: now, spec: ask.Spec, strict: ask.Strict}
+	c.slot.lockFor(holder)
+	defer c.slot.mu.Unlock()
+	defer s.compact(c.slot)
+	s.followUndo(&c.address, 0, now)
+	penalty, found := s.take(s.related(&c.address, penaltyKind))
+	return s.resetLocked(c) || found && penaltyLeft(penalty.Spec, &penalty.Bucket, ask.Penalty, now) > 0
 }
 
 // InspectPolicy is like Inspect, for a policy bucket.
@@ -149,31 +121,36 @@ func (s *Store) Lose(slot uint16, at int64) {
 	if at != 0 && at <= sl.lossAt {
 		return
 	}
-	s.retireStrict(sl, at)
+	for pos, more := uint64(0), at != 0 && sl.policies > 0; more; {
+		pos, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) {
+			if e.strict() {
+				s.exhaust(sl, e, at)
+			}
+		})
+	}
 	sl.lossAt = at
 	sl.sweepSoon()
 	sl.takes = nil // drop the recorded charges, so that GiveBack cannot refill the emptied buckets
 	s.markSlotDirty(sl, s.collect)
-	if at == 0 {
-		return
-	}
 	for last := s.lastLoss.Load(); at > last && !s.lastLoss.CompareAndSwap(last, at); {
 		last = s.lastLoss.Load()
 	}
-	grown := int64(0)
-	sl.ascend(func(_ uint64, e *entry) bool {
-		if e.strict() {
-			before := sl.bytes(e)
-			b := sl.bucket(e)
-			limit.Exhaust(*s.specs.at(e.bits), &b, at)
-			sl.putCharged(e, &b, max(at, e.charged(at)), 0)
-			e.bits &^= installedFlag // the loss counts as a charge
-			s.markDirty(sl, e, s.collect)
-			grown += sl.bytes(e) - before
-		}
+}
+
+// exhaust empties a strict bucket at the time of a loss. One that holds only an ended window is deleted instead, so
+// that the loss does not become the count of an idle client's next window.
+func (s *Store) exhaust(sl *slot, e *entry, at int64) {
+	c := s.adjustment(new(s.locateEntry(sl, e)), e, at)
+	if s.ended(sl, e, at) != nil && s.isRedundant(sl, e, at) {
+		s.fill(change{address: c.address, now: at})
+		return
+	}
+	s.memory.adjust(s.apply(&c, e, func() bool {
+		limit.Exhaust(c.spec, &c.bucket, at)
 		return true
-	})
-	s.memory.adjust(grown)
+	}))
+	e.setCharged(max(at, e.charged(at)))
+	e.bits &^= installedFlag // the loss counts as a charge
 }
 
 // LastLoss returns the latest time that Lose has recorded for any slot, or 0.

@@ -173,7 +173,7 @@ func TestCrashBetweenABucketAndItsClosedWindow(t *testing.T) {
 	journal := o.copy()
 	o.wait(11 * day)
 	o.charge(1)
-	o.load(slices.DeleteFunc(append(journal, o.copy()...), func(r Record) bool { return r.isClosed() }))
+	o.load(slices.DeleteFunc(append(journal, o.copy()...), func(r Record) bool { return r.kind() == closedKind }))
 	o.expectPrevious(untilJanuary(100))
 }
 

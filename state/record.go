@@ -61,10 +61,10 @@ func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, vi
 	b.reset(sl)
 	next, more = sl.gather(pos, b, func(e *entry) {
 		if forBackup {
-			if e.isMark() || e.isKept() {
+			if kinds[e.kind()].backup == ignored {
 				return
 			}
-			s.followAnchor(sl, e, now)
+			s.reschedule(sl, e, s.seen.Load(), now) // the records of a backup do not say when their anchors changed
 		}
 		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)
@@ -243,11 +243,10 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 			// Delete the local entry if the record is a deletion or a full bucket that need not be
 			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
-		case r.isKept():
-			s.installKept(s.locateRecord(slot, r), r, now, collectors)
+		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
+			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong
 		default:
-			at := s.locateRecord(slot, r)
-			reduction, ok := s.install(at, r, now, collectors, at.slot.mu.Lock)
+			reduction, ok := s.install(s.locateRecord(slot, r), r, now, collectors)
 			units += reduction
 			if !ok {
 				dropped++
@@ -261,10 +260,14 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 	return dropped, units
 }
 
+// isIdle reports whether r has neither used units nor request IDs.
+func (r *Record) isIdle(now int64) bool {
+	return limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now)
+}
+
 // unused reports whether r is a full bucket that need not be stored.
 func (r *Record) unused(now int64) bool {
-	return !r.Strict && limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now) &&
-		!basesInUse(r.Bases, now) && !r.isKept()
+	return !r.Strict && r.isIdle(now) && !basesInUse(r.Bases, now) && kinds[r.kind()].sweep == untilFull
 }
 
 // locateRecord returns the address of a record's bucket. For an RL.ALLOW key it computes the slot
@@ -285,32 +288,56 @@ func (s *Store) uninstall(at address, collectors Collector) {
 	}
 }
 
-// installKept is install for a kept count, which must not evict a bucket. If it does not fit, its older state
-// is deleted too.
-func (s *Store) installKept(at address, r *Record, now int64, collectors Collector) {
-	if s.memory.excess()+r.mostBytes() > 0 {
-		s.uninstall(at, collectors)
-	} else {
-		s.install(at, r, now, collectors, at.slot.mu.Lock)
-	}
-}
-
-// install stores one record, calling lock to lock its slot. It returns the number by which the
-// bucket's available units fell, or false if the record does not fit in memory.
-func (s *Store) install(at address, r *Record, now int64, collectors Collector, lock func()) (reduction int64, ok bool) {
+// install stores one record. It returns the number by which the bucket's available units fell, or false if the
+// record does not fit in memory.
+func (s *Store) install(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
 	if r.Bucket.Reservations != nil {
 		r = new(r.withOwnIDs(now))
 	}
 	reserved := r.mostBytes()
-	if !s.memory.reserve(reserved) {
-		cost := usedShare(limit.Remaining(r.Spec, &r.Bucket, now), r.Spec.Capacity(), limit.FullIn(r.Spec, &r.Bucket, now))
-		if reserved > s.memory.ceiling.Load() || !s.reserveOrEvict(reserved, now, requester{at.slot, at.hash, cost}) {
-			return 0, false
-		}
+	if (s.specs.nearlyFull() || !s.memory.reserve(reserved)) && !s.reserveFor(&at, r, now) {
+		return 0, false
 	}
-	lock()
-	defer at.slot.mu.Unlock()
-	return s.installLocked(at, r, now, collectors)
+	sl := at.slot
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.takes = nil // drop the recorded charges, so that GiveBack cannot undo one on the replaced bucket
+	c := change{address: at, now: now, spec: r.Spec, strict: r.Strict, bucket: r.Bucket, fullIn: limit.FullIn(r.Spec, &r.Bucket, now)}
+	remained, grown := r.Spec.Capacity(), int64(0)
+	e := sl.find(&at)
+	if e == nil {
+		e, grown = s.insertEntry(&c, collectors)
+	} else {
+		s.keepBeforeInstall(sl, e, r, now)
+		remained = s.peek(e, &decideArgs{change: c}, limit.Request{}).Remaining
+		grown = s.overwrite(e, &c)
+		s.markDirty(sl, e, collectors)
+	}
+	if s.memory.adjust(grown - reserved); e == nil {
+		return 0, false
+	}
+	e.bits |= installedFlag
+	s.setBases(sl, e, r.Bases)
+	if kinds[at.kind].sweep == withGaps {
+		s.ensureGaps(sl) // so that SetGaps looks for it
+	}
+	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true
+}
+
+// overwrite gives e the bucket of c, and keeps the ended request IDs that this lacks. The caller must add grown to
+// the memory account.
+func (s *Store) overwrite(e *entry, c *change) (grown int64) {
+	grown = -c.slot.bytes(e)
+	if *s.specs.at(e.bits) != c.spec {
+		grown += s.setSpec(e, &c.spec)
+	}
+	if old := c.slot.extra(e).reservations(); old != nil && c.bucket.Reservations != nil {
+		old.Merge(c.bucket.Reservations, c.now)
+		c.bucket.Reservations = old
+	}
+	e.setStrict(c.strict)
+	c.slot.putCharged(e, &c.bucket, c.now, c.fullIn)
+	return grown + newBytes(len(c.key), &c.bucket)
 }
 
 // withOwnIDs returns r with a copy of its request IDs, which the store may keep.
@@ -325,54 +352,4 @@ func (r *Record) withOwnIDs(now int64) Record {
 // mostBytes returns the memory that r takes if its key and its spec are new.
 func (r *Record) mostBytes() int64 {
 	return newBytes(len(r.Key), &r.Bucket) + specBytes + bytesOfBases(r.Bases)
-}
-
-// installLocked is install for a result of withOwnIDs. The caller has locked the slot, and has reserved
-// r.mostBytes.
-func (s *Store) installLocked(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
-	b, reserved := r.Bucket, r.mostBytes()
-	size := newBytes(len(r.Key), &b)
-	q := decideArgs{address: at, now: now, strict: r.Strict}
-	e := at.slot.find(&at)
-	id, added, ok := s.specs.acquireFor(e, &r.Spec)
-	if !ok {
-		s.memory.adjust(-reserved)
-		return 0, false
-	}
-	remained := r.Spec.Capacity()
-	if added {
-		size += specBytes
-	}
-	// Drop the slot's recorded charges, so that GiveBack cannot undo one on the replaced bucket.
-	at.slot.takes = nil
-	if e == nil {
-		e = s.insertEntry(&q, id, &b, collectors)
-	} else {
-		s.keepBeforeInstall(at.slot, e, r, now)
-		var old limit.Bucket
-		at.slot.load(e, &old)
-		stored := s.specs.at(e.bits)
-		d, _ := limit.DecideSince(*stored, r.Spec, &old, s.since(e, stored, &r.Spec, now), now, limit.Request{})
-		remained = d.Remaining
-		size -= at.slot.bytes(e)
-		if s.specs.release(e.bits) {
-			size -= specBytes
-		}
-		e.bits = id | q.flags()
-		if b.Reservations != nil && old.Reservations != nil {
-			size -= b.Reservations.Bytes()
-			old.Reservations.Merge(b.Reservations, now)
-			b.Reservations = old.Reservations
-			size += b.Reservations.Bytes()
-		}
-		at.slot.putCharged(e, &b, now, limit.FullIn(r.Spec, &b, now))
-		s.markDirty(at.slot, e, collectors)
-	}
-	e.bits |= installedFlag
-	s.setBases(at.slot, e, r.Bases)
-	if r.isMark() {
-		s.ensureGaps(at.slot) // so that SetGaps looks for it
-	}
-	s.memory.adjust(size - reserved)
-	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true
 }

@@ -4,7 +4,8 @@ import "math/bits"
 
 // A slot can be a replica: another node owns it, and this node takes it over if the owner fails.
 // Replica buckets are stored, swept and written to disk like all others, but Len, Scan,
-// CountInSlot, KeysInSlot and Flush skip them. If memory is full, they are evicted first.
+// CountInSlot, KeysInSlot and Flush skip them. If memory is full, they are evicted before the
+// buckets of their rank.
 
 // SetCopy sets whether the slot is a replica of a slot that another node owns.
 func (s *Store) SetCopy(slot uint16, replica bool) {
@@ -18,10 +19,8 @@ func (s *Store) SetCopy(slot uint16, replica bool) {
 	keys, policies := int64(sl.keys-sl.policies), int64(sl.policies)
 	s.keyCounter(sl, false).Add(-keys)
 	s.keyCounter(sl, true).Add(-policies)
-	s.filledLike(sl).remove(sl.number)
-	if sl.replica = replica; sl.keys > 0 {
-		s.filledLike(sl).add(sl.number)
-	}
+	sl.replica = replica
+	s.relist(sl)
 	s.keyCounter(sl, false).Add(keys)
 	s.keyCounter(sl, true).Add(policies)
 }
@@ -45,13 +44,6 @@ func (s *Store) Lacking(n int, take func(slot uint16) bool) {
 
 // Evicted reports whether a replica has lost buckets to eviction.
 func (s *Store) Evicted(slot uint16) bool { return s.evictedSlots.has(slot % Slots) }
-
-func (s *Store) isReplica(slot uint16) bool {
-	sl := &s.slots[slot%Slots]
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.replica
-}
 
 // Anew requests a resync: the collector's next call of Changed returns the whole slot. Until then,
 // the slot's individual changes are not tracked for that collector.

@@ -9,7 +9,7 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 	q.slot.lockFor(q.holder)
 	e := q.slot.find(&q.address)
 	if reserved, ok := s.reserveID(e, q); ok {
-		grown, err := s.charge(e, &q.spec, q, d)
+		grown, err := s.charge(e, q, d)
 		q.slot.mu.Unlock()
 		s.memory.adjust(grown - reserved)
 		return err
@@ -42,9 +42,13 @@ func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
 	return bytes, bytes == 0 || s.refuseNewID(ids, q.req) == nil && s.memory.reserve(bytes)
 }
 
-// admitID returns an error if b has no room for the request's ID, even after deleting expired IDs.
+// admitID returns an error if p's bucket has no room for the request's ID, even after deleting expired IDs.
 // Otherwise it adds the bytes for the ID to p.need, which the caller reserves.
-func (s *Store) admitID(p *part, b *limit.Bucket) error {
+func (s *Store) admitID(p *part) error {
+	var b limit.Bucket
+	if p.entry != nil {
+		p.slot.load(p.entry, &b)
+	}
 	ids := b.Reservations
 	if ids != nil && p.entry != nil && p.idState == limit.IDUnknown && s.refuseNewID(ids, p.req) != nil {
 		before := ids.Bytes()

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 
 	"github.com/rlserver/rlserver/limit"
@@ -27,78 +28,98 @@ const (
 // Restore merges a bucket of a backup into a slot that is in use: of two copies, the one with less left
 // stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
 // deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
-func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (RestoreOutcome, error) {
-	if closed := r.closed(now); closed != nil {
-		r = *closed
-	}
-	if r.unused(now) || r.isKept() {
+//
+// The bucket's kept counts are restored in the same way, so an undo keeps the restore.
+func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (outcome RestoreOutcome, err error) {
+	at := s.locateRecord(slot, &r)
+	if kinds[at.kind].backup == ignored {
 		return RestoreRefilled, nil
 	}
-	r = r.withOwnIDs(now)
-	if r.Strict {
+	if r.Strict && r.closed(now) == nil {
+		r = r.withOwnIDs(now)
 		limit.Exhaust(r.Spec, &r.Bucket, now)
 	}
-	at := s.locateRecord(slot, &r)
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
-	bucket := at
-	if r.isClosed() {
-		bucket.key = withoutClosed(r.Key)
+	detours := s.followUndo(&at, 0, now)
+	count := &at
+	if at.kind == closedKind {
+		count = s.related(&at, bucketKind)
 	}
-	s.followUndo(&bucket, now)
-	outcome := RestoreAdded
-	if order, found := s.compareStored(&r, &bucket, now); found {
-		switch {
-		case order == 0:
-			return RestoreSame, nil
-		case order > 0 && !o.Force:
-			return RestoreKept, nil
+	if s.isMistaken(&r, 0, now) && !o.Force && at.slot.find(count) != nil {
+		return RestoreKept, nil
+	}
+	if o.DryRun || at.kind == penaltyKind {
+		detours = nil
+	}
+	restore := func(count *address, r *Record) (outcome RestoreOutcome) {
+		outcome = RestoreRefilled
+		s.combine(count, r, now, func(own, other *Record) bool {
+			outcome = other.restoreOver(own, o.Force, now)
+			if o.DryRun || outcome > RestoreReplaced {
+				return false
+			}
+			if s.memory.excess()+other.mostBytes() > 0 && !count.kind.isKept() {
+				err = ErrNoRoom
+				return false
+			}
+			*own = other.withOwnIDs(now)
+			own.Bucket, own.Bases = withOwnLog(own.Spec, own.Bucket, now), nil
+			return true
+		})
+		return outcome
+	}
+	for i := range detours {
+		if d := &detours[i]; d.Moves() && bytes.Equal(d.From, at.key) {
+			s.followReset(at.slot, d, now) // or else the undo would erase what is restored now
 		}
-		outcome = RestoreReplaced
 	}
-	if o.DryRun {
-		return outcome, nil
+	s.countInKept(at.slot, detours, 0, now)
+	outcome = restore(count, &r)
+	for i := range detours {
+		d := &detours[i]
+		// The units of other windows may be from before a boundary that the kept count has passed.
+		belongs := r.follows(d.Spec) || at.kind == bucketKind && outcome <= RestoreReplaced && !r.unused(now)
+		if kept := s.keptCount(at.slot, d, now); kept != nil && !d.Moves() && belongs && err == nil {
+			restore(kept, r.in(d.Spec, now))
+		}
 	}
-	if !s.memory.reserve(r.mostBytes()) {
-		return outcome, ErrNoRoom
-	}
-	s.retire(&bucket, now)
-	if _, ok := s.installLocked(at, &r, now, s.collect); !ok {
-		return outcome, ErrNoRoom
-	}
-	return outcome, nil
+	return outcome, err
 }
 
-// compareStored is compareLeft for what the store has in r's place. Of two previous windows, the later or else
-// the higher counts as having less left.
-func (s *Store) compareStored(r *Record, bucket *address, now int64) (order int, found bool) {
-	if r.isClosed() {
-		stored := s.previous(bucket, s.scheduleOf(bucket.key), now)
-		return stored.window().compare(r.window()), stored != nil
+// restoreOver returns what a restore of r does with own, the store's copy.
+func (r *Record) restoreOver(own *Record, force bool, now int64) RestoreOutcome {
+	if r.isIdle(now) {
+		return RestoreRefilled
 	}
-	sl := bucket.slot
-	e := sl.find(bucket)
-	if e == nil || s.fullIn(sl, e, now) == 0 && !s.hasIDs(sl, e, now) {
-		return 0, false
+	if own.isIdle(now) {
+		return RestoreAdded
 	}
-	return r.compareLeft(*s.specs.at(e.bits), new(sl.bucket(e)), now), true
+	switch order := r.compareLeft(own, now); {
+	case order == 0:
+		return RestoreSame
+	case order > 0 && !force:
+		return RestoreKept
+	}
+	return RestoreReplaced
 }
 
-// compareLeft returns a negative number if r has less left than the bucket b of spec, and a positive one
-// if it has more. With as many whole units, the bucket that takes longer to fill has less left.
-func (r *Record) compareLeft(spec limit.Spec, b *limit.Bucket, now int64) int {
-	// The limit may have changed since the backup, so r is read as the next request would read it. The spec
-	// of a penalty only encodes its length.
-	common := spec
-	penalty := r.isPenalty()
-	if penalty {
+// compareLeft returns a negative number if r has less left than own, and a positive one if it has more. With
+// as many whole units, the bucket that takes longer to fill has less left.
+func (r *Record) compareLeft(own *Record, now int64) int {
+	// The limit may have changed since the backup, so r is read as the next request would read it.
+	common, rule := own.Spec, kinds[r.kind()].backup
+	if r.kind().isClosed() {
+		return own.window().compare(r.window())
+	}
+	if rule == longerPenalty { // its spec only encodes its length
 		common = r.Spec
 	}
 	backup, _ := limit.DecideSince(r.Spec, common, &r.Bucket, now, now, limit.Request{})
-	stored, _ := limit.Decide(spec, spec, b, now, limit.Request{})
+	stored, _ := limit.Decide(own.Spec, own.Spec, &own.Bucket, now, limit.Request{})
 	order := cmp.Compare(backup.Remaining, stored.Remaining)
-	if order == 0 && stored.Remaining == 0 && !penalty { // Remaining hides a debt, and the units of a grant
-		order = cmp.Compare(limit.Used(spec, b, now), limit.Used(r.Spec, &r.Bucket, now))
+	if order == 0 && stored.Remaining == 0 && rule != longerPenalty { // Remaining hides a debt, and the units of a grant
+		order = cmp.Compare(limit.Used(own.Spec, &own.Bucket, now), limit.Used(r.Spec, &r.Bucket, now))
 	}
 	return cmp.Or(order, cmp.Compare(stored.ResetMS, backup.ResetMS))
 }

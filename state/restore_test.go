@@ -123,7 +123,7 @@ func TestRestoreEndsNoPenalty(t *testing.T) {
 	exceed(t, s, a, now)
 	backup.Records(a.Slot, now, func(_ int64, records []Record) {
 		for _, r := range records {
-			if !bytes.HasPrefix(r.Key, []byte(penaltyPrefix)) {
+			if !bytes.HasPrefix(r.Key, []byte(kinds[penaltyKind].prefix)) {
 				continue
 			}
 			if outcome, err := s.Restore(a.Slot, r, now, RestoreOptions{}); outcome != RestoreKept || err != nil {

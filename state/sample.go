@@ -6,23 +6,38 @@ type sample struct {
 	store *Store
 	now   int64
 	req   requester
-	from  *filledSlots
+	rank  rank // entries of a higher one are no candidates
+	from  *slotPool
 
 	slots      int    // that extend has visited
 	last       uint32 // the last of them
-	examined   int    // entries
+	examined   int    // entries of that rank
 	full       int    // entries that were deleted
 	candidates int    // entries that may be evicted
 
 	best [maxEvicted]candidate // the cheapest candidates, in ascending order
 }
 
+// newSample begins a search at one level, with about n candidates from other slots than the requester's. Its own slot
+// is always searched. Otherwise a flood of keys with one hash tag, all in one of 16,384 slots, would rarely be sampled
+// and would evict all other keys.
+func (s *Store) newSample(at level, n, perSlot int, now int64, req requester) sample {
+	p := sample{store: s, now: now, req: req, rank: rank(at / 2), from: &s.pools[at]}
+	if req.slot != nil && p.from.has(req.slot.number) {
+		p.addSlot(req.slot, maxEvicted+1)
+	}
+	p.extend(p.candidates+n, perSlot)
+	return p
+}
+
 // candidate is an entry that may be evicted, as it was when it was sampled.
 type candidate struct {
-	item item
-	cost int64  // its evictionCost
-	idle uint32 // steps since its last charge
-	slot uint16
+	item  item
+	cost  int64  // its evictionCost
+	idle  uint32 // steps since its last charge
+	slot  uint16
+	rank  rank
+	quota bool
 }
 
 // before reports whether c should be evicted before other.
@@ -59,26 +74,30 @@ func (p *sample) extend(n, perSlot int) {
 	}
 }
 
-// addSlot adds up to n candidates of a slot, from a random position.
+// addSlot adds up to n candidates of a slot, from a random position. If all of its entries have a higher rank than
+// the sample, it moves the slot to the pool of the lowest. Of a very large slot, maxExamined entries count as all.
 func (p *sample) addSlot(sl *slot, n int) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.keys == 0 {
-		return
-	}
 	var buf [sampleKeys / sampleSlots]item
-	enough := p.candidates + n
+	enough, lowest, pos := p.candidates+n, customerRank+1, p.store.rand()>>posShift
 	if sl.policies > 0 {
-		n = len(buf) // some may be strict
+		n = len(buf) // some may be strict, or of customers
 	}
-	n = min(n, int(sl.keys))
-	items, _, _ := sl.items(p.store.rand()>>posShift, n, buf[:0])
-	if len(items) < n {
-		items, _, _ = sl.items(0, n, items)
+	for left := min(int(sl.keys), maxExamined); left > 0 && lowest > p.rank; left -= n {
+		n = min(n, left)
+		items, next, _ := sl.items(pos, n, buf[:0])
+		if len(items) < n {
+			items, next, _ = sl.items(0, n, items)
+		}
+		for pos = next; len(items) > 0 && p.candidates < enough; items = items[1:] {
+			lowest = min(lowest, p.examine(sl, items[0]))
+		}
 	}
-	for _, it := range items {
-		if p.candidates < enough && (sl != p.req.slot || it.pos() != p.req.hash>>posShift) {
-			p.examine(sl, it)
+	if lowest > p.rank {
+		p.from.remove(sl.number)
+		if sl.keys > 0 {
+			p.store.pools[sl.level(lowest)].add(sl.number)
 		}
 	}
 	if p.full > 0 {
@@ -86,17 +105,23 @@ func (p *sample) addSlot(sl *slot, n int) {
 	}
 }
 
-func (p *sample) examine(sl *slot, it item) {
+// examine deletes an entry if it is full, or else adds it if it is a candidate. It returns the entry's rank.
+func (p *sample) examine(sl *slot, it item) rank {
 	s, e := p.store, sl.at(it.number())
-	p.examined++
-	switch cost, ok := s.evictable(sl, e, p.now); {
-	case cost == 0:
+	c, ok := s.evictable(sl, e, p.now)
+	switch {
+	case c.rank > p.rank, sl == p.req.slot && it.pos() == p.req.hash>>posShift:
+		return c.rank
+	case c.cost == 0:
 		s.deleteEntry(sl, uint64(it), e)
 		s.counters.evictedFull.Add(1)
 		p.full++
 	case ok:
-		p.add(candidate{item: it, cost: cost, idle: steps(e.idle(p.now)), slot: sl.number})
+		c.item, c.idle, c.slot = it, steps(e.idle(p.now)), sl.number
+		p.add(c)
 	}
+	p.examined++
+	return c.rank
 }
 
 // add counts c, and keeps it if it is among the cheapest.

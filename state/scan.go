@@ -1,5 +1,11 @@
 package state
 
+import (
+	"bytes"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
 // Scan visits about count RL.ALLOW keys, skipping full buckets, and returns the next cursor. A scan
 // starts with cursor 0 and ends when Scan returns 0. A key that exists throughout is visited at
 // least once. Returned cursors are below 2^53, but any value is safe to pass.
@@ -31,25 +37,12 @@ func (s *Store) Scan(cursor uint64, count int, now int64, visit func(key []byte)
 // visitKeys visits up to about count of a slot's keys from position pos, skipping full buckets. It
 // returns the next position, whether keys remain, and the numbers of keys examined and visited.
 func (s *Store) visitKeys(sl *slot, pos uint64, count int, now int64, visit func([]byte)) (next uint64, more bool, seen, visited int) {
-	sl.mu.Lock()
-	if sl.replica || sl.keys == sl.policies {
-		sl.mu.Unlock()
-		return 0, false, 0, 0
-	}
-	b := s.getBatch()
-	defer s.putBatch(b)
-	b.reset(sl)
-	next, more = sl.walk(pos, min(count, walkBatch), func(_ uint64, e *entry) {
-		seen++
-		if !e.policy() && s.fullIn(sl, e, now) > 0 {
-			b.records = append(b.records, Record{Key: b.copyKey(e.key())})
-		}
+	isUsed := func(e *entry) ([]byte, bool) { return e.key(), s.fullIn(sl, e, now) > 0 }
+	next, more, seen = s.scanSlot(sl, false, pos, min(count, walkBatch), isUsed, func(key []byte, _ limit.Spec) {
+		visited++
+		visit(key)
 	})
-	sl.mu.Unlock()
-	for i := range b.records {
-		visit(b.records[i].Key)
-	}
-	return next, more, seen, len(b.records)
+	return next, more, seen, visited
 }
 
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not
@@ -88,10 +81,52 @@ func (s *Store) KeysInSlot(slot uint16, n int, now int64, visit func(key []byte)
 // BytesInSlot returns the accounted memory of a slot's buckets, including policy buckets.
 func (s *Store) BytesInSlot(slot uint16) (n int64) {
 	sl := &s.slots[slot%Slots]
-	for pos, more := uint64(0), true; more; {
-		sl.mu.Lock()
-		pos, more = sl.walk(pos, walkBatch, func(_ uint64, e *entry) { n += sl.bytes(e) })
-		sl.mu.Unlock()
-	}
+	sl.walkAll(func() {}, func(_ uint64, e *entry) { n += sl.bytes(e) })
 	return n
+}
+
+// ScanPolicies examines about 128 entries of a slot from position pos, which is 0 at first. It visits
+// the policy buckets whose keys begin with prefix and that are not full, with the spec of their last
+// charge. It returns the next position, whether entries remain, and how many it has examined.
+//
+// A bucket that exists throughout is visited exactly once. A position has no meaning in another Store.
+// key is valid only during visit, which may call the Store.
+func (s *Store) ScanPolicies(
+	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
+) (next uint64, more bool, examined int) {
+	sl := &s.slots[slot%Slots]
+	if pos == 0 {
+		s.bringBackSlot(sl, now)
+	}
+	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
+		return e.key(), bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0
+	}, visit)
+}
+
+// scanSlot examines about n entries of a slot that is no replica. It visits the entries of policies, or else the
+// RL.ALLOW keys, that match selects, under the keys that it returns.
+func (s *Store) scanSlot(
+	sl *slot, policies bool, pos uint64, n int, match func(*entry) (key []byte, ok bool), visit func([]byte, limit.Spec),
+) (next uint64, more bool, examined int) {
+	sl.mu.Lock()
+	if sl.replica || policies && sl.policies == 0 || !policies && sl.keys == sl.policies {
+		sl.mu.Unlock()
+		return 0, false, 0
+	}
+	b := s.getBatch()
+	defer s.putBatch(b)
+	b.reset(sl)
+	next, more = sl.walk(pos, n, func(_ uint64, e *entry) {
+		if examined++; e.policy() != policies {
+			return
+		}
+		if key, ok := match(e); ok {
+			b.records = append(b.records, Record{Key: b.copyKey(key), Spec: *s.specs.at(e.bits)})
+		}
+	})
+	sl.mu.Unlock()
+	for i := range b.records {
+		visit(b.records[i].Key, b.records[i].Spec)
+	}
+	return next, more, examined
 }

@@ -27,37 +27,22 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 	if last := s.seen.Load(); last != nil && last.view.LastReschedule() != view.LastReschedule() {
 		var slice yield.Slice
 		for i := range s.slots {
-			for pos, more := uint64(0), true; more; {
-				pos, more = s.rescheduleBatch(&s.slots[i], pos, seen)
-				slice.Check()
-			}
+			s.slots[i].walkAll(slice.Check, func(_ uint64, e *entry) { s.reschedule(&s.slots[i], e, seen, now) })
 		}
 	}
-	s.seen.Store(seen)
-}
-
-// rescheduleBatch moves the next buckets of a slot, from position pos, to the schedules in seen.
-func (s *Store) rescheduleBatch(sl *slot, pos uint64, seen *seenPolicies) (next uint64, more bool) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.policies == 0 {
-		return 0, false
-	}
-	return sl.walk(pos, walkBatch, func(_ uint64, e *entry) { s.reschedule(sl, e, seen, seen.at) })
-}
-
-// followAnchor moves e to a new anchor of its client without waiting for its next use. A backup needs
-// that, because its records do not say when their anchors changed.
-func (s *Store) followAnchor(sl *slot, e *entry, now int64) {
-	if seen := s.seen.Load(); seen != nil {
-		s.reschedule(sl, e, seen, now)
+	if s.seen.Swap(seen) == nil { // searches for eviction have taken every quota for a customer's
+		for i := range s.slots {
+			s.slots[i].mu.Lock()
+			s.relist(&s.slots[i])
+			s.slots[i].mu.Unlock()
+		}
 	}
 }
 
 // reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or
-// if e was written since and so may know newer policies.
+// if e was written since and so may know newer policies. seen may be nil.
 func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
-	if !e.policy() || s.specs.at(e.bits).Algorithm != limit.FixedWindow || e.charged(now) >= seen.at {
+	if seen == nil || e.kind() != bucketKind || s.specs.at(e.bits).Algorithm != limit.FixedWindow || e.charged(now) >= seen.at {
 		return
 	}
 	stored := *s.specs.at(e.bits)
@@ -68,57 +53,79 @@ func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
 	if ended := s.endedUnder(sl, e, &spec, now); ended != nil && ended.follows(stored) {
 		return // a window that has ended by its own schedule keeps its dates
 	}
-	if !s.keepSchedule(sl, e, spec, now) {
+	c := s.adjustment(new(s.locateEntry(sl, e)), e, now)
+	if c.detours = s.detoursOf(&c.address, 0, now); c.detours != nil && !s.mayLeaveWindows(&c, spec) || s.specs.nearlyFull() {
 		return
 	}
-	spec.Limit, spec.Burst = stored.Limit, stored.Burst // a shared or granted bucket has its own
-	id, added, ok := s.specs.acquire(spec)
-	if !ok {
-		return
-	}
-	if added {
-		s.memory.adjust(specBytes)
-	}
-	b := limit.Rescheduled(stored, spec, sl.bucket(e), s.rescheduledAt(e, &stored, &spec, now))
-	if s.specs.release(e.bits) {
-		s.memory.adjust(-specBytes)
-	}
-	e.bits = id | e.bits&flags
-	sl.put(e, &b)
-	sl.sweepSoon()
-	s.specChanged(sl, e)
-	s.markDirty(sl, e, s.collect)
+	c.spec.Window, c.spec.Calendar = spec.Window, spec.Calendar // a shared or granted bucket has a limit of its own
+	s.memory.adjust(s.apply(&c, e, func() bool {
+		c.bucket = limit.Rescheduled(stored, spec, c.bucket, s.rescheduledAt(e, &stored, &spec, now))
+		return true
+	}))
 }
 
-// keepSchedule keeps the count of e before it is moved to the schedule of spec. It returns false if e must stay
-// as it is: a replica gets its kept counts from the owner, and spec may be that of an undone mistake.
-func (s *Store) keepSchedule(sl *slot, e *entry, spec limit.Spec, now int64) bool {
-	view := s.view()
-	detours := view.Detours(e.key(), 0, now)
-	if detours == nil {
-		return true
+// mayLeaveWindows reports whether a bucket with detours may be moved to the schedule of spec. A replica gets its kept
+// counts from the owner, and spec may be that of an undone mistake.
+func (s *Store) mayLeaveWindows(c *change, spec limit.Spec) bool {
+	awaitsUndo := func(d policy.Detour) bool {
+		return d.UndoneBy != 0 && c.slot.find(s.locateKept(c.slot, keptKind, &d)) != nil
 	}
-	current, _, _ := view.Schedule(e.key())
-	awaitsUndo := func(d policy.Detour) bool { return d.UndoneBy != 0 && sl.find(s.locateKept(sl, keptUnits, &d)) != nil }
-	if sl.replica || !limit.SameWindows(current, spec) || slices.ContainsFunc(detours, awaitsUndo) {
-		return false
+	return !c.slot.replica && limit.SameWindows(*s.scheduleOf(c.key), spec) && !slices.ContainsFunc(c.detours, awaitsUndo)
+}
+
+// endEarlier moves a bucket to a schedule that began at the time changed, if that ends its window earlier.
+func endEarlier(spec *limit.Spec, b *limit.Bucket, schedule *limit.Spec, changed int64) {
+	if next := limit.Rescheduled(*spec, *schedule, *b, changed); next.A+schedule.Window < b.A+spec.Window {
+		spec.Window, spec.Calendar, *b = schedule.Window, schedule.Calendar, next
 	}
-	s.keepUnits(sl, detours, 0, now)
-	return true
+}
+
+// followSchedule ends the windows of r and of its bases as the last change of their schedule does.
+func (s *Store) followSchedule(r *Record, now int64) {
+	if r.kind() != bucketKind || r.Spec.Algorithm != limit.FixedWindow {
+		return
+	}
+	schedule, since := s.view().ScheduleSince(r.Key, now)
+	follow := func(spec *limit.Spec, b *limit.Bucket) {
+		if limit.Reschedules(*spec, schedule) && since > limit.WindowStart(*spec, *b) {
+			endEarlier(spec, b, &schedule, since)
+		}
+	}
+	follow(&r.Spec, &r.Bucket)
+	r.Bases = slices.Clone(r.Bases)
+	for i := range r.Bases {
+		follow(&r.Bases[i].Spec, &r.Bases[i].Bucket)
+	}
+}
+
+// current is recordAt, in the schedule that the bucket should follow now.
+func (s *Store) current(at *address, like *Record, now int64) Record {
+	r := s.recordAt(at, like, now)
+	if s.followSchedule(&r, now); limit.Reschedules(r.Spec, like.Spec) && limit.Used(r.Spec, &r.Bucket, now) == 0 {
+		r.Spec, r.Bucket = like.Spec, limit.Bucket{Reservations: r.Bucket.Reservations}
+	}
+	return r
 }
 
 // rescheduledAt returns the time from which the schedule of spec counts for e, whose spec is stored. A time
 // that is too early would erase used units, so without better knowledge it is when e was last written.
 func (s *Store) rescheduledAt(e *entry, stored, spec *limit.Spec, now int64) int64 {
 	written, seen := e.charged(now), s.seen.Load()
-	if seen == nil || !e.policy() || seen.at <= written { // e may know newer policies than seen
+	if seen == nil || !e.policy() {
+		return written
+	}
+	start := limit.WindowStart(*stored, limit.Bucket{A: e.a})
+	if own, since := s.view().ScheduleSince(e.key(), now); own.Calendar == spec.Calendar && since > start {
+		return since
+	}
+	if seen.at <= written { // e may know newer policies than seen
 		return written
 	}
 	known, anchorSince, ok := seen.view.Schedule(e.key())
 	switch {
 	case !ok || known.Calendar != spec.Calendar: // spec is newer than seen, or its sender lags
 		return seen.at
-	case e.bits&installedFlag != 0 && anchorSince > limit.WindowStart(*stored, limit.Bucket{A: e.a}):
+	case e.bits&installedFlag != 0 && anchorSince > start:
 		return anchorSince // e has waited for its next use since before it arrived
 	}
 	return max(written, anchorSince)

@@ -99,7 +99,7 @@ func (sl *slot) insert(at *address) *entry {
 	sl.tree.Set(it, struct{}{})
 	sl.cache.put(it)
 	sl.keys++
-	if at.namespace != 0 {
+	if at.kind != keyKind {
 		sl.policies++
 	}
 	sl.peak = max(sl.peak, uint16(min(sl.keys, maxPeak)))
@@ -173,4 +173,16 @@ func (sl *slot) walk(pos uint64, n int, visit func(h uint64, e *entry)) (next ui
 		visit(uint64(it), sl.at(it.number()))
 	}
 	return next, more
+}
+
+// walkAll is walk for all entries. It locks the slot for one batch at a time, so that even a slot with a million
+// keys keeps serving requests, and calls pause after each.
+func (sl *slot) walkAll(pause func(), visit func(h uint64, e *entry)) {
+	for pos, more := uint64(0), true; more; pause() {
+		sl.mu.Lock()
+		if more = sl.keys > 0; more {
+			pos, more = sl.walk(pos, walkBatch, visit)
+		}
+		sl.mu.Unlock()
+	}
 }

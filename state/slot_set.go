@@ -28,17 +28,3 @@ func (l *slotSet) after(slot uint32) (next uint32, ok bool) {
 	}
 	return 0, false
 }
-
-// filledSlots lists slots that have buckets, so that eviction need not visit the others.
-type filledSlots struct {
-	slotSet
-	sampled atomic.Uint32 // the last slot that a sample has taken
-}
-
-// filledLike returns the list that includes sl while it has buckets. sl must be locked.
-func (s *Store) filledLike(sl *slot) *filledSlots {
-	if sl.replica {
-		return &s.filledReplicas
-	}
-	return &s.filledOwn
-}

@@ -21,6 +21,7 @@ const (
 // between.
 type specTable struct {
 	chunks [specChunks]*[specChunk]*specRecord
+	count  atomic.Int32 // of the distinct specs in use
 
 	mu   sync.RWMutex // write-locked to add or remove a spec, read-locked to reference an existing one
 	ids  map[limit.Spec]uint32
@@ -58,15 +59,9 @@ func (t *specTable) acquire(spec limit.Spec) (id uint32, added, ok bool) {
 	return t.add(spec)
 }
 
-// acquireFor is acquire for the next spec of e, which may be nil. It saves the lookup if the spec stays, as
-// it does in nearly every update of a replica.
-func (t *specTable) acquireFor(e *entry, spec *limit.Spec) (id uint32, added, ok bool) {
-	if e == nil || *t.at(e.bits) != *spec {
-		return t.acquire(*spec)
-	}
-	t.record(e.bits).refs.Add(1)
-	return e.bits & (maxSpecs - 1), false, true
-}
+// nearlyFull reports whether decisions must add no spec. The rest of the table is for those that have passed
+// this test, so that none fails after it has charged a part of its buckets.
+func (t *specTable) nearlyFull() bool { return t.count.Load() > maxSpecs-maxSpecs/16 }
 
 func (t *specTable) add(spec limit.Spec) (id uint32, added, ok bool) {
 	t.mu.Lock()
@@ -91,6 +86,7 @@ func (t *specTable) add(spec limit.Spec) (id uint32, added, ok bool) {
 	r.refs.Store(1)
 	(*chunk)[id%specChunk] = r
 	t.ids[spec] = id
+	t.count.Add(1)
 	t.peak = max(t.peak, len(t.ids))
 	return id, true, true
 }
@@ -112,6 +108,7 @@ func (t *specTable) release(id uint32) (removed bool) {
 	}
 	t.chunks[id/specChunk][id%specChunk] = nil
 	delete(t.ids, r.spec)
+	t.count.Add(-1)
 	t.free = append(t.free, id)
 	return true
 }
@@ -132,8 +129,4 @@ func (t *specTable) compact() {
 }
 
 // len returns the number of distinct specs in use.
-func (t *specTable) len() int {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return len(t.ids)
-}
+func (t *specTable) len() int { return int(t.count.Load()) }

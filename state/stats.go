@@ -4,12 +4,13 @@ import "sync/atomic"
 
 // counters holds the cumulative event counts that Stats reports.
 type counters struct {
-	evictedFull     atomic.Int64
-	evictedNotFull  atomic.Int64
-	evictedReplicas atomic.Int64
-	noRoom          atomic.Int64
-	swept           atomic.Int64
-	conversions     atomic.Int64
+	evictedFull      atomic.Int64
+	evictedNotFull   atomic.Int64
+	evictedReplicas  atomic.Int64
+	evictedCustomers atomic.Int64
+	noRoom           atomic.Int64
+	swept            atomic.Int64
+	conversions      atomic.Int64
 }
 
 // Stats describes a store's current contents and its activity since New.
@@ -29,6 +30,8 @@ type Stats struct {
 	Swept          int64 // full, idle buckets deleted by Sweep
 	Sweeps         int64 // complete passes of Sweep over all slots
 	Conversions    int64 // charges that changed a bucket's spec
+
+	EvictedCustomers int64 // those of EvictedNotFull that belonged to a quota of a client with a record
 }
 
 // Stats returns the current statistics. The fields are not read as one atomic snapshot.
@@ -47,5 +50,7 @@ func (s *Store) Stats() Stats {
 		Swept:          s.counters.swept.Load(),
 		Sweeps:         int64(s.sweepNext.Load() / Slots),
 		Conversions:    s.counters.conversions.Load(),
+
+		EvictedCustomers: s.counters.evictedCustomers.Load(),
 	}
 }

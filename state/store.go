@@ -94,27 +94,26 @@ type Store struct {
 	_           [64]byte
 
 	// These fields are written when buckets are created or deleted, or a setting changes.
-	memory         memory
-	sweepIdle      atomic.Int64  // Config.SweepIdle in nanoseconds
-	keys           atomic.Int64  // number of RL.ALLOW keys, excluding replicas
-	policies       atomic.Int64  // number of policy buckets, excluding replicas
-	replicas       atomic.Int64  // number of buckets in replica slots
-	sweepNext      atomic.Uint64 // total slots swept; modulo Slots, the next slot to sweep
-	filledOwn      filledSlots
-	filledReplicas filledSlots
-	evictedSlots   slotSet
-	searchAt       atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
-	price          price
-	lastLoss       atomic.Int64 // the latest time that Lose has recorded for any slot
-	counters       counters
-	strictFilter   atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
-	seen           atomic.Pointer[seenPolicies]             // set by FollowSchedules
-	penaltyKeys    sync.Pool                                // *[]byte buffers for the keys of penalties
-	kept           [Slots]atomic.Int32                      // the number of kept counts in each slot
-	noPolicies     policy.View                              // the view without KeepCounts
-	tidied         tidying
-	changes        changes
-	batches        sync.Pool // reusable *batch values
+	memory       memory
+	sweepIdle    atomic.Int64  // Config.SweepIdle in nanoseconds
+	keys         atomic.Int64  // number of RL.ALLOW keys, excluding replicas
+	policies     atomic.Int64  // number of policy buckets, excluding replicas
+	replicas     atomic.Int64  // number of buckets in replica slots
+	sweepNext    atomic.Uint64 // total slots swept; modulo Slots, the next slot to sweep
+	pools        [levels]slotPool
+	evictedSlots slotSet
+	searchAt     atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
+	price        price
+	lastLoss     atomic.Int64 // the latest time that Lose has recorded for any slot
+	counters     counters
+	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
+	seen         atomic.Pointer[seenPolicies]             // set by FollowSchedules
+	penaltyKeys  sync.Pool                                // *[]byte buffers for the keys of penalties
+	kept         [Slots]atomic.Int32                      // the number of kept counts in each slot
+	noPolicies   policy.View                              // the view without KeepCounts
+	tidied       tidying
+	changes      changes
+	batches      sync.Pool // reusable *batch values
 }
 
 // New returns an empty store, or an error that lists every invalid field of c.
@@ -142,13 +141,13 @@ func New(c Config) (*Store, error) {
 	return s, s.SetSweepIdle(c.SweepIdle)
 }
 
-// address identifies a bucket. RL.ALLOW keys and policy buckets have separate namespaces, so the
+// address identifies an entry. RL.ALLOW keys and policy buckets have separate namespaces, so the
 // same key can name one of each.
 type address struct {
-	slot      *slot
-	hash      uint64
-	key       []byte
-	namespace uint32 // policyFlag for a policy bucket, 0 for an RL.ALLOW key
+	slot *slot
+	hash uint64
+	key  []byte
+	kind kind
 }
 
 // locate returns the address of an RL.ALLOW key.
@@ -156,10 +155,14 @@ func (s *Store) locate(key []byte) address {
 	return address{slot: &s.slots[Slot(key)], hash: s.hash(key), key: key}
 }
 
-// locatePolicy returns the address of a policy bucket. The policy, not the key, determines the
-// slot. A closed window has the hash of its bucket, so that a scan meets both in one step.
+// locatePolicy returns the address of an entry in the namespace of policies. The policy, not the key, determines
+// the slot. A closed window has the hash of its bucket, so that a scan meets both in one step.
 func (s *Store) locatePolicy(slot uint16, key []byte) address {
-	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(withoutClosed(key)), key: key, namespace: policyFlag}
+	k, hashed := kindOf(key), key
+	if k == closedKind {
+		hashed = k.bucketKey(key)
+	}
+	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(hashed), key: key, kind: k}
 }
 
 // locateEntry returns the address of one of the slot's entries.
@@ -170,17 +173,20 @@ func (s *Store) locateEntry(sl *slot, e *entry) address {
 	return address{slot: sl, hash: s.hash(e.key()), key: e.key()}
 }
 
-// fullIn returns the nanoseconds until e's bucket is full, or 0 if it is full now.
+// fullIn returns the nanoseconds until e's bucket is full, or 0 if it is full now or e is nil.
 func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
+	if e == nil {
+		return 0
+	}
 	b := sl.bucket(e)
 	return limit.FullIn(*s.specs.at(e.bits), &b, now)
 }
 
 // isRedundant reports whether deleting e would change no decision. That holds for a full bucket
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
-// recent data loss: without its entry, it would count as emptied. A kept count is never redundant.
+// recent data loss: without its entry, it would count as emptied. Kept counts and marks are never redundant.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) || e.isKept() {
+	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) || kinds[e.kind()].sweep != untilFull {
 		return false
 	}
 	if sl.lossAt == 0 || !e.strict() {
@@ -201,28 +207,22 @@ func (s *Store) Refund(key []byte, n, now int64) (refunded, remaining int64, fou
 func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remaining int64, found bool, err error) {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
-	s.followUndo(&at, now)
+	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
-	if e == nil || refunds(s.specs.at(e.bits).Algorithm) {
-		s.keepRefund(&at, n, now)
+	c := s.adjustment(&at, e, now)
+	if refunds(c.spec.Algorithm) { // its kept counts may have the units even if it is full
+		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -n
 	}
-	if e == nil || s.fullIn(at.slot, e, now) == 0 {
-		return 0, 0, false, nil
-	}
-	before := at.slot.bytes(e)
-	b := at.slot.bucket(e)
-	s.keepBase(at.slot, e, &b, now)
-	refunded, remaining, err = limit.Refund(*s.specs.at(e.bits), &b, now, n)
+	s.memory.adjust(s.apply(&c, e, func() bool {
+		if found = e != nil && limit.FullIn(c.spec, &c.bucket, now) > 0; found {
+			refunded, remaining, err = limit.Refund(c.spec, &c.bucket, now, n)
+		}
+		return refunded > 0
+	}))
 	if err != nil {
 		return 0, 0, true, err
 	}
-	at.slot.put(e, &b)
-	at.slot.sweepSoon()
-	if refunded > 0 {
-		s.markDirty(at.slot, e, s.collect)
-	}
-	s.memory.adjust(at.slot.bytes(e) - before)
-	return refunded, remaining, true, nil
+	return refunded, remaining, found, nil
 }
 
 func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
@@ -233,19 +233,22 @@ func (s *Store) Reset(key []byte, now int64) bool {
 }
 
 func (s *Store) reset(holder *Held, at address, now int64) bool {
-	s.markReset(&at)
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
-	s.keepPrevious(&at, now)
-	used := s.keepReset(&at, now)
-	e := at.slot.find(&at)
-	if e == nil {
-		return used
+	defer s.compact(at.slot)
+	return s.resetLocked(change{address: at, now: now})
+}
+
+// resetLocked fills c's bucket so that neither a returning copy nor an undo brings its units back. It reports whether
+// the bucket or one of its kept counts had any.
+func (s *Store) resetLocked(c change) (used bool) {
+	if s.gapsOf(c.slot).latest() != 0 {
+		s.mark(s.locateMark(&c.address), c.now)
 	}
-	used = used || s.fullIn(at.slot, e, now) > 0
-	s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
-	s.compact(at.slot)
-	return used
+	for _, d := range s.detoursOf(&c.address, 0, c.now) {
+		used = s.resetKept(&c.address, &d, c.now) || used
+	}
+	return s.fill(c) || used
 }
 
 // Info describes one bucket.
@@ -265,11 +268,8 @@ func (s *Store) Inspect(key []byte, now int64) (Info, bool) {
 func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
-	s.followUndo(&at, now)
+	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
-	if e == nil {
-		return Info{}, false
-	}
 	fullIn := s.fullIn(at.slot, e, now)
 	if fullIn == 0 {
 		return Info{}, false
@@ -294,9 +294,7 @@ func (s *Store) FullIn(key []byte, now int64) (ns int64, ok bool) {
 func (s *Store) timeToFull(holder *Held, at address, now int64) (ns int64, ok bool) {
 	at.slot.lockFor(holder)
 	defer at.slot.mu.Unlock()
-	if e := at.slot.find(&at); e != nil {
-		ns = s.fullIn(at.slot, e, now)
-	}
+	ns = s.fullIn(at.slot, at.slot.find(&at), now)
 	return ns, ns > 0
 }
 

@@ -35,7 +35,7 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 	r.Slots = slots
 	s.counters.swept.Add(int64(r.Deleted))
 	for r.Evicted < slots*evictPerSlot && s.memory.lowerCeiling() > 0 {
-		n := s.evict(now, requester{cost: math.MaxInt64})
+		n := s.evict(now, requester{rank: customerRank, cost: math.MaxInt64})
 		if n == 0 {
 			break
 		}
@@ -58,8 +58,8 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *yield.Sl
 		return
 	}
 	s.deleteIf(sl, r, t, func(e *entry) bool {
-		if e.isKept() {
-			return false // see TidyKept
+		if kinds[e.kind()].sweep != untilFull {
+			return false
 		}
 		if sl.extra(e).reservations() != nil {
 			s.trimIDs(sl, e, now)
@@ -111,10 +111,9 @@ func (s *Store) Flush() (n int64) {
 	var r SweepResult
 	var slice yield.Slice
 	for i := range s.slots {
-		if s.isReplica(uint16(i)) {
-			continue // skip replica slots: their owner flushes them and replicates the result
+		if !s.beginFlush(&s.slots[i]) {
+			continue
 		}
-		s.mark(&s.slots[i], []byte(flushMark))
 		before := r.Deleted
 		s.deleteIf(&s.slots[i], &r, &slice, func(e *entry) bool { return !e.policy() })
 		if r.Deleted > before {
@@ -125,13 +124,24 @@ func (s *Store) Flush() (n int64) {
 	return int64(r.Deleted)
 }
 
-// deleteIf deletes the slot's entries for which match returns true. It unlocks the slot between
-// batches, so that even a slot with a million keys keeps serving requests.
-func (s *Store) deleteIf(sl *slot, r *SweepResult, t *yield.Slice, match func(*entry) bool) {
-	for pos, more := uint64(0), true; more; {
-		pos, more = s.deleteBatch(sl, pos, r, match)
-		t.Check()
+// beginFlush leaves a mark if the slot has gaps. It returns false for a replica, which its owner flushes.
+func (s *Store) beginFlush(sl *slot) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if !sl.replica && sl.gaps.latest() != 0 {
+		s.mark(s.locateFlushMark(sl), sl.gaps.since)
 	}
+	return !sl.replica
+}
+
+// deleteIf deletes the slot's entries for which match returns true.
+func (s *Store) deleteIf(sl *slot, r *SweepResult, t *yield.Slice, match func(*entry) bool) {
+	sl.walkAll(t.Check, func(h uint64, e *entry) {
+		if r.Keys++; match(e) {
+			s.deleteEntry(sl, h, e)
+			r.Deleted++
+		}
+	})
 	for more := true; more; {
 		sl.mu.Lock()
 		more = s.compact(sl)
@@ -140,19 +150,4 @@ func (s *Store) deleteIf(sl *slot, r *SweepResult, t *yield.Slice, match func(*e
 			t.Check()
 		}
 	}
-}
-
-func (s *Store) deleteBatch(sl *slot, pos uint64, r *SweepResult, match func(*entry) bool) (next uint64, more bool) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.keys == 0 {
-		return 0, false
-	}
-	return sl.walk(pos, walkBatch, func(h uint64, e *entry) {
-		r.Keys++
-		if match(e) {
-			s.deleteEntry(sl, h, e)
-			r.Deleted++
-		}
-	})
 }

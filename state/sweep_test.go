@@ -236,13 +236,17 @@ func TestSweepLocksInBatches(t *testing.T) {
 	for i := range 5 * walkBatch {
 		mustDecide(t, s, fmt.Sprint("{tag}", i), perMinute, take(1), start)
 	}
-	held, sl := 0, &s.slots[Slot([]byte("{tag}"))]
-	for pos, more := uint64(0), true; more; held++ {
-		var r SweepResult
-		if pos, more = s.deleteBatch(sl, pos, &r, func(*entry) bool { return true }); r.Keys > walkBatch {
-			t.Fatalf("the lock was held for %d keys, at most %d are allowed", r.Keys, walkBatch)
+	held, keys, sl := 0, 0, &s.slots[Slot([]byte("{tag}"))]
+	sl.walkAll(func() {
+		if keys > walkBatch || !sl.mu.TryLock() {
+			t.Fatalf("the lock was held for %d keys, at most %d are allowed", keys, walkBatch)
 		}
-	}
+		sl.mu.Unlock()
+		held, keys = held+1, 0
+	}, func(h uint64, e *entry) {
+		keys++
+		s.deleteEntry(sl, h, e)
+	})
 	if s.Len() != 0 || held < 5 {
 		t.Errorf("%d keys are left after %d batches", s.Len(), held)
 	}

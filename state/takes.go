@@ -60,20 +60,20 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		if t.entry == nil {
 			return true // the charged bucket was deleted, so there is nothing to undo
 		}
-		b := sl.bucket(e)
-		before := sl.bytes(e)
-		spec := *s.specs.at(e.bits)
-		s.keepRefund(&at, t.taken.Units(), now) // even if the bucket's own window has ended
-		if t.request != 0 {
-			limit.Cancel(spec, &b, now, t.request)
-			sl.revokeTakes(e, t.request)
-		} else if !limit.GiveBack(spec, &b, now, &t.taken) {
+		c, undone := s.adjustment(&at, e, now), true
+		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -t.taken.Units() // even if its own window has ended
+		s.memory.adjust(s.apply(&c, e, func() bool {
+			if t.request != 0 {
+				limit.Cancel(c.spec, &c.bucket, now, t.request)
+				sl.revokeTakes(e, t.request)
+			} else {
+				undone = limit.GiveBack(c.spec, &c.bucket, now, &t.taken)
+			}
+			return undone
+		}))
+		if !undone {
 			return false
 		}
-		sl.put(e, &b)
-		sl.sweepSoon()
-		s.markDirty(sl, e, s.collect)
-		s.memory.adjust(sl.bytes(e) - before)
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {
 				takes[j].taken.Without(&t.taken, now)
@@ -122,13 +122,13 @@ func (sl *slot) redirectTakes(old, moved *entry) {
 	}
 }
 
-// revokeTakes stops GiveBack from undoing some charges of e, after the given request ID was repeated
-// or canceled. That applies to the request's own charge, and to charges without an ID. Those may now
+// revokeTakes stops GiveBack from undoing charges of e, or all of them if request is 0. After a request ID was repeated
+// or canceled, that applies to the request's own charge, and to charges without an ID. Those may now
 // refill earlier than recorded, so undoing them could return too many units.
 func (sl *slot) revokeTakes(e *entry, request uint64) {
 	takes := sl.takeRecords()
 	for i := range takes {
-		if t := &takes[i]; t.entry == e && (t.request == request || t.request == 0) {
+		if t := &takes[i]; t.entry == e && (request == 0 || t.request == request || t.request == 0) {
 			t.id = TakeID{}
 		}
 	}
@@ -140,18 +140,6 @@ func (sl *slot) takeRecords() []takeRecord {
 		return nil
 	}
 	return *sl.takes
-}
-
-// specChanged counts a change of e's spec and prevents give-backs of its earlier charges. The new
-// spec may refill those units, so a give-back could return them twice if the old spec comes back.
-func (s *Store) specChanged(sl *slot, e *entry) {
-	s.counters.conversions.Add(1)
-	takes := sl.takeRecords()
-	for i := range takes {
-		if takes[i].entry == e {
-			takes[i].id = TakeID{}
-		}
-	}
 }
 
 // expireTakes drops recorded charges older than takeTTL, once at least half of them have expired.

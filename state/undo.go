@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -33,25 +32,23 @@ func (s *Store) TidyKept(now int64, serves func(slot uint16) bool) {
 	s.tidied = tidying{now, lastUndo}
 	var slice yield.Slice
 	for slot := range uint16(Slots) {
-		for pos, more := uint64(0), s.hasKept(slot); more; slice.Check() {
-			pos, more = s.tidyBatch(&s.slots[slot], pos, now, serves(slot))
+		if s.hasKept(slot) {
+			s.tidySlot(&s.slots[slot], now, serves(slot), &slice)
 		}
 	}
 }
 
 // bringBackSlot must precede a listing of a slot that the node serves. sl must not be locked.
 func (s *Store) bringBackSlot(sl *slot, now int64) {
-	for pos, more := uint64(0), s.hasKept(sl.number) && s.view().LastUndo() != 0; more; {
-		pos, more = s.tidyBatch(sl, pos, now, true)
+	if s.hasKept(sl.number) && s.view().LastUndo() != 0 {
+		s.tidySlot(sl, now, true, nil)
 	}
 }
 
-func (s *Store) tidyBatch(sl *slot, pos uint64, now int64, served bool) (next uint64, more bool) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	var undone [][]policy.Detour
-	next, more = sl.walk(pos, walkBatch, func(h uint64, e *entry) {
-		if !e.isKept() {
+func (s *Store) tidySlot(sl *slot, now int64, served bool, slice *yield.Slice) {
+	var undone []address
+	sl.walkAll(slice.Check, func(h uint64, e *entry) {
+		if !e.kind().isKept() {
 			return
 		}
 		edit, bucket := parseKept(e.key())
@@ -59,19 +56,24 @@ func (s *Store) tidyBatch(sl *slot, pos uint64, now int64, served bool) (next ui
 		switch i := slices.IndexFunc(detours, func(d policy.Detour) bool { return d.Edit == edit }); {
 		case i < 0 && e.idle(now) > tidyInterval:
 			s.deleteAndRecord(sl, h, e, s.collect, mayOmit)
-		case i >= 0 && detours[i].UndoneBy != 0 && served && !sl.replica:
-			undone = append(undone, detours)
+		case i >= 0 && detours[i].UndoneBy != 0 && served:
+			undone = append(undone, s.locatePolicy(sl.number, detours[i].To))
 		}
 	})
-	for _, detours := range undone {
-		s.bringBack(sl, detours, now)
+	for i := range undone {
+		sl.mu.Lock()
+		s.followUndo(&undone[i], 0, now)
+		sl.mu.Unlock()
+		slice.Check()
 	}
-	return next, more
 }
 
-// followUndo must precede any use of a bucket other than a decision. Its slot must be locked.
-func (s *Store) followUndo(at *address, now int64) {
-	s.bringBack(at.slot, s.detoursOf(at, 0, now), now)
+// followUndo must precede any use of an entry other than a decision. Its slot must be locked. It returns the
+// result of detoursOf.
+func (s *Store) followUndo(at *address, chargedLimit, now int64) []policy.Detour {
+	detours := s.detoursOf(at, chargedLimit, now)
+	s.bringBack(at.slot, detours, now)
+	return detours
 }
 
 // bringBack ends the undone ones among a bucket's detours, in the order of their undos. sl must be locked.
@@ -99,9 +101,9 @@ func (s *Store) bringBack(sl *slot, detours []policy.Detour, now int64) {
 func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour, now int64) {
 	at := s.locatePolicy(sl.number, d.From)
 	closed := s.takeClosed(sl, d, now)
-	kept, found := s.takeKept(s.locateKept(sl, keptUnits, d))
+	kept, found := s.take(s.locateKept(sl, keptKind, d))
 	if !found {
-		if closed != nil { // it outlasts a reset
+		if closed != nil { // it may outlast its kept count
 			s.replaceClosed(closed, &at, d, now)
 		}
 		return
@@ -110,73 +112,70 @@ func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour,
 		switch {
 		case other.Moves() || other.Edit <= d.Edit:
 		case other.Edit == d.UndoneBy: // the undo can be undone too
-			s.keepUnits(sl, []policy.Detour{other}, 0, now)
+			s.keptCount(sl, &other, now)
 		case other.Edit < d.UndoneBy: // its count began with what the mistake had left
 			same := kept
 			same.Bucket = withOwnLog(kept.Spec, kept.Bucket, now)
-			s.put(s.locateKept(sl, keptUnits, &other), &same, now)
-			s.replaceClosed(closed, s.locateKept(sl, keptUnits, &other), d, now)
+			s.take(s.locateKept(sl, keptKind, &other))
+			s.put(s.locateKept(sl, keptKind, &other), &same, now)
+			s.replaceClosed(closed, s.locateKept(sl, keptKind, &other), d, now)
 		}
 	}
 	s.replaceClosed(closed, &at, d, now)
 	if e := sl.find(&at); e != nil && s.specs.at(e.bits).Algorithm != limit.Concurrency {
 		kept.Bucket.Reservations = sl.extra(e).reservations() // so that requests in flight can be settled
 	}
+	s.take(&at) // a window that only the mistake has ended must not be closed
 	s.put(&at, &kept, now)
 }
 
 // moveBack takes the units that were charged during d from the bucket d.To, and adds them to d.From.
 func (s *Store) moveBack(sl *slot, d *policy.Detour, now int64) {
 	from, to := s.locatePolicy(sl.number, d.From), s.locatePolicy(sl.number, d.To)
-	s.keepPrevious(&from, now)
-	s.moveClosedBack(&from, &to, d, now)
-	kept, found := s.takeKept(s.locateKept(sl, keptUnits, d))
-	if _, reset := s.takeKept(s.locateKept(sl, keptReset, d)); reset {
-		s.keepReset(&from, now)
-		s.put(&from, &Record{Spec: d.Spec, Strict: s.view().Strict(d.From)}, now)
+	s.bringBack(sl, slices.DeleteFunc(s.detoursOf(&to, 0, now), func(other policy.Detour) bool { return other.Moves() }), now)
+	closed := s.takeClosed(sl, d, now)
+	kept, found := s.take(s.locateKept(sl, keptKind, d))
+	s.followReset(sl, d, now)
+	if closed != nil {
+		s.moveClosedBack(&from, &to, closed, d, now)
 	}
 	if !found {
 		return
 	}
 	units := limit.Used(kept.Spec, &kept.Bucket, now)
-	s.keepRefund(&to, units, now)
-	if e := sl.find(&to); e != nil {
-		s.count(sl, e, -units, now)
+	lastLimit := s.adjustment(&to, sl.find(&to), now).spec.Limit
+	s.countInKept(sl, s.detoursOf(&to, lastLimit, now), -units, now)
+	s.count(&to, -units, now)
+	s.countInKept(sl, s.detoursOf(&from, kept.Spec.Limit, now), units, now)
+	if kept.Key, kept.Strict = d.From, s.view().Strict(d.From); units > 0 { // an ended window has moved already
+		s.add(&from, &kept, now)
 	}
-	s.keepUnits(sl, s.detoursOf(&from, kept.Spec.Limit, now), units, now)
-	kept.Strict = s.view().Strict(d.From)
-	own := s.recordAt(&from, &kept, now)
-	s.addBases(sl.gaps, &own, now)
-	limit.Add(own.Spec, &own.Bucket, kept.Spec, &kept.Bucket, now, units)
-	s.put(&from, &own, now)
 }
 
-// mergeKeys returns the keys under which Merge adds r. A copy from before an edit also belongs in the kept count,
-// and a kept count from before an undo belongs only in its bucket. sl must not be locked.
-func (s *Store) mergeKeys(sl *slot, r *Record, now int64) [][]byte {
-	keys := [][]byte{r.Key}
-	edit, bucket := uint64(0), r.Key
-	if r.isKept() {
-		edit, bucket = parseKept(r.Key)
+// followReset resets the bucket that a quota has left on the detour d, if the one to which it has moved was reset.
+// If the window of that reset has ended, it deletes that window instead.
+func (s *Store) followReset(sl *slot, d *policy.Detour, now int64) {
+	reset, found := s.take(s.locateKept(sl, keptResetKind, d))
+	if !found {
+		return
 	}
-	if !r.Policy || !s.view().MayDetour(bucket, now) {
-		return keys
+	from := s.locatePolicy(sl.number, d.From)
+	reset.Key = d.From
+	ended := reset.closed(now)
+	if ended == nil {
+		s.resetLocked(change{address: from, now: now, spec: d.Spec, strict: s.view().Strict(d.From)})
+		return
 	}
-	sl.lockFor(nil)
-	defer sl.mu.Unlock()
-	detours := s.view().Detours(bucket, 0, now)
-	s.bringBack(sl, detours, now)
-	s.keepUnits(sl, detours, 0, now)
-	for _, d := range detours {
-		key := s.locateKept(sl, keptUnits, &d).key
-		switch undone := d.UndoneBy != 0; {
-		case undone && bytes.Equal(key, r.Key) && d.Moves():
-			return nil // nothing tells which of its units have moved back
-		case undone && bytes.Equal(key, r.Key):
-			return [][]byte{bucket}
-		case !undone && edit == 0 && !d.Moves() && limit.SameWindows(d.Spec, r.Spec):
-			keys = append(keys, key)
+	for _, at := range s.withKept(&from, now) {
+		if s.retire(at, now); s.closedAt(s.locateClosed(at), now).window().End == ended.window().End {
+			s.take(s.locateClosed(at))
 		}
 	}
-	return keys
+}
+
+// isMistaken reports whether r, a bucket or its closed window, has the windows of an edit that was undone after
+// the time copied.
+func (s *Store) isMistaken(r *Record, copied, now int64) bool {
+	k := r.kind()
+	return (k == bucketKind || k == closedKind) && s.view().Undid(k.bucketKey(r.Key), k.isQuota(&r.Spec), r.follows, copied, now)
 }

@@ -1,0 +1,332 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// These tests combine what is counted elsewhere (a returning copy, a fallback's units, a backup) with changes of the
+// bucket's windows.
+
+const soon = "2026-01-10T12:05" // an anchor that passes five minutes after an owner's start
+
+// failOver begins a gap, and goes on from a copy. It returns that of the failed owner.
+func (o *owner) failOver(from []Record) []Record {
+	failed := o.copy()
+	o.load(from)
+	o.SetGaps(0, []uint64{5}, o.now)
+	return failed
+}
+
+func (o *owner) mergeAll(records []Record) {
+	for range 2 {
+		for _, r := range records {
+			o.must(o.Merge(0, 4, &r, o.now))
+		}
+	}
+}
+
+func (o *owner) backUp() (all []Record) {
+	for _, r := range o.copy() {
+		if !r.kind().isKept() {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// unpaid returns units that a fallback allows now.
+func (o *owner) unpaid(units int64) *Record {
+	r := &Record{Key: o.ask().Key, Policy: true, Spec: o.ask().Spec}
+	limit.Count(r.Spec, &r.Bucket, o.now, units)
+	return r
+}
+
+func (o *owner) expectBoth(current, previous int64) {
+	o.t.Helper()
+	o.expectUsed(current)
+	if got := o.lastWindow().Used; got != previous {
+		o.t.Errorf("the previous window has %d units, want %d", got, previous)
+	}
+}
+
+func newDates() map[string]func(o *owner) {
+	return map[string]func(o *owner){
+		"of the client": func(o *owner) { o.record("pro", soon) },
+		"of the policy": func(o *owner) {
+			o.record("pro", "")
+			o.apply(month + " ANCHOR " + soon)
+		},
+	}
+}
+
+func TestCopyReturnsAfterANewBillingDate(t *testing.T) {
+	for name, change := range newDates() {
+		for title, test := range map[string]struct{ replicated, before, after int64 }{
+			"no copy":           {0, 0, 3},
+			"no copy, idle":     {0, 0, 0},
+			"no copy, busy":     {0, 7, 3},
+			"an old copy":       {60, 7, 3},
+			"an old copy, idle": {60, 0, 0},
+		} {
+			t.Run(name+"/"+title, func(t *testing.T) {
+				o := newOwner(t, month)
+				o.charge(test.replicated)
+				replica := o.copy()
+				o.charge(100 - test.replicated)
+				failed := o.failOver(replica)
+				o.wait(second)
+				change(o)
+				o.wait(minute)
+				o.charge(test.before)
+				o.wait(10 * minute)
+				o.charge(test.after)
+				o.mergeAll(failed)
+				o.expectBoth(test.after, 100+test.before)
+			})
+		}
+	}
+}
+
+func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
+	for name, change := range newDates() {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(100)
+			early := o.unpaid(500)
+			o.wait(second)
+			change(o)
+			o.wait(10 * minute)
+			o.must(o.Add(0, o.unpaid(3), o.now))
+			o.must(o.Add(0, early, o.now))
+			o.expectBoth(3, 600)
+		})
+	}
+	t.Run("after an undo", func(t *testing.T) {
+		o := newOwner(t, month)
+		o.charge(100)
+		id := o.record("pro", soon)
+		during, late := o.unpaid(20), o.unpaid(3)
+		o.wait(10 * minute)
+		o.must(o.Add(0, during, o.now))
+		o.undo(id)
+		o.must(o.Add(0, late, o.now))
+		o.expectBoth(123, 0)
+	})
+}
+
+func TestOutageLeavesNoDebt(t *testing.T) {
+	for algorithm := range limit.Concurrency {
+		spec := limit.Spec{Algorithm: algorithm, Limit: 5, Burst: 5, Window: 15 * minute}
+		g := newGapTest(t, newStore(t))
+		mustDecide(t, g.Store, "k", spec, take(5), start)
+		failed := g.takeOver(slotCopy{})
+		for range 400 {
+			if err := g.Add(g.slot, &Record{Key: []byte("k"), Spec: spec, Bucket: limit.Spent(spec, start)}, start); err != nil {
+				t.Fatal(err)
+			}
+		}
+		g.merge(failed)
+		want := int64(5)
+		if algorithm == limit.FixedWindow {
+			want = 2005
+		}
+		if r := g.copy().records[0]; limit.Used(spec, &r.Bucket, start) != want {
+			t.Errorf("%v: %d units are used, want %d", algorithm, limit.Used(spec, &r.Bucket, start), want)
+		}
+	}
+}
+
+// The true billing date passes during the mistake. The failed owner has five units that its replica lacks.
+func TestCopyFromAMistakeReturns(t *testing.T) {
+	for name, m := range mistakes() {
+		for _, undoFirst := range []bool{false, true} {
+			o := newOwner(t, m.policies)
+			if o.ask().Spec.Calendar == nil {
+				continue
+			}
+			o.wait(10*day - minute)
+			o.charge(100)
+			key := o.ask().Key
+			id := m.make(o)
+			if string(o.ask().Key) != string(key) {
+				continue // the last units before a failure stay in the other bucket
+			}
+			t.Run(name, func(t *testing.T) {
+				o.t = t
+				o.charge(1)
+				replica := o.copy()
+				o.charge(5)
+				o.wait(minute)
+				o.charge(2)
+				failed := o.failOver(replica)
+				o.charge(1)
+				o.wait(second)
+				if !undoFirst {
+					o.mergeAll(failed)
+				}
+				o.undo(id)
+				o.mergeAll(failed)
+				o.expectBoth(3, 106)
+			})
+		}
+	}
+}
+
+func TestResetOfAMovedQuotaReturns(t *testing.T) {
+	o, id := mistaken(t, month+" BUCKET b")
+	o.ResetPolicy(o.ask(), o.now)
+	o.mergeAll(o.failOver(nil))
+	o.undo(id)
+	o.expectUsed(0)
+}
+
+func TestResetReportsTheUnitsOfAKeptCount(t *testing.T) {
+	for _, policies := range []string{typo, "q WINDOW 1m"} {
+		o, _ := mistaken(t, policies)
+		if first, again := o.ResetPolicy(o.ask(), o.now), o.ResetPolicy(o.ask(), o.now); !first || again {
+			t.Errorf("%s: the first reset reports %t, and the second %t", policies, first, again)
+		}
+	}
+}
+
+func TestUndoKeepsARestore(t *testing.T) {
+	for name, m := range mistakes() {
+		t.Run(name, func(t *testing.T) {
+			right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
+			var id uint64
+			for _, o := range []*owner{right, wrong} {
+				o.charge(900)
+				backup := o.backUp()
+				if o == wrong {
+					id = m.make(o)
+				}
+				o.wait(2 * minute)
+				o.ResetPolicy(o.ask(), o.now)
+				o.charge(1)
+				o.restoreAll(backup, RestoreOptions{})
+			}
+			wrong.undo(id)
+			if got, want := wrong.charge(0), right.charge(0); got != want {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+			wrong.expectPrevious(right.lastWindow())
+		})
+	}
+}
+
+func TestUndoKeepsTheRestoreOfALaterBackup(t *testing.T) {
+	o := newOwner(t, month)
+	id := o.apply(month + " ZONE Asia/Tokyo")
+	o.charge(900)
+	backup := o.backUp()
+	o.ResetPolicy(o.ask(), o.now)
+	o.restoreAll(backup, RestoreOptions{})
+	o.undo(id)
+	o.expectUsed(900)
+}
+
+func TestRestoreAfterANewBillingDate(t *testing.T) {
+	for name, change := range newDates() {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(900)
+			backup := o.backUp()
+			o.ResetPolicy(o.ask(), o.now)
+			change(o)
+			o.wait(10 * minute)
+			o.charge(3)
+			o.restoreAll(backup, RestoreOptions{})
+			o.expectBoth(3, 900)
+		})
+	}
+}
+
+func TestRestoreRepeatsNoUndoneMistake(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	id := o.record("pro", soon)
+	o.wait(10 * minute)
+	o.charge(3)
+	backup := o.backUp()
+	o.undo(id)
+	o.restoreAll(backup, RestoreOptions{})
+	o.expectBoth(103, 0)
+}
+
+func TestOnlyBucketsPenaltiesAndPreviousWindowsAreRestored(t *testing.T) {
+	o, _ := mistaken(t, month+" BUCKET b")
+	o.SetGaps(0, []uint64{5}, o.now)
+	o.ResetPolicy(o.ask(), o.now)
+	o.charge(1)
+	o.Flush()
+	other := newOwner(t, month)
+	if other.restoreAll(o.copy(), RestoreOptions{}); len(o.copy()) != 6 || len(other.copy()) != 2 {
+		t.Errorf("%d of %d entries were restored, want the two buckets", len(other.copy()), len(o.copy()))
+	}
+}
+
+func TestEveryKindIsFoundByItsPrefix(t *testing.T) {
+	for k := bucketKind; k < kindCount; k++ {
+		if got := kindOf([]byte(kinds[k].prefix + "\x01p")); got != k || kinds[k].merge == ignored {
+			t.Errorf("kind %d is read as %d, or lacks a row", k, got)
+		}
+	}
+}
+
+// Each story has a reset or an idle client where a billing date passes during a mistake.
+func TestBillingDatesPassAroundAMistake(t *testing.T) {
+	stories := map[string]story{
+		"reset after the wrong date": during(func(o *owner) {
+			o.wait(10 * minute)
+			o.ResetPolicy(o.ask(), o.now)
+		}),
+		"reset before the true date": func(o *owner, err, undo func()) {
+			o.wait(10*day - 3*minute)
+			during(func(o *owner) {
+				o.ResetPolicy(o.ask(), o.now)
+				o.charge(23)
+				o.wait(5 * minute)
+			})(o, err, undo)
+		},
+		"idle since a new date": func(o *owner, err, undo func()) {
+			o.charge(100)
+			o.wait(second)
+			o.record("pro", "2026-01-10T12:00:30")
+			o.wait(second)
+			err()
+			o.wait(40 * second)
+			o.load(o.copy())
+			undo()
+		},
+	}
+	for name, m := range mistakes() {
+		for title, story := range stories {
+			t.Run(name+"/"+title, func(t *testing.T) {
+				right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
+				var last uint64
+				story(right, func() {}, func() {})
+				story(wrong, func() { last = m.make(wrong) }, func() { wrong.undo(last) })
+				if got, want := wrong.charge(1), right.charge(1); got != want {
+					t.Errorf("got %+v, want %+v", got, want)
+				}
+				wrong.expectPrevious(right.lastWindow())
+			})
+		}
+	}
+}
+
+// The client has been idle since it got its anchor, so its bucket has the same windows as a mistake that removes that.
+func TestIdleCopyIsNotTakenForAMistake(t *testing.T) {
+	o := newOwner(t, month)
+	o.record("pro", "")
+	o.wait(2 * day)
+	o.charge(100)
+	o.record("pro", "2026-01-20T12:00")
+	o.wait(2 * day)
+	o.undo(o.record("pro", ""))
+	o.wait(second)
+	o.mergeAll(o.failOver(nil))
+	o.expectUsed(100)
+}
