@@ -7,7 +7,9 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
@@ -41,8 +43,8 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	n.member, n.persister, n.policies, n.closeCluster = member, persister, member.Policies(), sync.OnceValue(member.Close)
 	n.records = member.Records()
 	n.domains = member.Domains()
+	n.buckets.KeepCounts(member.Policies().View) // first, because loading may evict
 	persister.Start(member.Returns())
-	n.buckets.KeepCounts(member.Policies().View)
 	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
 
 	r.engine = decide.Config{Disk: persister, Loading: n.loading, EnableIDs: member.EnableIDs}
@@ -80,6 +82,11 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, persister *slotstore.Persister) (member *cluster.Node, err error) {
 	cfg, platform := n.cfg, n.opts.Platform
 	handover := slotstore.NewHandover(persister)
+	var opened atomic.Pointer[cluster.Node] // a handover may arrive before Open has returned
+	handover.SenderStops = func(epoch uint64) bool {
+		stops := func(m cluster.Member) bool { return m.Epoch == epoch && m.Leaves }
+		return opened.Load() != nil && slices.ContainsFunc(opened.Load().Members(), stops)
+	}
 	c := cluster.Config{
 		Dir: cfg.Cluster.Dir, Name: cfg.NodeName, Addr: cmp.Or(cfg.Cluster.AnnounceAddr, n.Addr()),
 		Voters: cfg.Cluster.Voters, Multiplier: cfg.Cluster.RaftMultiplier, Bounds: cfg.Bounds(),
@@ -96,6 +103,7 @@ func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, persiste
 		}
 	}
 	member, err = cluster.Open(c)
+	opened.Store(member)
 	if err != nil && c.Bus != nil {
 		err = errors.Join(err, c.Bus.Listener.Close())
 	}

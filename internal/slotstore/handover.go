@@ -18,6 +18,9 @@ type Handover struct {
 	*Store
 
 	flush func() error // writes all changed buckets to disk
+
+	// SenderStops reports whether the node with an epoch is stopping. It may be nil.
+	SenderStops func(epoch uint64) bool
 }
 
 // NewHandover returns a Handover for the slots that p writes to disk.
@@ -80,8 +83,10 @@ func (h *Handover) Receive(data []byte, epoch uint64, all []raftfsm.SlotVersion)
 }
 
 // replace installs the received buckets, and reads them back to verify that none
-// was evicted meanwhile.
+// was evicted meanwhile. From a node that is stopping, it refuses them only if that would cost a customer's count,
+// because the refusal leaves the slots without any copy.
 func (h *Handover) replace(data []byte, epoch uint64, all []raftfsm.SlotVersion) error {
+	stops, before := h.SenderStops != nil && h.SenderStops(epoch), h.buckets.Stats().EvictedCustomers
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, sv := range all {
@@ -122,7 +127,7 @@ func (h *Handover) replace(data []byte, epoch uint64, all []raftfsm.SlotVersion)
 			}
 		}
 		sent.add(section.Slot, section.Records)
-		if left, _ := h.buckets.Install(section.Slot, section.Records, now, 0); left > 0 {
+		if left, _ := h.buckets.Install(section.Slot, section.Records, now, 0); left > 0 && !stops {
 			return fmt.Errorf("not enough memory for %d buckets: raise --max-memory", left)
 		}
 	}
@@ -132,7 +137,7 @@ func (h *Handover) replace(data []byte, epoch uint64, all []raftfsm.SlotVersion)
 		}
 		h.buckets.Records(sv.Slot, now, func(_ int64, records []state.Record) { kept.add(sv.Slot, records) })
 	}
-	if kept != sent {
+	if kept != sent && (!stops || h.buckets.Stats().EvictedCustomers > before) {
 		return errors.New("cannot store all received buckets: --max-memory may be too small")
 	}
 	for _, sv := range all {
