@@ -14,7 +14,7 @@ func TotalsOf(node Node, now int64) activity.Report {
 	decisions := s.decisions()
 	totals := activity.Counters{
 		Allowed: decisions.Allowed, Denied: decisions.Denied, NoRoom: s.NoRoom, Evicted: s.EvictedNotFull,
-		Damaged: s.Disk.Damaged, Panics: s.Panics, NoAccepts: s.AcceptErrors,
+		Damaged: s.Disk.Damaged, Panics: s.Panics, NoAccepts: s.AcceptErrors, EvictedCustomers: s.EvictedCustomers,
 	}
 	for _, c := range s.Fallbacks {
 		totals.Fallbacks += c.N

@@ -350,6 +350,11 @@ func metrics() []metric {
 			},
 		},
 		{
+			name: "rlserver_customer_evictions_total", kind: counter,
+			help: "Counts of quotas that were evicted although their client has a record. They are among the `used` evictions.",
+			read: scalar(func(r *reading) uint64 { return r.EvictedCustomers }),
+		},
+		{
 			name: "rlserver_no_room_total", kind: counter,
 			help: "Decisions that failed for lack of memory.",
 			read: scalar(func(r *reading) uint64 { return r.NoRoom }),

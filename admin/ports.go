@@ -67,6 +67,7 @@ type Snapshot struct {
 	EvictedFull                uint64
 	EvictedNotFull             uint64 // buckets evicted while in use, which reset their limits
 	EvictedCopies              uint64 // evicted replica buckets
+	EvictedCustomers           uint64 // those of EvictedNotFull that were counts of clients with a record
 	NoRoom                     uint64 // decisions that failed for lack of memory
 	Swept, Sweeps              uint64 // idle keys deleted; completed sweeps of all slots
 	Conversions                uint64 // buckets converted to a different limit or algorithm

@@ -90,6 +90,13 @@ groups:
           summary: "{{ $labels.instance }} evicts keys that are in use"
           description: Memory is full, and each evicted key restarts with a full bucket. Raise --max-memory, or find the client that creates so many keys (docs/incident.md).
 
+      - alert: RlserverCustomersEvicted
+        expr: increase(rlserver_customer_evictions_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has evicted the counts of clients with a record"
+          description: Their quotas alone do not fit in memory, and each evicted one starts again at 0. Raise --max-memory, and then restore the latest backup.
+
       - alert: RlserverNoRoom
         expr: increase(rlserver_no_room_total[5m]) > 0
         labels: { severity: critical }

@@ -61,6 +61,7 @@ tests:
       - { series: 'rlserver_sweeps_total{job="rlserver",instance="b"}', values: "7x60" }
       - { series: 'rlserver_evictions_total{job="rlserver",instance="b",kind="used"}', values: "0+5x60" }
       - { series: 'rlserver_no_room_total{job="rlserver",instance="b"}', values: "0+1x60" }
+      - { series: 'rlserver_customer_evictions_total{job="rlserver",instance="b"}', values: "0+1x60" }
       - { series: 'rlserver_memory_bytes{job="rlserver",instance="b"}', values: "95x60" }
       - { series: 'rlserver_memory_limit_bytes{job="rlserver",instance="b"}', values: "100x60" }
       - { series: 'rlserver_disk_stopped{job="rlserver",instance="b"}', values: "1x60" }
@@ -114,6 +115,7 @@ tests:
           - { labels: '{alertname="RlserverMovesStand"}', value: 1 }
           - { labels: '{alertname="RlserverSweeperStands"}', value: 1 }
           - { labels: '{alertname="RlserverKeysForgotten"}', value: 1 }
+          - { labels: '{alertname="RlserverCustomersEvicted"}', value: 1 }
           - { labels: '{alertname="RlserverNoRoom"}', value: 1 }
           - { labels: '{alertname="RlserverFallbacks"}', value: 1 }
           - { labels: '{alertname="RlserverMemoryFillsUp"}', value: 1 }

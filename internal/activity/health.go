@@ -38,6 +38,7 @@ type Counters struct {
 	Allowed, Denied, Fallbacks            uint64
 	NoRoom, Evicted, Damaged              uint64
 	Panics, Refused, Strangers, NoAccepts uint64 // Strangers were refused by --max-clients-per-addr
+	EvictedCustomers                      uint64 // release 0.4.0 neither sends nor relays it
 }
 
 func (c Counters) since(old Counters) Counters {
@@ -45,7 +46,7 @@ func (c Counters) since(old Counters) Counters {
 		Allowed: c.Allowed - old.Allowed, Denied: c.Denied - old.Denied, Fallbacks: c.Fallbacks - old.Fallbacks,
 		NoRoom: c.NoRoom - old.NoRoom, Evicted: c.Evicted - old.Evicted, Damaged: c.Damaged - old.Damaged,
 		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused, Strangers: c.Strangers - old.Strangers,
-		NoAccepts: c.NoAccepts - old.NoAccepts,
+		NoAccepts: c.NoAccepts - old.NoAccepts, EvictedCustomers: c.EvictedCustomers - old.EvictedCustomers,
 	}
 }
 

@@ -117,6 +117,8 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Free space or repair the disk. Until then, a crash loses its latest counts.")
 	recent(adminapi.TopicDisk, h.Recent.Damaged, "found damaged parts in its files", "Check the disk. Its log names the files.")
 
+	recent(adminapi.TopicMemory, h.Recent.EvictedCustomers, "evicted the counts of clients with a record",
+		"Raise --max-memory, because their quotas alone do not fit. Then load the latest backup with rlserver restore.")
 	const moreMemory = "Raise --max-memory, or find the source of the keys."
 	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
 	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)

@@ -75,7 +75,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 		MemoryHeap: info.MemoryHeap, MemoryRSS: info.MemoryRSS,
 		EvictedFull: uint64(buckets.EvictedFull), EvictedNotFull: uint64(buckets.EvictedNotFull), EvictedCopies: uint64(buckets.EvictedCopies),
 		NoRoom: uint64(buckets.NoRoom), Swept: uint64(buckets.Swept), Sweeps: uint64(buckets.Sweeps),
-		Conversions: uint64(buckets.Conversions),
+		Conversions: uint64(buckets.Conversions), EvictedCustomers: uint64(buckets.EvictedCustomers),
 
 		Policies: admin.PolicyCount(ns.node.engine.PolicyTotals()),
 	}

@@ -82,8 +82,9 @@ func (e *evictionLog) report(now int64, s state.Stats) {
 	if full+used+copies+noRoom == 0 || now-e.loggedAt < int64(time.Minute) {
 		return
 	}
+	customers := s.EvictedCustomers - e.logged.EvictedCustomers
 	e.loggedAt, e.logged = now, s
 	maxMemory := config.Bytes(s.MaxMemory)
 	e.log.Warn("memory is full: keys were evicted", "full", full, "used", used, "copies", copies, "no-room", noRoom,
-		"max-memory", maxMemory.String())
+		"customers", customers, "max-memory", maxMemory.String())
 }
