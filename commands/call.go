@@ -79,10 +79,11 @@ func (c *Call) Rest() {
 func (c *Call) resume(e *entry, w *resp.Writer, now int64) { c.entry, c.W, c.Now = e, w, now }
 
 // fail counts the running command as failed, and replies with err. If another node forwarded the
-// command and it was not executed, fail also records that this node is not the slot's owner.
+// command and it was not executed, fail also records that this node is not the slot's owner,
+// unless it has refused as the owner.
 func (c *Call) fail(err error) {
 	c.entry.stats.failed.Add(1)
-	if c.forwarded != nil && errors.Is(err, decide.ErrNotExecuted) {
+	if c.forwarded != nil && errors.Is(err, decide.ErrNotExecuted) && !errors.Is(err, decide.ErrNoCopy) {
 		c.forwarded.notOwner = true
 	}
 	c.writeError(err)

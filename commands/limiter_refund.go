@@ -18,6 +18,7 @@ func refundCommand() Command {
 			"sliding-log refunds the newest units first. sliding-window and fixed-window refund only units of the current window.",
 			"leaky-bucket returns an error, because later requests are already scheduled. So does concurrency: use END.",
 			"A late refund can return units that time has already returned. RL.ALLOW with ID and END avoids that.",
+			"While the bucket's slot has no copy, because its owner and replica have failed, the reply is TRYAGAIN and nothing changes.",
 			"POLICY name and the options select a bucket as in RL.RESET.",
 		},
 		Run: runRefund,

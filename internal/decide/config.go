@@ -40,7 +40,7 @@ type Config struct {
 	EnableIDs func() error
 
 	// LacksCopy reports whether a slot is served without its earlier counts, because they are on nodes that
-	// have failed. It is also true for a moment after a replica has taken over. No decision calls it.
+	// have failed. Except on the owner, it is also true for a moment after any takeover. No decision calls it.
 	LacksCopy func(slot uint16) bool
 
 	// OnFallback is called whenever the fallback mode replaces a decision of a bucket's owner.

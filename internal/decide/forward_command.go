@@ -146,6 +146,8 @@ func (r *CommandReply) failure() error {
 	switch code, text, _ := bytes.Cut(reply, []byte(" ")); string(code) {
 	case "-ERR":
 		return errorf(ErrInvalid, "%s", text)
+	case "-TRYAGAIN":
+		return errorf(ErrNotExecuted, "%s", text)
 	case "-LOADING":
 		return errorf(ErrStarting, "%s", text)
 	}

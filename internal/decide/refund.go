@@ -10,6 +10,9 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// ErrNoCopy is the ErrNotExecuted with which an owner refuses a refund while the bucket's slot has no copy.
+var ErrNoCopy = errorf(ErrNotExecuted, "the slot has no copy")
+
 // Refunded is the result of a refund.
 type Refunded struct {
 	Units     int64 // the units that the bucket got back
@@ -77,6 +80,9 @@ func (p *Pipeline) Refund(b *NamedBucket, units, now int64) (out Refunded, _ *Co
 		return out, nil, err
 	case !local:
 		return out, p.forwardChange(b, "decide", []byte("RL.REFUND"), b.Name, strconv.AppendInt(nil, units, 10)), nil
+	case p.e.slotLacksCopy(b.Ref.Slot): // the returning count would undo the refund
+		return out, nil, errorf(ErrNoCopy, "slot %d has no copy of its earlier counts; nothing was changed; "+
+			"repeat the refund when the failed nodes are back, which rlserver status names", b.Ref.Slot)
 	case b.Rule == nil:
 		out.Units, out.Remaining, out.Found, err = p.keys.Refund(b.Name, units, now)
 	default:
@@ -86,6 +92,10 @@ func (p *Pipeline) Refund(b *NamedBucket, units, now int64) (out Refunded, _ *Co
 		return Refunded{}, nil, &kindError{ErrInvalid, err} // the bucket's algorithm has no refunds
 	}
 	return out, nil, nil
+}
+
+func (e *Engine) slotLacksCopy(slot uint16) bool {
+	return e.cfg.LacksCopy != nil && e.cfg.LacksCopy(slot)
 }
 
 // Refunded decodes the reply to RL.REFUND.

@@ -36,7 +36,8 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
 		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
 	})
-	member, err := n.openCluster(ctx, slots, persister)
+	copies := slotstore.NewCopies(persister)
+	member, err := n.openCluster(ctx, slots, persister, copies)
 	if err != nil {
 		return r, err
 	}
@@ -63,7 +64,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	}
 	owned := memberBuckets{store, member}
 	r.engine.Ownership = clusterOwnership{member}
-	r.engine.LacksCopy = member.LacksCopy
+	r.engine.LacksCopy = func(slot uint16) bool { return member.LacksCopy(slot) && !copies.Fills(slot) }
 	r.engine.Keys, r.commands.Buckets = owned, owned
 	r.engine.Forwarding = n.forwarding(member, n.fallback)
 	r.engine.Forwarding.InHandover = member.Moves
@@ -79,7 +80,9 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 //
 // A member with neither a client listener nor --announce-addr registers an empty client
 // address. Other members then forward requests for its slots instead of replying MOVED.
-func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, persister *slotstore.Persister) (member *cluster.Node, err error) {
+func (n *Node) openCluster(
+	ctx context.Context, slots *slotstore.Store, persister *slotstore.Persister, copies *slotstore.Copies,
+) (member *cluster.Node, err error) {
 	cfg, platform := n.cfg, n.opts.Platform
 	handover := slotstore.NewHandover(persister)
 	var opened atomic.Pointer[cluster.Node] // a handover may arrive before Open has returned
@@ -91,7 +94,7 @@ func (n *Node) openCluster(ctx context.Context, slots *slotstore.Store, persiste
 		Dir: cfg.Cluster.Dir, Name: cfg.NodeName, Addr: cmp.Or(cfg.Cluster.AnnounceAddr, n.Addr()),
 		Voters: cfg.Cluster.Voters, Multiplier: cfg.Cluster.RaftMultiplier, Bounds: cfg.Bounds(),
 		AutoReplace: cfg.Cluster.AutoReplace, AutoRemove: cfg.Cluster.AutoRemove, Zone: cfg.Cluster.FailureZone,
-		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots}, Copies: slotstore.NewCopies(persister),
+		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots}, Copies: copies,
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,

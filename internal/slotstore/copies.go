@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/rlserver/rlserver/raftfsm"
 	"github.com/rlserver/rlserver/snapshot"
@@ -16,6 +17,8 @@ type Copies struct {
 	*Store
 
 	flush func() error // writes all changed buckets to disk
+
+	filled [state.Slots]atomic.Uint64 // the version of the slot's only gap if the local copy is complete, or else 0
 }
 
 // NewCopies returns a Copies for the slots that p writes to disk.
@@ -37,6 +40,7 @@ func (c *Copies) SetGaps(slot uint16, version uint64, gaps raftfsm.Gaps, awaited
 		c.buckets.SetGaps(slot, versions, c.now())
 	}
 	if !awaited {
+		c.filled[slot].Store(0)
 		delete(c.awaited, slot)
 		return
 	}
@@ -44,6 +48,12 @@ func (c *Copies) SetGaps(slot uint16, version uint64, gaps raftfsm.Gaps, awaited
 		stamp = old.stamp // this node has been the owner since
 	}
 	c.awaited[slot] = awaitedCopy{gaps, stamp}
+	var filled uint64
+	finished := stamp.Version > 0 && stamp.Sequence&raftfsm.Unfinished == 0
+	if len(versions) == 1 && finished && gaps.Need(stamp, raftfsm.Stamp{}) {
+		filled = versions[0]
+	}
+	c.filled[slot].Store(filled)
 }
 
 var errNotPrepared = errors.New("the buckets are not ready yet")
@@ -68,6 +78,13 @@ func (c *Copies) awaitedCopy(slot uint16) (own awaitedCopy, known bool) {
 	defer c.mu.Unlock()
 	own, known = c.awaited[slot]
 	return own, known
+}
+
+// Fills reports whether this node has taken a slot over with a complete copy, and so fills its only gap. The
+// Raft log learns that a moment later, through Keep. Fills takes no lock, because a transaction may hold the slot's.
+func (c *Copies) Fills(slot uint16) bool {
+	takeover := c.filled[slot].Load()
+	return takeover != 0 && takeover == c.versions[slot].Load()
 }
 
 // Send passes the local buckets of the slots to send, in chunks, and returns their stamps.
