@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/backup"
 )
 
@@ -17,13 +18,20 @@ const (
 )
 
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
-	write, err := s.ops.Backup(r.Context(), s.caller(r), s.cfg.Node.Snapshot().Node)
+	incomplete, err := boolParameter(r, adminapi.IncompleteParameter)
+	if err != nil {
+		return err
+	}
+	write, err := s.ops.Backup(r.Context(), s.caller(r), s.cfg.Node.Snapshot().Node, incomplete)
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", backup.MediaType)
-	if r.Method != http.MethodHead {
-		write(streamWriter{w, s.cfg.Now})
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	if warning := write(streamWriter{w, s.cfg.Now}); warning != "" {
+		w.Header().Set(http.TrailerPrefix+adminapi.WarningTrailer, warning)
 	}
 	return nil
 }
@@ -33,11 +41,12 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) restore(w http.ResponseWriter, r *http.Request) error {
 	dryRun, err1 := boolParameter(r, "dry_run")
 	force, err2 := boolParameter(r, "force")
+	incomplete, err3 := boolParameter(r, adminapi.IncompleteParameter)
 	body, err := s.readBody(w, r, maxRestoreBody)
-	if err := cmp.Or(err1, err2, err); err != nil {
+	if err := cmp.Or(err1, err2, err3, err); err != nil {
 		return err
 	}
-	report, err := s.ops.Restore(r.Context(), s.caller(r), body, backup.Options{Force: force, DryRun: dryRun})
+	report, err := s.ops.Restore(r.Context(), s.caller(r), body, backup.Options{Force: force, DryRun: dryRun}, incomplete)
 	return respond(w, report, err)
 }
 

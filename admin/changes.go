@@ -52,6 +52,7 @@ func (s *Server) listHistory(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 	var q adminapi.Undo
 	dryRun, badQuery := boolParameter(r, "dry_run")
+	incomplete, badIncomplete := boolParameter(r, adminapi.IncompleteParameter)
 	text, err := s.readBody(w, r, maxFormBody)
 	switch {
 	case !sendsJSON(r):
@@ -59,10 +60,10 @@ func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 	case err == nil && (!decodeObject(text, &q) || q.ID == 0):
 		err = errors.New(`the body must be like {"id": 17} or {"id": 17, "force": true}`)
 	}
-	if err := cmp.Or(err, badQuery, refuseConditions(r)); err != nil {
+	if err := cmp.Or(err, badQuery, badIncomplete, refuseConditions(r)); err != nil {
 		return s.ops.Refuse(s.caller(r), ops.Undo, "", err)
 	}
-	result, err := s.ops.Undo(r.Context(), s.caller(r), q, dryRun)
+	result, err := s.ops.Undo(r.Context(), s.caller(r), q, dryRun, incomplete)
 	return respond(w, result, err)
 }
 

@@ -494,6 +494,7 @@ paths:
         cannot be undone gets 409. So does one with conflicts, except with force or in a dry run.
       parameters:
         - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Incomplete"
       requestBody:
         required: true
         content:
@@ -520,6 +521,7 @@ paths:
                   edits: {type: array, items: {$ref: "#/components/schemas/Edit"}}
                   more: {type: integer, description: The number of further edits.}
                   conflicts: {$ref: "#/components/schemas/Texts"}
+                  warning: {$ref: "#/components/schemas/Warning"}
                   notes: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
   /v1/usage/{name}:
@@ -529,6 +531,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Name"
         - $ref: "#/components/parameters/From"
+        - $ref: "#/components/parameters/Incomplete"
         - {name: above, in: query, description: The least percentage of the limit., schema: {type: string}, example: 80%}
       responses:
         "200":
@@ -542,6 +545,7 @@ paths:
                 properties:
                   usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
                   next: {$ref: "#/components/schemas/Next"}
+                  warning: {$ref: "#/components/schemas/Warning"}
         default: {$ref: "#/components/responses/Error"}
   /v1/usage/{name}/previous:
     get:
@@ -550,6 +554,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Name"
         - $ref: "#/components/parameters/From"
+        - $ref: "#/components/parameters/Incomplete"
         - {name: above, in: query, description: The least percentage of that window's limit., schema: {type: string}, example: 80%}
       responses:
         "200":
@@ -563,17 +568,20 @@ paths:
                 properties:
                   usage: {type: array, items: {$ref: "#/components/schemas/Usage"}}
                   next: {$ref: "#/components/schemas/Next"}
+                  warning: {$ref: "#/components/schemas/Warning"}
         default: {$ref: "#/components/responses/Error"}
   /v1/backup:
     get:
       operationId: backup
       summary: Return a backup of the whole cluster, as rlserver backup writes it. It needs @admin and ~*.
       description: A gateway, or a cluster with a member before 0.3.0, answers 409.
+      parameters:
+        - $ref: "#/components/parameters/Incomplete"
       responses:
         "200":
           description: |
             The file. If a slot cannot be read, the file ends with the reason, and cannot be restored.
-            rlserver backup checks that.
+            rlserver backup checks that. If the file lacks counts, the trailer Rlserver-Warning says so.
           content: {application/vnd.rlserver.backup: {}}
         default: {$ref: "#/components/responses/Error"}
   /v1/restore:
@@ -586,6 +594,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/DryRun"
         - $ref: "#/components/parameters/Batch"
+        - $ref: "#/components/parameters/Incomplete"
         - {name: force, in: query, description: The backup's version wins., schema: {type: boolean}}
       requestBody:
         required: true
@@ -607,6 +616,7 @@ paths:
                   grants: {$ref: "#/components/schemas/Restored"}
                   buckets: {$ref: "#/components/schemas/Restored"}
                   emptied: {type: integer, description: The strict buckets among those added and replaced.}
+                  warning: {$ref: "#/components/schemas/Warning"}
                   notes: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
 components:
@@ -616,6 +626,13 @@ components:
     Name: {name: name, in: path, required: true, description: Write / as %2F., schema: {type: string}}
     From: {name: from, in: query, description: The next of the previous page., schema: {type: string}}
     DryRun: {name: dry_run, in: query, description: Change nothing., schema: {type: boolean}}
+    Incomplete:
+      name: incomplete
+      in: query
+      description: |
+        Go ahead, with a warning, while slots have no copy. Otherwise a backup, a list of usage, a restore with buckets
+        and an undo that moves counts get 409 then, also in a dry run, and change nothing.
+      schema: {type: boolean}
     Batch:
       name: batch
       in: query
@@ -850,6 +867,7 @@ components:
               count: {type: integer, description: "It may be too low, but never too high."}
               shadow: {type: boolean, description: The policy or rule is in shadow mode.}
               query: {type: string, description: The query that finds it at /v1/explain and on the status page.}
+    Warning: {type: string, description: Says which counts are missing. It appears only with incomplete.}
     Texts: {type: array, items: {type: string}}
     TextOrTexts:
       oneOf: [{type: string}, {$ref: "#/components/schemas/Texts"}]

@@ -33,6 +33,9 @@ type clientsView struct {
 	Err     string
 	Busiest []keyRow
 
+	Warning string // says that counts may be missing
+	Anyway  string // URL of this list without the missing counts; empty unless it was refused
+
 	Filter          string
 	Matching, Total int64 // records
 
@@ -63,7 +66,8 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 	name, from := r.URL.Query().Get("usage"), r.URL.Query().Get("from")
 	if name != "" && s.ops.ListUsage != nil {
 		v.Previous = r.URL.Query().Has("previous")
-		s.listBuckets(ctx, v, name, from, caller)
+		incomplete, _ := boolParameter(r, adminapi.IncompleteParameter) // any other value leaves the refusal
+		s.listBuckets(ctx, v, ops.UsageQuery{Name: name, From: from, Previous: v.Previous, Incomplete: incomplete}, caller)
 		return
 	}
 	v.Filter = strings.TrimSpace(r.URL.Query().Get("filter"))
@@ -72,6 +76,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 		v.Err = err.Error()
 	}
 	v.Matching, v.Total = page.Matching, page.Total
+	v.Warning = s.ops.MissingNote()
 	if page.Next != "" {
 		query := r.URL.Query()
 		query.Set("from", page.Next)
@@ -89,23 +94,40 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 	}
 }
 
-func (s *Server) listBuckets(ctx context.Context, v *clientsView, name, from string, caller ops.Caller) {
-	page, err := s.ops.Usage(ctx, caller, name, from, v.Previous)
-	if v.Policy = display.Readable(name); err != nil {
+// usageURL returns the link to a page of a policy's buckets.
+func usageURL(q ops.UsageQuery) string {
+	query := url.Values{"usage": {q.Name}}
+	if q.Previous {
+		query.Set("previous", "1")
+	}
+	if q.From != "" {
+		query.Set("from", q.From)
+	}
+	if q.Incomplete {
+		query.Set(adminapi.IncompleteParameter, "true")
+	}
+	return "/clients?" + query.Encode()
+}
+
+func (s *Server) listBuckets(ctx context.Context, v *clientsView, q ops.UsageQuery, caller ops.Caller) {
+	page, err := s.ops.Usage(ctx, caller, q)
+	if v.Policy = display.Readable(q.Name); err != nil {
 		v.Err = err.Error()
+		if ops.KindOf(err) == ops.Conflict {
+			q.Incomplete = true
+			v.Anyway = usageURL(q)
+		}
 		return
 	}
-	first := "/clients?usage=" + url.QueryEscape(name)
-	list := url.Values{"usage": {name}, "from": {page.Next}}
-	if v.Previous {
-		list.Set("previous", "1")
-		v.OtherWindow = first
-	} else if rule := s.ops.View().Get(name); rule != nil && policy.KeepsPrevious(rule.Spec) {
-		v.OtherWindow = first + "&previous=1"
+	if page.Warning != "" {
+		v.Warning = "Warning: " + page.Warning + "."
 	}
-	v.Partial = page.Next != "" || from != ""
-	if page.Next != "" {
-		v.Next = "/clients?" + list.Encode()
+	if rule := s.ops.View().Get(q.Name); q.Previous || rule != nil && policy.KeepsPrevious(rule.Spec) {
+		v.OtherWindow = usageURL(ops.UsageQuery{Name: q.Name, Previous: !q.Previous, Incomplete: q.Incomplete})
+	}
+	v.Partial = page.Next != "" || q.From != ""
+	if q.From = page.Next; q.From != "" {
+		v.Next = usageURL(q)
 	}
 	all := page.Usage
 	slices.SortFunc(all, func(a, b activity.Usage) int {

@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"unicode/utf8"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/yamldoc"
 	"github.com/rlserver/rlserver/internal/yield"
 )
@@ -31,7 +33,12 @@ func (s *Server) usagePage(w http.ResponseWriter, r *http.Request, previous bool
 			return problemf(http.StatusBadRequest, "above %v, got %q", err, text)
 		}
 	}
-	page, err := s.ops.Usage(r.Context(), s.caller(r), r.PathValue("name"), query.Get("from"), previous)
+	incomplete, err := boolParameter(r, adminapi.IncompleteParameter)
+	if err != nil {
+		return err
+	}
+	q := ops.UsageQuery{Name: r.PathValue("name"), From: query.Get("from"), Previous: previous, Incomplete: incomplete}
+	page, err := s.ops.Usage(r.Context(), s.caller(r), q)
 	if err != nil {
 		return err
 	}
@@ -56,6 +63,9 @@ func (s *Server) usagePage(w http.ResponseWriter, r *http.Request, previous bool
 	text := append(shown.Bytes(), ']')
 	if page.Next != "" {
 		text = yamldoc.AppendJSONString(append(text, `,"next":`...), page.Next)
+	}
+	if page.Warning != "" {
+		text = yamldoc.AppendJSONString(append(text, `,"warning":`...), page.Warning)
 	}
 	writeJSON(w, http.StatusOK, append(text, '}'))
 	return nil

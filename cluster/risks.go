@@ -21,6 +21,26 @@ func (n *forwarder) Risks() activity.Risks {
 // LacksCopy reports whether a slot is served without its earlier counts; see raftfsm.Gaps.LackCopy.
 func (n *forwarder) LacksCopy(slot uint16) bool { return n.log.View().Gaps(slot).LackCopy() }
 
+// Missing returns which slots lack a copy, as far as this node knows. Its type is internal and may change.
+func (n *forwarder) Missing() (missing activity.Missing) {
+	view := n.log.View()
+	for _, gaps := range view.AllGaps() {
+		if gaps.LackCopy() {
+			missing.Slots++
+		}
+	}
+	if missing.Slots == 0 {
+		return missing
+	}
+	for _, m := range view.Members() {
+		if awaitedFrom(view, m).All > 0 {
+			missing.Nodes = append(missing.Nodes, m.Name)
+			missing.Coming = missing.Coming || m.Epoch != 0
+		}
+	}
+	return missing
+}
+
 func awaitedFrom(view *raftfsm.View, m raftfsm.Member) activity.Awaited {
 	a := activity.Awaited{Node: m.Name}
 	for _, gaps := range view.AllGaps() {

@@ -17,6 +17,13 @@ type Awaited struct {
 	Last int // slots that go on from another copy, and may lack only the last changes
 }
 
+// Missing describes the slots that are served without their earlier counts.
+type Missing struct {
+	Slots  int
+	Nodes  []string // the names of the nodes that they await, sorted
+	Coming bool     // one of these nodes runs, so it is about to report its copies
+}
+
 // Zone says what the loss of a failure zone would take.
 type Zone struct {
 	Name       string

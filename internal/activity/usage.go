@@ -12,6 +12,8 @@ var (
 type UsagePage struct {
 	Usage []Usage `json:"usage"`          // may be empty, even if pages follow
 	Next  string  `json:"next,omitempty"` // the cursor of the next page; empty after the last
+
+	Warning string `json:"warning,omitempty"` // says which counts are missing
 }
 
 // Usage is how much of one bucket is used. Its numbers are those of RL.USAGE.

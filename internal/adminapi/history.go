@@ -55,4 +55,5 @@ type Undone struct {
 	EditList
 	Conflicts []string `json:"conflicts,omitempty"` // with these, only a forced undo makes the edits
 	Notes     []string `json:"notes,omitempty"`
+	Warning   string   `json:"warning,omitempty"` // says which counts are missing
 }

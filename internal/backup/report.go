@@ -40,9 +40,11 @@ type Report struct {
 
 	// Notes has a sentence for each policy, domain, client and grant that differs or is refused.
 	Notes []string `json:"notes,omitempty"`
+	// Warning says which counts were missing during the restore.
+	Warning string `json:"warning,omitempty"`
 }
 
-// Add adds the counts of other to r, but not its notes.
+// Add adds the counts of other to r, but neither its notes nor its warning.
 func (r *Report) Add(other *Report) {
 	r.Policies.Add(other.Policies)
 	r.Domains.Add(other.Domains)

@@ -102,12 +102,12 @@ func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	body, err := r.stream(ctx, q, r.passwords)
+	response, err := r.stream(ctx, q, r.passwords)
 	if err != nil {
 		return nil, err
 	}
-	defer body.Close() //nolint:errcheck // it was only read
-	text, err := io.ReadAll(io.LimitReader(body, maxResponse))
+	defer response.Body.Close() //nolint:errcheck // it was only read
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if err != nil {
 		return nil, r.unknownIf(q.changes, r.transportError(q, err))
 	}
@@ -115,7 +115,7 @@ func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
 }
 
 // stream is like doOnce, but has no timeout, and leaves it to the caller to read and close the body.
-func (r *adminClient) stream(ctx context.Context, q request, passwords []string) (io.ReadCloser, error) {
+func (r *adminClient) stream(ctx context.Context, q request, passwords []string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, q.method, r.endpoint(q)+"?"+q.query.Encode(), http.NoBody)
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (r *adminClient) stream(ctx context.Context, q request, passwords []string)
 	r.answered = true
 	succeeded := response.StatusCode == http.StatusOK || response.StatusCode == q.alsoOK
 	if succeeded && (q.wantType == "" || response.Header.Get("Content-Type") == q.wantType) {
-		return response.Body, nil
+		return response, nil
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read
 	switch {

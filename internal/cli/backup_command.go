@@ -8,11 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/snapshot"
@@ -21,7 +23,8 @@ import (
 const backupHelp = `Asks any node for the policies, Envoy domains, clients, grants and buckets of
 its whole cluster. Decisions go on. Only its owner can read FILE. It replaces
 an earlier backup only once it is complete. If a slot cannot be read, the
-command fails and leaves no file.
+command fails and leaves no file. So it does while slots have no copy, unless
+--incomplete is given.
 
 Example:
   rlserver backup limits.backup
@@ -31,16 +34,19 @@ func saveBackup(ctx context.Context, c *call) error {
 	if len(c.words) != 1 || c.words[0] == "" || c.words[0] == "-" {
 		return c.wrongArguments("the name of one file")
 	}
-	q := request{method: http.MethodGet, path: "/v1/backup", wantType: backup.MediaType}
+	q := request{method: http.MethodGet, path: "/v1/backup", query: c.withIncomplete(url.Values{}), wantType: backup.MediaType}
 	var saved tally
 	progress := newProgress(c.Stderr)
-	err := replaceBackup(c.words[0], func(file io.Writer) error {
-		return c.server.download(ctx, q, func(body io.Reader) error { return saved.copy(file, body, progress) })
+	var trailer http.Header
+	err := replaceBackup(c.words[0], func(file io.Writer) (err error) {
+		trailer, err = c.server.download(ctx, q, func(body io.Reader) error { return saved.copy(file, body, progress) })
+		return err
 	})
 	progress.clear()
 	if err != nil {
 		return fmt.Errorf("%w\n%s was not written", err, c.words[0])
 	}
+	c.warnIncomplete(trailer.Get(adminapi.WarningTrailer))
 	fmt.Fprintf(c.Stdout, "%s: %s\n", c.words[0], &saved)
 	return nil
 }
@@ -93,25 +99,26 @@ func checkReplaceable(path string) error {
 }
 
 // download passes the body of the response to use. --timeout limits each wait for data, not the whole.
-func (r *adminClient) download(ctx context.Context, q request, use func(io.Reader) error) error {
+func (r *adminClient) download(ctx context.Context, q request, use func(io.Reader) error) (trailer http.Header, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer silence.Stop()
-	body, err := r.stream(ctx, q, r.passwords)
+	response, err := r.stream(ctx, q, r.passwords)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer body.Close() //nolint:errcheck // it was only read
-	return use(readerFunc(func(b []byte) (int, error) {
+	defer response.Body.Close() //nolint:errcheck // it was only read
+	err = use(readerFunc(func(b []byte) (int, error) {
 		silence.Reset(r.timeout)
 		defer silence.Stop()
-		n, err := body.Read(b)
+		n, err := response.Body.Read(b)
 		if err != nil && !errors.Is(err, io.EOF) {
 			err = r.transportError(q, err)
 		}
 		return n, err
 	}))
+	return response.Trailer, err
 }
 
 type readerFunc func([]byte) (int, error)

@@ -8,9 +8,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/policy"
@@ -26,6 +28,9 @@ type call struct {
 	server  adminClient
 	json    bool
 	yes     bool
+
+	incomplete bool // go ahead while slots have no copy
+	warned     bool // that counts are missing
 }
 
 // execute does what the command's row in the table says.
@@ -42,6 +47,9 @@ func (c *call) execute(ctx context.Context) error {
 	}
 	if cmd.asks {
 		c.boolFlag(&c.yes, "yes", "do not ask on a terminal")
+	}
+	if cmd.exact {
+		c.boolFlag(&c.incomplete, adminapi.IncompleteParameter, "go ahead although slots have no copy, because nodes have failed")
 	}
 	run := cmd.define(c)
 	if !cmd.rawArgs {
@@ -147,6 +155,22 @@ func (c *call) report(err error) int {
 func (c *call) warn(prefix string, warnings []string) {
 	for _, warning := range warnings {
 		fmt.Fprintf(c.Stderr, "warning: %s%s\n", prefix, input.Visible(warning))
+	}
+}
+
+// withIncomplete adds --incomplete to a query.
+func (c *call) withIncomplete(query url.Values) url.Values {
+	if c.incomplete {
+		query.Set(adminapi.IncompleteParameter, "true")
+	}
+	return query
+}
+
+// warnIncomplete prints the server's first warning that counts are missing. warning may be empty.
+func (c *call) warnIncomplete(warning string) {
+	if warning != "" && !c.warned {
+		c.warned = true
+		c.warn("", []string{warning})
 	}
 }
 

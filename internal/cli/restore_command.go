@@ -24,6 +24,8 @@ const restoreHelp = `The whole backup is checked first. What is missing is added
 clients and grants that differ are named, and stay as they are. Of two copies
 of a bucket, the one with less left stays. Nothing is deleted, so a restore is
 safe under traffic, and can be repeated. A restored strict bucket starts empty.
+While slots have no copy, a restore with buckets is refused as a whole, unless
+--incomplete is given.
 
 Examples:
   rlserver restore --dry-run limits.backup
@@ -138,7 +140,7 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 		return errors.Join(checked.add(p), ctx.Err())
 	})
 	if err == nil {
-		err = x.send(ctx, nil) // finds out whether the server takes a restore, even if the backup is empty
+		err = x.probe(ctx, checked.buckets > 0 && x.restores(backup.KindBuckets))
 	}
 	if err == nil {
 		err = source(func(p backup.Part) error {
@@ -146,7 +148,7 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 				return nil
 			}
 			defer x.progress.show("restoring", &sent)
-			return errors.Join(x.send(ctx, &p), sent.add(p))
+			return errors.Join(x.send(ctx, p), sent.add(p))
 		})
 	}
 	x.progress.clear()
@@ -168,23 +170,33 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 	return err
 }
 
-// send sends a part, if any, as a backup of its own, and prints the server's notes.
-func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
+// probe finds out whether the server takes the restore, before anything changes. An empty part announces buckets.
+func (x *restoreRun) probe(ctx context.Context, buckets bool) error {
+	if buckets {
+		return x.put(ctx, request{}, backup.Part{Kind: backup.KindBuckets})
+	}
+	return x.put(ctx, request{})
+}
+
+// send restores one part. Buckets are not sent again, because the node itself waits for the owners of slots.
+func (x *restoreRun) send(ctx context.Context, p backup.Part) error {
+	return x.put(ctx, request{changes: !x.options.DryRun, retry: p.Kind != backup.KindBuckets}, p)
+}
+
+// put completes q, sends parts as a backup of their own, and prints the server's notes.
+func (x *restoreRun) put(ctx context.Context, q request, parts ...backup.Part) error {
 	var body bytes.Buffer
 	w := backup.NewWriter(&body, backup.Header{})
-	if p != nil {
-		w.Part(*p)
+	for _, p := range parts {
+		w.Part(p)
 	}
 	if err := w.End(); err != nil {
 		return err
 	}
-	q := request{
-		method: http.MethodPut, path: "/v1/restore",
-		query: url.Values{"force": {fmt.Sprint(x.options.Force)}, "dry_run": {fmt.Sprint(x.options.DryRun)}},
-		body:  body.Bytes(), bodyType: backup.MediaType, wantType: "application/json",
-		changes: p != nil && !x.options.DryRun,
-		retry:   p != nil && p.Kind != backup.KindBuckets, // the node itself waits for the owners of slots
-	}
+	q.method, q.path = http.MethodPut, "/v1/restore"
+	q.query = x.withIncomplete(url.Values{"force": {fmt.Sprint(x.options.Force)}, "dry_run": {fmt.Sprint(x.options.DryRun)}})
+	q.body, q.bodyType = body.Bytes(), backup.MediaType
+	q.wantType = "application/json"
 	response, err := x.server.do(ctx, q)
 	if err != nil {
 		return err
@@ -195,6 +207,7 @@ func (x *restoreRun) send(ctx context.Context, p *backup.Part) error {
 	}
 	x.result.Add(&report)
 	x.progress.clear()
+	x.warnIncomplete(report.Warning)
 	printLines(x.Stdout, report.Notes)
 	return nil
 }

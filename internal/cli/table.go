@@ -26,6 +26,7 @@ type command struct {
 
 	json        bool // it has --json, for call.show
 	asks        bool // it has --yes, for call.confirm
+	exact       bool // it has --incomplete, because it cannot be exact while slots have no copy
 	reassures   bool // an error with exit code 1 ends with "Nothing was changed"
 	rawArgs     bool // it parses all arguments itself, and returns flag.ErrHelp to have its help printed
 	plainErrors bool // its errors begin with "rlserver:", without its name
@@ -93,7 +94,7 @@ func commands() []*command { //nolint:funlen // a table
 		help: undoHelp, exits: writeExits, define: undo, check: want(1, "one ID from rlserver history"),
 		rights:    "undo needs the rights to see the change and to make its reverse",
 		ifUnknown: "The undo was sent and may have taken effect. Check with rlserver history",
-		json:      true, asks: true, reassures: true,
+		json:      true, asks: true, reassures: true, exact: true,
 	}, {
 		name: "policies", summary: "check, apply or export a policy file", help: policiesHelp, exits: writeExits,
 	}, {
@@ -154,14 +155,14 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "usage", args: "NAME", summary: "list how much each client has used of a limit",
 		help: usageHelp, exits: readExits, define: listUsage, check: want(1, "the name of one policy or shared bucket"),
-		rights: "usage needs the ACL category @read",
+		rights: "usage needs the ACL category @read", exact: true,
 	}, {
 		name: "backup", args: "FILE", summary: "save a whole cluster in one file",
-		help: backupHelp, exits: readExits, define: withoutFlags(saveBackup), rights: backupRights,
+		help: backupHelp, exits: readExits, define: withoutFlags(saveBackup), rights: backupRights, exact: true,
 	}, {
 		name: "restore", args: "FILE", summary: "load a backup into a running node or cluster",
 		help: restoreHelp, exits: restoreExits, define: restore,
-		rights: backupRights, ifUnknown: stoppedHalfway, reassures: true,
+		rights: backupRights, ifUnknown: stoppedHalfway, reassures: true, exact: true,
 	}, {
 		name: "inspect", args: "FILE", summary: "print a backup, snapshot or journal as text",
 		help: inspectHelp, define: withoutFlags(inspect), check: want(1, "the name of one file"),

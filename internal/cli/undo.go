@@ -16,7 +16,8 @@ const undoHelp = `It shows what it will do, asks on a terminal, and makes the re
 from rlserver history, all or none. That is a new change, which can be undone
 too. Within 24 hours, the counts of quotas and the billing dates also return.
 It refuses if something has changed again since, or cannot be restored, and says
-what --force would do. The default --timeout is 1m.
+what --force would do. While slots have no copy, an undo that moves counts needs
+--incomplete. The default --timeout is 1m.
 
 Examples:
   rlserver undo 17 --dry-run
@@ -41,19 +42,21 @@ func undo(c *call) action {
 			return err
 		}
 		var result adminapi.Undone
-		return c.show(ctx, postRequest(adminapi.UndoPath, nil, q), "edits", &result, func() {
+		err = c.show(ctx, postRequest(adminapi.UndoPath, c.withIncomplete(url.Values{}), q), "edits", &result, func() {
 			if result.ID == 0 {
 				fmt.Fprintln(c.Stdout, "Nothing was changed.")
 			} else {
 				fmt.Fprintf(c.Stdout, "Change %d is undone. The undo is change %d.\n", q.ID, result.ID)
 			}
 		})
+		c.warnIncomplete(result.Warning)
+		return err
 	}
 }
 
 // previewUndo shows the plan. It returns an error if the undo must not follow.
 func previewUndo(ctx context.Context, c *call, q adminapi.Undo, dryRun bool) (err error) {
-	preview := postRequest(adminapi.UndoPath, url.Values{"dry_run": {"true"}}, q)
+	preview := postRequest(adminapi.UndoPath, c.withIncomplete(url.Values{"dry_run": {"true"}}), q)
 	preview.changes = false
 	var plan adminapi.Undone
 	if !c.json || dryRun {
@@ -61,6 +64,7 @@ func previewUndo(ctx context.Context, c *call, q adminapi.Undo, dryRun bool) (er
 	} else if _, err = c.server.decode(ctx, preview, "edits", &plan); err == nil {
 		printUndo(c.Stderr, &plan) // the standard output is for the result
 	}
+	c.warnIncomplete(plan.Warning)
 	switch {
 	case err != nil:
 		return err

@@ -15,7 +15,8 @@ import (
 const usageHelp = `NAME is a policy or a shared bucket. If a policy shares its bucket, the clients
 of all its policies are listed. The list covers the whole cluster, is not
 sorted, and leaves out clients that have used nothing. If a node does not
-answer, the command fails, and what it has printed is incomplete.
+answer, the command fails, and what it has printed is incomplete. It also fails
+while slots have no copy, unless --incomplete is given.
 
 --previous needs fixed windows of a day or more. It lists each client's window
 before the current one, with the limit at its last charge and its dates in UTC.
@@ -44,7 +45,7 @@ func listUsage(c *call) action {
 		if err != nil {
 			return err
 		}
-		q := getRequest(path, url.Values{"above": {*above}})
+		q := getRequest(path, c.withIncomplete(url.Values{"above": {*above}}))
 		return c.server.copyUsage(ctx, q, list, out)
 	}
 }
@@ -84,5 +85,6 @@ func (r *adminClient) usagePage(ctx context.Context, q request, from string) (pa
 	if json.Unmarshal(response, &page) != nil || page.Usage == nil || page.Next != "" && page.Next == from {
 		return page, r.unexpectedResponse(q)
 	}
+	r.call.warnIncomplete(page.Warning)
 	return page, nil
 }

@@ -55,6 +55,9 @@ func scanRequest(op byte, from scanCursor, prefix string) []byte {
 
 // scan executes a scan. It continues through the following slots while this node serves them. It stops
 // within a slot only if that slot alone is too much work, so that most slots can move between two calls.
+//
+// It does not go on from slots with a copy into one without. The asker must find that slot's owner itself, so
+// it cannot read the slot without knowing of its takeover.
 func (f *ForwardedCall) scan(b []byte, op byte, body []byte) ([]byte, error) {
 	r := wire.NewReader(body)
 	at, prefix := readCursor(&r), r.Bytes()
@@ -71,9 +74,11 @@ func (f *ForwardedCall) scan(b []byte, op byte, body []byte) ([]byte, error) {
 		return b, fmt.Errorf("slot %d moved, or its owner restarted, while it was being listed", at.slot)
 	}
 	buckets := make([]byte, 0, scanWork*scanStepBytes/2)
+	lackedCopy := f.e.slotLacksCopy(at.slot)
 	for work := 0; ; {
 		steps := f.scanSlot(op, &at, prefix, &buckets)
-		if work += steps; work >= scanWork || at.done() || f.UseSlot(at.slot) != nil {
+		work += steps
+		if work >= scanWork || at.done() || f.UseSlot(at.slot) != nil || !lackedCopy && f.e.slotLacksCopy(at.slot) {
 			return append(at.append(b), buckets...), nil
 		}
 	}

@@ -137,7 +137,11 @@ func (n *Node) openOps() {
 
 		ListPrevious: n.engine.ListPrevious,
 	}
-	if n.member != nil {
+	if n.gateway != nil {
+		n.ops.Missing = n.gateway.Missing
+	} else {
+		n.ops.Missing = n.member.Missing
+		n.ops.CheckedBackups = slotstore.Backup{Members: n.member.Backups()}.Checked
 		n.ops.History = n.member.History()
 		n.ops.NoteReset = n.member.NoteReset
 		n.ops.Signed = func(origin history.Origin) ops.Stores {

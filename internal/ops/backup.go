@@ -12,27 +12,41 @@ import (
 )
 
 // Backup returns the function that writes a backup file of the named node's cluster. If that fails, the file
-// ends with the reason.
-func (c *Core) Backup(ctx context.Context, caller Caller, node string) (write func(io.Writer), _ error) {
+// ends with the reason. With incomplete, it goes ahead while slots have no copy, and returns a warning.
+func (c *Core) Backup(
+	ctx context.Context, caller Caller, node string, incomplete bool,
+) (write func(io.Writer) (warning string), _ error) {
 	if err := cmp.Or(caller.Check("rl.policy.list", "rl.client.list"), c.checkBackups(caller)); err != nil {
 		return nil, err
 	}
 	view, domains, err := c.latestSets(ctx)
-	return func(w io.Writer) {
+	if err != nil {
+		return nil, err
+	}
+	log := c.Log.With("user", display.Readable(caller.User), "addr", caller.Addr)
+	exact := c.exactness("the backup", incomplete)
+	if err := exact.await(ctx); err != nil {
+		log.Warn("a backup failed", "err", err, "audit", true)
+		return nil, err
+	}
+	return func(w io.Writer) string {
 		file := backup.NewWriter(w, backup.Header{Written: c.Now(), Node: node})
 		file.Replicated(view, domains)
-		err := c.Backups.Read(ctx, file.Buckets)
+		err := exact.backups().Read(ctx, file.Buckets)
 		if err == nil {
 			err = file.End()
 		}
-		log := c.Log.With("user", display.Readable(caller.User), "addr", caller.Addr)
-		if err != nil {
+		switch {
+		case err != nil:
 			file.Fail(err)
 			log.Warn("a backup failed", "err", err, "audit", true)
-			return
+		case exact.warning != "":
+			log.Warn("an incomplete backup was sent", "why", exact.warning, "audit", true)
+		default:
+			log.Info("a backup was sent", "audit", true)
 		}
-		log.Info("a backup was sent", "audit", true)
-	}, err
+		return exact.warning
+	}, nil
 }
 
 // checkBackups fails unless the caller and the node can read and write everything.

@@ -69,6 +69,11 @@ type Core struct {
 	// ListPrevious is ListUsage for the buckets that have a previous window.
 	ListPrevious func(ctx context.Context, name, from string) (activity.UsagePage, error)
 
+	// Missing returns the slots without a copy, as far as this node knows.
+	Missing func() activity.Missing
+	// CheckedBackups is Backups with steps that fail unless check succeeds.
+	CheckedBackups func(check func() error) backup.Cluster
+
 	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
 	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)
 

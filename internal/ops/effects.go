@@ -48,13 +48,15 @@ func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.
 	return all
 }
 
-// countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends.
+// countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends. The
+// count is not complete either while slots have no copy.
 func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {
+	exact := c.exactness("the count", true)
 	for from := ""; c.ListUsage != nil && ctx.Err() == nil; {
-		page, err := c.ListUsage(ctx, name, from)
+		page, err := exact.page(ctx, c.ListUsage, name, from)
 		n += len(page.Usage)
 		if from = page.Next; err != nil || from == "" {
-			return n, err == nil
+			return n, err == nil && page.Warning == ""
 		}
 	}
 	return n, false

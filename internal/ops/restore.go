@@ -13,18 +13,22 @@ import (
 
 const grantWrites = 128 // grants that are written at once; each is an entry of the Raft log
 
-// Restore loads a backup file. After a failure, some of it may have been restored.
-func (c *Core) Restore(ctx context.Context, caller Caller, file []byte, options backup.Options) (backup.Report, error) {
-	x := restorer{attempt: c.begin(caller, Restore), options: options}
+// Restore loads a backup file. After a failure, some of it may have been restored. Without incomplete, a file with
+// a part of buckets, even an empty one, is refused as a whole while slots have no copy.
+func (c *Core) Restore(
+	ctx context.Context, caller Caller, file []byte, options backup.Options, incomplete bool,
+) (backup.Report, error) {
+	x := restorer{attempt: c.begin(caller, Restore), options: options, exact: c.exactness("a restore of buckets", incomplete)}
 	x.dryRun = options.DryRun
 	x.joinWrites()
 	if err := cmp.Or(x.check(), c.checkBackups(caller)); err != nil {
 		return x.report, x.end(err)
 	}
-	if err := eachContents(file, func(*backup.Contents) error { return nil }); err != nil {
-		return x.report, x.end(errorf(Invalid, "the body cannot be restored: %w", err))
+	if err := x.checkFile(ctx, file); err != nil {
+		return x.report, x.end(err)
 	}
-	err := eachContents(file, func(part *backup.Contents) error { return x.restore(ctx, part) })
+	err := eachContents(file, func(_ backup.Kind, part *backup.Contents) error { return x.restore(ctx, part) })
+	x.report.Warning = x.exact.warning
 	total := x.report.Total()
 	if err != nil {
 		err = &Error{OutcomeUnknown, err}
@@ -32,10 +36,11 @@ func (c *Core) Restore(ctx context.Context, caller Caller, file []byte, options 
 		return x.report, nil
 	}
 	x.add("force", options.Force, "added", total.Added, "replaced", total.Replaced)
+	x.addWarning(x.report.Warning)
 	return x.report, x.end(err)
 }
 
-func eachContents(file []byte, use func(*backup.Contents) error) error {
+func eachContents(file []byte, use func(backup.Kind, *backup.Contents) error) error {
 	r, err := backup.NewReader(bytes.NewReader(file))
 	if err != nil {
 		return err
@@ -45,7 +50,7 @@ func eachContents(file []byte, use func(*backup.Contents) error) error {
 		if err != nil {
 			return err
 		}
-		return use(c)
+		return use(p.Kind, c)
 	})
 }
 
@@ -54,12 +59,32 @@ type restorer struct {
 	*attempt
 
 	options backup.Options
+	exact   *exactness
 	report  backup.Report
+}
+
+// checkFile fails if the file is damaged, or if its buckets cannot be restored now.
+func (x *restorer) checkFile(ctx context.Context, file []byte) error {
+	var hasBuckets bool
+	err := eachContents(file, func(kind backup.Kind, _ *backup.Contents) error {
+		hasBuckets = hasBuckets || kind == backup.KindBuckets
+		return nil
+	})
+	if err != nil {
+		return errorf(Invalid, "the body cannot be restored: %w", err)
+	}
+	if !hasBuckets {
+		return nil
+	}
+	if _, err := Wait(ctx, x.core.Policies.Latest); err != nil { // this node then knows every takeover
+		return err
+	}
+	return x.exact.await(ctx)
 }
 
 func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	for _, chunk := range c.Chunks {
-		if err := x.core.Backups.Restore(ctx, chunk, x.options, &x.report); err != nil {
+		if err := x.exact.backups().Restore(ctx, chunk, x.options, &x.report); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,9 @@ func (q *inquiry) explanation() adminapi.Explanation {
 		e.Rows = append(e.Rows, q.describe(&q.rows[i]))
 	}
 	q.noteMissingRecord(&e)
+	if note := q.core.MissingNote(); note != "" {
+		e.Notes = append(e.Notes, note)
+	}
 	if q.kind != kindRange {
 		e.Record = recordRows(q.view.Records(), q.client(), q.now)
 	}

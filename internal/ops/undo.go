@@ -13,8 +13,10 @@ import (
 const linesOfUndo = 20
 
 // Undo makes the reverse of a change as a new change, all or none. A conflict is an error, unless the undo is
-// forced or a dry run.
-func (c *Core) Undo(ctx context.Context, caller Caller, q adminapi.Undo, dryRun bool) (_ adminapi.Undone, err error) {
+// forced or a dry run. Without incomplete, an undo that moves counts is refused while slots have no copy.
+func (c *Core) Undo(
+	ctx context.Context, caller Caller, q adminapi.Undo, dryRun, incomplete bool,
+) (_ adminapi.Undone, err error) {
 	a := c.begin(caller, Undo)
 	a.dryRun = dryRun
 	a.add("change", q.ID, "force", q.Force)
@@ -24,6 +26,14 @@ func (c *Core) Undo(ctx context.Context, caller Caller, q adminapi.Undo, dryRun 
 		return adminapi.Undone{}, err
 	}
 	result := showPlan(of, plan)
+	if plan.MovesCounts {
+		exact := c.exactness("an undo that moves counts", incomplete)
+		if err := exact.await(ctx); err != nil {
+			return adminapi.Undone{}, err
+		}
+		result.Warning = exact.warning
+		a.addWarning(result.Warning)
+	}
 	switch {
 	case dryRun:
 		_, err = c.History.View().Apply(plan.Edits, 0, c.Now())

@@ -10,21 +10,30 @@ import (
 	"github.com/rlserver/rlserver/internal/display"
 )
 
-// Usage returns a page of the used buckets of a policy or a shared bucket that the caller sees. from is "" or
-// the Next of a page. With previous, they are those that were used in their previous window.
-func (c *Core) Usage(ctx context.Context, caller Caller, name, from string, previous bool) (activity.UsagePage, error) {
+// UsageQuery selects a page of usage.
+type UsageQuery struct {
+	Name       string // of a policy or a shared bucket
+	From       string // "" or the Next of a page
+	Previous   bool   // list the buckets that were used in their previous window
+	Incomplete bool   // go ahead while slots have no copy
+}
+
+// Usage returns a page of the used buckets that the caller sees.
+func (c *Core) Usage(ctx context.Context, caller Caller, q UsageQuery) (activity.UsagePage, error) {
 	if err := caller.Check("rl.usage"); err != nil {
 		return activity.UsagePage{}, err
 	}
 	list := c.ListUsage
-	if previous {
+	if q.Previous {
 		list = c.ListPrevious
 	}
 	if list == nil {
 		return activity.UsagePage{}, errorf(NotFound, "this server has no such list")
 	}
-	page, err := list(ctx, name, from)
+	page, err := c.exactness("the list", q.Incomplete).page(ctx, list, q.Name, q.From)
 	switch {
+	case KindOf(err) == Conflict:
+		return page, err
 	case errors.Is(err, activity.ErrNoBuckets):
 		return page, &Error{NotFound, err}
 	case errors.Is(err, activity.ErrCursor):

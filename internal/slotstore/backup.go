@@ -32,30 +32,70 @@ type Members interface {
 	Call(ctx context.Context, id string, request []byte) (reply []byte, err error)
 }
 
+// Checked returns a Backup whose steps are repeated, and then fail, while check returns an error.
+func (b Backup) Checked(check func() error) backup.Cluster {
+	return Backup{checkedMembers{b.Members, check}}
+}
+
+type checkedMembers struct {
+	Members
+
+	check func() error
+}
+
+// Call implements Members. The owner is chosen before the check, so the check knows the takeover that made it
+// the owner. What was read is checked again, for the other slots in the reply.
+func (m checkedMembers) Call(ctx context.Context, id string, request []byte) ([]byte, error) {
+	if err := m.check(); err != nil {
+		return nil, err
+	}
+	reply, err := m.Members.Call(ctx, id, request)
+	if err == nil && request[0] == stepRead {
+		err = m.check()
+	}
+	return reply, err
+}
+
 // Read passes all buckets to use, in chunks and by ascending slot. It fails if a slot cannot be read.
 // A bucket that exists throughout is passed once, or twice if its slot moves while it is being read.
 func (b Backup) Read(ctx context.Context, use func(chunk []byte) error) error {
 	for at := (cursor{}); at.slot < state.Slots; {
-		var reply []byte
+		var chunk []byte
 		err := persist(ctx, func() (err error) {
-			reply, err = b.Call(ctx, b.Owner(at.slot), at.append([]byte{stepRead}))
+			chunk, at, err = b.readStep(ctx, at)
 			return err
 		})
 		if err != nil {
 			return fmt.Errorf("slot %d cannot be read: %w", at.slot, err)
 		}
-		r := wire.NewReader(reply)
-		if at = readCursor(&r); r.Err() != nil {
-			return fmt.Errorf("a member's reply cannot be decoded: %w", r.Err())
-		}
-		if r.Len() == 0 {
+		if len(chunk) == 0 {
 			continue
 		}
-		if err := use(r.Rest()); err != nil {
+		if err := use(chunk); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// readStep returns the next chunk, which may be empty. After an error, next is at.
+func (b Backup) readStep(ctx context.Context, at cursor) (chunk []byte, next cursor, _ error) {
+	owner := b.Owner(at.slot)
+	reply, err := b.Call(ctx, owner, at.append([]byte{stepRead}))
+	if err != nil {
+		return nil, at, err
+	}
+	r := wire.NewReader(reply)
+	if next = readCursor(&r); r.Err() != nil {
+		return nil, at, fmt.Errorf("a member's reply cannot be decoded: %w", r.Err())
+	}
+	// The owner goes on through all slots that it serves, also if this node has yet to learn of their takeover.
+	for slot := at.slot; slot < next.slot; slot++ {
+		if b.Owner(slot) != owner {
+			return nil, at, fmt.Errorf("slot %d has changed its owner", slot)
+		}
+	}
+	return r.Rest(), next, nil
 }
 
 // Restore merges a chunk into the cluster's buckets, and adds the outcomes to report. Each owner gets the

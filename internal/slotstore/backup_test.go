@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rlserver/rlserver/internal/backup"
 	"github.com/rlserver/rlserver/limit"
@@ -153,4 +154,41 @@ func TestRestoreReportsWhatItCannotStore(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+// lateMembers learns only after its second call that slot 3 has gone from b to a.
+type lateMembers struct {
+	*testMembers
+	calls int
+}
+
+func (m *lateMembers) Owner(slot uint16) string {
+	if slot == 3 && m.calls < 2 {
+		return "b"
+	}
+	return m.testMembers.Owner(slot)
+}
+
+func (m *lateMembers) Call(ctx context.Context, id string, request []byte) ([]byte, error) {
+	m.calls++
+	return m.testMembers.Call(ctx, id, request)
+}
+
+// The first reply has slot 3, although the asker does not know yet that it has no copy.
+func TestBackupThroughALaggingNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &lateMembers{testMembers: newTestMembers(t, 1<<20)}
+		m.moved[3] = "a"
+		errNoCopy := errors.New("no copy")
+		check := func() error {
+			if m.Owner(3) == "a" {
+				return errNoCopy
+			}
+			return nil
+		}
+		err := Backup{m}.Checked(check).Read(t.Context(), func([]byte) error { return nil })
+		if !errors.Is(err, errNoCopy) || !strings.HasPrefix(err.Error(), "slot 0 ") {
+			t.Errorf("got %v, want a refusal of the first step", err)
+		}
+	})
 }
