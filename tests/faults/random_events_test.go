@@ -2,6 +2,9 @@ package faults_test
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -11,58 +14,149 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// drawEvent causes one event. Those that repair are listed more than once, so that the cluster has a
+// eventKind is something that a run draws. do reports whether the cluster has accepted it.
+type eventKind struct {
+	name   string
+	weight int
+	do     func() bool
+}
+
+// deck returns each kind as often as its weight says, in a random order.
+func deck(random *rand.Rand, kinds []eventKind) (cards []eventKind) {
+	for _, k := range kinds {
+		cards = append(cards, slices.Repeat([]eventKind{k}, k.weight)...)
+	}
+	return shuffled(random, cards)
+}
+
+// faults returns the events that no cluster can refuse. Those that repair weigh more, so that the cluster has a
 // majority for most of the time. No draw depends on what the cluster does.
-func (r *randomRun) drawEvent() {
-	pick(r, []func(){
-		r.cutLink, r.isolateNode, r.partition, r.delayLinks, r.healLinks, r.healLinks, r.healLinks,
-		r.crashNode, r.bounceNode, r.crashAll, r.stopNode, r.restartAll, r.restartAll,
-		r.addNode, r.drainNode, r.removeNode, r.moveSlots,
-	})()
+func (r *randomRun) faults() []eventKind {
+	fault := func(name string, weight int, cause func()) eventKind {
+		return eventKind{name, weight, func() bool {
+			cause()
+			return true
+		}}
+	}
+	return []eventKind{
+		fault("cut a link", 1, r.cutLink),
+		fault("isolate a node", 1, r.isolateNode),
+		fault("partition", 1, r.partition),
+		fault("delay the links", 1, r.delayLinks),
+		fault("heal the links", 6, r.healLinks),
+		fault("crash a node", 2, r.crashNode),
+		fault("crash and restart a node", 2, r.bounceNode),
+		fault("crash two nodes", 4, r.crashTwo),
+		fault("crash all nodes", 1, r.crashAll),
+		fault("stop a node", 2, r.stopNode),
+		fault("stop the gateway", 2, r.stopGateway),
+		fault("restart the nodes", 5, r.restartAll),
+		fault("add a node", 1, r.addNode),
+	}
+}
+
+// commands returns the events that are drawn among the faults, but can be refused.
+func (r *randomRun) commands() []eventKind {
+	return []eventKind{
+		{"flood", 2, r.flood},
+		{"move slots", 1, r.moveSlots},
+		{"drain a node", 1, r.drainNode},
+		{"remove a node", 1, r.removeNode},
+	}
+}
+
+// spoilLinks notes that some link is bad from now on.
+func (r *randomRun) spoilLinks() {
+	r.history.record(func() { r.history.badLinks = append(r.history.badLinks, period{time.Now(), never()}) })
 }
 
 func (r *randomRun) cutLink() {
-	from := pick(r, r.processes())
-	to := pick(r, r.Others(from))
+	from := pick(r.random, r.processes())
+	to := pick(r.random, r.Others(from))
 	r.note("cut the link from %s to %s", from.Name, to.Name)
+	r.spoilLinks()
 	cut(r.t, to, from)
 }
 
 // isolateNode leaves the gateway connected, so that it may ask an outdated owner.
 func (r *randomRun) isolateNode() {
-	n := pick(r, r.Nodes)
+	n := pick(r.random, r.Nodes)
 	r.note("isolate %s", n.Name)
+	r.spoilLinks()
 	r.isolate(r.t, n)
 }
 
 func (r *randomRun) partition() {
-	all := r.processes()
-	r.random.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
+	all := shuffled(r.random, r.processes())
 	r.note("cut %s and %s off from the others", all[0].Name, all[1].Name)
+	r.spoilLinks()
 	for _, n := range all[:2] {
 		n.Isolate(r.t, all[2:]...)
 	}
 }
 
 func (r *randomRun) delayLinks() {
-	longest := pick(r, []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second})
+	longest := pick(r.random, []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second})
 	r.note("delay each link by up to %s", longest)
+	r.spoilLinks()
 	r.delayAll(r.t, func() time.Duration { return 1 + time.Duration(r.random.Int64N(int64(longest))) })
 }
 
 func (r *randomRun) healLinks() {
 	r.note("heal all links")
 	r.heal(r.t)
+	r.history.record(func() {
+		for i, bad := range r.history.badLinks {
+			r.history.badLinks[i].to = earlier(bad.to, time.Now())
+		}
+	})
 }
 
-func (r *randomRun) crashNode() { r.end(pick(r, r.Nodes), syscall.SIGKILL) }
-func (r *randomRun) stopNode()  { r.end(pick(r, r.Nodes), syscall.SIGTERM) }
+func (r *randomRun) crashNode() { r.end(pick(r.random, r.Nodes), syscall.SIGKILL) }
+func (r *randomRun) stopNode()  { r.end(pick(r.random, r.Nodes), syscall.SIGTERM) }
 
 // bounceNode restarts a node before others take its slots over.
 func (r *randomRun) bounceNode() {
-	n := pick(r, r.Nodes)
+	n := pick(r.random, r.Nodes)
 	r.end(n, syscall.SIGKILL)
 	r.restart(n)
+}
+
+// crashTwo lets two nodes of a whole cluster die at once. Three nodes lose their majority. Of five, the others
+// take over, and some slots have no copy, so two voters are never chosen there.
+func (r *randomRun) crashTwo() {
+	r.healLinks()
+	r.restartAll()
+	r.awaitSurvey()
+	all := shuffled(r.random, r.wanted())
+	list, _ := r.send(all[0], "RL.NODE.LIST") // after an error, any two die
+	second := slices.IndexFunc(all[1:], func(n *harness.Node) bool {
+		role := regexp.MustCompile(`name ` + n.Name + ` .*? role (\w+)`).FindStringSubmatch(list)
+		return role != nil && role[1] == "nonvoter"
+	})
+	r.end(all[0], syscall.SIGKILL)
+	r.end(all[1+max(second, 0)], syscall.SIGKILL)
+	<-time.After(4*time.Second + time.Duration(r.random.Int64N(int64(3*time.Second))))
+}
+
+// awaitSurvey waits a few seconds at most until all slots are served and replicated.
+func (r *randomRun) awaitSurvey() {
+	begun := time.Now()
+	for found := never(); found.Equal(never()) && time.Since(begun) < 5*time.Second; {
+		<-time.After(surveyEvery)
+		r.history.record(func() { found = r.history.completeAfter(begun) })
+	}
+}
+
+// stopGateway often meets a takeover, during which the gateway has unpaid units. It is started again when it has ended.
+func (r *randomRun) stopGateway() {
+	if r.random.IntN(2) == 0 {
+		r.crashNode()
+		<-time.After(time.Second)
+	}
+	r.end(r.gateway, syscall.SIGTERM)
+	r.restart(r.gateway)
+	r.gateway.Addr, r.gateway.AdminAddr, r.gatewayStart = clientAddr(r.gateway), adminAddr(r.gateway), time.Now()
 }
 
 func (r *randomRun) crashAll() {
@@ -77,19 +171,37 @@ func (r *randomRun) crashAll() {
 
 // end sends a signal to a node, which must not have ended by itself.
 func (r *randomRun) end(n *harness.Node, sig syscall.Signal) {
-	select {
-	case <-n.Exited:
-		if !r.down[n] && (!r.unwanted[n] || !strings.Contains(fmt.Sprint(n.Err), "was removed")) {
-			r.t.Errorf("%s has ended by itself: %v", n.Name, n.Err)
-		}
-	default:
+	if isClosed(n.Exited) && !r.down[n] && (!r.unwanted[n] || !strings.Contains(fmt.Sprint(n.Err), "was removed")) {
+		r.t.Errorf("%s has ended by itself: %v", n.Name, n.Err)
 	}
 	r.note("%s is %s", n.Name, sig)
-	if sig == syscall.SIGKILL {
-		r.crashes = append(r.crashes, time.Now())
-	}
+	now, exited := time.Now(), n.Exited
+	r.history.record(func() {
+		if n != r.gateway && !r.down[n] {
+			r.history.absences = append(r.history.absences, stay{period{now, never()}, n.Name})
+		}
+		if sig == syscall.SIGKILL && !isClosed(exited) {
+			r.history.crashes = append(r.history.crashes, stay{instant(now), n.Name})
+		}
+	})
+	r.traffic.running.Go(func() {
+		select {
+		case <-exited:
+		case <-time.After(drainTimeout - time.Millisecond):
+			r.history.record(func() { r.history.longStops = append(r.history.longStops, stay{period{now, time.Now()}, n.Name}) })
+		}
+	})
 	n.Signal(r.t, sig)
 	r.down[n] = true
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 func (r *randomRun) restartAll() {
@@ -105,38 +217,80 @@ func (r *randomRun) restart(n *harness.Node) {
 	r.note("restart %s", n.Name)
 	n.Start(r.t)
 	r.down[n] = false
+	r.history.record(func() {
+		for i, away := range r.history.absences {
+			if away.node == n.Name {
+				r.history.absences[i].to = earlier(away.to, time.Now().Add(reconnectsWithin))
+			}
+		}
+	})
 }
 
 func (r *randomRun) addNode() {
 	n := harness.NewNode(r.t, fmt.Sprint("n", len(r.Nodes)+1)).RecordServed(r.served)
 	n.Host, n.Flags = servertest.Network(r.t).NewAddr(), r.joinFlags()
 	r.note("add %s", n.Name)
-	r.Nodes = append(r.Nodes, n.Start(r.t))
+	n.Start(r.t)
+	r.history.record(func() { r.Nodes = append(r.Nodes, n) })
 	r.traffic.askThrough(n)
+	r.keepBusy(n)
 }
 
-func (r *randomRun) drainNode() { r.operate("RL.NODE.DRAIN " + pick(r, r.Nodes).Name) }
+// flood fills the memory of all nodes with visitors who use up their day. Long names make that cheap, and short
+// ones take the rest.
+func (r *randomRun) flood() bool {
+	n := pick(r.random, r.processes())
+	r.note("flood through %s", n.Name)
+	r.history.record(func() { r.history.flooded = earlier(r.history.flooded, time.Now()) })
+	var visits []string
+	for _, length := range []int{longestName, 16} {
+		for range len(r.Nodes) * maxMemory / longestName {
+			visits = append(visits, fmt.Sprintf("RL.CHECK %0*x TIER visitor COST 5", length, r.random.Uint64()))
+		}
+	}
+	for part := range slices.Chunk(visits, 200) {
+		if _, err := exchange(r.t, n, part...); err != nil {
+			return false
+		}
+	}
+	return slices.ContainsFunc(r.Nodes, func(n *harness.Node) bool {
+		info, _ := r.send(n, "INFO stats") // a node that is down has evicted nothing
+		return harness.NumberAfter(info, "evicted_keys:") > 0
+	})
+}
+
+func (r *randomRun) drainNode() bool {
+	return r.operate("RL.NODE.DRAIN " + pick(r.random, r.wanted()).Name)
+}
 
 // removeNode keeps at least three members.
-func (r *randomRun) removeNode() {
+func (r *randomRun) removeNode() bool {
 	if len(r.wanted()) == 3 {
 		r.addNode()
 		r.pause()
 	}
-	n := pick(r, r.wanted())
+	n := pick(r.random, r.wanted())
 	r.unwanted[n] = true
-	r.operate("RL.NODE.REMOVE " + n.Name)
+	return r.operate("RL.NODE.REMOVE " + n.Name)
 }
 
-func (r *randomRun) moveSlots() {
+func (r *randomRun) moveSlots() bool {
 	const count = state.Slots / 4
 	first := r.random.IntN(state.Slots - count)
-	r.operate(fmt.Sprintf("RL.SLOT.MOVE %d %d %s", first, first+count, pick(r, r.Nodes).Name))
+	return r.operate(fmt.Sprintf("RL.SLOT.MOVE %d %d %s", first, first+count, pick(r.random, r.wanted()).Name))
 }
 
-// operate sends an operator's command, which may fail. It does not wait, so that the next event can disturb it.
-func (r *randomRun) operate(command string) {
-	n := pick(r, r.wanted())
+// operate sends an operator's command, and reports whether it was not refused at once. Unless the cluster has
+// healed, it does not wait for the end, so that the next event can disturb it.
+func (r *randomRun) operate(command string) bool {
+	n := pick(r.random, r.wanted())
 	r.note("%s through %s", command, n.Name)
-	r.traffic.running.Go(func() { _, _ = r.send(n, command) })
+	accepted := make(chan bool, 1)
+	r.traffic.running.Go(func() { accepted <- outcomeOf(exchange(r.t, n, command)) == executed })
+	select {
+	case ok := <-accepted:
+		return ok
+	case <-time.After(time.Millisecond):
+		return !r.healed || <-accepted
+	}
 }

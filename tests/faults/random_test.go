@@ -17,13 +17,19 @@ import (
 
 const (
 	seedCount    = "RLSERVER_TEST_SEEDS" // how many seeds TestRandomFaults runs, from RLSERVER_TEST_SEED on
-	eventsPerRun = 10
+	eventsPerRun = 8
 	healsWithin  = time.Minute
+	surveyEvery  = 400 * time.Millisecond
+
+	maxMemory    = 1 << 20 // the least that a node accepts
+	longestName  = 4000
+	drainTimeout = 10 * time.Second
 )
 
-// TestRandomFaults draws faults and changes of members for a simulated cluster under traffic: of three
-// nodes for an odd seed, and of five for an even one. No slot may have two owners, no strict limit may be
-// exceeded, no acknowledged write may be lost, no count may be lost or doubled, and the cluster must heal.
+// TestRandomFaults draws faults and changes of members for a simulated cluster: of three nodes for an odd seed, and
+// of five for an even one. Meanwhile clients ask for limits, and an office changes their quotas. No slot may have two
+// owners, no strict limit may be exceeded, no acknowledged write may be lost, every count must be within the
+// bounds of the ledger, and the cluster must heal.
 //
 // A seed fixes the draws, but neither Raft's timeouts nor the order of goroutines, so a failure may need
 // -count to show again.
@@ -35,21 +41,12 @@ func TestRandomFaults(t *testing.T) {
 		}
 		return n
 	}
-	first := number(soakSeed, "1")
+	first, results := number(soakSeed, "1"), newResults()
+	t.Cleanup(func() { results.check(t) })
 	for i := range number(seedCount, "3") {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 			t.Parallel()
-			servertest.Simulate(t, func(t *testing.T) {
-				r := newRandomRun(t, first+i)
-				for range eventsPerRun {
-					r.pause()
-					r.drawEvent()
-				}
-				r.pause()
-				members := r.repair()
-				r.traffic.stopAndCheck(append(members, r.gateway))
-				r.traffic.checkCounts(members[0], r.crashes, len(members) == len(r.Nodes))
-			})
+			servertest.Simulate(t, func(t *testing.T) { newRandomRun(t, first+i, results).run(i == 0) })
 		})
 	}
 }
@@ -60,19 +57,27 @@ type randomRun struct {
 
 	t       *testing.T
 	random  *rand.Rand
+	flags   []string // of every node and the gateway
 	gateway *harness.Node
 	traffic *traffic
+	office  *office
+
+	ledger  quotaLedger
+	history history // its lock also guards events, and Nodes against other goroutines
 	events  []string
-	crashes []time.Time
+	results *results
+	healed  bool
+
+	gatewayStart time.Time // of its present process
 
 	down     map[*harness.Node]bool // crashed, or told to stop
 	unwanted map[*harness.Node]bool // its removal was asked for, with whatever result
 }
 
-func newRandomRun(t *testing.T, seed uint64) *randomRun {
+func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 	t.Helper()
 	r := &randomRun{
-		t: t, random: rand.New(rand.NewPCG(seed, 1)),
+		t: t, random: rand.New(rand.NewPCG(seed, 1)), results: results, history: history{flooded: never()},
 		down: map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{},
 	}
 	t.Cleanup(func() {
@@ -80,9 +85,103 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 			t.Logf("%s=%d %s=1 draws these events:\n%s", soakSeed, seed, seedCount, strings.Join(r.events, "\n"))
 		}
 	})
-	r.testCluster, r.gateway = newClusterWithGateway(t, 5-2*int(seed%2))
-	r.traffic = startTraffic(t, r.processes())
+	r.flags = []string{
+		"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32)),
+		"--max-memory", fmt.Sprint(maxMemory), "--max-key", fmt.Sprint(longestName), "--drain-timeout", drainTimeout.String(),
+	}
+	r.testCluster = newTestClusterOf(t, 5-2*int(seed%2), nil, r.flags...)
+	r.gateway = &harness.Node{Name: "gateway", Dir: t.TempDir(), Host: r.Nodes[0].Host + "00"}
+	r.gateway.Flags = append(r.joinFlags(), "--role", "gateway")
+	r.gateway.Start(t).ExpectReady(t)
+	r.office = openOffice(r, seed)
 	return r
+}
+
+// run causes the events, heals the cluster, and checks it. A tour then does everything once that can be refused.
+func (r *randomRun) run(withTour bool) {
+	r.traffic = startTraffic(r.t, r.processes())
+	r.traffic.every(surveyEvery, r.survey)
+	for _, n := range r.processes() {
+		r.keepBusy(n)
+	}
+	r.keepGreedy(r.Nodes[0])
+	<-time.After(unsaved)
+	if !r.office.backup() {
+		r.t.Fatal("the first backup has failed")
+	}
+	r.office.work()
+	for _, event := range deck(r.random, append(r.faults(), r.commands()...))[:eventsPerRun] {
+		r.pause()
+		r.do(event)
+	}
+	r.pause()
+	members := r.repair()
+	r.traffic.stopAndCheck(append(members, r.gateway))
+	r.healed = true
+	r.readHealed(members)
+	r.expectNoDebt(members[0])
+	r.expectOutcomes()
+	resets, ok := r.office.changes(members[0], "--kind", "bucket")
+	if !ok {
+		r.t.Error("the healed cluster has no history")
+	}
+	listed := time.Now()
+	if withTour {
+		r.tour(members)
+	}
+	r.history.served = harness.ReadServed(r.t, r.served)
+	r.office.expectResetsRecorded(resets, listed)
+	wrong := r.ledger.audit(&r.history, r.results)
+	if len(wrong) > 0 {
+		slices.SortFunc(wrong, func(a, b string) int { return len(a) - len(b) })
+		r.t.Errorf("%d accounts are wrong, such as these:\n%s", len(wrong), strings.Join(wrong[:min(len(wrong), 3)], "\n"))
+	}
+}
+
+// readHealed undoes the remaining mistakes, and reads all accounts when every unit has arrived.
+func (r *randomRun) readHealed(members []*harness.Node) {
+	for _, n := range r.Nodes {
+		if !slices.Contains(members, n) {
+			r.history.removed = append(r.history.removed, n.Name)
+		}
+	}
+	r.office.entrances = append(slices.Clone(members), r.gateway)
+	r.office.undoAll(members[0])
+	<-time.After(time.Second) // nodes send unpaid units four times per second
+	r.survey()
+	r.office.readAll(members[0])
+}
+
+// tour shows that the healed cluster accepts each kind of event, however few the seeds are.
+func (r *randomRun) tour(members []*harness.Node) {
+	accept := func(kinds []eventKind) {
+		for _, kind := range kinds {
+			if <-time.After(time.Millisecond); !kind.do() {
+				r.t.Errorf("the healed cluster refuses the event %q", kind.name)
+			}
+		}
+	}
+	clear(r.office.reserved) // or all customers may have a reservation already
+	accept(r.office.operations())
+	r.readHealed(members)
+	accept(r.commands())
+}
+
+// do causes an event, and counts it.
+func (r *randomRun) do(kind eventKind) { r.results.countEvent(kind.name, kind.do()) }
+
+func (r *randomRun) survey() {
+	var nodes []*harness.Node
+	r.history.record(func() { nodes = r.Nodes })
+	r.history.survey(r.t, nodes)
+}
+
+// keepBusy starts a client that charges the busy accounts through one node, even if that is cut off.
+func (r *randomRun) keepBusy(n *harness.Node) {
+	busy := slices.DeleteFunc(slices.Clone(r.ledger.accounts), func(a *account) bool { return !a.plan.busy })
+	r.traffic.every(430*time.Millisecond, func() {
+		r.ask(n, busy, func(a *account) (string, *entry) { return chargeOf(a, 1) })
+	})
 }
 
 func (r *randomRun) processes() []*harness.Node { return append(slices.Clone(r.Nodes), r.gateway) }
@@ -92,26 +191,32 @@ func (r *randomRun) joinFlags() []string {
 	for _, n := range r.Nodes {
 		buses = append(buses, n.Host+":17379")
 	}
-	return append(slices.Clone(r.gateway.Flags), "--join", strings.Join(buses, ","))
+	return append(slices.Clone(r.flags), "--join", strings.Join(buses, ","))
 }
 
 func (r *randomRun) note(format string, args ...any) {
-	r.events = append(r.events, time.Now().UTC().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
+	r.history.record(func() { r.events = append(r.events, clockTime(time.Now())+" "+fmt.Sprintf(format, args...)) })
 }
 
 // pause lets the next event fall into a handover, an election, a takeover or the move of a vote.
 func (r *randomRun) pause() {
-	longest := pick(r, []time.Duration{20 * time.Millisecond, time.Second / 2, 2 * time.Second, 2 * time.Second, 8 * time.Second})
+	longest := pick(r.random, []time.Duration{20 * time.Millisecond, time.Second / 2, 2 * time.Second, 2 * time.Second, 8 * time.Second})
 	<-time.After(time.Duration(r.random.Int64N(int64(longest))))
 }
 
-func pick[T any](r *randomRun, all []T) T { return all[r.random.IntN(len(all))] }
+func pick[T any](random *rand.Rand, all []T) T { return all[random.IntN(len(all))] }
+
+func shuffled[T any](random *rand.Rand, all []T) []T {
+	all = slices.Clone(all)
+	random.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
+	return all
+}
 
 // repair ends all faults, waits until the cluster has healed, and returns its members.
 func (r *randomRun) repair() (members []*harness.Node) {
 	r.healLinks()
 	r.restartAll()
-	<-time.After(2 * harness.WriteBound) // a command that a cut has held back may still take effect
+	<-time.After(time.Until(r.history.linksGoodFrom(time.Now()))) // a command that a cut has held back may still take effect
 	for begun := time.Now(); ; <-time.After(time.Second / 2) {
 		members, flaw := r.inspect()
 		if flaw == "" {

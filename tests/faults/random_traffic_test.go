@@ -29,19 +29,17 @@ func strictLimits() []strictLimit {
 
 const clientsPerLimit = 5
 
-// traffic asks for strict and counted limits through every node, and writes policies, records and grants.
+// traffic asks for strict limits through every node, and writes policies, records and grants.
 type traffic struct {
 	t       *testing.T
 	stopped <-chan struct{}
 	stop    func()
 	running sync.WaitGroup
 	checks  []string // clientsPerLimit commands for each strict limit
-	counted []string // the same for each counted limit
 
-	mu      sync.Mutex
-	passed  map[string][]harness.Admission // by command
-	tallies map[string]*tally              // by command
-	writes  map[write]bool                 // true if acknowledged, false if refused; no entry if the outcome is unknown
+	mu     sync.Mutex
+	passed map[string][]harness.Admission // by command
+	writes map[write]bool                 // true if acknowledged, false if refused; no entry if the outcome is unknown
 }
 
 // write is a change, and a command whose reply has the text proof once the change is stored.
@@ -72,18 +70,8 @@ func startTraffic(t *testing.T, all []*harness.Node) *traffic {
 			tr.checks = append(tr.checks, fmt.Sprintf("RL.CHECK %d-%s TIER %[2]s", i, l.tier))
 		}
 	}
-	tr.tallies = map[string]*tally{}
-	for tier, words := range countedLimits() {
-		all[0].Do(t, fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s LIMIT %d %s", tier, countedLimit, words))
-		for i := range clientsPerLimit {
-			check := fmt.Sprintf("RL.CHECK %d-%s TIER %[2]s", i, tier)
-			tr.counted, tr.tallies[check] = append(tr.counted, check), &tally{}
-			all[0].Do(t, fmt.Sprint(check, " COST ", usedBefore))
-		}
-	}
 	all[0].Do(t, "RL.POLICY.SET plan TIER plan LIMIT 100 WINDOW 1mo ALGO fixed-window")
 	harness.WaitPolicy(t, all, "plan")
-	<-time.After(lastMoments)
 	for i, n := range all {
 		tr.askThrough(n)
 		if i < len(all)-1 {
@@ -109,17 +97,6 @@ func (tr *traffic) every(pause time.Duration, do func()) {
 
 // askThrough starts a client that stays with one node, even if that is cut off.
 func (tr *traffic) askThrough(n *harness.Node) {
-	tr.every(430*time.Millisecond, func() {
-		at := harness.Admission{Sent: time.Now()}
-		replies, _ := exchange(tr.t, n, tr.counted...) // the node may be down
-		replies = append(replies, make([]string, len(tr.counted)-len(replies))...)
-		at.Answered = time.Now()
-		tr.mu.Lock()
-		defer tr.mu.Unlock()
-		for i, check := range tr.counted {
-			tr.tallies[check].add(replies[i], at)
-		}
-	})
 	tr.every(150*time.Millisecond, func() {
 		sent := time.Now()
 		replies, _ := exchange(tr.t, n, tr.checks...) // the node may be down
@@ -182,10 +159,14 @@ func (tr *traffic) stopAndCheck(nodes []*harness.Node) {
 }
 
 func clientAddr(n *harness.Node) string { return n.Host + ":7379" }
+func adminAddr(n *harness.Node) string  { return n.Host + ":8379" }
 
 // exchange sends a pipeline on a new connection, and returns the replies that arrive.
 func exchange(t *testing.T, n *harness.Node, commands ...string) (replies []string, err error) {
 	t.Helper()
+	if len(commands) == 0 {
+		return nil, nil
+	}
 	c, err := harness.TryDial(t, clientAddr(n), nil)
 	if err != nil {
 		return nil, err

@@ -197,6 +197,11 @@ func (n *Node) Status(t *testing.T) map[string]string {
 		return nil
 	}
 	defer c.Close()
+	return c.Status()
+}
+
+// Status is like Node.Status on this connection.
+func (c *Client) Status() map[string]string {
 	fields := map[string]string{}
 	for _, name := range []string{"state", "leader", "members", "members_alive", "voters", "voters_alive", "policies", "cluster"} {
 		fields[name] = ""

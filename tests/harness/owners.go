@@ -31,6 +31,11 @@ type Ownership struct {
 	version uint64
 }
 
+// Simulated returns the node and the interval of an Ownership in a simulated test, whose Clock is the time of day.
+func (o Ownership) Simulated() (node string, from, to time.Time) {
+	return o.node, time.Unix(0, o.from), time.Unix(0, o.to)
+}
+
 // RecordServed makes the node record when it serves each slot and when its lease is valid. The
 // records go to folder, which comes from ServedFolder.
 func (n *Node) RecordServed(folder string) *Node {

@@ -1,0 +1,322 @@
+package faults_test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/state"
+)
+
+// rule is a reason for which a count may differ from the replies that its client got. Nothing else widens
+// the ledger's bounds. docs/consistency.md explains each one.
+type rule string
+
+const (
+	noReply         rule = "no reply"
+	lastMoments     rule = "last moments"
+	awaitedUnits    rule = "awaited units"
+	outdatedCopy    rule = "outdated copy"
+	removedNode     rule = "removed node"
+	unpaidUnits     rule = "unpaid units"
+	lostUnpaidUnits rule = "lost unpaid units"
+	lostReservation rule = "lost reservation"
+	evictedStranger rule = "evicted stranger"
+	missedDate      rule = "missed billing date"
+	olderBackup     rule = "older backup"
+	disagreement    rule = "nodes disagree"
+	duringMistake   rule = "returned during a mistake"
+	movedUnits      rule = "moved units"
+	grantStays      rule = "grant stays behind"
+)
+
+func allRules() []rule {
+	return []rule{
+		noReply, lastMoments, awaitedUnits, outdatedCopy, removedNode, unpaidUnits, lostUnpaidUnits, lostReservation,
+		evictedStranger, missedDate, olderBackup, disagreement, duringMistake, movedUnits, grantStays,
+	}
+}
+
+func TestRulesAreInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../docs/consistency.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "\n| Rule |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var documented []rule
+	for i, row := range strings.Split(strings.TrimSpace(table), "\n") {
+		if i >= 2 { // after the rest of the header, and its line
+			documented = append(documented, rule(strings.TrimSpace(strings.Split(row, "|")[1])))
+		}
+	}
+	if !slices.Equal(documented, allRules()) {
+		t.Errorf("the manual has the rules %q, and TestRandomFaults has %q", documented, allRules())
+	}
+}
+
+const (
+	unsaved      = time.Second + 50*time.Millisecond // what a crash may lose: --sync, and one tick of the journal
+	ownerTimeout = 100 * time.Millisecond            // how long a request waits for its owner
+)
+
+// judge applies the rules to one account.
+type judge struct {
+	*history
+	*account
+
+	service []stay // when which node served the account's slot
+}
+
+func (h *history) judge(a *account) *judge {
+	j := &judge{history: h, account: a}
+	for _, o := range h.served[state.Slot([]byte(a.name))] {
+		node, from, to := o.Simulated()
+		j.service = append(j.service, stay{period{from, to}, node})
+	}
+	return j
+}
+
+// steps returns all that may have changed the account's figures.
+func (j *judge) steps() (all []step) {
+	for _, e := range j.entries {
+		all = append(all, j.stepsOf(e)...)
+	}
+	if j.stranger {
+		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})
+	}
+	return all
+}
+
+// stepsOf returns what a request may have changed, in each window that it may have met.
+func (j *judge) stepsOf(e *entry) (all []step) {
+	s := step{period: e.period, expected: e.outcome == executed || e.outcome == fellBack}
+	arrived := e.to
+	if j.isUncertain(e) {
+		arrived = j.linksGoodFrom(e.to)
+		s.doubts, s.delays = []rule{noReply}, []delay{{noReply, arrived}}
+	} else if !s.expected {
+		return nil
+	}
+	if m := j.mistakeDuring(e.period); m != nil && j.mayStayInOtherBucket(e, m, arrived) {
+		s = s.doubted(disagreement)
+	}
+	for window := range 2 {
+		s := s
+		s.window = window
+		first, last := j.windowAt(e.from), j.windowAt(arrived)
+		switch {
+		case e.action == restore: // the backup says to which window its units belong
+		case j.mayMissDate():
+			s.expected = s.expected && window == first
+			s = s.doubted(missedDate)
+		case window < first || window > last:
+			continue
+		case first != last:
+			s.expected = s.expected && window == first
+			s = s.doubted(noReply)
+		}
+		for _, s := range j.effectsOf(e, s) {
+			all = append(all, j.withLosses(e, s))
+		}
+	}
+	return all
+}
+
+func (s step) doubted(r rule) step {
+	s.doubts = append(slices.Clone(s.doubts), r)
+	return s
+}
+
+func (s step) delayed(r rule, until time.Time) step {
+	s.delays = append(slices.Clone(s.delays), delay{r, until})
+	return s
+}
+
+func (s step) doing(o operator, units int) step {
+	s.operator, s.units = o, units
+	return s
+}
+
+// only returns a step that happens only by a rule.
+func (s step) only(r rule) step {
+	s.expected, s.doubts = false, []rule{r}
+	return s
+}
+
+// isUncertain reports whether the owner may or may not have executed a request. A fallback that came
+// sooner than a timeout has waited for no owner, unless a crash has ended the wait.
+func (j *judge) isUncertain(e *entry) bool {
+	waited := e.to.Sub(e.from) >= ownerTimeout || len(nodesDuring(j.crashes, e.period)) > 0
+	return e.outcome == unanswered || e.outcome != executed && waited
+}
+
+// effectsOf returns what a request does if it is executed as s.
+func (j *judge) effectsOf(e *entry, s step) []step {
+	m := j.mistakeDuring(e.period)
+	switch e.action {
+	case charge:
+		return []step{s.doing(add, e.units)}
+	case reset:
+		return []step{s.doing(setTo, 0)}
+	case refund:
+		if m != nil && e.outcome == executed {
+			return []step{s.doing(subtract, e.refunded), s.doing(subtract, e.units-e.refunded).only(duringMistake)}
+		}
+		return []step{s.doing(subtract, e.units)}
+	case grant:
+		if s.granted = true; m != nil && m.leavesGrants {
+			s = s.doubted(grantStays)
+		}
+		return []step{s.doing(setTo, e.units)}
+	case settlement:
+		return j.settled(e, s)
+	case restore:
+		return j.withMovedUnits(e, m, j.restored(e, s))
+	}
+	panic(e.action)
+}
+
+// settled returns the difference between the true cost and the estimate. A window that has ended gets nothing back.
+func (j *judge) settled(e *entry, s step) (all []step) {
+	estimate := e.reservation.units
+	if s.window > j.windowAt(e.reservation.from) && !j.mayMissDate() {
+		estimate = min(estimate, e.units)
+	}
+	if e.units >= estimate {
+		all = append(all, s.doing(add, e.units-estimate))
+	} else {
+		all = append(all, s.doing(subtract, estimate-e.units))
+	}
+	inFlight := period{e.reservation.from, e.to}
+	bothFailed := j.ownerCrashed(inFlight) && len(nodesDuring(j.crashes, inFlight)) > 1
+	if bothFailed || j.mayBeOnOneCopy(e.reservation.period) {
+		all = append(all, s.doing(add, estimate).only(lostReservation))
+	}
+	if j.mistakeDuring(inFlight) != nil {
+		all = append(all, s.doing(add, estimate).only(duringMistake))
+	}
+	return all
+}
+
+// restored returns what a restore does to the window of s.
+func (j *judge) restored(e *entry, s step) []step {
+	s = s.doing(raiseTo, e.units)
+	saved, certain := j.figureOf(e.source)
+	switch {
+	case j.mayMissDate():
+		return []step{s.doubted(missedDate)}
+	case j.dateSetBy != nil && e.source.from.Before(j.spreading(*j.dateSetBy).to) && e.to.After(j.date):
+		s.expected = s.expected && s.window == 0
+		return []step{s.doubted(olderBackup)}
+	case !certain:
+		return []step{s.doubted(noReply)}
+	case saved.window == s.window:
+		return []step{s}
+	}
+	return nil
+}
+
+// withMovedUnits lets the undo of m add what was used in the wrong bucket to a count that e has restored meanwhile.
+func (j *judge) withMovedUnits(e *entry, m *mistake, restored []step) []step {
+	if m == nil || !m.moves || len(restored) == 0 {
+		return restored
+	}
+	s := restored[0].only(movedUnits)
+	for _, used := range j.entries {
+		charges := used.action == charge || used.action == settlement
+		if charges && used.overlaps(period{m.made.from, e.to}) && (j.windowAt(used.to) == s.window || j.mayMissDate()) {
+			s.units += used.units
+		}
+	}
+	return append(restored, s)
+}
+
+// withLosses adds the rules by which faults can take a step back, or hide it for a while.
+func (j *judge) withLosses(e *entry, s step) step {
+	if e.action == grant { // it is in the Raft log
+		return s
+	}
+	stored := s.period
+	for _, d := range s.delays {
+		stored.to = later(stored.to, d.until)
+	}
+	if e.outcome == fellBack {
+		stored.to = j.paidAfter(e.to)
+		s = s.delayed(unpaidUnits, stored.to)
+		gone := slices.Concat(nodesDuring(j.crashes, stored), nodesDuring(j.longStops, stored), j.removed)
+		if slices.Contains(gone, e.via) || j.linksBad(stored) {
+			s = s.doubted(lostUnpaidUnits)
+		}
+	}
+	if j.ownerCrashed(period{stored.from, stored.to.Add(unsaved)}) {
+		s = s.doubted(lastMoments)
+	}
+	switch {
+	case !j.mayBeOnOneCopy(stored):
+	case s.operator == add || s.operator == raiseTo:
+		s = s.delayed(awaitedUnits, j.completeAfter(j.replicatedAfter(stored.to)))
+	default:
+		s = s.doubted(outdatedCopy)
+	}
+	for _, node := range nodesDuring(j.service, period{stored.from, never()}) {
+		if slices.Contains(j.removed, node) && j.troubled(period{stored.from, never()}) {
+			return s.doubted(removedNode)
+		}
+	}
+	return s
+}
+
+// ownerCrashed reports whether a node has crashed during p that had served the slot since the beginning of p.
+func (j *judge) ownerCrashed(p period) bool {
+	return slices.ContainsFunc(j.crashes, func(crash stay) bool {
+		return crash.overlaps(p) && slices.Contains(nodesDuring(j.service, period{p.from, crash.to}), crash.node)
+	})
+}
+
+// servedThroughout reports whether one process has served the slot during all of p.
+func (j *judge) servedThroughout(p period) bool {
+	return slices.ContainsFunc(j.service, func(s stay) bool { return !s.from.After(p.from) && s.to.After(p.to) })
+}
+
+// mayBeOnOneCopy reports whether a fault may have ended an owner's service before the replica had a change made during p.
+func (j *judge) mayBeOnOneCopy(p period) bool {
+	p.to = j.replicatedAfter(p.to)
+	return j.troubled(p) && !j.servedThroughout(p)
+}
+
+// paidAfter returns the time by which the units that a fallback has allowed at t have reached the owner.
+func (j *judge) paidAfter(t time.Time) time.Time {
+	for _, s := range j.service {
+		if paid := j.linksGoodFrom(later(t, s.from).Add(reconnectsWithin)); s.to.After(paid) {
+			return paid
+		}
+	}
+	return never()
+}
+
+// mayMissDate reports whether the slot's owner may not have known a new billing date when that passed.
+func (j *judge) mayMissDate() bool {
+	return j.dateSetBy != nil && (j.dateSetBy.outcome == unanswered || !j.spreading(*j.dateSetBy).to.Before(j.date))
+}
+
+// mistakeDuring returns a mistake by which some node may have counted the account during p, or nil.
+func (j *judge) mistakeDuring(p period) *mistake {
+	for _, m := range slices.Backward(j.mistakes) {
+		if p.overlaps(period{m.made.from, j.spreading(m.undone).to}) {
+			return m
+		}
+	}
+	return nil
+}
+
+// mayStayInOtherBucket reports whether the node that got a request and the owner may have disagreed on its bucket.
+func (j *judge) mayStayInOtherBucket(e *entry, m *mistake, arrived time.Time) bool {
+	p := period{e.from, arrived}
+	if e.outcome == fellBack {
+		p.to = j.paidAfter(e.to)
+	}
+	return m.moves && (p.overlaps(j.spreading(m.made)) || p.overlaps(j.spreading(m.undone)))
+}
