@@ -89,7 +89,8 @@ func statusOf(t *testing.T, n *harness.Node) map[string]string {
 }
 
 func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
-func later(a, b time.Time) time.Time   { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
+
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
 // replicatedAfter returns when the replicas were first seen to have everything from before t.
 func (h *history) replicatedAfter(t time.Time) time.Time {
