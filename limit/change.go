@@ -10,17 +10,29 @@ package limit
 // After a change of schedule (see Reschedules), no rate applies. charged then stands for the time of
 // the change; see Rescheduled.
 func DecideSince(stored, spec Spec, b *Bucket, charged, now int64, req Request) (d Decision, changed bool) {
-	if Reschedules(stored, spec) {
-		return decideRescheduled(stored, spec, b, charged, now, req)
+	changed = d.Make(&stored, &spec, b, charged, now, &req)
+	return d, changed
+}
+
+// Make is DecideSince without its copies of arguments and result, which cost about 90 instructions. It
+// overwrites d, and changes neither the specs nor req.
+func (d *Decision) Make(stored, spec *Spec, b *Bucket, charged, now int64, req *Request) (changed bool) {
+	*d = Decision{}
+	switch same := stored == spec || *stored == *spec; {
+	case !same && Reschedules(*stored, *spec):
+		*d, changed = decideRescheduled(*stored, *spec, b, charged, now, *req)
+	case req.ID != 0:
+		changed = decideID(stored, spec, b, charged, now, new(*req), d)
+	case same:
+		changed = decidePlain(spec, spec, b, now, req, d)
+	default:
+		*d, changed = decideAtNewRate(*stored, *spec, b, charged, now, *req)
 	}
-	if req.ID != 0 {
-		changed = decideID(&stored, &spec, b, charged, now, &req, &d)
-		return d, changed
-	}
-	if stored == spec {
-		changed = decidePlain(&spec, &spec, b, now, &req, &d)
-		return d, changed
-	}
+	return changed
+}
+
+// decideAtNewRate is DecideSince for a request without an ID, if the specs differ.
+func decideAtNewRate(stored, spec Spec, b *Bucket, charged, now int64, req Request) (d Decision, changed bool) {
 	if keepsState(stored, spec) {
 		return Decide(withShorterLease(stored, spec), spec, b, now, req)
 	}

@@ -62,7 +62,7 @@ func withShorterLease(stored, spec Spec) Spec {
 // decideID implements DecideSince for a request with an ID, and writes the decision to d. With
 // req.AtMost, it lowers req.Cost to the units granted.
 func decideID(stored, spec *Spec, b *Bucket, charged, now int64, req *Request, d *Decision) (changed bool) {
-	same := *stored == *spec
+	same := stored == spec || *stored == *spec
 	if !same {
 		stored = new(withShorterLease(*stored, *spec))
 	}

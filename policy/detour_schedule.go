@@ -33,7 +33,9 @@ func (v *View) Undid(bucket []byte, isQuota bool, follows func(limit.Spec) bool,
 	}
 	return slices.ContainsFunc(detours, func(d Detour) bool {
 		// An undo has a detour of its own only if it has left the windows of a quota.
-		leftByUndo := func(undo Detour) bool { return undo.Edit == d.UndoneBy && undo.At > copied && follows(undo.Spec) }
+		leftByUndo := func(undo Detour) bool {
+			return undo.Edit == d.UndoneBy && !undo.Moves() && undo.At > copied && follows(undo.Spec)
+		}
 		return d.UndoneBy != 0 && !d.Moves() && (!isQuota || slices.ContainsFunc(detours, leftByUndo))
 	})
 }

@@ -26,8 +26,8 @@ func (w Collector) index() int { return bits.TrailingZeros8(uint8(w)) }
 
 // changes tracks the changed slots and deleted keys that the journal or the replica has yet to read.
 type changes struct {
-	slots [collectorCount][Slots / 64]atomic.Uint64 // one dirty bit per collector and slot
-	bytes atomic.Int64                              // memory of all slots' deletions
+	slots [collectorCount]slotSet // the dirty slots of each collector
+	bytes atomic.Int64            // memory of all slots' deletions
 }
 
 // Collects reports whether the store tracks changes for the collector.
@@ -59,7 +59,7 @@ func (s *Store) markSlotDirty(sl *slot, collectors Collector) {
 	sl.dirty |= collectors
 	for i := range collectorCount {
 		if collectors&(1<<i) != 0 {
-			s.changes.slots[i][sl.number/64].Or(1 << (sl.number % 64))
+			s.changes.slots[i].add(sl.number)
 		}
 	}
 }
@@ -91,17 +91,12 @@ func (s *Store) takeChanges(sl *slot, w Collector) slotChanges {
 	sl.resync &^= w
 	sl.dirty &^= w
 	sl.dirtyChunks[i] = 0
-	s.changes.slots[i][sl.number/64].And(^uint64(1 << (sl.number % 64)))
+	s.changes.slots[i].remove(sl.number)
 	return n
 }
 
 // ChangedSlots calls visit for each slot that has changed since the collector's last call of
 // Changed for it. It takes no lock.
 func (s *Store) ChangedSlots(w Collector, visit func(slot uint16)) {
-	words := &s.changes.slots[w.index()]
-	for i := range words {
-		for word := words[i].Load(); word != 0; word &= word - 1 {
-			visit(uint16(i*64 + bits.TrailingZeros64(word)))
-		}
-	}
+	s.changes.slots[w.index()].each(visit)
 }

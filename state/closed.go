@@ -77,16 +77,9 @@ func (r *Record) follows(spec limit.Spec) bool {
 	return r.Spec.Calendar == spec.Calendar && (spec.Calendar != nil || limit.SameWindows(r.Spec, spec))
 }
 
-// in returns r if it has the windows of spec, and otherwise a bucket of spec with r's units. They include those of
-// a fixed window that has ended.
-func (r *Record) in(spec limit.Spec, now int64) *Record {
-	if r.follows(spec) {
-		return r
-	}
-	units, converted := limit.Used(r.Spec, &r.Bucket, now), Record{Key: r.Key, Policy: r.Policy, Strict: r.Strict, Spec: spec}
-	if r.Spec.Algorithm == limit.FixedWindow {
-		units = r.Bucket.B
-	}
+// withUnits returns a bucket with the key of r, which has spec and the given used units.
+func (r *Record) withUnits(spec limit.Spec, units, now int64) *Record {
+	converted := Record{Key: r.Key, Policy: r.Policy, Strict: r.Strict, Spec: spec}
 	limit.Count(spec, &converted.Bucket, now, units)
 	return &converted
 }

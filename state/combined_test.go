@@ -330,3 +330,42 @@ func TestIdleCopyIsNotTakenForAMistake(t *testing.T) {
 	o.mergeAll(o.failOver(nil))
 	o.expectUsed(100)
 }
+
+// A true billing date passes while the copy is away, and then a mistake is made. It is undone after the return.
+func TestCopyFromBeforeABillingDateReturnsDuringAMistake(t *testing.T) {
+	for name, m := range mistakes() {
+		t.Run(name, func(t *testing.T) {
+			right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
+			var id uint64
+			for _, o := range []*owner{right, wrong} {
+				o.charge(100)
+				failed := o.failOver(nil)
+				o.charge(7)
+				o.record("pro", "2026-01-10T12:00:10")
+				o.wait(20 * second)
+				if o == wrong {
+					id = m.make(o)
+				}
+				o.wait(2 * minute)
+				o.mergeAll(failed)
+			}
+			wrong.undo(id)
+			if got, want := wrong.lastWindow().Used, right.lastWindow().Used; got != want {
+				t.Errorf("the previous window has %d units, want %d", got, want)
+			}
+			wrong.expectUsed(1000 - right.charge(0).Remaining)
+		})
+	}
+}
+
+func TestUndoneMoveKeepsNoBackupFromARestore(t *testing.T) {
+	o, id := mistaken(t, month+" BUCKET b")
+	o.undo(id)
+	o.charge(1)
+	backup := o.backUp()
+	o.ResetPolicy(o.ask(), o.now)
+	o.record("pro", soon)
+	o.charge(1)
+	o.restoreAll(backup, RestoreOptions{})
+	o.expectUsed(122)
+}

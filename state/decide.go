@@ -47,12 +47,15 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 	for {
 		sl.lockFor(q.holder)
 		if e := sl.find(&q.address); e != nil {
-			if q.kind != keyKind && s.changesQuota(e, q) {
+			stored := s.specs.at(e.bits)
+			if *stored == q.spec {
+				stored = &q.spec // so that further comparisons are of pointers
+			} else if q.kind != keyKind && !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
 				sl.mu.Unlock()
 				s.memory.adjust(-reserved)
 				return s.decideAlone(q, d) // see useOwnWindows
 			}
-			grown, err := s.charge(e, q, d)
+			grown, err := s.charge(e, stored, q, d)
 			sl.mu.Unlock()
 			if s.memory.adjust(grown - reserved); grown > 0 {
 				s.evictExcess(q.now, s.requesterOf(&q.address, &q.spec))
@@ -74,11 +77,6 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 	}
 }
 
-// changesQuota reports whether q would give other windows to e, the bucket of a quota.
-func (s *Store) changesQuota(e *entry, q *decideArgs) bool {
-	stored := s.specs.at(e.bits)
-	return policy.IsQuota(*stored) && !q.req.Overdraw && !limit.SameWindows(*stored, q.spec)
-}
 
 func (s *Store) countError(err error) {
 	if errors.Is(err, ErrNoRoom) {
@@ -101,8 +99,8 @@ func outOfMemory(q *decideArgs) (limit.Decision, error) {
 // cannot reserve enough memory, it changes nothing and returns the bytes needed. Otherwise it uses
 // or releases the bytes that the caller reserved, and returns 0.
 func (s *Store) decideNew(q *decideArgs, d *limit.Decision, reserved int64) (need int64) {
-	grown := s.apply(&q.change, nil, func() (taken bool) {
-		if *d, taken = limit.Decide(q.spec, q.spec, &q.bucket, q.now, q.req); !taken {
+	grown := s.apply(&q.change, nil, func() bool {
+		if !d.Make(&q.spec, &q.spec, &q.bucket, q.now, q.now, &q.req) {
 			return false
 		}
 		q.fullIn, need = fullInAtLeast(d), newBytes(len(q.key), &q.bucket)+specBytes
@@ -117,18 +115,18 @@ func (s *Store) decideNew(q *decideArgs, d *limit.Decision, reserved int64) (nee
 	return need
 }
 
-// charge decides on e's bucket, and updates e if units are taken. grown is the change in memory use, in bytes,
-// which the caller must add to the memory account.
-func (s *Store) charge(e *entry, q *decideArgs, d *limit.Decision) (grown int64, err error) {
+// charge decides on e's bucket, which has the spec stored, and updates e if units are taken. grown is the change in
+// memory use, in bytes, which the caller must add to the memory account.
+func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Decision) (grown int64, err error) {
 	if q.req.Peek || (q.spec.Algorithm == limit.SlidingLog || s.specs.nearlyFull()) && s.lacksRoom(e, q) {
 		if *d = s.peek(e, q, q.req); q.req.Charges() && (d.Allowed > 0 || q.req.Overdraw) {
 			return 0, ErrNoRoom
 		}
 		return 0, nil
 	}
-	stored := s.specs.at(e.bits)
+	since := s.since(e, stored, &q.spec, q.now)
 	return s.apply(&q.change, e, func() (taken bool) {
-		*d, taken = limit.DecideSince(*stored, q.spec, &q.bucket, s.since(e, stored, &q.spec, q.now), q.now, q.req)
+		taken = d.Make(stored, &q.spec, &q.bucket, since, q.now, &q.req)
 		q.fullIn = fullInAtLeast(d)
 		return taken
 	}), nil
@@ -138,13 +136,13 @@ func (s *Store) charge(e *entry, q *decideArgs, d *limit.Decision) (grown int64,
 func (s *Store) peek(e *entry, q *decideArgs, req limit.Request) (d limit.Decision) {
 	req.Peek = true
 	if e == nil {
-		d, _ = limit.Decide(q.spec, q.spec, new(q.initialBucket()), q.now, req)
+		d.Make(&q.spec, &q.spec, new(q.initialBucket()), q.now, q.now, &req)
 		return d
 	}
 	var b limit.Bucket
 	q.slot.load(e, &b)
 	stored := s.specs.at(e.bits)
-	d, _ = limit.DecideSince(*stored, q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, req)
+	d.Make(stored, &q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, &req)
 	return d
 }
 

@@ -230,7 +230,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			since = s.since(p.entry, stored, &p.spec, p.now)
 		}
 		grown += s.apply(&p.change, p.entry, func() bool {
-			*d, _ = limit.DecideSince(*stored, p.spec, &p.bucket, since, p.now, p.req)
+			d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)
 			p.fullIn = fullInAtLeast(d)
 			return true
 		})

@@ -50,13 +50,10 @@ const (
 // with a slot locked. By default, all strict buckets are kept until they are full.
 func (s *Store) KeepStrict(needed func(bucket []byte) bool) { s.strictFilter.Store(&needed) }
 
-// protected reports whether e is a strict bucket that must not be evicted while it has used units.
+// protected reports whether e, which is strict, must not be evicted while it has used units.
 func (s *Store) protected(e *entry, now int64) bool {
-	if !e.strict() || e.kind().isKept() {
-		return false
-	}
 	needed := s.strictFilter.Load()
-	return needed == nil || e.idle(now) <= strictGrace || (*needed)(bytes.Clone(e.key()))
+	return !e.kind().isKept() && (needed == nil || e.idle(now) <= strictGrace || (*needed)(bytes.Clone(e.key())))
 }
 
 // requester identifies the bucket that needs memory, so that eviction skips it.
@@ -115,15 +112,13 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 	return costOfUse(spec, limit.Remaining(*spec, &b, now), fullIn)
 }
 
-// evictable rates e, and reports whether it may be evicted at all. What changes no decision has the lowest rank.
-func (s *Store) evictable(sl *slot, e *entry, now int64) (c candidate, ok bool) {
-	if c.cost = s.evictionCost(sl, e, now); c.cost == 0 {
-		return c, true
+// evictable returns e's evictionCost and its rank, and whether e may be evicted at all. What changes no decision has
+// the lowest rank.
+func (s *Store) evictable(sl *slot, e *entry, now int64) (cost int64, r rank, ok bool) {
+	if cost = s.evictionCost(sl, e, now); cost > 0 && e.policy() {
+		r = s.rankOf(e.kind(), e.key(), s.specs.at(e.bits))
 	}
-	if spec := s.specs.at(e.bits); e.kind().isQuota(spec) {
-		c.quota, c.rank = true, s.rankOf(e.kind(), e.key(), spec)
-	}
-	return c, sl.replica || !s.protected(e, now) || s.isRedundant(sl, e, now)
+	return cost, r, cost == 0 || sl.replica || !e.strict() || !s.protected(e, now) || s.isRedundant(sl, e, now)
 }
 
 // reserveOrEvict raises a reservation to need bytes, evicting buckets until they fit. If nothing more can be evicted,
@@ -157,23 +152,21 @@ func (s *Store) evict(now int64, req requester) int {
 // evictStrangers is evict for the lowest rank. Replicas go first, but that of a quota only before another quota that
 // costs about as much or more.
 func (s *Store) evictStrangers(now int64, req requester) int {
-	var own, replicas sample
 	left := s.searchAt.Load() - now
 	paused := left > 0 && left <= searchBackoff
-	if !paused {
-		if s.evictNeighbor(now, req) {
-			return 1
-		}
-		if own = s.newSample(ownStrangers, firstSampleKeys, firstSampleKeys/sampleSlots, now, req); own.full > 0 {
-			return own.full
-		}
+	if !paused && s.evictNeighbor(now, req) {
+		return 1
 	}
-	if s.replicas.Load() > 0 {
-		if replicas = s.newSample(replicatedStrangers, maxEvicted, maxEvicted, now, req); replicas.full > 0 {
-			return replicas.full
-		}
+	own, replicas := s.newSample(ownStrangers, now, req), s.newSample(replicatedStrangers, now, req)
+	if !paused {
+		own.begin(firstSampleKeys, firstSampleKeys/sampleSlots)
+	}
+	if own.full == 0 && s.replicas.Load() > 0 {
+		replicas.begin(maxEvicted, maxEvicted)
 	}
 	switch {
+	case own.full+replicas.full > 0:
+		return own.full + replicas.full
 	case paused || replicas.candidates > 0 && replicas.best[0].cost == 1:
 		return s.evictAll(replicas.cheapest(maxEvicted, 1), now)
 	case replicas.candidates == 0 && own.candidates > 0 && costsMore(own.best[0].cost, req.cost):
@@ -216,8 +209,8 @@ func (s *Store) evictCandidate(c candidate, now int64) {
 	if _, stored := sl.tree.Get(c.item); !stored {
 		return
 	}
-	if is, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && is.cost <= c.cost && is.rank <= c.rank {
-		s.evictItem(sl, c.item, is.rank)
+	if cost, r, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && cost <= c.cost && r <= c.rank {
+		s.evictItem(sl, c.item, r)
 	}
 }
 

@@ -56,8 +56,8 @@ func (c lookupCache) neighbors(h uint64, buf []lookupCell) []lookupCell {
 
 // isCheap reports whether e is a stranger's, costs at most a quarter more than the price, and is far from its limit.
 func (s *Store) isCheap(sl *slot, e *entry, now int64) bool {
-	c, ok := s.evictable(sl, e, now)
-	if !ok || c.cost == 0 || c.rank != strangerRank || costsMore(c.cost, s.price.cost.Load()) { // a search deletes full buckets
+	cost, r, ok := s.evictable(sl, e, now)
+	if !ok || cost == 0 || r != strangerRank || costsMore(cost, s.price.cost.Load()) { // a search deletes full buckets
 		return false
 	}
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)

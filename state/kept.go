@@ -148,18 +148,27 @@ func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) 
 
 // beforeDetour returns a copy of d's bucket, in the windows that it had before d, and without request IDs.
 func (s *Store) beforeDetour(sl *slot, d *policy.Detour, now int64) Record {
-	like := Record{Spec: d.Spec, Strict: s.view().Strict(d.From)}
-	r := s.recordAt(new(s.locatePolicy(sl.number, d.From)), &like, now)
+	r := s.recordAt(new(s.locatePolicy(sl.number, d.From)), &Record{Spec: d.Spec, Strict: s.view().Strict(d.From)}, now)
 	r.Bucket.Reservations = nil
-	current, _, _ := s.view().Schedule(d.From)
-	switch {
-	case limit.SameWindows(r.Spec, d.Spec):
-		return r
-	case limit.Reschedules(r.Spec, d.Spec) && !limit.SameWindows(r.Spec, current) &&
-		d.Since > limit.WindowStart(r.Spec, r.Bucket): // idle since an earlier change of its anchor
-		like.Bucket = limit.Rescheduled(r.Spec, d.Spec, r.Bucket, d.Since)
-	default:
-		limit.Count(d.Spec, &like.Bucket, now, limit.Used(r.Spec, &r.Bucket, now))
+	before := s.asBefore(&r, d)
+	if before == nil {
+		return *r.withUnits(d.Spec, limit.Used(r.Spec, &r.Bucket, now), now)
 	}
-	return like
+	if limit.Reschedules(r.Spec, d.Spec) {
+		before.Spec, before.Bucket = d.Spec, limit.Rescheduled(r.Spec, d.Spec, r.Bucket, d.Since)
+	}
+	return *before
+}
+
+// asBefore returns r, a copy of d's bucket or of its closed window, in the schedule from before d. It returns nil if r
+// has later windows. r may have earlier ones, because a bucket follows a new anchor only at its next use.
+func (s *Store) asBefore(r *Record, d *policy.Detour) *Record {
+	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From)) && d.Since > limit.WindowStart(r.Spec, r.Bucket)
+	switch closed := r.kind().isClosed(); {
+	case closed && (r.follows(d.Spec) || r.window().End <= d.At):
+		return r
+	case closed || !earlier && !r.follows(d.Spec):
+		return nil
+	}
+	return r.following(d.Spec, d.Since)
 }

@@ -10,7 +10,7 @@ import "github.com/rlserver/rlserver/policy"
 func (s *Store) keepClosed(kept *address, d *policy.Detour, now int64) {
 	bucket := s.locatePolicy(kept.slot.number, d.From)
 	previous := s.previous(&bucket, &d.Spec, now)
-	if previous != nil && !d.Moves() && (previous.window().End <= d.At || previous.follows(d.Spec)) {
+	if previous != nil && !d.Moves() && s.asBefore(previous, d) != nil {
 		s.replaceClosed(previous, kept, d, now)
 	}
 }

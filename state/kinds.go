@@ -124,3 +124,14 @@ func (k kind) bucketKey(key []byte) []byte {
 func (s *Store) related(at *address, k kind) *address {
 	return new(s.locatePolicy(at.slot.number, at.kind.rekey(at.key, k)))
 }
+
+// countOf returns the bucket or the kept count whose closed window or reset is at an address, or else that address.
+func (s *Store) countOf(at *address) *address {
+	switch {
+	case at.kind.isKept():
+		return s.related(at, keptKind)
+	case at.kind == closedKind:
+		return s.related(at, bucketKind)
+	}
+	return at
+}

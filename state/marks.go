@@ -57,9 +57,9 @@ func (s *Store) mergeMark(at *address, mark *Record, now int64) {
 		if e == nil {
 			continue
 		}
-		own := s.current(count, &Record{Spec: *s.specs.at(e.bits)}, now)
+		own, _ := s.current(count, &Record{Spec: *s.specs.at(e.bits)}, now)
 		if own.forget(at.slot.gaps.versions, version, now) {
-			s.put(count, &own, now)
+			s.put(count, own, now)
 			if count.kind == bucketKind {
 				s.take(s.related(count, penaltyKind))
 			}

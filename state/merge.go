@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -13,13 +14,17 @@ import (
 // The units of a quota's ended window go to its previous window. After ErrNoRoom, nothing is charged.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
 	return s.update(slot, r, now, func(at *address, detours []policy.Detour) {
-		for i := range detours {
-			if kept := s.keptCount(at.slot, &detours[i], now); kept != nil {
-				s.add(kept, r.in(detours[i].Spec, now), now)
+		units := limit.Used(r.Spec, &r.Bucket, now)
+		if r.Spec.Algorithm == limit.FixedWindow {
+			units = r.Bucket.B // a mistake may have ended their window
+		}
+		for _, d := range detours {
+			if kept := s.keptCount(at.slot, &d, now); kept != nil {
+				s.add(kept, cmp.Or(s.asBefore(r, &d), r.withUnits(d.Spec, units, now)), now)
 			}
 		}
 		if s.isMistaken(r, 0, now) {
-			r = r.in(*s.scheduleOf(r.Key), now)
+			r = r.withUnits(*s.scheduleOf(r.Key), units, now)
 		}
 		s.add(at, r, now)
 	})
@@ -46,17 +51,19 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 		case repeatReset:
 			s.mergeMark(at, r, now)
 		case ifMissing:
-			if len(s.countsOf(at, r, detours, now)) > 0 && at.slot.find(at) == nil {
-				s.put(at, r, now)
-			}
+			s.eachCount(at, r, detours, now, func(*address, *Record) {
+				if at.slot.find(at) == nil {
+					s.put(at, r, now)
+				}
+			})
 		case longerPenalty:
 			s.combine(at, r, now, func(own, other *Record) bool { return reset <= version && own.mergePenalty(other, now) })
 		default:
-			for _, count := range s.countsOf(at, r, detours, now) {
+			s.eachCount(at, r, detours, now, func(count *address, r *Record) {
 				s.combine(count, r, now, func(own, other *Record) bool {
 					return other.merges() && own.merge(other, at.slot.gaps.versions, version, reset, now)
 				})
-			}
+			})
 		}
 	})
 }
@@ -80,11 +87,9 @@ func (s *Store) update(slot uint16, r *Record, now int64, do func(at *address, d
 func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other *Record) bool) {
 	closed := r
 	if !r.kind().isClosed() {
-		other := *r
-		other.Key = at.key
-		s.followSchedule(&other, now)
-		if own := s.current(at, &other, now); edit(&own, &other) {
-			s.put(at, &own, now)
+		own, other := s.current(at, r, now)
+		if edit(own, other) {
+			s.put(at, own, now)
 		}
 		closed = other.closed(now)
 	}
@@ -103,34 +108,26 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 	}
 }
 
-// countsOf returns the counts to which r, the copy of the entry at an address, belongs. A copy from before an edit
+// eachCount visits the counts to which r, the copy of the entry at an address, belongs. A copy from before an edit
 // also belongs in the kept count, and a kept count from before an undo belongs only in its bucket.
-func (s *Store) countsOf(at *address, r *Record, detours []policy.Detour, now int64) (all []*address) {
-	count := at
-	if at.kind == closedKind {
-		count = s.related(at, bucketKind)
-	} else if at.kind.isKept() {
-		count = s.related(at, keptKind)
-	}
-	for i := range detours {
-		d := &detours[i]
-		kept := s.keptCount(at.slot, d, now)
-		switch {
+func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now int64, visit func(count *address, r *Record)) {
+	count := s.countOf(at)
+	for _, d := range detours {
+		switch kept := s.keptCount(at.slot, &d, now); {
 		case !at.kind.isKept():
-			if kept != nil && !d.Moves() && r.follows(d.Spec) {
-				all = append(all, kept)
+			if before := s.asBefore(r, &d); kept != nil && before != nil && !d.Moves() {
+				visit(kept, before)
 			}
-		case d.UndoneBy == 0 || !slices.Equal(count.key, s.locateKept(at.slot, keptKind, d).key):
+		case d.UndoneBy == 0 || !slices.Equal(count.key, s.locateKept(at.slot, keptKind, &d).key):
 		case d.Moves():
-			return nil // nothing tells which of its units have moved back
+			return // nothing tells which of its units have moved back
 		default:
 			count = new(s.locatePolicy(at.slot.number, d.From))
 		}
 	}
-	if s.isMistaken(r, at.slot.gaps.since, now) { // its kept count has its units
-		return all
+	if !s.isMistaken(r, at.slot.gaps.since, now) { // or else the copy has a kept count
+		visit(count, r)
 	}
-	return append(all, count)
 }
 
 // add is limit.Add, but as in limit.Count, only a fixed window counts beyond its capacity.

@@ -106,7 +106,8 @@ func (s *Store) evictCustomers(now int64, req requester) int {
 		req.slot.mu.Unlock()
 	}
 	for at := ownStrangers + 1; at <= highest && s.pools[at-1].len() == 0; at++ {
-		if p := s.newSample(at, sampleKeys, sampleKeys/sampleSlots, now, req); p.full+p.candidates > 0 {
+		p := s.newSample(at, now, req)
+		if p.begin(sampleKeys, sampleKeys/sampleSlots); p.full+p.candidates > 0 {
 			return p.full + s.evictAll(p.cheapest(p.candidates/evictOneIn, p.best[0].cost), now)
 		}
 	}

@@ -301,16 +301,18 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	sl := at.slot
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.takes = nil // drop the recorded charges, so that GiveBack cannot undo one on the replaced bucket
-	c := change{address: at, now: now, spec: r.Spec, strict: r.Strict, bucket: r.Bucket, fullIn: limit.FullIn(r.Spec, &r.Bucket, now)}
+	sl.takes = nil   // drop the recorded charges, so that GiveBack cannot undo one on the replaced bucket
+	var q decideArgs // filled field by field, as in decideKey
+	q.address, q.now, q.spec, q.strict = at, now, r.Spec, r.Strict
+	q.bucket, q.fullIn = r.Bucket, limit.FullIn(r.Spec, &r.Bucket, now)
 	remained, grown := r.Spec.Capacity(), int64(0)
 	e := sl.find(&at)
 	if e == nil {
-		e, grown = s.insertEntry(&c, collectors)
+		e, grown = s.insertEntry(&q.change, collectors)
 	} else {
 		s.keepBeforeInstall(sl, e, r, now)
-		remained = s.peek(e, &decideArgs{change: c}, limit.Request{}).Remaining
-		grown = s.overwrite(e, &c)
+		remained = s.peek(e, &q, limit.Request{}).Remaining
+		grown = s.overwrite(e, &q.change)
 		s.markDirty(sl, e, collectors)
 	}
 	if s.memory.adjust(grown - reserved); e == nil {

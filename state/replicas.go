@@ -1,7 +1,5 @@
 package state
 
-import "math/bits"
-
 // A slot can be a replica: another node owns it, and this node takes it over if the owner fails.
 // Replica buckets are stored, swept and written to disk like all others, but Len, Scan,
 // CountInSlot, KeysInSlot and Flush skip them. If memory is full, they are evicted before the
@@ -32,14 +30,12 @@ func (s *Store) Lacking(n int, take func(slot uint16) bool) {
 	if s.memory.excess() > -s.memory.bound()/8 {
 		return
 	}
-	for i := range s.evictedSlots {
-		for left := s.evictedSlots[i].Load(); left != 0 && n > 0; left &= left - 1 {
-			if slot := uint16(i*64 + bits.TrailingZeros64(left)); take(slot) {
-				s.evictedSlots.remove(slot)
-				n--
-			}
+	s.evictedSlots.each(func(slot uint16) {
+		if n > 0 && take(slot) {
+			s.evictedSlots.remove(slot)
+			n--
 		}
-	}
+	})
 }
 
 // Evicted reports whether a replica has lost buckets to eviction.

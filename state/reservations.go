@@ -9,7 +9,7 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 	q.slot.lockFor(q.holder)
 	e := q.slot.find(&q.address)
 	if reserved, ok := s.reserveID(e, q); ok {
-		grown, err := s.charge(e, q, d)
+		grown, err := s.charge(e, &q.spec, q, d)
 		q.slot.mu.Unlock()
 		s.memory.adjust(grown - reserved)
 		return err

@@ -42,10 +42,7 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
 	detours := s.followUndo(&at, 0, now)
-	count := &at
-	if at.kind == closedKind {
-		count = s.related(&at, bucketKind)
-	}
+	count := s.countOf(&at)
 	if s.isMistaken(&r, 0, now) && !o.Force && at.slot.find(count) != nil {
 		return RestoreKept, nil
 	}
@@ -69,19 +66,21 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 		})
 		return outcome
 	}
-	for i := range detours {
-		if d := &detours[i]; d.Moves() && bytes.Equal(d.From, at.key) {
-			s.followReset(at.slot, d, now) // or else the undo would erase what is restored now
+	for _, d := range detours {
+		if d.Moves() && bytes.Equal(d.From, at.key) {
+			s.followReset(at.slot, &d, now) // or else the undo would erase what is restored now
 		}
 	}
 	s.countInKept(at.slot, detours, 0, now)
 	outcome = restore(count, &r)
-	for i := range detours {
-		d := &detours[i]
-		// The units of other windows may be from before a boundary that the kept count has passed.
-		belongs := r.follows(d.Spec) || at.kind == bucketKind && outcome <= RestoreReplaced && !r.unused(now)
-		if kept := s.keptCount(at.slot, d, now); kept != nil && !d.Moves() && belongs && err == nil {
-			restore(kept, r.in(d.Spec, now))
+	for _, d := range detours {
+		before := s.asBefore(&r, &d)
+		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
+		if before == nil && at.kind == bucketKind && outcome <= RestoreReplaced {
+			before = r.withUnits(d.Spec, limit.Used(r.Spec, &r.Bucket, now), now)
+		}
+		if kept := s.keptCount(at.slot, &d, now); kept != nil && before != nil && !d.Moves() && err == nil {
+			restore(kept, before)
 		}
 	}
 	return outcome, err

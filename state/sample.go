@@ -1,5 +1,7 @@
 package state
 
+import "github.com/rlserver/rlserver/policy"
+
 // sample is one search for buckets to evict. It deletes the full buckets that it examines, and keeps
 // the cheapest of the others.
 type sample struct {
@@ -18,16 +20,17 @@ type sample struct {
 	best [maxEvicted]candidate // the cheapest candidates, in ascending order
 }
 
-// newSample begins a search at one level, with about n candidates from other slots than the requester's. Its own slot
-// is always searched. Otherwise a flood of keys with one hash tag, all in one of 16,384 slots, would rarely be sampled
-// and would evict all other keys.
-func (s *Store) newSample(at level, n, perSlot int, now int64, req requester) sample {
-	p := sample{store: s, now: now, req: req, rank: rank(at / 2), from: &s.pools[at]}
-	if req.slot != nil && p.from.has(req.slot.number) {
-		p.addSlot(req.slot, maxEvicted+1)
+func (s *Store) newSample(at level, now int64, req requester) *sample {
+	return &sample{store: s, now: now, req: req, rank: rank(at / 2), from: &s.pools[at]}
+}
+
+// begin adds about n candidates from other slots than the requester's, which is always searched. Otherwise a flood of
+// keys with one hash tag, all in one of 16,384 slots, would rarely be sampled and would evict all other keys.
+func (p *sample) begin(n, perSlot int) {
+	if sl := p.req.slot; sl != nil && p.from.has(sl.number) {
+		p.addSlot(sl, maxEvicted+1)
 	}
 	p.extend(p.candidates+n, perSlot)
-	return p
 }
 
 // candidate is an entry that may be evicted, as it was when it was sampled.
@@ -37,7 +40,7 @@ type candidate struct {
 	idle  uint32 // steps since its last charge
 	slot  uint16
 	rank  rank
-	quota bool
+	quota bool // it belongs to a quota
 }
 
 // before reports whether c should be evicted before other.
@@ -90,9 +93,12 @@ func (p *sample) addSlot(sl *slot, n int) {
 		if len(items) < n {
 			items, next, _ = sl.items(0, n, items)
 		}
-		for pos = next; len(items) > 0 && p.candidates < enough; items = items[1:] {
-			lowest = min(lowest, p.examine(sl, items[0]))
+		for _, it := range items {
+			if lowest = min(lowest, p.examine(sl, it)); p.candidates == enough {
+				break
+			}
 		}
+		pos = next
 	}
 	if lowest > p.rank {
 		p.from.remove(sl.number)
@@ -108,24 +114,24 @@ func (p *sample) addSlot(sl *slot, n int) {
 // examine deletes an entry if it is full, or else adds it if it is a candidate. It returns the entry's rank.
 func (p *sample) examine(sl *slot, it item) rank {
 	s, e := p.store, sl.at(it.number())
-	c, ok := s.evictable(sl, e, p.now)
+	cost, r, ok := s.evictable(sl, e, p.now)
 	switch {
-	case c.rank > p.rank, sl == p.req.slot && it.pos() == p.req.hash>>posShift:
-		return c.rank
-	case c.cost == 0:
+	case r > p.rank, sl == p.req.slot && it.pos() == p.req.hash>>posShift:
+		return r
+	case cost == 0:
 		s.deleteEntry(sl, uint64(it), e)
 		s.counters.evictedFull.Add(1)
 		p.full++
 	case ok:
-		c.item, c.idle, c.slot = it, steps(e.idle(p.now)), sl.number
-		p.add(c)
+		quota := s.specs.at(e.bits).Window >= policy.QuotaWindow
+		p.add(&candidate{item: it, cost: cost, idle: steps(e.idle(p.now)), slot: sl.number, rank: r, quota: quota})
 	}
 	p.examined++
-	return c.rank
+	return r
 }
 
 // add counts c, and keeps it if it is among the cheapest.
-func (p *sample) add(c candidate) {
+func (p *sample) add(c *candidate) {
 	i := min(p.candidates, len(p.best)-1)
 	if p.candidates++; p.candidates > len(p.best) && !c.before(&p.best[i]) {
 		return
@@ -133,5 +139,5 @@ func (p *sample) add(c candidate) {
 	for ; i > 0 && c.before(&p.best[i-1]); i-- {
 		p.best[i] = p.best[i-1]
 	}
-	p.best[i] = c
+	p.best[i] = *c
 }

@@ -80,31 +80,35 @@ func endEarlier(spec *limit.Spec, b *limit.Bucket, schedule *limit.Spec, changed
 	}
 }
 
-// followSchedule ends the windows of r and of its bases as the last change of their schedule does.
-func (s *Store) followSchedule(r *Record, now int64) {
-	if r.kind() != bucketKind || r.Spec.Algorithm != limit.FixedWindow {
-		return
-	}
-	schedule, since := s.view().ScheduleSince(r.Key, now)
+// following returns a copy of r whose window and bases end as a schedule ends them that began at since, or 0 if unknown.
+func (r *Record) following(schedule limit.Spec, since int64) *Record {
 	follow := func(spec *limit.Spec, b *limit.Bucket) {
 		if limit.Reschedules(*spec, schedule) && since > limit.WindowStart(*spec, *b) {
 			endEarlier(spec, b, &schedule, since)
 		}
 	}
-	follow(&r.Spec, &r.Bucket)
-	r.Bases = slices.Clone(r.Bases)
-	for i := range r.Bases {
-		follow(&r.Bases[i].Spec, &r.Bases[i].Bucket)
+	next := *r
+	next.Bases = slices.Clone(r.Bases)
+	follow(&next.Spec, &next.Bucket)
+	for i := range next.Bases {
+		follow(&next.Bases[i].Spec, &next.Bases[i].Bucket)
 	}
+	return &next
 }
 
-// current is recordAt, in the schedule that the bucket should follow now.
-func (s *Store) current(at *address, like *Record, now int64) Record {
-	r := s.recordAt(at, like, now)
-	if s.followSchedule(&r, now); limit.Reschedules(r.Spec, like.Spec) && limit.Used(r.Spec, &r.Bucket, now) == 0 {
-		r.Spec, r.Bucket = like.Spec, limit.Bucket{Reservations: r.Bucket.Reservations}
+// current is recordAt, in the schedule that the bucket should follow now. It also returns like in that schedule.
+func (s *Store) current(at *address, like *Record, now int64) (own, other *Record) {
+	schedule, since := limit.Spec{}, int64(0)
+	if at.kind == bucketKind {
+		schedule, since = s.view().ScheduleSince(at.key, now)
 	}
-	return r
+	other = like.following(schedule, since)
+	other.Key = at.key
+	own = new(s.recordAt(at, other, now)).following(schedule, since)
+	if limit.Reschedules(own.Spec, other.Spec) && limit.Used(own.Spec, &own.Bucket, now) == 0 {
+		own.Spec, own.Bucket = other.Spec, limit.Bucket{Reservations: own.Bucket.Reservations}
+	}
+	return own, other
 }
 
 // rescheduledAt returns the time from which the schedule of spec counts for e, whose spec is stored. A time
@@ -133,7 +137,10 @@ func (s *Store) rescheduledAt(e *entry, stored, spec *limit.Spec, now int64) int
 
 // since returns the time that limit.DecideSince needs for a decision on e, whose spec is stored.
 func (s *Store) since(e *entry, stored, spec *limit.Spec, now int64) int64 {
-	if stored.Calendar != spec.Calendar && limit.Reschedules(*stored, *spec) { // the first test avoids two copies
+	switch {
+	case stored == spec:
+		return now // it needs none
+	case stored.Calendar != spec.Calendar && limit.Reschedules(*stored, *spec): // the first test avoids two copies
 		return s.rescheduledAt(e, stored, spec, now)
 	}
 	return e.charged(now)

@@ -19,6 +19,14 @@ func (l *slotSet) len() (n int) {
 	return n
 }
 
+func (l *slotSet) each(visit func(slot uint16)) {
+	for i := range l {
+		for word := l[i].Load(); word != 0; word &= word - 1 {
+			visit(uint16(i*64 + bits.TrailingZeros64(word)))
+		}
+	}
+}
+
 // after returns the next slot of the set, which continues at its beginning, or false if it is empty.
 func (l *slotSet) after(slot uint32) (next uint32, ok bool) {
 	for next = slot + 1; next <= slot+Slots; next += 64 - next%64 {
