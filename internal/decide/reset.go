@@ -95,7 +95,7 @@ func (r *Reset) Start(now int64) (queued bool, err error) {
 		} else {
 			b.changed = p.policies.ResetPolicy(b.Ref, now)
 		}
-		b.changed = b.changed || p.e.awaits(&b.NamedBucket)
+		b.changed = b.changed || p.e.slotLacksCopy(b.Ref.Slot)
 	}
 	return queued, nil
 }
@@ -107,15 +107,10 @@ func Detoured(view *policy.View, bucket []byte, now int64) bool {
 	})
 }
 
-// awaits reports whether b may have units on nodes that have failed.
-func (e *Engine) awaits(b *NamedBucket) bool {
-	return e.cfg.LacksCopy != nil && e.cfg.LacksCopy(b.Ref.Slot)
-}
-
 // notePartial says in s whether b may stand for more units than it has.
 func (e *Engine) notePartial(s *bucketname.State, b *NamedBucket, now int64) {
 	s.Detoured = b.Rule != nil && e.cfg.Policies != nil && Detoured(e.cfg.Policies.View(), b.Ref.Key, now)
-	s.Awaited = e.awaits(b)
+	s.Awaited = e.slotLacksCopy(b.Ref.Slot)
 }
 
 // read sets b.before, and reports whether it has queued a request for that.

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 
 	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/slotstore"
 )
 
@@ -14,9 +16,18 @@ func (n *Node) openBackups(ownership slotstore.Ownership) {
 		n.backups = gatewayBackups{}
 		return
 	}
-	owner := slotstore.NewBackupOwner(n.persister, ownership, n.member.EnableIDs, rand.Uint64())
+	owner := slotstore.NewBackupOwner(n.persister, ownership, n.prepareRestore, rand.Uint64())
 	n.member.Backups().Serve(owner.Answer)
 	n.backups = slotstore.Backup{Members: n.member.Backups()}
+}
+
+// prepareRestore precedes the restore of buckets on their owner. They are compared in the schedules of their clients,
+// which the same restore may just have changed. They may also have IDs, debt or a calendar, which need a feature level.
+func (n *Node) prepareRestore() error {
+	if _, err := ops.Wait(context.Background(), n.member.Policies().Latest); err != nil {
+		return err
+	}
+	return n.member.EnableIDs()
 }
 
 // gatewayBackups refuses backups, because a gateway may only forward requests to the members.

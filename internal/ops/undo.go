@@ -70,6 +70,7 @@ func (c *Core) planUndo(
 		return of, plan, errorf(Conflict, "change %d: %w", id, err)
 	}
 	plan = view.Reverse(change, c.Now())
+	plan.NameGrants(r.seesEdit)
 	unseen := func(e history.Edit) bool { return !r.seesEdit(e) }
 	if slices.ContainsFunc(slices.Collect(change.Edits()), unseen) || slices.ContainsFunc(plan.Edits, unseen) {
 		return of, plan, errorf(Forbidden, "this user may not see all that the undo of change %d touches", id)

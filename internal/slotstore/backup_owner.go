@@ -28,13 +28,13 @@ type BackupOwner struct {
 
 	flush     func() error // writes all changed buckets to disk
 	ownership Ownership
-	enableIDs func() error // see cluster.Node.EnableIDs
+	prepare   func() error // precedes a restore that is no dry run
 	id        uint64       // differs between processes
 }
 
 // NewBackupOwner returns a BackupOwner for the slots that p writes to disk. id must be random.
-func NewBackupOwner(p *Persister, ownership Ownership, enableIDs func() error, id uint64) *BackupOwner {
-	return &BackupOwner{Store: p.slots, flush: p.flush, ownership: ownership, enableIDs: enableIDs, id: id}
+func NewBackupOwner(p *Persister, ownership Ownership, prepare func() error, id uint64) *BackupOwner {
+	return &BackupOwner{Store: p.slots, flush: p.flush, ownership: ownership, prepare: prepare, id: id}
 }
 
 var (
@@ -126,8 +126,8 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 			return nil, errNotServed
 		}
 	}
-	if !step.DryRun { // buckets may have IDs, debt or a calendar, which a node without IDs cannot read
-		if err := o.enableIDs(); err != nil {
+	if !step.DryRun {
+		if err := o.prepare(); err != nil {
 			return nil, err
 		}
 	}
