@@ -9,7 +9,10 @@ func (v *View) OfCustomer(bucket []byte) bool {
 		return false
 	}
 	client := clientOf(bucket)
-	return len(client) > 0 && (v.records.named(client) != nil || v.detours != nil && v.detours.has(client, client))
+	if len(client) == 0 || len(client) > MaxValue { // no record has such a name, and visitors choose long ones
+		return false
+	}
+	return v.records.named(client) != nil || v.detours != nil && v.detours.has(client, client)
 }
 
 // OnlyPerClient reports whether a bucket's policy has exactly PER client, and so one bucket for each client.

@@ -10,7 +10,17 @@ import (
 // ignores the edits that were undone. It is 0 if the time is not known.
 func (v *View) ScheduleSince(bucket []byte, now int64) (spec limit.Spec, since int64) {
 	spec, since, _ = v.Schedule(bucket)
-	detours := v.Detours(bucket, 0, now)
+	return spec, sinceBy(v.Detours(bucket, 0, now), spec, since)
+}
+
+// SinceBefore is the time that ScheduleSince would have returned for d.From just before the edit of d.
+func (v *View) SinceBefore(d *Detour, now int64) int64 {
+	earlier := slices.DeleteFunc(v.Detours(d.From, 0, now), func(other Detour) bool { return other.Edit >= d.Edit })
+	return sinceBy(earlier, d.Spec, d.Since)
+}
+
+// sinceBy corrects since, the time of the anchor in spec, by the detours that came before spec.
+func sinceBy(detours []Detour, spec limit.Spec, since int64) int64 {
 	for _, d := range detours {
 		isUndo := slices.ContainsFunc(detours, func(undone Detour) bool { return undone.UndoneBy == d.Edit })
 		switch same := d.Spec.Calendar == spec.Calendar; {
@@ -18,10 +28,10 @@ func (v *View) ScheduleSince(bucket []byte, now int64) (spec limit.Spec, since i
 		case d.UndoneBy != 0 && same:
 			since = d.Since
 		case d.UndoneBy == 0 && !same && !isUndo:
-			return spec, max(since, d.At)
+			return max(since, d.At)
 		}
 	}
-	return spec, since
+	return since
 }
 
 // Undid reports whether a copy of a bucket has windows that an edit had given it, and that edit was undone after

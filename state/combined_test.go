@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
@@ -28,11 +29,12 @@ func (o *owner) mergeAll(records []Record) {
 }
 
 func (o *owner) backUp() (all []Record) {
-	for _, r := range o.copy() {
-		if !r.kind().isKept() {
-			all = append(all, r)
+	o.RecordsAt(0, 0, o.now, func(_ int64, records []Record) {
+		for _, r := range records {
+			r.Key = bytes.Clone(r.Key)
+			all = append(all, r.withOwnIDs(o.now))
 		}
-	}
+	})
 	return all
 }
 

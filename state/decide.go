@@ -77,7 +77,6 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 	}
 }
 
-
 func (s *Store) countError(err error) {
 	if errors.Is(err, ErrNoRoom) {
 		s.counters.noRoom.Add(1)

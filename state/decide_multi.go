@@ -219,7 +219,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			continue
 		}
 		if p.detours != nil {
-			p.units = s.unitsOf(p, d)
+			s.setUnits(p, d)
 		}
 		if p.endedPenalty != nil {
 			s.deleteAndRecord(p.slot, p.penaltyHash, p.endedPenalty, s.collect, mustRecord)
@@ -239,16 +239,27 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 	return grown
 }
 
-// unitsOf returns by how many units a charge changes p's bucket, for which a peek has returned d.
-func (s *Store) unitsOf(p *part, d *limit.Decision) int64 {
-	units := p.req.Cost
-	if p.req.AtMost {
-		units = d.Allowed
+// setUnits sets what the charge of p's bucket, for which a peek has returned d, repeats in its kept counts. A request
+// that lowers its cost returns nothing to a fixed window that began after its reservation.
+func (s *Store) setUnits(p *part, d *limit.Decision) {
+	if p.units = p.req.Cost; p.req.AtMost {
+		p.units = d.Allowed
 	}
-	if p.idState == limit.IDInFlight {
-		units -= limit.Reserved(*s.specs.at(p.entry.bits), new(p.slot.bucket(p.entry)), p.now, p.req.ID)
+	if p.idState != limit.IDInFlight {
+		return
 	}
-	return units
+	b := p.slot.bucket(p.entry)
+	if p.units -= limit.Reserved(*s.specs.at(p.entry.bits), &b, p.now, p.req.ID); p.units >= 0 {
+		return
+	}
+	s.countInKept(p.slot, p.detours, 0, p.now)
+	for _, charge := range b.Reservations.InFlight() {
+		if charge.ID == p.req.ID {
+			p.detours = slices.DeleteFunc(p.detours, func(d policy.Detour) bool {
+				return d.Spec.Algorithm == limit.FixedWindow && charge.At < limit.WindowStart(d.Spec, limit.Spent(d.Spec, p.now))
+			})
+		}
+	}
 }
 
 // outOfMemory returns the result if new buckets or request IDs do not fit in memory, normally

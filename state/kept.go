@@ -130,6 +130,9 @@ func (s *Store) keptCount(sl *slot, d *policy.Detour, now int64) *address {
 // count stays, so that an undo still replaces a window that only the mistake has ended.
 func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) {
 	sl := at.slot
+	if !bytes.Equal(d.To, at.key) { // the quota has left this bucket
+		return false
+	}
 	s.keptCount(sl, d, now)
 	kept := s.locateKept(sl, keptKind, d)
 	if e := sl.find(kept); e != nil {
@@ -137,7 +140,7 @@ func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) 
 		s.put(kept, &Record{Spec: d.Spec, Strict: e.strict()}, now)
 	}
 	noted := s.locateKept(sl, keptResetKind, d)
-	if d.UndoneBy != 0 || bytes.Equal(d.From, at.key) || sl.find(noted) != nil {
+	if d.UndoneBy != 0 || !d.Moves() || sl.find(noted) != nil {
 		return used
 	}
 	r := Record{Spec: d.Spec}
@@ -150,25 +153,26 @@ func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) 
 func (s *Store) beforeDetour(sl *slot, d *policy.Detour, now int64) Record {
 	r := s.recordAt(new(s.locatePolicy(sl.number, d.From)), &Record{Spec: d.Spec, Strict: s.view().Strict(d.From)}, now)
 	r.Bucket.Reservations = nil
-	before := s.asBefore(&r, d)
+	before := s.asBefore(&r, d, now)
 	if before == nil {
 		return *r.withUnits(d.Spec, limit.Used(r.Spec, &r.Bucket, now), now)
 	}
 	if limit.Reschedules(r.Spec, d.Spec) {
-		before.Spec, before.Bucket = d.Spec, limit.Rescheduled(r.Spec, d.Spec, r.Bucket, d.Since)
+		before.Spec, before.Bucket = d.Spec, limit.Rescheduled(r.Spec, d.Spec, r.Bucket, s.view().SinceBefore(d, now))
 	}
 	return *before
 }
 
 // asBefore returns r, a copy of d's bucket or of its closed window, in the schedule from before d. It returns nil if r
 // has later windows. r may have earlier ones, because a bucket follows a new anchor only at its next use.
-func (s *Store) asBefore(r *Record, d *policy.Detour) *Record {
-	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From)) && d.Since > limit.WindowStart(r.Spec, r.Bucket)
+func (s *Store) asBefore(r *Record, d *policy.Detour, now int64) *Record {
+	since := s.view().SinceBefore(d, now)
+	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From)) && since > limit.WindowStart(r.Spec, r.Bucket)
 	switch closed := r.kind().isClosed(); {
 	case closed && (r.follows(d.Spec) || r.window().End <= d.At):
 		return r
 	case closed || !earlier && !r.follows(d.Spec):
 		return nil
 	}
-	return r.following(d.Spec, d.Since)
+	return r.following(d.Spec, since)
 }

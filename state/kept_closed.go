@@ -10,7 +10,7 @@ import "github.com/rlserver/rlserver/policy"
 func (s *Store) keepClosed(kept *address, d *policy.Detour, now int64) {
 	bucket := s.locatePolicy(kept.slot.number, d.From)
 	previous := s.previous(&bucket, &d.Spec, now)
-	if previous != nil && !d.Moves() && s.asBefore(previous, d) != nil {
+	if previous != nil && !d.Moves() && s.asBefore(previous, d, now) != nil {
 		s.replaceClosed(previous, kept, d, now)
 	}
 }

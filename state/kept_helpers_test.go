@@ -22,16 +22,23 @@ type owner struct {
 
 func newOwner(tb testing.TB, policies string) *owner {
 	tb.Helper()
+	o := newUncheckedOwner(tb, policies)
+	tb.Cleanup(func() {
+		o.SetGaps(0, nil, o.now)
+		checkStore(tb, o.Store)
+	})
+	return o
+}
+
+// newUncheckedOwner is for tests that need too many owners to keep them until their end.
+func newUncheckedOwner(tb testing.TB, policies string) *owner {
+	tb.Helper()
 	o := &owner{t: tb, now: january(10), view: new(policy.View)}
 	o.Store = newStore(tb, func(c *Config) { c.Collect = ForReplica })
 	o.KeepCounts(func() *policy.View { return o.view })
 	o.apply(policies)
 	o.record("pro", "2026-01-20T12:00")
 	o.wait(second)
-	tb.Cleanup(func() {
-		o.SetGaps(0, nil, o.now)
-		checkStore(tb, o.Store)
-	})
 	return o
 }
 

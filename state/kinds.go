@@ -41,7 +41,7 @@ var kinds = [kindCount]struct {
 	closedKind:     {"\x80\x80\x80\x00", byUse, untilFull, laterWindow, laterWindow},
 	keptKind:       {"\x81\x00u", first, withDetour, addUnits, ignored},
 	keptClosedKind: {"\x81\x00c", first, withDetour, laterWindow, ignored},
-	keptResetKind:  {"\x81\x00r", first, withDetour, ifMissing, ignored},
+	keptResetKind:  {"\x81\x00r", first, withDetour, earlierReset, ignored},
 	bucketMarkKind: {"\x80\x80\x00p", last, withGaps, repeatReset, ignored},
 	keyMarkKind:    {"\x80\x80\x00k", last, withGaps, repeatReset, ignored},
 	flushMarkKind:  {"\x80\x80\x00f", last, withGaps, repeatReset, ignored},
@@ -75,7 +75,7 @@ const (
 	laterWindow               // the later window; two copies of one window are combined as buckets are
 	longerPenalty             // the penalty that ends later
 	repeatReset               // the reset is repeated on the units from before it
-	ifMissing                 // either copy
+	earlierReset              // the copy from the earlier window
 )
 
 // kindOf returns the kind of the entry with a key in the namespace of policies.

@@ -2,13 +2,15 @@ package state
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 )
 
 // A mark records a reset or a flush in a slot with gaps, so that a returning copy does not undo it. Its count is
-// the slot version of the last gap before the reset. The functions in this file need the slot locked.
+// the slot version of the last gap before the reset, and its window begins at the first reset since that gap. The
+// functions in this file need the slot locked.
 
 // locateMark returns the address of the mark for the bucket to which an entry belongs.
 func (s *Store) locateMark(at *address) *address {
@@ -25,34 +27,44 @@ func (s *Store) locateFlushMark(sl *slot) *address {
 // mark stores a mark in a slot that has gaps.
 func (s *Store) mark(at *address, now int64) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: limit.MaxUnits, Burst: limit.MaxUnits, Window: limit.MaxWindow}
-	g := at.slot.gaps
-	s.put(at, &Record{Spec: spec, Bucket: limit.Bucket{A: g.since, B: int64(g.latest())}}, now)
+	if version := at.slot.gaps.latest(); marked(at, math.MaxInt64) != version {
+		s.put(at, &Record{Spec: spec, Bucket: limit.Bucket{A: now, B: int64(version)}}, now)
+	}
 }
 
-// marked returns the slot version in the mark at an address, or 0.
-func marked(at *address) uint64 {
-	if e := at.slot.find(at); e != nil {
+// marked returns the slot version in the mark at an address, or 0 unless it has a reset from before the time end.
+func marked(at *address, end int64) uint64 {
+	if e := at.slot.find(at); e != nil && e.a < end {
 		return uint64(at.slot.bucket(e).B)
 	}
 	return 0
 }
 
-// resetSince returns the last gap after which the bucket of an entry was reset or flushed, or 0.
-func (s *Store) resetSince(at *address) uint64 {
-	version := marked(s.locateMark(at))
-	if at.kind == keyKind {
-		version = max(version, marked(s.locateFlushMark(at.slot)))
+// resetSince returns the last gap after which a reset or a flush has erased the units of r, a copy of the entry at
+// an address, or 0. A previous window is not changed by later resets.
+func (s *Store) resetSince(at *address, r *Record) uint64 {
+	end := int64(math.MaxInt64)
+	if r.kind().isClosed() {
+		end = r.window().End
 	}
-	return version
+	if at.kind == keyKind {
+		return max(marked(s.locateMark(at), end), marked(s.locateFlushMark(at.slot), end))
+	}
+	return marked(s.locateMark(at), end)
 }
 
 // mergeMark repeats a reset that only a returning copy knows of, on the units that came back before it.
 func (s *Store) mergeMark(at *address, mark *Record, now int64) {
 	version := uint64(mark.Bucket.B)
-	if marked(at) >= version {
+	if marked(at, math.MaxInt64) >= version {
 		return
 	}
 	for _, count := range s.markedCounts(at, now) {
+		previous := s.previous(count, s.scheduleOf(count.key), now)
+		if previous.window().End > mark.Bucket.A && previous.forget(at.slot.gaps.versions, version, now) {
+			s.retire(count, now)
+			s.put(s.locateClosed(count), previous, now)
+		}
 		e := at.slot.find(count)
 		if e == nil {
 			continue

@@ -20,7 +20,7 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 		}
 		for _, d := range detours {
 			if kept := s.keptCount(at.slot, &d, now); kept != nil {
-				s.add(kept, cmp.Or(s.asBefore(r, &d), r.withUnits(d.Spec, units, now)), now)
+				s.add(kept, cmp.Or(s.asBefore(r, &d, now), r.withUnits(d.Spec, units, now)), now)
 			}
 		}
 		if s.isMistaken(r, 0, now) {
@@ -46,22 +46,23 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 		if r.Gone || at.slot.gaps.latest() == 0 {
 			return
 		}
-		reset := s.resetSince(at)
 		switch kinds[at.kind].merge {
 		case repeatReset:
 			s.mergeMark(at, r, now)
-		case ifMissing:
+		case earlierReset:
 			s.eachCount(at, r, detours, now, func(*address, *Record) {
-				if at.slot.find(at) == nil {
+				if e := at.slot.find(at); e == nil || r.Bucket.A < e.a {
 					s.put(at, r, now)
 				}
 			})
 		case longerPenalty:
-			s.combine(at, r, now, func(own, other *Record) bool { return reset <= version && own.mergePenalty(other, now) })
+			if s.resetSince(at, r) <= version {
+				s.combine(at, r, now, func(own, other *Record) bool { return own.mergePenalty(other, now) })
+			}
 		default:
 			s.eachCount(at, r, detours, now, func(count *address, r *Record) {
 				s.combine(count, r, now, func(own, other *Record) bool {
-					return other.merges() && own.merge(other, at.slot.gaps.versions, version, reset, now)
+					return other.merges() && own.merge(other, at.slot.gaps.versions, version, s.resetSince(at, other), now)
 				})
 			})
 		}
@@ -115,7 +116,7 @@ func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now i
 	for _, d := range detours {
 		switch kept := s.keptCount(at.slot, &d, now); {
 		case !at.kind.isKept():
-			if before := s.asBefore(r, &d); kept != nil && before != nil && !d.Moves() {
+			if before := s.asBefore(r, &d, now); kept != nil && before != nil && !d.Moves() {
 				visit(kept, before)
 			}
 		case d.UndoneBy == 0 || !slices.Equal(count.key, s.locateKept(at.slot, keptKind, &d).key):

@@ -67,14 +67,14 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 		return outcome
 	}
 	for _, d := range detours {
-		if d.Moves() && bytes.Equal(d.From, at.key) {
+		if d.Moves() && bytes.Equal(d.From, count.key) {
 			s.followReset(at.slot, &d, now) // or else the undo would erase what is restored now
 		}
 	}
 	s.countInKept(at.slot, detours, 0, now)
 	outcome = restore(count, &r)
 	for _, d := range detours {
-		before := s.asBefore(&r, &d)
+		before := s.asBefore(&r, &d, now)
 		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
 		if before == nil && at.kind == bucketKind && outcome <= RestoreReplaced {
 			before = r.withUnits(d.Spec, limit.Used(r.Spec, &r.Bucket, now), now)
