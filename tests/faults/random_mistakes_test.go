@@ -16,6 +16,7 @@ type mistake struct {
 	name     string
 	accounts []*account
 	moves    bool // it selects another bucket, and not other windows
+	shortens bool // its windows are not those of a quota
 
 	subject string // a policy or client in whose history it is
 	policy  string // that of its accounts meanwhile, unless it is their plan's
@@ -72,6 +73,7 @@ func (o *office) makeMistake() bool {
 		m.moves = true
 	case 3:
 		m = o.setWrongly(n, whole, "ALGO fixed-window WINDOW 1s")
+		m.shortens = true
 	case 4:
 		m = o.setWrongly(n, whole, monthly+" ZONE Asia/Tokyo")
 	}

@@ -25,9 +25,9 @@ const (
 	lostReservation rule = "lost reservation"
 	evictedStranger rule = "evicted stranger"
 	missedDate      rule = "missed billing date"
-	olderBackup     rule = "older backup"
 	disagreement    rule = "nodes disagree"
 	duringMistake   rule = "returned during a mistake"
+	unpaidInMistake rule = "unpaid during a mistake"
 	movedUnits      rule = "moved units"
 	grantStays      rule = "grant stays behind"
 )
@@ -35,7 +35,7 @@ const (
 func allRules() []rule {
 	return []rule{
 		noReply, lastMoments, awaitedUnits, outdatedCopy, removedNode, unpaidUnits, lostUnpaidUnits, lostReservation,
-		evictedStranger, missedDate, olderBackup, disagreement, duringMistake, movedUnits, grantStays,
+		evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, movedUnits, grantStays,
 	}
 }
 
@@ -100,8 +100,13 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	} else if !s.expected {
 		return nil
 	}
-	if m := j.mistakeDuring(e.period); m != nil && j.mayStayInOtherBucket(e, m, arrived) {
+	m := j.mistakeDuring(e.period)
+	if m != nil && j.mayStayInOtherBucket(e, m, arrived) {
 		s = s.doubted(disagreement)
+	}
+	inWrongWindows := m != nil && !m.moves && e.outcome == fellBack
+	if inWrongWindows && m.shortens {
+		s = s.doubted(unpaidInMistake)
 	}
 	for window := range 2 {
 		s := s
@@ -112,6 +117,9 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 		case j.mayMissDate():
 			s.expected = s.expected && window == first
 			s = s.doubted(missedDate)
+		case inWrongWindows && first < j.windowAt(j.paidAfter(e.to)):
+			s.expected = s.expected && window == first
+			s = s.doubted(unpaidInMistake)
 		case window < first || window > last:
 			continue
 		case first != last:
@@ -208,9 +216,6 @@ func (j *judge) restored(e *entry, s step) []step {
 	switch {
 	case j.mayMissDate():
 		return []step{s.doubted(missedDate)}
-	case j.dateSetBy != nil && e.source.from.Before(j.spreading(*j.dateSetBy).to) && e.to.After(j.date):
-		s.expected = s.expected && s.window == 0
-		return []step{s.doubted(olderBackup)}
 	case !certain:
 		return []step{s.doubted(noReply)}
 	case saved.window == s.window:

@@ -164,7 +164,12 @@ func (r *randomRun) tour(members []*harness.Node) {
 	clear(r.office.reserved) // or all customers may have a reservation already
 	accept(r.office.operations())
 	r.readHealed(members)
-	accept(r.commands())
+	commands := r.commands()
+	accept(commands[:1]) // the flood
+	for _, n := range members {
+		n.Do(r.t, "CONFIG SET maxmemory 64mb") // a full memory refuses slots
+	}
+	accept(commands[1:])
 }
 
 // do causes an event, and counts it.
