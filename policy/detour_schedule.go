@@ -34,18 +34,16 @@ func sinceBy(detours []Detour, spec limit.Spec, since int64) int64 {
 	return since
 }
 
-// Undid reports whether a copy of a bucket has windows that an edit had given it, and that edit was undone after
-// the time copied. follows reports whether the copy has the windows of a spec, and isQuota whether those are a quota's.
+// Undid reports whether a copy of a bucket has windows that the bucket has last left by an undo, after the time
+// copied. follows reports whether the copy has the windows of a spec, and isQuota whether those are a quota's.
 func (v *View) Undid(bucket []byte, isQuota bool, follows func(limit.Spec) bool, copied, now int64) bool {
-	detours := v.Detours(bucket, 0, now)
 	if current, _, _ := v.Schedule(bucket); follows(current) {
 		return false
 	}
+	detours := slices.DeleteFunc(v.Detours(bucket, 0, now), func(d Detour) bool { return d.Moves() })
+	// An undo has a detour of its own only if it has left the windows of a quota.
+	left := slices.IndexFunc(detours, func(d Detour) bool { return follows(d.Spec) })
 	return slices.ContainsFunc(detours, func(d Detour) bool {
-		// An undo has a detour of its own only if it has left the windows of a quota.
-		leftByUndo := func(undo Detour) bool {
-			return undo.Edit == d.UndoneBy && !undo.Moves() && undo.At > copied && follows(undo.Spec)
-		}
-		return d.UndoneBy != 0 && !d.Moves() && (!isQuota || slices.ContainsFunc(detours, leftByUndo))
+		return d.UndoneBy != 0 && (!isQuota || left >= 0 && detours[left].Edit == d.UndoneBy && detours[left].At > copied)
 	})
 }

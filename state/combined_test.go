@@ -209,6 +209,9 @@ func TestUndoKeepsARestore(t *testing.T) {
 				o.charge(1)
 				o.restoreAll(backup, RestoreOptions{})
 			}
+			if !bytes.Equal(wrong.ask().Key, right.ask().Key) { // the unit in the other bucket is added to the restored ones
+				right.charge(1)
+			}
 			wrong.undo(id)
 			if got, want := wrong.charge(0), right.charge(0); got != want {
 				t.Errorf("got %+v, want %+v", got, want)

@@ -112,21 +112,26 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 // eachCount visits the counts to which r, the copy of the entry at an address, belongs. A copy from before an edit
 // also belongs in the kept count, and a kept count from before an undo belongs only in its bucket.
 func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now int64, visit func(count *address, r *Record)) {
-	count := s.countOf(at)
+	count, isBucket, undo := s.countOf(at), !at.kind.isKept(), uint64(0)
 	for _, d := range detours {
-		switch kept := s.keptCount(at.slot, &d, now); {
-		case !at.kind.isKept():
-			if before := s.asBefore(r, &d, now); kept != nil && before != nil && !d.Moves() {
-				visit(kept, before)
+		if at.kind.isKept() && d.UndoneBy != 0 && slices.Equal(count.key, s.locateKept(at.slot, keptKind, &d).key) {
+			if d.Moves() {
+				return // nothing tells which of its units have moved back
 			}
-		case d.UndoneBy == 0 || !slices.Equal(count.key, s.locateKept(at.slot, keptKind, &d).key):
-		case d.Moves():
-			return // nothing tells which of its units have moved back
-		default:
-			count = new(s.locatePolicy(at.slot.number, d.From))
+			count, isBucket, undo = new(s.locatePolicy(at.slot.number, d.From)), true, d.UndoneBy
 		}
 	}
-	if !s.isMistaken(r, at.slot.gaps.since, now) { // or else the copy has a kept count
+	mistaken := s.isMistaken(r, at.slot.gaps.since-copyAge, now) // then the copy also has a kept count
+	for _, d := range detours {
+		kept, before := s.keptCount(at.slot, &d, now), s.asBefore(r, &d, now)
+		if isBucket && d.Edit > undo && !d.Moves() && kept != nil && before != nil && (!mistaken || r.follows(d.Spec)) {
+			visit(kept, before)
+		}
+	}
+	if mistaken {
+		r = s.ifIdle(r, now)
+	}
+	if r != nil {
 		visit(count, r)
 	}
 }

@@ -82,7 +82,7 @@ func (s *Store) ended(sl *slot, e *entry, now int64) *Record {
 // endedUnder is ended for a given schedule. If that is new to e, it may have ended e's window early.
 func (s *Store) endedUnder(sl *slot, e *entry, schedule *limit.Spec, now int64) *Record {
 	r := s.recordOf(sl, e)
-	if limit.Reschedules(r.Spec, *schedule) {
+	if limit.Reschedules(r.Spec, *schedule) && policy.KeepsPrevious(*schedule) {
 		endEarlier(&r.Spec, &r.Bucket, schedule, s.rescheduledAt(e, &r.Spec, schedule, now))
 	}
 	return r.closed(now)
@@ -107,6 +107,7 @@ func (s *Store) retire(at *address, now int64) {
 		r := s.recordOf(at.slot, e)
 		r.Bucket = limit.Bucket{Reservations: r.Bucket.Reservations}
 		s.put(at, &r, now)
+		s.recordDeletion(at.slot, e, s.collect, mustRecord) // or else keepBeforeInstall would close the window again
 	}
 }
 

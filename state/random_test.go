@@ -9,11 +9,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // twins are two owners of one client's quota. Only wrong has mistakes and failures.
 type twins struct {
 	right, wrong *owner
+	replica      *Store // of wrong
 
 	mistake  uint64 // the edit that is not undone yet, or 0
 	moves    bool   // it has selected another bucket
@@ -77,6 +79,18 @@ func (w *twins) giveCopyBack() {
 	w.wrong.SetGaps(0, nil, w.wrong.now)
 }
 
+// replicate sends the changes of wrong to its replica.
+func (w *twins) replicate() { replicate(w.wrong.Store, w.replica, ForReplica, w.wrong.now) }
+
+// promote lets the replica take over.
+func (w *twins) promote() {
+	if w.awaited != nil {
+		return
+	}
+	w.replicate()
+	w.wrong.load((&owner{Store: w.replica, now: w.wrong.now}).copy())
+}
+
 // steps returns what can happen. Those that the cluster refuses without a copy then do nothing.
 func (w *twins) steps() map[string]func(n int64) {
 	return map[string]func(int64){
@@ -84,6 +98,8 @@ func (w *twins) steps() map[string]func(n int64) {
 		"pay":     func(n int64) { w.use(n, func(o *owner) { o.must(o.Add(0, o.unpaid(n), o.now)) }) },
 		"wait":    func(n int64) { w.both(func(o *owner) { o.wait(n%4*second + second) }) },
 		"restart": func(int64) { w.wrong.load(w.wrong.copy()) },
+		"send":    func(int64) { w.replicate() },
+		"promote": func(int64) { w.promote() },
 		"undo":    func(int64) { w.undo() },
 		"return":  func(int64) { w.giveCopyBack() },
 		"reset": func(int64) {
@@ -108,6 +124,10 @@ func (w *twins) steps() map[string]func(n int64) {
 			if w.mistake == 0 && len(w.wrong.before) < 8 { // older detours are pushed out
 				w.makeMistake(int(n % 5))
 			}
+			if n > 15 { // the owner restarts before it has moved its buckets to the new schedule
+				w.wrong.load(w.wrong.copy())
+				w.wrong.seen.Store(nil)
+			}
 		},
 		"backup": func(int64) {
 			if w.mistake == 0 && w.awaited == nil {
@@ -121,10 +141,14 @@ func (w *twins) steps() map[string]func(n int64) {
 				w.reserved, w.slack = 0, w.slack+w.moved
 			}
 		},
-		"fail": func(int64) {
+		"fail": func(n int64) {
 			if w.awaited == nil {
+				saved := append([]Record{}, w.wrong.copy()...)
+				if n%2 == 0 && !w.moves { // the owner has no time to follow the undo
+					w.undo()
+				}
 				w.gaps += 2
-				w.awaited, w.reserved = append([]Record{}, w.wrong.copy()...), 0
+				w.awaited, w.reserved = saved, 0
 				w.wrong.load(nil)
 				w.wrong.SetGaps(0, []uint64{w.gaps}, w.wrong.now)
 			}
@@ -132,27 +156,58 @@ func (w *twins) steps() map[string]func(n int64) {
 	}
 }
 
-// Whatever meets, the counts after the last return and undo are those of a run without mistakes and failures.
+// step is the name of a step, and its number.
+type step struct {
+	name string
+	n    int64
+}
+
+// expectRightCounts takes the steps. Whatever meets in them, the counts after the last return and undo must be
+// those of a run without mistakes and failures.
+func expectRightCounts(t *testing.T, failf func(format string, args ...any), taken []step, onReplica bool) {
+	t.Helper()
+	w := twins{replica: newStore(t)}
+	for _, o := range []**owner{&w.right, &w.wrong} {
+		*o = newUncheckedOwner(t, month+"; spare TIER spare WINDOW 1mo")
+	}
+	w.replica.KeepCounts(func() *policy.View { return w.wrong.view })
+	steps := w.steps()
+	for _, s := range append(slices.Clone(taken), step{name: "return"}, step{name: "undo"}) {
+		steps[s.name](s.n)
+		w.both(func(o *owner) { o.wait(second / 5) })
+	}
+	if onReplica {
+		w.promote()
+	}
+	for name, read := range map[string]func(o *owner) int64{
+		"current":  func(o *owner) int64 { return 1000 - o.charge(0).Remaining },
+		"previous": func(o *owner) int64 { return o.lastWindow().Used },
+	} {
+		if got, want := read(w.wrong), read(w.right); got < want || got > want+w.slack {
+			failf("the %s window has %d units, want %d, or up to %d more", name, got, want, w.slack)
+		}
+	}
+}
+
 func TestRandomStepsLeaveTheRightCounts(t *testing.T) {
+	names := rapid.SampledFrom(slices.Sorted(maps.Keys(new(twins).steps())))
+	steps := rapid.Custom(func(rt *rapid.T) step { return step{names.Draw(rt, "name"), rapid.Int64Range(1, 20).Draw(rt, "n")} })
 	rapid.Check(t, func(rt *rapid.T) {
-		var w twins
-		for _, o := range []**owner{&w.right, &w.wrong} {
-			*o = newUncheckedOwner(t, month+"; spare TIER spare WINDOW 1mo")
-		}
-		steps := w.steps()
-		for _, name := range rapid.SliceOfN(rapid.SampledFrom(slices.Sorted(maps.Keys(steps))), 10, 40).Draw(rt, "steps") {
-			steps[name](rapid.Int64Range(1, 20).Draw(rt, name))
-			w.both(func(o *owner) { o.wait(second / 5) })
-		}
-		w.giveCopyBack()
-		w.undo()
-		for name, read := range map[string]func(o *owner) int64{
-			"current":  func(o *owner) int64 { return 1000 - o.charge(0).Remaining },
-			"previous": func(o *owner) int64 { return o.lastWindow().Used },
-		} {
-			if got, want := read(w.wrong), read(w.right); got < want || got > want+w.slack {
-				rt.Fatalf("the %s window has %d units, want %d, or up to %d more", name, got, want, w.slack)
-			}
-		}
+		expectRightCounts(t, rt.Fatalf, rapid.SliceOfN(steps, 10, 40).Draw(rt, "steps"), rapid.Bool().Draw(rt, "on the replica"))
 	})
+}
+
+// The random test seldom draws these.
+func TestRareStepsLeaveTheRightCounts(t *testing.T) {
+	date, charge, wait, undoAndFail := step{"billing date", 1}, step{"charge", 5}, step{"wait", 3}, step{"fail", 2}
+	bucket, short, zone := step{"mistake", 1}, step{"mistake", 3}, step{"mistake", 4}
+	for name, steps := range map[string][]step{
+		"a replica forgets a window that was reset":    {charge, date, bucket, {"reset", 1}, {"send", 1}, wait, charge},
+		"a store that has just started knows the date": {date, charge, {"send", 1}, wait, short, {"promote", 1}},
+		"a kept count returns during another mistake":  {charge, short, undoAndFail, bucket},
+		"the date passes after a mistake was missed":   {date, charge, {"mistake", 18}, wait, wait},
+		"an undone window returns during a mistake":    {date, wait, charge, zone, undoAndFail, bucket},
+	} {
+		t.Run(name, func(t *testing.T) { expectRightCounts(t, t.Fatalf, steps, true) })
+	}
 }

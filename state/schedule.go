@@ -115,14 +115,14 @@ func (s *Store) current(at *address, like *Record, now int64) (own, other *Recor
 // that is too early would erase used units, so without better knowledge it is when e was last written.
 func (s *Store) rescheduledAt(e *entry, stored, spec *limit.Spec, now int64) int64 {
 	written, seen := e.charged(now), s.seen.Load()
-	if seen == nil || !e.policy() {
+	if !e.policy() {
 		return written
 	}
 	start := limit.WindowStart(*stored, limit.Bucket{A: e.a})
 	if own, since := s.view().ScheduleSince(e.key(), now); own.Calendar == spec.Calendar && since > start {
 		return since
 	}
-	if seen.at <= written { // e may know newer policies than seen
+	if seen == nil || seen.at <= written { // e may know newer policies than seen
 		return written
 	}
 	known, anchorSince, ok := seen.view.Schedule(e.key())

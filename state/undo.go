@@ -179,3 +179,17 @@ func (s *Store) isMistaken(r *Record, copied, now int64) bool {
 	k := r.kind()
 	return (k == bucketKind || k == closedKind) && s.view().Undid(k.bucketKey(r.Key), k.isQuota(&r.Spec), r.follows, copied, now)
 }
+
+// copyAge is how many nanoseconds before a takeover its former owner may have last saved the slot.
+const copyAge = 5 * 1_000_000_000
+
+// ifIdle returns the units that r, a bucket in the windows of a mistake, has in its true window if it has those windows
+// by chance: it may have been idle since before its anchor, and then has no kept count. It returns nil otherwise.
+func (s *Store) ifIdle(r *Record, now int64) *Record {
+	schedule, since := s.view().ScheduleSince(r.Key, now)
+	if !r.keepsPrevious() || !limit.Reschedules(r.Spec, schedule) || since <= limit.WindowStart(r.Spec, r.Bucket) {
+		return nil
+	}
+	current := r.following(schedule, since)
+	return r.withUnits(schedule, limit.Used(current.Spec, &current.Bucket, now), now)
+}
