@@ -19,6 +19,7 @@ const (
 	lastMoments     rule = "last moments"
 	awaitedUnits    rule = "awaited units"
 	outdatedCopy    rule = "outdated copy"
+	earlierReset    rule = "earlier reset"
 	removedNode     rule = "removed node"
 	unpaidUnits     rule = "unpaid units"
 	lostUnpaidUnits rule = "lost unpaid units"
@@ -34,8 +35,8 @@ const (
 
 func allRules() []rule {
 	return []rule{
-		noReply, lastMoments, awaitedUnits, outdatedCopy, removedNode, unpaidUnits, lostUnpaidUnits, lostReservation,
-		evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, movedUnits, grantStays,
+		noReply, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
+		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, movedUnits, grantStays,
 	}
 }
 
@@ -168,6 +169,9 @@ func (j *judge) effectsOf(e *entry, s step) []step {
 	case charge:
 		return []step{s.doing(add, e.units)}
 	case reset:
+		if s.window == 0 && j.isResetAgainElsewhere(e) {
+			s = s.doubted(earlierReset)
+		}
 		return []step{s.doing(setTo, 0)}
 	case refund:
 		if m != nil && e.outcome == executed {
@@ -185,6 +189,15 @@ func (j *judge) effectsOf(e *entry, s step) []step {
 		return j.withMovedUnits(e, m, j.restored(e, s))
 	}
 	panic(e.action)
+}
+
+// isResetAgainElsewhere reports whether the reset e came while units may have been awaited, and another one came in
+// the next window, after a further takeover.
+func (j *judge) isResetAgainElsewhere(e *entry) bool {
+	return j.completeAfter(e.from).Sub(e.from) > surveyEvery && slices.ContainsFunc(j.entries, func(next *entry) bool {
+		between := period{e.from, next.to}
+		return next.action == reset && j.windowAt(next.to) == 1 && j.troubled(between) && !j.servedThroughout(between)
+	})
 }
 
 // settled returns the difference between the true cost and the estimate. A window that has ended gets nothing back.
