@@ -266,7 +266,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot charge all units that its fallback allowed"
-          description: The outage concerned more buckets than the node can remember. Those with short windows were dropped first.
+          description: The outage concerned more buckets than the node can remember, or their owner had no room for them. Those with short windows were dropped first.
 
       - alert: RlserverOutcomesUnknown
         expr: increase(rlserver_decisions_replaced_total[5m]) > 0
