@@ -96,7 +96,7 @@ func (n *Node) Start(t *testing.T, more ...string) *Node {
 }
 
 // stopAtCleanup stops the process if it still runs, even if it is paused. It prints the
-// server log after a failure or a data race.
+// server log after a failure, a data race, or a panic from which the server has recovered.
 func (s *Server) stopAtCleanup(t *testing.T, name string) {
 	t.Helper()
 	select {
@@ -111,7 +111,7 @@ func (s *Server) stopAtCleanup(t *testing.T, name string) {
 			t.Errorf("%s did not stop cleanly: %v", name, err)
 		}
 	}
-	if t.Failed() || strings.Contains(s.Log.String(), "DATA RACE") {
+	if log := s.Log.String(); t.Failed() || strings.Contains(log, "DATA RACE") || strings.Contains(log, `"panic":`) {
 		t.Errorf("the log of %s:\n%s", name, s.Log)
 	}
 }
