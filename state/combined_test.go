@@ -377,13 +377,15 @@ func TestUndoneMoveKeepsNoBackupFromARestore(t *testing.T) {
 
 // No policy has the bucket any more, so nothing says which windows are its true ones.
 func TestUnpaidUnitsOfAMistakeReachABucketWithoutAPolicy(t *testing.T) {
-	o := newOwner(t, month)
-	o.charge(100)
-	short := o.apply("p WINDOW 1m")
-	unpaid := o.unpaid(5)
-	o.undo(short)
-	moved := o.apply(month + " BUCKET b")
-	o.must(o.Add(0, unpaid, o.now))
-	o.undo(moved)
-	o.expectUsed(105)
+	for _, used := range []int64{100, 0} {
+		o := newOwner(t, month)
+		o.charge(used)
+		short := o.apply("p WINDOW 1m")
+		unpaid := o.unpaid(5)
+		o.undo(short)
+		moved := o.apply(month + " BUCKET b")
+		o.must(o.Add(0, unpaid, o.now))
+		o.undo(moved)
+		o.expectUsed(used + 5)
+	}
 }
