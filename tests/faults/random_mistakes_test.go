@@ -156,13 +156,11 @@ func (o *office) undo(n *harness.Node, m *mistake) bool {
 	return q.outcome == executed
 }
 
-// changes returns a part of the history, the latest first.
+// changes returns a part of the history, the latest first. It fails if the node notes that some may be missing.
 func (o *office) changes(n *harness.Node, words ...string) (_ []adminapi.Change, ok bool) {
 	q, output := o.subcommand(n, "history", append(words, "--json", "--count", "1000")...)
-	var page struct {
-		Changes []adminapi.Change `json:"changes"`
-	}
-	ok = q.outcome == executed && json.Unmarshal([]byte(output), &page) == nil
+	var page adminapi.History
+	ok = q.outcome == executed && json.Unmarshal([]byte(output), &page) == nil && len(page.Notes) == 0
 	return page.Changes, ok
 }
 

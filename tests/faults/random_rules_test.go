@@ -29,6 +29,7 @@ const (
 	disagreement    rule = "nodes disagree"
 	duringMistake   rule = "returned during a mistake"
 	unpaidInMistake rule = "unpaid during a mistake"
+	interruptedUndo rule = "interrupted undo"
 	movedUnits      rule = "moved units"
 	grantStays      rule = "grant stays behind"
 )
@@ -36,7 +37,8 @@ const (
 func allRules() []rule {
 	return []rule{
 		noReply, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
-		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, movedUnits, grantStays,
+		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, interruptedUndo,
+		movedUnits, grantStays,
 	}
 }
 
@@ -60,6 +62,7 @@ func TestRulesAreInTheManual(t *testing.T) {
 
 const (
 	unsaved      = time.Second + 50*time.Millisecond // what a crash may lose: --sync, and one tick of the journal
+	followsUndo  = time.Second                       // how long an owner may take to move the units of an undo
 	ownerTimeout = 100 * time.Millisecond            // how long a request waits for its owner
 )
 
@@ -104,6 +107,9 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	m := j.mistakeDuring(e.period)
 	if m != nil && j.mayStayInOtherBucket(e, m, arrived) {
 		s = s.doubted(disagreement)
+	}
+	if m != nil && m.moves && j.mayBeOnOneCopy(period{m.undone.from, j.spreading(m.undone).to.Add(followsUndo)}) {
+		s = s.doubted(interruptedUndo)
 	}
 	inWrongWindows := m != nil && !m.moves && e.outcome == fellBack
 	if inWrongWindows && m.shortens {
@@ -156,9 +162,10 @@ func (s step) only(r rule) step {
 }
 
 // isUncertain reports whether the owner may or may not have executed a request. A fallback that came
-// sooner than a timeout has waited for no owner, unless a crash has ended the wait.
+// sooner than a timeout has waited for no owner, unless a crash or the end of the owner's service has ended the wait.
 func (j *judge) isUncertain(e *entry) bool {
-	waited := e.to.Sub(e.from) >= ownerTimeout || len(nodesDuring(j.crashes, e.period)) > 0
+	waited := e.to.Sub(e.from) >= ownerTimeout || len(nodesDuring(j.crashes, e.period)) > 0 ||
+		slices.ContainsFunc(j.service, func(s stay) bool { return e.overlaps(instant(s.to)) })
 	return e.outcome == unanswered || e.outcome != executed && waited
 }
 
@@ -279,6 +286,9 @@ func (j *judge) withLosses(e *entry, s step) step {
 	default:
 		s = s.doubted(outdatedCopy)
 	}
+	if s.operator != add && s.operator != raiseTo && j.oldCopyMayReturn(stored) {
+		s = s.doubted(outdatedCopy)
+	}
 	for _, node := range nodesDuring(j.service, period{stored.from, never()}) {
 		if slices.Contains(j.removed, node) && j.troubled(period{stored.from, never()}) {
 			return s.doubted(removedNode)
@@ -291,6 +301,14 @@ func (j *judge) withLosses(e *entry, s step) step {
 func (j *judge) ownerCrashed(p period) bool {
 	return slices.ContainsFunc(j.crashes, func(crash stay) bool {
 		return crash.overlaps(p) && slices.Contains(nodesDuring(j.service, period{p.from, crash.to}), crash.node)
+	})
+}
+
+// oldCopyMayReturn reports whether a node that was away during p may have been the slot's replica again, without a new
+// copy yet, when the owner failed.
+func (j *judge) oldCopyMayReturn(p period) bool {
+	return slices.ContainsFunc(j.absences, func(away stay) bool {
+		return away.overlaps(p) && j.ownerCrashed(period{away.to.Add(-reconnectsWithin), j.replicatedAfter(away.to)})
 	})
 }
 
