@@ -50,7 +50,7 @@ type inquiry struct {
 	typedKey  bool     // that key was given as a name
 	narrowing []string // see search.narrowing
 
-	findsFull bool // rows also gets the guessed buckets that look full
+	findsFull bool // rows also gets the guessed buckets that only look full
 
 	rows    []foundRow
 	notes   []string
