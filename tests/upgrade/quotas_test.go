@@ -215,8 +215,9 @@ func (q *quotas) checkAndUndo(t *testing.T, bin binaries, members []*node) {
 	}
 	settle(t, members)
 	last, _, _ := strings.Cut(q.history, " ")
+	exact := strings.NewReplacer("units erased: at least ", "units erased: ") // release 0.4.0 does not say it
 	for _, n := range members {
-		if diff := cmp.Diff(q.history, printHistory(t, bin, n, last)); diff != "" {
+		if diff := cmp.Diff(exact.Replace(q.history), exact.Replace(printHistory(t, bin, n, last))); diff != "" {
 			t.Errorf("history of %s (-want +got):\n%s", n.name, diff)
 		}
 	}
