@@ -116,7 +116,7 @@ func TestPrepareSkipsOnlyUnchangedSlots(t *testing.T) {
 		expect("a gap has closed", 1)
 
 		store.visits = 0
-		time.Sleep(releaseEvery)
+		<-time.After(releaseEvery)
 		synctest.Wait()
 		if store.visits != slots {
 			t.Errorf("the periodic pass visits %d slots, want all", store.visits)

@@ -117,15 +117,18 @@ func TestPlansSayWhichCountsReturn(t *testing.T) {
 		"deleted policy": {func(p *planner) { p.change(PolicyDelete{Name: "p"}) }, true, []string{"those used since do not count"}},
 		"deleted record": {
 			func(p *planner) { p.record(policy.RecordChange{Name: "acme", Delete: true}) },
-			true, []string{"client acme return, with", "only by an API key"},
+			true,
+			[]string{"client acme return, with", "only by an API key"},
 		},
 		"limit": {
 			func(p *planner) { p.change(PolicySet{Rule: rule(p.t, "p", `"limit": 5, `+aMonth)}) },
-			false, []string{"policy p stay as they are"},
+			false,
+			[]string{"policy p stay as they are"},
 		},
 		"new quota": {
 			func(p *planner) { p.change(PolicySet{Rule: p.rule("n", aMonth+`, "scope": "n"`)}) },
-			true, []string{"policy n end"},
+			true,
+			[]string{"policy n end"},
 		},
 		"no quota": {func(p *planner) { p.change(PolicySet{Rule: p.rule("n", typo+`, "scope": "n"`)}) }, false, nil},
 		"domain": {func(p *planner) {

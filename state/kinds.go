@@ -28,7 +28,7 @@ const (
 
 // kinds says how each kind is treated. No policy's key begins with one of the prefixes, because they are overlong
 // encodings of a name's length. Files contain them.
-var kinds = [kindCount]struct {
+var kinds = [kindCount]struct { //nolint:gochecknoglobals // a read-only table
 	prefix string
 	evict  eviction
 	sweep  lifetime
