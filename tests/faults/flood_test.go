@@ -104,8 +104,11 @@ func TestCountsReturnAfterANewBillingDate(t *testing.T) {
 		q := s.newQuotas(t, 100, loosely)
 		q.useAll(s.Nodes[0], 90)
 		alive, dead := s.loseTwo(t)
-		date := time.Now().UTC().Add(3 * time.Second).Truncate(time.Second)
+		date := time.Now().UTC().Add(15 * time.Second).Truncate(time.Second)
 		q.send(alive[0], "RL.CLIENT.SET %s ANCHOR "+date.Format("2006-01-02T15:04:05"))
+		if time.Until(date) < time.Second {
+			t.Fatal("the billing date has come before all clients had it")
+		}
 		<-time.After(time.Until(date))
 		clear(q.used)
 		q.useAll(alive[0], 3)

@@ -148,7 +148,8 @@ func TestUndoOfCountsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
 		startTogether(t, dead...)
 		s.expectHealed(t)
 		expectCommand(t, alive[0], "undo 2", 0)
-		harness.WaitPolicy(t, s.Nodes, "quota")
+		alive[0].Do(t, "RL.POLICY.SET later TIER later LIMIT 1 WINDOW 1s") // whoever knows it also knows the undo
+		harness.WaitPolicy(t, s.Nodes, "later")
 		q.expectExact(alive[0])
 	})
 }
