@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"reflect"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,11 +25,11 @@ type toldStore struct {
 	copies
 
 	slots  [slots]toldSlot
-	visits int
+	visits atomic.Int64
 }
 
 func (s *toldStore) SetGaps(slot uint16, version uint64, gaps raftfsm.Gaps, awaited bool) {
-	s.visits++
+	s.visits.Add(1)
 	s.slots[slot] = toldSlot{version: version, gaps: gaps, awaited: awaited, preparedAt: s.slots[slot].preparedAt}
 }
 
@@ -71,14 +72,14 @@ func TestPrepareSkipsOnlyUnchangedSlots(t *testing.T) {
 		}
 		loop, store, stop := startPreparing(l)
 		defer stop()
-		expect := func(what string, visits int) {
+		expect := func(what string, visits int64) {
 			t.Helper()
-			store.visits = 0
+			store.visits.Store(0)
 			assign(a, 0, 0) // only a new slot table begins a pass
 			loop.observe()
 			synctest.Wait()
-			if store.visits != visits {
-				t.Errorf("%s: the pass visits %d slots, want %d", what, store.visits, visits)
+			if got := store.visits.Load(); got != visits {
+				t.Errorf("%s: the pass visits %d slots, want %d", what, got, visits)
 			}
 			plainLoop, plain, stopPlain := startPreparing(l)
 			defer stopPlain()
@@ -115,11 +116,11 @@ func TestPrepareSkipsOnlyUnchangedSlots(t *testing.T) {
 		l.apply(raftfsm.CopiesReturned{Node: b, Slots: current(11), Copies: []raftfsm.Stamp{{}}})
 		expect("a gap has closed", 1)
 
-		store.visits = 0
+		store.visits.Store(0)
 		<-time.After(releaseEvery)
 		synctest.Wait()
-		if store.visits != slots {
-			t.Errorf("the periodic pass visits %d slots, want all", store.visits)
+		if got := store.visits.Load(); got != slots {
+			t.Errorf("the periodic pass visits %d slots, want all", got)
 		}
 	})
 }

@@ -62,6 +62,11 @@ func (o *outage) outcomes() (text string, sum uint64) {
 func (o *outage) end(t *testing.T, want string) {
 	t.Helper()
 	o.Down[1] = nil
+	o.expectCharges(t, want)
+}
+
+func (o *outage) expectCharges(t *testing.T, want string) {
+	t.Helper()
 	o.sender.ChargeFallbacks(t.Context())
 	if got, _ := o.outcomes(); got != want {
 		t.Errorf("the outcomes are %q, want %q", got, want)
@@ -214,7 +219,7 @@ func TestLastChargeWaitsForChargeInFlight(t *testing.T) {
 		}
 		go o.sender.ChargeFallbacks(t.Context())
 		synctest.Wait()
-		o.end(t, "charged 3")
+		o.expectCharges(t, "charged 3")
 	})
 }
 
