@@ -17,7 +17,7 @@ func inspectCommand() Command {
 		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
 		Reply: "map: key, slot, owner, algorithm, limit, window_ms, burst, remaining, reset_ms, idle_ms, bytes; null for an unknown or full key",
 		Help: []string{
-			"idle_ms: the time since the last allowed request; it may be up to 500 ms too low.",
+			"idle_ms: the time since the last allowed request.",
 			"bytes: the memory that the bucket counts towards --max-memory.",
 			"POLICY name and the options select a bucket as in RL.RESET. The map then begins with policy and version.",
 			"penalty_ms: one more field while the policy's PENALTY runs, with the time until it ends. The other fields describe the bucket without the penalty, even if it is full.",

@@ -61,33 +61,28 @@ func (s *Store) ensureGaps(sl *slot) *slotGaps {
 // copies of the slot. Call it before the slot is served. Without any, the slot drops its bases and marks.
 func (s *Store) SetGaps(slot uint16, versions []uint64, now int64) {
 	sl := &s.slots[slot%Slots]
-	if len(versions) == 0 {
-		if s.gapSlots.Load() > 0 && s.dropGaps(sl) {
-			s.deleteIf(sl, &SweepResult{}, new(yield.Slice), func(e *entry) bool { return kinds[e.kind()].sweep == withGaps })
-		}
-		return
+	if (len(versions) > 0 || s.gapSlots.Load() > 0) && s.setGaps(sl, versions, now) {
+		s.deleteIf(sl, new(yield.Slice), func(e *entry) bool { return kinds[e.kind()].sweep == withGaps })
 	}
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	g := s.ensureGaps(sl)
-	if versions[len(versions)-1] > g.latest() {
-		g.since = now
-	}
-	g.versions = versions
 }
 
-func (s *Store) dropGaps(sl *slot) (had bool) {
+// setGaps is SetGaps without the deletion of marks.
+func (s *Store) setGaps(sl *slot, versions []uint64, now int64) (dropped bool) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.gaps == nil {
-		return false
+	if len(versions) > 0 {
+		if g := s.ensureGaps(sl); versions[len(versions)-1] > g.latest() {
+			g.since = now
+		}
+		sl.gaps.versions = versions
+	} else if dropped = sl.gaps != nil; dropped {
+		for _, bases := range sl.gaps.bases {
+			s.memory.adjust(-bytesOfBases(bases))
+		}
+		sl.gaps = nil
+		s.gapSlots.Add(-1)
 	}
-	for _, bases := range sl.gaps.bases {
-		s.memory.adjust(-bytesOfBases(bases))
-	}
-	sl.gaps = nil
-	s.gapSlots.Add(-1)
-	return true
+	return dropped
 }
 
 func (s *Store) basesOf(sl *slot, e *entry) []Base {
@@ -125,19 +120,11 @@ func bytesOfBases(bases []Base) int64 {
 // basesInUse reports whether a base has used units. Its bucket must then stay even if a refund has filled
 // it, or a returning copy would charge those units again.
 func basesInUse(bases []Base, now int64) bool {
-	for i := range bases {
-		if limit.FullIn(bases[i].Spec, &bases[i].Bucket, now) > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(bases, func(b Base) bool { return limit.FullIn(b.Spec, &b.Bucket, now) > 0 })
 }
 
 // keepBase gives e the bases that it lacks. b is its bucket before a change.
 func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
-	if sl.gaps == nil {
-		return
-	}
 	r := s.recordOf(sl, e)
 	if r.Bucket = *b; s.addBases(sl.gaps, &r, now) {
 		s.setBases(sl, e, r.Bases)
@@ -147,7 +134,7 @@ func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
 // addBases gives r a base for each gap, and reports whether it needed any. While memory is full, a stranger's
 // bucket gets none: Merge may then add too little, which is better than evicting another bucket.
 func (s *Store) addBases(g *slotGaps, r *Record, now int64) bool {
-	if g.latest() == 0 || r.baseAt(g.latest()) >= 0 || !r.merges() {
+	if g.latest() == 0 || r.changedSince(g) || !r.merges() {
 		return false
 	}
 	// Units from before the gap are gone after two refills, which a sliding window needs.
@@ -164,6 +151,9 @@ func (s *Store) addBases(g *slotGaps, r *Record, now int64) bool {
 func (r *Record) baseAt(version uint64) int {
 	return slices.IndexFunc(r.Bases, func(b Base) bool { return b.Version >= version })
 }
+
+// changedSince reports whether r has a base for the last gap, which it gets at its first change after that.
+func (r *Record) changedSince(g *slotGaps) bool { return r.baseAt(g.latest()) >= 0 }
 
 // stages are a bucket as it was before each gap, and last as it is now. They may share their logs.
 type stages []Base

@@ -92,20 +92,17 @@ func (c *change) initialBucket() limit.Bucket {
 	return limit.Bucket{}
 }
 
-// startsSpent reports whether c's bucket would lack units if it had no entry.
-func (c *change) startsSpent() bool {
-	return c.strict && limit.FullIn(c.spec, new(c.initialBucket()), c.now) > 0
+// startsSpent reports whether a strict bucket with spec would lack units if it had no entry.
+func (sl *slot) startsSpent(spec *limit.Spec, now int64) bool {
+	return sl.lossAt != 0 && limit.FullIn(*spec, new(limit.Spent(*spec, sl.lossAt)), now) > 0
 }
 
 // insertEntry creates the entry for c's bucket, and marks it as changed for the given collectors (journal,
 // replica). It returns nil if the spec table is full. The caller must add bytes to the memory account.
 func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes int64) {
-	id, added, ok := s.specs.acquire(c.spec)
+	id, bytes, ok := s.specs.acquire(c.spec)
 	if !ok {
 		return nil, 0
-	}
-	if added {
-		bytes = specBytes
 	}
 	sl := c.slot
 	e = sl.insert(&c.address)
@@ -125,17 +122,11 @@ func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes in
 
 // setSpec gives e another spec, unless the spec table is full. The caller must add grown to the memory account.
 func (s *Store) setSpec(e *entry, spec *limit.Spec) (grown int64) {
-	id, added, ok := s.specs.acquire(*spec)
-	if !ok {
-		return 0
+	id, grown, ok := s.specs.acquire(*spec)
+	if ok {
+		grown -= s.specs.release(e.bits)
+		e.bits = e.bits&^(maxSpecs-1) | id
 	}
-	if added {
-		grown = specBytes
-	}
-	if s.specs.release(e.bits) {
-		grown -= specBytes
-	}
-	e.bits = e.bits&^(maxSpecs-1) | id
 	return grown
 }
 
@@ -170,7 +161,7 @@ func (s *Store) count(at *address, units, now int64) {
 // fill makes c's bucket full, and reports whether it was not. It deletes the entry, unless a missing bucket would
 // count as emptied by a data loss. The previous window stays.
 func (s *Store) fill(c change) (used bool) {
-	e, spent := c.slot.find(&c.address), c.startsSpent()
+	e, spent := c.slot.find(&c.address), c.strict && c.slot.startsSpent(&c.spec, c.now)
 	used = e == nil && spent || s.fullIn(c.slot, e, c.now) > 0
 	if spent {
 		s.put(&c.address, &Record{Spec: c.spec, Strict: true}, c.now)

@@ -67,32 +67,22 @@ func (s *Store) markSlotDirty(sl *slot, collectors Collector) {
 // markResync makes the next call of Changed by the given collectors (journal, replica) return the
 // whole slot instead of its changes.
 func (s *Store) markResync(sl *slot, collectors Collector) {
-	if collectors == 0 {
-		return
-	}
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.resync |= collectors
 	s.markSlotDirty(sl, collectors)
 }
 
-// slotChanges describes the changes that a collector must read from one slot.
-type slotChanges struct {
-	dirty  bool
-	resync bool     // read all entries, not only the dirty ones
-	chunks chunkSet // the chunks to search for dirty entries
-}
-
-// takeChanges returns and resets the slot's change tracking for the collector. The entries keep
-// their dirty bits. sl must be locked.
-func (s *Store) takeChanges(sl *slot, w Collector) slotChanges {
+// takeChanges resets the slot's change tracking for the collector. It returns whether the slot has changed, whether
+// all its entries must be read, and else the chunks with the dirty ones. These keep their dirty bits. sl must be locked.
+func (s *Store) takeChanges(sl *slot, w Collector) (dirty, resync bool, chunks chunkSet) {
 	i := w.index()
-	n := slotChanges{dirty: sl.dirty&w != 0, resync: sl.resync&w != 0, chunks: sl.dirtyChunks[i]}
+	dirty, resync, chunks = sl.dirty&w != 0, sl.resync&w != 0, sl.dirtyChunks[i]
 	sl.resync &^= w
 	sl.dirty &^= w
 	sl.dirtyChunks[i] = 0
 	s.changes.slots[i].remove(sl.number)
-	return n
+	return dirty, resync, chunks
 }
 
 // ChangedSlots calls visit for each slot that has changed since the collector's last call of

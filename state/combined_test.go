@@ -32,7 +32,7 @@ func (o *owner) backUp() (all []Record) {
 	o.RecordsAt(0, 0, o.now, func(_ int64, records []Record) {
 		for _, r := range records {
 			r.Key = bytes.Clone(r.Key)
-			all = append(all, r.withOwnIDs(o.now))
+			all = append(all, *r.clone(o.now))
 		}
 	})
 	return all
@@ -116,6 +116,21 @@ func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
 		o.must(o.Add(0, late, o.now))
 		o.expectBoth(123, 0)
 	})
+}
+
+// The owner has moved the units back, but fails before its replica learns of that.
+func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	id := o.apply(month + " BUCKET wrong")
+	o.charge(30)
+	replica := o.copy()
+	o.undo(id)
+	o.expectUsed(130)
+	failed := o.failOver(replica)
+	o.charge(5)
+	o.mergeAll(failed)
+	o.expectUsed(135)
 }
 
 func TestOutageLeavesNoDebt(t *testing.T) {

@@ -18,11 +18,8 @@ type decideArgs struct {
 // denial, a peek or a cost of 0 without an ID neither changes nor creates a bucket.
 //
 // key is not retained. The errors are ErrNoRoom and limit.ErrTooManyIDs.
-func (s *Store) Decide(key []byte, spec limit.Spec, req limit.Request, now int64) (limit.Decision, error) {
-	return s.decideKey(nil, key, spec, req, now)
-}
-
-func (s *Store) decideKey(holder *Held, key []byte, spec limit.Spec, req limit.Request, now int64) (d limit.Decision, err error) {
+func (by *caller) Decide(key []byte, spec limit.Spec, req limit.Request, now int64) (d limit.Decision, err error) {
+	s, holder := by.store, by.holder
 	h := s.hash(key)
 	var q decideArgs // filled field by field, because a composite literal would cost an extra copy
 	q.slot, q.hash, q.key, q.spec, q.req, q.now, q.holder = &s.slots[Slot(key)], h, key, spec, req, now, holder

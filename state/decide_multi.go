@@ -126,31 +126,18 @@ func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
 // waits with no slot locked, because the transaction may need the others.
 func (t *multiDecide) lock() {
-	for {
-		blocked := t.tryLock()
-		if blocked == nil {
-			return
+	for n := 0; n < len(t.order); {
+		sl := t.parts[t.order[n]].slot
+		if n == 0 || t.parts[t.order[n-1]].slot != sl {
+			sl.mu.Lock()
 		}
-		<-blocked
-	}
-}
-
-// tryLock locks all slots and returns nil. If another transaction has reserved one, tryLock leaves
-// them unlocked and returns a channel that is closed when the reservation ends.
-func (t *multiDecide) tryLock() (blocked <-chan struct{}) {
-	for n, i := range t.order {
-		sl := t.parts[i].slot
-		if n > 0 && t.parts[t.order[n-1]].slot == sl {
-			continue
-		}
-		sl.mu.Lock()
-		if sl.holder != nil && sl.holder != t.holder {
-			blocked = sl.holder.released
-			t.unlockFirst(n + 1)
-			return blocked
+		if n++; sl.holder != nil && sl.holder != t.holder {
+			released := sl.holder.released
+			t.unlockFirst(n)
+			<-released
+			n = 0
 		}
 	}
-	return nil
 }
 
 func (t *multiDecide) unlock() { t.unlockFirst(len(t.order)) }
@@ -176,7 +163,7 @@ func (s *Store) peekAll(
 			s.useOwnWindows(p, view)
 		}
 		p.need, p.charges, p.idState = 0, p.req.Charges(), limit.IDUnknown
-		if p.req.ID != 0 && p.entry != nil {
+		if p.req.ID != 0 && p.entry != nil && p.slot.extra(p.entry) != nil {
 			p.idState = limit.StateOf(*s.specs.at(p.entry.bits), p.spec, new(p.slot.bucket(p.entry)), p.now, p.req.ID)
 			p.charges = p.charges && p.idState != limit.IDEnded
 		}

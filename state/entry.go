@@ -1,10 +1,6 @@
 package state
 
-import (
-	"math"
-
-	"github.com/rlserver/rlserver/limit"
-)
+import "github.com/rlserver/rlserver/limit"
 
 // entry stores one bucket in a slab, where its key follows it. It must contain no pointers, because the
 // garbage collector does not read slabs. The slot's lock guards the entry and its key.
@@ -185,12 +181,5 @@ func (e *entry) charged(now int64) int64 {
 	return (now>>stepShift-ago)<<stepShift | int64(uint64(e.b&^countMask)>>fineShift)
 }
 
-// idle returns the nanoseconds since the last charge. The result is never too high, and at most 537
-// ms (two steps) too low.
-func (e *entry) idle(now int64) int64 {
-	ahead := steps(now) - e.chargedStep
-	if ahead == 0 || ahead > math.MaxUint32-stepsBack {
-		return 0
-	}
-	return int64(ahead-1) << stepShift
-}
+// idle returns the nanoseconds since the last charge, or 0 if the clock has gone back.
+func (e *entry) idle(now int64) int64 { return max(now-e.charged(now), 0) }

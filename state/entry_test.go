@@ -64,23 +64,22 @@ func TestIdle(t *testing.T) {
 	const step = int64(1) << stepShift
 	year := 365 * day
 	for _, tt := range []struct {
-		name       string
-		since      int64 // nanoseconds since the last charge
-		least, max int64
+		name        string
+		since, want int64 // nanoseconds since the last charge
 	}{
-		{"at once", 0, 0, 0},
-		{"a minute", 60 * second, 60*second - 2*step, 60 * second},
-		{"a day", day, day - 2*step, day},
-		{"31 years", 31 * year, 31*year - 2*step, 31 * year},
-		{"set back a millisecond", -1e6, 0, 0},
-		{"set back a year", -year, 0, 0},
-		{"set back 4 years", -4 * year, 0, 0},
+		{"at once", 0, 0},
+		{"a minute", 60 * second, 60 * second},
+		{"a day", day, day},
+		{"31 years", 31 * year, 31 * year},
+		{"set back a millisecond", -1e6, 0},
+		{"set back a year", -year, 0},
+		{"set back 4 years", -4 * year, 0},
 	} {
 		for _, seen := range []int64{0, 1, step - 1, step, start, start + 12345678, 1<<60 - 1, 1 << 60} {
-			e := entry{counts: counts{chargedStep: steps(seen)}}
-			if got := e.idle(seen + tt.since); got < tt.least || got > tt.max {
-				t.Errorf("%s after %d: idle = %s, want %s to %s", tt.name, seen,
-					time.Duration(got), time.Duration(tt.least), time.Duration(tt.max))
+			var e entry
+			e.setCharged(seen)
+			if got := e.idle(seen + tt.since); got < tt.want || got >= tt.want+16 {
+				t.Errorf("%s after %d: idle = %s, want %s", tt.name, seen, time.Duration(got), time.Duration(tt.want))
 			}
 		}
 	}

@@ -241,10 +241,7 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		// journal or replica would keep the used units.
 		s.recordDeletion(sl, e, w, mustRecord)
 	}
-	freed := sl.bytes(e)
-	if s.specs.release(e.bits) {
-		freed += specBytes
-	}
+	freed := sl.bytes(e) + s.specs.release(e.bits)
 	counter := s.keyCounter(sl, e.policy())
 	if e.kind().isKept() {
 		s.kept[sl.number].Add(-1)

@@ -1,16 +1,18 @@
 package state
 
-import (
-	"slices"
+import "slices"
 
-	"github.com/rlserver/rlserver/limit"
-)
+// caller has the methods that a Store and a Held share.
+type caller struct {
+	store  *Store
+	holder *Held // the reservation in which they run, or nil
+}
 
 // Held is an exclusive reservation of slots for one transaction. Until Release, other callers'
 // operations on keys in those slots block. Sweeps, evictions, Scan and Flush are not blocked. A
-// Held is not safe for concurrent use.
+// Held's methods are those of the Store, for the reserved slots. It is not safe for concurrent use.
 type Held struct {
-	store    *Store
+	caller
 	slots    []uint16 // sorted, without duplicates
 	released chan struct{}
 }
@@ -21,7 +23,8 @@ type Held struct {
 func (s *Store) Hold(slots []uint16) *Held {
 	slots = slices.Clone(slots)
 	slices.Sort(slots)
-	h := &Held{store: s, slots: slices.Compact(slots), released: make(chan struct{})}
+	h := &Held{slots: slices.Compact(slots), released: make(chan struct{})}
+	h.caller = caller{s, h}
 	for _, i := range h.slots {
 		sl := &s.slots[i]
 		sl.lockFor(h)
@@ -52,27 +55,4 @@ func (sl *slot) lockFor(holder *Held) {
 		<-released
 		sl.mu.Lock()
 	}
-}
-
-// Decide is like Store.Decide, for a key in the reserved slots.
-func (h *Held) Decide(key []byte, spec limit.Spec, req limit.Request, now int64) (limit.Decision, error) {
-	return h.store.decideKey(h, key, spec, req, now)
-}
-
-// Refund is like Store.Refund, for a key in the reserved slots.
-func (h *Held) Refund(key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return h.store.refund(h, h.store.locate(key), n, now)
-}
-
-// Reset is like Store.Reset, for a key in the reserved slots.
-func (h *Held) Reset(key []byte, now int64) bool { return h.store.reset(h, h.store.locate(key), now) }
-
-// Inspect is like Store.Inspect, for a key in the reserved slots.
-func (h *Held) Inspect(key []byte, now int64) (Info, bool) {
-	return h.store.inspect(h, h.store.locate(key), now)
-}
-
-// FullIn is like Store.FullIn, for a key in the reserved slots.
-func (h *Held) FullIn(key []byte, now int64) (ns int64, ok bool) {
-	return h.store.timeToFull(h, h.store.locate(key), now)
 }

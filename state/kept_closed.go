@@ -43,7 +43,7 @@ func (s *Store) moveClosedBack(from, to *address, moved *Record, d *policy.Detou
 	}
 	for _, at := range s.withKept(from, now) {
 		s.replaceClosed(nil, at, d, now)
-		s.add(at, moved, now)
+		s.add(at, moved, moved.changedSince(at.slot.gaps), now)
 	}
 }
 

@@ -155,7 +155,7 @@ func (o *owner) copy() (all []Record) {
 	o.Records(0, o.now, func(_ int64, records []Record) {
 		for _, r := range records {
 			r.Key = bytes.Clone(r.Key)
-			all = append(all, r.withOwnIDs(o.now))
+			all = append(all, *r.clone(o.now))
 		}
 	})
 	return all

@@ -164,3 +164,9 @@ func testKey(i int) (key [16]byte) {
 // quick reports whether tests should use small inputs, because the race detector is ten times
 // slower.
 func quick() bool { return raceDetector }
+
+// ascend visits the entries in hash order, until visit returns false. visit must neither add nor delete
+// entries.
+func (sl *slot) ascend(visit func(h uint64, e *entry) bool) {
+	sl.tree.Scan(func(it item, _ struct{}) bool { return visit(uint64(it), sl.at(it.number())) })
+}

@@ -91,8 +91,8 @@ func (s *Store) markedCounts(mark *address, now int64) (all []*address) {
 			all = append(all, s.locateKept(mark.slot, keptKind, &d))
 		}
 	default:
-		mark.slot.ascend(func(_ uint64, e *entry) bool {
-			if !e.policy() {
+		mark.slot.tree.Scan(func(it item, _ struct{}) bool {
+			if e := mark.slot.at(it.number()); !e.policy() {
 				all = append(all, new(s.locate(bytes.Clone(e.key()))))
 			}
 			return true

@@ -10,9 +10,8 @@ import (
 type memory struct {
 	used    atomic.Int64
 	ceiling atomic.Int64
-
-	mu  sync.Mutex // guards max and writes to ceiling
-	max int64
+	max     atomic.Int64 // the configured limit
+	mu      sync.Mutex   // guards writes to max and ceiling
 }
 
 // reserve adds n used bytes if they fit below the ceiling, and reports whether they did.
@@ -43,7 +42,7 @@ func (m *memory) excess() int64 { return m.used.Load() - m.ceiling.Load() }
 func (m *memory) setMax(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.max = n
+	m.max.Store(n)
 	m.ceiling.Store(max(n, m.used.Load()))
 }
 
@@ -52,14 +51,7 @@ func (m *memory) setMax(n int64) {
 func (m *memory) lowerCeiling() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	used := m.used.Load()
-	m.ceiling.Store(max(m.max, min(m.ceiling.Load(), used)))
-	return max(0, used-m.max)
-}
-
-// bound returns the configured memory limit in bytes.
-func (m *memory) bound() int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.max
+	used, bound := m.used.Load(), m.max.Load()
+	m.ceiling.Store(max(bound, min(m.ceiling.Load(), used)))
+	return max(0, used-bound)
 }

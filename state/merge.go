@@ -20,20 +20,23 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 		}
 		for _, d := range detours {
 			if kept := s.keptCount(at.slot, &d, now); kept != nil {
-				s.add(kept, cmp.Or(s.asBefore(r, &d, now), r.withUnits(d.Spec, units, now)), now)
+				s.add(kept, cmp.Or(s.asBefore(r, &d, now), r.withUnits(d.Spec, units, now)), true, now)
 			}
 		}
 		if s.isMistaken(r, 0, now) {
 			r = r.withUnits(*s.scheduleOf(r.Key), units, now)
 		}
-		s.add(at, r, now)
+		s.add(at, r, true, now)
 	})
 }
 
-// add charges the count at an address, or its previous window, with the units of r.
-func (s *Store) add(at *address, r *Record, now int64) {
+// add charges the count at an address, or its previous window, with the units of r. Unless they are from after
+// the slot's last gap, a returning copy may have them too, so they stay a part of what it is compared with.
+func (s *Store) add(at *address, r *Record, afterGap bool, now int64) {
 	s.combine(at, r, now, func(own, other *Record) bool {
-		s.addBases(at.slot.gaps, own, now)
+		if afterGap {
+			s.addBases(at.slot.gaps, own, now)
+		}
 		own.add(other, limit.MaxUnits, now)
 		return !other.isIdle(now)
 	})
@@ -57,7 +60,11 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 			})
 		case longerPenalty:
 			if s.resetSince(at, r) <= version {
-				s.combine(at, r, now, func(own, other *Record) bool { return own.mergePenalty(other, now) })
+				s.combine(at, r, now, func(own, other *Record) bool {
+					longer := other.compareLeft(own, now) < 0
+					own.Spec, own.Bucket = other.Spec, other.Bucket
+					return longer
+				})
 			}
 		default:
 			s.eachCount(at, r, detours, now, func(count *address, r *Record) {
@@ -76,10 +83,10 @@ func (s *Store) update(slot uint16, r *Record, now int64, do func(at *address, d
 		return ErrNoRoom
 	}
 	at := s.locateRecord(slot, r)
+	defer s.evictExcess(now, s.requesterOf(&at, &r.Spec))
 	at.slot.lockFor(nil)
+	defer at.slot.mu.Unlock()
 	do(&at, s.followUndo(&at, r.Spec.Limit, now))
-	at.slot.mu.Unlock()
-	s.evictExcess(now, s.requesterOf(&at, &r.Spec))
 	return nil
 }
 
@@ -163,7 +170,7 @@ func (r *Record) merge(other *Record, versions []uint64, version, reset uint64, 
 			continue
 		}
 		for k := i; k < len(own); k++ {
-			stage := Record{Spec: own[k].Spec, Bucket: withOwnLog(own[k].Spec, own[k].Bucket, now)}
+			stage := (&Record{Spec: own[k].Spec, Bucket: own[k].Bucket}).clone(now)
 			stage.add(&Record{Spec: theirs[i].Spec, Bucket: theirs[i].Bucket}, lacking, now)
 			own[k].Bucket = stage.Bucket
 		}
@@ -172,19 +179,9 @@ func (r *Record) merge(other *Record, versions []uint64, version, reset uint64, 
 	ids := r.Bucket.Reservations
 	r.Bases, r.Bucket = frozen(own[:bases], now), own[len(versions)].Bucket
 	if r.Bucket.Reservations = ids; wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
-		r.Bucket.Reservations = other.withOwnIDs(now).Bucket.Reservations
+		r.Bucket.Reservations = other.clone(now).Bucket.Reservations
 	}
 	return changed
-}
-
-// mergePenalty replaces the penalty r if other runs for longer.
-func (r *Record) mergePenalty(other *Record, now int64) bool {
-	left := func(p *Record) int64 { return penaltyLeft(p.Spec, &p.Bucket, limit.MaxWindow, now) }
-	if left(other) <= left(r) {
-		return false
-	}
-	r.Spec, r.Bucket = other.Spec, other.Bucket
-	return true
 }
 
 // recordOf returns e as a record, which shares its key, log and request IDs.
@@ -203,13 +200,6 @@ func (s *Store) recordAt(at *address, like *Record, now int64) Record {
 		return Record{Key: at.key, Policy: at.kind != keyKind, Strict: like.Strict, Spec: like.Spec, Bucket: missing.initialBucket()}
 	}
 	r := s.recordOf(at.slot, e)
-	r.Key, r.Bucket = at.key, withOwnLog(r.Spec, r.Bucket, now)
-	return r.withOwnIDs(now)
-}
-
-func withOwnLog(spec limit.Spec, b limit.Bucket, now int64) limit.Bucket {
-	if b.Log != nil {
-		b.Log = b.Log.After(now - spec.Window)
-	}
-	return b
+	r.Key = at.key
+	return *r.clone(now)
 }

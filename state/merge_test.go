@@ -38,7 +38,7 @@ func (g *gapTest) copy() slotCopy {
 	g.Records(g.slot, g.now, func(_ int64, records []Record) {
 		for _, r := range records {
 			r.Key = bytes.Clone(r.Key)
-			c.records = append(c.records, r.withOwnIDs(g.now))
+			c.records = append(c.records, *r.clone(g.now))
 		}
 	})
 	return c
@@ -49,7 +49,7 @@ func (g *gapTest) takeOver(from slotCopy) slotCopy {
 	failed := g.copy()
 	g.Install(g.slot, []Record{{Gone: true, All: true}}, g.now, 0)
 	for _, r := range from.records {
-		r.Bucket = withOwnLog(r.Spec, r.Bucket, g.now)
+		r = *r.clone(g.now)
 		g.Install(g.slot, []Record{r}, g.now, 0)
 	}
 	g.versions = append(g.versions, failed.version+1)

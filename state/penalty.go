@@ -61,7 +61,7 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 // startsPenalty reports whether a denial by p's bucket starts its penalty. It does not while a strict
 // bucket refills after a data loss, because every client is denied then.
 func (p *part) startsPenalty() bool {
-	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && !p.startsSpent()
+	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && (!p.strict || !p.slot.startsSpent(&p.spec, p.now))
 }
 
 // newPenalty returns a penalty that starts at now. waitMS is the wait of the exceeded bucket.

@@ -16,16 +16,8 @@ type Ask = policy.Ask
 // DecideAll returns an error and charges nothing if memory is short (ErrNoRoom), if a bucket
 // appears twice or has too many IDs, or if AtMost is used with several buckets.
 // It retains neither asks nor out. A request with Overdraw must have a single bucket.
-func (s *Store) DecideAll(asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
-	return s.decidePolicies(nil, asks, req, now, out)
-}
-
-// DecideAll is like Store.DecideAll, for buckets in the reserved slots.
-func (h *Held) DecideAll(asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
-	return h.store.decidePolicies(h, asks, req, now, out)
-}
-
-func (s *Store) decidePolicies(holder *Held, asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
+func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error) {
+	s, holder := by.store, by.holder
 	switch {
 	case len(asks) == 0:
 		return true, nil
@@ -76,16 +68,15 @@ func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) 
 }
 
 // RefundPolicy is like Refund, for a policy bucket.
-func (s *Store) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return s.refund(nil, s.locatePolicy(slot, key), n, now)
+func (by *caller) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
+	return by.store.refund(by.holder, by.store.locatePolicy(slot, key), n, now)
 }
 
 // ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
-func (s *Store) ResetPolicy(ask Ask, now int64) bool { return s.resetPolicy(nil, &ask, now) }
-
-func (s *Store) resetPolicy(holder *Held, ask *Ask, now int64) bool {
+func (by *caller) ResetPolicy(ask Ask, now int64) bool {
+	s := by.store
 	c := change{address: s.locatePolicy(ask.Slot, ask.Key), now: now, spec: ask.Spec, strict: ask.Strict}
-	c.slot.lockFor(holder)
+	c.slot.lockFor(by.holder)
 	defer c.slot.mu.Unlock()
 	defer s.compact(c.slot)
 	s.followUndo(&c.address, 0, now)
@@ -94,21 +85,8 @@ func (s *Store) resetPolicy(holder *Held, ask *Ask, now int64) bool {
 }
 
 // InspectPolicy is like Inspect, for a policy bucket.
-func (s *Store) InspectPolicy(slot uint16, key []byte, now int64) (Info, bool) {
-	return s.inspect(nil, s.locatePolicy(slot, key), now)
-}
-
-// RefundPolicy is like Store.RefundPolicy, for a bucket in the reserved slots.
-func (h *Held) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return h.store.refund(h, h.store.locatePolicy(slot, key), n, now)
-}
-
-// ResetPolicy is like Store.ResetPolicy, for a bucket in the reserved slots.
-func (h *Held) ResetPolicy(ask Ask, now int64) bool { return h.store.resetPolicy(h, &ask, now) }
-
-// InspectPolicy is like Store.InspectPolicy, for a bucket in the reserved slots.
-func (h *Held) InspectPolicy(slot uint16, key []byte, now int64) (Info, bool) {
-	return h.store.inspect(h, h.store.locatePolicy(slot, key), now)
+func (by *caller) InspectPolicy(slot uint16, key []byte, now int64) (Info, bool) {
+	return by.store.inspect(by.holder, by.store.locatePolicy(slot, key), now)
 }
 
 // Lose records that the slot may have lost data at the given time, in Unix nanoseconds. All its

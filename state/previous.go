@@ -23,10 +23,7 @@ func (s *Store) Previous(slot uint16, key []byte, now int64) Window {
 func (s *Store) ScanPrevious(
 	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 ) (next uint64, more bool, examined int) {
-	sl := &s.slots[slot%Slots]
-	if pos == 0 {
-		s.bringBackSlot(sl, now)
-	}
+	sl := s.listedSlot(slot, pos, now)
 	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
 		key, closed := e.kind().bucketKey(e.key()), e.kind() == closedKind
 		if !closed && e.kind() != bucketKind || !bytes.HasPrefix(key, prefix) {

@@ -38,7 +38,7 @@ type Visit func(lossAt int64, records []Record)
 // and are not strict. It may miss buckets created during the call; Changed reports those later.
 func (s *Store) Records(slot uint16, now int64, visit Visit) {
 	for pos, more := uint64(0), true; more; {
-		pos, more = s.recordsAt(slot, pos, now, false, visit)
+		pos, more = s.recordsAt(&s.slots[slot%Slots], pos, now, false, visit)
 	}
 }
 
@@ -47,14 +47,10 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 // It is meant for backups, and so first moves each bucket to the anchor of its client. It leaves out bases,
 // marks and kept counts, because their slot versions and edits mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
-	if pos == 0 {
-		s.bringBackSlot(&s.slots[slot%Slots], now)
-	}
-	return s.recordsAt(slot, pos, now, true, visit)
+	return s.recordsAt(s.listedSlot(slot, pos, now), pos, now, true, visit)
 }
 
-func (s *Store) recordsAt(slot uint16, pos uint64, now int64, forBackup bool, visit Visit) (next uint64, more bool) {
-	sl := &s.slots[slot%Slots]
+func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit Visit) (next uint64, more bool) {
 	b := s.getBatch()
 	defer s.putBatch(b)
 	sl.mu.Lock()
@@ -91,23 +87,23 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 	sl := &s.slots[slot%Slots]
 	b := s.getBatch()
 	defer s.putBatch(b)
-	var n slotChanges
+	dirty, resync, chunks := false, false, chunkSet(0)
 	for pos, more, first := uint64(0), true, true; more; first = false {
 		sl.mu.Lock()
 		b.reset(sl)
 		if first {
-			if n = s.takeChanges(sl, w); n.resync {
+			if dirty, resync, chunks = s.takeChanges(sl, w); resync {
 				b.records = append(b.records, Record{Gone: true, All: true})
 			}
 		}
 		s.takeDeletions(sl, w, b)
-		if n.resync {
+		if resync {
 			pos, more = sl.gather(pos, b, func(e *entry) {
 				b.add(s, sl, e, now, 0)
 				sl.clean(e, w)
 			})
 		} else {
-			pos, more = s.gatherDirty(sl, w, n.chunks, pos, b, now)
+			pos, more = s.gatherDirty(sl, w, chunks, pos, b, now)
 			// An entry that moved between two batches could get a number below pos, and be missed.
 			switch {
 			case first && more:
@@ -117,7 +113,7 @@ func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
 			}
 		}
 		sl.mu.Unlock()
-		if len(b.records) > 0 || first && n.dirty {
+		if len(b.records) > 0 || first && dirty {
 			visit(b.lossAt, b.records)
 		}
 		b.slice.Check()
@@ -237,14 +233,11 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		r := &records[i]
 		switch {
 		case r.All:
-			s.deleteIf(&s.slots[slot%Slots], &SweepResult{}, new(yield.Slice), func(*entry) bool { return true })
+			s.deleteIf(&s.slots[slot%Slots], new(yield.Slice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
-		case r.Gone || r.unused(now) && r.closed(now) == nil:
-			// Delete the local entry if the record is a deletion or a full bucket that need not be
-			// stored.
+		case r.Gone, r.unused(now) && r.closed(now) == nil, kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
+			// A full bucket need not be stored. If a record has no room, the older state of its entry would be wrong.
 			s.uninstall(s.locateRecord(slot, r), collectors)
-		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
-			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong
 		default:
 			reduction, ok := s.install(s.locateRecord(slot, r), r, now, collectors)
 			units += reduction
@@ -292,7 +285,7 @@ func (s *Store) uninstall(at address, collectors Collector) {
 // record does not fit in memory.
 func (s *Store) install(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
 	if r.Bucket.Reservations != nil {
-		r = new(r.withOwnIDs(now))
+		r = r.clone(now)
 	}
 	reserved := r.mostBytes()
 	if (s.specs.nearlyFull() || !s.memory.reserve(reserved)) && !s.reserveFor(&at, r, now) {
@@ -342,13 +335,16 @@ func (s *Store) overwrite(e *entry, c *change) (grown int64) {
 	return grown + newBytes(len(c.key), &c.bucket)
 }
 
-// withOwnIDs returns r with a copy of its request IDs, which the store may keep.
-func (r *Record) withOwnIDs(now int64) Record {
+// clone returns r with copies of its log and its request IDs, which the store may keep.
+func (r *Record) clone(now int64) *Record {
 	own := *r
+	if log := r.Bucket.Log; log != nil {
+		own.Bucket.Log = log.After(now - r.Spec.Window)
+	}
 	if ids := r.Bucket.Reservations; ids != nil {
 		own.Bucket.Reservations, _ = ids.Copy(r.Spec, now, 0)
 	}
-	return own
+	return &own
 }
 
 // mostBytes returns the memory that r takes if its key and its spec are new.

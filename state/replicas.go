@@ -27,7 +27,7 @@ func (s *Store) SetCopy(slot uint16, replica bool) {
 // request a resync. It does nothing until an eighth of the memory is free. A slot that take accepts
 // is removed from the list, and Lacking stops after n such slots.
 func (s *Store) Lacking(n int, take func(slot uint16) bool) {
-	if s.memory.excess() > -s.memory.bound()/8 {
+	if s.memory.excess() > -s.memory.max.Load()/8 {
 		return
 	}
 	s.evictedSlots.each(func(slot uint16) {

@@ -36,7 +36,7 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 		return RestoreRefilled, nil
 	}
 	if r.Strict && r.closed(now) == nil {
-		r = r.withOwnIDs(now)
+		r = *r.clone(now)
 		limit.Exhaust(r.Spec, &r.Bucket, now)
 	}
 	at.slot.lockFor(nil)
@@ -60,8 +60,8 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 				err = ErrNoRoom
 				return false
 			}
-			*own = other.withOwnIDs(now)
-			own.Bucket, own.Bases = withOwnLog(own.Spec, own.Bucket, now), nil
+			*own = *other.clone(now)
+			own.Bases = nil
 			return true
 		})
 		return outcome
@@ -106,18 +106,17 @@ func (r *Record) restoreOver(own *Record, force bool, now int64) RestoreOutcome 
 // compareLeft returns a negative number if r has less left than own, and a positive one if it has more. With
 // as many whole units, the bucket that takes longer to fill has less left.
 func (r *Record) compareLeft(own *Record, now int64) int {
-	// The limit may have changed since the backup, so r is read as the next request would read it.
-	common, rule := own.Spec, kinds[r.kind()].backup
 	if r.kind().isClosed() {
 		return own.window().compare(r.window())
 	}
-	if rule == longerPenalty { // its spec only encodes its length
-		common = r.Spec
+	if kinds[r.kind()].backup == longerPenalty {
+		return cmp.Compare(penaltyLeft(own.Spec, &own.Bucket, limit.MaxWindow, now), penaltyLeft(r.Spec, &r.Bucket, limit.MaxWindow, now))
 	}
-	backup, _ := limit.DecideSince(r.Spec, common, &r.Bucket, now, now, limit.Request{})
+	// The limit may have changed since the backup, so r is read as the next request would read it.
+	backup, _ := limit.DecideSince(r.Spec, own.Spec, &r.Bucket, now, now, limit.Request{})
 	stored, _ := limit.Decide(own.Spec, own.Spec, &own.Bucket, now, limit.Request{})
 	order := cmp.Compare(backup.Remaining, stored.Remaining)
-	if order == 0 && stored.Remaining == 0 && rule != longerPenalty { // Remaining hides a debt, and the units of a grant
+	if order == 0 && stored.Remaining == 0 { // Remaining hides a debt, and the units of a grant
 		order = cmp.Compare(limit.Used(own.Spec, &own.Bucket, now), limit.Used(r.Spec, &r.Bucket, now))
 	}
 	return cmp.Or(order, cmp.Compare(stored.ResetMS, backup.ResetMS))

@@ -122,6 +122,8 @@ func (p *sample) examine(sl *slot, it item) rank {
 		s.deleteEntry(sl, uint64(it), e)
 		s.counters.evictedFull.Add(1)
 		p.full++
+	case ok && p.candidates >= len(p.best) && cost > p.best[len(p.best)-1].cost: // saves describing it
+		p.candidates++
 	case ok:
 		quota := s.specs.at(e.bits).Window >= policy.QuotaWindow
 		p.add(&candidate{item: it, cost: cost, idle: steps(e.idle(p.now)), slot: sl.number, rank: r, quota: quota})

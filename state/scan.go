@@ -22,11 +22,11 @@ func (s *Store) Scan(cursor uint64, count int, now int64, visit func(key []byte)
 		if count <= 0 || work <= 0 {
 			return slot<<posBits | pos
 		}
-		seen, visited := 0, 0
-		var more bool
-		pos, more, seen, visited = s.visitKeys(&s.slots[slot], pos, count, now, visit)
-		work -= seen
-		count -= visited
+		next, more, examined := s.visitKeys(&s.slots[slot], pos, count, now, func(key []byte) {
+			count--
+			visit(key)
+		})
+		pos, work = next, work-examined
 		if !more {
 			slot, pos = slot+1, 0
 		}
@@ -34,15 +34,10 @@ func (s *Store) Scan(cursor uint64, count int, now int64, visit func(key []byte)
 	return 0
 }
 
-// visitKeys visits up to about count of a slot's keys from position pos, skipping full buckets. It
-// returns the next position, whether keys remain, and the numbers of keys examined and visited.
-func (s *Store) visitKeys(sl *slot, pos uint64, count int, now int64, visit func([]byte)) (next uint64, more bool, seen, visited int) {
+// visitKeys is scanSlot for up to about n keys that are not full.
+func (s *Store) visitKeys(sl *slot, pos uint64, n int, now int64, visit func([]byte)) (next uint64, more bool, examined int) {
 	isUsed := func(e *entry) ([]byte, bool) { return e.key(), s.fullIn(sl, e, now) > 0 }
-	next, more, seen = s.scanSlot(sl, false, pos, min(count, walkBatch), isUsed, func(key []byte, _ limit.Spec) {
-		visited++
-		visit(key)
-	})
-	return next, more, seen, visited
+	return s.scanSlot(sl, false, pos, min(n, walkBatch), isUsed, func(key []byte, _ limit.Spec) { visit(key) })
 }
 
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not
@@ -63,15 +58,10 @@ func (s *Store) CountInSlot(slot uint16) int {
 // KeysInSlot visits up to n RL.ALLOW keys of a slot, skipping full buckets. key is valid only
 // during visit, which may call the Store.
 func (s *Store) KeysInSlot(slot uint16, n int, now int64, visit func(key []byte)) {
-	if slot >= Slots {
-		return
-	}
-	for pos, more, visited := uint64(0), true, 0; more && n > 0; n -= visited {
-		left := n
-		pos, more, _, visited = s.visitKeys(&s.slots[slot], pos, n, now, func(key []byte) {
+	for pos, more := uint64(0), slot < Slots; more && n > 0; {
+		pos, more, _ = s.visitKeys(&s.slots[slot], pos, n, now, func(key []byte) {
 			// visitKeys can exceed n, because it never splits keys with the same cursor position.
-			if left > 0 {
-				left--
+			if n--; n >= 0 {
 				visit(key)
 			}
 		})
@@ -94,10 +84,7 @@ func (s *Store) BytesInSlot(slot uint16) (n int64) {
 func (s *Store) ScanPolicies(
 	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 ) (next uint64, more bool, examined int) {
-	sl := &s.slots[slot%Slots]
-	if pos == 0 {
-		s.bringBackSlot(sl, now)
-	}
+	sl := s.listedSlot(slot, pos, now)
 	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
 		return e.key(), bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0
 	}, visit)

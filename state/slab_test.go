@@ -167,7 +167,7 @@ func TestGiveBackIgnoresReusedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := at.slot.find(&at)
-	s.reset(nil, at, start)
+	s.ResetPolicy(ask, start)
 	if decideAll(t, s, take(7), start, ask); at.slot.find(&at) != old {
 		t.Fatal("the gap was not reused")
 	}

@@ -136,12 +136,6 @@ func (sl *slot) shrinkTree() {
 	sl.tree, sl.peak = tree, uint16(sl.keys)
 }
 
-// ascend visits the entries in hash order, until visit returns false. visit must neither add nor delete
-// entries.
-func (sl *slot) ascend(visit func(h uint64, e *entry) bool) {
-	sl.tree.Scan(func(it item, _ struct{}) bool { return visit(uint64(it), sl.at(it.number())) })
-}
-
 // items appends about n items to buf in hash order, starting at position pos. It never stops within a
 // position. It also returns the position at which to continue, and whether items remain. It prefetches
 // the entries, which is several times faster than loading them one by one.

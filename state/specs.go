@@ -44,9 +44,9 @@ func (t *specTable) record(id uint32) *specRecord {
 	return t.chunks[id/specChunk%specChunks][id%specChunk]
 }
 
-// acquire takes a reference to spec and returns its ID. added reports whether the spec is new in
+// acquire takes a reference to spec and returns its ID, and the bytes that it adds if it is new in
 // the table. ok is false if the table is full.
-func (t *specTable) acquire(spec limit.Spec) (id uint32, added, ok bool) {
+func (t *specTable) acquire(spec limit.Spec) (id uint32, added int64, ok bool) {
 	t.mu.RLock()
 	id, ok = t.ids[spec]
 	if ok {
@@ -54,7 +54,7 @@ func (t *specTable) acquire(spec limit.Spec) (id uint32, added, ok bool) {
 	}
 	t.mu.RUnlock()
 	if ok {
-		return id, false, true
+		return id, 0, true
 	}
 	return t.add(spec)
 }
@@ -63,18 +63,18 @@ func (t *specTable) acquire(spec limit.Spec) (id uint32, added, ok bool) {
 // this test, so that none fails after it has charged a part of its buckets.
 func (t *specTable) nearlyFull() bool { return t.count.Load() > maxSpecs-maxSpecs/16 }
 
-func (t *specTable) add(spec limit.Spec) (id uint32, added, ok bool) {
+func (t *specTable) add(spec limit.Spec) (id uint32, added int64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if id, ok = t.ids[spec]; ok { // another goroutine added the spec first
 		t.record(id).refs.Add(1)
-		return id, false, true
+		return id, 0, true
 	}
 	if n := len(t.free); n > 0 {
 		id, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		if len(t.ids) == maxSpecs {
-			return 0, false, false
+			return 0, 0, false
 		}
 		id = uint32(len(t.ids)) // with no released IDs, exactly 0..len-1 are in use
 	}
@@ -88,14 +88,14 @@ func (t *specTable) add(spec limit.Spec) (id uint32, added, ok bool) {
 	t.ids[spec] = id
 	t.count.Add(1)
 	t.peak = max(t.peak, len(t.ids))
-	return id, true, true
+	return id, specBytes, true
 }
 
-// release drops a reference to a spec, and reports whether that removed the spec from the table.
-func (t *specTable) release(id uint32) (removed bool) {
+// release drops a reference to a spec, and returns the bytes that are freed if it was the last.
+func (t *specTable) release(id uint32) (freed int64) {
 	id &= maxSpecs - 1
 	if t.record(id).refs.Add(-1) > 0 {
-		return false
+		return 0
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,13 +104,13 @@ func (t *specTable) release(id uint32) (removed bool) {
 	// to remove.
 	r := t.record(id)
 	if r == nil || r.refs.Load() > 0 {
-		return false
+		return 0
 	}
 	t.chunks[id/specChunk][id%specChunk] = nil
 	delete(t.ids, r.spec)
 	t.count.Add(-1)
 	t.free = append(t.free, id)
-	return true
+	return specBytes
 }
 
 // compact rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
@@ -127,6 +127,3 @@ func (t *specTable) compact() {
 	}
 	t.ids, t.peak = ids, len(ids)
 }
-
-// len returns the number of distinct specs in use.
-func (t *specTable) len() int { return int(t.count.Load()) }

@@ -25,7 +25,7 @@ func TestSpecTable(t *testing.T) {
 			"acquire": func(t *rapid.T) {
 				spec := numberedSpec(rapid.IntRange(0, 9).Draw(t, "spec"))
 				id, added, ok := table.acquire(spec)
-				if !ok || added != (refs[spec] == 0) {
+				if !ok || added > 0 != (refs[spec] == 0) {
 					t.Fatalf("acquire: added %v, ok %v with %d references", added, ok, refs[spec])
 				}
 				if refs[spec] > 0 && ids[spec] != id {
@@ -40,7 +40,7 @@ func TestSpecTable(t *testing.T) {
 					return
 				}
 				refs[spec]--
-				if removed := table.release(ids[spec]); removed != (refs[spec] == 0) {
+				if removed := table.release(ids[spec]) > 0; removed != (refs[spec] == 0) {
 					t.Fatalf("release: removed %v with %d references", removed, refs[spec])
 				}
 			},
@@ -56,8 +56,8 @@ func TestSpecTable(t *testing.T) {
 						t.Fatalf("at(%d) = %+v, want %+v", ids[spec], got, spec)
 					}
 				}
-				if table.len() != used {
-					t.Fatalf("len = %d, want %d", table.len(), used)
+				if int(table.count.Load()) != used {
+					t.Fatalf("len = %d, want %d", int(table.count.Load()), used)
 				}
 			},
 		})
@@ -83,8 +83,8 @@ func TestSpecTableReusesIDs(t *testing.T) {
 		table.release(uint32(i))
 	}
 	table.compact()
-	if table.peak != 10 || table.len() != 10 {
-		t.Errorf("after compact: peak = %d, len = %d", table.peak, table.len())
+	if table.peak != 10 || int(table.count.Load()) != 10 {
+		t.Errorf("after compact: peak = %d, len = %d", table.peak, int(table.count.Load()))
 	}
 	for i := 4990; i < 5000; i++ {
 		if got := *table.at(uint32(i)); got != numberedSpec(i) {
@@ -103,27 +103,27 @@ func TestSpecTableConcurrently(t *testing.T) {
 		wg.Go(func() {
 			for i := range 3000 {
 				spec := numberedSpec((g*31 + i*7) % 3)
-				id, isNew, ok := table.acquire(spec)
+				id, bytes, ok := table.acquire(spec)
 				if !ok {
 					t.Error("the table is full")
 					return
 				}
-				if isNew {
+				if bytes > 0 {
 					added.Add(1)
 				}
 				if got := *table.at(id); got != spec {
 					t.Errorf("at(%d) = %+v, want %+v", id, got, spec)
 					return
 				}
-				if table.release(id) {
+				if table.release(id) > 0 {
 					removed.Add(1)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	if added.Load() != removed.Load() || table.len() != 0 {
-		t.Errorf("%d specs were added and %d removed, %d are left", added.Load(), removed.Load(), table.len())
+	if added.Load() != removed.Load() || int(table.count.Load()) != 0 {
+		t.Errorf("%d specs were added and %d removed, %d are left", added.Load(), removed.Load(), int(table.count.Load()))
 	}
 }
 

@@ -81,6 +81,7 @@ func checkSweepIdle(d time.Duration) error {
 type Store struct {
 	// Every decision reads these fields. The padding keeps them off the CPU cache lines of the
 	// frequently written fields below.
+	caller
 	hash    func([]byte) uint64
 	rand    func() uint64
 	slots   *[Slots]slot
@@ -111,7 +112,8 @@ type Store struct {
 	penaltyKeys  sync.Pool                                // *[]byte buffers for the keys of penalties
 	kept         [Slots]atomic.Int32                      // the number of kept counts in each slot
 	noPolicies   policy.View                              // the view without KeepCounts
-	tidied       tidying
+	tidiedAt     int64                                    // the time of TidyKept's last search
+	tidiedUndo   uint64                                   // the last undo that it has seen
 	changes      changes
 	batches      sync.Pool // reusable *batch values
 }
@@ -120,9 +122,6 @@ type Store struct {
 func New(c Config) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("state: %w", err)
-	}
-	if c.MaxMemory == 0 {
-		c.MaxMemory = DefaultMaxMemory
 	}
 	s := &Store{
 		hash:  c.Hash,
@@ -137,7 +136,8 @@ func New(c Config) (*Store, error) {
 	for i := range s.slots {
 		s.slots[i].tree, s.slots[i].number = newTree(), uint16(i)
 	}
-	s.memory.setMax(c.MaxMemory)
+	s.store = s
+	s.SetMaxMemory(c.MaxMemory)
 	return s, s.SetSweepIdle(c.SweepIdle)
 }
 
@@ -189,19 +189,14 @@ func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
 	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) || kinds[e.kind()].sweep != untilFull {
 		return false
 	}
-	if sl.lossAt == 0 || !e.strict() {
-		return true
-	}
-	spec := *s.specs.at(e.bits)
-	spent := limit.Spent(spec, sl.lossAt)
-	return limit.FullIn(spec, &spent, now) == 0
+	return !e.strict() || !sl.startsSpent(s.specs.at(e.bits), now)
 }
 
 // Refund returns up to n units, n >= 0, to key's bucket. It reports how many were refunded and how
 // many are now available. found is false if the bucket is missing or full. The errors are those of
 // limit.Refund.
-func (s *Store) Refund(key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return s.refund(nil, s.locate(key), n, now)
+func (by *caller) Refund(key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
+	return by.store.refund(by.holder, by.store.locate(key), n, now)
 }
 
 func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remaining int64, found bool, err error) {
@@ -228,12 +223,9 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
 
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
-func (s *Store) Reset(key []byte, now int64) bool {
-	return s.reset(nil, s.locate(key), now)
-}
-
-func (s *Store) reset(holder *Held, at address, now int64) bool {
-	at.slot.lockFor(holder)
+func (by *caller) Reset(key []byte, now int64) bool {
+	s, at := by.store, by.store.locate(key)
+	at.slot.lockFor(by.holder)
 	defer at.slot.mu.Unlock()
 	defer s.compact(at.slot)
 	return s.resetLocked(change{address: at, now: now})
@@ -256,13 +248,13 @@ type Info struct {
 	Spec      limit.Spec
 	Remaining int64 // whole units available
 	ResetMS   int64 // milliseconds until the bucket is full, rounded up
-	IdleMS    int64 // milliseconds since the last charge; up to 537 too low
+	IdleMS    int64 // milliseconds since the last charge
 	Bytes     int64 // the bucket's memory, as counted towards the memory limit
 }
 
 // Inspect describes key's bucket. It returns false if the bucket is missing or full.
-func (s *Store) Inspect(key []byte, now int64) (Info, bool) {
-	return s.inspect(nil, s.locate(key), now)
+func (by *caller) Inspect(key []byte, now int64) (Info, bool) {
+	return by.store.inspect(by.holder, by.store.locate(key), now)
 }
 
 func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
@@ -287,14 +279,11 @@ func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
 
 // FullIn returns the nanoseconds until key's bucket is full, or false if it is missing or already
 // full.
-func (s *Store) FullIn(key []byte, now int64) (ns int64, ok bool) {
-	return s.timeToFull(nil, s.locate(key), now)
-}
-
-func (s *Store) timeToFull(holder *Held, at address, now int64) (ns int64, ok bool) {
-	at.slot.lockFor(holder)
+func (by *caller) FullIn(key []byte, now int64) (ns int64, ok bool) {
+	at := by.store.locate(key)
+	at.slot.lockFor(by.holder)
 	defer at.slot.mu.Unlock()
-	ns = s.fullIn(at.slot, at.slot.find(&at), now)
+	ns = by.store.fullIn(at.slot, at.slot.find(&at), now)
 	return ns, ns > 0
 }
 
@@ -303,12 +292,7 @@ func (s *Store) Len() int64 { return s.keys.Load() }
 
 // SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
 // used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
-func (s *Store) SetMaxMemory(n int64) {
-	if n <= 0 {
-		n = DefaultMaxMemory
-	}
-	s.memory.setMax(n)
-}
+func (s *Store) SetMaxMemory(n int64) { s.memory.setMax(cmp.Or(max(n, 0), DefaultMaxMemory)) }
 
 // SetSweepIdle changes Config.SweepIdle for future sweeps. 0 means DefaultSweepIdle. A negative
 // duration is an error and changes nothing.
@@ -316,9 +300,6 @@ func (s *Store) SetSweepIdle(d time.Duration) error {
 	if err := checkSweepIdle(d); err != nil {
 		return fmt.Errorf("state: %w", err)
 	}
-	if d == 0 {
-		d = DefaultSweepIdle
-	}
-	s.sweepIdle.Store(d.Nanoseconds())
+	s.sweepIdle.Store(cmp.Or(d, DefaultSweepIdle).Nanoseconds())
 	return nil
 }

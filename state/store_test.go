@@ -124,8 +124,8 @@ func TestInspect(t *testing.T) {
 	if !ok {
 		t.Fatal("not found")
 	}
-	if got.IdleMS > 6000 || got.IdleMS < 6000-537 {
-		t.Errorf("IdleMS = %d, want about 6000", got.IdleMS)
+	if got.IdleMS != 6000 {
+		t.Errorf("IdleMS = %d, want 6000", got.IdleMS)
 	}
 	got.IdleMS = 0
 	want := Info{Spec: perMinute, Remaining: 60, ResetMS: 24000, Bytes: 32 + 24 + 16}

@@ -57,14 +57,14 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *yield.Sl
 	if !due {
 		return
 	}
-	s.deleteIf(sl, r, t, func(e *entry) bool {
-		if kinds[e.kind()].sweep != untilFull {
+	r.Deleted += s.deleteIf(sl, t, func(e *entry) bool {
+		if r.Keys++; kinds[e.kind()].sweep != untilFull {
 			return false
 		}
 		if sl.extra(e).reservations() != nil {
 			s.trimIDs(sl, e, now)
 		}
-		if now-e.charged(now) > idle && s.isRedundant(sl, e, now) {
+		if e.idle(now) > idle && s.isRedundant(sl, e, now) {
 			ended := s.ended(sl, e, now)
 			if ended != nil {
 				sl.include(&ended.Bucket, e.charged(now), ended.Bucket.A+ended.Spec.Window)
@@ -108,20 +108,17 @@ func fullInAtLeast(d *limit.Decision) int64 { return (d.ResetMS - 1) * 1e6 }
 // Flush deletes the buckets of all RL.ALLOW keys and returns their number, including full ones. It
 // works slot by slot, so buckets created during the call may survive.
 func (s *Store) Flush() (n int64) {
-	var r SweepResult
 	var slice yield.Slice
 	for i := range s.slots {
-		if !s.beginFlush(&s.slots[i]) {
-			continue
-		}
-		before := r.Deleted
-		s.deleteIf(&s.slots[i], &r, &slice, func(e *entry) bool { return !e.policy() })
-		if r.Deleted > before {
-			s.markResync(&s.slots[i], s.collect)
+		if sl := &s.slots[i]; s.beginFlush(sl) {
+			if deleted := s.deleteIf(sl, &slice, func(e *entry) bool { return !e.policy() }); deleted > 0 {
+				s.markResync(sl, s.collect)
+				n += int64(deleted)
+			}
 		}
 	}
 	s.specs.compact()
-	return int64(r.Deleted)
+	return n
 }
 
 // beginFlush leaves a mark if the slot has gaps. It returns false for a replica, which its owner flushes.
@@ -134,20 +131,21 @@ func (s *Store) beginFlush(sl *slot) bool {
 	return !sl.replica
 }
 
-// deleteIf deletes the slot's entries for which match returns true.
-func (s *Store) deleteIf(sl *slot, r *SweepResult, t *yield.Slice, match func(*entry) bool) {
+// deleteIf deletes the slot's entries for which match returns true, and returns their number.
+func (s *Store) deleteIf(sl *slot, t *yield.Slice, match func(*entry) bool) (deleted int) {
 	sl.walkAll(t.Check, func(h uint64, e *entry) {
-		if r.Keys++; match(e) {
+		if match(e) {
 			s.deleteEntry(sl, h, e)
-			r.Deleted++
+			deleted++
 		}
 	})
-	for more := true; more; {
+	for more := true; more; t.Check() {
 		sl.mu.Lock()
 		more = s.compact(sl)
 		sl.mu.Unlock()
-		if more {
-			t.Check()
-		}
 	}
+	return deleted
 }
+
+// GiveWay yields the CPU to waiting goroutines and, on Linux, to waiting threads.
+func GiveWay() { yield.Now() }

@@ -99,7 +99,7 @@ func TestSetSweepIdle(t *testing.T) {
 	for _, row := range []struct {
 		idle    time.Duration
 		refused bool
-		least   int64 // expected idle threshold in nanoseconds, accurate to 537 ms
+		least   int64 // expected idle threshold in nanoseconds
 	}{
 		{30 * time.Second, false, 30 * second},
 		{-1, true, 30 * second},

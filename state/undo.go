@@ -15,21 +15,15 @@ import (
 // also stays that long after its arrival, because a replica may get it before it knows the detour.
 const tidyInterval = 600 * 1_000_000_000
 
-// tidying describes the last search of TidyKept.
-type tidying struct {
-	at       int64
-	lastUndo uint64
-}
-
 // TidyKept brings back the counts of undone edits, and deletes the kept counts that no undo can reach. It
 // does nothing unless there was an undo or ten minutes have passed. serves reports whether the node decides for
 // a slot, which is then complete. Calls must not run concurrently.
 func (s *Store) TidyKept(now int64, serves func(slot uint16) bool) {
 	lastUndo := s.view().LastUndo()
-	if lastUndo == s.tidied.lastUndo && now-s.tidied.at < tidyInterval {
+	if lastUndo == s.tidiedUndo && now-s.tidiedAt < tidyInterval {
 		return
 	}
-	s.tidied = tidying{now, lastUndo}
+	s.tidiedAt, s.tidiedUndo = now, lastUndo
 	var slice yield.Slice
 	for slot := range uint16(Slots) {
 		if s.hasKept(slot) {
@@ -38,11 +32,14 @@ func (s *Store) TidyKept(now int64, serves func(slot uint16) bool) {
 	}
 }
 
-// bringBackSlot must precede a listing of a slot that the node serves. sl must not be locked.
-func (s *Store) bringBackSlot(sl *slot, now int64) {
-	if s.hasKept(sl.number) && s.view().LastUndo() != 0 {
+// listedSlot returns a slot that the node serves, for a listing from position pos. Before the first step, it brings
+// back what has been undone. The slot must not be locked.
+func (s *Store) listedSlot(slot uint16, pos uint64, now int64) *slot {
+	sl := &s.slots[slot%Slots]
+	if pos == 0 && s.hasKept(sl.number) && s.view().LastUndo() != 0 {
 		s.tidySlot(sl, now, true, nil)
 	}
+	return sl
 }
 
 func (s *Store) tidySlot(sl *slot, now int64, served bool, slice *yield.Slice) {
@@ -114,10 +111,8 @@ func (s *Store) convertBack(sl *slot, d *policy.Detour, detours []policy.Detour,
 		case other.Edit == d.UndoneBy: // the undo can be undone too
 			s.keptCount(sl, &other, now)
 		case other.Edit < d.UndoneBy: // its count began with what the mistake had left
-			same := kept
-			same.Bucket = withOwnLog(kept.Spec, kept.Bucket, now)
 			s.take(s.locateKept(sl, keptKind, &other))
-			s.put(s.locateKept(sl, keptKind, &other), &same, now)
+			s.put(s.locateKept(sl, keptKind, &other), kept.clone(now), now)
 			s.replaceClosed(closed, s.locateKept(sl, keptKind, &other), d, now)
 		}
 	}
@@ -148,7 +143,7 @@ func (s *Store) moveBack(sl *slot, d *policy.Detour, now int64) {
 	s.count(&to, -units, now)
 	s.countInKept(sl, s.detoursOf(&from, kept.Spec.Limit, now), units, now)
 	if kept.Key, kept.Strict = d.From, s.view().Strict(d.From); units > 0 { // an ended window has moved already
-		s.add(&from, &kept, now)
+		s.add(&from, &kept, kept.changedSince(sl.gaps), now)
 	}
 }
 
