@@ -118,6 +118,20 @@ func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
 	})
 }
 
+// A gateway that is cut off from the leader still sends the spec from before the mistake.
+func TestLaggingSenderEndsNoWindow(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	old := o.view
+	id := o.apply("p WINDOW 1s")
+	for range 3 {
+		o.wait(second * 7 / 10)
+		o.decideBy(old, take(10))
+	}
+	o.undo(id)
+	o.expectBoth(130, 0)
+}
+
 // The owner has moved the units back, but fails before its replica learns of that.
 func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
 	o := newOwner(t, month)

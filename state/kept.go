@@ -79,8 +79,8 @@ func (s *Store) useOwnWindows(p *part, view *policy.View) {
 	if !p.req.Charges() || p.entry != nil && limit.SameWindows(*s.specs.at(p.entry.bits), p.spec) {
 		return
 	}
-	own, _, _ := view.Schedule(p.key)
-	if !policy.IsQuota(own) || limit.SameWindows(own, p.spec) || own.Algorithm.Check(p.req) != nil {
+	own, _, ok := view.Schedule(p.key)
+	if !ok || !policy.IsQuota(own) && p.detours == nil || limit.SameWindows(own, p.spec) || own.Algorithm.Check(p.req) != nil {
 		return
 	}
 	// A shared or granted bucket has a limit of its own.

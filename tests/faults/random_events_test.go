@@ -130,13 +130,18 @@ func (r *randomRun) crashTwo() {
 	r.awaitSurvey()
 	all := shuffled(r.random, r.wanted())
 	list, _ := r.send(all[0], "RL.NODE.LIST") // after an error, any two die
-	second := slices.IndexFunc(all[1:], func(n *harness.Node) bool {
-		role := regexp.MustCompile(`name ` + n.Name + ` .*? role (\w+)`).FindStringSubmatch(list)
-		return role != nil && role[1] == "nonvoter"
-	})
+	second := slices.IndexFunc(all[1:], func(n *harness.Node) bool { return roleIn(list, n) == "nonvoter" })
 	r.end(all[0], syscall.SIGKILL)
 	r.end(all[1+max(second, 0)], syscall.SIGKILL)
 	<-time.After(4*time.Second + time.Duration(r.random.Int64N(int64(3*time.Second))))
+}
+
+// roleIn returns the role of a node in a reply of RL.NODE.LIST, or "".
+func roleIn(list string, n *harness.Node) string {
+	if role := regexp.MustCompile(`name ` + n.Name + ` .*? role (\w+)`).FindStringSubmatch(list); role != nil {
+		return role[1]
+	}
+	return ""
 }
 
 // awaitSurvey waits a few seconds at most until all slots are served and replicated.
@@ -263,13 +268,18 @@ func (r *randomRun) drainNode() bool {
 	return r.operate("RL.NODE.DRAIN " + pick(r.random, r.wanted()).Name)
 }
 
-// removeNode keeps at least three members.
+// removeNode keeps at least three members. In the healed cluster, it avoids the leader, which cannot be removed.
 func (r *randomRun) removeNode() bool {
 	if len(r.wanted()) == 3 {
 		r.addNode()
 		r.pause()
 	}
-	n := pick(r.random, r.wanted())
+	candidates := r.wanted()
+	if r.healed {
+		list, _ := r.send(r.repair()[0], "RL.NODE.LIST") // the new node has joined then
+		candidates = slices.DeleteFunc(candidates, func(n *harness.Node) bool { return roleIn(list, n) == "leader" })
+	}
+	n := pick(r.random, candidates)
 	r.unwanted[n] = true
 	return r.operate("RL.NODE.REMOVE " + n.Name)
 }
@@ -286,7 +296,11 @@ func (r *randomRun) operate(command string) bool {
 	n := pick(r.random, r.wanted())
 	r.note("%s through %s", command, n.Name)
 	accepted := make(chan bool, 1)
-	r.traffic.running.Go(func() { accepted <- outcomeOf(exchange(r.t, n, command)) == executed })
+	r.traffic.running.Go(func() {
+		replies, err := exchange(r.t, n, command)
+		r.note("%s is answered with %q, %v", command, replies, err)
+		accepted <- outcomeOf(replies, err) == executed
+	})
 	select {
 	case ok := <-accepted:
 		return ok

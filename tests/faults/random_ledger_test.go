@@ -325,17 +325,18 @@ func (j *judge) describe(r *reading, b bounds) string {
 		fmt.Fprintf(&text, "\n  %s %s", period{m.made.from, m.undone.to}, m.name)
 	}
 	for _, e := range j.entries {
-		if e.from.After(r.to) || e.units == 1 && b.most-r.units > 50 {
-			continue
-		}
-		fmt.Fprintf(&text, "\n  %s %s %d through %s: %s", e.period, e.action, e.units, e.via, e.outcome)
+		var rules strings.Builder
 		for _, s := range j.stepsOf(e) {
 			for _, doubt := range s.doubts {
-				fmt.Fprintf(&text, "; %s", doubt)
+				fmt.Fprintf(&rules, "; %s", doubt)
 			}
 			for _, d := range s.delays {
-				fmt.Fprintf(&text, "; %s until %s", d.rule, clockTime(d.until))
+				fmt.Fprintf(&rules, "; %s until %s", d.rule, clockTime(d.until))
 			}
+		}
+		routine := e.units == 1 && (b.most-r.units > 50 || e.outcome == executed && rules.Len() == 0)
+		if !e.from.After(r.to) && !routine {
+			fmt.Fprintf(&text, "\n  %s %s %d through %s: %s%s", e.period, e.action, e.units, e.via, e.outcome, &rules)
 		}
 	}
 	return text.String()

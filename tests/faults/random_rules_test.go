@@ -61,9 +61,10 @@ func TestRulesAreInTheManual(t *testing.T) {
 }
 
 const (
-	unsaved      = time.Second + 50*time.Millisecond // what a crash may lose: --sync, and one tick of the journal
-	followsUndo  = time.Second                       // how long an owner may take to move the units of an undo
-	ownerTimeout = 100 * time.Millisecond            // how long a request waits for its owner
+	unsaved     = time.Second + 50*time.Millisecond // what a crash may lose: --sync, and one tick of the journal
+	followsUndo = time.Second                       // how long an owner may take to move the units of an undo
+	roundTrip   = 2 * time.Millisecond              // of a client's request that waits for no other node
+	givesUpLink = 2 * time.Second                   // how long a node may send requests on a link that is cut
 )
 
 // judge applies the rules to one account.
@@ -161,11 +162,12 @@ func (s step) only(r rule) step {
 	return s
 }
 
-// isUncertain reports whether the owner may or may not have executed a request. A fallback that came
-// sooner than a timeout has waited for no owner, unless a crash or the end of the owner's service has ended the wait.
+// isUncertain reports whether the owner may or may not have executed a request. A fallback that came at once has
+// asked no owner, unless a crash, the end of the owner's service or the end of a connection has ended the wait.
 func (j *judge) isUncertain(e *entry) bool {
-	waited := e.to.Sub(e.from) >= ownerTimeout || len(nodesDuring(j.crashes, e.period)) > 0 ||
-		slices.ContainsFunc(j.service, func(s stay) bool { return e.overlaps(instant(s.to)) })
+	waited := e.to.Sub(e.from) > roundTrip || len(nodesDuring(j.crashes, e.period)) > 0 ||
+		slices.ContainsFunc(j.service, func(s stay) bool { return e.overlaps(instant(s.to)) }) ||
+		slices.ContainsFunc(j.badLinks, func(bad period) bool { return e.overlaps(period{bad.from, bad.from.Add(givesUpLink)}) })
 	return e.outcome == unanswered || e.outcome != executed && waited
 }
 
