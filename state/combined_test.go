@@ -132,6 +132,36 @@ func TestLaggingSenderEndsNoWindow(t *testing.T) {
 	o.expectBoth(130, 0)
 }
 
+// A restore follows the reset at once. That must neither happen again, nor count as a reset of the wrong bucket.
+func TestRestoreAfterAResetInTheWrongBucket(t *testing.T) {
+	const spare = month + "; spare TIER spare WINDOW 1mo"
+	t.Run("the note of the reset returns", func(t *testing.T) {
+		o := newOwner(t, spare)
+		o.charge(100)
+		backup := o.backUp()
+		id := o.record("spare", "2026-01-20T12:00")
+		o.ResetPolicy(o.ask(), o.now)
+		failed := o.failOver(o.copy())
+		o.restoreAll(backup, RestoreOptions{})
+		o.mergeAll(failed)
+		o.undo(id)
+		o.expectUsed(100)
+	})
+	t.Run("the mistake is made again", func(t *testing.T) {
+		o := newOwner(t, spare)
+		id := o.record("spare", "2026-01-20T12:00")
+		o.charge(7)
+		backup := o.backUp()
+		o.undo(id)
+		o.ResetPolicy(o.ask(), o.now)
+		o.charge(30)
+		id = o.record("spare", "2026-01-20T12:00")
+		o.restoreAll(backup, RestoreOptions{})
+		o.undo(id)
+		o.expectUsed(30)
+	})
+}
+
 // The owner has moved the units back, but fails before its replica learns of that.
 func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
 	o := newOwner(t, month)

@@ -146,10 +146,7 @@ func newBytes(n int, b *limit.Bucket) int64 {
 }
 
 // bytes returns e's accounted memory.
-func (s *slab) bytes(e *entry) int64 {
-	b := s.bucket(e)
-	return newBytes(int(e.keyLen), &b)
-}
+func (s *slab) bytes(e *entry) int64 { return newBytes(int(e.keyLen), new(s.bucket(e))) }
 
 // The time of the last charge is stored in steps of 2^28 ns (about 268 ms), modulo 2^32, so it
 // wraps after 36 years. It is read as up to 32 years in the past, or up to 4.5 years in the future

@@ -242,7 +242,7 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		s.recordDeletion(sl, e, w, mustRecord)
 	}
 	freed := sl.bytes(e) + s.specs.release(e.bits)
-	counter := s.keyCounter(sl, e.policy())
+	s.keyCounter(sl, e.policy()).Add(-1)
 	if e.kind().isKept() {
 		s.kept[sl.number].Add(-1)
 	}
@@ -252,7 +252,6 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		s.pools[sl.level(strangerRank)].remove(sl.number)
 	}
 	s.memory.adjust(-freed)
-	counter.Add(-1)
 }
 
 // keyCounter returns the counter that includes a bucket of this slot: replicas, policy buckets or

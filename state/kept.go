@@ -25,6 +25,11 @@ func (s *Store) locateKept(sl *slot, k kind, d *policy.Detour) *address {
 	return new(s.locatePolicy(sl.number, key))
 }
 
+// isKeptOf reports whether an address is that of an entry of d.
+func (s *Store) isKeptOf(at *address, d *policy.Detour) bool {
+	return at.kind.isKept() && bytes.Equal(at.key, s.locateKept(at.slot, at.kind, d).key)
+}
+
 // parseKept returns Edit and To of the detour in the key of a kept count.
 func parseKept(key []byte) (edit uint64, bucket []byte) {
 	r := wire.NewReader(key)

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -53,11 +52,7 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 		case repeatReset:
 			s.mergeMark(at, r, now)
 		case earlierReset:
-			s.eachCount(at, r, detours, now, func(*address, *Record) {
-				if e := at.slot.find(at); e == nil || r.Bucket.A < e.a {
-					s.put(at, r, now)
-				}
-			})
+			s.mergeKeptReset(at, version, r, detours, now)
 		case longerPenalty:
 			if s.resetSince(at, r) <= version {
 				s.combine(at, r, now, func(own, other *Record) bool {
@@ -74,6 +69,16 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 			})
 		}
 	})
+}
+
+// mergeKeptReset stores r unless the slot has an earlier one, or an undo or a restore has followed it since the copy.
+func (s *Store) mergeKeptReset(at *address, version uint64, r *Record, detours []policy.Detour, now int64) {
+	for _, d := range detours {
+		followed := d.UndoneBy != 0 || s.resetSince(new(s.locatePolicy(at.slot.number, d.From)), r) > version
+		if e := at.slot.find(at); !followed && s.isKeptOf(at, &d) && (e == nil || r.Bucket.A < e.a) {
+			s.put(at, r, now)
+		}
+	}
 }
 
 // update locks the slot, and calls do with the address of r and the detours of its bucket. It then evicts as much
@@ -121,7 +126,7 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now int64, visit func(count *address, r *Record)) {
 	count, isBucket, undo := s.countOf(at), !at.kind.isKept(), uint64(0)
 	for _, d := range detours {
-		if at.kind.isKept() && d.UndoneBy != 0 && slices.Equal(count.key, s.locateKept(at.slot, keptKind, &d).key) {
+		if d.UndoneBy != 0 && s.isKeptOf(at, &d) {
 			if d.Moves() {
 				return // nothing tells which of its units have moved back
 			}

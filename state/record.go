@@ -159,9 +159,7 @@ func (b *batch) reset(sl *slot) {
 	b.lossAt = sl.lossAt
 }
 
-// gather visits the entries in hash order, starting at position pos, until b holds the work for one
-// locking of the slot (batchWork). It never stops within a position. It returns the position at which
-// to continue, and whether entries remain.
+// gather is walk for as many entries as make the work for one locking of the slot (batchWork).
 func (sl *slot) gather(pos uint64, b *batch, visit func(*entry)) (next uint64, more bool) {
 	var buf [batchWork]item
 	items, next, more := sl.items(pos, batchWork, buf[:0])

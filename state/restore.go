@@ -67,9 +67,10 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 		return outcome
 	}
 	for _, d := range detours {
-		if d.Moves() && bytes.Equal(d.From, count.key) {
-			s.followReset(at.slot, &d, now) // or else the undo would erase what is restored now
+		if d.Moves() && !bytes.Equal(d.From, count.key) {
+			break // the quota has come back to this bucket since the earlier detours
 		}
+		s.followReset(at.slot, &d, now) // or else the undo would erase what is restored now
 	}
 	s.countInKept(at.slot, detours, 0, now)
 	outcome = restore(count, &r)

@@ -58,9 +58,7 @@ func (c *Config) validate() error {
 	if c.MaxMemory < 0 {
 		errs = append(errs, fmt.Errorf("MaxMemory must not be negative, got %d", c.MaxMemory))
 	}
-	if err := checkSweepIdle(c.SweepIdle); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, checkSweepIdle(c.SweepIdle))
 	if c.Hash == nil {
 		errs = append(errs, errors.New("a Hash must be given"))
 	}
@@ -178,8 +176,7 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 	if e == nil {
 		return 0
 	}
-	b := sl.bucket(e)
-	return limit.FullIn(*s.specs.at(e.bits), &b, now)
+	return limit.FullIn(*s.specs.at(e.bits), new(sl.bucket(e)), now)
 }
 
 // isRedundant reports whether deleting e would change no decision. That holds for a full bucket
@@ -205,7 +202,7 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
 	c := s.adjustment(&at, e, now)
-	if refunds(c.spec.Algorithm) { // its kept counts may have the units even if it is full
+	if a := c.spec.Algorithm; a != limit.LeakyBucket && a != limit.Concurrency { // its kept counts may have the units even if it is full
 		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -n
 	}
 	s.memory.adjust(s.apply(&c, e, func() bool {
@@ -214,13 +211,8 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 		}
 		return refunded > 0
 	}))
-	if err != nil {
-		return 0, 0, true, err
-	}
-	return refunded, remaining, found, nil
+	return refunded, remaining, found, err
 }
-
-func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
 
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
 func (by *caller) Reset(key []byte, now int64) bool {
@@ -266,11 +258,10 @@ func (s *Store) inspect(holder *Held, at address, now int64) (Info, bool) {
 	if fullIn == 0 {
 		return Info{}, false
 	}
-	b := at.slot.bucket(e)
 	spec := *s.specs.at(e.bits)
 	return Info{
 		Spec:      spec,
-		Remaining: limit.Remaining(spec, &b, now),
+		Remaining: limit.Remaining(spec, new(at.slot.bucket(e)), now),
 		ResetMS:   (fullIn-1)/1e6 + 1,
 		IdleMS:    e.idle(now) / 1e6,
 		Bytes:     at.slot.bytes(e),

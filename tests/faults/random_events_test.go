@@ -244,7 +244,7 @@ func (r *randomRun) addNode() {
 // flood fills the memory of all nodes with visitors who use up their day. Long names make that cheap, and short
 // ones take the rest.
 func (r *randomRun) flood() bool {
-	n := pick(r.random, r.processes())
+	n := pick(r.random, append(r.wanted(), r.gateway))
 	r.note("flood through %s", n.Name)
 	r.history.record(func() { r.history.flooded = earlier(r.history.flooded, time.Now()) })
 	var visits []string

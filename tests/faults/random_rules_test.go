@@ -109,7 +109,7 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	if m != nil && j.mayStayInOtherBucket(e, m, arrived) {
 		s = s.doubted(disagreement)
 	}
-	if m != nil && m.moves && j.mayBeOnOneCopy(period{m.undone.from, j.spreading(m.undone).to.Add(followsUndo)}) {
+	if m != nil && m.moves && j.mayMissUndo(period{e.from, arrived}, m) {
 		s = s.doubted(interruptedUndo)
 	}
 	inWrongWindows := m != nil && !m.moves && e.outcome == fellBack
@@ -224,6 +224,12 @@ func (j *judge) settled(e *entry, s step) (all []step) {
 	bothFailed := j.ownerCrashed(inFlight) && len(nodesDuring(j.crashes, inFlight)) > 1
 	if bothFailed || j.mayBeOnOneCopy(e.reservation.period) {
 		all = append(all, s.doing(add, estimate).only(lostReservation))
+	}
+	erasesID := func(other *entry) bool {
+		return (other.action == reset || other.action == restore) && other.overlaps(period{e.from, j.linksGoodFrom(e.to)})
+	}
+	if j.isUncertain(e) && slices.ContainsFunc(j.entries, erasesID) {
+		all = append(all, s.doing(add, estimate).only(noReply))
 	}
 	if j.mistakeDuring(inFlight) != nil {
 		all = append(all, s.doing(add, estimate).only(duringMistake))
@@ -348,6 +354,13 @@ func (j *judge) mistakeDuring(p period) *mistake {
 		}
 	}
 	return nil
+}
+
+// mayMissUndo reports whether the result of m's undo, or a request during p that it should move, may have been on a
+// failed owner alone.
+func (j *judge) mayMissUndo(p period, m *mistake) bool {
+	awaited := j.mayBeOnOneCopy(p) && j.completeAfter(j.replicatedAfter(p.to)).After(m.undone.from)
+	return awaited || j.mayBeOnOneCopy(period{m.undone.from, j.spreading(m.undone).to.Add(followsUndo)})
 }
 
 // mayStayInOtherBucket reports whether the node that got a request and the owner may have disagreed on its bucket.

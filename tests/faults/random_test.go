@@ -161,14 +161,14 @@ func (r *randomRun) tour(members []*harness.Node) {
 			}
 		}
 	}
-	clear(r.office.reserved) // or all customers may have a reservation already
-	accept(r.office.operations())
-	r.readHealed(members)
 	commands := r.commands()
 	accept(commands[:1]) // the flood
 	for _, n := range members {
-		n.Do(r.t, "CONFIG SET maxmemory 64mb") // a full memory refuses slots
+		n.Do(r.t, "CONFIG SET maxmemory 64mb") // a full memory refuses restores and slots
 	}
+	clear(r.office.reserved) // or all customers may have a reservation already
+	accept(r.office.operations())
+	r.readHealed(members)
 	accept(commands[1:])
 }
 
