@@ -34,9 +34,9 @@ func sinceBy(detours []Detour, spec limit.Spec, since int64) int64 {
 	return since
 }
 
-// Undid reports whether a copy of a bucket has windows that the bucket has last left by an undo, after the time
-// copied. follows reports whether the copy has the windows of a spec, and isQuota whether those are a quota's.
-func (v *View) Undid(bucket []byte, isQuota bool, follows func(limit.Spec) bool, copied, now int64) bool {
+// Undid reports whether a copy of a bucket has windows that the bucket has last left by an undo. follows reports
+// whether the copy has the windows of a spec, and isQuota whether those are a quota's.
+func (v *View) Undid(bucket []byte, isQuota bool, follows func(limit.Spec) bool, now int64) bool {
 	if current, _, _ := v.Schedule(bucket); follows(current) {
 		return false
 	}
@@ -44,6 +44,6 @@ func (v *View) Undid(bucket []byte, isQuota bool, follows func(limit.Spec) bool,
 	// An undo has a detour of its own only if it has left the windows of a quota.
 	left := slices.IndexFunc(detours, func(d Detour) bool { return follows(d.Spec) })
 	return slices.ContainsFunc(detours, func(d Detour) bool {
-		return d.UndoneBy != 0 && (!isQuota || left >= 0 && detours[left].Edit == d.UndoneBy && detours[left].At > copied)
+		return d.UndoneBy != 0 && (!isQuota || left >= 0 && detours[left].Edit == d.UndoneBy)
 	})
 }

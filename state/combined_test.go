@@ -162,6 +162,34 @@ func TestRestoreAfterAResetInTheWrongBucket(t *testing.T) {
 	})
 }
 
+// The returning copy has only units that the owner knew before the refund.
+func TestRestoreAfterARefundDuringAGap(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	backup := o.backUp()
+	o.charge(6)
+	failed := o.failOver(o.copy())
+	_, _, _, err := o.RefundPolicy(0, o.ask().Key, 50, o.now)
+	o.must(err)
+	o.restoreAll(backup, RestoreOptions{})
+	o.mergeAll(failed)
+	o.expectUsed(100)
+}
+
+// A former replica has been away since the mistake.
+func TestOldCopyReturnsLongAfterAnUndo(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	id := o.record("pro", soon)
+	o.wait(10 * minute)
+	o.charge(10)
+	old := o.copy()
+	o.undo(id)
+	o.wait(minute)
+	o.mergeAll(append(old, o.failOver(nil)...))
+	o.expectBoth(110, 0)
+}
+
 // The owner has moved the units back, but fails before its replica learns of that.
 func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
 	o := newOwner(t, month)

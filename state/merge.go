@@ -22,7 +22,7 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 				s.add(kept, cmp.Or(s.asBefore(r, &d, now), r.withUnits(d.Spec, units, now)), true, now)
 			}
 		}
-		if s.isMistaken(r, 0, now) {
+		if s.isMistaken(r, now) {
 			r = r.withUnits(*s.scheduleOf(r.Key), units, now)
 		}
 		s.add(at, r, true, now)
@@ -133,7 +133,7 @@ func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now i
 			count, isBucket, undo = new(s.locatePolicy(at.slot.number, d.From)), true, d.UndoneBy
 		}
 	}
-	mistaken := s.isMistaken(r, at.slot.gaps.since-copyAge, now) // then the copy also has a kept count
+	mistaken := s.isMistaken(r, now) // then the copy also has a kept count
 	for _, d := range detours {
 		kept, before := s.keptCount(at.slot, &d, now), s.asBefore(r, &d, now)
 		if isBucket && d.Edit > undo && !d.Moves() && kept != nil && before != nil && (!mistaken || r.follows(d.Spec)) {

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -43,7 +44,7 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 	defer at.slot.mu.Unlock()
 	detours := s.followUndo(&at, 0, now)
 	count := s.countOf(&at)
-	if s.isMistaken(&r, 0, now) && !o.Force && at.slot.find(count) != nil {
+	if s.isMistaken(&r, now) && !o.Force && at.slot.find(count) != nil {
 		return RestoreKept, nil
 	}
 	if o.DryRun || at.kind == penaltyKind {
@@ -60,8 +61,11 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 				err = ErrNoRoom
 				return false
 			}
+			// A returning copy adds only what it has beyond both the backup and the units from before its gap.
+			s.addBases(at.slot.gaps, own, now)
+			bases, restored := slices.Clone(own.Bases), limit.Used(other.Spec, &other.Bucket, now)
 			*own = *other.clone(now)
-			own.Bases = nil
+			own.Bases = slices.DeleteFunc(bases, func(b Base) bool { return limit.Used(b.Spec, &b.Bucket, now) <= restored })
 			return true
 		})
 		return outcome

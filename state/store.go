@@ -211,7 +211,10 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 		}
 		return refunded > 0
 	}))
-	return refunded, remaining, found, err
+	if err != nil {
+		return 0, 0, true, err
+	}
+	return refunded, remaining, found, nil
 }
 
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.

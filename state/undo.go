@@ -168,15 +168,11 @@ func (s *Store) followReset(sl *slot, d *policy.Detour, now int64) {
 	}
 }
 
-// isMistaken reports whether r, a bucket or its closed window, has the windows of an edit that was undone after
-// the time copied.
-func (s *Store) isMistaken(r *Record, copied, now int64) bool {
+// isMistaken reports whether r, a bucket or its closed window, has the windows of an edit that was undone.
+func (s *Store) isMistaken(r *Record, now int64) bool {
 	k := r.kind()
-	return (k == bucketKind || k == closedKind) && s.view().Undid(k.bucketKey(r.Key), k.isQuota(&r.Spec), r.follows, copied, now)
+	return (k == bucketKind || k == closedKind) && s.view().Undid(k.bucketKey(r.Key), k.isQuota(&r.Spec), r.follows, now)
 }
-
-// copyAge is how many nanoseconds before a takeover its former owner may have last saved the slot.
-const copyAge = 5 * 1_000_000_000
 
 // ifIdle returns the units that r, a bucket in the windows of a mistake, has in its true window if it has those windows
 // by chance: it may have been idle since before its anchor, and then has no kept count. It returns nil otherwise.

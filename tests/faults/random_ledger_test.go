@@ -264,7 +264,7 @@ func (b *bounds) narrow(a *attempt) {
 		}
 	case setTo:
 		if b.most = min(b.most, a.units+a.rivalUnits(add, setTo, raiseTo)); !a.hasRival(setTo) {
-			b.least = a.units
+			b.least = a.units - a.rivalUnits(subtract)
 		}
 	case raiseTo:
 		// The rivals that add are counted when they end, but may have come first.

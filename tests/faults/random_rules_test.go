@@ -221,7 +221,7 @@ func (j *judge) settled(e *entry, s step) (all []step) {
 		all = append(all, s.doing(subtract, estimate-e.units))
 	}
 	inFlight := period{e.reservation.from, e.to}
-	bothFailed := j.ownerCrashed(inFlight) && len(nodesDuring(j.crashes, inFlight)) > 1
+	bothFailed := !j.servedThroughout(inFlight) && (len(nodesDuring(j.crashes, inFlight)) > 1 || j.linksBad(inFlight))
 	if bothFailed || j.mayBeOnOneCopy(e.reservation.period) {
 		all = append(all, s.doing(add, estimate).only(lostReservation))
 	}
