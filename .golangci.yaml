@@ -3,7 +3,6 @@
 version: "2"
 
 run:
-  timeout: 10m
   relative-path-mode: cfg
   build-tags: [faultinject]
 

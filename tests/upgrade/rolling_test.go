@@ -179,7 +179,7 @@ func checkTop(t *testing.T, n, released *node, tooOld bool) {
 // load sends requests through n until ctx ends. After each pass over the buckets, it raises the limit of a
 // policy, and a grant if the release has them. It returns the last number that n confirmed.
 func load(ctx context.Context, bin binaries, n *node, buckets []*bucket) (written int) {
-	tick := time.Tick(5 * time.Millisecond)
+	tick := time.Tick(20 * time.Millisecond) // with more, the clusters of all releases overload two cores
 	for i := 0; ctx.Err() == nil; i++ {
 		<-tick
 		n.inService.RLock()
