@@ -24,10 +24,10 @@ func (s *Store) locateFlushMark(sl *slot) *address {
 	return s.related(&address{slot: sl}, flushMarkKind)
 }
 
-// mark stores a mark in a slot that has gaps.
+// mark stores a mark if the slot has gaps.
 func (s *Store) mark(at *address, now int64) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: limit.MaxUnits, Burst: limit.MaxUnits, Window: limit.MaxWindow}
-	if version := at.slot.gaps.latest(); marked(at, math.MaxInt64) != version {
+	if version := at.slot.gaps.latest(); version != 0 && marked(at, math.MaxInt64) != version {
 		s.put(at, &Record{Spec: spec, Bucket: limit.Bucket{A: now, B: int64(version)}}, now)
 	}
 }

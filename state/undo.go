@@ -161,6 +161,7 @@ func (s *Store) followReset(sl *slot, d *policy.Detour, now int64) {
 		s.resetLocked(change{address: from, now: now, spec: d.Spec, strict: s.view().Strict(d.From)})
 		return
 	}
+	s.mark(s.locateMark(&from), ended.window().End-1)
 	for _, at := range s.withKept(&from, now) {
 		if s.retire(at, now); s.closedAt(s.locateClosed(at), now).window().End == ended.window().End {
 			s.take(s.locateClosed(at))

@@ -163,8 +163,10 @@ func (r *randomRun) tour(members []*harness.Node) {
 	}
 	commands := r.commands()
 	accept(commands[:1]) // the flood
+	const ample = "64mb" // a full memory refuses restores and slots
+	r.flags[slices.Index(r.flags, "--max-memory")+1] = ample
 	for _, n := range members {
-		n.Do(r.t, "CONFIG SET maxmemory 64mb") // a full memory refuses restores and slots
+		n.Do(r.t, "CONFIG SET maxmemory "+ample)
 	}
 	clear(r.office.reserved) // or all customers may have a reservation already
 	accept(r.office.operations())
