@@ -257,3 +257,27 @@ func TestOtherBucketsKeepNothing(t *testing.T) {
 		t.Errorf("the sweep deleted %d buckets, want all", got)
 	}
 }
+
+// Loading makes a closed window, deletes it with its slot, and then gets it again. The next journal must not delete it.
+func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	journal := o.copy()
+	o.wait(11 * day)
+	o.charge(3)
+	bucket := slices.DeleteFunc(o.copy(), func(r Record) bool { return r.Bucket.B != 3 })
+	journal = slices.Concat(journal, bucket, []Record{{Gone: true, All: true}}, o.copy())
+	for range 2 {
+		restarted := newStore(t, func(c *Config) { c.Collect = ForDisk })
+		restarted.Install(0, journal, o.now, ForDisk)
+		if got := restarted.Previous(0, o.ask().Key, o.now).Used; got != 100 {
+			t.Fatalf("the previous window has %d units, want 100", got)
+		}
+		restarted.Changed(ForDisk, 0, o.now, func(_ int64, records []Record) {
+			for _, r := range records {
+				r.Key = slices.Clone(r.Key)
+				journal = append(journal, r)
+			}
+		})
+	}
+}

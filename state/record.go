@@ -299,6 +299,9 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	remained, grown := r.Spec.Capacity(), int64(0)
 	e := sl.find(&at)
 	if e == nil {
+		if len(sl.deleted) > 0 { // the source may yet read a deletion of this key, so the record must follow that
+			collectors = s.collect
+		}
 		e, grown = s.insertEntry(&q.change, collectors)
 	} else {
 		s.keepBeforeInstall(sl, e, r, now)

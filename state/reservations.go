@@ -85,8 +85,7 @@ func (s *Store) refuseNewID(ids *limit.Reservations, req limit.Request) error {
 
 // hasIDs reports whether e may have request IDs that have not expired.
 func (s *Store) hasIDs(sl *slot, e *entry, now int64) bool {
-	ids := sl.extra(e).reservations()
-	return ids != nil && !ids.Expired(*s.specs.at(e.bits), now)
+	return !sl.extra(e).reservations().Expired(*s.specs.at(e.bits), now)
 }
 
 // trimIDs frees the memory of e's expired request IDs. e must have Reservations. The empty table
