@@ -97,6 +97,15 @@ func (h *history) replicatedAfter(t time.Time) time.Time {
 	return h.firstSurvey(func(s survey) bool { return s.replicated.After(t) })
 }
 
+// copiedAfter is replicatedAfter, unless a replica may have crashed with its owner before it has saved what it got.
+func (h *history) copiedAfter(t time.Time) time.Time {
+	t = h.replicatedAfter(t)
+	if saved := t.Add(unsaved); len(nodesDuring(h.crashes, period{t, saved})) > 1 {
+		return h.copiedAfter(saved)
+	}
+	return t
+}
+
 // completeAfter returns when the cluster was first seen to await no counts after t.
 func (h *history) completeAfter(t time.Time) time.Time {
 	return h.firstSurvey(func(s survey) bool { return s.complete && !s.at.Before(t) })

@@ -290,7 +290,7 @@ func (j *judge) withLosses(e *entry, s step) step {
 	switch {
 	case !j.mayBeOnOneCopy(stored):
 	case s.operator == add || s.operator == raiseTo:
-		s = s.delayed(awaitedUnits, j.completeAfter(j.replicatedAfter(stored.to)))
+		s = s.delayed(awaitedUnits, j.completeAfter(j.copiedAfter(stored.to)))
 	default:
 		s = s.doubted(outdatedCopy)
 	}
@@ -327,7 +327,7 @@ func (j *judge) servedThroughout(p period) bool {
 
 // mayBeOnOneCopy reports whether a fault may have ended an owner's service before the replica had a change made during p.
 func (j *judge) mayBeOnOneCopy(p period) bool {
-	p.to = j.replicatedAfter(p.to)
+	p.to = j.copiedAfter(p.to)
 	return j.troubled(p) && !j.servedThroughout(p)
 }
 
@@ -359,7 +359,7 @@ func (j *judge) mistakeDuring(p period) *mistake {
 // mayMissUndo reports whether the result of m's undo, or a request during p that it should move, may have been on a
 // failed owner alone.
 func (j *judge) mayMissUndo(p period, m *mistake) bool {
-	awaited := j.mayBeOnOneCopy(p) && j.completeAfter(j.replicatedAfter(p.to)).After(m.undone.from)
+	awaited := j.mayBeOnOneCopy(p) && j.completeAfter(j.copiedAfter(p.to)).After(m.undone.from)
 	return awaited || j.mayBeOnOneCopy(period{m.undone.from, j.spreading(m.undone).to.Add(followsUndo)})
 }
 
