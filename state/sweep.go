@@ -126,7 +126,7 @@ func (s *Store) beginFlush(sl *slot) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if !sl.replica && sl.gaps.latest() != 0 {
-		s.mark(s.locateFlushMark(sl), sl.gaps.since)
+		s.mark(s.related(&address{slot: sl}, flushMarkKind), sl.gaps.since)
 	}
 	return !sl.replica
 }
