@@ -217,19 +217,27 @@ func TestOldCopyReturnsLongAfterAnUndo(t *testing.T) {
 	o.expectBoth(110, 0)
 }
 
-// The owner has moved the units back, but fails before its replica learns of that.
+// The owner has moved the units back, but fails before its replica learns of that. A restore starts another kept count.
 func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
-	o := newOwner(t, month)
-	o.charge(100)
-	id := o.apply(month + " BUCKET wrong")
-	o.charge(30)
-	replica := o.copy()
-	o.undo(id)
-	o.expectUsed(130)
-	failed := o.failOver(replica)
-	o.charge(5)
-	o.mergeAll(failed)
-	o.expectUsed(135)
+	for _, restores := range []bool{false, true} {
+		o := newOwner(t, month)
+		o.charge(100)
+		backup := o.backUp()
+		id := o.apply(month + " BUCKET wrong")
+		o.charge(30)
+		wrong := o.ask().Key
+		if restores {
+			o.restoreAll(backup, RestoreOptions{})
+		}
+		replica := o.copy()
+		o.undo(id)
+		o.expectUsed(130)
+		failed := o.failOver(replica)
+		o.InspectPolicy(0, wrong, o.now) // the undo begins with this bucket
+		o.charge(5)
+		o.mergeAll(failed)
+		o.expectUsed(135)
+	}
 }
 
 func TestOutageLeavesNoDebt(t *testing.T) {

@@ -137,13 +137,16 @@ func (s *Store) moveBack(sl *slot, d *policy.Detour, now int64) {
 	if !found {
 		return
 	}
-	units := limit.Used(kept.Spec, &kept.Bucket, now)
-	lastLimit := s.adjustment(&to, sl.find(&to), now).spec.Limit
-	s.countInKept(sl, s.detoursOf(&to, lastLimit, now), -units, now)
+	units, afterGap := limit.Used(kept.Spec, &kept.Bucket, now), kept.changedSince(sl.gaps)
+	s.countInKept(sl, s.detoursOf(&to, s.adjustment(&to, sl.find(&to), now).spec.Limit, now), -units, now)
 	s.count(&to, -units, now)
-	s.countInKept(sl, s.detoursOf(&from, kept.Spec.Limit, now), units, now)
+	for _, other := range s.detoursOf(&from, kept.Spec.Limit, now) {
+		if at := s.keptCount(sl, &other, now); at != nil && units > 0 {
+			s.add(at, kept.withUnits(other.Spec, units, now), afterGap, now)
+		}
+	}
 	if kept.Key, kept.Strict = d.From, s.view().Strict(d.From); units > 0 { // an ended window has moved already
-		s.add(&from, &kept, kept.changedSince(sl.gaps), now)
+		s.add(&from, &kept, afterGap, now)
 	}
 }
 
