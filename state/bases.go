@@ -61,28 +61,33 @@ func (s *Store) ensureGaps(sl *slot) *slotGaps {
 // copies of the slot. Call it before the slot is served. Without any, the slot drops its bases and marks.
 func (s *Store) SetGaps(slot uint16, versions []uint64, now int64) {
 	sl := &s.slots[slot%Slots]
-	if (len(versions) > 0 || s.gapSlots.Load() > 0) && s.setGaps(sl, versions, now) {
-		s.deleteIf(sl, new(yield.Slice), func(e *entry) bool { return kinds[e.kind()].sweep == withGaps })
+	if len(versions) == 0 {
+		if s.gapSlots.Load() > 0 && s.dropGaps(sl) {
+			s.deleteIf(sl, new(yield.Slice), func(e *entry) bool { return kinds[e.kind()].sweep == withGaps })
+		}
+		return
 	}
-}
-
-// setGaps is SetGaps without the deletion of marks.
-func (s *Store) setGaps(sl *slot, versions []uint64, now int64) (dropped bool) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if len(versions) > 0 {
-		if g := s.ensureGaps(sl); versions[len(versions)-1] > g.latest() {
-			g.since = now
-		}
-		sl.gaps.versions = versions
-	} else if dropped = sl.gaps != nil; dropped {
-		for _, bases := range sl.gaps.bases {
-			s.memory.adjust(-bytesOfBases(bases))
-		}
-		sl.gaps = nil
-		s.gapSlots.Add(-1)
+	g := s.ensureGaps(sl)
+	if versions[len(versions)-1] > g.latest() {
+		g.since = now
 	}
-	return dropped
+	g.versions = versions
+}
+
+func (s *Store) dropGaps(sl *slot) (had bool) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.gaps == nil {
+		return false
+	}
+	for _, bases := range sl.gaps.bases {
+		s.memory.adjust(-bytesOfBases(bases))
+	}
+	sl.gaps = nil
+	s.gapSlots.Add(-1)
+	return true
 }
 
 func (s *Store) basesOf(sl *slot, e *entry) []Base {
@@ -125,6 +130,9 @@ func basesInUse(bases []Base, now int64) bool {
 
 // keepBase gives e the bases that it lacks. b is its bucket before a change.
 func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
+	if sl.gaps == nil {
+		return
+	}
 	r := s.recordOf(sl, e)
 	if r.Bucket = *b; s.addBases(sl.gaps, &r, now) {
 		s.setBases(sl, e, r.Bases)

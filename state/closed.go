@@ -68,7 +68,8 @@ func (r *Record) window() Window {
 		return Window{}
 	}
 	end := boundary(r.Spec, r.Bucket.A)
-	return Window{Start: limit.WindowStart(r.Spec, limit.Bucket{A: end - r.Spec.Window}), End: end, Limit: r.Spec.Limit, Used: r.Bucket.B}
+	start := limit.WindowStart(r.Spec, limit.Bucket{A: end - r.Spec.Window})
+	return Window{Start: start, End: end, Limit: r.Spec.Limit, Used: r.Bucket.B}
 }
 
 // follows reports whether r, which may be a closed window, has the windows of spec.

@@ -126,18 +126,31 @@ func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
 // waits with no slot locked, because the transaction may need the others.
 func (t *multiDecide) lock() {
-	for n := 0; n < len(t.order); {
-		sl := t.parts[t.order[n]].slot
-		if n == 0 || t.parts[t.order[n-1]].slot != sl {
-			sl.mu.Lock()
+	for {
+		blocked := t.tryLock()
+		if blocked == nil {
+			return
 		}
-		if n++; sl.holder != nil && sl.holder != t.holder {
-			released := sl.holder.released
-			t.unlockFirst(n)
-			<-released
-			n = 0
+		<-blocked
+	}
+}
+
+// tryLock locks all slots and returns nil. If another transaction has reserved one, tryLock leaves
+// them unlocked and returns a channel that is closed when the reservation ends.
+func (t *multiDecide) tryLock() (blocked <-chan struct{}) {
+	for n, i := range t.order {
+		sl := t.parts[i].slot
+		if n > 0 && t.parts[t.order[n-1]].slot == sl {
+			continue
+		}
+		sl.mu.Lock()
+		if sl.holder != nil && sl.holder != t.holder {
+			blocked = sl.holder.released
+			t.unlockFirst(n + 1)
+			return blocked
 		}
 	}
+	return nil
 }
 
 func (t *multiDecide) unlock() { t.unlockFirst(len(t.order)) }

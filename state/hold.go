@@ -21,7 +21,8 @@ type Held struct {
 // in ascending order to avoid deadlocks. The caller must access their keys through the returned
 // Held, because the Store's own methods would block forever.
 func (s *Store) Hold(slots []uint16) *Held {
-	slots = slices.Sorted(slices.Values(slots))
+	slots = slices.Clone(slots)
+	slices.Sort(slots)
 	h := &Held{slots: slices.Compact(slots), released: make(chan struct{})}
 	h.caller = caller{s, h}
 	for _, i := range h.slots {

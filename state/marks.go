@@ -20,6 +20,10 @@ func (s *Store) locateMark(at *address) *address {
 	return s.related(&address{slot: at.slot, kind: bucketKind, key: at.kind.bucketKey(at.key)}, bucketMarkKind)
 }
 
+func (s *Store) locateFlushMark(sl *slot) *address {
+	return s.related(&address{slot: sl}, flushMarkKind)
+}
+
 // mark stores a mark if the slot has gaps.
 func (s *Store) mark(at *address, now int64) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: limit.MaxUnits, Burst: limit.MaxUnits, Window: limit.MaxWindow}
@@ -44,7 +48,7 @@ func (s *Store) resetSince(at *address, r *Record) uint64 {
 		end = r.window().End
 	}
 	if at.kind == keyKind {
-		return max(marked(s.locateMark(at), end), marked(s.related(&address{slot: at.slot}, flushMarkKind), end))
+		return max(marked(s.locateMark(at), end), marked(s.locateFlushMark(at.slot), end))
 	}
 	return marked(s.locateMark(at), end)
 }

@@ -233,9 +233,12 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		case r.All:
 			s.deleteIf(&s.slots[slot%Slots], new(yield.Slice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
-		case r.Gone, r.unused(now) && r.closed(now) == nil, kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
-			// A full bucket need not be stored. If a record has no room, the older state of its entry would be wrong.
+		case r.Gone || r.unused(now) && r.closed(now) == nil:
+			// Delete the local entry if the record is a deletion or a full bucket that need not be
+			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
+		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
+			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong
 		default:
 			reduction, ok := s.install(s.locateRecord(slot, r), r, now, collectors)
 			units += reduction

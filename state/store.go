@@ -202,7 +202,7 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
 	c := s.adjustment(&at, e, now)
-	if a := c.spec.Algorithm; a != limit.LeakyBucket && a != limit.Concurrency { // its kept counts may have the units even if it is full
+	if refunds(c.spec.Algorithm) { // its kept counts may have the units even if it is full
 		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -n
 	}
 	s.memory.adjust(s.apply(&c, e, func() bool {
@@ -217,6 +217,8 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	return refunded, remaining, found, nil
 }
 
+func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
+
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
 func (by *caller) Reset(key []byte, now int64) bool {
 	s, at := by.store, by.store.locate(key)
@@ -229,7 +231,9 @@ func (by *caller) Reset(key []byte, now int64) bool {
 // resetLocked fills c's bucket so that neither a returning copy nor an undo brings its units back. It reports whether
 // the bucket or one of its kept counts had any.
 func (s *Store) resetLocked(c change) (used bool) {
-	s.mark(s.locateMark(&c.address), c.now)
+	if s.gapsOf(c.slot).latest() != 0 {
+		s.mark(s.locateMark(&c.address), c.now)
+	}
 	for _, d := range s.detoursOf(&c.address, 0, c.now) {
 		used = s.resetKept(&c.address, &d, c.now) || used
 	}
@@ -284,7 +288,12 @@ func (s *Store) Len() int64 { return s.keys.Load() }
 
 // SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
 // used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
-func (s *Store) SetMaxMemory(n int64) { s.memory.setMax(cmp.Or(max(n, 0), DefaultMaxMemory)) }
+func (s *Store) SetMaxMemory(n int64) {
+	if n <= 0 {
+		n = DefaultMaxMemory
+	}
+	s.memory.setMax(n)
+}
 
 // SetSweepIdle changes Config.SweepIdle for future sweeps. 0 means DefaultSweepIdle. A negative
 // duration is an error and changes nothing.

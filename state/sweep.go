@@ -126,7 +126,7 @@ func (s *Store) beginFlush(sl *slot) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if !sl.replica && sl.gaps.latest() != 0 {
-		s.mark(s.related(&address{slot: sl}, flushMarkKind), sl.gaps.since)
+		s.mark(s.locateFlushMark(sl), sl.gaps.since)
 	}
 	return !sl.replica
 }
@@ -139,10 +139,13 @@ func (s *Store) deleteIf(sl *slot, t *yield.Slice, match func(*entry) bool) (del
 			deleted++
 		}
 	})
-	for more := true; more; t.Check() {
+	for more := true; more; {
 		sl.mu.Lock()
 		more = s.compact(sl)
 		sl.mu.Unlock()
+		if more {
+			t.Check()
+		}
 	}
 	return deleted
 }

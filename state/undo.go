@@ -138,7 +138,8 @@ func (s *Store) moveBack(sl *slot, d *policy.Detour, now int64) {
 		return
 	}
 	units, afterGap := limit.Used(kept.Spec, &kept.Bucket, now), kept.changedSince(sl.gaps)
-	s.countInKept(sl, s.detoursOf(&to, s.adjustment(&to, sl.find(&to), now).spec.Limit, now), -units, now)
+	lastLimit := s.adjustment(&to, sl.find(&to), now).spec.Limit
+	s.countInKept(sl, s.detoursOf(&to, lastLimit, now), -units, now)
 	s.count(&to, -units, now)
 	for _, other := range s.detoursOf(&from, kept.Spec.Limit, now) {
 		if at := s.keptCount(sl, &other, now); at != nil && units > 0 {
