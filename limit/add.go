@@ -21,8 +21,17 @@ func Add(spec Spec, b *Bucket, from Spec, other *Bucket, now, n int64) {
 	b.Reservations.recordAnonymous(now, n)
 }
 
-// Count charges b with n units that another limit has allowed, or refunds them if n is negative. Only a fixed
-// window counts beyond its capacity, because its debt ends with the window. A concurrency limit counts nothing.
+// Room returns the most units that b should take if they were allowed elsewhere. Only a fixed window takes more
+// than it has left, because its debt ends with the window.
+func Room(spec Spec, b *Bucket, now int64) int64 {
+	if spec.Algorithm == FixedWindow {
+		return MaxUnits
+	}
+	return Remaining(spec, b, now)
+}
+
+// Count charges b with n units that another limit has allowed, as far as it has Room, or refunds them if n is
+// negative. A concurrency limit counts nothing.
 func Count(spec Spec, b *Bucket, now, n int64) {
 	if spec.Algorithm == LeakyBucket {
 		spec.Algorithm = TokenBucket // which has the same state, and refunds
@@ -31,9 +40,7 @@ func Count(spec Spec, b *Bucket, now, n int64) {
 		_, _, _ = Refund(spec, b, now, -n)
 		return
 	}
-	if spec.Algorithm != FixedWindow {
-		n = min(n, Remaining(spec, b, now))
-	}
+	n = min(n, Room(spec, b, now))
 	b.Reservations.recordAnonymous(now, overdraw(&spec, b, now, n))
 }
 

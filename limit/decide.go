@@ -135,7 +135,7 @@ func Refund(spec Spec, b *Bucket, now, n int64) (refunded, remaining int64, err 
 	if spec.Algorithm == Concurrency {
 		return 0, Remaining(spec, b, now), ErrRefundConcurrency
 	}
-	if algo.refund == nil {
+	if !spec.Algorithm.Refunds() {
 		return 0, Remaining(spec, b, now), ErrRefundLeaky
 	}
 	if n = min(n, roundUp(spec.used(b, now))); n > 0 {
@@ -147,6 +147,9 @@ func Refund(spec Spec, b *Bucket, now, n int64) (refunded, remaining int64, err 
 	}
 	return refunded, Remaining(spec, b, now), nil
 }
+
+// Refunds reports whether Refund works with the algorithm.
+func (a Algorithm) Refunds() bool { return a != Concurrency && algorithms[a].refund != nil }
 
 // Remaining returns the number of whole units available at now.
 func Remaining(spec Spec, b *Bucket, now int64) int64 {

@@ -148,11 +148,9 @@ func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now i
 	}
 }
 
-// add is limit.Add, but as in limit.Count, only a fixed window counts beyond its capacity.
+// add is limit.Add, as far as r has room.
 func (r *Record) add(other *Record, units, now int64) {
-	if r.Spec.Algorithm != limit.FixedWindow {
-		units = min(units, limit.Remaining(r.Spec, &r.Bucket, now))
-	}
+	units = min(units, limit.Room(r.Spec, &r.Bucket, now))
 	limit.Add(r.Spec, &r.Bucket, other.Spec, &other.Bucket, now, units)
 }
 

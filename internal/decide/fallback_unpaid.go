@@ -61,10 +61,8 @@ func (u *unpaid) add(other unpaid, now int64) {
 	if u.Spec != other.Spec {
 		*u, other = other, *u
 	}
-	at, room := u.readAt(now), int64(limit.MaxUnits)
-	if u.Spec.Algorithm != limit.FixedWindow { // an owner of release 0.4.0 would turn the rest into debt
-		room = limit.Remaining(u.Spec, &u.Bucket, at)
-	}
+	at := u.readAt(now)
+	room := limit.Room(u.Spec, &u.Bucket, at) // an owner of release 0.4.0 would turn the rest into debt
 	limit.Add(u.Spec, &u.Bucket, other.Spec, &other.Bucket, at, room)
 	u.allowed += other.allowed
 	if u.end == 0 {
