@@ -53,7 +53,7 @@ func (s *Store) relist(sl *slot) {
 }
 
 func (s *Store) hasStrangersReplicas() bool {
-	return s.replicas.Load() > 0 && s.pools[replicatedStrangers].len() > 0
+	return s.replicas.Load() > 0 && !s.pools[replicatedStrangers].isEmpty()
 }
 
 // lacksRecords reports whether the node is still starting, so that any client may turn out to have a record.
@@ -105,7 +105,7 @@ func (s *Store) evictCustomers(now int64, req requester) int {
 		highest = req.slot.level(req.rank)
 		req.slot.mu.Unlock()
 	}
-	for at := ownStrangers + 1; at <= highest && s.pools[at-1].len() == 0; at++ {
+	for at := ownStrangers + 1; at <= highest && s.pools[at-1].isEmpty(); at++ {
 		p := s.newSample(at, now, req)
 		if p.begin(sampleKeys, sampleKeys/sampleSlots); p.full+p.candidates > 0 {
 			return p.full + s.evictAll(p.cheapest(p.candidates/evictOneIn, p.best[0].cost), now)

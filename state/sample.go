@@ -11,8 +11,8 @@ type sample struct {
 	rank  rank // entries of a higher one are no candidates
 	from  *slotPool
 
-	slots      int    // that extend has visited
-	last       uint32 // the last of them
+	passed     uint32 // slots that extend has visited or found outside the pool
+	last       uint32 // the last that it has visited
 	examined   int    // entries of that rank
 	full       int    // entries that were deleted
 	candidates int    // entries that may be evicted
@@ -60,13 +60,14 @@ func (p *sample) cheapest(n int, cost int64) []candidate {
 // extend adds perSlot candidates from each slot, until the sample has n or has deleted a bucket. Searches
 // take the slots round robin, so that each slot soon fills its gaps again.
 func (p *sample) extend(n, perSlot int) {
-	for all := p.from.len(); p.slots < all && p.candidates < n && p.full == 0 && p.examined < maxExamined; p.slots++ {
+	for p.candidates < n && p.full == 0 && p.examined < maxExamined {
 		// Skip the slots that concurrent searches have taken, unless they may have the only candidates.
-		if p.slots == 0 || p.candidates > 0 {
+		if p.passed == 0 || p.candidates > 0 {
 			p.last = p.from.sampled.Load()
 		}
 		next, ok := p.from.after(p.last)
-		if !ok {
+		p.passed += (next-p.last-1)%Slots + 1
+		if !ok || p.passed > Slots {
 			return
 		}
 		p.from.sampled.CompareAndSwap(p.last, next)
@@ -84,6 +85,9 @@ func (p *sample) addSlot(sl *slot, n int) {
 	defer sl.mu.Unlock()
 	var buf [sampleKeys / sampleSlots]item
 	enough, lowest, pos := p.candidates+n, customerRank+1, p.store.rand()>>posShift
+	if int(sl.keys) <= n {
+		pos = 0 // all are taken, and this saves a second search of the tree
+	}
 	if sl.policies > 0 {
 		n = len(buf) // some may be strict, or of customers
 	}

@@ -12,11 +12,9 @@ func (l *slotSet) add(slot uint16)      { l[slot/64].Or(1 << (slot % 64)) }
 func (l *slotSet) has(slot uint16) bool { return l[slot/64].Load()&(1<<(slot%64)) != 0 }
 func (l *slotSet) remove(slot uint16)   { l[slot/64].And(^(1 << (slot % 64))) }
 
-func (l *slotSet) len() (n int) {
-	for i := range l {
-		n += bits.OnesCount64(l[i].Load())
-	}
-	return n
+func (l *slotSet) isEmpty() bool {
+	_, found := l.after(0)
+	return !found
 }
 
 func (l *slotSet) each(visit func(slot uint16)) {
