@@ -130,9 +130,6 @@ func basesInUse(bases []Base, now int64) bool {
 
 // keepBase gives e the bases that it lacks. b is its bucket before a change.
 func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
-	if sl.gaps == nil {
-		return
-	}
 	r := s.recordOf(sl, e)
 	if r.Bucket = *b; s.addBases(sl.gaps, &r, now) {
 		s.setBases(sl, e, r.Bases)

@@ -47,14 +47,14 @@ func (s *Store) apply(c *change, e *entry, edit func() bool) (grown int64) {
 		if c.bucket = c.initialBucket(); edit() {
 			e, grown = s.insertEntry(c, s.collect)
 		}
-		if e != nil && s.gapSlots.Load() > 0 {
+		if e != nil && s.gapsOf(sl) != nil {
 			s.keepBase(sl, e, &limit.Bucket{}, c.now)
 		}
 		return grown
 	}
 	sl.load(e, &c.bucket)
 	before := stateBytes(&c.bucket)
-	if s.gapSlots.Load() > 0 { // before the edit, which changes a sliding log in place
+	if s.gapsOf(sl) != nil { // before the edit, which changes a sliding log in place
 		s.keepBase(sl, e, &c.bucket, c.now)
 	}
 	if !edit() {

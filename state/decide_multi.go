@@ -23,22 +23,20 @@ var (
 // part is the working state for one bucket of a multiDecide.
 type part struct {
 	decideArgs
-	slotNumber uint16
-	entry      *entry        // nil if the bucket is new
-	need       int64         // bytes to reserve for a new bucket or a request ID
-	charges    bool          // the bucket changes if the request is allowed
-	idState    limit.IDState // whether the request ID was unknown, in flight or ended before this call
+	entry   *entry        // nil if the bucket is new
+	need    int64         // bytes to reserve for a new bucket or a request ID
+	charges bool          // the bucket changes if the request is allowed
+	idState limit.IDState // whether the request ID was unknown, in flight or ended before this call
 
-	penalty      int64  // Ask.Penalty
-	trial        bool   // Ask.Trial
-	endedPenalty *entry // the bucket's penalty if it has ended; a charge deletes it
-	penaltyHash  uint64 // the hash of endedPenalty
+	penalty      int64 // Ask.Penalty
+	trial        bool  // Ask.Trial
+	penaltyEnded bool  // the bucket has a penalty that has ended; a charge deletes it
 }
 
 // multiDecide is one all-or-nothing decision over several buckets.
 type multiDecide struct {
-	parts  []part // one per bucket, in the caller's order
-	order  []int  // indexes into parts, sorted by slot: the locking order
+	parts  []part  // one per bucket, in the caller's order
+	slots  []*slot // those of the parts, each once, in the order of their numbers
 	holder *Held
 	id     TakeID // if non-zero, charges are recorded under this ID for GiveBack
 
@@ -49,15 +47,11 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 	if req.AtMost && len(asks) > 1 {
 		return false, errAtMost
 	}
-	t := multiDecide{holder: holder, id: id}
+	t := multiDecide{holder: holder, id: id, slots: make([]*slot, 0, largeStackParts)}
 	if len(asks) <= smallStackParts {
-		var parts [smallStackParts]part
-		var order [smallStackParts]int
-		t.parts, t.order = parts[:0], order[:0]
+		t.parts = make([]part, 0, smallStackParts)
 	} else {
-		var parts [largeStackParts]part
-		var order [largeStackParts]int
-		t.parts, t.order = parts[:0], order[:0]
+		t.parts = make([]part, 0, largeStackParts)
 	}
 	for i := range asks {
 		if asks[i].Slot >= Slots {
@@ -66,15 +60,15 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 		t.parts = append(t.parts, part{})
 		p := &t.parts[i]
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
-		p.slotNumber, p.penalty, p.trial = asks[i].Slot, asks[i].Penalty, asks[i].Trial
-		for _, j := range t.order {
-			if p := &t.parts[j]; p.slotNumber == asks[i].Slot && string(p.key) == string(asks[i].Key) {
-				return false, errSameBucket
-			}
+		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
+		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(p.key) }
+		if slices.ContainsFunc(asks[:i], isSame) {
+			return false, errSameBucket
 		}
-		t.order = append(t.order, i)
+		t.slots = append(t.slots, p.slot)
 	}
-	slices.SortFunc(t.order, func(i, j int) int { return int(t.parts[i].slotNumber) - int(t.parts[j].slotNumber) })
+	slices.SortFunc(t.slots, func(a, b *slot) int { return int(a.number) - int(b.number) })
+	t.slots = slices.Compact(t.slots)
 	return s.decideParts(&t, out)
 }
 
@@ -96,13 +90,13 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 			if charges {
 				grown += s.chargeAll(t, out)
 			}
-			t.unlock()
+			unlockAll(t.slots)
 			if s.memory.adjust(grown); grown > 0 || t.penalized {
 				s.evictExcess(first.now, s.requesterOfAll(t, out))
 			}
 			return allowed, err
 		}
-		t.unlock()
+		unlockAll(t.slots)
 		// Eviction runs without the slots' locks, so the next iteration looks the keys up again.
 		if !s.reserveOrEvict(need, reserved, first.now, s.requesterOfAll(t, out)) {
 			return t.outOfMemory(out)
@@ -138,28 +132,20 @@ func (t *multiDecide) lock() {
 // tryLock locks all slots and returns nil. If another transaction has reserved one, tryLock leaves
 // them unlocked and returns a channel that is closed when the reservation ends.
 func (t *multiDecide) tryLock() (blocked <-chan struct{}) {
-	for n, i := range t.order {
-		sl := t.parts[i].slot
-		if n > 0 && t.parts[t.order[n-1]].slot == sl {
-			continue
-		}
+	for i, sl := range t.slots {
 		sl.mu.Lock()
 		if sl.holder != nil && sl.holder != t.holder {
 			blocked = sl.holder.released
-			t.unlockFirst(n + 1)
+			unlockAll(t.slots[:i+1])
 			return blocked
 		}
 	}
 	return nil
 }
 
-func (t *multiDecide) unlock() { t.unlockFirst(len(t.order)) }
-
-func (t *multiDecide) unlockFirst(n int) {
-	for k, i := range t.order[:n] {
-		if k == 0 || t.parts[t.order[k-1]].slot != t.parts[i].slot {
-			t.parts[i].slot.mu.Unlock()
-		}
+func unlockAll(slots []*slot) {
+	for _, sl := range slots {
+		sl.mu.Unlock()
 	}
 }
 
@@ -221,8 +207,8 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 		if p.detours != nil {
 			s.setUnits(p, d)
 		}
-		if p.endedPenalty != nil {
-			s.deleteAndRecord(p.slot, p.penaltyHash, p.endedPenalty, s.collect, mustRecord)
+		if p.penaltyEnded {
+			s.take(s.related(&p.address, penaltyKind))
 		}
 		stored, since := &p.spec, p.now
 		if p.entry != nil {

@@ -21,8 +21,7 @@ type Held struct {
 // in ascending order to avoid deadlocks. The caller must access their keys through the returned
 // Held, because the Store's own methods would block forever.
 func (s *Store) Hold(slots []uint16) *Held {
-	slots = slices.Clone(slots)
-	slices.Sort(slots)
+	slots = slices.Sorted(slices.Values(slots))
 	h := &Held{slots: slices.Compact(slots), released: make(chan struct{})}
 	h.caller = caller{s, h}
 	for _, i := range h.slots {

@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // lookupCache is a small hash table in front of a slot's tree. It finds most entries with one CPU
 // cache miss that can be prefetched, where a search of the tree takes four in sequence.
 //
@@ -23,6 +25,9 @@ const (
 // the tree stores.
 func tagOf(h uint64) uint8 { return uint8(h>>(posShift-1)) | 1 }
 
+func (it item) cell() lookupCell {
+	return lookupCell(it.number()<<tagBits) | lookupCell(tagOf(uint64(it)))
+}
 func (c lookupCell) tag() uint8     { return uint8(c) }
 func (c lookupCell) number() uint64 { return uint64(c >> tagBits) }
 
@@ -45,24 +50,18 @@ func (c lookupCache) put(it item) {
 	if len(cells) == 0 || it.number() > maxCachedNumber {
 		return
 	}
-	way := it.number() % (lookupWays - 1) // numbers often share a factor with lookupWays
-	for i, cell := range cells {
-		if cell == 0 {
-			way = uint64(i)
-			break
-		}
+	way := slices.Index(cells, 0)
+	if way < 0 {
+		way = int(it.number() % (lookupWays - 1)) // numbers often share a factor with lookupWays
 	}
-	cells[way] = lookupCell(it.number()<<tagBits) | lookupCell(tagOf(uint64(it)))
+	cells[way] = it.cell()
 }
 
 // drop removes an item, if it is cached.
 func (c lookupCache) drop(it item) {
 	cells := c.cells(uint64(it))
-	for i, cell := range cells {
-		if cell.number() == it.number() && cell != 0 {
-			cells[i] = 0
-			return
-		}
+	if way := slices.Index(cells, it.cell()); way >= 0 {
+		cells[way] = 0
 	}
 }
 
@@ -81,9 +80,8 @@ func (sl *slot) fitCache() {
 	}
 	sl.cache = make(lookupCache, (keys*2+minCells-1)/minCells*minCells)
 	if keys <= maxRefill {
-		sl.tree.Scan(func(it item, _ struct{}) bool {
+		for it := range sl.tree.Scan {
 			sl.cache.put(it)
-			return true
-		})
+		}
 	}
 }

@@ -91,12 +91,11 @@ func (s *Store) markedCounts(mark *address, now int64) (all []*address) {
 			all = append(all, s.locateKept(mark.slot, keptKind, &d))
 		}
 	default:
-		mark.slot.tree.Scan(func(it item, _ struct{}) bool {
+		for it := range mark.slot.tree.Scan {
 			if e := mark.slot.at(it.number()); !e.policy() {
 				all = append(all, new(s.locate(bytes.Clone(e.key()))))
 			}
-			return true
-		})
+		}
 	}
 	return all
 }

@@ -23,7 +23,7 @@ func penaltyLeft(spec limit.Spec, b *limit.Bucket, length, now int64) int64 {
 // applyPenalty turns d, the result of a peek at p's bucket, into a denial if a penalty is running.
 // If d denies a real request, it starts the penalty first. The slot must be locked.
 func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
-	p.endedPenalty = nil
+	p.penaltyEnded = false
 	if p.req.End || p.idState != limit.IDUnknown {
 		return // the request was allowed earlier, and may finish
 	}
@@ -44,7 +44,7 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	}
 	left := penaltyLeft(*s.specs.at(e.bits), new(q.slot.bucket(e)), p.penalty, p.now)
 	if left == 0 {
-		p.endedPenalty, p.penaltyHash = e, q.hash
+		p.penaltyEnded = true
 		return
 	}
 	if d.Allowed > 0 {

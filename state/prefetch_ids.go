@@ -5,11 +5,9 @@ package state
 // ended requests.
 const extraDepth = 4
 
-// prefetchExtra does one of the steps that load e's extra and its request IDs into the CPU cache. It
-// reports whether a further step may have work. Callers do one step for many entries, so that the
-// cache misses overlap. The slot must be locked.
-func (s *slab) prefetchExtra(f *prefetcher, e *entry, step int) bool {
-	pointer := s.extraOf(e)
+// prefetchExtra does one of the steps that load an extra and its request IDs into the CPU cache. pointer is a
+// result of extraOf. It reports whether a further step may have work.
+func prefetchExtra(f *prefetcher, pointer **extra, step int) bool {
 	switch {
 	case pointer == nil:
 		return false
@@ -37,12 +35,13 @@ func prefetchForAppend[T any](f *prefetcher, s []T) {
 	}
 }
 
-// prefetchExtras prefetches the extras and request IDs of n entries of a locked slot.
-func (s *slab) prefetchExtras(f *prefetcher, n int, entryAt func(i int) *entry) {
-	for step, deeper := 0, s.hadExtras; deeper && step < extraDepth; step++ {
+// prefetchExtras prefetches the extras and request IDs of n entries, if they may have any. It does each step for
+// all of them, so that the cache misses overlap. Their slots must be locked.
+func prefetchExtras(f *prefetcher, mayHaveAny bool, n int, extraOf func(i int) **extra) {
+	for step, deeper := 0, mayHaveAny; deeper && step < extraDepth; step++ {
 		deeper = false
 		for i := range n {
-			deeper = s.prefetchExtra(f, entryAt(i), step) || deeper
+			deeper = prefetchExtra(f, extraOf(i), step) || deeper
 			f.startIfFull()
 		}
 		f.start()

@@ -36,6 +36,7 @@ type expected struct {
 	address
 	cell   lookupCell // the cell that probably has the bucket's entry, or 0 if the bucket is probably new
 	victim lookupCell // the neighbor that a new bucket will probably evict, or 0
+	extra  **extra    // the extraOf the entry in cell, or nil
 	locked bool       // the slot was locked for this bucket
 }
 
@@ -73,15 +74,7 @@ func (s *Store) prefetchAll(all []expected, create bool) {
 			all[i].loadTree(step)
 		}
 	}
-	for step := 0; extras && step < extraDepth; step++ {
-		extras = false
-		for i := range all {
-			if x := &all[i]; x.cell != 0 {
-				extras = x.slot.prefetchExtra(&f, x.slot.at(x.cell.number()), step) || extras
-			}
-		}
-		f.start()
-	}
+	prefetchExtras(&f, extras, len(all), func(i int) **extra { return all[i].extra })
 	for i := range all {
 		if all[i].locked {
 			all[i].slot.mu.Unlock()
@@ -137,7 +130,7 @@ func (x *expected) prefetchEntry(f *prefetcher) bool {
 	switch {
 	case x.cell != 0:
 		prefetchEnds(f, sl.at(x.cell.number()), size)
-		return sl.hadExtras
+		x.extra = sl.extraOf(sl.at(x.cell.number()))
 	case x.victim != 0:
 		prefetchEnds(f, sl.at(x.victim.number()), size)
 	case int(sl.open) < len(sl.chunks):
@@ -146,7 +139,7 @@ func (x *expected) prefetchEntry(f *prefetcher) bool {
 		f.add(c.memory, offset)
 		f.add(c.memory, offset+size-1)
 	}
-	return false
+	return x.extra != nil
 }
 
 // treeSteps is the number of steps of a binary search that loadTree prepares.

@@ -181,7 +181,7 @@ func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64,
 	entries := sl.dirtyEntries(f, w, chunks, from, b.dirty[:0])
 	defer clear(entries)
 	f.start()
-	sl.prefetchExtras(f, len(entries), func(i int) *entry { return entries[i] })
+	prefetchExtras(f, sl.hadExtras, len(entries), func(i int) **extra { return sl.extraOf(entries[i]) })
 	for _, e := range entries {
 		if b.work >= batchWork {
 			return sl.numberOf(e), true
@@ -196,12 +196,9 @@ func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64,
 // add appends a copy of e to the batch, without expired log entries. If w is not 0, the copy may omit
 // the ended requests that w (the journal or the replica) has already read. e's slot must be locked.
 func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
-	b.records = append(b.records, Record{})
-	r := &b.records[len(b.records)-1] // filled in place, which saves a copy
-	r.Key, r.Policy, r.Strict = b.copyKey(e.key()), e.policy(), e.strict()
-	r.Spec = *s.specs.at(e.bits)
-	r.Bases = s.basesOf(sl, e)
-	sl.load(e, &r.Bucket)
+	b.records = append(b.records, s.recordOf(sl, e))
+	r := &b.records[len(b.records)-1]
+	r.Key = b.copyKey(r.Key)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
 		b.work += int(log.Bytes() / (16 * logPerWork))
@@ -234,8 +231,6 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 			s.deleteIf(&s.slots[slot%Slots], new(yield.Slice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
 		case r.Gone || r.unused(now) && r.closed(now) == nil:
-			// Delete the local entry if the record is a deletion or a full bucket that need not be
-			// stored.
 			s.uninstall(s.locateRecord(slot, r), collectors)
 		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
 			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong

@@ -21,7 +21,7 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 // decideAlone is decideParts for one bucket.
 func (s *Store) decideAlone(q *decideArgs, d *limit.Decision) error {
 	var out [1]limit.Decision
-	t := multiDecide{parts: []part{{decideArgs: *q}}, order: []int{0}, holder: q.holder}
+	t := multiDecide{parts: []part{{decideArgs: *q}}, slots: []*slot{q.slot}, holder: q.holder}
 	_, err := s.decideParts(&t, out[:])
 	*d = out[0]
 	return err
@@ -83,17 +83,13 @@ func (s *Store) refuseNewID(ids *limit.Reservations, req limit.Request) error {
 	return nil
 }
 
-// hasIDs reports whether e may have request IDs that have not expired.
-func (s *Store) hasIDs(sl *slot, e *entry, now int64) bool {
-	return !sl.extra(e).reservations().Expired(*s.specs.at(e.bits), now)
-}
-
 // trimIDs frees the memory of e's expired request IDs. e must have Reservations. The empty table
-// stays for up to SweepIdle, because the bucket will probably need it again.
-func (s *Store) trimIDs(sl *slot, e *entry, now int64) {
+// stays for up to idle nanoseconds, because the bucket will probably need it again.
+func (s *Store) trimIDs(sl *slot, e *entry, now, idle int64) {
 	before, b := sl.bytes(e), sl.bucket(e)
-	if s.hasIDs(sl, e, now) || e.idle(now) <= s.sweepIdle.Load() && s.hasIDs(sl, e, now-s.sweepIdle.Load()) {
-		b.Reservations.Trim(*s.specs.at(e.bits), now)
+	ids, spec := b.Reservations, *s.specs.at(e.bits)
+	if !ids.Expired(spec, now) || e.idle(now) <= idle && !ids.Expired(spec, now-idle) {
+		ids.Trim(spec, now)
 	} else {
 		b.Reservations = nil
 		sl.put(e, &b)

@@ -129,10 +129,9 @@ func (sl *slot) shrinkTree() {
 		return
 	}
 	tree := newTree()
-	sl.tree.Scan(func(it item, _ struct{}) bool {
+	for it := range sl.tree.Scan {
 		tree.Load(it, struct{}{})
-		return true
-	})
+	}
 	sl.tree, sl.peak = tree, uint16(sl.keys)
 }
 
@@ -153,7 +152,7 @@ func (sl *slot) items(pos uint64, n int, buf []item) (found []item, next uint64,
 		return true
 	})
 	f.start()
-	sl.prefetchExtras(&f, len(buf), func(i int) *entry { return sl.at(buf[i].number()) })
+	prefetchExtras(&f, sl.hadExtras, len(buf), func(i int) **extra { return sl.extraOf(sl.at(buf[i].number())) })
 	return buf, next, more
 }
 

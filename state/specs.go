@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -110,20 +111,17 @@ func (t *specTable) release(id uint32) (freed int64) {
 	delete(t.ids, r.spec)
 	t.count.Add(-1)
 	t.free = append(t.free, id)
+	t.shrink()
 	return specBytes
 }
 
-// compact rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
-// release memory.
-func (t *specTable) compact() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// shrink rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
+// release memory. t.mu must be locked.
+func (t *specTable) shrink() {
 	if t.peak < specChunk || len(t.ids) > t.peak/4 {
 		return
 	}
 	ids := make(map[limit.Spec]uint32, len(t.ids))
-	for spec, id := range t.ids {
-		ids[spec] = id
-	}
+	maps.Copy(ids, t.ids)
 	t.ids, t.peak = ids, len(ids)
 }

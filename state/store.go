@@ -183,10 +183,9 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
 // recent data loss: without its entry, it would count as emptied. Kept counts and marks are never redundant.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(sl, e, now) > 0 || s.hasIDs(sl, e, now) || basesInUse(s.basesOf(sl, e), now) || kinds[e.kind()].sweep != untilFull {
-		return false
-	}
-	return !e.strict() || !sl.startsSpent(s.specs.at(e.bits), now)
+	spec, ids := s.specs.at(e.bits), sl.extra(e).reservations()
+	inUse := s.fullIn(sl, e, now) > 0 || !ids.Expired(*spec, now) || basesInUse(s.basesOf(sl, e), now)
+	return !inUse && kinds[e.kind()].sweep == untilFull && (!e.strict() || !sl.startsSpent(spec, now))
 }
 
 // Refund returns up to n units, n >= 0, to key's bucket. It reports how many were refunded and how
@@ -202,7 +201,7 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
 	c := s.adjustment(&at, e, now)
-	if refunds(c.spec.Algorithm) { // its kept counts may have the units even if it is full
+	if c.spec.Algorithm.Refunds() { // its kept counts may have the units even if it is full
 		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -n
 	}
 	s.memory.adjust(s.apply(&c, e, func() bool {
@@ -216,8 +215,6 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 	}
 	return refunded, remaining, found, nil
 }
-
-func refunds(a limit.Algorithm) bool { return a != limit.LeakyBucket && a != limit.Concurrency }
 
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
 func (by *caller) Reset(key []byte, now int64) bool {

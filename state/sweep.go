@@ -41,7 +41,6 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 		}
 		r.Evicted += n
 	}
-	s.specs.compact()
 	return r
 }
 
@@ -62,7 +61,7 @@ func (s *Store) sweepSlot(sl *slot, now, idle int64, r *SweepResult, t *yield.Sl
 			return false
 		}
 		if sl.extra(e).reservations() != nil {
-			s.trimIDs(sl, e, now)
+			s.trimIDs(sl, e, now, idle)
 		}
 		if e.idle(now) > idle && s.isRedundant(sl, e, now) {
 			ended := s.ended(sl, e, now)
@@ -117,7 +116,6 @@ func (s *Store) Flush() (n int64) {
 			}
 		}
 	}
-	s.specs.compact()
 	return n
 }
 
