@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/rlserver/rlserver/limit"
@@ -71,7 +72,8 @@ func (e *Engine) rememberDenial(b remoteBucket, ofPolicy bool, req limit.Request
 // forgetIfUnitsReturned forgets what a completed request may have made wrong. One that was not executed
 // changes nothing, or the first call with an ID would end what the fallback knows.
 func (r *ownerRequest) forgetIfUnitsReturned(err error) {
-	if !r.req.End && (r.op != opCommand || !r.charges) || errors.Is(err, ErrNotExecuted) {
+	refused := errors.Is(err, ErrNotExecuted) || r.op == opCommand && bytes.HasPrefix(r.reply, []byte("-"))
+	if !r.req.End && (r.op != opCommand || !r.charges) || refused {
 		return
 	}
 	for i := range r.buckets {

@@ -81,6 +81,7 @@ func TestOutcomesOfFallbackUnits(t *testing.T) {
 		{"LIMIT 5 WINDOW 5h", "4, 3h", "charged 1 waived 3"},
 		{"LIMIT 5 WINDOW 5h", "4, 5h, 2", "charged 2 waived 4"},
 		{"LIMIT 5 WINDOW 5h", "4, reset", "waived 4"},
+		{"LIMIT 5 WINDOW 5h", "4, refused reset", "charged 4"},
 		{"LIMIT 5 WINDOW 5h", "4, LIMIT 50 WINDOW 5h, 20", "charged 24"},
 		{"LIMIT 5 WINDOW 5h ALGO leaky-bucket", "9", "charged 5 waived 4"},
 		{"LIMIT 5 WINDOW 5h ALGO sliding-log", "3, 3h, 3, 3h", "charged 2 waived 4"},
@@ -106,6 +107,10 @@ func TestOutcomesOfFallbackUnits(t *testing.T) {
 				case step == "reset":
 					o.Down[1] = nil
 					o.sender.MustSend("RL.RESET " + client + " POLICY p")
+				case step == "refused reset":
+					o.Link = func(m *memcluster.Message) { m.Answer([]byte("-LOADING rlserver is starting\r\n"), nil) }
+					o.Expect(0, "RL.RESET "+client+" POLICY p", "(error) LOADING ")
+					o.Link = nil
 				case strings.HasPrefix(step, "LIMIT"):
 					o.sender.MustSend("RL.POLICY.SET p " + step)
 				default:
