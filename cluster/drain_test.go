@@ -38,6 +38,29 @@ func TestAllDrain(t *testing.T) {
 	})
 }
 
+// An operator's command carries what its node knew of the member's stop, which may be outdated when it is applied.
+func TestOutdatedStopIsCorrected(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		all := startSharded(t)
+		expectCorrection := func(stops bool) {
+			if err := all[0].propose(t.Context(), raftfsm.NodeDrain{ID: all[1].ID(), Leaves: !stops}); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "the node to correct its entry", func() bool {
+				m, _ := all[0].raft.View().Member(all[1].ID())
+				return m.Leaves == stops
+			})
+		}
+		expectCorrection(false)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := all[1].Drain(ctx); !errors.Is(err, context.DeadlineExceeded) { // these nodes move no slots
+			t.Fatal(err)
+		}
+		expectCorrection(true)
+	})
+}
+
 // Drain returns before its deadline if the other members die without announcing a stop.
 func TestDrainWhenOthersAreGone(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {

@@ -220,6 +220,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 {
 		return nil
 	}
+	n.stops.Store(true)
 	self, _ := n.raft.View().Member(n.raft.ID())
 	leaves := raftfsm.NodeDrain{ID: self.ID, Drains: self.Drains, Leaves: true}
 	if allStopping(n.raft.View(), self.ID) {
@@ -265,6 +266,16 @@ func (n *Node) Drain(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// correctStop makes the Raft log say again whether this node is stopping. SetDrain writes that too, as its own node
+// knew it, which may be from before this node's stop or restart.
+func (n *Node) correctStop() {
+	self, _ := n.raft.View().Member(n.raft.ID())
+	registered := self.Epoch != 0 && self.Epoch == n.raft.Epoch()
+	if stops := n.stops.Load(); self.Leaves != stops && registered && n.raft.Leader() != "" {
+		_ = n.propose(n.ctx, raftfsm.NodeDrain{ID: self.ID, Drains: self.Drains, Leaves: stops}) // the next step retries
+	}
 }
 
 // Cease gives up the lease. It returns when this node serves no slot and has sent its last changes

@@ -57,6 +57,7 @@ type Node struct {
 	downSince       map[downRun]time.Time      // since when each member is down; used only by run
 
 	manualMoves atomic.Int64 // slots that running calls of Move still have to move
+	stops       atomic.Bool  // Drain has been called
 	leave       sync.Once
 	leaving     chan struct{} // closed when Drain has recorded the stop in the Raft log
 
@@ -148,6 +149,7 @@ func (n *Node) step() bool {
 		n.start(statuses)
 	}
 	n.recordZone()
+	n.correctStop()
 	n.assign()
 	n.removeDown()
 	if !n.ready.Load() {
