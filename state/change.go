@@ -61,9 +61,13 @@ func (s *Store) apply(c *change, e *entry, edit func() bool) (grown int64) {
 		return 0
 	}
 	stored := s.specs.at(e.bits)
+	mayHaveEnded := stored.Window >= policy.QuotaWindow && (c.now-e.a >= stored.Window || stored.Calendar != c.spec.Calendar)
+	if mayHaveEnded && e.b&countMask == 0 { // a copy that has not seen it empty would close it; see keepBeforeInstall
+		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
+	}
 	if c.adjusts {
 		s.putClosed(sl, s.ended(sl, e, c.now), c.now)
-	} else if stored.Window >= policy.QuotaWindow && (c.now-e.a >= stored.Window || stored.Calendar != c.spec.Calendar) {
+	} else if mayHaveEnded {
 		s.putClosed(sl, s.endedUnder(sl, e, &c.spec, c.now), c.now)
 	}
 	if *stored != c.spec {

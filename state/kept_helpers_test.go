@@ -152,13 +152,23 @@ func (o *owner) expectUsed(want int64) {
 }
 
 func (o *owner) copy() (all []Record) {
-	o.Records(0, o.now, func(_ int64, records []Record) {
+	o.Records(0, o.now, o.appendTo(&all))
+	return all
+}
+
+// changes returns what the replica has not read yet.
+func (o *owner) changes() (all []Record) {
+	o.Changed(ForReplica, 0, o.now, o.appendTo(&all))
+	return all
+}
+
+func (o *owner) appendTo(all *[]Record) Visit {
+	return func(_ int64, records []Record) {
 		for _, r := range records {
 			r.Key = bytes.Clone(r.Key)
-			all = append(all, *r.clone(o.now))
+			*all = append(*all, *r.clone(o.now))
 		}
-	})
-	return all
+	}
 }
 
 // load replaces the buckets, as a restart, a handover or a takeover does.

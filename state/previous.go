@@ -104,7 +104,6 @@ func (s *Store) retire(at *address, now int64) {
 		r := s.recordOf(at.slot, e)
 		r.Bucket = limit.Bucket{Reservations: r.Bucket.Reservations}
 		s.put(at, &r, now)
-		s.recordDeletion(at.slot, e, s.collect, mustRecord) // or else keepBeforeInstall would close the window again
 	}
 }
 

@@ -281,3 +281,34 @@ func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
 		})
 	}
 }
+
+// The journal and the replica may see neither that a window was emptied just before its end, nor any closed window.
+func TestEmptiedWindowIsNotClosedByACopy(t *testing.T) {
+	events := map[string]func(o *owner){
+		"reset":      func(o *owner) { o.ResetPolicy(o.ask(), o.now) },
+		"refund":     func(o *owner) { _, _, _, _ = o.RefundPolicy(0, o.ask().Key, 100, o.now) },
+		"settlement": func(o *owner) { o.decideBy(o.view, limit.Request{ID: 1, End: true}) },
+	}
+	for name, empty := range events {
+		for _, withMistake := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", withMistake), func(t *testing.T) {
+				o := newOwner(t, month)
+				o.wait(10*day - 3*second)
+				var mistake uint64
+				if withMistake {
+					mistake = o.apply(month + " ZONE America/Chicago")
+				}
+				o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
+				journal := o.changes()
+				empty(o)
+				o.wait(3 * second)
+				o.charge(3)
+				o.load(append(journal, o.changes()...))
+				if withMistake {
+					o.undo(mistake)
+				}
+				o.expectBoth(3, 0)
+			})
+		}
+	}
+}
