@@ -61,7 +61,7 @@ func (s *Store) apply(c *change, e *entry, edit func() bool) (grown int64) {
 		return 0
 	}
 	stored := s.specs.at(e.bits)
-	mayHaveEnded := stored.Window >= policy.QuotaWindow && (c.now-e.a >= stored.Window || stored.Calendar != c.spec.Calendar)
+	mayHaveEnded := policy.KeepsPrevious(*stored) && (c.now-e.a >= stored.Window || stored.Calendar != c.spec.Calendar)
 	if mayHaveEnded && e.b&countMask == 0 { // a copy that has not seen it empty would close it; see keepBeforeInstall
 		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
 	}

@@ -312,3 +312,17 @@ func TestEmptiedWindowIsNotClosedByACopy(t *testing.T) {
 		}
 	}
 }
+
+// A deletion would make the copy forget the request IDs that have ended.
+func TestChargesSendNoDeletions(t *testing.T) {
+	for algorithm := range limit.Concurrency + 1 {
+		o := newOwner(t, "p WINDOW 1d ALGO "+algorithm.String())
+		for id := range uint64(3) {
+			o.decideBy(o.view, limit.Request{ID: id + 1, Cost: 1})
+			o.decideBy(o.view, limit.Request{ID: id + 1, End: true})
+		}
+		if slices.ContainsFunc(o.changes(), func(r Record) bool { return r.Gone }) {
+			t.Errorf("the replica of a %s gets a deletion", algorithm)
+		}
+	}
+}
