@@ -312,9 +312,10 @@ func (j *judge) ownerCrashed(p period) bool {
 	})
 }
 
-// oldCopyMayReturn reports whether a node that was away during p may have been the slot's replica again, without a new
-// copy yet, when the owner failed.
+// oldCopyMayReturn reports whether a node that was away during p, or left before it had saved the changes of p, may
+// have been the slot's replica again, without a new copy yet, when the owner failed.
 func (j *judge) oldCopyMayReturn(p period) bool {
+	p.to = j.replicatedAfter(p.to).Add(unsaved)
 	return slices.ContainsFunc(j.absences, func(away stay) bool {
 		return away.overlaps(p) && j.ownerCrashed(period{away.to.Add(-reconnectsWithin), j.replicatedAfter(away.to)})
 	})
