@@ -81,8 +81,8 @@ func TestSpecTableReusesIDs(t *testing.T) {
 	for i := range 4990 {
 		table.release(uint32(i))
 	}
-	if table.peak >= specChunk || int(table.count.Load()) != 10 {
-		t.Errorf("the map has not shrunk: peak = %d, len = %d", table.peak, int(table.count.Load()))
+	if table.peak != 5000/4/4 || int(table.count.Load()) != 10 { // the map has shrunk twice
+		t.Errorf("after the releases: peak = %d, len = %d", table.peak, int(table.count.Load()))
 	}
 	for i := 4990; i < 5000; i++ {
 		if got := *table.at(uint32(i)); got != numberedSpec(i) {
