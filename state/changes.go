@@ -67,9 +67,6 @@ func (s *Store) markSlotDirty(sl *slot, collectors Collector) {
 // markResync makes the next call of Changed by the given collectors (journal, replica) return the
 // whole slot instead of its changes.
 func (s *Store) markResync(sl *slot, collectors Collector) {
-	if collectors == 0 {
-		return
-	}
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.resync |= collectors

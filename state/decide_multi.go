@@ -120,11 +120,7 @@ func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
 // waits with no slot locked, because the transaction may need the others.
 func (t *multiDecide) lock() {
-	for {
-		blocked := t.tryLock()
-		if blocked == nil {
-			return
-		}
+	for blocked := t.tryLock(); blocked != nil; blocked = t.tryLock() {
 		<-blocked
 	}
 }

@@ -148,9 +148,7 @@ func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) 
 	if d.UndoneBy != 0 || !d.Moves() || sl.find(noted) != nil {
 		return used
 	}
-	r := Record{Spec: d.Spec}
-	limit.Count(d.Spec, &r.Bucket, now, 1)
-	s.put(noted, &r, now)
+	s.put(noted, new(Record).withUnits(d.Spec, 1, now), now)
 	return used || s.fullIn(sl, sl.find(new(s.locatePolicy(sl.number, d.From))), now) > 0
 }
 

@@ -44,12 +44,8 @@ func (s *Store) Evicted(slot uint16) bool { return s.evictedSlots.has(slot % Slo
 // Anew requests a resync: the collector's next call of Changed returns the whole slot. Until then,
 // the slot's individual changes are not tracked for that collector.
 func (s *Store) Anew(w Collector, slot uint16) {
-	w &= s.collect
-	sl := &s.slots[slot%Slots]
-	s.markResync(sl, w)
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	s.takeDeletions(sl, w, &batch{})
+	s.Rest(w, slot)
+	s.markResync(&s.slots[slot%Slots], w&s.collect)
 }
 
 // Rest stops tracking the slot's changes for the collector until Anew is called. Otherwise

@@ -111,13 +111,14 @@ func (t *specTable) release(id uint32) (freed int64) {
 	delete(t.ids, r.spec)
 	t.count.Add(-1)
 	t.free = append(t.free, id)
-	t.shrink()
 	return specBytes
 }
 
-// shrink rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
-// release memory. t.mu must be locked.
-func (t *specTable) shrink() {
+// compact rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
+// release memory.
+func (t *specTable) compact() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if t.peak < specChunk || len(t.ids) > t.peak/4 {
 		return
 	}

@@ -44,6 +44,7 @@ func TestSpecTable(t *testing.T) {
 					t.Fatalf("release: removed %v with %d references", removed, refs[spec])
 				}
 			},
+			"compact": func(*rapid.T) { table.compact() },
 			"": func(t *rapid.T) {
 				used := 0
 				for spec, n := range refs {
@@ -81,8 +82,9 @@ func TestSpecTableReusesIDs(t *testing.T) {
 	for i := range 4990 {
 		table.release(uint32(i))
 	}
-	if table.peak != 5000/4/4 || int(table.count.Load()) != 10 { // the map has shrunk twice
-		t.Errorf("after the releases: peak = %d, len = %d", table.peak, int(table.count.Load()))
+	table.compact()
+	if table.peak != 10 || int(table.count.Load()) != 10 {
+		t.Errorf("after compact: peak = %d, len = %d", table.peak, int(table.count.Load()))
 	}
 	for i := 4990; i < 5000; i++ {
 		if got := *table.at(uint32(i)); got != numberedSpec(i) {

@@ -286,7 +286,10 @@ func (s *Store) Len() int64 { return s.keys.Load() }
 // SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
 // used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
 func (s *Store) SetMaxMemory(n int64) {
-	s.memory.setMax(cmp.Or(max(n, 0), DefaultMaxMemory))
+	if n <= 0 {
+		n = DefaultMaxMemory
+	}
+	s.memory.setMax(n)
 }
 
 // SetSweepIdle changes Config.SweepIdle for future sweeps. 0 means DefaultSweepIdle. A negative

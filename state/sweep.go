@@ -41,6 +41,7 @@ func (s *Store) Sweep(now int64, slots int) (r SweepResult) {
 		}
 		r.Evicted += n
 	}
+	s.specs.compact()
 	return r
 }
 
@@ -116,6 +117,7 @@ func (s *Store) Flush() (n int64) {
 			}
 		}
 	}
+	s.specs.compact()
 	return n
 }
 
