@@ -30,6 +30,10 @@ type Ask struct {
 	// Guess tells a prefetch that another policy may well decide, so that a missing bucket will probably
 	// not be created. Decisions ignore it.
 	Guess bool
+
+	// Foreign says that Spec comes from another node, and that this node's policies may give a quota other windows.
+	// A new bucket is then checked against them, as a stored one always is.
+	Foreign bool
 }
 
 // Request returns req with the cost that applies to this bucket.

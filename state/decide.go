@@ -10,8 +10,9 @@ import (
 // decideArgs holds the arguments of a decision on one bucket.
 type decideArgs struct {
 	change
-	req    limit.Request
-	holder *Held // the caller's reservation of the slot; nil outside a transaction
+	req     limit.Request
+	holder  *Held // the caller's reservation of the slot; nil outside a transaction
+	foreign bool  // Ask.Foreign
 }
 
 // Decide decides req for key under spec, and charges the bucket if the request is allowed. A
@@ -58,6 +59,9 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 				s.evictExcess(q.now, s.requesterOf(&q.address, &q.spec))
 			}
 			return err
+		}
+		if q.foreign {
+			s.useOwnWindows(q, nil, s.view())
 		}
 		need := s.decideNew(q, d, reserved)
 		sl.mu.Unlock()

@@ -154,8 +154,8 @@ func (s *Store) peekAll(
 	for i := range t.parts {
 		p := &t.parts[i]
 		p.entry = p.slot.find(&p.address)
-		if p.detours != nil || p.entry != nil && *s.specs.at(p.entry.bits) != p.spec {
-			s.useOwnWindows(p, view)
+		if p.detours != nil || p.foreign || p.entry != nil && *s.specs.at(p.entry.bits) != p.spec {
+			s.useOwnWindows(&p.decideArgs, p.entry, view)
 		}
 		p.need, p.charges, p.idState = 0, p.req.Charges(), limit.IDUnknown
 		if p.req.ID != 0 && p.entry != nil && p.slot.extra(p.entry) != nil {

@@ -80,21 +80,22 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 
 // useOwnWindows makes a charge follow the windows that its quota has in view, this node's policies. A sender
 // that is ahead would convert the bucket before its count is kept, and one that lags would repeat the mistake.
-func (s *Store) useOwnWindows(p *part, view *policy.View) {
-	if !p.req.Charges() || p.entry != nil && limit.SameWindows(*s.specs.at(p.entry.bits), p.spec) {
+// e is the bucket's entry, or nil.
+func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
+	if !q.req.Charges() || e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec) {
 		return
 	}
-	own, _, ok := view.Schedule(p.key)
-	if !ok || !policy.IsQuota(own) && p.detours == nil || limit.SameWindows(own, p.spec) || own.Algorithm.Check(p.req) != nil {
+	own, _, ok := view.Schedule(q.key)
+	if !ok || !policy.IsQuota(own) && q.detours == nil || limit.SameWindows(own, q.spec) || own.Algorithm.Check(q.req) != nil {
 		return
 	}
 	// A shared or granted bucket has a limit of its own.
-	if own.Algorithm == limit.FixedWindow && own.Window == p.spec.Window {
-		own.Limit, own.Burst = p.spec.Limit, p.spec.Limit
-	} else if p.entry != nil && limit.SameWindows(own, *s.specs.at(p.entry.bits)) {
-		own = *s.specs.at(p.entry.bits)
+	if own.Algorithm == limit.FixedWindow && own.Window == q.spec.Window {
+		own.Limit, own.Burst = q.spec.Limit, q.spec.Limit
+	} else if e != nil && limit.SameWindows(own, *s.specs.at(e.bits)) {
+		own = *s.specs.at(e.bits)
 	}
-	p.spec = own
+	q.spec = own
 }
 
 // countInKept repeats a charge in the kept counts of a bucket's detours, or a refund if units is negative.

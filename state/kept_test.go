@@ -219,6 +219,32 @@ func TestSendersWithOtherPoliciesEndNoCount(t *testing.T) {
 	o.expectUsed(123)
 }
 
+func TestSenderThatIsAheadStartsNoBucketInItsWindows(t *testing.T) {
+	mistakes := map[string]func(o *owner) uint64{
+		"window": func(o *owner) uint64 { return o.apply(typo) },
+		"day":    func(o *owner) uint64 { return o.apply("p WINDOW 1d") },
+		"anchor": func(o *owner) uint64 { return o.record("pro", "2026-01-10T12:30") },
+	}
+	requests := map[string]limit.Request{"plain": take(41), "with an ID": {ID: 1, Cost: 41, End: true}}
+	for mistake, commit := range mistakes {
+		for request, req := range requests {
+			t.Run(mistake+"/"+request, func(t *testing.T) {
+				o := newOwner(t, month)
+				lagging := o.view
+				id := commit(o)
+				ahead := o.view
+				o.view = lagging
+				o.decideBy(ahead, req)
+				o.view = ahead
+				o.wait(day - minute)
+				o.charge(5)
+				o.undo(id)
+				o.expectBoth(46, 0)
+			})
+		}
+	}
+}
+
 func TestReservationsSettleAcrossAMistake(t *testing.T) {
 	o := newOwner(t, month)
 	o.decideBy(o.view, limit.Request{ID: 1, Cost: 50})

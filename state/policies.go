@@ -44,7 +44,7 @@ func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limi
 func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.Request, now int64) {
 	// This is locatePolicy without its search for a prefix, because a request names only buckets.
 	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(ask.Key), key: ask.Key, kind: bucketKind}
-	q.spec, q.strict = ask.Spec, ask.Strict
+	q.spec, q.strict, q.foreign = ask.Spec, ask.Strict, ask.Foreign
 	q.req, q.now, q.holder = *req, now, holder
 	if ask.HasCost {
 		q.req.Cost = ask.Cost

@@ -49,6 +49,17 @@ func TestOwnersNewerPolicyDecides(t *testing.T) {
 	pair.Expect(0, check, `[1 20 15 0 900000 "p" 3 20 3600000 0]`)
 }
 
+// An owner that lags could keep no count for an undo, so it starts a quota's bucket in the windows that it knows.
+func TestOwnersWindowsStartAQuota(t *testing.T) {
+	var policies [2]memcluster.Policies
+	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *commands.Config) { cfg.Policies = &policies[i] })
+	pair.Nodes[1].Store.KeepCounts(policies[1].View)
+	client := memcluster.KeyOn(1, "client")
+	setOnBoth(t, pair, "RL.POLICY.SET p LIMIT 10 WINDOW 24h")
+	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1s FORCE")
+	pair.Expect(0, "RL.CHECK "+client+" COST 5", `[1 10 5 0 43200000 `)
+}
+
 // The owner ignores its newer version of a policy if that version has other conditions, has another
 // PER, or is in shadow mode.
 func TestNewerPolicyWithOtherConditions(t *testing.T) {

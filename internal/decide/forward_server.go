@@ -7,6 +7,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // ForwardedCall is the owner's side of forwarding. It executes the requests of one
@@ -123,7 +124,8 @@ func (f *ForwardedCall) decide(b []byte, op byte) ([]byte, error) {
 }
 
 // useNewerPolicies replaces the request's specs if this node knows newer versions of
-// their policies than the sender. It returns the part of the reply that lists them.
+// their policies than the sender. It returns the part of the reply that lists them. It also
+// marks the buckets whose windows may not be those of this node's policies.
 func (f *ForwardedCall) useNewerPolicies() (list []byte) {
 	r := &f.request
 	if r.newestPolicy == 0 {
@@ -132,6 +134,8 @@ func (f *ForwardedCall) useNewerPolicies() (list []byte) {
 	view := f.e.cfg.Policies.View()
 	for i := range r.buckets {
 		bucket := &r.buckets[i]
+		// No version shows a change of a record's anchor, which only quotas have.
+		bucket.Foreign = r.newestPolicy > view.Newest() || policy.IsQuota(bucket.Spec)
 		if rule := view.Newer(bucket.Key, r.newestPolicy); rule != nil && rule.Spec.Algorithm.Check(bucket.Request(r.req)) == nil {
 			bucket.Spec, bucket.Strict, bucket.Penalty = rule.Spec, rule.Strict(), rule.Penalty
 			list = appendSpec(binary.AppendUvarint(append(list, byte(i)), rule.Version), bucket)
