@@ -258,9 +258,10 @@ func (j *judge) withMovedUnits(e *entry, m *mistake, restored []step) []step {
 		return restored
 	}
 	s := restored[0].only(movedUnits)
+	inSameWindow := func(other step) bool { return other.window == s.window }
 	for _, used := range j.entries {
 		charges := used.action == charge || used.action == settlement
-		if charges && used.overlaps(period{m.made.from, e.to}) && (j.windowAt(used.to) == s.window || j.mayMissDate()) {
+		if charges && used.overlaps(period{m.made.from, e.to}) && slices.ContainsFunc(j.stepsOf(used), inSameWindow) {
 			s.units += used.units
 		}
 	}
