@@ -281,6 +281,7 @@ func (r *randomRun) removeNode() bool {
 	}
 	n := pick(r.random, candidates)
 	r.unwanted[n] = true
+	r.history.record(func() { r.history.removals = append(r.history.removals, stay{instant(time.Now()), n.Name}) })
 	return r.operate("RL.NODE.REMOVE " + n.Name)
 }
 

@@ -18,6 +18,7 @@ type history struct {
 	crashes   []stay   // each is the instant of a crash
 	absences  []stay   // from a signal until the node's next start
 	longStops []stay   // from SIGTERM until an exit that took all of --drain-timeout
+	removals  []stay   // each is the instant at which a node's removal was asked for
 	badLinks  []period // some link was cut or slow
 	surveys   []survey
 
@@ -155,6 +156,18 @@ func (h *history) spreading(change request) period {
 	p := period{change.from, change.to.Add(spreadsWithin)}
 	if h.disturbed(p) || change.outcome == unanswered {
 		p.to = h.replicatedAfter(h.linksGoodFrom(p.to))
+	}
+	return p
+}
+
+// knownBy returns the times whose policies and records the node that got q may have applied. A node learns
+// nothing after its removal, and forwards requests until it notices that.
+func (h *history) knownBy(q request) period {
+	p := q.period
+	for _, removal := range h.removals {
+		if removal.node == q.via && slices.Contains(h.removed, q.via) {
+			p.from = earlier(p.from, removal.from)
+		}
 	}
 	return p
 }

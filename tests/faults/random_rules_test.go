@@ -105,10 +105,10 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	} else if !s.expected {
 		return nil
 	}
-	m := j.mistakeDuring(e.period)
-	if m != nil && j.mayStayInOtherBucket(e, m, arrived) {
+	if slices.ContainsFunc(j.mistakes, func(m *mistake) bool { return j.mayStayInOtherBucket(e, m, arrived) }) {
 		s = s.doubted(disagreement)
 	}
+	m := j.mistakeDuring(e.period)
 	if m != nil && m.moves && j.mayMissUndo(period{e.from, arrived}, m) {
 		s = s.doubted(interruptedUndo)
 	}
@@ -367,9 +367,9 @@ func (j *judge) mayMissUndo(p period, m *mistake) bool {
 
 // mayStayInOtherBucket reports whether the node that got a request and the owner may have disagreed on its bucket.
 func (j *judge) mayStayInOtherBucket(e *entry, m *mistake, arrived time.Time) bool {
-	p := period{e.from, arrived}
+	p := period{j.knownBy(e.request).from, arrived}
 	if e.outcome == fellBack {
 		p.to = j.paidAfter(e.to)
 	}
-	return m.moves && (p.overlaps(j.spreading(m.made)) || p.overlaps(j.spreading(m.undone)))
+	return m.moves && e.overlaps(period{m.made.from, never()}) && (p.overlaps(j.spreading(m.made)) || p.overlaps(j.spreading(m.undone)))
 }
