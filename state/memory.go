@@ -37,13 +37,16 @@ func (m *memory) adjust(n int64) {
 // excess returns the used bytes minus the ceiling. It is negative if memory is free.
 func (m *memory) excess() int64 { return m.used.Load() - m.ceiling.Load() }
 
-// setMax sets the memory limit. If more is already used, the enforced ceiling starts at the current
-// usage, which stops growth. lowerCeiling then moves it towards the limit.
-func (m *memory) setMax(n int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.max.Store(n)
-	m.ceiling.Store(max(n, m.used.Load()))
+// SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
+// used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
+func (s *Store) SetMaxMemory(n int64) {
+	if n <= 0 {
+		n = DefaultMaxMemory
+	}
+	s.memory.mu.Lock()
+	defer s.memory.mu.Unlock()
+	s.memory.max.Store(n)
+	s.memory.ceiling.Store(max(n, s.memory.used.Load()))
 }
 
 // lowerCeiling lowers the ceiling to the current usage, but not below the configured limit. It

@@ -43,13 +43,10 @@ func (s *Store) visitKeys(sl *slot, pos uint64, n int, now int64, visit func([]b
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not
 // been swept. It returns 0 for a replica or an invalid slot.
 func (s *Store) CountInSlot(slot uint16) int {
-	if slot >= Slots {
-		return 0
-	}
-	sl := &s.slots[slot]
+	sl := &s.slots[slot%Slots]
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.replica {
+	if slot >= Slots || sl.replica {
 		return 0
 	}
 	return int(sl.keys - sl.policies)

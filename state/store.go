@@ -283,15 +283,6 @@ func (by *caller) FullIn(key []byte, now int64) (ns int64, ok bool) {
 // Len returns the number of RL.ALLOW keys, including full buckets that have not been swept.
 func (s *Store) Len() int64 { return s.keys.Load() }
 
-// SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
-// used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
-func (s *Store) SetMaxMemory(n int64) {
-	if n <= 0 {
-		n = DefaultMaxMemory
-	}
-	s.memory.setMax(n)
-}
-
 // SetSweepIdle changes Config.SweepIdle for future sweeps. 0 means DefaultSweepIdle. A negative
 // duration is an error and changes nothing.
 func (s *Store) SetSweepIdle(d time.Duration) error {

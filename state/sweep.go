@@ -139,13 +139,10 @@ func (s *Store) deleteIf(sl *slot, t *yield.Slice, match func(*entry) bool) (del
 			deleted++
 		}
 	})
-	for more := true; more; {
+	for more := true; more; t.Check() {
 		sl.mu.Lock()
 		more = s.compact(sl)
 		sl.mu.Unlock()
-		if more {
-			t.Check()
-		}
 	}
 	return deleted
 }
