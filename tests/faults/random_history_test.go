@@ -160,16 +160,16 @@ func (h *history) spreading(change request) period {
 	return p
 }
 
-// knownBy returns the times whose policies and records the node that got q may have applied. A node learns
-// nothing after its removal, and forwards requests until it notices that.
-func (h *history) knownBy(q request) period {
-	p := q.period
+// informedAt returns the time of the policies and records that the node which got q had, apart from their spreading.
+// A node learns nothing after its removal, and forwards requests until it notices that.
+func (h *history) informedAt(q request) time.Time {
+	t := q.from
 	for _, removal := range h.removals {
 		if removal.node == q.via && slices.Contains(h.removed, q.via) {
-			p.from = earlier(p.from, removal.from)
+			t = earlier(t, removal.from)
 		}
 	}
-	return p
+	return t
 }
 
 // nodesDuring returns the node of each stay that overlaps p.

@@ -367,7 +367,7 @@ func (j *judge) mayMissUndo(p period, m *mistake) bool {
 
 // mayStayInOtherBucket reports whether the node that got a request and the owner may have disagreed on its bucket.
 func (j *judge) mayStayInOtherBucket(e *entry, m *mistake, arrived time.Time) bool {
-	p := period{j.knownBy(e.request).from, arrived}
+	p := period{j.informedAt(e.request), arrived}
 	if e.outcome == fellBack {
 		p.to = j.paidAfter(e.to)
 	}
