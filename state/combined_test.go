@@ -203,6 +203,47 @@ func TestRestoreAfterARefundDuringAGap(t *testing.T) {
 	o.expectUsed(100)
 }
 
+// The second owner fails with units that its replica has too, and a backup from before a reset covers them all.
+func TestRestoreBetweenTwoGaps(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(500)
+	backup := o.backUp()
+	o.ResetPolicy(o.ask(), o.now)
+	o.SetGaps(0, []uint64{2}, o.now)
+	o.charge(77)
+	failed := o.copy()
+	o.SetGaps(0, []uint64{2, 3}, o.now)
+	o.charge(30)
+	o.restoreAll(backup, RestoreOptions{})
+	o.charge(5)
+	for i := range failed {
+		o.must(o.Merge(0, 2, &failed[i], o.now))
+	}
+	o.expectUsed(505)
+}
+
+func TestRestoreWithoutACopy(t *testing.T) {
+	for _, c := range []struct {
+		meanwhile, want int64
+		options         RestoreOptions
+	}{
+		{10, 115, RestoreOptions{}},
+		{50, 155, RestoreOptions{}},
+		{50, 105, RestoreOptions{Force: true}},
+	} {
+		o := newOwner(t, month)
+		o.charge(40)
+		backup := o.backUp()
+		o.charge(60)
+		failed := o.failOver(nil)
+		o.charge(c.meanwhile)
+		o.restoreAll(backup, c.options)
+		o.charge(5)
+		o.mergeAll(failed)
+		o.expectUsed(c.want)
+	}
+}
+
 // A former replica has been away since the mistake.
 func TestOldCopyReturnsLongAfterAnUndo(t *testing.T) {
 	o := newOwner(t, month)

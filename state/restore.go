@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -61,11 +60,8 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 				err = ErrNoRoom
 				return false
 			}
-			// A returning copy adds only what it has beyond both the backup and the units from before its gap.
 			s.addBases(at.slot.gaps, own, now)
-			bases, restored := slices.Clone(own.Bases), limit.Used(other.Spec, &other.Bucket, now)
-			*own = *other.clone(now)
-			own.Bases = slices.DeleteFunc(bases, func(b Base) bool { return limit.Used(b.Spec, &b.Bucket, now) <= restored })
+			own.restoreFrom(other, now)
 			return true
 		})
 		return outcome
@@ -106,6 +102,21 @@ func (r *Record) restoreOver(own *Record, force bool, now int64) RestoreOutcome 
 		return RestoreKept
 	}
 	return RestoreReplaced
+}
+
+// restoreFrom gives r the bucket of a backup. The units that this adds count as from before every gap, so that a
+// returning copy does not add them again. If the backup has fewer units, a copy adds only what it has beyond them.
+func (r *Record) restoreFrom(backup *Record, now int64) {
+	bases := frozen(r.Bases, now)
+	restored, had := limit.Used(backup.Spec, &backup.Bucket, now), limit.Used(r.Spec, &r.Bucket, now)
+	if had > restored && len(bases) > 0 {
+		had = min(stages(bases).used(0, now), restored)
+	}
+	for i := range bases {
+		limit.Count(bases[i].Spec, &bases[i].Bucket, now, restored-had)
+	}
+	*r = *backup.clone(now)
+	r.Bases = bases
 }
 
 // compareLeft returns a negative number if r has less left than own, and a positive one if it has more. With
