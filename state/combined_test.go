@@ -222,6 +222,43 @@ func TestRestoreBetweenTwoGaps(t *testing.T) {
 	o.expectUsed(505)
 }
 
+// No policy charges the bucket during the mistake, so it takes the backup's windows, from before the billing date.
+func TestRestoredCopyWithEarlierWindowsReturns(t *testing.T) {
+	for _, beforeTheGap := range []int64{0, 200} {
+		o := newOwner(t, month)
+		o.charge(300)
+		backup := o.backUp()
+		o.charge(beforeTheGap)
+		o.SetGaps(0, []uint64{2}, o.now)
+		o.record("pro", soon)
+		o.charge(1)
+		o.wait(10 * minute)
+		o.charge(20)
+		id := o.apply(month + " BUCKET wrong")
+		o.restoreAll(backup, RestoreOptions{})
+		failed := o.copy()
+		o.SetGaps(0, []uint64{2, 3}, o.now)
+		o.undo(id)
+		o.charge(1)
+		for i := range failed {
+			o.must(o.Merge(0, 2, &failed[i], o.now))
+		}
+		o.expectBoth(21, 301+beforeTheGap)
+	}
+}
+
+// A reset that a copy has repeated can leave a previous window without units and without dates.
+func TestEmptyPreviousWindowReturns(t *testing.T) {
+	for _, units := range []int64{0, 5} {
+		o := newOwner(t, month)
+		o.failOver(nil)
+		empty := Record{Key: closedKey(o.ask().Key), Policy: true, Spec: o.ask().Spec, Bucket: limit.Bucket{B: units}}
+		o.mergeAll([]Record{empty})
+		o.restoreAll([]Record{empty}, RestoreOptions{})
+		o.expectBoth(0, 0)
+	}
+}
+
 func TestRestoreWithoutACopy(t *testing.T) {
 	for _, c := range []struct {
 		meanwhile, want int64

@@ -106,11 +106,11 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 		}
 		closed = other.closed(now)
 	}
-	if closed == nil {
+	if closed == nil || closed.Bucket.B == 0 { // only its bases have kept an empty one stored
 		return
 	}
 	to, own := s.locateClosed(at), s.previous(at, s.scheduleOf(at.key), now)
-	if own.window().End < closed.window().End {
+	if own == nil || own.window().End < closed.window().End {
 		own = &Record{Key: to.key, Policy: true, Spec: closed.Spec}
 	} else if own.window().End > closed.window().End {
 		return

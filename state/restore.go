@@ -104,19 +104,23 @@ func (r *Record) restoreOver(own *Record, force bool, now int64) RestoreOutcome 
 	return RestoreReplaced
 }
 
-// restoreFrom gives r the bucket of a backup. The units that this adds count as from before every gap, so that a
-// returning copy does not add them again. If the backup has fewer units, a copy adds only what it has beyond them.
+// restoreFrom gives r the bucket of a backup. What that has beyond all stages of r counts as from before every gap,
+// so a returning copy does not add it again. Bases in other windows say nothing about its units.
 func (r *Record) restoreFrom(backup *Record, now int64) {
-	bases := frozen(r.Bases, now)
+	bases, sameWindows := frozen(r.Bases, now), r.follows(backup.Spec)
 	restored, had := limit.Used(backup.Spec, &backup.Bucket, now), limit.Used(r.Spec, &r.Bucket, now)
-	if had > restored && len(bases) > 0 {
-		had = min(stages(bases).used(0, now), restored)
+	if had > restored { // the restore is forced, so only the bases count
+		had = 0
 	}
 	for i := range bases {
-		limit.Count(bases[i].Spec, &bases[i].Bucket, now, restored-had)
+		had = max(had, stages(bases).used(i, now))
 	}
-	*r = *backup.clone(now)
-	r.Bases = bases
+	for i := range bases {
+		limit.Count(bases[i].Spec, &bases[i].Bucket, now, max(restored-had, 0))
+	}
+	if *r = *backup.clone(now); sameWindows {
+		r.Bases = bases
+	}
 }
 
 // compareLeft returns a negative number if r has less left than own, and a positive one if it has more. With

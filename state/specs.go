@@ -49,8 +49,7 @@ func (t *specTable) record(id uint32) *specRecord {
 // the table. ok is false if the table is full.
 func (t *specTable) acquire(spec limit.Spec) (id uint32, added int64, ok bool) {
 	t.mu.RLock()
-	id, ok = t.ids[spec]
-	if ok {
+	if id, ok = t.ids[spec]; ok {
 		t.record(id).refs.Add(1)
 	}
 	t.mu.RUnlock()
