@@ -7,10 +7,15 @@ import (
 )
 
 // ScheduleSince is like Schedule, but since also knows the changes of policies that the bucket's detours have, and
-// ignores the edits that were undone. It is 0 if the time is not known.
+// ignores the edits that were undone. It is 0 if the time is not known. A bucket that no policy charges any more goes on
+// in the windows that it had before, as long as that edit can be undone.
 func (v *View) ScheduleSince(bucket []byte, now int64) (spec limit.Spec, since int64) {
-	spec, since, _ = v.Schedule(bucket)
-	return spec, sinceBy(v.Detours(bucket, 0, now), spec, since)
+	spec, since, charged := v.Schedule(bucket)
+	detours := v.Detours(bucket, 0, now)
+	if i := slices.IndexFunc(detours, func(d Detour) bool { return !d.Moves() && d.UndoneBy == 0 }); !charged && i >= 0 {
+		return detours[i].Spec, v.SinceBefore(&detours[i], now)
+	}
+	return spec, sinceBy(detours, spec, since)
 }
 
 // SinceBefore is the time that ScheduleSince would have returned for d.From just before the edit of d.

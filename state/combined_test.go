@@ -563,6 +563,47 @@ func TestCopyFromBeforeABillingDateReturnsDuringAMistake(t *testing.T) {
 	}
 }
 
+// No policy has the bucket during the mistake, and its owner fails before it has followed the undo.
+func TestBucketThatAQuotaHasLeftKeepsItsBillingDate(t *testing.T) {
+	for name, bringOldUnits := range map[string]func(o *owner, old []Record){
+		"a returning copy": (*owner).mergeAll,
+		"a restore":        func(o *owner, old []Record) { o.restoreAll(old, RestoreOptions{}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(100)
+			old := o.failOver(nil)
+			o.record("pro", soon)
+			o.wait(10 * minute)
+			o.charge(7)
+			id := o.apply(month + " BUCKET b")
+			bringOldUnits(o, old)
+			o.SetGaps(0, nil, o.now)
+			o.undo(id)
+			o.mergeAll(o.failOver(nil))
+			o.expectBoth(7, 100)
+		})
+	}
+}
+
+// A node loads a slot at its first use, which may be the backup itself.
+func TestBackupOfABucketThatHasJustArrived(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(98)
+	saved := o.copy()
+	o.wait(second)
+	o.record("pro", soon)
+	o.wait(10 * minute)
+	o.load(saved)
+	backup := o.backUp()
+
+	other := newOwner(t, month)
+	other.now = o.now
+	other.record("pro", soon)
+	other.restoreAll(backup, RestoreOptions{})
+	other.expectBoth(0, 98)
+}
+
 func TestUndoneMoveKeepsNoBackupFromARestore(t *testing.T) {
 	o, id := mistaken(t, month+" BUCKET b")
 	o.undo(id)

@@ -171,7 +171,7 @@ func (s *Store) beforeDetour(sl *slot, d *policy.Detour, now int64) Record {
 // has later windows. r may have earlier ones, because a bucket follows a new anchor only at its next use.
 func (s *Store) asBefore(r *Record, d *policy.Detour, now int64) *Record {
 	since := s.view().SinceBefore(d, now)
-	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From)) && since > limit.WindowStart(r.Spec, r.Bucket)
+	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From, now)) && since > limit.WindowStart(r.Spec, r.Bucket)
 	switch closed := r.kind().isClosed(); {
 	case closed && (r.follows(d.Spec) || r.window().End <= d.At):
 		return r

@@ -60,7 +60,7 @@ func (s *Store) mergeMark(at *address, mark *Record, now int64) {
 		return
 	}
 	for _, count := range s.markedCounts(at, now) {
-		previous := s.previous(count, s.scheduleOf(count.key), now)
+		previous := s.previous(count, s.scheduleOf(count.key, now), now)
 		if previous.window().End > mark.Bucket.A && previous.forget(at.slot.gaps.versions, version, now) {
 			s.retire(count, now)
 			s.put(s.locateClosed(count), previous, now)

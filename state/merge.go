@@ -23,7 +23,7 @@ func (s *Store) Add(slot uint16, r *Record, now int64) error {
 			}
 		}
 		if s.isMistaken(r, now) {
-			r = r.withUnits(*s.scheduleOf(r.Key), units, now)
+			r = r.withUnits(*s.scheduleOf(r.Key, now), units, now)
 		}
 		s.add(at, r, true, now)
 	})
@@ -109,7 +109,7 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 	if closed == nil || closed.Bucket.B == 0 { // only its bases have kept an empty one stored
 		return
 	}
-	to, own := s.locateClosed(at), s.previous(at, s.scheduleOf(at.key), now)
+	to, own := s.locateClosed(at), s.previous(at, s.scheduleOf(at.key, now), now)
 	if own == nil || own.window().End < closed.window().End {
 		own = &Record{Key: to.key, Policy: true, Spec: closed.Spec}
 	} else if own.window().End > closed.window().End {

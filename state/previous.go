@@ -16,7 +16,7 @@ func (s *Store) Previous(slot uint16, key []byte, now int64) Window {
 	at.slot.mu.Lock()
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
-	return s.previous(&at, s.scheduleOf(key), now).window()
+	return s.previous(&at, s.scheduleOf(key, now), now).window()
 }
 
 // ScanPrevious is like ScanPolicies, for the buckets that have a previous window.
@@ -31,13 +31,13 @@ func (s *Store) ScanPrevious(
 		}
 		at := s.locatePolicy(slot, key)
 		listedAsBucket := closed && sl.find(&at) != nil
-		return key, !listedAsBucket && s.previous(&at, s.scheduleOf(key), now) != nil
+		return key, !listedAsBucket && s.previous(&at, s.scheduleOf(key, now), now) != nil
 	}, visit)
 }
 
 // scheduleOf returns the windows that a bucket should follow now, or a zero Spec.
-func (s *Store) scheduleOf(key []byte) *limit.Spec {
-	spec, _, _ := s.view().Schedule(key)
+func (s *Store) scheduleOf(key []byte, now int64) *limit.Spec {
+	spec, _ := s.view().ScheduleSince(key, now)
 	return &spec
 }
 
@@ -73,7 +73,7 @@ func (s *Store) ended(sl *slot, e *entry, now int64) *Record {
 	if e == nil || !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) {
 		return nil
 	}
-	return s.endedUnder(sl, e, s.scheduleOf(e.key()), now)
+	return s.endedUnder(sl, e, s.scheduleOf(e.key(), now), now)
 }
 
 // endedUnder is ended for a given schedule. If that is new to e, it may have ended e's window early.

@@ -44,8 +44,8 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
-// It is meant for backups, and so first moves each bucket to the anchor of its client. It leaves out bases,
-// marks and kept counts, because their slot versions and edits mean nothing in another cluster.
+// It is meant for backups of served slots, and first moves each bucket to its schedule in the policies of KeepCounts.
+// It leaves out bases, marks and kept counts, because their slot versions and edits mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
 	return s.recordsAt(s.listedSlot(slot, pos, now), pos, now, true, visit)
 }
@@ -60,7 +60,7 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 			if kinds[e.kind()].backup == ignored {
 				return
 			}
-			s.reschedule(sl, e, s.seen.Load(), now) // the records of a backup do not say when their anchors changed
+			s.reschedule(sl, e, seenPolicies{view: s.view()}, now) // the records of a backup do not say when their anchors changed
 		}
 		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)

@@ -43,10 +43,13 @@ func (s *Store) visitKeys(sl *slot, pos uint64, n int, now int64, visit func([]b
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not
 // been swept. It returns 0 for a replica or an invalid slot.
 func (s *Store) CountInSlot(slot uint16) int {
-	sl := &s.slots[slot%Slots]
+	if slot >= Slots {
+		return 0
+	}
+	sl := &s.slots[slot]
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if slot >= Slots || sl.replica {
+	if sl.replica {
 		return 0
 	}
 	return int(sl.keys - sl.policies)

@@ -16,21 +16,21 @@ import (
 // seenPolicies is a set of policies, and a time at which it was still current.
 type seenPolicies struct {
 	view *policy.View
-	at   int64
+	at   int64 // 0 if no entry can know newer policies
 }
 
 // FollowSchedules tells the store that the policies in view were current at now. If a schedule has
 // changed since the last call, it visits all policy buckets and moves them to their new schedules. So
 // the interval between two calls is the precision of a change's time. Calls must not run concurrently.
 func (s *Store) FollowSchedules(view *policy.View, now int64) {
-	seen := &seenPolicies{view, now}
+	seen := seenPolicies{view, now}
 	if last := s.seen.Load(); last != nil && last.view.LastReschedule() != view.LastReschedule() {
 		var slice yield.Slice
 		for i := range s.slots {
 			s.slots[i].walkAll(slice.Check, func(_ uint64, e *entry) { s.reschedule(&s.slots[i], e, seen, now) })
 		}
 	}
-	if s.seen.Swap(seen) == nil { // searches for eviction have taken every quota for a customer's
+	if s.seen.Swap(&seen) == nil { // searches for eviction have taken every quota for a customer's
 		for i := range s.slots {
 			s.slots[i].mu.Lock()
 			s.relist(&s.slots[i])
@@ -40,9 +40,9 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 }
 
 // reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or
-// if e was written since and so may know newer policies. seen may be nil.
-func (s *Store) reschedule(sl *slot, e *entry, seen *seenPolicies, now int64) {
-	if seen == nil || e.kind() != bucketKind || s.specs.at(e.bits).Algorithm != limit.FixedWindow || e.charged(now) >= seen.at {
+// if e was written since and so may know newer policies.
+func (s *Store) reschedule(sl *slot, e *entry, seen seenPolicies, now int64) {
+	if e.kind() != bucketKind || s.specs.at(e.bits).Algorithm != limit.FixedWindow || seen.at != 0 && e.charged(now) >= seen.at {
 		return
 	}
 	stored := *s.specs.at(e.bits)
@@ -70,7 +70,7 @@ func (s *Store) mayLeaveWindows(c *change, spec limit.Spec) bool {
 	awaitsUndo := func(d policy.Detour) bool {
 		return d.UndoneBy != 0 && c.slot.find(s.locateKept(c.slot, keptKind, &d)) != nil
 	}
-	return !c.slot.replica && limit.SameWindows(*s.scheduleOf(c.key), spec) && !slices.ContainsFunc(c.detours, awaitsUndo)
+	return !c.slot.replica && limit.SameWindows(*s.scheduleOf(c.key, c.now), spec) && !slices.ContainsFunc(c.detours, awaitsUndo)
 }
 
 // endEarlier moves a bucket to a schedule that began at the time changed, if that ends its window earlier.

@@ -228,9 +228,7 @@ func (by *caller) Reset(key []byte, now int64) bool {
 // resetLocked fills c's bucket so that neither a returning copy nor an undo brings its units back. It reports whether
 // the bucket or one of its kept counts had any.
 func (s *Store) resetLocked(c change) (used bool) {
-	if s.gapsOf(c.slot).latest() != 0 {
-		s.mark(s.locateMark(&c.address), c.now)
-	}
+	s.mark(s.locateMark(&c.address), c.now)
 	for _, d := range s.detoursOf(&c.address, 0, c.now) {
 		used = s.resetKept(&c.address, &d, c.now) || used
 	}

@@ -139,10 +139,12 @@ func (s *Store) deleteIf(sl *slot, t *yield.Slice, match func(*entry) bool) (del
 			deleted++
 		}
 	})
-	for more := true; more; t.Check() {
-		sl.mu.Lock()
-		more = s.compact(sl)
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	for s.compact(sl) {
 		sl.mu.Unlock()
+		t.Check()
+		sl.mu.Lock()
 	}
 	return deleted
 }

@@ -166,9 +166,6 @@ func (s *Store) followReset(sl *slot, d *policy.Detour, now int64) {
 		return
 	}
 	s.mark(s.locateMark(&from), ended.window().End-1)
-	if sl.find(&from) != nil { // while no policy charges the bucket, nothing else moves it to a new billing date
-		s.put(&from, new(s.recordAt(&from, &reset, now)).following(d.Spec, d.Since), now)
-	}
 	for _, at := range s.withKept(&from, now) {
 		if s.retire(at, now); s.closedAt(s.locateClosed(at), now).window().End == ended.window().End {
 			s.take(s.locateClosed(at))
