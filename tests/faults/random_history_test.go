@@ -98,10 +98,10 @@ func (h *history) replicatedAfter(t time.Time) time.Time {
 	return h.firstSurvey(func(s survey) bool { return s.replicated.After(t) })
 }
 
-// copiedAfter is replicatedAfter, unless a replica may have crashed with its owner before it has saved what it got.
+// copiedAfter is replicatedAfter, unless a replica may have crashed before it has saved what it got.
 func (h *history) copiedAfter(t time.Time) time.Time {
 	t = h.replicatedAfter(t)
-	if saved := t.Add(unsaved); len(nodesDuring(h.crashes, period{t, saved})) > 1 {
+	if saved := t.Add(unsaved); len(nodesDuring(h.crashes, period{t, saved})) > 0 {
 		return h.copiedAfter(saved)
 	}
 	return t

@@ -139,6 +139,7 @@ type step struct {
 	operator operator
 	units    int
 	expected bool // without it, the step happens only if a rule allows that
+	passes   bool // it has no effect after its period
 
 	doubts []rule  // each allows the step to happen or not
 	delays []delay // each allows it to happen later
@@ -195,7 +196,7 @@ func boundsOf(steps []step, f figure, at period, without rule) bounds {
 func attemptsOf(steps []step, f figure, at period, without rule) (all []*attempt) {
 	for _, s := range steps {
 		doubtful := slices.ContainsFunc(s.doubts, func(r rule) bool { return r != without })
-		if s.figure != f || s.from.After(at.to) || !s.expected && !doubtful {
+		if s.figure != f || s.from.After(at.to) || !s.expected && !doubtful || s.passes && s.to.Before(at.from) {
 			continue
 		}
 		a := &attempt{period: s.period, operator: s.operator, units: s.units, certain: !doubtful}

@@ -92,7 +92,23 @@ func (j *judge) steps() (all []step) {
 	if j.stranger {
 		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})
 	}
+	for _, s := range j.service {
+		if j.mayLoseReturnedCopy(s.period) {
+			missing := step{period: period{s.to, j.completeAfter(s.to)}, operator: setTo, passes: true}.only(awaitedUnits)
+			inNextWindow := missing
+			inNextWindow.window = 1
+			all = append(all, missing, inNextWindow)
+		}
+	}
 	return all
+}
+
+// mayLoseReturnedCopy reports whether a node may have returned its copy to the owner that served during p, and that
+// owner may have failed before its replica had the units.
+func (j *judge) mayLoseReturnedCopy(p period) bool {
+	isBack := func(away stay) bool { return p.overlaps(period{away.to, away.to.Add(reconnectsWithin)}) }
+	returned := j.linksBad(p) || slices.ContainsFunc(j.absences, isBack)
+	return returned && j.troubled(instant(p.to)) && j.copiedAfter(j.completeAfter(p.from)).After(p.to)
 }
 
 // stepsOf returns what a request may have changed, in each window that it may have met.
