@@ -132,6 +132,22 @@ func TestLaggingSenderEndsNoWindow(t *testing.T) {
 	o.expectBoth(130, 0)
 }
 
+// The bucket has been idle since before the new billing date, so it has the windows that the sender knows.
+func TestLaggingSenderMissesNoBillingDate(t *testing.T) {
+	for name, change := range newDates() {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(100)
+			old := o.view
+			o.wait(second)
+			change(o)
+			o.wait(10 * minute)
+			o.decideBy(old, take(13))
+			o.expectBoth(13, 100)
+		})
+	}
+}
+
 // A restore follows the reset at once. That must neither happen again, nor count as a reset of the wrong bucket.
 func TestRestoreAfterAResetInTheWrongBucket(t *testing.T) {
 	const spare = month + "; spare TIER spare WINDOW 1mo"

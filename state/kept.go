@@ -79,10 +79,10 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 }
 
 // useOwnWindows makes a charge follow the windows that its quota has in view, this node's policies. A sender
-// that is ahead would convert the bucket before its count is kept, and one that lags would repeat the mistake.
-// e is the bucket's entry, or nil.
+// that is ahead would convert the bucket before its count is kept, and one that lags would repeat the mistake,
+// or charge a window that a new billing date has ended. e is the bucket's entry, or nil.
 func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
-	if !q.req.Charges() || e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec) {
+	if !q.req.Charges() || q.detours == nil && e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec) {
 		return
 	}
 	own, _, ok := view.Schedule(q.key)
