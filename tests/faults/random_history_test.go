@@ -161,11 +161,13 @@ func (h *history) spreading(change request) period {
 }
 
 // informedAt returns the time of the policies and records that the node which got q had, apart from their spreading.
-// A node learns nothing after its removal, and forwards requests until it notices that.
+// A node learns nothing after its removal, and forwards requests until it notices that or has stopped. The gateway may
+// follow that node for as long.
 func (h *history) informedAt(q request) time.Time {
 	t := q.from
 	for _, removal := range h.removals {
-		if removal.node == q.via && slices.Contains(h.removed, q.via) {
+		mayFollow := q.via == "gateway" && q.from.Before(removal.from.Add(drainTimeout))
+		if (removal.node == q.via || mayFollow) && slices.Contains(h.removed, q.via) {
 			t = earlier(t, removal.from)
 		}
 	}
