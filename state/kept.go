@@ -82,7 +82,7 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 // that is ahead would convert the bucket before its count is kept, and one that lags would repeat the mistake,
 // or charge a window that a new billing date has ended. e is the bucket's entry, or nil.
 func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
-	if !q.req.Charges() || q.detours == nil && e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec) {
+	if !q.req.Charges() || (!q.foreign || q.detours == nil) && e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec) {
 		return
 	}
 	own, _, ok := view.Schedule(q.key)
