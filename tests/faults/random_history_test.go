@@ -167,7 +167,7 @@ func (h *history) informedAt(q request) time.Time {
 	t := q.from
 	for _, removal := range h.removals {
 		mayFollow := q.via == "gateway" && q.from.Before(removal.from.Add(drainTimeout))
-		if (removal.node == q.via || mayFollow) && slices.Contains(h.removed, q.via) {
+		if (removal.node == q.via || mayFollow) && slices.Contains(h.removed, removal.node) {
 			t = earlier(t, removal.from)
 		}
 	}
