@@ -48,45 +48,69 @@ func clusteredClients() []clustered {
 	}
 }
 
-// wantClustered is the expected output of each cluster program. It counts the allowed requests in
-// three rounds over 30 keys with a limit of 2, in a pipeline of 30, and in 5 policy checks.
-const wantClustered = "allow 30\nallow 30\nallow 0\npipeline 30\ncheck 5\n"
+// checkClustered checks the output of a cluster program. It counts the allowed requests in three rounds over 30
+// keys with a limit of 2, in a pipeline of 30, and in 5 policy checks. Each fallback may change a count by one.
+func checkClustered(t *testing.T, output string, fallbacks int) {
+	t.Helper()
+	const format = "allow %d\nallow %d\nallow %d\npipeline %d\ncheck %d\n"
+	var got [5]int
+	if _, err := fmt.Sscanf(output, format, &got[0], &got[1], &got[2], &got[3], &got[4]); err != nil {
+		t.Fatalf("output:\n%s\n%v", output, err)
+	}
+	for i, want := range [...]int{30, 30, 0, 30, 5} {
+		if got[i] < want-fallbacks || got[i] > want+fallbacks {
+			t.Errorf("line %d has %d after %d fallbacks, want %d:\n%s", i+1, got[i], fallbacks, want, output)
+		}
+	}
+}
 
 // TestClusteredClients runs each Redis Cluster client against three nodes, once with forwarding and
 // once with --redirect.
+//
+// If the machine stalls, the nodes lose their leases for a moment, and the fallback decides. The mode
+// closed charges nothing afterwards, so that does not reach into the counts of the next program.
 func TestClusteredClients(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"forward", "redirect"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			var flags []string
+			flags := []string{"--on-error", "closed"}
 			if mode == "redirect" {
-				flags = []string{"--redirect"}
+				flags = append(flags, "--redirect")
 			}
 			ports := startCluster(t, flags...)
 			waitForBalance(t, ports)
 			waitForSlotMap(t, ports)
 			t.Run("redis-cli --cluster", func(t *testing.T) { checkWithRedisCLI(t, ports[0], len(ports)) })
+			disturbed := 0 // the number of programs that got a fallback
 			for i, c := range clusteredClients() {
 				t.Run(c.name, func(t *testing.T) {
 					t.Logf("%s %s", c.name, c.requireVersion(t))
 					defer clean(t, ports)
 					first := i % clusterNodes
-					before := allowCalls(t, ports)
+					before, fallbacksBefore := allowCalls(t, ports), closedFallbacks(t, ports)
 					args := append(append(c.run[1:], "127.0.0.1", ports[first]), c.args...)
 					if mode == "redirect" && c.onRedirect != "" {
 						args = append(args, c.onRedirect)
 					}
 					setPolicyEverywhere(t, ports)
-					if got := mustRun(t, c.run[0], args...); got != wantClustered {
-						t.Errorf("output:\n%s\nwant\n%s", got, wantClustered)
+					waitForBalance(t, ports) // a stall since the last program may have caused a takeover
+					waitForSlotMap(t, ports)
+					output := mustRun(t, c.run[0], args...)
+					fallbacks := closedFallbacks(t, ports) - fallbacksBefore
+					if fallbacks > 0 {
+						disturbed++
 					}
+					checkClustered(t, output, fallbacks)
 					for n, calls := range allowCalls(t, ports) {
 						if calls == before[n] && (mode == "redirect" || c.name != "redis-cli") {
 							t.Errorf("node %d received no requests", n+1)
 						}
 					}
 				})
+			}
+			if disturbed > len(clusteredClients())/2 {
+				t.Errorf("%d programs got a fallback, so their counts prove little", disturbed)
 			}
 			t.Run("redis-benchmark", func(t *testing.T) {
 				if _, err := exec.LookPath("redis-benchmark"); err != nil {
@@ -183,17 +207,28 @@ func waitFor(t *testing.T, what string, condition func() bool) {
 }
 
 // allowCalls returns the number of RL.ALLOW calls that each node has received.
-func allowCalls(t *testing.T, ports []string) (calls []int) {
+func allowCalls(t *testing.T, ports []string) []int {
 	t.Helper()
-	for _, port := range ports {
-		n := 0
-		for line := range strings.Lines(mustRun(t, "redis-cli", "-p", port, "INFO", "commandstats")) {
-			if rest, found := strings.CutPrefix(line, "cmdstat_rl.allow:calls="); found {
-				text, _, _ := strings.Cut(rest, ",")
-				n, _ = strconv.Atoi(text)
-			}
-		}
-		calls = append(calls, n)
+	return infoCounts(t, ports, "commandstats", `cmdstat_rl\.allow:calls=(\d+)`)
+}
+
+// closedFallbacks returns the number of requests that all nodes together have denied without an owner.
+func closedFallbacks(t *testing.T, ports []string) (sum int) {
+	t.Helper()
+	for _, n := range infoCounts(t, ports, "ratelimit", `fallbacks:.*closed=(\d+)`) {
+		sum += n
 	}
-	return calls
+	return sum
+}
+
+// infoCounts returns, for each node, the number that pattern captures in a section of INFO, or 0.
+func infoCounts(t *testing.T, ports []string, section, pattern string) []int {
+	t.Helper()
+	counts := make([]int, len(ports))
+	for i, port := range ports {
+		if match := regexp.MustCompile(pattern).FindStringSubmatch(mustRun(t, "redis-cli", "-p", port, "INFO", section)); match != nil {
+			counts[i], _ = strconv.Atoi(match[1])
+		}
+	}
+	return counts
 }
