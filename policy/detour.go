@@ -28,7 +28,7 @@ func (d *Detour) Moves() bool { return !bytes.Equal(d.From, d.To) }
 
 // MayDetour is a fast test that is true if Detours has a result.
 func (v *View) MayDetour(bucket []byte, now int64) bool {
-	return v.detours != nil && v.detours.mayHave(bucket, now)
+	return v.detours != nil && v.detours.mayHaveBucket(bucket, now)
 }
 
 // LastUndo returns the ID of the last edit that has undone a detour, or 0.
@@ -42,11 +42,14 @@ func (v *View) LastUndo() uint64 {
 // Detours returns the detours from and to a bucket, newest first. chargedLimit is the limit with which the
 // bucket is being charged, or 0. It tells the policies of a shared bucket apart.
 func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
-	if !v.MayDetour(bucket, now) {
+	if v.detours == nil {
+		return nil
+	}
+	name, client := subjectsOf(bucket)
+	if !v.detours.mayHave(name, client, now) {
 		return nil
 	}
 	key := bytes.Clone(bucket)
-	_, client := subjectsOf(key)
 	record := v.records.named(client).fields()
 	// Going back through the notes gives the anchor and the windows that applied before each edit.
 	anchor, since := record.anchor, record.anchorSince
@@ -54,7 +57,7 @@ func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
 	if r := v.RuleOf(key); r != nil {
 		own = r.windows()
 	}
-	for _, n := range v.detours.notesOf(key) {
+	for _, n := range v.detours.notesOf(make([]*note, 0, maxSubjectEdits), key, name, client) {
 		former := n.windows
 		switch {
 		case n.isAnchor():
@@ -114,8 +117,9 @@ func (n *note) keys(key []byte) (from, to []byte) {
 	return key, append([]byte(n.to), key[len(n.from):]...)
 }
 
-// notesOf returns the notes about a bucket, newest first. Within an edit, the more specific ones come later.
-func (t *detourTable) notesOf(key []byte) (found []*note) {
+// notesOf appends to the empty slice found the notes about a bucket with the given subjects, newest first. Within an
+// edit, the more specific ones come later.
+func (t *detourTable) notesOf(found []*note, key, name, client []byte) []*note {
 	add := func(list []*note, client []byte) {
 		for _, n := range list {
 			if n.client == string(client) && (bytes.HasPrefix(key, []byte(n.from)) || bytes.HasPrefix(key, []byte(n.to))) {
@@ -123,7 +127,6 @@ func (t *detourTable) notesOf(key []byte) (found []*note) {
 			}
 		}
 	}
-	name, client := subjectsOf(key)
 	add(t.lists.at(t.listOf(name)), nil)
 	if len(client) > 0 {
 		add(t.lists.at(t.listOf(client)), client)

@@ -78,8 +78,12 @@ func (t *detourTable) listOf(subject []byte) uint32 {
 	return list
 }
 
-func (t *detourTable) mayHave(bucket []byte, now int64) bool {
+func (t *detourTable) mayHaveBucket(bucket []byte, now int64) bool {
 	name, client := subjectsOf(bucket)
+	return t.mayHave(name, client, now)
+}
+
+func (t *detourTable) mayHave(name, client []byte, now int64) bool {
 	return now < t.end[ofPolicies] && t.has(name, nil) || now < t.end[ofRecords] && t.has(client, client)
 }
 

@@ -43,7 +43,7 @@ func (r *Record) keepsPrevious() bool {
 
 // closed returns r as a closed window. It returns nil unless r's window has ended, and the next one has not.
 func (r *Record) closed(now int64) *Record {
-	if !r.keepsPrevious() || r.Bucket.B == 0 || now-r.Bucket.A < r.Spec.Window {
+	if r.Bucket.B == 0 || now-r.Bucket.A < r.Spec.Window || !r.keepsPrevious() {
 		return nil
 	}
 	spec, end := r.Spec, boundary(r.Spec, r.Bucket.A+r.Spec.Window)

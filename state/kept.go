@@ -70,8 +70,8 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 	}
 	view := s.view()
 	for i := range t.parts {
-		if p := &t.parts[i]; view.MayDetour(p.key, p.now) {
-			p.detours = view.Detours(p.key, p.spec.Limit, p.now)
+		p := &t.parts[i]
+		if p.detours = view.Detours(p.key, p.spec.Limit, p.now); p.detours != nil {
 			s.bringBack(p.slot, p.detours, p.now)
 		}
 	}

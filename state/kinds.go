@@ -82,7 +82,7 @@ const (
 func kindOf(key []byte) kind {
 	if len(key) > 0 && key[0] >= 0x80 {
 		for k := bucketKind + 1; k < kindCount; k++ {
-			if bytes.HasPrefix(key, []byte(kinds[k].prefix)) {
+			if prefix := kinds[k].prefix; key[0] == prefix[0] && bytes.HasPrefix(key, []byte(prefix)) {
 				return k
 			}
 		}
