@@ -602,6 +602,29 @@ func TestBucketThatAQuotaHasLeftKeepsItsBillingDate(t *testing.T) {
 	}
 }
 
+// The client's anchor was set during the current window, so the copy could also be one that has been idle since then.
+func TestCopyWithBasesReturnsAfterAnUndo(t *testing.T) {
+	o := newOwner(t, month)
+	o.record("pro", "")
+	o.wait(second)
+	o.charge(64)
+	first := o.failOver(nil)
+	o.charge(173)
+	id := o.apply(month + " ZONE Asia/Tokyo")
+	o.wait(second)
+	o.charge(73)
+	later := o.copy()
+	o.load(later)
+	o.SetGaps(0, []uint64{5, 9}, o.now)
+	o.undo(id)
+	o.wait(second)
+	o.mergeAll(first)
+	for _, r := range later {
+		o.must(o.Merge(0, 5, &r, o.now))
+	}
+	o.expectUsed(310)
+}
+
 // A node loads a slot at its first use, which may be the backup itself.
 func TestBackupOfABucketThatHasJustArrived(t *testing.T) {
 	o := newOwner(t, month)

@@ -17,8 +17,7 @@ func (s *Store) hasKept(slot uint16) bool { return s.kept[slot].Load() > 0 }
 
 // locateKept returns the address of an entry of d.
 func (s *Store) locateKept(sl *slot, k kind, d *policy.Detour) *address {
-	from := wire.NewReader(d.From)
-	name := from.Bytes()
+	name := new(wire.NewReader(d.From)).Bytes()
 	key := make([]byte, 0, len(kinds[k].prefix)+2*binary.MaxVarintLen64+len(name)+len(d.To))
 	key = binary.AppendUvarint(append(key, kinds[k].prefix...), d.Edit)
 	key = append(wire.AppendBytes(key, name), d.To...)
