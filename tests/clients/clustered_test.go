@@ -57,6 +57,9 @@ func checkClustered(t *testing.T, output string, fallbacks int) {
 	if _, err := fmt.Sscanf(output, format, &got[0], &got[1], &got[2], &got[3], &got[4]); err != nil {
 		t.Fatalf("output:\n%s\n%v", output, err)
 	}
+	if output != fmt.Sprintf(format, got[0], got[1], got[2], got[3], got[4]) {
+		t.Errorf("the output has more than the five counts:\n%s", output)
+	}
 	for i, want := range [...]int{30, 30, 0, 30, 5} {
 		if got[i] < want-fallbacks || got[i] > want+fallbacks {
 			t.Errorf("line %d has %d after %d fallbacks, want %d:\n%s", i+1, got[i], fallbacks, want, output)
