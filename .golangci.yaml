@@ -118,10 +118,10 @@ linters:
       - linters: [gochecknoglobals]
         source: ^var [a-z]\w* = (\[[^\]]+\]\w+\{|&?[a-z]\w*\{|make[A-Z]\w*\(\)$)
       # The helpers of tests measure time and close connections as tests do.
-      - path: ^(tests|internal/servertest)/
+      - path: ^(tests|internal/testing/servertest)/
         linters: [forbidigo]
         text: time\.(Now|Since|Until)|fmt\.Print
-      - path: ^(tests|internal/servertest)/
+      - path: ^(tests|internal/testing/servertest)/
         linters: [errcheck]
         source: \.Close\(\)|fmt\.Fprint
       # Tests need no doc comments, may define global flags, and have fakes that

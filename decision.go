@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/attrcost"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/request/attrcost"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/access"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/httpapi"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/httpapi"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

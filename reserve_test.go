@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/attrcost"
-	"github.com/rlserver/rlserver/internal/reservation"
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/leaks"
+	"github.com/rlserver/rlserver/internal/request/attrcost"
+	"github.com/rlserver/rlserver/internal/request/reservation"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

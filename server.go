@@ -16,7 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/reservation"
+	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
 // Options configures a Server. The zero value is valid.

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/leaks"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

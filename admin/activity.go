@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // TotalsOf returns a node's health and its counters since the start, from which its rates and its

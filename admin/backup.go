@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/backup"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/recordjson"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 )
 
 var errBlockField = errors.New("a field is unknown, or has the wrong type")

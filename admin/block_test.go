@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/rangeset"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/rangeset"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/ops"
 )
 

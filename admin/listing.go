@@ -3,8 +3,8 @@ package admin
 import (
 	"net/http"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
 )
 
 // listing is one page of a list that is sorted by name: {"field": [...], "next": "..."}.

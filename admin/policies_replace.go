@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/yamldoc"
 )
 
 // applyPolicies replaces the whole policy set and responds with the changes and any warnings: {"changes":

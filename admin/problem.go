@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/yield"
 )
 
 // problem is an error with the HTTP status to respond with.

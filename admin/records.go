@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/recordjson"
-	"github.com/rlserver/rlserver/internal/yamldoc"
-	"github.com/rlserver/rlserver/internal/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/recordjson"
 )
 
 const grantPath = "/v1/grant"

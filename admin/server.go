@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/backup"
-	"github.com/rlserver/rlserver/internal/bucketname"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/backup"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
 )
 

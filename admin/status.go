@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
 	"github.com/rlserver/rlserver/internal/findings"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {

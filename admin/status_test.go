@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

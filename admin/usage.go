@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"unicode/utf8"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/yamldoc"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {

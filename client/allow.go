@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/client/internal/uri"
-	"github.com/rlserver/rlserver/internal/apikey"
-	"github.com/rlserver/rlserver/internal/attrcost"
+	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/attrcost"
 )
 
 // Limit is a rate limit: Units per Window. Pass it to Allow, or store it in a Policy.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/rangeset"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/rangeset"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestAllowListIsFetchedWithoutItsRanges(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/apikey"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 )
 
 // keyHash stands for an API key in the caches. It is zero if a request has none. Half of a SHA-256

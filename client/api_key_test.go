@@ -18,7 +18,7 @@ import (
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/grpclimit"
 	"github.com/rlserver/rlserver/client/httplimit"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // keyed returns the request of a visitor with an API key.

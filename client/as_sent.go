@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // A record can replace a request's tier and attributes, and with an API key also its client. The reply

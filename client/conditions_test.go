@@ -14,7 +14,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // withPolicies starts a server with policies, and returns it and a client.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/rlserver/rlserver/internal/apikey"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 )
 
 var (

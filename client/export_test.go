@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/reservation"
+	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
 // HasCachedPolicy reports whether a fallback would apply the named policy to request.

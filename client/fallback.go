@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/client/internal/uri"
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/base/address"
 )
 
 // Fallback selects how the client decides when no server answers.

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 var fleetTime = flag.Duration("fleet", 2*time.Second, "duration of each load test")

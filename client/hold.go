@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/background"
-	"github.com/rlserver/rlserver/internal/reservation"
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
 // endRetryPause is the average pause between attempts to send END, the call that ends a reservation

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func reserveForAda(t *testing.T, c *client.Client) *client.Reservation {

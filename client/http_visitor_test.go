@@ -10,7 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/httplimit"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // visit sends a request through the middleware, as the proxy 192.0.2.1 passes it on.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
 // BoundedKey turns untrusted text into a key that the server accepts, so that bad input is rate

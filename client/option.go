@@ -1,6 +1,6 @@
 package client
 
-import "github.com/rlserver/rlserver/internal/attrcost"
+import "github.com/rlserver/rlserver/internal/request/attrcost"
 
 // callOptions holds the options of one RL.ALLOW or RL.CHECK.
 type callOptions struct {

@@ -1,6 +1,6 @@
 package client
 
-import "github.com/rlserver/rlserver/internal/address"
+import "github.com/rlserver/rlserver/internal/base/address"
 
 // reach says from which senders a request matches a policy, given that it matched from one of them.
 // A fallback applies the policy to no others.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
 // Record is what the server knows about a client. See docs/clients.md.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/rlserver/rlserver/internal/reservation"
+	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
 // assumedLease is how long the client assumes that a policy keeps a reservation without renewal,

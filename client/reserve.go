@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/reservation"
+	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
 // Reservation is a request in flight. It holds an estimated cost, and the units of Concurrency

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/client/internal/uri"
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/base/address"
 )
 
 // setURI stores a Request.URI, which may be empty, as uri.Parse returns it.

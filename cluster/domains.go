@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/raftfsm"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Answerer executes the requests that another node forwarded in one call, in order. Just before the

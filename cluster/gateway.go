@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

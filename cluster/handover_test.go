@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/lease"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/cluster/lease"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // The data lost in a takeover is counted even if the failed node has already registered again.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"

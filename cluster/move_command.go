@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

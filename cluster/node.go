@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

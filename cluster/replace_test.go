@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // TestPeersByName starts nodes as a StatefulSet does: all have the same --peers. A name resolves

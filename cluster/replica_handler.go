@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

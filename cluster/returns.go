@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // voteWait limits how long a stopping voter waits for its vote to move, counted from when it has

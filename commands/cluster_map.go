@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // clusterMap lists the nodes and their slots for the replies of the CLUSTER command.

@@ -3,8 +3,8 @@ package commands
 import (
 	"errors"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // standalone implements Cluster for a server without a cluster. The server owns every slot, and

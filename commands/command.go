@@ -10,7 +10,7 @@ package commands
 import (
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/acl"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
 // Command describes one command of [Table]: its syntax, help, permissions and handler.

@@ -3,9 +3,9 @@ package commands
 import (
 	"errors"
 
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

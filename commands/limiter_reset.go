@@ -1,8 +1,8 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
 )

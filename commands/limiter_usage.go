@@ -1,8 +1,8 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/activity"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 var usageForm = newForm(decide.FieldsOf(decide.InCheck | decide.InUsage)) //nolint:gochecknoglobals // a read-only table

@@ -3,7 +3,7 @@ package commands
 import (
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/glob"
+	"github.com/rlserver/rlserver/internal/base/glob"
 )
 
 // page is one reply of a command that lists policies or records by name.

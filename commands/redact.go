@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/input"
 )
 
 // This file keeps API keys and other secrets out of errors and SLOWLOG.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/acl"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
 func aclCommand() Command {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/glob"
+	"github.com/rlserver/rlserver/internal/base/glob"
 )
 
 // commandCommand declares COMMAND, which shows the command table in the formats of Redis.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/glob"
+	"github.com/rlserver/rlserver/internal/base/glob"
 )
 
 func configCommand() Command {

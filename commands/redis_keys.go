@@ -3,8 +3,8 @@ package commands
 import (
 	"errors"
 
-	"github.com/rlserver/rlserver/internal/bucketname"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 )
 
 // This file implements the generic key commands of Redis. A key exists while its bucket is not

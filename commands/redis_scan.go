@@ -3,7 +3,7 @@ package commands
 import (
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/glob"
+	"github.com/rlserver/rlserver/internal/base/glob"
 )
 
 func scanCommand() Command {

@@ -3,7 +3,7 @@ package commands
 import (
 	"io"
 
-	"github.com/rlserver/rlserver/internal/acl"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/resp"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // sendRequest sends an HTTP request and returns the response status and headers. The fields are

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // responseTime is how long a recipe application may take to respond while rlserver does not answer:

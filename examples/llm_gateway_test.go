@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const (

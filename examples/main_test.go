@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // testTimeout is a generous limit for operations that should finish immediately.

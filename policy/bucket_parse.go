@@ -1,6 +1,6 @@
 package policy
 
-import "github.com/rlserver/rlserver/internal/wire"
+import "github.com/rlserver/rlserver/internal/base/wire"
 
 // ParseBucket splits a result of Rule.Bucket into the policy's BucketName, the names of its PER
 // attributes, and their values. If the key was cut short, complete is false, the last value may be

@@ -3,7 +3,7 @@ package policy
 import (
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/limit"
 )
 

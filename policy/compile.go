@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/rangeset"
-	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/rangeset"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // form says how a condition is compared with a request.

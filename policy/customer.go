@@ -1,6 +1,6 @@
 package policy
 
-import "github.com/rlserver/rlserver/internal/wire"
+import "github.com/rlserver/rlserver/internal/base/wire"
 
 // OfCustomer reports whether a policy's bucket belongs to a client that has a record, because its PER includes
 // client. A client whose record a recent edit has deleted still counts while an undo can bring its counts back.

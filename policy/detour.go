@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/yamldoc"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // readRule compiles the policy in a YAML mapping. On error, line is the line number of the invalid

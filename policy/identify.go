@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/apikey"
-	"github.com/rlserver/rlserver/internal/calendar"
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // A path matches a pattern loosely if it matches after both are folded: decoded, divided into

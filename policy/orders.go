@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // kind groups the policies that conflict with others in the same way.

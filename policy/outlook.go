@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // This file says what the undo of an edit does to the counts of quotas. It compares the detours that edit.go

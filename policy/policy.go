@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/rangeset"
+	"github.com/rlserver/rlserver/internal/base/rangeset"
 	"github.com/rlserver/rlserver/limit"
 )
 

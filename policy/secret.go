@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // RecordWarnings returns the result of TierWarnings, and a warning for each attribute in the valid changes

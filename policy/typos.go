@@ -7,9 +7,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/urlpath"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // maxTypos limits a policy's warnings about the values of one list.

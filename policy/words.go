@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/calendar"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Raft log entries and Raft snapshots encode numbers as uvarints and strings with a length prefix.

@@ -3,8 +3,8 @@ package raftfsm
 import (
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 )
 
 // DomainReplace is the command that atomically replaces the Envoy domains. A domain whose text is

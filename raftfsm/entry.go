@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Gaps lists the takeovers of one slot from before which it may lack counts. The zero value has none. It is

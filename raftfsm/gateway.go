@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Kinds of messages that a member sends to a gateway. A gateway has no Raft log: it receives the

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // The cluster id is stored in its own file as well as in the Raft log. A starting node must present

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/rangeset"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/rangeset"
-	"github.com/rlserver/rlserver/internal/wire"
 	"github.com/rlserver/rlserver/policy"
 )
 

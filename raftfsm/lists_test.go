@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/rangeset"
 	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/rangeset"
 	"github.com/rlserver/rlserver/policy"
 )
 

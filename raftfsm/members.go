@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Member describes a cluster node as of its latest registration.

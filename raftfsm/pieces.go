@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/wire"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 

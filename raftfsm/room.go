@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/policy"
 	buckets "github.com/rlserver/rlserver/snapshot"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // snapshotStore wraps Raft's file snapshot store. It also syncs directories, so that file names

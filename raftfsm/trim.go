@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // snapshotBytes is how many bytes of new log entries trigger a Raft snapshot. If the last Raft

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/votes"
+	"github.com/rlserver/rlserver/internal/base/votes"
 )
 
 // lostAfter is how long a voter must be down before its vote moves, times Config.Multiplier. A

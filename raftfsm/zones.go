@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // SetZone is the command that records a member's failure zone. An empty Zone deletes it.

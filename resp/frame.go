@@ -3,7 +3,7 @@ package resp
 import (
 	"bytes"
 
-	"github.com/rlserver/rlserver/internal/respint"
+	"github.com/rlserver/rlserver/internal/base/respint"
 )
 
 // framer finds the end of the next command in the input. It remembers its position, so it does not

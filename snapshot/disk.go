@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/state"
 )
 

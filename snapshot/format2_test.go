@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rlserver/rlserver/internal/calendar"
+	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
 )

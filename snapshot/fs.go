@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/rlserver/rlserver/internal/system"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/system"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // FS is the directory in which a Disk keeps its files. One goroutine at a time calls its methods.

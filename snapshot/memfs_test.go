@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/pagecache"
+	"github.com/rlserver/rlserver/internal/testing/pagecache"
 )
 
 var errCrashed = errors.New("the machine is off")

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 )
 

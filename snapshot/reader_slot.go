@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
 )

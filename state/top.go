@@ -1,6 +1,6 @@
 package state
 
-import "github.com/rlserver/rlserver/internal/topk"
+import "github.com/rlserver/rlserver/internal/base/topk"
 
 // TopKind selects the count by which RL.TOP ranks keys.
 type TopKind uint8

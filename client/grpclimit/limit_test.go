@@ -18,7 +18,7 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/grpclimit"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // serve starts a gRPC server that enforces rule, and returns a client for it. No rlserver runs, so

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/uri"
-	"github.com/rlserver/rlserver/internal/httprate"
-	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // setPath sets the Endpoint or the URI of request. It uses the path that a Go router sees, which can

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
 // The position of each rate limit header in a fieldSet, and in httprate.FieldNames.

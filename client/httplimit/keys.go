@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/base/address"
 )
 
 // Key extracts a value, usually the client's identity, from a request. It returns "" if the value

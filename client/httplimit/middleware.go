@@ -15,9 +15,9 @@ import (
 	"github.com/rlserver/rlserver/client/internal/admission"
 	"github.com/rlserver/rlserver/client/internal/nested"
 	"github.com/rlserver/rlserver/client/internal/uri"
-	"github.com/rlserver/rlserver/internal/apikey"
-	"github.com/rlserver/rlserver/internal/background"
-	"github.com/rlserver/rlserver/internal/httprate"
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
 // Rule configures Middleware. The zero Rule applies rlserver's policies to each peer address.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // minRetryDelay is the shortest wait before a retry. It keeps "Retry-After: 0" from causing a busy

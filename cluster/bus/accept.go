@@ -9,8 +9,8 @@ import (
 	"net"
 	"os"
 
-	"github.com/rlserver/rlserver/internal/accept"
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/accept"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // Serve accepts connections on ln until the Bus is closed, and then returns ErrClosed. It closes ln

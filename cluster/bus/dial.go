@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 )
 
 // Target identifies the node to dial.

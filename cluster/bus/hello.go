@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Version is the version of the greeting format. Nodes with different versions refuse each other;

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 )
 
 // Listener is a net.Listener for the connections of one lane. It can also dial on that lane, as a

@@ -3,7 +3,7 @@ package lease
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // mutants returns variants of the protocol that each break one safety rule. A mutant names a

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/votes"
+	"github.com/rlserver/rlserver/internal/base/votes"
 )
 
 // This file simulates votes that move away from stopping and dead voters.

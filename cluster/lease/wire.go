@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // ErrMessage means that a message is truncated, has trailing bytes, contains an out-of-range value,

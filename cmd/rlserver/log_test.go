@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestLogFormats(t *testing.T) {

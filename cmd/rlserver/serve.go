@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/envoy"
+	"github.com/rlserver/rlserver/internal/entrance/envoy"
 	"github.com/rlserver/rlserver/internal/node"
 )
 

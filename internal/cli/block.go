@@ -8,10 +8,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/rangeset"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/rangeset"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/policy"
 )
 

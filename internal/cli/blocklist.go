@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/recordfile"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/recordfile"
 )
 
 // fileSuffix matches an extension, with what a browser or wget adds to the name of a second download.

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 // This file reads the JSON in which providers publish their ranges. It knows none of them: an entry is any

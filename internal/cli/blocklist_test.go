@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 // load reads a blocklist from standard input, and returns its addresses or the error as text.

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/recordfile"
-	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/recordfile"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 const clientsGetHelp = `It prints the tier, the billing date, the attributes, the SHA-256 of each API

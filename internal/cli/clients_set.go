@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 	"github.com/rlserver/rlserver/policy"
 )
 

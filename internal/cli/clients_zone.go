@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/calendar"
-	"github.com/rlserver/rlserver/internal/recordfile"
+	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/format/recordfile"
 	"github.com/rlserver/rlserver/policy"
 )
 

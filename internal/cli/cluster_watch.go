@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 const watchHelp = `It asks any member, and exits when no slot has to move. Without --url, it

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 )
 
 const envoyCheckHelp = `It reads the same PATHs as rlserver envoy apply. Warnings, also those of skipped

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rlserver/rlserver/internal/yamldoc"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
 )
 
 // unpack returns the texts with domains in a file. That is the file itself, unless it is a

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 const exemptHelp = `An allow list lifts every limit, quotas included, but no block. It matches a

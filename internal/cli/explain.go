@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 const explainHelp = `WHO is a client, an address, a range, another value of a policy's PER, a key of

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/recordfile"
-	"github.com/rlserver/rlserver/internal/recordjson"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/recordfile"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/input"
 )
 
 const healthHelp = `It asks the admin HTTP server, and exits with 0 if the server is healthy and

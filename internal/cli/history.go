@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 const historyHelp = `It lists the changes of policies, domains, records and grants, and the resets,

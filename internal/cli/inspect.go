@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/backup"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/snapshot"
 )
 

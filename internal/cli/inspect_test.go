@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestInspectBackup(t *testing.T) {
-	raw, err := os.ReadFile("../backup/testdata/format-1.backup")
+	raw, err := os.ReadFile("../format/backup/testdata/format-1.backup")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // lineWidth is the width at which sentences are wrapped, in columns.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/admin"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // twoUsers authenticates "admin", who may change policies, and "reader", who may only read them.

@@ -8,8 +8,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/input"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const misspelled = "policies:\n- name: p\n  limit: 1\n  window: 1m\n  endpoint: ANY /login\n  client: 'acme '\n"

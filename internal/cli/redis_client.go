@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/input"
 )
 
 // passwordVariable is the environment variable with the default user's password. The server reads

@@ -15,10 +15,10 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // operator runs subcommands and Redis commands on a real node.

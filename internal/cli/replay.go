@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/format/accesslog"
 	"github.com/rlserver/rlserver/internal/replay"
-	"github.com/rlserver/rlserver/internal/replay/accesslog"
 	"github.com/rlserver/rlserver/limit"
 )
 

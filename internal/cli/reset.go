@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 const resetHelp = `WHO is as for rlserver explain. Without further flags, all of its buckets are

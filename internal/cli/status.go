@@ -7,8 +7,8 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/adminapi"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 const statusHelp = `Any node or gateway answers for the whole cluster.

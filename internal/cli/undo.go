@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 const undoHelp = `It shows what it will do, asks on a terminal, and makes the reverse of a change

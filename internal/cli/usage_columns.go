@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // usageColumns gives what a list has after the client, the policy, the limit and the used units.

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"net/url"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 const usageHelp = `NAME is a policy or a shared bucket. If a policy shares its bucket, the clients

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 func TestUsageCSVHasNoFormulaAtAnySeparator(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/admin"
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 )
 

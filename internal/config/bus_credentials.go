@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // minClusterSecret is the minimum length, in bytes, of a secret with which nodes authenticate each

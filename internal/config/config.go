@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp/server"
 	"github.com/rlserver/rlserver/snapshot"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/rlserver/rlserver/internal/system"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // clientLimit returns how many clients may connect if the process can open the given number of

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // pemFiles holds the contents of the certificate, key and CA files. Reload detects a change by

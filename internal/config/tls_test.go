@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // handshake runs a TLS handshake in memory, with ours as the client's configuration. It returns the

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/resp/server"
 )
 

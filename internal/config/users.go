@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // userList holds the users from the passwords or the ACL file.

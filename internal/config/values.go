@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/snapshot"
 )
 

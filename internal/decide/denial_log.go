@@ -1,6 +1,6 @@
 package decide
 
-import "github.com/rlserver/rlserver/internal/denylog"
+import "github.com/rlserver/rlserver/internal/report/denylog"
 
 // requester is the client of a check, for Config.DenialLog.
 type requester struct {

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/rlserver/rlserver/internal/calendar"
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"

@@ -3,7 +3,7 @@ package decide
 import (
 	"bytes"
 
-	"github.com/rlserver/rlserver/internal/bucketname"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/bucketname"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"

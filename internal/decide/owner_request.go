@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
 )

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/bucketname"
-	"github.com/rlserver/rlserver/internal/topk"
+	"github.com/rlserver/rlserver/internal/base/topk"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

@@ -5,10 +5,10 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/topk"
-	"github.com/rlserver/rlserver/internal/wire"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/topk"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 )
 

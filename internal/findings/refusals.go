@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 // maxHostsShown is the number of addresses that a finding lists.

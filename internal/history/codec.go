@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/rlserver/rlserver/internal/wire"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // The encodings in this file are part of the Raft log and its snapshots; see raftfsm/DESIGN.md.

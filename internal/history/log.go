@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/input"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // A secret is the value of an attribute or a descriptor with a name such as api_key. The history has a mark in

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/wire"
+	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
 // Field is one option of a Value, such as "LIMIT" or "ATTR region". A flag has no texts, and a list has several.

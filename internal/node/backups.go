@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/slotstore"
 )

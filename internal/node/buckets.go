@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster"
-	"github.com/rlserver/rlserver/internal/commandstore"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/node/commandstore"
 	"github.com/rlserver/rlserver/state"
 )
 

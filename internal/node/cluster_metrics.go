@@ -6,7 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // clusterSnapshot describes a member's cluster for the admin server.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/leaks"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/state"
 )
 

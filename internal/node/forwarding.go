@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster"
-	"github.com/rlserver/rlserver/internal/background"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"

@@ -6,8 +6,8 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/commandstore"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/node/commandstore"
 )
 
 // openGateway sets the node up as a gateway, which owns no slots and forwards requests to the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/commandstore"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/node/commandstore"
 	"github.com/rlserver/rlserver/internal/slotstore"
 	"github.com/rlserver/rlserver/state"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/entrance/access"
 )
 
 // basicAuth checks the callers of an HTTP or gRPC listener against the users of Redis clients. It

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/access"
+	"github.com/rlserver/rlserver/internal/entrance/access"
 )
 
 func TestBasicAuth(t *testing.T) {

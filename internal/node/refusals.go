@@ -4,8 +4,8 @@ import (
 	"net"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/access"
-	"github.com/rlserver/rlserver/internal/activity"
+	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // overRESP is the entrance of Redis clients in a finding. The others are named by their flags.

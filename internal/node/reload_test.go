@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // If reloading the certificate files fails repeatedly with the same error, it is logged only once.

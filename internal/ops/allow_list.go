@@ -1,9 +1,9 @@
 package ops
 
 import (
-	"github.com/rlserver/rlserver/internal/address"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 

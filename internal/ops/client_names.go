@@ -3,7 +3,7 @@ package ops
 import (
 	"net/netip"
 
-	"github.com/rlserver/rlserver/internal/address"
+	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/policy"
 )
 

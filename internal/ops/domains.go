@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 )
 
 // AppliedDomains is the outcome of ApplyDomains.

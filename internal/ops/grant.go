@@ -1,7 +1,7 @@
 package ops
 
 import (
-	"github.com/rlserver/rlserver/internal/display"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 // The most edits that are shown of a change.

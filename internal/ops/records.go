@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/yield"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/backup"
+	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/policy"
 )
 

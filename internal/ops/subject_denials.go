@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/activity"
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/denylog"
-	"github.com/rlserver/rlserver/internal/display"
-	"github.com/rlserver/rlserver/internal/envoyconfig"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/denylog"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
 // findDenials fills q.denials, after find. It does not wait again for the nodes that report lacks.

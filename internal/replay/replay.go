@@ -9,10 +9,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/apikey"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/httprate"
-	"github.com/rlserver/rlserver/internal/replay/accesslog"
+	"github.com/rlserver/rlserver/internal/format/accesslog"
+	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/httprate"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/input"
-	"github.com/rlserver/rlserver/internal/replay/accesslog"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/accesslog"
 	"github.com/rlserver/rlserver/limit"
 )
 

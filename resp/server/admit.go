@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 )
 
 // errMaxClients is the reply to a client that exceeds a connection limit. It must be identical to

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 	"github.com/rlserver/rlserver/resp"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 	"github.com/rlserver/rlserver/resp"
 )
 

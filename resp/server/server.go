@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/accept"
+	"github.com/rlserver/rlserver/internal/base/accept"
 	"github.com/rlserver/rlserver/resp"
 )
 

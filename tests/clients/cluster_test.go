@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // clusterNodes is the size of the smallest cluster that survives the loss of a node.

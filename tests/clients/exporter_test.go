@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // TestExporter scrapes a server through redis_exporter and compares the stable metrics with INFO.

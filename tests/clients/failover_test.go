@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // TestClientsSurviveNodeLoss drains, and later kills, the node through which the cluster clients

@@ -3,7 +3,7 @@ package clients
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // TestRedisBenchmark runs redis-benchmark with common options. An empty stderr shows that its

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // redisTool starts a server and returns the command line that connects the named tool, redis-cli or

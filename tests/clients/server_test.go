@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // startServer starts a server on a free port and returns its address, or its TLS address if flags

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/adminapi"
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/chromium"
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

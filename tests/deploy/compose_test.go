@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // composeServices returns the services of the Compose file, as Compose validates and expands them.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // installation runs the pods of a rendered chart, in place of Kubernetes.

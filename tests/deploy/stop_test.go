@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // dockerGrace is how long docker stop waits by default before it kills.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/chromium"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/faultinject"
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

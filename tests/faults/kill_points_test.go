@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/faultinject"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/harness"
 )

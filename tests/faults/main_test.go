@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rlserver/rlserver/internal/faultinject"
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
 )
 
 func TestMain(m *testing.M) {

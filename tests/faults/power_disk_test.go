@@ -12,8 +12,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/rlserver/rlserver/internal/pagecache"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/pagecache"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // volatileDisk is a FUSE file system in memory that drops unsynced data at a power loss.

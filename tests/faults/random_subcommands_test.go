@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/backup"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/format/backup"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/tests/harness"

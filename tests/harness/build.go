@@ -4,7 +4,7 @@
 // Inside servertest.Simulate, servers and subcommands run in the test's process, with the default
 // timeouts. Otherwise they are processes of cmd/rlserver.
 //
-// Helpers that unit tests or other modules need too are in internal/servertest.
+// Helpers that unit tests or other modules need too are in internal/testing/servertest.
 package harness
 
 import (
@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // root is the root of the repository, relative to a folder below tests/.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // ThreeNodes starts a cluster of three voters. The first node bootstraps it.

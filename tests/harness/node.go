@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/faultinject"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 
 	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/envoy"
-	"github.com/rlserver/rlserver/internal/faultinject"
+	"github.com/rlserver/rlserver/internal/entrance/envoy"
 	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/servertest"
-	"github.com/rlserver/rlserver/internal/servertest/memnet"
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/memnet"
 	"github.com/rlserver/rlserver/snapshot"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/commandstore"
+	"github.com/rlserver/rlserver/internal/node/commandstore"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"

@@ -18,7 +18,7 @@ import (
 	"github.com/rlserver/rlserver"
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/httplimit"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // application starts an HTTP server that fails closed, and returns its address. Its handler of /work

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver"
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const users = `user default on >app-password ~* +@all

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // examplePassword is the password of the user proxy in the configurations of nginx and Caddy.

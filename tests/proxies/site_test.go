@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // proxy describes how to run the configuration in one folder of examples/proxies.

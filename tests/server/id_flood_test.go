@@ -3,7 +3,7 @@ package server_test
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // newRequests returns requests with features that 0.1.0 lacks: ID, END and ALGO

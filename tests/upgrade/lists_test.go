@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func listed(n int) string { return fmt.Sprintf("20.%d.%d.%d", n>>16, n>>8&255, n&255) }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // waitTimeout bounds every wait, so that a test fails instead of hanging.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/internal/attrcost"
+	"github.com/rlserver/rlserver/internal/request/attrcost"
 )
 
 // Ticket holds the reservation of one rule while the handler runs.

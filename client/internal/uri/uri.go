@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/httprate"
-	"github.com/rlserver/rlserver/internal/urlpath"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // ErrTooLong refuses an endpoint of more than httprate.MaxEndpoint bytes.

@@ -1,0 +1,82 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+)
+
+// visitorAddress returns the visitor's address. It reads X-Forwarded-For from the right, and never
+// the entries left of that address, which a visitor can forge. If the address is unreadable, it
+// fails rather than use that of a proxy, which may be exempt. If the proxy reports no address at all,
+// the result is the zero Addr, unless required is set.
+func (q *query) visitorAddress(r *http.Request, required bool) (netip.Addr, error) {
+	list := strings.Join(r.Header[forwardedFor], ",")
+	entry := entryFromRight(list, q.hops)
+	addr, ok := address.Parse(entry)
+	proxies := address.Proxies{Trusted: q.trusted}
+	switch {
+	case !ok && !required && address.IsSocket(entry) && address.IsSocket(entryFromRight(list, 1)):
+		return netip.Addr{}, nil
+	case !ok:
+		return netip.Addr{}, noAddress(forwardedFor, entry)
+	case !proxies.Trusts(addr):
+		return addr, nil
+	case q.addressHeader != "":
+		return headerAddress(r, q.addressHeader)
+	}
+	addr, unreadable := proxies.Client(addr, list)
+	if unreadable != "" {
+		return netip.Addr{}, noAddress(forwardedFor, unreadable)
+	}
+	return addr, nil
+}
+
+// entryFromRight returns entry number hops from the right, or the first if there are fewer.
+func entryFromRight(list string, hops int64) (entry string) {
+	for list != "" && hops > 0 {
+		comma := strings.LastIndexByte(list, ',')
+		if last := strings.TrimSpace(list[comma+1:]); last != "" {
+			entry, hops = last, hops-1
+		}
+		list = list[:max(comma, 0)]
+	}
+	return entry
+}
+
+// headerAddress returns the address in a header that a trusted proxy has set. There is no fallback to
+// X-Forwarded-For, which such a proxy may pass on as the visitor sent it.
+func headerAddress(r *http.Request, name string) (netip.Addr, error) {
+	value, _, err := header(r, name)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	// address.Parse would take the rest of a list for a port or a zone.
+	addr, ok := address.Parse(value)
+	if !ok || strings.Contains(value, ",") {
+		return netip.Addr{}, noAddress(name, value)
+	}
+	return addr, nil
+}
+
+func noAddress(name, value string) error {
+	return invalidf("%s must hold the visitor's IP address, got %s", name, quote(value))
+}
+
+// warnWithoutAddress logs, at most once a minute, that a policy needs the address that a request lacks.
+func (s *Server) warnWithoutAddress(r *http.Request) {
+	view, err := s.cfg.Engine.Policies()
+	if err != nil {
+		return
+	}
+	rule := view.NeedingAddress()
+	if rule == nil {
+		return
+	}
+	if s.addressWarning.Due(now()) {
+		s.cfg.Log.Warn("forward-auth got no visitor's address, so policies that need one do not apply",
+			"policy", rule.Name, "addr", r.RemoteAddr, "hint", "does the proxy listen on a Unix socket?")
+	}
+}

@@ -1,0 +1,37 @@
+// Package httpresult turns a result of the decision engine into what rate limit headers report, so that
+// visitors get the same headers through forward-auth and through Envoy.
+package httpresult
+
+import (
+	"time"
+
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Decision converts a result that arrived now. from is the time from which d.Reset counts.
+func Decision(result *decide.Result, now time.Time) (d httprate.Decision, from time.Time) {
+	d = httprate.Decision{
+		Allowed: result.Allowed > 0, Policy: "default", Remaining: result.Remaining,
+		Wait: time.Duration(result.WaitMS) * time.Millisecond, Reset: time.Duration(result.ResetMS) * time.Millisecond,
+	}
+	if rule := result.Rule; rule != nil {
+		d.Policy, d.Units, d.Window = rule.Name, rule.Limit, time.Duration(rule.Window)
+		d.Lease = rule.Algorithm == limit.Concurrency
+		d.Fixed = rule.Algorithm == limit.FixedWindow && result.Source != decide.SourceFallback
+	}
+	return d, resetStart(result, now)
+}
+
+func resetStart(result *decide.Result, now time.Time) time.Time {
+	rule := result.Rule
+	if rule == nil || rule.Algorithm != limit.FixedWindow || result.Source == decide.SourceFallback {
+		return now
+	}
+	// A penalty can outlast the window, and ends at any time. ResetMS is rounded up at most twice.
+	if result.Allowed == 0 && rule.Penalty > 0 && result.ResetMS <= time.Duration(rule.Penalty).Milliseconds()+2 {
+		return now
+	}
+	return httprate.FixedWindowTime(now, time.Duration(rule.Window))
+}

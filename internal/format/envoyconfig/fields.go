@@ -1,0 +1,192 @@
+package envoyconfig
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
+)
+
+// place is a kind of mapping in a document. Its value is its name in messages.
+type place string
+
+const (
+	inDocument   place = "a document"
+	inDescriptor place = "a descriptor"
+	inRateLimit  place = "rate_limit"
+	inReplaces   place = "an item of replaces"
+)
+
+// words returns the names of the place's fields.
+func (in place) words() []string {
+	switch in {
+	case inDocument:
+		return []string{"domain", "descriptors", "charge", "shadow", "headers", "on_error", "policies"}
+	case inDescriptor:
+		return []string{
+			"key", "value", "descriptors", "rate_limit", "shadow_mode", "quota_mode", "share_threshold",
+			"detailed_metric", "value_to_metric", "metadata",
+		}
+	case inRateLimit:
+		return []string{"unit", "requests_per_unit", "unlimited", "name", "replaces", "unit_multiplier", "algo", "burst"}
+	default:
+		return []string{"name"}
+	}
+}
+
+// placeOf returns the place in which a word is a field, or false for an unknown word.
+func placeOf(word string) (place, bool) {
+	for _, in := range []place{inDescriptor, inRateLimit, inDocument} {
+		if slices.Contains(in.words(), word) {
+			return in, true
+		}
+	}
+	return "", false
+}
+
+// field is one key of a mapping with its value. The zero value is an absent field.
+type field struct {
+	word  string
+	line  int
+	value *yaml.Node
+}
+
+// given reports whether the field is present and not null.
+func (f field) given() bool { return f.value != nil && !yamldoc.IsNull(f.value) }
+
+// readFields returns the fields of a mapping by name. Like envoyproxy/ratelimit, it refuses an
+// unknown word, ignores a word of another place, and takes the last value of a repeated word.
+func (r *report) readFields(mapping *yaml.Node, in place) map[string]field {
+	if !r.isMapping(mapping, string(in)) {
+		return nil
+	}
+	fields, words := make(map[string]field, len(mapping.Content)/2), in.words()
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		f := field{word: pair[0].Value, line: pair[0].Line, value: pair[1]}
+		if !slices.Contains(words, f.word) {
+			r.checkIgnored(f, in)
+			if home, known := placeOf(f.word); known {
+				r.warnf(f.line, "%s is ignored in %s: it is a field of %s", f.word, in, home)
+			}
+			continue
+		}
+		if first, repeated := fields[f.word]; repeated {
+			r.warnf(first.line, "%s is ignored, because line %d gives it again", f.word, f.line)
+		}
+		fields[f.word] = f
+	}
+	return fields
+}
+
+// checkIgnored refuses unknown words in a field that has no effect, and in everything below it.
+func (r *report) checkIgnored(f field, in place) {
+	if r.err != nil || f.word == "metadata" {
+		return
+	}
+	if f.word == "policies" { // so that only readDocument has to set Domain.NamesPolicies
+		r.failf(f.line, "policies must stand beside domain, at the top of a document")
+	}
+	if _, known := placeOf(f.word); !known {
+		hint := ""
+		if near := input.Nearest(f.word, in.words()...); near != "" {
+			hint = "; did you mean " + near + "?"
+		}
+		r.failf(f.line, "%s is not a field of %s; the fields are %s%s", quote(f.word), in, strings.Join(in.words(), ", "), hint)
+	}
+	switch f.word {
+	case "descriptors":
+		in = inDescriptor
+	case "rate_limit":
+		in = inRateLimit
+	case "replaces":
+		in = inReplaces
+	}
+	items := []*yaml.Node{f.value}
+	if f.value.Kind == yaml.SequenceNode {
+		items = f.value.Content
+	}
+	for _, item := range items {
+		if item.Kind != yaml.MappingNode {
+			continue
+		}
+		for pair := range slices.Chunk(item.Content, 2) {
+			r.checkIgnored(field{word: pair[0].Value, line: pair[0].Line, value: pair[1]}, in)
+		}
+	}
+}
+
+// isMapping reports whether value is a mapping, and fails if it is not.
+func (r *report) isMapping(value *yaml.Node, name string) bool {
+	if value.Kind != yaml.MappingNode {
+		r.failf(value.Line, "%s must be a mapping of fields, each written as name: value, got %s", name, describe(value))
+	}
+	return value.Kind == yaml.MappingNode
+}
+
+// The following methods return the zero value if a field is not given, or is invalid.
+
+func (r *report) list(f field) []*yaml.Node {
+	if !f.given() {
+		return nil
+	}
+	if f.value.Kind != yaml.SequenceNode {
+		r.failf(f.line, "%s must be a list, with - before each item, got %s", f.word, describe(f.value))
+		return nil
+	}
+	return f.value.Content
+}
+
+// text returns a value as it is written, so that 007 does not become 7.
+func (r *report) text(f field) string {
+	if !f.given() {
+		return ""
+	}
+	if f.value.Kind != yaml.ScalarNode {
+		r.failf(f.line, "%s must be one value, got %s; quote text that begins with { or [", f.word, describe(f.value))
+	}
+	return f.value.Value
+}
+
+func (r *report) boolean(f field) bool {
+	if !f.given() {
+		return false
+	}
+	value, err := input.Bool(f.value.Value)
+	if err != nil {
+		r.failf(f.line, "%s must be true or false, got %s", f.word, describe(f.value))
+	}
+	return value
+}
+
+var octal = regexp.MustCompile(`^\+?0[0-7]+$`)
+
+func (r *report) number(f field, least, most int64) int64 {
+	if !f.given() {
+		return 0
+	}
+	n, err := input.Int(f.value.Value)
+	if err == nil && n > 7 && f.value.Tag == "!!int" && octal.MatchString(f.value.Value) {
+		// envoyproxy/ratelimit reads YAML 1.1, and a file must keep its limits.
+		n, err = strconv.ParseInt(f.value.Value, 8, 64)
+		r.warnf(f.line, "%s %s means %d, because a leading 0 makes a number octal", f.word, describe(f.value), n)
+	}
+	if err != nil || n < least || n > most {
+		r.failf(f.line, "%s must be a whole number from %d to %d, got %s", f.word, least, most, describe(f.value))
+		return 0
+	}
+	return n
+}
+
+// choice returns the index of a given field's value in names, ignoring case.
+func (r *report) choice(f field, names ...string) int {
+	i := slices.Index(names, strings.ToLower(strings.TrimSpace(f.value.Value)))
+	if i < 0 {
+		r.failf(f.line, "%s must be %s, got %s", f.word, oneOf(names), describe(f.value))
+	}
+	return max(i, 0)
+}

@@ -1,0 +1,61 @@
+package envoyconfig
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+)
+
+// HashPrefix begins the text that stands for a secret value.
+const HashPrefix = "sha256:"
+
+// IsSecret reports whether the values of a key must be shown only as hashes.
+func IsSecret(key string) bool { return input.SecrecyOf(key) >= input.Hashed }
+
+// ShownValue returns value, or its hash if key is secret. The hash leaves out a leading Bearer, so it is
+// the one that a client's record has for this API key.
+func ShownValue(key, value string) string {
+	if !IsSecret(key) {
+		return value
+	}
+	return HashPrefix + httprate.Hash(cmp.Or(httprate.APIKey(value), value))
+}
+
+// WithoutSecrets returns entries, or a copy in which hashes replace the secret values.
+func WithoutSecrets(entries []Entry) []Entry {
+	if !slices.ContainsFunc(entries, func(e Entry) bool { return IsSecret(e.Key) }) {
+		return entries
+	}
+	shown := make([]Entry, len(entries))
+	for i, e := range entries {
+		shown[i] = Entry{Key: e.Key, Value: ShownValue(e.Key, e.Value)}
+	}
+	return shown
+}
+
+// shown returns the value of a node with the given key, for messages and labels. A pattern is no secret.
+func (n *node) shown(key string) string {
+	if n.value == "" || strings.Contains(n.value, "*") {
+		return n.value
+	}
+	return ShownValue(key, n.value)
+}
+
+// Secrets returns, in any order, the values in d whose keys look like those of secrets. A pattern is no secret.
+func (d *Domain) Secrets() []string { return d.root.appendSecrets(nil) }
+
+func (l level) appendSecrets(secrets []string) []string {
+	for key, s := range l {
+		secret := input.IsSecret(key)
+		for value, n := range s.byValue {
+			if secret && value != "" && !strings.Contains(value, "*") {
+				secrets = append(secrets, value)
+			}
+			secrets = n.children.appendSecrets(secrets)
+		}
+	}
+	return secrets
+}

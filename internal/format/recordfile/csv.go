@@ -1,0 +1,171 @@
+package recordfile
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+const (
+	maxHeaderLine = 100     // the last line in which the header is looked for
+	maxHeader     = 1 << 20 // bytes of the header, and of the lines above it
+)
+
+// header is a row that names the column client.
+type header struct {
+	cells     []string
+	separator rune
+	offset    int  // of the row in the file
+	guessed   bool // it names no other known column, so it may be a row of data
+}
+
+func newCSVReader(text io.Reader, separator rune) *csv.Reader {
+	r := csv.NewReader(text)
+	r.Comma = separator
+	r.FieldsPerRecord = -1
+	r.TrimLeadingSpace = separator != '\t' // it would also trim the tabs of empty cells
+	r.ReuseRecord = true
+	return r
+}
+
+// findHeader returns the first row that names client and another column. Without one it returns the
+// widest row that names client, because a title may be "Client" too. A line sep=; needs no special case.
+func (o *Options) findHeader(text []byte) (best header) {
+	offset, lines := 0, 0
+	for line := range bytes.Lines(text) {
+		for _, separator := range ",;\t|" {
+			row := bytes.NewReader(text[offset:min(len(text), offset+maxHeader)])
+			cells, err := newCSVReader(row, separator).Read()
+			known := o.knownColumns(cells)
+			switch {
+			case err != nil || !slices.Contains(known, clientColumn):
+			case len(known) > 1:
+				return header{cells: cells, separator: separator, offset: offset}
+			case len(cells) > len(best.cells):
+				best = header{cells: cells, separator: separator, offset: offset, guessed: true}
+			}
+		}
+		offset += len(line)
+		if lines++; lines == maxHeaderLine || offset > maxHeader {
+			break
+		}
+	}
+	return best
+}
+
+// table is the state of reading the rows below a header.
+type table struct {
+	header
+
+	columns []string // by position; "" if the column is skipped
+	unnamed []bool   // the column has no header, and no value so far
+}
+
+// readCSV reads a file that begins with text, which includes the header.
+func (f *File) readCSV(text []byte, rest io.Reader) error {
+	t := table{header: f.options.findHeader(text)}
+	if chosen := f.options.headers[clientColumn]; t.cells == nil && chosen != "" {
+		return fmt.Errorf("--column client: none of the first %d lines has the header %q", maxHeaderLine, chosen)
+	}
+	if t.cells == nil {
+		return fmt.Errorf("no header in the first %d lines: want a row with the column client, and any of tier, "+
+			"api_key, api_key_hash, anchor and attr.NAME, separated by , ; | or tabs; JSON must begin with {\n"+
+			"If the column has another name, import with --column client=HEADER", maxHeaderLine)
+	}
+	above := input.LineAt(text, t.offset) - 1
+	r := newCSVReader(io.MultiReader(bytes.NewReader(text[t.offset:]), rest), t.separator)
+	_, _ = r.Read() // findHeader has read this row
+	headerLine, _ := r.FieldPos(0)
+	if len(bytes.TrimSpace(text[:t.offset])) > 0 {
+		f.notef("the header is in line %d; the lines above it are skipped", above+headerLine)
+	}
+	if err := f.useHeaders(&t); err != nil {
+		return fmt.Errorf("line %d: %w", above+headerLine, err)
+	}
+	for {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
+			f.problems.Add(above+bad.StartLine, fmt.Errorf(`%w; put the cell in quotes, and write " in it as ""`, bad.Err))
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		line, _ := r.FieldPos(0)
+		if err := f.readCells(&t, cells, above+line); err != nil {
+			f.problems.Add(above+line, err)
+		}
+	}
+}
+
+func (f *File) useHeaders(t *table) error {
+	seen := map[string]int{}
+	for i, header := range t.cells {
+		column := ""
+		if !isBlank(header) {
+			column = f.useHeader(header, fmt.Sprint("column ", i+1))
+		}
+		if attr, ok := strings.CutPrefix(column, attrPrefix); ok {
+			probe := policy.RecordChange{Name: clientColumn, Attrs: map[string]string{attr: ""}}
+			if err := probe.Check(); err != nil {
+				return fmt.Errorf("column %d: %w", i+1, err)
+			}
+		}
+		if first := seen[column]; first > 0 && column != "" {
+			return fmt.Errorf("columns %d and %d are both %s; remove one", first, i+1, input.QuoteLabel(column))
+		}
+		seen[column] = i + 1
+		t.columns = append(t.columns, column)
+		t.unnamed = append(t.unnamed, isBlank(header))
+	}
+	return f.options.checkHeaders(t.cells)
+}
+
+func isBlank(cell string) bool  { return strings.TrimSpace(cell) == "" }
+func hasValue(cell string) bool { return !isBlank(cell) }
+
+// readCells reads one row. Cells that are missing at its end count as absent, not as empty, so that a
+// line that was cut off removes nothing.
+func (f *File) readCells(t *table, cells []string, line int) error {
+	width := min(len(cells), len(t.columns))
+	switch {
+	case !slices.ContainsFunc(cells, hasValue):
+		return nil
+	case len(cells) > 1 && slices.Equal(cells, t.cells): // files that were joined repeat the header
+		return nil
+	case slices.ContainsFunc(cells[width:], hasValue), len(cells) == 1 && len(t.columns) > 1:
+		return fmt.Errorf("want %d cells separated by %q, as in the header, got %d",
+			len(t.columns), t.separator, len(cells))
+	}
+	row := &Change{Line: line}
+	for i, column := range t.columns[:width] {
+		if t.unnamed[i] && hasValue(cells[i]) {
+			t.unnamed[i] = false
+			f.notef("column %d has no header and is skipped", i+1)
+		}
+		if column == "" {
+			continue
+		}
+		text, err := input.CellText(cells[i])
+		if err == nil {
+			err = f.set(row, column, text)
+		}
+		if err != nil {
+			return fmt.Errorf("%s %w", input.Visible(column), err)
+		}
+	}
+	if t.guessed && strings.EqualFold(row.Name, clientColumn) {
+		return errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
+	}
+	return f.add(row)
+}

@@ -1,0 +1,173 @@
+// Package recordfile reads and writes files of client records, in CSV and JSON Lines, and finds the
+// changes that importing a file makes. It hashes API keys as it reads them. Its errors name lines and
+// columns rather than quote cells, because any cell may hold a misplaced key.
+package recordfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// File is the content of a file of records.
+type File struct {
+	Notes []string // what was skipped or guessed
+
+	options  Options
+	rows     rowList // sorted at the end of Read
+	undated  rowList // the rows with an ambiguous anchor, until all dates are known
+	anchors  anchorReader
+	problems Problems
+
+	listLines []int // the lines in which one key looks like several
+}
+
+// Change is what all rows of one client say, or the deletion of a client that has no row.
+type Change struct {
+	policy.RecordChange
+
+	Line    int  // of the client's first row
+	undated bool // Anchor is still the text of the cell
+}
+
+// jsonStart matches the start of an object or a list of objects, but not a title in brackets.
+var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*[{\]])`)
+
+// Read reads a file in either format. It fails if no row can be read; Plan reports the errors of single
+// rows. Even after an error, the File has its Notes.
+func Read(source io.Reader, o Options) (*File, error) {
+	if o.Zone == nil {
+		o.Zone = func() (*time.Location, error) { return time.UTC, nil }
+	}
+	if o.Rules == nil {
+		o.Rules = func() []*policy.Rule { return nil }
+	}
+	f := &File{options: o}
+	f.anchors = anchorReader{given: o.order, zone: sync.OnceValues(o.Zone), known: map[string]string{}}
+	text := &textReader{blocks: input.NewBlocks(source, blockSize)}
+	err := f.readRows(text)
+	if text.err != nil && !errors.Is(text.err, io.EOF) {
+		return &File{}, text.err
+	}
+	if text.otherLine > 0 {
+		note := fmt.Sprintf("line %d is not UTF-8, so the file is read as Windows-1252", text.otherLine)
+		f.Notes = slices.Insert(f.Notes, 0, note)
+	}
+	f.settleDates()
+	if err == nil {
+		err = f.checkAnchors()
+	}
+	f.rows.sort()
+	for first := range f.rows.firsts() {
+		if f.rows.continues(first + 1) {
+			f.client(first) // reports the rows that disagree
+		}
+	}
+	f.noteListsOfKeys()
+	f.noteOddNames()
+	return f, err
+}
+
+func (f *File) readRows(text io.Reader) error {
+	const startSize = 2 * maxHeader
+	start, err := io.ReadAll(io.LimitReader(text, startSize))
+	switch {
+	case err != nil || len(start) < startSize && len(bytes.TrimSpace(start)) == 0:
+		return err
+	case jsonStart.Match(start):
+		return f.readJSON(io.MultiReader(bytes.NewReader(start), text))
+	}
+	return f.readCSV(start, text)
+}
+
+func (f *File) notef(format string, args ...any) {
+	const maxNotes = 200
+	if len(f.Notes) < maxNotes {
+		f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+	}
+}
+
+// noteListsOfKeys notes the keys that look like several, none of which would find its client.
+func (f *File) noteListsOfKeys() {
+	if len(f.listLines) == 0 {
+		return
+	}
+	where := fmt.Sprint("line ", f.listLines[0])
+	if more := len(f.listLines) - 1; more > 0 {
+		where += fmt.Sprintf(" and %d more", more)
+	}
+	f.notef("%s: %s has a comma, a space or another mark of a list, but is read as one key; "+
+		"give each key a row of its own", where, keyColumn)
+}
+
+// noteOddNames notes the names that are valid, but more often a mistake.
+func (f *File) noteOddNames() {
+	var lastName string
+	lastLine := 0
+	for first := range f.rows.firsts() {
+		row := f.rows.head(first)
+		plain := strings.ToLower(strings.TrimSpace(string(row.name)))
+		if row.line > lastLine {
+			lastName, lastLine = plain, row.line
+		}
+		if plain == string(row.name) {
+			continue
+		}
+		if other, found := f.rows.find(plain); found {
+			f.notef("the clients in lines %d and %d differ only in case or spaces, and get two records",
+				row.line, f.rows.head(other).line)
+		}
+	}
+	if lastName == "total" || lastName == "grand total" || lastName == "sum" {
+		f.notef("line %d looks like a total, and is read as a client", lastLine)
+	}
+}
+
+// maxReported is the number of errors that are reported in full.
+const maxReported = 20
+
+// Problems collects the errors of rows.
+type Problems struct {
+	first []problem // sorted by line
+	count int
+}
+
+type problem struct {
+	line int
+	err  error
+}
+
+// Add records an error in a line.
+func (p *Problems) Add(line int, err error) {
+	p.count++
+	p.first = append(p.first, problem{line, err})
+	slices.SortStableFunc(p.first, func(a, b problem) int { return a.line - b.line })
+	p.first = p.first[:min(len(p.first), maxReported)]
+}
+
+// Err returns an error with the first problems and the number of the others, or nil if there is none.
+func (p *Problems) Err() error {
+	var lines []string
+	for _, one := range p.first {
+		lines = append(lines, fmt.Sprintf("line %d: %v", one.line, one.err))
+	}
+	text := strings.Join(lines, "\n")
+	switch {
+	case p.count == 0:
+		return nil
+	case p.count == 1:
+		return errors.New(text)
+	case p.count > maxReported:
+		text += fmt.Sprintf("\nand %d more", p.count-maxReported)
+	}
+	return fmt.Errorf("%d errors:\n%s", p.count, text)
+}

@@ -1,0 +1,132 @@
+package recordfile
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/format/recordjson"
+)
+
+// jsonRows is the state of reading objects, which may also span lines or be in a list. Its methods
+// return only the errors after which reading cannot continue.
+type jsonRows struct {
+	recordjson.Reader
+
+	file    *File
+	columns map[string]string // by field
+
+	text *lineCounter
+	line int // of row
+
+	row     *Change
+	seen    map[string]bool // the columns of row
+	invalid error           // the first error in a value of row
+}
+
+// lineCounter counts the ends of lines that are read.
+type lineCounter struct {
+	io.Reader
+
+	ended int
+}
+
+// Read implements io.Reader. It reads little at a time, because readRow counts the lines that are buffered.
+func (c *lineCounter) Read(b []byte) (int, error) {
+	n, err := c.Reader.Read(b[:min(len(b), 4<<10)])
+	c.ended += bytes.Count(b[:n], []byte("\n"))
+	return n, err
+}
+
+func (f *File) readJSON(text io.Reader) error {
+	r := jsonRows{file: f, columns: map[string]string{}, text: &lineCounter{Reader: text}, seen: map[string]bool{}}
+	r.Reader = recordjson.NewStreamReader(r.text)
+	for r.PeekKind() != 0 || len(bytes.TrimLeft(r.UnreadBuffer(), " \t\n")) > 0 {
+		var err error
+		if r.PeekKind() == '[' {
+			err = r.List(r.readRow)
+		} else {
+			err = r.readRow()
+		}
+		if err != nil {
+			f.problems.Add(r.line, err)
+			break
+		}
+	}
+	if f.rows.len()+f.undated.len() == 0 {
+		f.Notes = nil // the file has another form, in which the names of fields may be keys
+		return nil
+	}
+	return f.options.checkHeaders(slices.Sorted(maps.Keys(r.columns)))
+}
+
+func (r *jsonRows) readRow() error {
+	ahead := bytes.TrimLeft(r.UnreadBuffer(), ", \t\n") // the caller has peeked at the row
+	r.line = 1 + r.text.ended - bytes.Count(ahead, []byte("\n"))
+	r.row, r.invalid = &Change{Line: r.line}, nil
+	clear(r.seen)
+	if err := r.Object(r.readField); err != nil {
+		return err
+	}
+	if r.invalid == nil {
+		r.invalid = r.file.add(r.row)
+	}
+	if r.invalid != nil {
+		r.file.problems.Add(r.line, r.invalid)
+	}
+	return nil
+}
+
+func (r *jsonRows) readField(field string) error {
+	if strings.EqualFold(field, "attr") || strings.EqualFold(field, "attrs") {
+		if r.PeekKind() == 'n' {
+			return r.Skip()
+		}
+		return r.Object(func(name string) error { return r.readCell(attrPrefix + name) })
+	}
+	column, known := r.columns[field]
+	if !known {
+		column = r.file.useHeader(field, "field")
+		r.columns[field] = column
+	}
+	if column == "" {
+		return r.Skip()
+	}
+	return r.readCell(column)
+}
+
+// readCell reads the value of a column. Keys may be a list.
+func (r *jsonRows) readCell(column string) (err error) {
+	if r.seen[column] {
+		return fmt.Errorf("%s is given twice", input.QuoteLabel(column))
+	}
+	r.seen[column] = true
+	if column == keyColumn || column == hashColumn {
+		err = r.Texts(func(text string) error {
+			r.set(column, strings.TrimSpace(text))
+			return nil
+		})
+	} else {
+		read := r.Word
+		if strings.HasPrefix(column, attrPrefix) {
+			read = r.Text // an attribute may be a boolean
+		}
+		var text string
+		text, err = read()
+		r.set(column, text)
+	}
+	if err != nil {
+		return fmt.Errorf("field %s: %w", input.QuoteLabel(column), err)
+	}
+	return nil
+}
+
+func (r *jsonRows) set(column, text string) {
+	if err := r.file.set(r.row, column, text); err != nil && r.invalid == nil {
+		r.invalid = fmt.Errorf("%s %w", input.Visible(column), err)
+	}
+}
