@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/findings"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -46,7 +45,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, now int64) adminapi.
 		})
 		at = at.Add(activity.Step)
 	}
-	status.Findings = findings.Judge(&status, report, snapshot.Slots, &c.Risks)
+	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks)
 	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
 	return status
 }

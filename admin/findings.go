@@ -1,5 +1,4 @@
-// Package findings judges the health of a cluster.
-package findings
+package admin
 
 import (
 	"fmt"
@@ -24,8 +23,8 @@ func (f *findings) add(topic, node, problem, action string) {
 	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action})
 }
 
-// Judge returns the findings, the most serious first. slots is the number of all slots.
-func Judge(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
+// judgeCluster returns the findings, the most serious first. slots is the number of all slots.
+func judgeCluster(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
 	f := findings{}
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
