@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/rangeset"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/listfile"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -37,7 +38,7 @@ Examples:
 
 // blockFlags holds the flags that block and exempt share.
 type blockFlags struct {
-	listOptions
+	listfile.Options
 
 	body       adminapi.BlockRequest
 	from, name string
@@ -45,15 +46,15 @@ type blockFlags struct {
 
 // register adds the flags. what is the thing that the command stores.
 func (f *blockFlags) register(c *call, what string) {
-	f.selected = selection{}
+	f.Selected = listfile.Selection{}
 	c.flags.Func("for", "`time` until the "+what+" ends, such as 15m or 7d; without it, until it is removed",
 		notEmpty(&f.body.For))
 	c.boolFlag(&f.body.Shorten, "shorten", "use --for even if the earlier "+what+" would end later")
 	c.flags.StringVar(&f.from, "from", "", "a `file` with a list, or - for standard input")
 	c.flags.StringVar(&f.name, "name", "", "`name` of the list (default: the file's name without its extension)")
 	c.flags.Func("select", "a `part` of a JSON file: an array such as hooks, or a field such as service=S3,EC2; "+
-		"if repeated, an entry needs one value of each field", f.selected.add)
-	c.boolFlag(&f.allowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
+		"if repeated, an entry needs one value of each field", f.Selected.Add)
+	c.boolFlag(&f.AllowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
 	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")
 }
 
@@ -72,9 +73,9 @@ func block(c *call) action {
 			return c.wrongArguments("one client, address or range, or else --from FILE")
 		case who.Policy != "" && who.Bucket == "":
 			return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
-		case f.allowWide && f.from == "":
+		case f.AllowWide && f.from == "":
 			return errors.New("--allow-wide needs --from FILE; for one range, write --range")
-		case (len(f.selected) > 0 || f.body.DryRun) && f.from == "":
+		case (len(f.Selected) > 0 || f.body.DryRun) && f.from == "":
 			return errors.New("--select and --dry-run need --from FILE")
 		case len(c.words) == 1 && isHuge(about.Range):
 			return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
@@ -85,10 +86,10 @@ func block(c *call) action {
 
 func (f *blockFlags) send(ctx context.Context, c *call, path string, about adminapi.Subject) (err error) {
 	if f.body.Shorten && f.body.For == "" {
-		return fmt.Errorf("--shorten needs --for; to end it at once, use rlserver un%s", f.verb())
+		return fmt.Errorf("--shorten needs --for; to end it at once, use rlserver un%s", f.Verb())
 	}
 	if f.from != "" {
-		if f.body.Addresses, err = c.loadBlocklist(f.from, f.listOptions); err != nil {
+		if f.body.Addresses, err = c.loadBlocklist(f.from, f.Options); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
@@ -102,7 +103,7 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 	query := about.Query()
 	for name, set := range map[string]bool{
 		adminapi.ShortenParameter:   f.body.Shorten,
-		adminapi.AllowWideParameter: f.allowWide,
+		adminapi.AllowWideParameter: f.AllowWide,
 		adminapi.DryRunParameter:    f.body.DryRun,
 	} {
 		if set {
@@ -127,7 +128,7 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 // packed returns the body in the form that takes the server the least time.
 func (f *blockFlags) packed() adminapi.BlockRequest {
 	body := f.body
-	parse := func(text string) (netip.Prefix, bool) { return address.ParseListed(text, !f.exempt) }
+	parse := func(text string) (netip.Prefix, bool) { return address.ParseListed(text, !f.Exempt) }
 	body.Addresses = []string{rangeset.Parse(body.Addresses, parse).Text()}
 	return body
 }

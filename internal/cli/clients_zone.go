@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func commonZone(rules []*policy.Rule) (*time.Location, error) {
 		return nil, fmt.Errorf("an anchor can be converted to only one zone, but the policies with months have ZONE %s",
 			strings.Join(zones, " and "))
 	}
-	return time.LoadLocation(itemAt(zones, 0))
+	return time.LoadLocation(cmp.Or(zones...))
 }
 
 func inZoneOf(rules []*policy.Rule) recordfile.Options {

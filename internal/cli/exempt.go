@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/listfile"
 )
 
 const exemptHelp = `An allow list lifts every limit, quotas included, but no block. It matches a
@@ -17,7 +18,7 @@ Examples:
 `
 
 func exempt(c *call) action {
-	f := blockFlags{listOptions: listOptions{exempt: true}}
+	f := blockFlags{Options: listfile.Options{Exempt: true}}
 	f.register(c, "allow list")
 	return func(ctx context.Context) error {
 		if f.from == "" || len(c.words) > 0 {

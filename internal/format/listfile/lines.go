@@ -1,4 +1,4 @@
-package cli
+package listfile
 
 import (
 	"encoding/json"

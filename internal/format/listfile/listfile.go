@@ -1,13 +1,11 @@
-package cli
+// Package listfile reads blocklists and allow lists in the forms in which they are published: lines, columns and JSON.
+package listfile
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,42 +15,20 @@ import (
 	"github.com/rlserver/rlserver/internal/format/recordfile"
 )
 
-// fileSuffix matches an extension, with what a browser or wget adds to the name of a second download.
-var fileSuffix = regexp.MustCompile(`( ?\(\d+\))?(\.[a-zA-Z]+)?(( ?\(\d+\))?\.gz)?(\.\d)?$`)
-
-var descriptorPath = regexp.MustCompile(`^/(dev|dev/fd|proc/[^/]+/fd)/[^/]+$`)
-
-var notInListName = regexp.MustCompile(`[^\pL\pN_.-]+`)
-
-// listName returns the name of the blocklist for the flags --from and --name, or "" without them.
-func listName(from, name string) (string, error) {
-	switch {
-	case from == "" && name != "":
-		return "", errors.New("--name needs --from FILE")
-	case from == "" || name != "":
-		return name, nil
-	case from == "-" || descriptorPath.MatchString(from): // all piped lists would replace each other
-		return "", errors.New("a list from a pipe needs --name NAME, by which a newer copy replaces it")
-	}
-	base := filepath.Base(from)
-	return notInListName.ReplaceAllString(cmp.Or(fileSuffix.ReplaceAllString(base, ""), base), "-"), nil
-}
-
-// loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
-func (c *call) loadBlocklist(path string, o listOptions) ([]string, error) {
-	name, file, err := readArgumentUpTo(path, c.Stdin, adminapi.MaxListBytes)
+// Read returns the addresses and ranges in a file, which may be packed with gzip. They are sorted and have no
+// duplicates. The warnings and the error begin with name.
+func Read(name string, file input.File, o Options) (all, warnings []string, err error) {
 	if input.IsGzip(file.Raw) {
-		file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes)
+		if file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes); err != nil {
+			return nil, nil, err
+		}
 	}
+	all, warnings, err = readBlocklist(string(file.Text), o)
 	if err != nil {
-		return nil, err
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
-	all, warnings, err := readBlocklist(string(file.Text), o)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	for _, warning := range warnings {
-		printWrapped(c.Stderr, "warning: ", name+": "+warning)
+	for i, warning := range warnings {
+		warnings[i] = name + ": " + warning
 	}
 	var local, wide []string
 	noVisitors := netip.MustParsePrefix("224.0.0.0/3") // multicast and reserved
@@ -61,36 +37,35 @@ func (c *call) loadBlocklist(path string, o listOptions) ([]string, error) {
 		switch first := network.Addr(); {
 		case first.IsPrivate() || first.IsLoopback():
 			local = append(local, text)
-		case address.IsWide(network) && !noVisitors.Contains(first) && !o.allowWide: // 192.0.0.0/24 cut off
+		case address.IsWide(network) && !noVisitors.Contains(first) && !o.AllowWide: // 192.0.0.0/24 cut off
 			wide = append(wide, text)
 		}
 	}
 	risk := "block your own machines"
-	if o.exempt {
+	if o.Exempt {
 		risk = "exempt all visitors behind a proxy that is not trusted"
 	}
-	c.warnOfEntries(name+" has private addresses, so it may "+risk, local)
-	c.warnOfEntries(name+" blocks a large part of all addresses", wide)
-	return all, nil
-}
-
-func (c *call) warnOfEntries(warning string, entries []string) {
-	const named = 4
-	if len(entries) > 0 {
-		printWrapped(c.Stderr, "warning: ", warning+": "+strings.Join(entries[:min(len(entries), named)], ", "))
+	warn := func(warning string, entries []string) {
+		const named = 4
+		if len(entries) > 0 {
+			warnings = append(warnings, warning+": "+strings.Join(entries[:min(len(entries), named)], ", "))
+		}
 	}
+	warn(name+" has private addresses, so it may "+risk, local)
+	warn(name+" blocks a large part of all addresses", wide)
+	return all, warnings, nil
 }
 
-// listOptions says how a blocklist or an allow list is read.
-type listOptions struct {
-	exempt    bool // it is an allow list
-	allowWide bool
-	selected  selection
+// Options says how a blocklist or an allow list is read.
+type Options struct {
+	Exempt    bool // it is an allow list
+	AllowWide bool
+	Selected  Selection
 }
 
-// verb returns the subcommand that loads the list.
-func (o listOptions) verb() string {
-	if o.exempt {
+// Verb returns the subcommand that loads the list.
+func (o Options) Verb() string {
+	if o.Exempt {
 		return "exempt"
 	}
 	return "block"
@@ -98,7 +73,7 @@ func (o listOptions) verb() string {
 
 // blocklistReader is the state of reading a list.
 type blocklistReader struct {
-	listOptions
+	Options
 
 	networks map[netip.Prefix]bool // true for what is written as a single address
 	problems recordfile.Problems
@@ -108,12 +83,12 @@ type blocklistReader struct {
 }
 
 // readBlocklist returns the entries of a decoded file, sorted and without duplicates.
-func readBlocklist(text string, o listOptions) (entries, warnings []string, err error) {
-	r := blocklistReader{listOptions: o, networks: map[netip.Prefix]bool{}}
+func readBlocklist(text string, o Options) (entries, warnings []string, err error) {
+	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}}
 	switch {
 	case isJSONDocument(text):
 		err = r.readJSON(text)
-	case len(o.selected) > 0:
+	case len(o.Selected) > 0:
 		err = errors.New("--select needs a JSON document with arrays of ranges, and this is none")
 	default:
 		r.readLines(text)
@@ -123,7 +98,7 @@ func readBlocklist(text string, o listOptions) (entries, warnings []string, err 
 	case err != nil:
 		return nil, nil, err
 	case len(r.networks) == 0: // as after a failed download, which must not lift the block
-		return nil, nil, fmt.Errorf("it has no address; to remove a list, use rlserver un%s --list NAME", o.verb())
+		return nil, nil, fmt.Errorf("it has no address; to remove a list, use rlserver un%s --list NAME", o.Verb())
 	case r.tooLong():
 		return nil, nil, fmt.Errorf("it has more than the %d addresses and CIDR ranges that a list may have; "+
 			"split the file", adminapi.MaxBlockList)
@@ -160,9 +135,9 @@ func (r *blocklistReader) addEntry(text, where string) error {
 	}
 	switch cutOff := address.CheckCutOff(text); {
 	case networks[0].Bits() == 0:
-		return fmt.Errorf("%s would %s every address", input.Visible(text), r.verb())
-	case r.allowWide:
-	case (dashed || r.exempt) && slices.ContainsFunc(networks, address.IsWide):
+		return fmt.Errorf("%s would %s every address", input.Visible(text), r.Verb())
+	case r.AllowWide:
+	case (dashed || r.Exempt) && slices.ContainsFunc(networks, address.IsWide):
 		return fmt.Errorf("%s is a large part of all addresses; if you mean that, add --allow-wide", input.Visible(text))
 	case cutOff != nil:
 		return fmt.Errorf("%w; if you mean that, add --allow-wide", cutOff)

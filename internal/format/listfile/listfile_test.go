@@ -1,4 +1,4 @@
-package cli
+package listfile
 
 import (
 	"fmt"
@@ -6,20 +6,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 // load reads a blocklist from standard input, and returns its addresses or the error as text.
-func load(text string) (got, stderr string) { return loadWith(text, listOptions{}) }
+func load(text string) (got, stderr string) { return loadWith(text, Options{}) }
 
-func loadWith(text string, o listOptions) (got, stderr string) {
-	var warnings strings.Builder
-	c := call{Process: Process{Stdin: strings.NewReader(text), Stderr: &warnings}}
-	all, err := c.loadBlocklist("-", o)
-	if err != nil {
-		return err.Error(), warnings.String()
+func loadWith(text string, o Options) (got, stderr string) {
+	const name = "standard input"
+	file, err := input.ReadUpTo(strings.NewReader(text), name, adminapi.MaxListBytes)
+	if err != nil && !input.IsGzip(file.Raw) {
+		return err.Error(), ""
 	}
-	return strings.Join(all, " "), warnings.String()
+	all, warnings, err := Read(name, file, o)
+	if err != nil {
+		return err.Error(), ""
+	}
+	return strings.Join(all, " "), strings.Join(warnings, "\n")
 }
 
 // blocklists returns files that all mean the same, by their origin.
@@ -97,26 +101,13 @@ func TestBlocklistErrors(t *testing.T) {
 	}
 }
 
-func TestListName(t *testing.T) {
-	for from, want := range map[string]string{
-		"lists/drop.txt": "drop", "drop (1).txt": "drop", "drop.txt.1": "drop", "drop": "drop", "drop_v6.json": "drop_v6",
-		"blocklist.de.ipset": "blocklist.de", "my list.csv": "my-list", "3.txt": "3",
-		".netset": ".netset", "-": "", "/dev/fd/63": "", "/dev/stdin": "", "/proc/self/fd/11": "",
-		"/dev/shm/drop.txt": "drop", "drop.txt.gz": "drop", "drop.gz": "drop", "drop.txt (1).gz": "drop",
-	} {
-		if got, err := listName(from, ""); got != want || (err != nil) != (want == "") {
-			t.Errorf("%s: got %q, %v", from, got, err)
-		}
-	}
-}
-
 // An accepted list has only valid ranges, and means the same when it is written out.
 func FuzzBlocklist(f *testing.F) {
 	for _, text := range blocklists() {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		networks, _, err := readBlocklist(text, listOptions{})
+		networks, _, err := readBlocklist(text, Options{})
 		if err != nil {
 			return
 		}
@@ -124,7 +115,7 @@ func FuzzBlocklist(f *testing.F) {
 		for _, network := range networks {
 			fmt.Fprintln(&written, network)
 		}
-		again, _, err := readBlocklist(written.String(), listOptions{})
+		again, _, err := readBlocklist(written.String(), Options{})
 		same := func(a, b string) bool { return a == b && !strings.HasSuffix(a, "/0") }
 		if !slices.EqualFunc(networks, again, same) {
 			t.Errorf("%q is read as %v, and then as %v, %v", text, networks, again, err)

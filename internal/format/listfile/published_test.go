@@ -1,4 +1,4 @@
-package cli
+package listfile
 
 import (
 	"compress/gzip"
@@ -53,9 +53,9 @@ func TestSelectedParts(t *testing.T) {
 		{text: "192.0.2.7", parts: "hooks", refusal: "--select needs a JSON document"},
 		{text: "192.0.0.0/2", refusal: "line 1: 192.0.0.0/2 is a large part"},
 	} {
-		o := listOptions{exempt: true, selected: selection{}}
+		o := Options{Exempt: true, Selected: Selection{}}
 		for part := range strings.FieldsSeq(test.parts) {
-			if err := o.selected.add(part); err != nil {
+			if err := o.Selected.Add(part); err != nil {
 				t.Fatal(err)
 			}
 		}

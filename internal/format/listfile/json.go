@@ -1,4 +1,4 @@
-package cli
+package listfile
 
 import (
 	"errors"
@@ -19,11 +19,11 @@ import (
 // address or range within an array. Its labels, by which it is selected, are the name of that array and the
 // other strings of the objects around it.
 
-// selection has the wanted values by field. The field "" is the name of an array.
-type selection map[string][]string
+// Selection has the wanted values by field. The field "" is the name of an array.
+type Selection map[string][]string
 
-// add reads a value of --select.
-func (s selection) add(text string) error {
+// Add reads a value of --select.
+func (s Selection) Add(text string) error {
 	field, list, found := strings.Cut(text, "=")
 	if !found {
 		field, list = "", text
@@ -37,7 +37,7 @@ func (s selection) add(text string) error {
 	return nil
 }
 
-func (s selection) matches(labels *jsonLabels) bool {
+func (s Selection) matches(labels *jsonLabels) bool {
 	for field, values := range s {
 		if !containsFold(values, labels.get(field)) {
 			return false
@@ -53,7 +53,7 @@ func containsFold(texts []string, text string) bool {
 // jsonLabels belongs to an array, or to an object within one.
 type jsonLabels struct {
 	outer  *jsonLabels
-	values map[string]string // by field, as in selection
+	values map[string]string // by field, as in Selection
 	pieces int               // the fields with an address or a prefix length
 }
 
@@ -183,23 +183,23 @@ func (j *jsonList) addString(s jsonString) {
 func (r *blocklistReader) selectEntries(entries []jsonString) ([]jsonString, error) {
 	parts := partsOf(entries)
 	several := slices.ContainsFunc(slices.Collect(maps.Values(parts)), func(v []string) bool { return len(v) > 1 })
-	if r.exempt && several && len(r.selected) == 0 && !r.allowWide {
+	if r.Exempt && several && len(r.Selected) == 0 && !r.AllowWide {
 		return nil, fmt.Errorf("anyone may be able to rent some of a provider's addresses, so choose a part, "+
 			"or all with --allow-wide:%s", parts.describe())
 	}
-	chosen := slices.DeleteFunc(slices.Clone(entries), func(e jsonString) bool { return !r.selected.matches(e.labels) })
-	if lacked := parts.lacks(r.selected); lacked != "" && len(entries) > 0 {
+	chosen := slices.DeleteFunc(slices.Clone(entries), func(e jsonString) bool { return !r.Selected.matches(e.labels) })
+	if lacked := parts.lacks(r.Selected); lacked != "" && len(entries) > 0 {
 		return nil, fmt.Errorf("it has no part %s; it has:%s", lacked, parts.describe())
 	}
-	if lacked := partsOf(chosen).lacks(r.selected); lacked != "" && len(entries) > 0 {
+	if lacked := partsOf(chosen).lacks(r.Selected); lacked != "" && len(entries) > 0 {
 		return nil, fmt.Errorf("no address of %s matches the other --select; it has:%s", lacked, parts.describe())
 	}
 	return chosen, nil
 }
 
 // partsOf returns the sorted labels of entries.
-func partsOf(entries []jsonString) selection {
-	parts := selection{}
+func partsOf(entries []jsonString) Selection {
+	parts := Selection{}
 	seen := map[*jsonLabels]bool{}
 	for _, e := range entries {
 		for l := e.labels; l != nil && !seen[l]; l = l.outer {
@@ -219,7 +219,7 @@ func partsOf(entries []jsonString) selection {
 }
 
 // lacks returns the first part of wanted that is not in s, or "".
-func (s selection) lacks(wanted selection) string {
+func (s Selection) lacks(wanted Selection) string {
 	for _, field := range slices.Sorted(maps.Keys(wanted)) {
 		for _, value := range wanted[field] {
 			if !containsFold(s[field], value) {
@@ -231,7 +231,7 @@ func (s selection) lacks(wanted selection) string {
 }
 
 // describe returns a line for each field, after a line break.
-func (s selection) describe() string {
+func (s Selection) describe() string {
 	const mostFields, mostValues = 10, 60
 	if len(s) == 0 {
 		return " no parts"
