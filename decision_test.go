@@ -4,13 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +17,7 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/transports"
 )
 
 const testPolicies = `
@@ -154,12 +151,12 @@ func TestTransportsAgree(t *testing.T) {
 				usage, _ := s.Usage(t.Context(), Request{Client: "go:acme"})
 				return len(usage) == 1 && usage[0].Granted == 5
 			})
-			module := serveRedcon(t, s.Handler(AccessDecide, nil))
+			module := transports.ServeRedcon(t, s.Handler(AccessDecide, nil))
 			for _, c := range cases {
 				replies := map[string]string{
-					"JSON":     postAsJSON(t, s.HTTPAddr(), fmt.Sprintf(c.command, "json")),
-					"listener": askRESP(t, s.Addr(), fmt.Sprintf(c.command, "listener")),
-					"redcon":   askRESP(t, module, fmt.Sprintf(c.command, "redcon")),
+					"JSON":     transports.JSON(t, s.HTTPAddr(), fmt.Sprintf(c.command, "json")),
+					"listener": transports.RESP(t, s.Addr(), fmt.Sprintf(c.command, "listener")),
+					"redcon":   transports.RESP(t, module, fmt.Sprintf(c.command, "redcon")),
 				}
 				if c.call != nil {
 					replies["Go"] = asReply(c.call(s, "go"))
@@ -178,7 +175,7 @@ func TestTransportsAgree(t *testing.T) {
 	})
 }
 
-// asReply formats a result like the start of redisCLI's output.
+// asReply formats a result like the start of transports.RedisCLI's output.
 func asReply(d Decision, err error) string {
 	if errors.Is(err, ErrInvalid) {
 		return "ERR " + err.Error()
@@ -195,42 +192,6 @@ func asReply(d Decision, err error) string {
 		reply += " " + d.Policy.Name
 	}
 	return reply
-}
-
-func TestGrantedUnits(t *testing.T) {
-	s := startServer(t, Options{})
-	for _, c := range []struct {
-		options []Option
-		want    int64
-	}{
-		{[]Option{Cost(6)}, 6},
-		{[]Option{Cost(6)}, 0},
-		{[]Option{Cost(6), AtMost()}, 4},
-	} {
-		if d, err := s.Allow(t.Context(), "k", tenPerYear, c.options...); err != nil || d.Granted != c.want || d.Allowed != (c.want > 0) {
-			t.Errorf("got %+v, %v; want %d units", d, err, c.want)
-		}
-	}
-}
-
-func TestLocalDecisionsDoNotAllocate(t *testing.T) {
-	s, ctx := startServer(t, Options{}), t.Context()
-	_, err := s.SetPolicy(ctx, policy.Policy{Name: "p", Limit: 1e9, Window: int64(year)})
-	noError(t, err)
-	request := Request{Client: "alice", Endpoint: "GET /", Attrs: map[string]string{"region": "eu"}}
-	request.Address = "192.0.2.7"
-	allocations := testing.AllocsPerRun(10_000, func() {
-		allowed, _ := s.Allow(ctx, "k", Limit{Units: 1e9, Window: year}, Cost(2))
-		checked, _ := s.Check(ctx, request)
-		if !allowed.Allowed || checked.Policy == nil {
-			t.Fatal("a decision failed")
-		}
-	})
-	// Tolerate allocations under the race detector, which makes sync.Pool drop values.
-	info, _ := debug.ReadBuildInfo()
-	if allocations != 0 && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		t.Errorf("%v allocations", allocations)
-	}
 }
 
 type anyKey struct{}
@@ -262,80 +223,6 @@ func forwardAuth(t *testing.T, addr, path string) string {
 	var problem struct{ Detail string }
 	_ = json.NewDecoder(response.Body).Decode(&problem) // an allowed request has no body
 	return fmt.Sprint(response.StatusCode, " ", problem.Detail)
-}
-
-// postAsJSON sends a RESP command to the JSON API, and formats the reply like the start of
-// redisCLI's output.
-func postAsJSON(t *testing.T, addr, command string) string {
-	t.Helper()
-	path, body := asJSON(t, command)
-	response, err := servertest.HTTPClient(t).Post("http://"+addr+path, "application/json", strings.NewReader(body))
-	noError(t, err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	noError(t, err)
-	var reply struct {
-		Detail, Policy            string
-		Granted, Limit, Remaining int64
-		WaitMS                    int64 `json:"wait_ms"`
-		ResetMS                   int64 `json:"reset_ms"`
-		Refunded                  *int64
-		Usage                     json.RawMessage
-	}
-	noError(t, json.Unmarshal(text, &reply))
-	switch {
-	case response.StatusCode == http.StatusBadRequest:
-		return "ERR " + reply.Detail
-	case response.StatusCode != http.StatusOK:
-		return fmt.Sprint(response.StatusCode, " ", reply.Detail)
-	case reply.Usage != nil:
-		return strings.Join(regexp.MustCompile(`\w+`).FindAllString(string(reply.Usage), -1), " ")
-	case reply.Refunded != nil:
-		return fmt.Sprint(*reply.Refunded, reply.Remaining)
-	}
-	return fmt.Sprintln(min(reply.Granted, 1), reply.Limit, reply.Remaining, reply.WaitMS, reply.ResetMS, reply.Policy)
-}
-
-// asJSON returns the path and the body of the request that means the same as a RESP command.
-func asJSON(t *testing.T, command string) (path, body string) {
-	t.Helper()
-	words := regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(command, -1)
-	next := func() (word string) {
-		word, words = strings.Trim(words[0], `"`), words[1:]
-		return word
-	}
-	name := strings.ToLower(strings.TrimPrefix(next(), "RL."))
-	fields, attrs := map[string]any{}, map[string]string{}
-	switch name {
-	case "allow":
-		fields["key"], fields["limit"], fields["window"] = next(), json.Number(next()), next()
-	case "check", "usage":
-		fields["client"] = next()
-	case "refund":
-		fields["key"], fields["units"] = next(), json.Number(next())
-	}
-	for len(words) > 0 {
-		switch option := strings.ToLower(next()); option {
-		case "algo", "id", "tier", "endpoint", "uri", "address", "policy":
-			fields[option] = next()
-		case "apikey":
-			fields["api_key"] = next()
-		case "cost":
-			fields[option] = json.Number(next())
-		case "peek", "end":
-			fields[option] = true
-		case "atmost":
-			fields["at_most"] = true
-		case "attr":
-			name := next()
-			attrs[name], fields["attrs"] = next(), attrs
-		default:
-			fields["burst"] = json.Number(option)
-		}
-	}
-	text, err := json.Marshal(fields)
-	noError(t, err)
-	return "/v1/" + name, string(text)
 }
 
 // inJSONWords returns the start of a RESP error with the names that the JSON API uses.

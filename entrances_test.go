@@ -16,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/transports"
 )
 
 // operation is one row of TestEntrancesAgree. Each entrance that has it must give the wanted outcome.
@@ -242,12 +243,12 @@ func TestDelAndFlushAreInTheHistory(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		follower := startEntrances(t).follower
 		for i, key := range []string{"a", "b", "c", "d"} {
-			askRESP(t, follower.Addr(), fmt.Sprintf("RL.ALLOW %s 9 30d COST %d", key, i+1))
+			transports.RESP(t, follower.Addr(), fmt.Sprintf("RL.ALLOW %s 9 30d COST %d", key, i+1))
 		}
-		if got := askRESP(t, follower.Addr(), "DEL a b unused"); got != "2" {
+		if got := transports.RESP(t, follower.Addr(), "DEL a b unused"); got != "2" {
 			t.Errorf("DEL: got %s, want 2", got)
 		}
-		askRESP(t, follower.Addr(), "FLUSHALL")
+		transports.RESP(t, follower.Addr(), "FLUSHALL")
 		_, listed := servertest.HTTPGet(t, "http://"+follower.AdminAddr()+"/v1/history", "", "")
 		for _, want := range []string{"bucket a  units erased: 1", "bucket b  units erased: 2", "(all keys of a node: 1)"} {
 			if !strings.Contains(listed, want) {
@@ -291,9 +292,9 @@ func startEntrances(t *testing.T) *entrances {
 		Flags:  append(memberFlags(t, "b", "--join="+e.leader.BusAddr()), "--acl-file="+acl),
 		Logger: slog.New(slog.NewTextHandler(e, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
-	e.handler = serveRedcon(t, e.follower.Handler(AccessAdmin, nil))
+	e.handler = transports.ServeRedcon(t, e.follower.Handler(AccessAdmin, nil))
 	servertest.Eventually(t, "the follower owns half of the slots", func() bool {
-		return strings.Contains(askRESP(t, e.follower.Addr(), "RL.CLUSTER.STATUS"), "slots_owned 8192")
+		return strings.Contains(transports.RESP(t, e.follower.Addr(), "RL.CLUSTER.STATUS"), "slots_owned 8192")
 	})
 	return e
 }
@@ -302,12 +303,12 @@ func (e *entrances) prepare(t *testing.T, op *operation) {
 	t.Helper()
 	noError(t, e.leader.ApplyPolicies(t.Context(), strings.NewReader("policies: []")))
 	for _, command := range append([]string{"RL.CLIENT.DEL c"}, op.charge...) {
-		askRESP(t, e.leader.Addr(), command)
+		transports.RESP(t, e.leader.Addr(), command)
 	}
 	seen, err := ops.Wait(t.Context(), e.follower.node.Ops().Policies.Latest)
 	noError(t, err)
 	if op.write != "" {
-		_, err := strconv.Atoi(askRESP(t, e.leader.Addr(), op.write))
+		_, err := strconv.Atoi(transports.RESP(t, e.leader.Addr(), op.write))
 		noError(t, err)
 		e.lagged = e.lagged || e.follower.node.Ops().View() == seen
 	}
@@ -323,11 +324,11 @@ func (e *entrances) run(t *testing.T, entrance string, op *operation) (refused b
 		err := op.embedded(t.Context(), e.follower)
 		return err != nil, fmt.Sprint(err)
 	case entrance == "embedded":
-		reply = askRESP(t, e.handler, op.resp)
+		reply = transports.RESP(t, e.handler, op.resp)
 	case op.user != "":
-		reply = askRESP(t, e.follower.Addr(), "CLIENT REPLY SKIP\r\nAUTH "+op.user+" x\r\n"+op.resp)
+		reply = transports.RESP(t, e.follower.Addr(), "CLIENT REPLY SKIP\r\nAUTH "+op.user+" x\r\n"+op.resp)
 	default:
-		reply = askRESP(t, e.follower.Addr(), op.resp)
+		reply = transports.RESP(t, e.follower.Addr(), op.resp)
 	}
 	return regexp.MustCompile(`^[A-Z]+ `).MatchString(reply), reply
 }
@@ -365,6 +366,6 @@ func (e *entrances) expect(t *testing.T, op *operation, refused bool, reply stri
 	audit := regexp.MustCompile(`"a change [\w ]*(made|failed)[\w ]*"( action=.*) user=` + cmp.Or(op.user, "default") + ` addr=\S+`)
 	match("log", audit.ReplaceAllString(strings.Join(e.takeLog(), "\n"), "$1$2"), "^"+strings.Join(want.log, "\n")+"$")
 	if command, state, ok := strings.Cut(want.state, " => "); ok {
-		match(command, askRESP(t, e.leader.Addr(), command), state)
+		match(command, transports.RESP(t, e.leader.Addr(), command), state)
 	}
 }

@@ -1,4 +1,4 @@
-// Package leaks finds the goroutines and file descriptors that a test leaves behind.
+// Package leaks finds the goroutines, file descriptors and files that a test leaves behind.
 package leaks
 
 import (
@@ -44,4 +44,17 @@ func OpenDescriptors() map[string]string {
 		}
 	}
 	return open
+}
+
+// CheckFiles fails the test if it leaves a file in the temporary or the working directory.
+func CheckFiles(t *testing.T) {
+	t.Helper()
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	t.Chdir(dir)
+	t.Cleanup(func() {
+		if left, err := os.ReadDir(dir); len(left) > 0 || err != nil {
+			t.Errorf("files are left: %v, %v", left, err)
+		}
+	})
 }

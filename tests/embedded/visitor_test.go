@@ -1,10 +1,13 @@
-package rlserver
+package embedded_test
 
 import (
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver"
+	"github.com/rlserver/rlserver/tests/transports"
 )
 
 // TestVisitorsAgreeWithForwardAuth checks that URI and ADDRESS select the same policies and buckets
@@ -28,15 +31,21 @@ policies:
 	command := func(address, uri string) string {
 		return fmt.Sprintf("RL.CHECK %s ADDRESS %[1]s URI %q", address, uri)
 	}
-	for name, ask := range map[string]func(s *Server, address, uri string) string{
-		"RESP": func(s *Server, address, uri string) string { return redisCLI(t, s.Addr(), command(address, uri)) },
-		"JSON": func(s *Server, address, uri string) string { return postAsJSON(t, s.HTTPAddr(), command(address, uri)) },
-		"Go": func(s *Server, address, uri string) string {
-			return asReply(s.Check(t.Context(), Request{Client: address, Address: address, URI: uri}))
+	for name, ask := range map[string]func(s *rlserver.Server, address, uri string) string{
+		"RESP": func(s *rlserver.Server, address, uri string) string {
+			return transports.RedisCLI(t, s.Addr(), command(address, uri))
 		},
-		"forward-auth": func(s *Server, address, uri string) string { return askAsProxy(t, s, address, uri) },
+		"JSON": func(s *rlserver.Server, address, uri string) string {
+			return transports.JSON(t, s.HTTPAddr(), command(address, uri))
+		},
+		"Go": func(s *rlserver.Server, address, uri string) string {
+			d, err := s.Check(t.Context(), rlserver.Request{Client: address, Address: address, URI: uri})
+			noError(t, err)
+			return fmt.Sprint(d.Granted, " ", d.Remaining, " ", d.Policy.Name)
+		},
+		"forward-auth": func(s *rlserver.Server, address, uri string) string { return askAsProxy(t, s, address, uri) },
 	} {
-		s := startServer(t, Options{Addr: anyPort, HTTPAddr: anyPort})
+		s := startServer(t, rlserver.Options{Addr: anyPort, HTTPAddr: anyPort})
 		noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(policies)))
 		for _, c := range []struct{ address, uri, want string }{
 			{"198.51.100.7", "POST /login", "1 0 office"},
@@ -65,7 +74,7 @@ policies:
 }
 
 // askAsProxy asks forward-auth, and returns "allowed remaining policy", with "-" for no policy.
-func askAsProxy(t *testing.T, s *Server, address, uri string) string {
+func askAsProxy(t *testing.T, s *rlserver.Server, address, uri string) string {
 	t.Helper()
 	r, err := http.NewRequest(http.MethodGet, "http://"+s.HTTPAddr()+"/v1/forward-auth?client=address", nil)
 	noError(t, err)

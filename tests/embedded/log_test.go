@@ -1,4 +1,4 @@
-package rlserver
+package embedded_test
 
 import (
 	"bytes"
@@ -7,14 +7,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver"
+
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/transports"
 )
 
 func TestLoggerLimitsRepeats(t *testing.T) {
 	var log bytes.Buffer
-	s := startServer(t, Options{Addr: anyPort, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	redisCLI(t, s.Addr(), strings.Repeat("AUTH nobody wrong\n", 25))
+	s := startServer(t, rlserver.Options{Addr: anyPort, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	transports.RedisCLI(t, s.Addr(), strings.Repeat("AUTH nobody wrong\n", 25))
 	noError(t, s.Close())
 	for text, want := range map[string]int{
 		`msg="authentication failed"`: 10,
@@ -29,14 +32,14 @@ func TestLoggerLimitsRepeats(t *testing.T) {
 func TestSecretAttributes(t *testing.T) {
 	const secret = "s3cr3t"
 	var log bytes.Buffer
-	s := startServer(t, Options{Addr: anyPort, AdminAddr: anyPort, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s := startServer(t, rlserver.Options{Addr: anyPort, AdminAddr: anyPort, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	warning := func(name string) string { return "the attribute " + name + " looks like a secret" }
 
 	_, err := s.SetRecord(t.Context(), policy.RecordChange{Name: "a", Attrs: map[string]string{"X_API_KEY": secret}})
 	noError(t, err)
 	url, body := "http://"+s.AdminAddr()+"/v1/clients/b", `{"attr": {"Authorization": "`+secret+`"}}`
 	servertest.ExpectPut(t, url, body, http.StatusCreated, warning("Authorization"))
-	replies := redisCLI(t, s.Addr(), strings.ReplaceAll(`CONFIG SET slowlog-log-slower-than 0
+	replies := transports.RedisCLI(t, s.Addr(), strings.ReplaceAll(`CONFIG SET slowlog-log-slower-than 0
 		RL.CLIENT.SET c ATTR x-api-key SECRET ATTR region eu ATTR cookie ""
 		RL.CLIENT.SET c ATTR authorization "SECRET\n"
 		RL.POLICY.SET p LIMIT 1 WINDOW 1s ATTR authorization "SECRET\n"

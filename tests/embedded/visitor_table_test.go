@@ -1,4 +1,4 @@
-package rlserver
+package embedded_test
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/rlserver/rlserver"
+
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/httplimit"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
@@ -18,12 +20,12 @@ import (
 )
 
 // entrance returns the status that a visitor gets, or 0 if it cannot carry the request.
-type entrance func(t *testing.T, s *Server, v *servertest.Visit) int
+type entrance func(t *testing.T, s *rlserver.Server, v *servertest.Visit) int
 
 // TestVisitorTable runs client/testdata/visitors.json through the entrances that need no other program.
 func TestVisitorTable(t *testing.T) {
-	table := servertest.ReadVisitors(t, ".")
-	s := startServer(t, Options{Addr: anyPort, HTTPAddr: anyPort})
+	table := servertest.ReadVisitors(t, "../..")
+	s := startServer(t, rlserver.Options{Addr: anyPort, HTTPAddr: anyPort})
 	noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(table.PolicyFile)))
 	table.Prepare(t, s.Addr())
 	limiter, err := client.New(client.Options{Addrs: []string{s.Addr()}, Timeout: servertest.Timeout})
@@ -56,10 +58,10 @@ func TestVisitorTable(t *testing.T) {
 // Forward-auth hashes only the values that RL.CHECK refuses, whatever --max-key is.
 func TestLongValuesFollowMaxKey(t *testing.T) {
 	for _, maxKey := range []int{100, 1000} {
-		s := startServer(t, Options{HTTPAddr: anyPort, Flags: []string{fmt.Sprint("--max-key=", maxKey)}})
+		s := startServer(t, rlserver.Options{HTTPAddr: anyPort, Flags: []string{fmt.Sprint("--max-key=", maxKey)}})
 		noError(t, s.ApplyPolicies(t.Context(), strings.NewReader("policies: [{name: org, per: org, limit: 1, window: 1h}]")))
 		longest := strings.Repeat("o", maxKey)
-		_, err := s.Check(t.Context(), Request{Client: "c", Attrs: map[string]string{"org": longest}})
+		_, err := s.Check(t.Context(), rlserver.Request{Client: "c", Attrs: map[string]string{"org": longest}})
 		noError(t, err)
 		for org, want := range map[string]int{longest: http.StatusTooManyRequests, longest + "o": http.StatusOK} {
 			v := servertest.Visit{Method: "GET", Target: "/", Client: "c", Attrs: map[string]string{"org": org}}
@@ -82,7 +84,7 @@ func statusOf(allowed, invalid bool) int {
 	return http.StatusTooManyRequests
 }
 
-func visitRESP(t *testing.T, s *Server, v *servertest.Visit) int {
+func visitRESP(t *testing.T, s *rlserver.Server, v *servertest.Visit) int {
 	t.Helper()
 	args := []string{"RL.CHECK", v.Client, "URI", v.Method + " " + v.Target, "TIER", v.Tier, "APIKEY", apiKeyOf(v)}
 	for name, value := range v.Attrs {
@@ -92,7 +94,7 @@ func visitRESP(t *testing.T, s *Server, v *servertest.Visit) int {
 	return statusOf(reply != ":0", strings.HasPrefix(reply, "-ERR URI") || strings.HasPrefix(reply, "-ERR APIKEY "))
 }
 
-func visitJSON(t *testing.T, s *Server, v *servertest.Visit) int {
+func visitJSON(t *testing.T, s *rlserver.Server, v *servertest.Visit) int {
 	t.Helper()
 	if !utf8.ValidString(apiKeyOf(v)) {
 		return 0
@@ -112,11 +114,11 @@ func visitJSON(t *testing.T, s *Server, v *servertest.Visit) int {
 	return statusOf(reply.Granted > 0, false)
 }
 
-func visitEmbedded(t *testing.T, s *Server, v *servertest.Visit) int {
+func visitEmbedded(t *testing.T, s *rlserver.Server, v *servertest.Visit) int {
 	t.Helper()
-	request := Request{Client: v.Client, URI: v.Method + " " + v.Target, Tier: v.Tier, APIKey: apiKeyOf(v), Attrs: v.Attrs}
+	request := rlserver.Request{Client: v.Client, URI: v.Method + " " + v.Target, Tier: v.Tier, APIKey: apiKeyOf(v), Attrs: v.Attrs}
 	r, err := s.ReserveCheck(t.Context(), request, 1)
-	if errors.Is(err, ErrInvalid) {
+	if errors.Is(err, rlserver.ErrInvalid) {
 		return http.StatusBadRequest
 	}
 	noError(t, err)
@@ -124,7 +126,7 @@ func visitEmbedded(t *testing.T, s *Server, v *servertest.Visit) int {
 	return statusOf(r.Allowed, false)
 }
 
-func visitForwardAuth(t *testing.T, s *Server, v *servertest.Visit) int {
+func visitForwardAuth(t *testing.T, s *rlserver.Server, v *servertest.Visit) int {
 	t.Helper()
 	query := "client=text:" + v.Client + "&api_key=header:Key&tier=header:Tier&attr.org=header:Org"
 	r, err := http.NewRequest(http.MethodGet, "http://"+s.HTTPAddr()+"/v1/forward-auth?"+query, nil)
@@ -140,7 +142,7 @@ func visitForwardAuth(t *testing.T, s *Server, v *servertest.Visit) int {
 }
 
 func visitMiddleware(limiter *client.Client) entrance {
-	return func(_ *testing.T, _ *Server, v *servertest.Visit) int {
+	return func(_ *testing.T, _ *rlserver.Server, v *servertest.Visit) int {
 		rule := httplimit.Rule{
 			URI: true, APIKey: httplimit.Header("Authorization"),
 			Key:   func(*http.Request) string { return v.Client },
