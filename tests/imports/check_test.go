@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -13,37 +14,24 @@ import (
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 const module = "github.com/rlserver/rlserver"
 
-// component holds the import rules for a package, and for its subpackages that have no entry
-// of their own.
-type component struct {
-	imports []string // the components that it may import
-	tests   []string // further components that its tests may import
-	why     string   // the reason why other imports are forbidden
-}
+// layers maps each folder to its layer. A higher number is a higher layer.
+type layers map[string]int
 
-// parseComponents reads rules in the format that packages.txt describes.
-func parseComponents(text string) (map[string]component, error) {
-	all := map[string]component{}
-	for line := range strings.Lines(strings.ReplaceAll(text, "\n ", " ")) {
-		rule := strings.Join(strings.Fields(line), " ")
-		if rule == "" || rule[0] == '#' {
-			continue
+// parseLayers reads the format that layers.txt describes.
+func parseLayers(text string) (layers, error) {
+	all := layers{}
+	for number, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		for folder := range strings.FieldsSeq(line) {
+			if _, ok := all[folder]; ok {
+				return nil, fmt.Errorf("%s is in two layers", folder)
+			}
+			all[folder] = number
 		}
-		rule, why, _ := strings.Cut(rule, " because ")
-		rule, tests, _ := strings.Cut(rule, " tests ")
-		name, imports, _ := strings.Cut(rule, " imports ")
-		if why == "" || strings.Contains(name, " ") {
-			return nil, fmt.Errorf("%q is not a rule with a reason", strings.TrimSpace(line))
-		}
-		if _, ok := all[name]; ok {
-			return nil, fmt.Errorf("%s has two rules", name)
-		}
-		all[name] = component{imports: strings.Fields(imports), tests: strings.Fields(tests), why: why}
 	}
 	return all, nil
 }
@@ -104,38 +92,32 @@ func skipDir(fsys fs.FS, dir string) error {
 }
 
 // check returns one message for each import that breaks a rule.
-func check(files []goFile, components map[string]component, restrictions []restriction) []string {
+func check(files []goFile, all layers, restrictions []restriction) []string {
 	var violations []string
 	for _, file := range files {
-		name, ok := componentOf(components, path.Dir(file.path))
-		if !ok {
-			violations = append(violations, fmt.Sprintf(
-				"%s: %s is not a known component: add it to tests/imports/packages.txt", file.path, path.Dir(file.path)))
+		dir := path.Dir(file.path)
+		if _, ok := all.folderOf(dir); !ok {
+			violations = append(violations, fmt.Sprintf("%s: %s is in no layer: add it to tests/imports/layers.txt", file.path, dir))
 			continue
 		}
 		for _, imported := range file.imports {
-			if why := forbidden(components, restrictions, name, file.path, imported); why != "" {
-				violations = append(violations, fmt.Sprintf("%s: %s may not import %s: %s", file.path, name, imported, why))
+			if why := forbidden(all, restrictions, file.path, imported); why != "" {
+				violations = append(violations, fmt.Sprintf("%s may not import %s: %s", file.path, imported, why))
 			}
 		}
 	}
 	return violations
 }
 
-// forbidden returns the reason why a file of the named component must not import a
-// package. It returns "" if the import is allowed.
-func forbidden(components map[string]component, restrictions []restriction, name, file, imported string) string {
-	isTest := strings.HasSuffix(file, "_test.go")
-	if below(imported, module) {
-		target, ok := componentOf(components, path.Clean("./"+strings.TrimPrefix(imported, module)))
-		h := components[name]
-		if !ok {
-			return "it is not a known component"
+// forbidden returns the reason why a file must not import a package. It returns "" if the import is allowed.
+func forbidden(all layers, restrictions []restriction, file, imported string) string {
+	dir, isTest := path.Dir(file), strings.HasSuffix(file, "_test.go")
+	if below(imported, module) && !isTest {
+		own, _ := all.folderOf(dir)
+		target, ok := all.folderOf(path.Clean("./" + strings.TrimPrefix(imported, module)))
+		if !ok || target != own && all[target] >= all[own] {
+			return "it is not in a layer below " + own
 		}
-		if target == name || slices.Contains(h.imports, target) || isTest && slices.Contains(h.tests, target) {
-			return ""
-		}
-		return h.why
 	}
 	for _, r := range restrictions {
 		if isTest && !r.tests || !belowAny(imported, r.imports) || slices.Contains(r.but, imported) {
@@ -144,22 +126,21 @@ func forbidden(components map[string]component, restrictions []restriction, name
 		if _, ok := r.except[file]; ok {
 			continue
 		}
-		if slices.Contains(r.not, name) || r.not == nil && !slices.Contains(r.only, name) {
+		if (r.not == nil || belowAny(dir, r.not)) && !belowAny(dir, r.only) {
 			return r.why
 		}
 	}
 	return ""
 }
 
-// componentOf returns the most specific component that contains dir.
-func componentOf(components map[string]component, dir string) (string, bool) {
-	for name := dir; name != "."; name = path.Dir(name) {
-		if _, ok := components[name]; ok {
-			return name, true
+// folderOf returns the folder of a layer that contains dir. The root contains only itself.
+func (all layers) folderOf(dir string) (string, bool) {
+	for folder := range all {
+		if below(dir, folder) {
+			return folder, true
 		}
 	}
-	_, ok := components["."]
-	return ".", ok && dir == "."
+	return "", false
 }
 
 // below reports whether an import path is p or below it.
@@ -178,79 +159,54 @@ func imports(files []goFile, name string, paths []string) bool {
 	})
 }
 
-func TestParseComponents(t *testing.T) {
-	got, err := parseComponents(`# a comment
-
-low because it imports nothing
-high imports low
-    low/x tests cmd/a
-    because it is high
-tests tests high because they test
-`)
-	if err != nil {
-		t.Fatal(err)
+func TestParseLayers(t *testing.T) {
+	got, err := parseLayers("# a comment\n\nlow\nleft  right/x\n")
+	if want := (layers{"low": 2, "left": 3, "right/x": 3}); err != nil || !maps.Equal(got, want) {
+		t.Errorf("got %v, %v", got, err)
 	}
-	want := map[string]component{
-		"low":   {why: "it imports nothing"},
-		"high":  {imports: []string{"low", "low/x"}, tests: []string{"cmd/a"}, why: "it is high"},
-		"tests": {tests: []string{"high"}, why: "they test"},
-	}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(component{}), cmpopts.EquateEmpty()); diff != "" {
-		t.Errorf("(-want +got)\n%s", diff)
-	}
-
-	for _, text := range []string{"low", "high imports low", "high low because x", "low because x\nlow because y"} {
-		if _, err := parseComponents(text); err == nil {
-			t.Errorf("%q was accepted", text)
-		}
+	if _, err := parseLayers("low\nhigh low"); err == nil {
+		t.Error("a folder in two layers was accepted")
 	}
 }
 
 func TestCheck(t *testing.T) {
-	table := map[string]component{
-		".":     {why: "root"},
-		"low":   {why: "low is low"},
-		"low/x": {imports: []string{"low"}, tests: []string{"high"}, why: "x is lower than high"},
-		"high":  {imports: []string{"low", "low/x"}, why: "high knows no other"},
-		"cmd/a": {imports: []string{"high"}, why: "a is a command"},
-	}
+	table := layers{"low": 1, "high": 2, "beside": 2, ".": 3, "cmd/a": 4}
 	rules := []restriction{
-		{imports: []string{"net"}, not: []string{"low"}, why: "low does no I/O"},
+		{imports: []string{"net"}, not: []string{"low"}, only: []string{"low/x"}, why: "low does no I/O"},
 		{imports: []string{"example.org/tree"}, only: []string{"high"}, why: "one tree"},
+		{imports: []string{module + "/beside"}, not: []string{"cmd"}, why: "no shortcut"},
 		{imports: []string{"unsafe"}, except: map[string]string{"high/fast.go": "fast"}, tests: true, why: "never"},
 	}
 	tests := []struct {
 		name, file, imports string
-		want                string // "" if the import is allowed
+		want                string // the end of the message, or "" if the import is allowed
 	}{
-		{"a lower component", "high/a.go", module + "/low", ""},
-		{"within a component", "low/sub/a.go", module + "/low", ""},
-		{"an external test of its own package", "low/a_test.go", module + "/low", ""},
-		{"a higher component", "low/a.go", module + "/high", "low/a.go: low may not import " + module + "/high: low is low"},
-		{"a nested component has its own rules", "low/a.go", module + "/low/x", "low/a.go: low may not import " + module + "/low/x: low is low"},
-		{"the parent component", "low/x/a.go", module + "/low", ""},
-		{"a test may", "low/x/a_test.go", module + "/high", ""},
-		{"its product may not", "low/x/a.go", module + "/high", "low/x/a.go: low/x may not import " + module + "/high: x is lower than high"},
-		{"another test may not", "low/a_test.go", module + "/high", "low/a_test.go: low may not import " + module + "/high: low is low"},
-		{"a command", "high/a.go", module + "/cmd/a", "high/a.go: high may not import " + module + "/cmd/a: high knows no other"},
-		{"import of an unknown component", "high/a.go", module + "/new", "high/a.go: high may not import " + module + "/new: it is not a known component"},
-		{"the root is imported", "high/a.go", module, "high/a.go: high may not import " + module + ": high knows no other"},
-		{"import by an unknown component", "new/a.go", "fmt", "new/a.go: new is not a known component: add it to tests/imports/packages.txt"},
-		{"an unknown command", "cmd/b/a.go", "fmt", "cmd/b/a.go: cmd/b is not a known component: add it to tests/imports/packages.txt"},
-		{"a forbidden library", "low/a.go", "net/http", "low/a.go: low may not import net/http: low does no I/O"},
+		{"a lower layer", "high/a.go", module + "/low/x", ""},
+		{"within a folder", "low/sub/a.go", module + "/low", ""},
+		{"a higher layer", "low/a.go", module + "/high", "low/a.go may not import " + module + "/high: it is not in a layer below low"},
+		{"another folder of the layer", "high/a.go", module + "/beside", "it is not in a layer below high"},
+		{"a test may", "low/a_test.go", module + "/high", ""},
+		{"import of an unknown folder", "high/a.go", module + "/new", "it is not in a layer below high"},
+		{"the root is imported", "high/a.go", module, "it is not in a layer below high"},
+		{"the root imports", "a.go", module + "/high", ""},
+		{"import by an unknown folder", "new/a.go", "fmt", "new/a.go: new is in no layer: add it to tests/imports/layers.txt"},
+		{"an unknown command", "cmd/b/a.go", "fmt", "cmd/b is in no layer: add it to tests/imports/layers.txt"},
+		{"a restricted lower layer", "cmd/a/a.go", module + "/beside", "no shortcut"},
+		{"a forbidden library", "low/sub/a.go", "net/http", "low does no I/O"},
 		{"a name that only begins alike", "low/a.go", "network", ""},
-		{"another component may", "low/x/a.go", "net/http", ""},
+		{"a subfolder that may", "low/x/a.go", "net/http", ""},
+		{"another folder may", "high/a.go", "net/http", ""},
 		{"a test may use a library", "low/a_test.go", "net/http", ""},
-		{"a library of another component", "low/a.go", "example.org/tree/v2", "low/a.go: low may not import example.org/tree/v2: one tree"},
-		{"a library of this component", "high/a.go", "example.org/tree/v2", ""},
-		{"forbidden in tests too", "high/a_test.go", "unsafe", "high/a_test.go: high may not import unsafe: never"},
+		{"a library of another folder", "low/a.go", "example.org/tree/v2", "one tree"},
+		{"a library of this folder", "high/a.go", "example.org/tree/v2", ""},
+		{"forbidden in tests too", "high/a_test.go", "unsafe", "never"},
 		{"an exception", "high/fast.go", "unsafe", ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			files := []goFile{{path: tt.file, imports: []string{"strings", tt.imports}}}
 			got := strings.Join(check(files, table, rules), "\n")
-			if got != tt.want {
+			if !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") {
 				t.Errorf("got  %q\nwant %q", got, tt.want)
 			}
 		})

@@ -11,26 +11,12 @@ import (
 // root is the directory of the module.
 const root = "../.."
 
-// components returns the rules in packages.txt, by directory.
-func components(t *testing.T) map[string]component {
-	t.Helper()
-	text, err := os.ReadFile("packages.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := parseComponents(string(text))
-	if err != nil {
-		t.Fatal("packages.txt:", err)
-	}
-	return all
-}
-
-// restriction limits which components may use certain external packages.
+// restriction limits which folders may import certain packages. A folder includes its subfolders.
 type restriction struct {
 	imports []string          // import paths; each includes its subpackages
 	but     []string          // subpackages that are not restricted
-	only    []string          // components that may import them
-	not     []string          // alternative to only: components that must not import them
+	only    []string          // folders that may import them
+	not     []string          // if set, the restriction holds only in these folders
 	except  map[string]string // exempt files, with the reason
 	tests   bool              // the restriction holds for _test.go files too
 	why     string
@@ -38,6 +24,33 @@ type restriction struct {
 
 func restrictions() []restriction {
 	return []restriction{
+		{
+			imports: []string{module + "/client"},
+			only:    []string{"client", "scripts"},
+			why:     "a server must not link the client",
+		},
+		{
+			imports: []string{module + "/resp"},
+			only:    []string{"resp", "commands", "internal/config", "internal/node", ".", "scripts", "tests"},
+			why:     "what the entrances share must not depend on a protocol",
+		},
+		{
+			imports: []string{module + "/raftfsm", module + "/cluster"},
+			not:     []string{"internal/ops", "internal/replay", "internal/entrance", "commands", "admin"},
+			why:     "it declares the interfaces that it needs, so that it works without a cluster",
+		},
+		{
+			imports: []string{module + "/state", module + "/snapshot"},
+			not:     []string{"internal/ops", "internal/entrance", "admin"},
+			why:     "it reaches buckets only through the decision engine",
+		},
+		{
+			imports: []string{module + "/internal"},
+			but:     []string{module + "/internal/testing/servertest"},
+			not:     []string{"tests/ports", "tests/upgrade"},
+			tests:   true,
+			why:     "it stands for a program outside this module",
+		},
 		{
 			imports: []string{"time", "sync", "os", "net", "io", "syscall", "log", "context", "runtime", "math/rand", "crypto"},
 			not:     []string{"limit"},
@@ -52,11 +65,12 @@ func restrictions() []restriction {
 			imports: []string{"os", "net", "syscall"},
 			but:     []string{"net/netip"},
 			not:     []string{"policy", "resp", "commands", "cluster/lease", "internal/decide"},
+			only:    []string{"resp/server"},
 			why:     "it does no I/O, so that tests and fuzzers need no sockets; resp/server and internal/node do the I/O",
 		},
 		{
 			imports: []string{"github.com/tidwall/redcon"},
-			only:    []string{"resp", "resp/server", "."},
+			only:    []string{"resp", ".", "tests/embedded", "tests/transports"},
 			tests:   true,
 			why:     "resp writes replies with it and the root package offers a handler; its parser has no bounds, so no listener of ours uses it",
 		},
@@ -105,7 +119,7 @@ func restrictions() []restriction {
 				"github.com/cockroachdb/datadriven", "github.com/rogpeppe/go-internal", "github.com/anishathalye/porcupine",
 				"github.com/hanwen/go-fuse",
 			},
-			only: []string{"scripts", "tests/harness", "tests/memcluster", "internal/testing/servertest"},
+			only: []string{"scripts", "tests", "internal/testing"},
 			why:  "a test library does not belong in the product; helpers for tests live in _test.go files",
 		},
 	}
@@ -119,7 +133,15 @@ func TestImports(t *testing.T) {
 	if len(files) < 10 {
 		t.Fatalf("only %d Go files found: is this the root of the module?", len(files))
 	}
-	for _, violation := range check(files, components(t), restrictions()) {
+	text, err := os.ReadFile("layers.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := parseLayers(string(text))
+	if err != nil {
+		t.Fatal("layers.txt:", err)
+	}
+	for _, violation := range check(files, all, restrictions()) {
 		t.Error(violation)
 	}
 	for _, r := range restrictions() {
@@ -135,9 +157,9 @@ func TestImports(t *testing.T) {
 func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 	const grpc, envoy, prometheus, otel = "google.golang.org/grpc", "github.com/envoyproxy", "github.com/prometheus", "go.opentelemetry.io"
 	for library, unwanted := range map[string][]string{
-		"./cmd/rlserver":       {"github.com/redis/rueidis"},
+		"./cmd/rlserver":       {"github.com/redis/rueidis", module + "/internal/testing"},
 		".":                    {grpc, envoy, otel},
-		"./client":             {grpc, envoy, prometheus, otel},
+		"./client":             {grpc, envoy, prometheus, otel, module + "/limit"},
 		"./client/httplimit":   {grpc, envoy, prometheus, otel},
 		"./client/grpclimit":   {envoy, prometheus, otel},
 		"./client/prommetrics": {grpc, envoy, otel},
@@ -150,34 +172,6 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 		for name := range strings.FieldsSeq(string(out)) {
 			if belowAny(name, unwanted) {
 				t.Errorf("a program that imports %s links %s", library, name)
-			}
-		}
-	}
-}
-
-// TestImportRulesHaveNoCycle checks that no component may import itself, even indirectly.
-func TestImportRulesHaveNoCycle(t *testing.T) {
-	all := components(t)
-	var visit func(name string, path []string)
-	visit = func(name string, path []string) {
-		for _, seen := range path {
-			if seen == name {
-				t.Fatalf("import cycle: %v", append(path, name))
-			}
-		}
-		h, ok := all[name]
-		if !ok {
-			t.Fatalf("%v: %s is not a known component", path, name)
-		}
-		for _, below := range h.imports {
-			visit(below, append(path, name))
-		}
-	}
-	for name, h := range all {
-		visit(name, nil)
-		for _, other := range h.tests {
-			if _, ok := all[other]; !ok {
-				t.Errorf("the tests of %s: %s is not a known component", name, other)
 			}
 		}
 	}
