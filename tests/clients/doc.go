@@ -4,4 +4,6 @@
 //
 // With -short, only the Go clients and redis-cli run. scripts/install-test-deps
 // installs the other clients.
+//
+// A new client needs a row in table_test.go.
 package clients

@@ -1,4 +1,3 @@
-// Package docs_test runs the examples in docs/ and checks the links in all Markdown files.
 package docs_test
 
 import (

@@ -1,5 +1,3 @@
-// Package proxies_test runs nginx, Caddy, Traefik and Envoy with the configurations in
-// examples/proxies, between a visitor and an application.
 package proxies_test
 
 import (

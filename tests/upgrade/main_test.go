@@ -1,5 +1,3 @@
-// Package upgrade_test runs each release and the current code as processes,
-// and checks that an upgrade keeps all policies and buckets.
 package upgrade_test
 
 import (

@@ -1,4 +1,3 @@
-// Package accept holds the rules for incoming connections that the RESP server and the bus share.
 package accept
 
 import (

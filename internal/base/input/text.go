@@ -1,6 +1,3 @@
-// Package input reads text files, numbers, durations and booleans as people write
-// them. Flags, environment variables, files and HTTP bodies all use it, so that a
-// value has the same meaning everywhere.
 package input
 
 import (

@@ -2,4 +2,6 @@
 // the limits and CPU time of the process, and socket errors.
 //
 // Windows cannot rename or delete an open file, so callers must close a file first.
+//
+// Check a change with "make dist", which compiles for all systems.
 package system

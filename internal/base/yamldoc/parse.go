@@ -1,6 +1,3 @@
-// Package yamldoc parses YAML or JSON documents into trees of mappings, lists
-// and scalars. A tree has line numbers. Aliases and merge keys are replaced by
-// their values, so its readers need no special cases for them.
 package yamldoc
 
 import (

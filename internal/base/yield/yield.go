@@ -1,4 +1,3 @@
-// Package yield has the rule by which background work leaves the CPU to decisions.
 package yield
 
 import (

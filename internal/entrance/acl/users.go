@@ -1,4 +1,3 @@
-// Package acl has the users, their passwords and their rights.
 package acl
 
 import (

@@ -1,4 +1,3 @@
-// Package accesslog reads the access logs of proxies, and yields their requests in the order of time.
 package accesslog
 
 import (

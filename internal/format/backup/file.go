@@ -1,4 +1,3 @@
-// Package backup reads and writes backup files, and decides what a restore changes. DESIGN.md has the format.
 package backup
 
 import (

@@ -1,5 +1,3 @@
-// Package activity describes the recent traffic of a cluster: the rates of its policies, the buckets
-// with the most requests and denials, and each node's health. It gathers and merges the reports of all nodes.
 package activity
 
 import (

@@ -1,7 +1,3 @@
-// Package denylog remembers for a day when a node has denied each caller, in bounded memory.
-//
-// It stores hashes in place of names, so a long name takes no more memory, and a key is not kept in clear.
-// Clients with a record and strangers have separate tables, so a stranger only displaces another one.
 package denylog
 
 import (

@@ -1,4 +1,3 @@
-// Package display formats names, numbers and policies for operators.
 package display
 
 import (

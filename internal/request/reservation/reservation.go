@@ -1,5 +1,3 @@
-// Package reservation renews and ends the reservations of the Go client and of the embedded server.
-// It decides when a call is made. A Target makes the call.
 package reservation
 
 import (

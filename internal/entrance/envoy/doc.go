@@ -1,0 +1,13 @@
+// Package envoy answers Envoy's rate limit calls (ShouldRateLimit), over gRPC and in protobuf's
+// JSON form.
+//
+// A call names a domain and has descriptors, which are lists of keys and values. Package envoyconfig
+// finds the rule and the bucket of each descriptor, and package decide charges the buckets. This
+// package receives the request (message.go), checks it (request.go), asks the policies (policies.go),
+// combines the rules (call.go) and builds the response (response.go, headers.go).
+//
+// Envoy lets a visitor pass after an error. So nothing that a visitor can put into a request of up
+// to 4 MiB causes one.
+//
+// A change needs a case in tests/envoy/testdata.
+package envoy
