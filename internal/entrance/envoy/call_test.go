@@ -64,12 +64,34 @@ func TestLargestRequestIsAccepted(t *testing.T) {
 	})
 }
 
+// TestJSONReplyBytes has spaces in a name, which must stay, and none between the tokens.
+func TestJSONReplyBytes(t *testing.T) {
+	const domain = shop + `
+  - {key: zero, rate_limit: {unit: day, unit_multiplier: 1, name: "<ä>, \"b\""}}
+  - {key: free, rate_limit: {unlimited: true}}
+headers: true
+`
+	const want = `{"overallCode":"OVER_LIMIT","statuses":[` +
+		`{"code":"OK","currentLimit":{"requestsPerUnit":5,"unit":"HOUR"},"limitRemaining":4,"durationUntilReset":"3600s"},` +
+		`{"code":"OVER_LIMIT","currentLimit":{"name":"<ä>, \"b\"","unit":"DAY","unitMultiplier":1},"durationUntilReset":"86400s"},` +
+		`{"code":"OK","limitRemaining":4294967295},{"code":"OK"}],"responseHeadersToAdd":[` +
+		`{"key":"RateLimit-Limit","value":"0"},{"key":"RateLimit-Remaining","value":"0"},{"key":"RateLimit-Reset","value":"86400"}]}`
+	withNode(t, domain, func(t *testing.T, n *testNode) {
+		body := strings.NewReader(requestOf("user=a", "zero=b", "free=c", "none=d"))
+		status, reply, err := n.JSON(t.Context(), onlyKey(""), body, -1)
+		if status != http.StatusTooManyRequests || string(reply) != want {
+			t.Errorf("got %d %s, %v; want 429 %s", status, reply, err, want)
+		}
+	})
+}
+
 func TestBadJSON(t *testing.T) {
 	n := newTestNode(t, shop)
 	with := func(field string) string { return "{" + field + "," + ada[1:] }
 	for body, want := range map[string]string{
 		"":                        "body: ",
 		"[]":                      "unexpected token [",
+		"{\n  7}":                 "(line 2:3)",
 		ada + "x":                 "invalid value x",
 		with(`"size": 1`):         `unknown field "size"`,
 		with(`"domain": "x"`):     `duplicate field "domain"`,
@@ -263,7 +285,9 @@ func TestLogSaysWhereADescriptorEnded(t *testing.T) {
 }
 
 func FuzzJSON(f *testing.F) {
-	f.Add(ada)
+	for _, value := range []string{`"ada"`, `"\u0061\n\""`, `"\ud800"`, "\"\xff\"", `null`, `7`, `"a", "value": "b"`, `"a",`} {
+		f.Add(strings.Replace(ada, `"ada"`, value, 1))
+	}
 	f.Add(requestOf("path=/a/b,user=x", "user=x", "user=x"))
 	f.Add(`{"domain": "all", "hitsAddend": 9, "descriptors": [{"entries": [{"key": "user"}]}, {"entries": [{"key": "user"}], "isNegativeHits": true}]}`)
 	f.Add(`{"domain": "shop", "descriptors": [{"hits_addend": "18446744073709551615", "limit": {"unit": 4, "unit_multiplier": 366}}]}`)

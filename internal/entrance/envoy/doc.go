@@ -1,5 +1,6 @@
 // Package envoy answers Envoy's rate limit calls (ShouldRateLimit), over gRPC and in protobuf's
-// JSON form.
+// JSON form. The JSON form is an aid for debugging, so package protojson reads and writes it, although
+// that takes more CPU time than the decision.
 //
 // A call names a domain and has descriptors, which are lists of keys and values. Package envoyconfig
 // finds the rule and the bucket of each descriptor, and package decide charges the buckets. This

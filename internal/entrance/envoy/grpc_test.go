@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/rlserver/rlserver/internal/entrance/access"
 )
 
 const shouldRateLimit = rls.RateLimitService_ShouldRateLimit_FullMethodName
@@ -230,4 +233,13 @@ func TestShutdownEndsWithItsContext(t *testing.T) {
 			t.Errorf("got %v after %v, want the context's error after 1s", err, time.Since(start))
 		}
 	})
+}
+
+func TestPanicEndsOnlyOneCall(t *testing.T) {
+	n := newTestNode(t, shop)
+	n.cfg.Access = func(string, func() string) (access.User, error) { panic("a bug") }
+	_, err := n.handleShouldRateLimit(nil, t.Context(), nil, nil)
+	if err == nil || n.replies[http.StatusInternalServerError] != 1 || !strings.Contains(n.log.String(), "a bug") {
+		t.Errorf("got %v, the replies %v and the log %q", err, n.replies, n.log.String())
+	}
 }

@@ -22,9 +22,23 @@ import (
 func (s *Server) JSON(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error) {
 	response, err := denyExcessive(s.answerJSON(ctx, user, body, size))
 	if err == nil {
-		reply = appendResponse(make([]byte, 0, 192), response)
+		reply, err = encodeJSON(response)
 	}
 	return httpStatus(response, err), reply, err
+}
+
+// encodeJSON returns a response in protobuf's JSON form. It removes the spaces between tokens, because
+// protojson varies them from build to build.
+func encodeJSON(response *rls.RateLimitResponse) ([]byte, error) {
+	text, err := protojson.Marshal(response)
+	if err != nil {
+		return nil, err
+	}
+	reply := jsontext.Value(text)
+	if err := reply.Compact(); err != nil {
+		return nil, err
+	}
+	return reply, nil
 }
 
 func (s *Server) answerJSON(ctx context.Context, user access.User, body io.Reader, size int64) (*rls.RateLimitResponse, error) {
@@ -50,9 +64,6 @@ func (m *message) decodeJSON() (*rls.RateLimitRequest, error) {
 	body := jsontext.Value(m.Bytes())
 	if err := checkObjects(body); err != nil {
 		return nil, err
-	}
-	if request := m.simple.read(body); request != nil {
-		return request, nil
 	}
 	request := new(rls.RateLimitRequest)
 	err := protojson.Unmarshal(body, request)

@@ -87,7 +87,6 @@ type message struct {
 	bytes.Buffer
 
 	limited io.LimitedReader
-	simple  simpleReader
 	place   <-chan struct{} // nil for a small message
 }
 
