@@ -145,7 +145,7 @@ vet: ## run go vet on all modules
 	@status=0; for module in $(MODULES); do \
 		echo "vet $$module"; \
 		go -C "$$module" vet ./... || status=1; \
-	done; go vet -tags faultinject ./cmd/rlserver || status=1; exit $$status
+	done; go vet -tags faultinject,nolinkname ./cmd/rlserver ./resp/server || status=1; exit $$status
 
 .PHONY: apidiff
 apidiff: $(TOOLS)/apidiff ## fail if a Go API is incompatible with the last release

@@ -62,7 +62,6 @@ func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 		{"POST /v1/allow", dialHTTP(post("/v1/allow", `{"key":"user:%d","limit":100000,"window":"300d"}`))},
 		{"POST /v1/check, one policy", dialHTTP(post("/v1/check", `{"client":"user:%d"}`))},
 		{"GET /v1/forward-auth, one policy", dialHTTP(forwardAuth)},
-		{"POST /json, one descriptor", dialHTTP(post("/json", `{"domain":"bench","descriptors":[{"entries":[{"key":"user","value":"%d"}]}]}`))},
 	} {
 		if !b.only.MatchString(call.name) {
 			continue
