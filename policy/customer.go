@@ -3,7 +3,7 @@ package policy
 import "github.com/rlserver/rlserver/internal/base/wire"
 
 // OfCustomer reports whether a policy's bucket belongs to a client that has a record, because its PER includes
-// client. A client whose record a recent edit has deleted still counts while an undo can bring its counts back.
+// client. A client whose record a recent change has deleted still counts while an undo can bring its counts back.
 func (v *View) OfCustomer(bucket []byte) bool {
 	if v.records.Len() == 0 && v.detours == nil {
 		return false

@@ -10,17 +10,17 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Detour says that a recent edit has given a quota other windows, or has sent its requests to another bucket
-// of the same slot. The owner of the buckets goes on counting the old way, in case the edit is undone.
+// Detour says that a recent change has given a quota other windows, or has sent its requests to another bucket
+// of the same slot. The owner of the buckets goes on counting the old way, in case the change is undone.
 type Detour struct {
 	Edit     uint64 // Edit.ID
 	At       int64  // Edit.At
-	UndoneBy uint64 // the ID of the edit that has undone it, or 0
+	UndoneBy uint64 // the ID of the change that has undone it, or 0
 
-	From, To []byte     // the keys of the quota's bucket before and after the edit
-	Spec     limit.Spec // of From before the edit, with the client's anchor at that time
+	From, To []byte     // the keys of the quota's bucket before and after the change
+	Spec     limit.Spec // of From before the change, with the client's anchor at that time
 	Since    int64      // when that anchor was set, in Unix nanoseconds, or 0
-	Counts   bool       // without the edit, the charge in question would have gone to From
+	Counts   bool       // without the change, the charge in question would have gone to From
 }
 
 // Moves reports whether d leads to another bucket.
@@ -31,7 +31,7 @@ func (v *View) MayDetour(bucket []byte, now int64) bool {
 	return v.detours != nil && v.detours.mayHaveBucket(bucket, now)
 }
 
-// LastUndo returns the ID of the last edit that has undone a detour, or 0.
+// LastUndo returns the ID of the last change that has undone a detour, or 0.
 func (v *View) LastUndo() uint64 {
 	if v.detours == nil {
 		return 0
@@ -51,13 +51,13 @@ func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
 	}
 	key := bytes.Clone(bucket)
 	record := v.records.named(client).fields()
-	// Going back through the notes gives the anchor and the windows that applied before each edit.
+	// Going back through the notes gives the anchor and the windows that applied before each change.
 	anchor, since := record.anchor, record.anchorSince
 	var own windows
 	if r := v.RuleOf(key); r != nil {
 		own = r.windows()
 	}
-	for _, n := range v.detours.notesOf(make([]*note, 0, maxSubjectEdits), key, name, client) {
+	for _, n := range v.detours.notesOf(make([]*note, 0, maxSubjectChanges), key, name, client) {
 		former := n.windows
 		switch {
 		case n.isAnchor():
@@ -66,11 +66,11 @@ func (v *View) Detours(bucket []byte, chargedLimit, now int64) (all []Detour) {
 		case n.from == n.to:
 			own = former
 		}
-		edit, _ := v.detours.edits.Get(n.edit)
-		if now >= edit.end() || n.isAnchor() && !former.takeAnchors {
+		change, _ := v.detours.changes.Get(n.changeID)
+		if now >= change.end() || n.isAnchor() && !former.takeAnchors {
 			continue
 		}
-		d := Detour{Edit: n.edit, At: edit.at, UndoneBy: edit.undoneBy, Spec: former.with(anchor), Since: since}
+		d := Detour{Edit: n.changeID, At: change.at, UndoneBy: change.undoneBy, Spec: former.with(anchor), Since: since}
 		d.From, d.To = n.keys(key)
 		d.Counts = bytes.Equal(d.To, key) && (n.limit == 0 || n.limit == chargedLimit)
 		all = withDetour(all, &d)
@@ -91,10 +91,10 @@ func withDetour(all []Detour, d *Detour) []Detour {
 	return append(all, *d)
 }
 
-// note stands for the detours of one edit that all buckets of a policy take, or those of one client.
+// note stands for the detours of one change that all buckets of a policy take, or those of one client.
 // It is immutable.
 type note struct {
-	edit     uint64
+	changeID uint64
 	client   string // empty if the note is about all clients
 	from, to string // key prefixes; both are empty if the client's anchor has changed
 	limit    int64  // if not 0, only charges of to with this limit count
@@ -117,8 +117,8 @@ func (n *note) keys(key []byte) (from, to []byte) {
 	return key, append([]byte(n.to), key[len(n.from):]...)
 }
 
-// notesOf appends to the empty slice found the notes about a bucket with the given subjects, newest first. Within an
-// edit, the more specific ones come later.
+// notesOf appends to the empty slice found the notes about a bucket with the given subjects, newest first. Within a
+// change, the more specific ones come later.
 func (t *detourTable) notesOf(found []*note, key, name, client []byte) []*note {
 	add := func(list []*note, client []byte) {
 		for _, n := range list {
@@ -132,7 +132,7 @@ func (t *detourTable) notesOf(found []*note, key, name, client []byte) []*note {
 		add(t.lists.at(t.listOf(client)), client)
 	}
 	slices.SortFunc(found, func(a, b *note) int {
-		return cmp.Or(cmp.Compare(b.edit, a.edit), cmp.Compare(a.from, b.from), cmp.Compare(a.limit, b.limit))
+		return cmp.Or(cmp.Compare(b.changeID, a.changeID), cmp.Compare(a.from, b.from), cmp.Compare(a.limit, b.limit))
 	})
 	return found
 }

@@ -18,13 +18,13 @@ func (v *View) SaveDetours(write func(piece []byte)) {
 		return
 	}
 	var b []byte
-	for id, edit := range v.detours.edits.Scan {
-		for group := range slices.Chunk(edit.notes, groupNotes) {
+	for id, change := range v.detours.changes.Scan {
+		for group := range slices.Chunk(change.notes, groupNotes) {
 			if len(b) > pieceBytes {
 				write(b)
 				b = nil
 			}
-			for _, number := range []uint64{id, uint64(edit.at), edit.undoneBy, uint64(len(group))} {
+			for _, number := range []uint64{id, uint64(change.at), change.undoneBy, uint64(len(group))} {
 				b = binary.AppendUvarint(b, number)
 			}
 			for _, n := range group {

@@ -7,8 +7,8 @@ import (
 )
 
 // ScheduleSince is like Schedule, but since also knows the changes of policies that the bucket's detours have, and
-// ignores the edits that were undone. It is 0 if the time is not known. A bucket that no policy charges any more goes on
-// in the windows that it had before, as long as that edit can be undone.
+// ignores the changes that were undone. It is 0 if the time is not known. A bucket that no policy charges any more goes on
+// in the windows that it had before, as long as that change can be undone.
 func (v *View) ScheduleSince(bucket []byte, now int64) (spec limit.Spec, since int64) {
 	spec, since, charged := v.Schedule(bucket)
 	detours := v.Detours(bucket, 0, now)
@@ -18,7 +18,7 @@ func (v *View) ScheduleSince(bucket []byte, now int64) (spec limit.Spec, since i
 	return spec, sinceBy(detours, spec, since)
 }
 
-// SinceBefore is the time that ScheduleSince would have returned for d.From just before the edit of d.
+// SinceBefore is the time that ScheduleSince would have returned for d.From just before the change of d.
 func (v *View) SinceBefore(d *Detour, now int64) int64 {
 	earlier := slices.DeleteFunc(v.Detours(d.From, 0, now), func(other Detour) bool { return other.Edit >= d.Edit })
 	return sinceBy(earlier, d.Spec, d.Since)

@@ -8,38 +8,38 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// CountsKeptFor is how long after an edit its undo brings back the counts of quotas: 24 hours, in nanoseconds.
+// CountsKeptFor is how long after a change its undo brings back the counts of quotas: 24 hours, in nanoseconds.
 const CountsKeptFor int64 = 24 * 3600 * 1_000_000_000
 
 const (
 	// undoGrace is how many nanoseconds longer a detour lasts, so that the owners can act on a late undo.
 	undoGrace = 3600 * 1_000_000_000
 
-	maxDetourNotes  = 200_000 // of edits of policies, and again of edits of records
-	maxSubjectEdits = 8       // of one bucket name or client; each adds work to its decisions
+	maxDetourNotes    = 200_000 // of changes of policies, and again of changes of records
+	maxSubjectChanges = 8       // of one bucket name or client; each adds work to its decisions
 )
 
-// detourTable holds the notes of recent edits. Only a result of copy that no View has yet may be changed.
+// detourTable holds the notes of recent changes. Only a result of copy that no View has yet may be changed.
 type detourTable struct {
 	copying sync.Mutex // as in View
 
-	edits    *btree.Map[uint64, notedEdit]
+	changes  *btree.Map[uint64, notedChange]
 	lists    pagedArray[[]*note] // immutable lists, by the hash of a subject
 	seed     maphash.Seed
-	count    [2]int   // of the notes, by notedEdit.kind
+	count    [2]int   // of the notes, by notedChange.kind
 	end      [2]int64 // no note of each kind ends later
 	lastUndo uint64
 }
 
-type notedEdit struct {
+type notedChange struct {
 	at       int64
 	undoneBy uint64
 	notes    []*note // not empty
 }
 
-func (e *notedEdit) end() int64 { return e.at + CountsKeptFor + undoGrace }
+func (c *notedChange) end() int64 { return c.at + CountsKeptFor + undoGrace }
 
-// The kinds of notes and edits. Neither displaces the other.
+// The kinds of notes and changes. Neither displaces the other.
 const (
 	ofPolicies = iota
 	ofRecords
@@ -52,7 +52,7 @@ func (n *note) kind() int {
 	return ofRecords
 }
 
-func (e *notedEdit) kind() int { return e.notes[0].kind() }
+func (c *notedChange) kind() int { return c.notes[0].kind() }
 
 // subjects returns the client or the bucket names under which n is listed.
 func (n *note) subjects() []string {
@@ -64,12 +64,12 @@ func (n *note) subjects() []string {
 
 func (t *detourTable) copy() *detourTable {
 	if t == nil {
-		return &detourTable{edits: &btree.Map[uint64, notedEdit]{}, seed: maphash.MakeSeed()}
+		return &detourTable{changes: &btree.Map[uint64, notedChange]{}, seed: maphash.MakeSeed()}
 	}
 	t.copying.Lock()
 	defer t.copying.Unlock()
 	return &detourTable{
-		edits: t.edits.Copy(), lists: t.lists.copy(), seed: t.seed, count: t.count, end: t.end, lastUndo: t.lastUndo,
+		changes: t.changes.Copy(), lists: t.lists.copy(), seed: t.seed, count: t.count, end: t.end, lastUndo: t.lastUndo,
 	}
 }
 
@@ -97,86 +97,86 @@ func (t *detourTable) has(subject, client []byte) bool {
 	return false
 }
 
-// holds reports whether the edit with the given ID still has a note for the detour of n. t may be nil.
+// holds reports whether the change with the given ID still has a note for the detour of n. t may be nil.
 func (t *detourTable) holds(id uint64, n *note) bool {
 	if t == nil {
 		return false
 	}
 	same := func(other *note) bool {
-		return other.edit == id && other.client == n.client && other.from == n.from && other.to == n.to
+		return other.changeID == id && other.client == n.client && other.from == n.from && other.to == n.to
 	}
 	lacks := func(subject string) bool { return !slices.ContainsFunc(t.lists.at(t.listOf([]byte(subject))), same) }
 	return !slices.ContainsFunc(n.subjects(), lacks)
 }
 
-// add stores notes of the edit with the given ID, which may already have some.
+// add stores notes of the change with the given ID, which may already have some.
 func (t *detourTable) add(id uint64, at int64, notes []note) {
 	if len(notes) == 0 {
 		return
 	}
-	edit, _ := t.edits.Get(id)
-	edit.at = at
-	edit.notes = slices.Clip(edit.notes)
+	change, _ := t.changes.Get(id)
+	change.at = at
+	change.notes = slices.Clip(change.notes)
 	for _, n := range notes {
-		n.edit = id
-		t.end[n.kind()] = max(t.end[n.kind()], edit.end())
-		edit.notes = append(edit.notes, &n)
+		n.changeID = id
+		t.end[n.kind()] = max(t.end[n.kind()], change.end())
+		change.notes = append(change.notes, &n)
 		for _, subject := range n.subjects() {
 			t.list(subject, &n)
 		}
 	}
-	t.edits.Set(id, edit)
-	t.count[edit.kind()] += len(notes)
+	t.changes.Set(id, change)
+	t.count[change.kind()] += len(notes)
 }
 
-// list makes n a note of subject, in place of those of its oldest edit if it has too many.
+// list makes n a note of subject, in place of those of its oldest change if it has too many.
 func (t *detourTable) list(subject string, n *note) {
 	i := t.listOf([]byte(subject))
 	list := slices.Concat(t.lists.at(i), []*note{n})
 	isOwn := func(other *note) bool { return other.client == n.client && slices.Contains(other.subjects(), subject) }
-	var edits []uint64
+	var ids []uint64
 	for _, other := range list {
-		if !slices.Contains(edits, other.edit) && isOwn(other) {
-			edits = append(edits, other.edit)
+		if !slices.Contains(ids, other.changeID) && isOwn(other) {
+			ids = append(ids, other.changeID)
 		}
 	}
-	if len(edits) > maxSubjectEdits {
-		list = slices.DeleteFunc(list, func(other *note) bool { return other.edit == slices.Min(edits) && isOwn(other) })
+	if len(ids) > maxSubjectChanges {
+		list = slices.DeleteFunc(list, func(other *note) bool { return other.changeID == slices.Min(ids) && isOwn(other) })
 	}
 	t.lists.set(i, list)
 }
 
-// canUndo reports whether an edit has notes, and is neither undone nor too old at the given time. t may be nil.
+// canUndo reports whether a change has notes, and is neither undone nor too old at the given time. t may be nil.
 func (t *detourTable) canUndo(id uint64, at int64) bool {
 	if t == nil {
 		return false
 	}
-	edit, ok := t.edits.Get(id)
-	return ok && edit.undoneBy == 0 && at-edit.at <= CountsKeptFor
+	change, ok := t.changes.Get(id)
+	return ok && change.undoneBy == 0 && at-change.at <= CountsKeptFor
 }
 
-// undo marks an edit as undone at the given time, if it can be.
+// undo marks a change as undone at the given time, if it can be.
 func (t *detourTable) undo(id, by uint64, at int64) {
 	if t.canUndo(id, at) {
-		edit, _ := t.edits.Get(id)
-		edit.undoneBy = by
-		t.edits.Set(id, edit)
+		change, _ := t.changes.Get(id)
+		change.undoneBy = by
+		t.changes.Set(id, change)
 		t.lastUndo = max(t.lastUndo, by)
 	}
 }
 
-// trim deletes the edits that have ended by now, and the oldest ones of a kind with too many notes.
+// trim deletes the changes that have ended by now, and the oldest ones of a kind with too many notes.
 func (t *detourTable) trim(now int64) {
-	t.edits.Copy().Scan(func(id uint64, edit notedEdit) bool {
-		if now < edit.end() && t.count[edit.kind()] <= maxDetourNotes {
+	t.changes.Copy().Scan(func(id uint64, change notedChange) bool {
+		if now < change.end() && t.count[change.kind()] <= maxDetourNotes {
 			return slices.Max(t.count[:]) > maxDetourNotes
 		}
-		t.edits.Delete(id)
-		t.count[edit.kind()] -= len(edit.notes)
-		for _, n := range edit.notes {
+		t.changes.Delete(id)
+		t.count[change.kind()] -= len(change.notes)
+		for _, n := range change.notes {
 			for _, subject := range n.subjects() {
 				i := t.listOf([]byte(subject))
-				t.lists.set(i, slices.DeleteFunc(slices.Clone(t.lists.at(i)), func(n *note) bool { return n.edit == id }))
+				t.lists.set(i, slices.DeleteFunc(slices.Clone(t.lists.at(i)), func(n *note) bool { return n.changeID == id }))
 			}
 		}
 		return true
@@ -188,13 +188,13 @@ func (t *detourTable) hasEnded(now int64) bool {
 	if t == nil {
 		return false
 	}
-	_, oldest, _ := t.edits.Min()
+	_, oldest, _ := t.changes.Min()
 	return now >= oldest.end()
 }
 
 func (v *View) withTable(t *detourTable) *View {
 	next := v.copy()
-	if next.detours = t; t.edits.Len() == 0 {
+	if next.detours = t; t.changes.Len() == 0 {
 		next.detours = nil
 	}
 	return next

@@ -15,15 +15,15 @@ func edited(t *testing.T, before *View, texts ...string) *View {
 	for _, text := range texts {
 		set = append(set, mustRead(t, text))
 	}
-	changes, edit := before.Diff(set, false), Edit{ID: 1}
+	changes, e := before.Diff(set, false), Edit{ID: 1}
 	for _, c := range changes {
-		edit.Policies = append(edit.Policies, c.Name)
+		e.Policies = append(e.Policies, c.Name)
 	}
 	after, err := before.Apply(changes, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return after.Edited(before, edit)
+	return after.Edited(before, e)
 }
 
 // countedAs names the buckets and limits that a charge of a policy by the client c also counts for.
@@ -61,7 +61,7 @@ func TestDetoursOfPolicies(t *testing.T) {
 	}
 }
 
-func editClient(t *testing.T, v *View, e Edit, change RecordChange) *View {
+func changeClient(t *testing.T, v *View, e Edit, change RecordChange) *View {
 	t.Helper()
 	change.Name = "c"
 	e.Clients = []string{"c"}
@@ -70,12 +70,12 @@ func editClient(t *testing.T, v *View, e Edit, change RecordChange) *View {
 
 func TestDetoursOfRecords(t *testing.T) {
 	v := exactView(t, "free ENDPOINT /api/* LIMIT 1 WINDOW 1m", "pro TIER pro ENDPOINT /api/*"+aMonth)
-	v = editClient(t, v, Edit{ID: 1}, RecordChange{Tier: new("pro"), Anchor: new("2026-01-15")})
-	v = editClient(t, v, Edit{ID: 2}, RecordChange{Attrs: map[string]string{"region": "eu"}})
+	v = changeClient(t, v, Edit{ID: 1}, RecordChange{Tier: new("pro"), Anchor: new("2026-01-15")})
+	v = changeClient(t, v, Edit{ID: 2}, RecordChange{Attrs: map[string]string{"region": "eu"}})
 	if v.detours != nil {
 		t.Error("a new record or an unused attribute has a detour")
 	}
-	v = editClient(t, v, Edit{ID: 3}, RecordChange{Delete: true})
+	v = changeClient(t, v, Edit{ID: 3}, RecordChange{Delete: true})
 	for _, name := range []string{"free", "pro"} {
 		if got := countedAs(v, name); got != "pro 100" {
 			t.Errorf("a charge of %s counts as %q, want pro 100", name, got)
@@ -88,9 +88,9 @@ func TestDetoursAreBounded(t *testing.T) {
 	v = edited(t, v, "p ZONE Asia/Tokyo"+aMonth)
 	key := v.Get("p").Bucket(nil, request())
 	for id := uint64(2); id < 20; id++ {
-		v = editClient(t, v, Edit{ID: id}, RecordChange{Anchor: new(fmt.Sprintf("2026-01-%02d", id))})
+		v = changeClient(t, v, Edit{ID: id}, RecordChange{Anchor: new(fmt.Sprintf("2026-01-%02d", id))})
 	}
-	if got := v.Detours(key, 0, 0); len(got) != maxSubjectEdits+1 || got[0].Edit != 19 {
+	if got := v.Detours(key, 0, 0); len(got) != maxSubjectChanges+1 || got[0].Edit != 19 {
 		t.Errorf("got %+v, want the newest of the client, and that of the policy", got)
 	}
 
@@ -119,8 +119,8 @@ func saved(v *View) (all []byte) {
 func TestDetoursAreSaved(t *testing.T) {
 	v := withRecords(t, exactView(t, "p"+aMonth, "q TIER q LIMIT 5 WINDOW 1d BURST 7"), RecordChange{Name: "c"})
 	v = edited(t, v, "p BUCKET b"+aMonth)
-	v = editClient(t, v, Edit{ID: 2}, RecordChange{Anchor: new("2026-01-15")})
-	v = editClient(t, v, Edit{ID: 3, Undoes: 2}, RecordChange{Anchor: new("")})
+	v = changeClient(t, v, Edit{ID: 2}, RecordChange{Anchor: new("2026-01-15")})
+	v = changeClient(t, v, Edit{ID: 3, Undoes: 2}, RecordChange{Anchor: new("")})
 	data := saved(v)
 	loaded, err := v.WithoutDetours().WithDetours(data)
 	if err != nil || !bytes.Equal(saved(loaded), data) || loaded.LastUndo() != 3 {
@@ -132,7 +132,7 @@ func TestDetoursAreSaved(t *testing.T) {
 	}
 	for n := range data {
 		if cut, err := v.WithoutDetours().WithDetours(data[:n]); err == nil && !bytes.Equal(saved(cut), data[:n]) {
-			t.Errorf("the first %d bytes end within an edit, but were accepted", n)
+			t.Errorf("the first %d bytes end within a change, but were accepted", n)
 		}
 	}
 }

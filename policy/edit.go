@@ -9,22 +9,22 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// This file finds the detours on which an edit sends quotas.
+// This file finds the detours on which a change sends quotas.
 
 // maxQuotaEndpoints is the most endpoints at which the quotas of a changed record are looked up.
 const maxQuotaEndpoints = 16
 
 // Edit describes a change of policies or records that can be undone as a whole.
 type Edit struct {
-	ID     uint64 // higher than that of earlier edits; the batches of an import have the same
+	ID     uint64 // higher than that of earlier changes; the batches of an import have the same
 	At     int64  // Unix nanoseconds
-	Undoes uint64 // the ID of the edit that it reverses, or 0
+	Undoes uint64 // the ID of the change that it reverses, or 0
 
 	Policies, Clients []string // the names of the policies and the records that it sets or deletes
 }
 
 // Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
-// edit that it reverses are marked, even if e changes no value.
+// change that it reverses are marked, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
 	notes := v.notes(before, e)
 	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {

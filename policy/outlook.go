@@ -6,20 +6,20 @@ import (
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
-// This file says what the undo of an edit does to the counts of quotas. It compares the detours that edit.go
-// finds for the edit with those that are still noted.
+// This file says what the undo of a change does to the counts of quotas. It compares the detours that edit.go
+// finds for the change with those that are still noted.
 
 // Fate is what an undo does to the count of a quota.
 type Fate uint8
 
 // The values of Fate.
 const (
-	FateUntouched Fate = iota // the edit gave the quota no other windows and no other bucket
-	FateReturns               // the count returns, with the units that were used since the edit
-	FateStays                 // the units since the edit stay in the bucket that was charged
-	FateUncounted             // no quota has counted the units since the edit
-	FateEnds                  // only the edit has made it a quota
-	FateNewClient             // the edit has created the client's record, so no count was kept
+	FateUntouched Fate = iota // the change gave the quota no other windows and no other bucket
+	FateReturns               // the count returns, with the units that were used since the change
+	FateStays                 // the units since the change stay in the bucket that was charged
+	FateUncounted             // no quota has counted the units since the change
+	FateEnds                  // only the change has made it a quota
+	FateNewClient             // the change has created the client's record, so no count was kept
 	FateLost                  // the detour is undone, too old, or no longer noted
 )
 
@@ -27,7 +27,7 @@ const (
 type Outlook struct {
 	Fate     Fate
 	Client   string // empty for all clients of a policy
-	Old, New *Rule  // the policy without the edit and with it; either may be nil, and both are for a client's anchor
+	Old, New *Rule  // the policy without the change and with it; either may be nil, and both are for a client's anchor
 }
 
 // Outlooks returns what an undo of e at the time e.At does to the quotas that e has touched. v has the detours,
@@ -50,7 +50,7 @@ func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy ui
 		all = append(all, v.planOutlooks(before, after, &e, client, notes)...)
 	}
 	if v.detours != nil {
-		noted, _ := v.detours.edits.Get(e.ID)
+		noted, _ := v.detours.changes.Get(e.ID)
 		undoneBy = noted.undoneBy
 	}
 	return all, undoneBy

@@ -11,14 +11,14 @@ func (s *state) noteDetours(before *policy.View, c signed, id uint64, edits []hi
 	if id == 0 {
 		return
 	}
-	edit := policy.Edit{ID: id, At: c.origin.Time}
+	noted := policy.Edit{ID: id, At: c.origin.Time}
 	if u, ok := c.change.(undo); ok {
-		edit.Undoes = u.of
+		noted.Undoes = u.of
 	}
 	if change, ok := s.history.Get(id); ok && change.Irreversible() == nil {
-		edit.Policies, edit.Clients = history.Subjects(edits)
+		noted.Policies, noted.Clients = history.Subjects(edits)
 	}
-	s.policies = s.policies.Edited(before, edit)
+	s.policies = s.policies.Edited(before, noted)
 }
 
 func (s *state) saveDetours(write func([]byte)) { s.policies.SaveDetours(write) }

@@ -171,7 +171,7 @@ func BenchmarkDecideAll(b *testing.B) {
 	}
 }
 
-// BenchmarkDetour measures the charge of a quota after an edit: of nothing, of another quota, and of itself.
+// BenchmarkDetour measures the charge of a quota after a change: of nothing, of another quota, and of itself.
 func BenchmarkDetour(b *testing.B) {
 	const limits = " LIMIT 1000000000000; q TIER q WINDOW "
 	for name, policies := range map[string]string{

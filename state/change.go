@@ -16,10 +16,10 @@ type change struct {
 	// The bucket has these afterwards.
 	spec   limit.Spec
 	strict bool
-	bucket limit.Bucket // apply loads it, and its edit changes it
+	bucket limit.Bucket // apply loads it, and calls modify on it
 
 	adjusts bool  // it is no decision, so the time of the last charge stays
-	fullIn  int64 // the edit may set a lower bound of the nanoseconds until the bucket is full, which saves sweeps
+	fullIn  int64 // modify may set a lower bound of the nanoseconds until the bucket is full, which saves sweeps
 
 	detours []policy.Detour // their kept counts are charged with units, or refunded if that is negative
 	units   int64
@@ -34,17 +34,17 @@ func (s *Store) adjustment(at *address, e *entry, now int64) change {
 	return c
 }
 
-// apply calls edit to change c.bucket, and stores the result if edit returns true. e is the bucket's entry, or nil.
+// apply calls modify to change c.bucket, and stores the result if modify returns true. e is the bucket's entry, or nil.
 // First it keeps what the change would erase: in kept counts, in a base and in a closed window.
 //
 // It ignores the memory limit. The caller must add grown, the bytes of the entry and its spec, to the memory account.
-func (s *Store) apply(c *change, e *entry, edit func() bool) (grown int64) {
+func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	sl := c.slot
 	if c.detours != nil {
 		s.countInKept(sl, c.detours, c.units, c.now)
 	}
 	if e == nil {
-		if c.bucket = c.initialBucket(); edit() {
+		if c.bucket = c.initialBucket(); modify() {
 			e, grown = s.insertEntry(c, s.collect)
 		}
 		if e != nil && s.gapsOf(sl) != nil {
@@ -54,10 +54,10 @@ func (s *Store) apply(c *change, e *entry, edit func() bool) (grown int64) {
 	}
 	sl.load(e, &c.bucket)
 	before := stateBytes(&c.bucket)
-	if s.gapsOf(sl) != nil { // before the edit, which changes a sliding log in place
+	if s.gapsOf(sl) != nil { // before modify, which changes a sliding log in place
 		s.keepBase(sl, e, &c.bucket, c.now)
 	}
-	if !edit() {
+	if !modify() {
 		return 0
 	}
 	stored := s.specs.at(e.bits)

@@ -1,6 +1,6 @@
 package state
 
-// compact moves entries out of chunks with many gaps, so that those chunks are released.
+// compact moves entries out of chunks with many holes, so that those chunks are released.
 // It does a limited amount of work, and reports whether more is left. sl must be locked, and the
 // caller must not use the slot's entries afterwards, because they may have moved.
 func (s *Store) compact(sl *slot) (more bool) {

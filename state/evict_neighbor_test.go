@@ -55,8 +55,8 @@ func TestNeighborsAndSearchesKeepTheSameKeys(t *testing.T) {
 	}
 }
 
-// With memory full, new keys of any length take the gaps of the evicted ones.
-func TestFloodReusesGaps(t *testing.T) {
+// With memory full, new keys of any length take the holes of the evicted ones.
+func TestFloodReusesHoles(t *testing.T) {
 	const memory = 4 << 20
 	for _, lengths := range []int{1, 200} {
 		s := newStore(t, maxMemory(memory))

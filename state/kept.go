@@ -30,12 +30,12 @@ func (s *Store) isKeptOf(at *address, d *policy.Detour) bool {
 }
 
 // parseKept returns Edit and To of the detour in the key of a kept count.
-func parseKept(key []byte) (edit uint64, bucket []byte) {
+func parseKept(key []byte) (changeID uint64, bucket []byte) {
 	r := wire.NewReader(key)
 	r.Take(len(kinds[keptKind].prefix))
-	edit = r.Uvarint()
+	changeID = r.Uvarint()
 	r.Bytes()
-	return edit, r.Rest()
+	return changeID, r.Rest()
 }
 
 // KeepCounts makes the store follow the detours in the policies that current returns; see policy.Detour.

@@ -17,7 +17,7 @@ type owner struct {
 	t      testing.TB
 	now    int64
 	view   *policy.View
-	before []*policy.View // the view before each edit
+	before []*policy.View // the view before each change
 }
 
 func newOwner(tb testing.TB, policies string) *owner {
@@ -68,19 +68,19 @@ func (o *owner) rules(text string) (all []*policy.Rule) {
 	return all
 }
 
-// edit replaces the policies or changes the record, and returns the ID of the edit.
-func (o *owner) edit(rules []*policy.Rule, change *policy.RecordChange, undoes uint64) uint64 {
+// change replaces the policies or sets the record, and returns the ID of the change.
+func (o *owner) change(rules []*policy.Rule, record *policy.RecordChange, undoes uint64) uint64 {
 	o.before = append(o.before, o.view)
 	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes}
-	changes := o.view.Diff(rules, change != nil)
+	changes := o.view.Diff(rules, record != nil)
 	for _, c := range changes {
 		e.Policies = append(e.Policies, c.Name)
 	}
 	next, err := o.view.Apply(changes, e.ID)
 	o.must(err)
-	if change != nil {
+	if record != nil {
 		records := next.Records().Copy()
-		_, err = records.Apply(change, e.ID, o.now)
+		_, err = records.Apply(record, e.ID, o.now)
 		o.must(err)
 		next, e.Clients = next.WithRecords(records), []string{"c"}
 	}
@@ -88,10 +88,12 @@ func (o *owner) edit(rules []*policy.Rule, change *policy.RecordChange, undoes u
 	return e.ID
 }
 
-func (o *owner) apply(policies string) uint64 { return o.edit(o.rules(policies), nil, 0) }
+func (o *owner) apply(policies string) uint64 { return o.change(o.rules(policies), nil, 0) }
 
 // record sets the client's record, or deletes it if tier is empty.
-func (o *owner) record(tier, anchor string) uint64 { return o.edit(nil, recordChange(tier, anchor), 0) }
+func (o *owner) record(tier, anchor string) uint64 {
+	return o.change(nil, recordChange(tier, anchor), 0)
+}
 
 func recordChange(tier, anchor string) *policy.RecordChange {
 	if tier == "" {
@@ -104,13 +106,13 @@ func (o *owner) undo(id uint64) uint64 {
 	before, after := o.before[id-1], append(o.before, o.view)[id]
 	if before.Records() != after.Records() {
 		old, _ := before.Records().Get("c")
-		return o.edit(nil, recordChange(old.Tier, old.Anchor), id)
+		return o.change(nil, recordChange(old.Tier, old.Anchor), id)
 	}
 	var rules []*policy.Rule
 	for rule := range before.From("") {
 		rules = append(rules, rule)
 	}
-	return o.edit(rules, nil, id)
+	return o.change(rules, nil, id)
 }
 
 // wait lets time pass, and does what a node does in the background.

@@ -46,7 +46,7 @@ func traffic(o *owner) {
 	}
 }
 
-// story is the life of a client. It calls err to make a mistake, and undo to undo the last edit.
+// story is the life of a client. It calls err to make a mistake, and undo to undo the last change.
 type story func(o *owner, err, undo func())
 
 func during(mistake func(o *owner)) story {

@@ -95,13 +95,13 @@ func (s *Store) update(slot uint16, r *Record, now int64, do func(at *address, d
 	return nil
 }
 
-// combine calls edit with a copy of the count at an address and with r, and stores the copy if edit returns true.
+// combine calls modify with a copy of the count at an address and with r, and stores the copy if modify returns true.
 // If r is or holds an ended window, it does the same with the count's previous window, unless that is a later one.
-func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other *Record) bool) {
+func (s *Store) combine(at *address, r *Record, now int64, modify func(own, other *Record) bool) {
 	closed := r
 	if !r.kind().isClosed() {
 		own, other := s.current(at, r, now)
-		if edit(own, other) {
+		if modify(own, other) {
 			s.put(at, own, now)
 		}
 		closed = other.closed(now)
@@ -115,13 +115,13 @@ func (s *Store) combine(at *address, r *Record, now int64, edit func(own, other 
 	} else if own.window().End > closed.window().End {
 		return
 	}
-	if edit(own, closed) {
+	if modify(own, closed) {
 		s.retire(at, now)
 		s.put(to, own, now)
 	}
 }
 
-// eachCount visits the counts to which r, the copy of the entry at an address, belongs. A copy from before an edit
+// eachCount visits the counts to which r, the copy of the entry at an address, belongs. A copy from before a user's change
 // also belongs in the kept count, and a kept count from before an undo belongs only in its bucket.
 func (s *Store) eachCount(at *address, r *Record, detours []policy.Detour, now int64, visit func(count *address, r *Record)) {
 	count, isBucket, undo := s.countOf(at), !at.kind.isKept(), uint64(0)

@@ -118,12 +118,12 @@ func TestUndoBringsBackThePreviousWindow(t *testing.T) {
 	o.charge(100)
 	o.wait(11 * day)
 	o.charge(5)
-	edit := o.record("pro", "2026-01-21T12:01")
+	id := o.record("pro", "2026-01-21T12:01")
 	traffic(o)
 	if got := o.lastWindow().Used; got != 12 {
 		t.Fatalf("the mistake ended a window with %d units", got)
 	}
-	o.undo(edit)
+	o.undo(id)
 	o.expectPrevious(untilJanuary(100))
 	o.expectUsed(26)
 }

@@ -17,7 +17,7 @@ type twins struct {
 	right, wrong *owner
 	replica      *Store // of wrong
 
-	mistake  uint64 // the edit that is not undone yet, or 0
+	mistake  uint64 // the change that is not undone yet, or 0
 	moves    bool   // it has selected another bucket
 	dated    bool   // the client has got its last billing date
 	backups  [2][]Record

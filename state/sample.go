@@ -58,7 +58,7 @@ func (p *sample) cheapest(n int, cost int64) []candidate {
 }
 
 // extend adds perSlot candidates from each slot, until the sample has n or has deleted a bucket. Searches
-// take the slots round robin, so that each slot soon fills its gaps again.
+// take the slots round robin, so that each slot soon fills its holes again.
 func (p *sample) extend(n, perSlot int) {
 	for p.candidates < n && p.full == 0 && p.examined < maxExamined {
 		// Skip the slots that concurrent searches have taken, unless they may have the only candidates.

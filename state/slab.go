@@ -9,8 +9,8 @@ import (
 // slab stores the entries of one slot, each followed by its key, in chunks of memory without
 // pointers. So the garbage collector sees one object per chunk, and never reads an entry.
 //
-// New entries fill the gaps that deleted ones have left. A chunk is released with its last entry, and
-// Store.compact empties chunks whose gaps stay unused. So a pointer to an entry or its key is valid
+// New entries fill the holes that deleted ones have left. A chunk is released with its last entry, and
+// Store.compact empties chunks whose holes stay unused. So a pointer to an entry or its key is valid
 // only until the entry is deleted or moved.
 type slab struct {
 	chunks []chunk
@@ -20,7 +20,7 @@ type slab struct {
 	firstFree  uint32 // no chunk below this index is released
 	cursor     uint32 // the last result of nextChunk
 	hadExtras  bool   // an entry has needed an extra
-	live, dead int64  // bytes of the entries that are stored, and of the gaps that deleted ones have left
+	live, dead int64  // bytes of the entries that are stored, and of the holes that deleted ones have left
 }
 
 // chunk describes one block of a slab's memory.
@@ -48,7 +48,7 @@ const (
 	smallChunkBytes = 384
 
 	maxSharedBytes = 256 // a larger entry gets a chunk of its own
-	maxSearched    = 16  // chunks in which a new entry looks for a gap
+	maxSearched    = 16  // chunks in which a new entry looks for a hole
 )
 
 // entrySize returns the bytes that an entry with a key of n bytes takes in a chunk.
@@ -110,7 +110,7 @@ func (s *slab) allocate(key []byte) *entry {
 	return e
 }
 
-// findRoom returns a chunk and an offset for an entry of size bytes. It adds a chunk if it finds no gap.
+// findRoom returns a chunk and an offset for an entry of size bytes. It adds a chunk if it finds no hole.
 func (s *slab) findRoom(size uint32) (i, offset uint32) {
 	if size > maxSharedBytes {
 		i = s.addChunk()
@@ -167,7 +167,7 @@ func (s *slab) addChunk() uint32 {
 	return i
 }
 
-// release turns e into a gap, and releases its chunk if no other entry is left in it.
+// release turns e into a hole, and releases its chunk if no other entry is left in it.
 func (s *slab) release(e *entry) {
 	s.setExtra(e, nil)
 	s.clean(e, anyCollector)

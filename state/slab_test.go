@@ -169,7 +169,7 @@ func TestGiveBackIgnoresReusedMemory(t *testing.T) {
 	old := at.slot.find(&at)
 	s.ResetPolicy(ask, start)
 	if decideAll(t, s, take(7), start, ask); at.slot.find(&at) != old {
-		t.Fatal("the gap was not reused")
+		t.Fatal("the hole was not reused")
 	}
 	if !s.GiveBack(id, ask.Slot, ask.Key, start) {
 		t.Error("the charge was not found")

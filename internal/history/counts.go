@@ -36,8 +36,8 @@ func (p *Plan) noteCounts(s State, c Change, all []*reversal, byKey map[Key]*rev
 	p.MovesCounts = before.Policies.MovesCounts(s.Policies, undo)
 
 	o := outlook{current: s, before: before, after: s.asLeft(all, now), change: c, byKey: byKey, now: now}
-	edit := policy.Edit{ID: c.ID, At: now, Policies: policies, Clients: clients}
-	o.quotas, o.undoneBy = s.Policies.Outlooks(before.Policies, o.after.Policies, edit)
+	original := policy.Edit{ID: c.ID, At: now, Policies: policies, Clients: clients}
+	o.quotas, o.undoneBy = s.Policies.Outlooks(before.Policies, o.after.Policies, original)
 	p.grants = o.strandedGrants()
 	p.Notes = slices.Concat(o.notes(), o.repetitions(), o.uncountedNotes(all), grantsNote(len(p.grants)), p.Notes)
 }

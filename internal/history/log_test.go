@@ -119,7 +119,7 @@ func TestEditTexts(t *testing.T) {
 		"~ policy p  LIMIT 5 -> 6, also CLIENT b":    policyEdit(limited("5", "a"), limited("6", "a", "b")),
 		"~ policy p  no CLIENT b":                    policyEdit(limited("5", "a", "b"), limited("5", "a")),
 		"~ policy p  CLIENT rearranged":              policyEdit(limited("5", "a", "c"), limited("5", "c", "a")),
-		`- policy p  LIMIT 5 CLIENT "\x1c" (secret)`: policyEdit(limited("5", "\x1c", mark("x")), nil),
+		`- policy p  LIMIT 5 CLIENT "\x1c" (secret)`: policyEdit(limited("5", "\x1c", mask("x")), nil),
 		"= policy p  has its old value already":      policyEdit(nil, nil),
 	} {
 		if e.String() != want || e.Concerns("b") != strings.HasSuffix(want, " b") || e.Concerns("c") {

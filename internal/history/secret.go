@@ -10,35 +10,35 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 )
 
-// A secret is the value of an attribute or a descriptor with a name such as api_key. The history has a mark in
+// A secret is the value of an attribute or a descriptor with a name such as api_key. The history has a mask in
 // its place: 64 bits of its hash, which are never shown, and by which an undo finds it in the current value.
 
-// markEdge surrounds a mark. No policy, record or domain can contain it.
-const markEdge = "\x00"
+// maskEdge surrounds a mask. No policy, record or domain can contain it.
+const maskEdge = "\x00"
 
-func mark(secret string) string {
+func mask(secret string) string {
 	hash := sha256.Sum256([]byte(secret))
-	return fmt.Sprintf("%s%x%[1]s", markEdge, hash[:8])
+	return fmt.Sprintf("%s%x%[1]s", maskEdge, hash[:8])
 }
 
-// replaceMarks returns text with the result of by in place of each mark.
-func replaceMarks(text string, by func(mark string) string) string {
-	if !hasMark(text) {
+// replaceMasks returns text with the result of by in place of each mask.
+func replaceMasks(text string, by func(mask string) string) string {
+	if !hasMask(text) {
 		return text
 	}
-	parts := strings.Split(text, markEdge)
+	parts := strings.Split(text, maskEdge)
 	for i := 1; i < len(parts); i += 2 {
-		parts[i] = by(markEdge + parts[i] + markEdge)
+		parts[i] = by(maskEdge + parts[i] + maskEdge)
 	}
 	return strings.Join(parts, "")
 }
 
-func hasMark(text string) bool { return strings.Contains(text, markEdge) }
+func hasMask(text string) bool { return strings.Contains(text, maskEdge) }
 
-func (f Field) hasMark() bool { return slices.ContainsFunc(f.Texts, hasMark) }
+func (f Field) hasMask() bool { return slices.ContainsFunc(f.Texts, hasMask) }
 
-// withheld returns what s has for key, with marks in place of its secrets.
-func (s State) withheld(key Key) Value { return s.replaceSecrets(key, mark) }
+// withheld returns what s has for key, with masks in place of its secrets.
+func (s State) withheld(key Key) Value { return s.replaceSecrets(key, mask) }
 
 func (s State) replaceSecrets(key Key, by func(secret string) string) Value {
 	v := s.value(key)
@@ -70,8 +70,8 @@ func replaceInText(text string, secrets []string, by func(string) string) string
 		pairs = append(pairs, secret, replacement)
 	}
 	replaced := strings.NewReplacer(pairs...).Replace(text)
-	for part := range strings.SplitSeq(replaced, markEdge) {
-		delete(missing, markEdge+part+markEdge)
+	for part := range strings.SplitSeq(replaced, maskEdge) {
+		delete(missing, maskEdge+part+maskEdge)
 	}
 	if len(missing) > 0 {
 		return by(text)
@@ -79,21 +79,21 @@ func replaceInText(text string, secrets []string, by func(string) string) string
 	return replaced
 }
 
-// revealed returns a copy of v with the secrets that s still has for key. The marks of other secrets stay.
+// revealed returns a copy of v with the secrets that s still has for key. The masks of other secrets stay.
 func (s State) revealed(key Key, v Value) Value {
-	if !slices.ContainsFunc(v, Field.hasMark) {
+	if !slices.ContainsFunc(v, Field.hasMask) {
 		return v
 	}
 	secrets := map[string]string{}
 	s.replaceSecrets(key, func(secret string) string {
-		secrets[mark(secret)] = secret
-		return mark(secret)
+		secrets[mask(secret)] = secret
+		return mask(secret)
 	})
 	var result Value
 	for _, f := range v {
 		result = result.with(f.Word)
 		for _, text := range f.Texts {
-			result = result.with(f.Word, replaceMarks(text, func(m string) string { return cmp.Or(secrets[m], m) }))
+			result = result.with(f.Word, replaceMasks(text, func(m string) string { return cmp.Or(secrets[m], m) }))
 		}
 	}
 	return result

@@ -55,19 +55,19 @@ func (v Value) Shown() map[string][]string {
 	for _, f := range v {
 		all[f.Word] = make([]string, len(f.Texts))
 		for i, text := range f.Texts {
-			all[f.Word][i] = withoutMarks(text)
+			all[f.Word][i] = withoutMasks(text)
 		}
 	}
 	return all
 }
 
-func withoutMarks(text string) string {
-	return replaceMarks(text, func(string) string { return "(secret)" })
+func withoutMasks(text string) string {
+	return replaceMasks(text, func(string) string { return "(secret)" })
 }
 
 // shown returns a user's text, in quotes unless it is one printable word.
 func shown(text string) string {
-	text = withoutMarks(text)
+	text = withoutMasks(text)
 	if quoted := strconv.Quote(text); text == "" || strings.Contains(text, " ") || len(quoted) > len(text)+2 {
 		return quoted
 	}

@@ -135,7 +135,7 @@ func (p *Plan) overwrite(r *reversal) {
 // would apply to other requests, so only a record returns in part.
 func (p *Plan) dropLostSecrets(s State, r *reversal) {
 	for _, f := range s.revealed(r.Key, r.target) {
-		if !f.hasMark() {
+		if !f.hasMask() {
 			continue
 		}
 		if r.Kind != Record {
