@@ -43,9 +43,7 @@ func (b *Blocks) Next() (text []byte, line int, err error) {
 		end := settledLength(text)
 		text, b.held = text[:end], text[end:]
 	}
-	for _, lineEnd := range []string{"\r\n", "\r", "\n\ufeff"} {
-		text = bytes.ReplaceAll(text, []byte(lineEnd), []byte("\n"))
-	}
+	text = replaceLineEnds(text, "\r\n", "\r")
 	if !b.begun {
 		text = bytes.TrimLeft(text, "\ufeff")
 	}

@@ -80,10 +80,16 @@ func Decode(raw []byte) (text []byte, err error) {
 	if !bytes.Contains(text, []byte("\n")) && utf8.Valid(text) { // in a binary password, \r is data and not a line end
 		lineEnd = "\r"
 	}
-	text = bytes.ReplaceAll(text, []byte(lineEnd), []byte("\n"))
-	// Concatenated files, such as a certificate chain, have a byte order mark before each part.
-	text = bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))
-	return bytes.TrimLeft(text, "\ufeff"), nil
+	return bytes.TrimLeft(replaceLineEnds(text, lineEnd), "\ufeff"), nil
+}
+
+// replaceLineEnds replaces each of ends in turn with \n. It also removes a byte order mark after a line end, because
+// concatenated files, such as a certificate chain, have one before each part.
+func replaceLineEnds(text []byte, ends ...string) []byte {
+	for _, end := range ends {
+		text = bytes.ReplaceAll(text, []byte(end), []byte("\n"))
+	}
+	return bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))
 }
 
 // utf16Order returns the byte order of UTF-16 text, or nil for other text. Text without a byte
