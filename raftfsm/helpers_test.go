@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -20,6 +21,8 @@ func requestID(n uint64) (id RequestID) {
 	copy(id[:], fmt.Sprintf("%016x", n))
 	return id
 }
+
+func bounds() limit.Bounds { return limit.Bounds{MaxLog: limit.MaxUnits} }
 
 // rule compiles a policy that is given as JSON fields.
 func rule(tb testing.TB, name, fields string) *policy.Rule {

@@ -111,7 +111,7 @@ func (c listChange) appliedTo(view *policy.View, index uint64) (_ *policy.View, 
 	for _, p := range c.policies {
 		change := policy.Change{Name: p.name, Old: view.Get(p.name), New: p.rule}
 		if p.packed {
-			if change.New, err = policy.Recompile(*p.rule.WithRanges(ranges), bounds()); err != nil {
+			if change.New, err = history.CompileStored(*p.rule.WithRanges(ranges)); err != nil {
 				return nil, err
 			}
 		}

@@ -7,13 +7,9 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/base/yield"
-	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
 )
-
-// bounds returns the widest possible limits for policies in the Raft log. All nodes must apply an
-// entry identically, so limits set by flags are checked before the entry is proposed.
-func bounds() limit.Bounds { return limit.Bounds{MaxLog: limit.MaxUnits} }
 
 // policyCodec encodes policies with the keywords of policy.Words, which are too costly to build for
 // each policy.
@@ -63,7 +59,7 @@ func (c policyCodec) read(d *decoder) *policy.Rule {
 	if d.Err() != nil {
 		return nil
 	}
-	rule, err := policy.Recompile(p, bounds())
+	rule, err := history.CompileStored(p)
 	if p.ExpiresIn != 0 {
 		// A duration would start again whenever the Raft log is replayed.
 		err = errors.New("EXPIRES must be a time in the Raft log")

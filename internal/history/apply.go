@@ -100,6 +100,12 @@ func compilePolicy(name string, v Value, ranges *rangeset.Set) (*policy.Rule, er
 	if v.isPacked() {
 		p = *p.WithRanges(ranges)
 	}
+	return CompileStored(p)
+}
+
+// CompileStored compiles a policy from the Raft log or the history within the widest possible bounds. All nodes
+// must apply an entry identically, so the bounds that flags set are checked before the entry is proposed.
+func CompileStored(p policy.Policy) (*policy.Rule, error) {
 	return policy.Recompile(p, limit.Bounds{MaxLog: limit.MaxUnits})
 }
 
