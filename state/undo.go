@@ -186,7 +186,8 @@ func (s *Store) ifIdle(r *Record, now int64) *Record {
 	if !r.keepsPrevious() || !limit.Reschedules(r.Spec, schedule) || since <= limit.WindowStart(r.Spec, r.Bucket) {
 		return nil
 	}
-	current := r.following(schedule, since) // with its bases, which tell between which gaps the units were charged
-	current.Spec, current.Bucket = schedule, r.withUnits(schedule, limit.Used(current.Spec, &current.Bucket, now), now).Bucket
-	return current
+	current := r.following(schedule, since)
+	idle := r.withUnits(schedule, limit.Used(current.Spec, &current.Bucket, now), now)
+	idle.Bases = current.Bases // they tell between which gaps the units were charged
+	return idle
 }
