@@ -12,10 +12,9 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// A large entry would keep the disks and the connections of all members busy for longer than Raft's timeouts.
-// So it travels in pieces, which the state collects. The last one applies it.
+// An entry of more than history.LargeChange bytes would keep the disks and the connections of all members busy for
+// longer than Raft's timeouts. So it travels in pieces, which the state collects. The last one applies it.
 const (
-	maxEntry    = 256 << 10      // bytes of an entry that stays whole
 	pieceBytes  = 64 << 10       // a member that catches up stores maxAppend pieces at once
 	maxUploaded = 4 * maxSection // bytes of all entries that are incomplete
 

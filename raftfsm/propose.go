@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -75,7 +76,7 @@ func (n *Node) proposeWithin(ctx context.Context, timeout time.Duration, c Comma
 		return Result{}, &RefusedError{fmt.Sprintf("the change has %d bytes, and at most %d are allowed: apply it in parts (policies with --keep)", len(entry), maxSection)}
 	}
 	timeout += n.View().timeForLists(c)
-	if len(entry) > maxEntry {
+	if len(entry) > history.LargeChange {
 		timeout += time.Duration(len(entry)) * applyPerByte
 		if max(level, n.View().level) >= GapLevel {
 			return n.proposePieces(ctx, timeout, c, entry)

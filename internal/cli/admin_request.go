@@ -19,12 +19,12 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
 )
 
 const (
 	maxResponse = 256 << 20 // bytes of a response body
-	largeBody   = 256 << 10 // bytes of a request above which the cluster takes more time for a change
 	retryPause  = 500 * time.Millisecond
 	retryTime   = 30 * time.Second // for each request
 )
@@ -97,7 +97,7 @@ func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
 }
 
 func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
-	if len(q.body) > largeBody && !r.call.isSet("timeout") {
+	if len(q.body) > history.LargeChange && !r.call.isSet("timeout") {
 		r.timeout = time.Minute
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)

@@ -1,6 +1,10 @@
 // Package history describes the changes that operators have made, and how to reverse them.
 package history
 
+// LargeChange is the size in bytes above which a change travels through the Raft log in pieces and has more time.
+// A program that sends such a change must wait longer for the answer.
+const LargeChange = 256 << 10
+
 // Entrance is the way by which a change reached the server.
 type Entrance string
 
