@@ -2,7 +2,9 @@ package admin
 
 import (
 	"net/http"
+	"slices"
 
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/ops"
 )
@@ -36,16 +38,13 @@ func (v Visitor) runs(command string) bool {
 }
 
 func (v Visitor) runsByRole(command string) bool {
-	switch command {
-	case "rl.client.get", "rl.client.list":
-		return v.ManagesRecords || v.Role >= RoleReader
-	case "rl.client.set", "rl.client.del", "rl.grant":
-		return v.ManagesRecords || v.Role >= RoleAdmin
-	case "rl.cluster.status", "rl.node.list", "rl.top", "rl.explain", "rl.usage", "rl.policy.get", "rl.policy.list",
-		ops.ReadCategory:
-		return v.Role >= RoleReader
+	needed := acl.CategoriesOf(command)
+	if command == "rl.usage" || command == ops.ReadCategory { // RL.USAGE is in @decide, for which there is no role
+		needed = []acl.Category{acl.CategoryRead}
 	}
-	return v.Role >= RoleAdmin
+	return v.Role >= RoleAdmin ||
+		v.Role >= RoleReader && slices.Contains(needed, acl.CategoryRead) ||
+		v.ManagesRecords && slices.Contains(needed, acl.CategoryClients)
 }
 
 // rights is what a route needs.

@@ -7,7 +7,7 @@ func nodeListCommand() Command {
 		Name: "rl.node.list", Aliases: []string{"rl.nodelist"}, Group: GroupNodes, Since: "0.1.0",
 		Summary:    "Lists the members of the cluster, sorted by name.",
 		Complexity: "O(n) in the members",
-		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: CategoryRead,
+		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
 		Reply: "array of maps: name, id, addr, bus_addr, role, state, slots, epoch",
 		Help: []string{
 			"role: leader, voter or nonvoter. state: alive, draining, or unreachable from this node.",

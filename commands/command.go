@@ -124,11 +124,13 @@ func (c *Command) restrictedKeys(args [][]byte) [][]byte {
 	return c.bucketKeys(args)
 }
 
-// aclCategories returns the categories of which a user needs one. A command that reads records has
-// two, so that a user with only @clients can read what it writes.
+// sharedCategory returns the category of a command whose work the admin server does too.
+func sharedCategory(name string) Category { return Category(acl.CategoriesOf(name)[0]) }
+
+// aclCategories returns the categories of which a user needs one.
 func (c *Command) aclCategories() []acl.Category {
 	if c.Group == groupRecords && c.Category == CategoryRead {
-		return []acl.Category{acl.CategoryRead, acl.CategoryClients}
+		return acl.RecordReaders()
 	}
 	return []acl.Category{acl.Category(c.Category)}
 }

@@ -12,7 +12,7 @@ func resetKeyCommand() Command {
 		Name: "rl.reset", Group: GroupDecision, Since: "0.1.0",
 		Summary:    "Resets a key's bucket to full, or releases a client from policies.",
 		Complexity: "O(log n) in the keys of one slot, for each bucket",
-		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: CategoryAdmin,
+		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: sharedCategory("rl.reset"),
 		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
 		Reply: "integer: 1, or 0 if the key was unknown or full; with POLICY *, the number of buckets that were not full or had a penalty",
 		Help: []string{

@@ -13,7 +13,7 @@ func topCommand() Command {
 		Name: "rl.top", Group: GroupDecision, Since: "0.1.0",
 		Summary:    "Lists this node's keys, or the cluster's buckets of policies, with the most denials (DENIED) or requests (ASKED).",
 		Complexity: "O(1): the sketch has a fixed size",
-		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
+		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.top"),
 		Args: []Arg{
 			{Name: "n", Type: TypeInteger, Optional: true},
 			{Name: "what", Type: TypeOneOf, Choices: []string{"DENIED", "ASKED"}, Optional: true},

@@ -5,7 +5,7 @@ func policyListCommand() Command {
 		Name: "rl.policy.list", Aliases: []string{"rl.policylist"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Lists one page of policies, sorted by name.",
 		Complexity: "O(count) per call",
-		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
+		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
 		Args:  pageArgs(),
 		Reply: "array: the next cursor, and an array of maps as in RL.POLICY.GET",
 		Help:  pageHelp("policy", "policies"),

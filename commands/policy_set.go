@@ -13,7 +13,7 @@ func policySetCommand() Command {
 		Name: "rl.policy.set", Aliases: []string{"rl.policyset"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Creates a policy, or replaces it completely.",
 		Complexity: "O(log n) in the policies, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryAdmin,
+		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.set"),
 		Args:  policySetArgs(),
 		Reply: "integer: the policy's version, which changes only if the content changes",
 		Help:  policySetHelp(),

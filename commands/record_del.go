@@ -10,7 +10,7 @@ func recordDelCommand() Command {
 		Name: "rl.client.del", Aliases: []string{"rl.clientdel"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Deletes a client's record, and so revokes its API keys.",
 		Complexity: "O(log n) in the records, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryClients,
+		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.del"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
 		Reply: "integer: 1, or 0 if the client had no record",
 		Help: []string{

@@ -12,7 +12,7 @@ func recordGetCommand() Command {
 		Name: "rl.client.get", Aliases: []string{"rl.clientget"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Shows a client's record as this node knows it.",
 		Complexity: "O(log n) in the records",
-		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: CategoryRead,
+		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.get"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}},
 		Reply: "map, or null if the client has no record",
 		Help: []string{

@@ -11,7 +11,7 @@ func grantCommand() Command {
 		Name: "rl.grant", Group: groupRecords, Since: "0.3.0",
 		Summary:    "Raises a client's limit by some units until its current window ends.",
 		Complexity: "O(log n) in the grants, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: CategoryClients,
+		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.grant"),
 		Args: []Arg{
 			{Name: "client", Type: TypeKey},
 			{Name: "units", Type: TypeInteger},

@@ -12,7 +12,7 @@ func recordListCommand() Command {
 		Name: "rl.client.list", Aliases: []string{"rl.clientlist"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Lists one page of client records, sorted by name.",
 		Complexity: "O(count) per call, plus the skipped records that begin like one of the user's key patterns",
-		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
+		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.client.list"),
 		Args:  pageArgs(),
 		Reply: "array: the next cursor, and an array of maps as in RL.CLIENT.GET",
 		Help:  append(pageHelp("record", "records"), "A user with key patterns is only shown records that match one."),

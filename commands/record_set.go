@@ -11,7 +11,7 @@ func recordSetCommand() Command {
 		Name: "rl.client.set", Aliases: []string{"rl.clientset"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Creates a client's record, or changes the parts that it names.",
 		Complexity: "O(log n) in the records, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames | FlagSecret, Keys: oneKey(), Category: CategoryClients,
+		Flags:      FlagWrite | FlagNames | FlagSecret, Keys: oneKey(), Category: sharedCategory("rl.client.set"),
 		Args: []Arg{
 			{Name: "name", Type: TypeKey},
 			{Name: "tier", Type: TypeString, Token: "TIER", Optional: true},

@@ -20,6 +20,23 @@ type Command struct {
 	NoLogin    bool
 }
 
+// CategoriesOf returns the categories of which a user needs one for a command whose work the admin server does too.
+// The first is the command's own. A command that is not listed needs CategoryAdmin.
+func CategoriesOf(command string) []Category {
+	switch command {
+	case "rl.client.get", "rl.client.list":
+		return RecordReaders()
+	case "rl.client.set", "rl.client.del", "rl.grant":
+		return []Category{CategoryClients}
+	case "rl.cluster.status", "rl.node.list", "rl.top", "rl.explain", "rl.policy.get", "rl.policy.list":
+		return []Category{CategoryRead}
+	}
+	return []Category{CategoryAdmin}
+}
+
+// RecordReaders returns the categories that may read records. A user with only @clients can read what it writes.
+func RecordReaders() []Category { return []Category{CategoryRead, CategoryClients} }
+
 // CommandRule reports whether a rule +command or -command applies to a command, and which. command is
 // the command's name, or command|subcommand. Without such a rule, the command's category decides.
 func (u *User) CommandRule(command string) (allowed, ok bool) {
