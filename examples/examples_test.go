@@ -39,8 +39,8 @@ func sendRequest(t *testing.T, method, url string, fields ...string) (int, http.
 func TestAPI(t *testing.T) {
 	t.Parallel()
 	addr := servertest.FreeAddr(t)
-	startExample(t, "api", "-addr", addr, "-limiters", startServer(t).addr, "-timeout", testTimeout.String())
-	waitForListener(t, addr)
+	app := startExample(t, "api", "-addr", addr, "-limiters", startServer(t).addr, "-timeout", testTimeout.String())
+	app.waitForListener(t, addr)
 	items := "http://" + addr + "/items/7"
 	for _, tc := range []struct {
 		key, limit string
@@ -148,8 +148,8 @@ func TestProxy(t *testing.T) {
 	redis(t, node.addr, "RL.POLICY.SET", "all", "LIMIT", "2", "WINDOW", "1h")
 	sidecar := startServer(t, "--role", "gateway", "--join", node.bus, "--gateway-secret-file", gateways)
 	addr := servertest.FreeAddr(t)
-	startExample(t, "proxy", "-addr", addr, "-limiter", sidecar.addr, "-to", upstream.URL, "-trusted", "127.0.0.0/8", "-timeout", testTimeout.String())
-	waitForListener(t, addr)
+	app := startExample(t, "proxy", "-addr", addr, "-limiter", sidecar.addr, "-to", upstream.URL, "-trusted", "127.0.0.0/8", "-timeout", testTimeout.String())
+	app.waitForListener(t, addr)
 	for _, client := range []string{"192.0.2.1", "192.0.2.2"} {
 		for _, want := range []int{200, 200, 429} {
 			status, h := sendRequest(t, http.MethodGet, "http://"+addr+"/", "X-Forwarded-For", "9.9.9.9, "+client)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,23 +44,32 @@ func run(m *testing.M) (code int, err error) {
 }
 
 // process is a child process in its own process group.
-type process struct{ cmd *exec.Cmd }
+type process struct {
+	cmd    *exec.Cmd
+	exited chan struct{}
+}
 
 // kill sends SIGKILL to the process group and waits for the process.
 func (p process) kill() {
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
-	_ = p.cmd.Wait() // Wait always fails after a kill
+	<-p.exited
+}
+
+// waitForListener waits until the process accepts TCP connections on addr.
+func (p process) waitForListener(t *testing.T, addr string) {
+	t.Helper()
+	servertest.AwaitListener(t, addr, p.exited)
 }
 
 // start runs command in the background in dir, with env added to its environment.
-func start(t *testing.T, dir string, env []string, command ...string) {
+func start(t *testing.T, dir string, env []string, command ...string) process {
 	t.Helper()
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	// The output buffer needs no lock, because launch reads it only after the process has exited.
-	launch(t, cmd, output.String)
+	return launch(t, cmd, output.String)
 }
 
 // launch starts cmd and kills it when the test ends. If the test fails, it logs the output.
@@ -71,7 +79,11 @@ func launch(t *testing.T, cmd *exec.Cmd, output func() string) process {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := process{cmd}
+	p := process{cmd, make(chan struct{})}
+	go func() {
+		defer close(p.exited)
+		_ = cmd.Wait() // Wait always fails after a kill
+	}()
 	t.Cleanup(func() {
 		p.kill()
 		if t.Failed() {
@@ -82,9 +94,9 @@ func launch(t *testing.T, cmd *exec.Cmd, output func() string) process {
 }
 
 // startExample runs the named example program until the test ends.
-func startExample(t *testing.T, name string, args ...string) {
+func startExample(t *testing.T, name string, args ...string) process {
 	t.Helper()
-	start(t, "", nil, append([]string{filepath.Join(bin, name)}, args...)...)
+	return start(t, "", nil, append([]string{filepath.Join(bin, name)}, args...)...)
 }
 
 // server is a running rlserver process.
@@ -120,16 +132,4 @@ func eventually(t *testing.T, what string, condition func() bool) {
 			t.Fatalf("timed out after %s waiting for %s", testTimeout, what)
 		}
 	}
-}
-
-// waitForListener waits until addr accepts TCP connections.
-func waitForListener(t *testing.T, addr string) {
-	t.Helper()
-	eventually(t, "a listener on "+addr, func() bool {
-		conn, err := net.Dial("tcp", addr)
-		if err == nil {
-			_ = conn.Close()
-		}
-		return err == nil
-	})
 }

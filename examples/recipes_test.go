@@ -188,18 +188,19 @@ func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 		servertest.Missing(t, "%s, from %s", r.name, r.install)
 	}
 	addr := servertest.FreeAddr(t)
+	var app process
 	if r.command == nil {
-		startNginx(t, folder, addr, limiter, slices.Contains(env, waitForLimiter))
+		app = startNginx(t, folder, addr, limiter, slices.Contains(env, waitForLimiter))
 	} else {
 		_, port, _ := strings.Cut(addr, ":")
-		start(t, folder, append(env, "PORT="+port, "RLSERVER="+limiter), r.command...)
+		app = start(t, folder, append(env, "PORT="+port, "RLSERVER="+limiter), r.command...)
 	}
-	waitForListener(t, addr)
+	app.waitForListener(t, addr)
 	return addr
 }
 
 // startNginx runs the nginx recipe with its addresses replaced by those of the test.
-func startNginx(t *testing.T, folder, addr, limiter string, waits bool) {
+func startNginx(t *testing.T, folder, addr, limiter string, waits bool) process {
 	t.Helper()
 	upstream := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(upstream.Close)
@@ -227,7 +228,7 @@ func startNginx(t *testing.T, folder, addr, limiter string, waits bool) {
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	start(t, dir, nil, "nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off;")
+	return start(t, dir, nil, "nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off;")
 }
 
 // recipeLink matches a Markdown link from docs/recipes to a file in examples/recipes.

@@ -1,9 +1,6 @@
 package clients
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"os/exec"
 	"strings"
 	"testing"
@@ -21,25 +18,14 @@ type result struct {
 	exit           int
 }
 
-// execute runs a program and waits for it to exit, for at most testTimeout.
+// execute runs a program and waits for it to exit. The client programs have their own timeouts, and the time
+// that a compiler or a runtime needs depends on the machine.
 func execute(t *testing.T, stdin string, name string, args ...string) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.WaitDelay = time.Second
+	cmd := exec.Command(name, args...)
 	cmd.Stdin = strings.NewReader(stdin)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	p := servertest.Start(t, cmd)
-	<-p.Exited
-	if ctx.Err() != nil {
-		t.Fatalf("%s did not end within %s\nstdout: %s\nstderr: %s", name, testTimeout, &stdout, &stderr)
-	}
-	if exit := (*exec.ExitError)(nil); p.Err != nil && !errors.As(p.Err, &exit) {
-		t.Fatalf("%s: %v", name, p.Err)
-	}
-	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	r := servertest.RunToEnd(t, cmd)
+	return result{r.Stdout, r.Stderr, r.Exit}
 }
 
 // mustRun runs a program and returns its stdout. It fails the test on a non-zero exit code or any

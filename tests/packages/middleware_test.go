@@ -206,13 +206,10 @@ type visitor struct {
 	server *rlserver.Server
 }
 
-func (v visitor) send(request string, headers ...string) (conn net.Conn) {
+func (v visitor) send(request string, headers ...string) net.Conn {
 	v.t.Helper()
-	var err error
-	servertest.Eventually(v.t, "the application listens", func() bool {
-		conn, err = net.Dial("tcp", v.addr)
-		return err == nil
-	})
+	conn, err := net.Dial("tcp", v.addr)
+	noError(v.t, err)
 	noError(v.t, conn.SetDeadline(time.Now().Add(servertest.Timeout)))
 	if !slices.ContainsFunc(headers, func(header string) bool { return strings.HasPrefix(header, "Host:") }) {
 		headers = append(headers, "Host: example.com")

@@ -120,7 +120,7 @@ func (p *project) run(t *testing.T, args ...string) {
 
 func (p *project) output(t *testing.T, args ...string) string {
 	t.Helper()
-	got := servertest.Run(t, p.command(args...))
+	got := servertest.RunToEnd(t, p.command(args...))
 	if got.Exit != 0 {
 		t.Fatalf("%s: %+v", args, got)
 	}
@@ -164,7 +164,7 @@ func (p *project) runManual(t *testing.T, language string, command ...string) {
 	for _, block := range example.FindAllStringSubmatch(manual, -1) {
 		program.WriteString(strings.ReplaceAll(block[1], `"127.0.0.1:7379"`, strconv.Quote(server.Addr())+waits))
 	}
-	got := servertest.Run(t, p.command(append(command, program.String())...))
+	got := servertest.RunToEnd(t, p.command(append(command, program.String())...))
 	if got.Exit != 0 || strings.Contains(got.Stderr, "failing open") || !strings.HasSuffix(strings.ToLower(got.Stdout), "true 99\n") {
 		t.Errorf("got %+v", got)
 	}
@@ -178,11 +178,12 @@ func (p *project) serve(script string) application {
 		cmd := p.command("env", "RLSERVER="+limiter, "UPSTREAM="+upstream, "PORT="+port, "sh", "-c", "exec "+script)
 		var log strings.Builder
 		cmd.Stderr = &log
-		servertest.Start(t, cmd, func() {
+		app := servertest.Start(t, cmd, func() {
 			if t.Failed() {
 				t.Log(&log)
 			}
 		})
+		servertest.AwaitListener(t, addr, app.Exited)
 		return addr
 	}
 }

@@ -1,14 +1,12 @@
 package servertest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 )
 
 // BuildServer returns the directory of the server with fault injection, whose forwarded requests do not
@@ -36,10 +34,8 @@ func BuildServer(root string, flags ...string) (dir string, err error) {
 // dir. flags are additional flags for go build.
 func Build(module, packages, dir string, flags ...string) error {
 	goCommand := func(args ...string) (string, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-		defer cancel()
 		var stderr strings.Builder
-		cmd := exec.CommandContext(ctx, "go", slices.Concat(args, flags, []string{"-buildvcs=false", packages})...)
+		cmd := exec.Command("go", slices.Concat(args, flags, []string{"-buildvcs=false", packages})...)
 		cmd.Dir, cmd.Stderr = module, &stderr
 		if slices.Contains(flags, "-race") {
 			cmd.Env = append(cmd.Environ(), "CGO_ENABLED=1")

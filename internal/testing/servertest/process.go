@@ -52,11 +52,16 @@ func Start(t *testing.T, cmd *exec.Cmd, atEnd ...func()) *Process {
 // Wait waits until the process has exited, and returns the error of exec.Cmd.Wait.
 func (p *Process) Wait(t *testing.T) error {
 	t.Helper()
+	return p.waitWithin(t, Timeout)
+}
+
+func (p *Process) waitWithin(t *testing.T, bound time.Duration) error {
+	t.Helper()
 	select {
 	case <-p.Exited:
 		return p.Err
-	case <-time.After(Timeout):
-		t.Fatalf("%s still runs after %s", p.Cmd.Path, Timeout)
+	case <-time.After(bound):
+		t.Fatalf("%s still runs after %s", p.Cmd.Path, bound)
 		return nil
 	}
 }
@@ -80,10 +85,22 @@ type Result struct {
 // exited after 30 seconds (Timeout).
 func Run(t *testing.T, cmd *exec.Cmd) Result {
 	t.Helper()
+	return runWithin(t, Timeout, cmd)
+}
+
+// RunToEnd is like Run, but waits until the test's deadline. It is for a program whose time depends on the
+// machine's speed, such as a compiler.
+func RunToEnd(t *testing.T, cmd *exec.Cmd) Result {
+	t.Helper()
+	return runWithin(t, untilDeadline(t), cmd)
+}
+
+func runWithin(t *testing.T, bound time.Duration, cmd *exec.Cmd) Result {
+	t.Helper()
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &stderr, time.Second
 	p := Start(t, cmd)
-	err := p.Wait(t)
+	err := p.waitWithin(t, bound)
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatalf("%s: %v", cmd.Path, err)
 	}

@@ -1,6 +1,8 @@
 package servertest
 
 import (
+	"math"
+	"net"
 	"testing"
 	"time"
 )
@@ -43,6 +45,34 @@ func Always(t *testing.T, long time.Duration, what string, is func() bool) {
 			return
 		}
 	}
+}
+
+// AwaitListener waits until a program accepts connections on addr. Its start may be slow, so the test fails only
+// when exited is closed, or at its deadline.
+func AwaitListener(t *testing.T, addr string, exited <-chan struct{}) {
+	t.Helper()
+	Within(t, untilDeadline(t), "a listener on "+addr, func() bool {
+		select {
+		case <-exited:
+			t.Fatalf("the program has exited, and does not listen on %s", addr)
+		default:
+		}
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
+			conn.Close()
+		}
+		return err == nil
+	})
+}
+
+// untilDeadline returns most of the time that go test -timeout leaves. In the rest, a test can report its failure.
+func untilDeadline(t *testing.T) time.Duration {
+	t.Helper()
+	deadline, ok := t.Deadline()
+	if !ok {
+		return math.MaxInt64
+	}
+	return time.Until(deadline) / 10 * 9
 }
 
 // Timeout is how long a test waits for an event that should happen at once, before it fails.
