@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -24,9 +25,8 @@ const clusterNodes = 3
 // nodes, to cover both the Raft leader and followers.
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	// Lengthen the timeouts. On a busy machine, forwarding may take more than 100 ms and trigger a
-	// fallback, which the programs do not expect.
-	ports := startCluster(t, "--raft-multiplier", "4")
+	// The programs write policies, which needs a leader. The multiplier avoids elections on a busy machine.
+	ports := startSteadyCluster(t, "--raft-multiplier", "4")
 	for i, c := range clients() {
 		t.Run(fmt.Sprintf("%s/RESP%d", c.name, c.protocol), func(t *testing.T) {
 			t.Logf("%s %s", c.name, c.requireVersion(t))
@@ -42,15 +42,13 @@ func TestCluster(t *testing.T) {
 // names.
 func clean(t *testing.T, ports []string) {
 	t.Helper()
+	flush(t, ports)
 	sendCommand(t, "127.0.0.1:"+ports[0], "RL.POLICY.DEL", "logins")
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.After(2 * time.Second)
 	for _, port := range ports {
 		addr := "127.0.0.1:" + port
-		if reply := sendCommand(t, addr, "FLUSHALL"); reply != "+OK" {
-			t.Errorf("FLUSHALL: %s", reply)
-		}
 		for sendCommand(t, addr, "RL.POLICY.GET", "logins") != "null" {
 			select {
 			case <-tick.C:
@@ -61,9 +59,73 @@ func clean(t *testing.T, ports []string) {
 	}
 }
 
+// flush deletes all keys.
+func flush(t *testing.T, ports []string) {
+	t.Helper()
+	for _, port := range ports {
+		if reply := sendCommand(t, "127.0.0.1:"+port, "FLUSHALL"); reply != "+OK" {
+			t.Errorf("FLUSHALL: %s", reply)
+		}
+	}
+}
+
+// startSteadyCluster starts a cluster in which no slot moves, however long the machine stalls. It stops the
+// nodes' clocks for leases at a moment when each node holds a lease and an equal share of the slots.
+func startSteadyCluster(t *testing.T, flags ...string) []string {
+	t.Helper()
+	pause := filepath.Join(t.TempDir(), "pause")
+	ports := startClusterWith(t, []string{"TEST_PAUSE_FILE=" + pause}, flags...)
+	t.Cleanup(func() { _ = os.Remove(pause) }) // the nodes need their clocks to shut down
+	waitFor(t, "leases and equal shares of the slots on all nodes", func() bool {
+		if !isSteady(t, ports) {
+			return false
+		}
+		if err := os.WriteFile(pause, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if isSteady(t, ports) {
+			return true
+		}
+		if err := os.Remove(pause); err != nil { // a lease has expired just before the pause
+			t.Fatal(err)
+		}
+		return false
+	})
+	return ports
+}
+
+// isSteady reports whether all nodes hold a lease, own equal shares of the slots and agree on the owners.
+func isSteady(t *testing.T, ports []string) bool {
+	t.Helper()
+	first, _ := strconv.Atoi(ports[0])
+	_, body := servertest.HTTPGet(t, fmt.Sprintf("http://127.0.0.1:%d/v1/status", first+1000), "", "")
+	var status struct {
+		SlotsToMove int `json:"slots_to_move"`
+		Nodes       []struct {
+			Slots  int
+			Serves bool
+		}
+	}
+	if err := json.Unmarshal([]byte(body), &status); err != nil {
+		t.Fatalf("%v: %s", err, body)
+	}
+	for _, node := range status.Nodes {
+		if !node.Serves || node.Slots < 16384/len(ports) {
+			return false
+		}
+	}
+	return len(status.Nodes) == len(ports) && status.SlotsToMove == 0 && haveSameSlotMap(t, ports)
+}
+
 // startCluster starts a cluster with scripts/cluster and returns the client ports. Every node gets
 // flags. The processes and data are removed when the test ends.
 func startCluster(t *testing.T, flags ...string) []string {
+	t.Helper()
+	return startClusterWith(t, nil, flags...)
+}
+
+// startClusterWith is like startCluster, and adds env to the environment of the nodes.
+func startClusterWith(t *testing.T, env []string, flags ...string) []string {
 	t.Helper()
 	servertest.Long(t)
 	script, err := filepath.Abs("../../scripts/cluster")
@@ -87,6 +149,7 @@ func startCluster(t *testing.T, flags ...string) []string {
 	run := func(args ...string) ([]byte, error) {
 		cmd := exec.Command(link, args...)
 		cmd.Env = append(os.Environ(), "CLUSTER_DIR="+filepath.Join(home, "data"), "CLUSTER_PORT="+strconv.Itoa(port), "CLUSTER_ARGS="+strings.Join(append(flags, "--drain-timeout", "1s"), " "))
+		cmd.Env = append(cmd.Env, env...)
 		return cmd.CombinedOutput()
 	}
 	t.Cleanup(func() {

@@ -70,7 +70,7 @@ func checkClustered(t *testing.T, output string, fallbacks int) {
 // TestClusteredClients runs each Redis Cluster client against three nodes, once with forwarding and
 // once with --redirect.
 //
-// If the machine stalls, the nodes lose their leases for a moment, and the fallback decides. The mode
+// If the machine stalls, a node may drop a silent connection to another, and the fallback decides. The mode
 // closed charges nothing afterwards, so that does not reach into the counts of the next program.
 func TestClusteredClients(t *testing.T) {
 	t.Parallel()
@@ -81,24 +81,20 @@ func TestClusteredClients(t *testing.T) {
 			if mode == "redirect" {
 				flags = append(flags, "--redirect")
 			}
-			ports := startCluster(t, flags...)
-			waitForBalance(t, ports)
-			waitForSlotMap(t, ports)
+			ports := startSteadyCluster(t, flags...)
+			setPolicyEverywhere(t, ports)
 			t.Run("redis-cli --cluster", func(t *testing.T) { checkWithRedisCLI(t, ports[0], len(ports)) })
 			disturbed := 0 // the number of programs that got a fallback
 			for i, c := range clusteredClients() {
 				t.Run(c.name, func(t *testing.T) {
 					t.Logf("%s %s", c.name, c.requireVersion(t))
-					defer clean(t, ports)
+					defer flush(t, ports)
 					first := i % clusterNodes
 					before, fallbacksBefore := allowCalls(t, ports), closedFallbacks(t, ports)
 					args := append(append(c.run[1:], "127.0.0.1", ports[first]), c.args...)
 					if mode == "redirect" && c.onRedirect != "" {
 						args = append(args, c.onRedirect)
 					}
-					setPolicyEverywhere(t, ports)
-					waitForBalance(t, ports) // a stall since the last program may have caused a takeover
-					waitForSlotMap(t, ports)
 					output := mustRun(t, c.run[0], args...)
 					fallbacks := closedFallbacks(t, ports) - fallbacksBefore
 					if fallbacks > 0 {
@@ -150,34 +146,18 @@ func checkWithRedisCLI(t *testing.T, port string, nodes int) {
 	}
 }
 
-// waitForBalance waits until every node owns an equal share of the slots. Slots stop moving then,
-// which matters to clients that do not follow MOVED.
-func waitForBalance(t *testing.T, ports []string) {
-	t.Helper()
-	slotRange := regexp.MustCompile(`\[:(\d+) :(\d+) \["[^"]*" :(\d+)`)
-	waitFor(t, "equal shares of the slots", func() bool {
-		owned := map[string]int{}
-		for _, match := range slotRange.FindAllStringSubmatch(sendCommand(t, "127.0.0.1:"+ports[0], "CLUSTER", "SLOTS"), -1) {
-			first, _ := strconv.Atoi(match[1])
-			last, _ := strconv.Atoi(match[2])
-			owned[match[3]] += last - first + 1
-		}
-		return !slices.ContainsFunc(ports, func(port string) bool { return owned[port] < 16384/len(ports) })
-	})
-}
-
 // waitForSlotMap waits until all nodes return the same CLUSTER SLOTS reply and each node owns
 // slots.
 func waitForSlotMap(t *testing.T, ports []string) {
 	t.Helper()
-	waitFor(t, "the same slots on all nodes", func() bool {
-		map1 := sendCommand(t, "127.0.0.1:"+ports[0], "CLUSTER", "SLOTS")
-		for _, port := range ports {
-			if !strings.Contains(map1, port) || sendCommand(t, "127.0.0.1:"+port, "CLUSTER", "SLOTS") != map1 {
-				return false
-			}
-		}
-		return true
+	waitFor(t, "the same slots on all nodes", func() bool { return haveSameSlotMap(t, ports) })
+}
+
+func haveSameSlotMap(t *testing.T, ports []string) bool {
+	t.Helper()
+	first := sendCommand(t, "127.0.0.1:"+ports[0], "CLUSTER", "SLOTS")
+	return !slices.ContainsFunc(ports, func(port string) bool {
+		return !strings.Contains(first, port) || sendCommand(t, "127.0.0.1:"+port, "CLUSTER", "SLOTS") != first
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unsafe"
 
@@ -21,6 +22,7 @@ const (
 	KillFile   = "TEST_KILL_FILE"   // file that names the point at which the server kills itself
 	ClockRate  = "TEST_CLOCK_RATE"  // how much faster the clocks run, in parts per million
 	WallSteps  = "TEST_WALL_STEPS"  // comma-separated offsets through which the wall clock cycles
+	PauseFile  = "TEST_PAUSE_FILE"  // while this file exists, the clock for leases stands still
 	Impatient  = "TEST_IMPATIENT"   // if set, a forwarded request times out as in a release
 )
 
@@ -60,6 +62,9 @@ func Install(h Hooks, getenv func(string) string) (ended func() error) {
 		}
 		*h.Now = drifting(*h.Now, rate)
 	}
+	if name := getenv(PauseFile); name != "" {
+		*h.Boottime = pausing(*h.Boottime, name)
+	}
 	if text := getenv(WallSteps); text != "" {
 		*h.Now = stepping(*h.Now, text)
 	}
@@ -83,6 +88,24 @@ func drifting(now func() time.Time, rate int64) func() time.Time {
 	return func() time.Time {
 		elapsed := now().Sub(start)
 		return start.Add(elapsed + elapsed/1_000_000*time.Duration(rate))
+	}
+}
+
+// pausing returns a clock that stands still while the named file exists. If all nodes of a cluster share the
+// file, no lease expires during that time, so no stall of the machine can cause a takeover.
+func pausing(clock func() int64, name string) func() int64 {
+	var mu sync.Mutex
+	last := clock()
+	shown := last
+	return func() int64 {
+		mu.Lock()
+		defer mu.Unlock()
+		now := clock() // read first, so that no time after the file's creation counts
+		if _, err := os.Stat(name); err != nil {
+			shown += now - last
+		}
+		last = now
+		return shown
 	}
 }
 
