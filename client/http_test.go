@@ -14,15 +14,8 @@ import (
 // TestPolicyCannotBeBypassed checks that escaped paths, HEAD requests and oversized headers neither
 // bypass a policy nor cause an error.
 func TestPolicyCannotBeBypassed(t *testing.T) {
-	limiter, err := client.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer limiter.Close()
-	if _, err := limiter.SetPolicy(t.Context(), client.Policy{Name: "login", Limit: client.PerHour(1), Endpoint: "GET /login", Scope: "login"}); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = limiter.DeletePolicy(t.Context(), "login") }()
+	t.Parallel()
+	_, limiter := withPolicies(t, nil, client.Policy{Name: "login", Limit: client.PerHour(1), Endpoint: "GET /login", Scope: "login"})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /login", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	served := httplimit.Middleware(limiter, httplimit.Rule{
@@ -51,16 +44,9 @@ func TestPolicyCannotBeBypassed(t *testing.T) {
 
 // TestRoutes checks that Route makes all paths of one mux pattern share a policy's bucket.
 func TestRoutes(t *testing.T) {
-	limiter, err := client.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer limiter.Close()
+	t.Parallel()
 	policy := client.Policy{Name: "export", Limit: client.PerHour(1), Endpoint: "GET /items/{id}/export", Scope: "export"}
-	if _, err := limiter.SetPolicy(t.Context(), policy); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = limiter.DeletePolicy(t.Context(), policy.Name) }()
+	_, limiter := withPolicies(t, nil, policy)
 	mux := http.NewServeMux()
 	limited := httplimit.Middleware(limiter, httplimit.Rule{Endpoint: httplimit.Route(nil)})
 	mux.Handle("GET /items/{id}/export", limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
