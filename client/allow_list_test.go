@@ -8,21 +8,21 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/rangeset"
-	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestAllowListIsFetchedWithoutItsRanges(t *testing.T) {
-	admin := servertest.FreeAddr(t)
-	s, c := withPolicies(t, []string{"--admin-addr", admin})
+	t.Parallel()
 	networks := make([]string, 100_001)
 	for i := range networks {
 		networks[i] = fmt.Sprintf("2001:%x:%x::/48", i>>16, i&0xffff)
 	}
 	list := rangeset.Parse(networks, address.ParseRange).Text()
-	servertest.ExpectPut(t, "http://"+admin+"/v1/policies/allowlist:office",
+	s := newServerWith(t, "/v1/policies/allowlist:office",
 		`{"exempt": true, "attr": {"address": "`+list+`"}}`, http.StatusCreated, "office")
+	c := newClient(t, client.Options{Addrs: []string{s.addr}})
 	learn(t, c, from("2001:1:7::1", "/"), "allowlist:office")
 
 	raw, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{s.addr}, DisableCache: true})

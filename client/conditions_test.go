@@ -14,7 +14,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // withPolicies starts a server with policies, and returns it and a client.
@@ -333,17 +332,16 @@ func TestExemptions(t *testing.T) {
 	}
 }
 
-// TestLongListIsFetchedOnce checks that decisions and lease lookups share one fetch of a policy. It is not
-// parallel, because the server needs a core to index the list within the timeout of a write.
+// TestLongListIsFetchedOnce checks that decisions and lease lookups share one fetch of a policy.
 func TestLongListIsFetchedOnce(t *testing.T) {
-	admin := servertest.FreeAddr(t)
-	s, c := withPolicies(t, []string{"--admin-addr", admin})
+	t.Parallel()
 	names := make([]string, 100_000)
 	for i := range names {
 		names[i] = fmt.Sprint("user", i)
 	}
 	file := "policies: [{name: list, limit: 1, window: 1h, client: [" + strings.Join(names, ", ") + "]}]"
-	servertest.ExpectPut(t, "http://"+admin+"/v1/policies", file, http.StatusOK, "list")
+	s := newServerWith(t, "/v1/policies", file, http.StatusOK, "list")
+	c := newClient(t, client.Options{Addrs: []string{s.addr}})
 	var lookups sync.WaitGroup
 	for _, name := range names[:8] {
 		lookups.Go(func() {

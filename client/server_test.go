@@ -15,6 +15,7 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
 )
 
 // testTimeout is a generous limit for operations that should finish immediately.
@@ -49,6 +50,7 @@ func run(m *testing.M) (code int, err error) {
 		_ = examples.cmd.Process.Kill()
 		_ = examples.cmd.Wait() // Wait always fails after a kill
 	}()
+	// Only the examples may use this server. They run once, but -count repeats a test, which would find its old counts.
 	options = client.Options{Addrs: []string{examples.addr}, Timeout: testTimeout}
 	running := goleak.IgnoreCurrent()
 	if code = m.Run(); code == 0 {
@@ -85,6 +87,18 @@ func (s *server) start(tb testing.TB) {
 	if err := s.run(); err != nil {
 		tb.Fatal(err)
 	}
+}
+
+// newServerWith starts a server whose data directory already has the result of an HTTP PUT to its admin
+// listener. That write runs in simulated time, because indexing a long list could outlast its timeout.
+func newServerWith(t *testing.T, path, body string, status int, want string) *server {
+	t.Helper()
+	dir := t.TempDir()
+	servertest.Simulate(t, func(t *testing.T) {
+		simulated := harness.StartServer(t, "--dir", dir)
+		servertest.ExpectPut(t, "http://"+simulated.AdminAddr+path, body, status, want)
+	})
+	return newServer(t, "--dir", dir)
 }
 
 // run starts the process and waits until it is ready.
