@@ -1,10 +1,12 @@
 package examples_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -24,7 +26,11 @@ const (
 
 	// streamLease is how long a stream keeps its concurrency unit without a renewal. The test uses
 	// it instead of the recipe's 30 seconds.
-	streamLease = 3 * time.Second
+	streamLease = 5 * time.Second
+
+	// holdTime is longer than streamLease, and than the 5 seconds for which uvicorn keeps an idle
+	// connection by default.
+	holdTime = 6 * time.Second
 )
 
 func llmGateways() []recipe {
@@ -38,7 +44,7 @@ func llmGateways() []recipe {
 			name: "Python", file: "llm-gateway/main.py",
 			probe:   []string{condaPython, "-c", "import fastapi, httpx, redis.asyncio, uvicorn"},
 			install: "(no package: the script needs micromamba)",
-			command: []string{"sh", "-c", uvicorn},
+			command: []string{"env", "PYTHONPATH=../../../client/python", condaPython, "-B", "main.py"},
 		},
 	}
 }
@@ -67,7 +73,7 @@ func TestLLMGateway(t *testing.T) {
 			}
 			g.expectChange("an answer that broke off", usage{requests: 1, tokens: 3})
 
-			g.testDisconnects()
+			g.testIdleConnection(g.testDisconnects)
 
 			for range 5 {
 				g.expectAnswer("ada", "talk", 200, lastEvents)
@@ -79,6 +85,28 @@ func TestLLMGateway(t *testing.T) {
 			g.expectAnswer("ada", "talk", 200, lastEvents)
 		})
 	}
+}
+
+// testIdleConnection checks that the gateway keeps a connection that is idle while meanwhile runs. If the
+// gateway closed it before its caller does, a request at that moment would get a reset.
+func (g *llmGateway) testIdleConnection(meanwhile func()) {
+	conn, err := net.Dial("tcp", g.addr)
+	noError(g.t, err)
+	defer func() { _ = conn.Close() }()
+	responses := bufio.NewReader(conn)
+	ask := func(when string) {
+		noError(g.t, conn.SetDeadline(time.Now().Add(testTimeout)))
+		_, err := io.WriteString(conn, "POST /chat HTTP/1.1\r\nHost: gateway\r\nContent-Length: 0\r\n\r\n")
+		noError(g.t, err)
+		response, err := http.ReadResponse(responses, nil)
+		if err != nil {
+			g.t.Fatalf("no response on %s connection: %v", when, err)
+		}
+		noError(g.t, response.Body.Close()) // Close reads the rest
+	}
+	ask("a new")
+	meanwhile()
+	ask("an idle")
 }
 
 // testDisconnects keeps two streams open for longer than their lease. Then one caller disconnects in
@@ -101,7 +129,7 @@ func (g *llmGateway) testDisconnects() {
 
 	g.expectAnswer("ada", "talk", 429, "limit of streams")
 	g.expectAnswer("bob", "talk", 200, lastEvents)
-	servertest.Always(t, streamLease+time.Second, "the streams keep their units", func() bool { return g.usage() == g.want })
+	servertest.Always(t, holdTime, "the streams keep their units", func() bool { return g.usage() == g.want })
 
 	disconnect()
 	g.expectChange("two disconnects", usage{tokens: 3 + 1 - 2002, streams: -2})
@@ -137,7 +165,7 @@ type usage struct{ requests, tokens, streams int64 }
 // llmGateway is a running gateway with its rlserver.
 type llmGateway struct {
 	t       *testing.T
-	url     string
+	addr    string
 	limiter *rlserver.Server
 	want    usage
 }
@@ -154,12 +182,12 @@ func startLLMGateway(t *testing.T, r recipe) *llmGateway {
 
 	model := httptest.NewServer(http.HandlerFunc(mockModel))
 	t.Cleanup(model.Close)
-	addr := r.start(t, limiter.Addr(), "MODEL_URL="+model.URL, "MODEL=mock", "no_proxy=127.0.0.1")
-	return &llmGateway{t: t, url: "http://" + addr + "/chat", limiter: limiter}
+	addr := r.start(t, limiter.Addr(), waitForLimiter, "MODEL_URL="+model.URL, "MODEL=mock", "no_proxy=127.0.0.1")
+	return &llmGateway{t: t, addr: addr, limiter: limiter}
 }
 
 func (g *llmGateway) post(ctx context.Context, key, prompt string) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, g.url, strings.NewReader(prompt))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+g.addr+"/chat", strings.NewReader(prompt))
 	if err != nil {
 		return nil, err
 	}

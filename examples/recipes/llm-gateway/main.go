@@ -40,9 +40,13 @@ func run() (err error) {
 	if g.modelURL == "" || g.model == "" {
 		return errors.New("set MODEL_URL to a chat completions endpoint, and MODEL to the model's name")
 	}
+	timeout, err := time.ParseDuration(cmp.Or(os.Getenv("LIMITER_TIMEOUT_MS"), "1000") + "ms")
+	if err != nil {
+		return fmt.Errorf("LIMITER_TIMEOUT_MS: %w", err)
+	}
 	g.limiter, err = client.New(client.Options{
 		Addrs:    []string{cmp.Or(os.Getenv("RLSERVER"), "127.0.0.1:7379")},
-		Timeout:  time.Second,
+		Timeout:  timeout,
 		Fallback: client.Open,
 		Events:   client.Events{ReservationFailed: func(_ string, cause error) { slog.Warn("a reservation failed", "cause", cause) }},
 	})

@@ -8,6 +8,7 @@ import os
 from collections.abc import AsyncIterator
 
 import httpx
+import uvicorn
 from fastapi import FastAPI, Request
 from fastapi.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
@@ -16,13 +17,17 @@ from rlserver import AsyncLimiter, DeniedError
 
 MAX_PROMPT_BYTES = 64 * 1024
 MAX_ANSWER_TOKENS = 1000
+# A request that arrives while the server closes an idle connection gets a reset, and callers do not repeat a POST.
+# So callers must close first: Go does after 90 seconds, and many load balancers after 60. uvicorn's default is 5.
+IDLE_SECONDS = 120
 MODEL_URL = os.environ["MODEL_URL"]
 MODEL = os.environ["MODEL"]
 
 log = logging.getLogger(__name__)
 customers = {"ada-secret": "ada", "bob-secret": "bob"}  # names by API key
 model = httpx.AsyncClient(timeout=60, limits=httpx.Limits(max_connections=None))
-limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379"), timeout=1)
+timeout = int(os.environ.get("LIMITER_TIMEOUT_MS", "1000")) / 1000
+limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379"), timeout=timeout)
 app = FastAPI()
 
 
@@ -128,3 +133,7 @@ def denial_response(denial: DeniedError) -> Response:
     if denial.decision.wait_ms < 0:
         return PlainTextResponse(str(denial), 413)  # waiting would not help
     return PlainTextResponse(str(denial), 429, {"Retry-After": str(math.ceil(denial.decision.wait_ms / 1000))})
+
+
+if __name__ == "__main__":
+    uvicorn.run(app, port=int(os.environ.get("PORT", "8000")), timeout_keep_alive=IDLE_SECONDS)
