@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -181,10 +180,8 @@ func addCustomers(t *testing.T, limiter string) {
 func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 	t.Helper()
 	folder := filepath.Join("recipes", filepath.Dir(r.file))
-	probe := exec.CommandContext(t.Context(), r.probe[0], r.probe[1:]...)
-	probe.Dir = folder
-	if out, err := probe.CombinedOutput(); err != nil {
-		t.Logf("%v\n%s", err, out)
+	if _, err := servertest.RunOnce(folder, r.probe...); err != nil {
+		t.Log(err)
 		servertest.Missing(t, "%s, from %s", r.name, r.install)
 	}
 	addr := servertest.FreeAddr(t)

@@ -209,7 +209,12 @@ func infoCounts(t *testing.T, ports []string, section, pattern string) []int {
 	t.Helper()
 	counts := make([]int, len(ports))
 	for i, port := range ports {
-		if match := regexp.MustCompile(pattern).FindStringSubmatch(mustRun(t, "redis-cli", "-p", port, "INFO", section)); match != nil {
+		reply := sendCommand(t, "127.0.0.1:"+port, "INFO", section)
+		info, err := strconv.Unquote(reply)
+		if err != nil {
+			t.Fatalf("INFO %s: %s", section, reply)
+		}
+		if match := regexp.MustCompile(pattern).FindStringSubmatch(info); match != nil {
 			counts[i], _ = strconv.Atoi(match[1])
 		}
 	}

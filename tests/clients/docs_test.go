@@ -4,11 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 const page = "../../docs/redis-clients.md"
@@ -77,8 +78,8 @@ func TestDocsTable(t *testing.T) {
 		}
 		// Only log a version mismatch, because distributions ship different versions. Ignore
 		// libraries that are not installed.
-		out, err := exec.CommandContext(t.Context(), c.version[0], c.version[1:]...).Output()
-		if got := strings.TrimPrefix(strings.TrimSpace(string(out)), "v"); err == nil && got != row[1] {
+		out, err := servertest.RunOnce(".", c.version...)
+		if got := strings.TrimPrefix(out, "v"); err == nil && got != row[1] {
 			t.Logf("*** %s: %s %s is installed, but the page lists %s", page, c.name, got, row[1])
 		}
 	}

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,8 +53,11 @@ func TestSnippets(t *testing.T) {
 // compile builds the client program if it has a build command.
 func (c client) compile(t *testing.T) {
 	t.Helper()
-	if c.build != nil {
-		mustRun(t, c.build[0], c.build[1:]...)
+	if c.build == nil {
+		return
+	}
+	if _, err := servertest.RunOnce(".", c.build...); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -76,8 +78,7 @@ func (c client) requireVersion(t *testing.T) string {
 	if c.version[0] != "go" && c.name != "redis-cli" {
 		servertest.Long(t)
 	}
-	out, err := exec.CommandContext(t.Context(), c.version[0], c.version[1:]...).Output()
-	version := strings.TrimSpace(string(out))
+	version, err := servertest.RunOnce(".", c.version...)
 	if err != nil || version == "" {
 		servertest.Missing(t, "%s, from %s", c.name, c.install)
 	}

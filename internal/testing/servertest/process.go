@@ -3,9 +3,12 @@ package servertest
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -105,4 +108,23 @@ func runWithin(t *testing.T, bound time.Duration, cmd *exec.Cmd) Result {
 		t.Fatalf("%s: %v", cmd.Path, err)
 	}
 	return Result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+}
+
+// ranOnce maps each command of RunOnce to a function that returns its result.
+var ranOnce sync.Map //nolint:gochecknoglobals // all tests of a package share it
+
+// RunOnce runs a command in dir, and returns its trimmed stdout. A later call with the same arguments waits for
+// the first and gets its result. It is for what many tests need, such as a build or the version of a library.
+func RunOnce(dir string, command ...string) (string, error) {
+	run, _ := ranOnce.LoadOrStore(fmt.Sprintf("%q %q", dir, command), sync.OnceValues(func() (string, error) {
+		var stderr strings.Builder
+		cmd := exec.Command(command[0], command[1:]...)
+		cmd.Dir, cmd.Stderr = dir, &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return "", fmt.Errorf("%q: %w\n%s", command, err, &stderr)
+		}
+		return strings.TrimSpace(string(out)), nil
+	}))
+	return run.(func() (string, error))()
 }

@@ -3,7 +3,6 @@ package servertest
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"testing"
 )
 
@@ -25,16 +24,16 @@ func BeforeRelease(t *testing.T) {
 	}
 }
 
-// Need checks that a tool is installed by running probe, such as "curl --version". If the probe
-// fails, Need skips the test, or fails it with CI=true. A test that needs any program other than
+// Need checks that a tool is installed by running probe, such as "curl --version", once for all tests. If
+// the probe fails, Need skips the test, or fails it with CI=true. A test that needs any program other than
 // redis-cli is also skipped under -short.
 func Need(t *testing.T, probe ...string) {
 	t.Helper()
 	if probe[0] != "redis-cli" {
 		Long(t)
 	}
-	if err := exec.Command(probe[0], probe[1:]...).Run(); err != nil {
-		Missing(t, "%q: %v", probe, err)
+	if _, err := RunOnce(".", probe...); err != nil {
+		Missing(t, "%v", err)
 	}
 }
 
