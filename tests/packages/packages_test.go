@@ -29,15 +29,17 @@ const (
 func TestPython(t *testing.T) {
 	servertest.Long(t)
 	python := inCheckout(t, ".cache/python/bin/python")
-	servertest.Need(t, python, "-c", "import fastapi, flask, pytest, uvicorn")
+	servertest.Need(t, python, "-c",
+		"from importlib.util import find_spec; assert all(map(find_spec, ['fastapi', 'flask', 'pytest', 'uvicorn']))")
 	t.Parallel()
 	p := newProject(t, "client/python/tests", "client/python/rlserver")
 	p.env = append(p.env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"), "PYTHONPATH="+filepath.Join(p.dir, "site"))
+	p.env = append(p.env, "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1") // otherwise each run compiles all of anyio, whose plugin no test uses
 	p.pack(t, "wheel")
 	p.run(t, python, "-m", "pip", "install", "--target", "site",
 		"--constraint", inCheckout(t, "client/python/requirements-dev.txt"), "rlserver-1.2.3rc1-py3-none-any.whl")
 	p.run(t, python, "-S", "-c", "import rlserver.asgi, rlserver.wsgi; open('site/rlserver/py.typed')") // no framework
-	p.run(t, python, "-m", "pip", "install", "--target", "from-path", "--no-deps", inCheckout(t, "client/python"))
+	p.run(t, python, "-m", "pip", "install", "--target", "from-path", "--no-deps", "--no-compile", inCheckout(t, "client/python"))
 	p.run(t, "diff", "-r", "--exclude", "__pycache__", "site/rlserver", "from-path/rlserver")
 
 	for name, path := range map[string]string{"newest": "site", "oldest": inCheckout(t, ".cache/redis-py-5") + ":site"} {
@@ -62,7 +64,8 @@ func TestNode(t *testing.T) {
 	p.pack(t, "npm")
 	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
 	old := p.release(t, "client/node/test", "client/node/src")
-	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "app.mts", old.dir+"/app.mts")
+	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--lib", "esnext",
+		"app.mts", old.dir+"/app.mts")
 
 	t.Run("ioredis", func(t *testing.T) {
 		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")

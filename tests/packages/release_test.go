@@ -37,8 +37,8 @@ func testPythonRelease(t *testing.T, p *project, python string) {
 func testNodeRelease(t *testing.T, p *project) {
 	t.Helper()
 	t.Run("names", func(t *testing.T) { // the compiler needs the cores
-		old := p.output(t, "node", "../public-names.mjs", "old/src/index.ts")
-		now := p.output(t, "node", "../public-names.mjs", "../node_modules/rlserver/dist/index.d.ts")
+		lists := p.output(t, "node", "../public-names.mjs", "old/src/index.ts", "../node_modules/rlserver/dist/index.d.ts")
+		old, now, _ := strings.Cut(lists, "\n\n")
 		checkNames(t, old, now, "Limiter.allow(3: options).peek")
 	})
 	inParallel(t, "tests", func(t *testing.T) {

@@ -1,15 +1,15 @@
-// Prints the names that a TypeScript file exports, with their members and parameters, one per line. tests/packages
-// compares them with a release's.
+// Prints the names that each TypeScript file exports, with their members and parameters, one per line. An empty line
+// ends each file's list. tests/packages compares them with a release's.
 import { dirname, resolve } from "node:path";
 import ts from "typescript";
 
-const file = resolve(process.argv[2]);
-// Only the package's own files are read, because the types of ioredis and Node.js are slow to load.
-const ownFiles = ts.sys.readDirectory(dirname(file), [".ts"]);
+const files = process.argv.slice(2).map((file) => resolve(file));
+// Only the packages' own files are read, because the types of ioredis and Node.js are slow to load.
+const ownFiles = files.flatMap((file) => ts.sys.readDirectory(dirname(file), [".ts"]));
 const options = { module: ts.ModuleKind.Node16, lib: ["lib.es2022.d.ts"], types: [], noResolve: true };
 const program = ts.createProgram(ownFiles, options);
 const checker = program.getTypeChecker();
-const isOwn = (symbol) => symbol.declarations?.[0].getSourceFile().fileName.startsWith(dirname(file));
+const isOwn = (symbol) => ownFiles.includes(symbol.declarations?.[0].getSourceFile().fileName);
 
 /** Prints name, and what its type has down to a depth. */
 function print(name, type, depth) {
@@ -23,8 +23,11 @@ function print(name, type, depth) {
   }
 }
 
-for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
-  const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-  if (symbol.flags & ts.SymbolFlags.Value) print(`value ${exported.name}`, checker.getTypeOfSymbol(symbol), 1);
-  if (symbol.flags & ts.SymbolFlags.Type) print(exported.name, checker.getDeclaredTypeOfSymbol(symbol), 2);
+for (const file of files) {
+  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
+    const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+    if (symbol.flags & ts.SymbolFlags.Value) print(`value ${exported.name}`, checker.getTypeOfSymbol(symbol), 1);
+    if (symbol.flags & ts.SymbolFlags.Type) print(exported.name, checker.getDeclaredTypeOfSymbol(symbol), 2);
+  }
+  console.log();
 }
