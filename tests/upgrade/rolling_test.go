@@ -176,15 +176,15 @@ func checkTop(t *testing.T, n, released *node, tooOld bool) {
 	})
 }
 
-// load sends requests through n until ctx ends. After each pass over the buckets, it raises the limit of a
+// load sends requests through n until ctx ends. With every 25th, it raises the limit of a
 // policy, and a grant if the release has them. It returns the last number that n confirmed.
 func load(ctx context.Context, bin binaries, n *node, buckets []*bucket) (written int) {
-	tick := time.Tick(20 * time.Millisecond) // with more, the clusters of all releases overload two cores
+	tick := time.Tick(100 * time.Millisecond) // each request wakes several processes, so more would take most of the CPU
 	for i := 0; ctx.Err() == nil; i++ {
 		<-tick
 		n.inService.RLock()
 		_ = buckets[i%len(buckets)].charge(n) // charge counts a failed request in bucket.unknown
-		if i%len(buckets) == 0 && writePolicy(n, written+1) && (bin.level < 6 || writeCustomer(n, written+1)) {
+		if i%25 == 0 && writePolicy(n, written+1) && (bin.level < 6 || writeCustomer(n, written+1)) {
 			written++
 		}
 		n.inService.RUnlock()
