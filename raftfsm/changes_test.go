@@ -245,7 +245,7 @@ func TestUndoRefusesAChangeAfterItsPlan(t *testing.T) {
 }
 
 func TestUndoOfALargeImport(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	m := newMachine(t)
 	importAll := func(anchor string, sign func(userChange) Command) {
 		var all []policy.RecordChange

@@ -38,7 +38,7 @@ func writeRecordPage(w io.Writer, from string) {
 // TestImportMemory replaces a million records by a million rows from a pipe, of which half are new. The text alone
 // exceeds the bound. The server is a stand-in, which reads the command's peak at each request.
 func TestImportMemory(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	if runtime.GOOS != "linux" {
 		servertest.Missing(t, "Linux, for /proc")
 	}

@@ -166,6 +166,9 @@ func TestUndoRestoresUsageAndBillingDates(t *testing.T) {
 		"import --replace, with failures": {deletedRecords, restartAndCrash},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if test.meanwhile == nil {
+				servertest.BeforeRelease(t) // the cases with failures, and TestRandomFaults, make the same mistakes
+			}
 			var wrong []string
 			for i, got := range runShop(t, test.mistake, test.meanwhile) {
 				if got != want[i] {

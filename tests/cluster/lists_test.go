@@ -42,7 +42,7 @@ func expectListFile(t *testing.T, first int, nodes ...*harness.Node) {
 // A list of a million ranges reaches all nodes, and returns from the history, a backup and a Raft snapshot. Requests
 // beside it find no missing lease or owner. Work takes no simulated time, so this cannot show that nothing stalls.
 func TestMillionRangesInCluster(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		members := harness.BalancedNodes(t, withGateways(t)...)
 		leader, followers := harness.WaitLeader(t, members...)
