@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/transports"

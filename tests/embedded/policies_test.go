@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )

@@ -4,10 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver"
-
 	"github.com/tidwall/redcon"
 
+	"github.com/rlserver/rlserver"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/tests/transports"

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/internal/request/attrcost"
 	"github.com/rlserver/rlserver/internal/request/reservation"
 	"github.com/rlserver/rlserver/internal/testing/servertest"

@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/tests/transports"

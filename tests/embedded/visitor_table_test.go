@@ -12,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/rlserver/rlserver"
-
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/httplimit"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
