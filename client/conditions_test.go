@@ -3,7 +3,6 @@ package client_test
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -333,15 +332,14 @@ func TestExemptions(t *testing.T) {
 }
 
 // TestLongListIsFetchedOnce checks that decisions and lease lookups share one fetch of a policy.
+// tests/server has the longest lists.
 func TestLongListIsFetchedOnce(t *testing.T) {
 	t.Parallel()
-	names := make([]string, 100_000)
+	names := make([]string, 200)
 	for i := range names {
 		names[i] = fmt.Sprint("user", i)
 	}
-	file := "policies: [{name: list, limit: 1, window: 1h, client: [" + strings.Join(names, ", ") + "]}]"
-	s := newServerWith(t, "/v1/policies", file, http.StatusOK, "list")
-	c := newClient(t, client.Options{Addrs: []string{s.addr}})
+	s, c := withPolicies(t, nil, client.Policy{Name: "list", Limit: client.PerHour(1), Clients: names})
 	var lookups sync.WaitGroup
 	for _, name := range names[:8] {
 		lookups.Go(func() {

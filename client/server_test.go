@@ -15,7 +15,6 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
-	"github.com/rlserver/rlserver/tests/harness"
 )
 
 // testTimeout is a generous limit for operations that should finish immediately.
@@ -87,18 +86,6 @@ func (s *server) start(tb testing.TB) {
 	if err := s.run(); err != nil {
 		tb.Fatal(err)
 	}
-}
-
-// newServerWith starts a server whose data directory already has the result of an HTTP PUT to its admin
-// listener. That write runs in simulated time, because indexing a long list could outlast its timeout.
-func newServerWith(t *testing.T, path, body string, status int, want string) *server {
-	t.Helper()
-	dir := t.TempDir()
-	servertest.Simulate(t, func(t *testing.T) {
-		simulated := harness.StartServer(t, "--dir", dir)
-		servertest.ExpectPut(t, "http://"+simulated.AdminAddr+path, body, status, want)
-	})
-	return newServer(t, "--dir", dir)
 }
 
 // run starts the process and waits until it is ready.
