@@ -63,7 +63,7 @@ func expectBlocklist(t *testing.T, first int, nodes ...*harness.Node) {
 // TestConditionsInCluster follows a blocklist of 100,000 ranges, an exemption and a policy with
 // PREFIX4 through a cluster with gateways.
 func TestConditionsInCluster(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		members := harness.BalancedNodes(t, withGateways(t)...)
 		leader, followers := harness.WaitLeader(t, members...)

@@ -128,7 +128,7 @@ func (p statusPage) link(c limitedCaller, n *harness.Node) (link string) {
 // TestFindAndReleaseInBrowser finds each kind of caller by a word and by its link, presses the buttons,
 // and sends the caller's request. The buckets are spread over three nodes. The -artifacts flag keeps a screenshot.
 func TestFindAndReleaseInBrowser(t *testing.T) {
-	servertest.Long(t)
+	servertest.BeforeRelease(t)
 	t.Parallel()
 	browser := chromium.Start(t)
 	nodes := harness.BalancedNodes(t, append(clusterFlags(t), "--raft-multiplier", "3")...)
