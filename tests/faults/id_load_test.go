@@ -165,7 +165,7 @@ type ledger struct {
 // request reserves three units and ends with a final cost of five. It sends both calls twice, and
 // fails the test if a repeated call is charged again. It reports whether the request finished.
 func (l *ledger) request(c *idCaller, id string) bool {
-	const final = 5
+	const estimate, final = 3, 5
 	// Repeat a reservation whose ID is old enough to have been replicated: it must not be charged
 	// again. A new ID would prove little, because a crash usually loses it together with its charge.
 	long := c.call(" ID long COST 1000")
@@ -173,7 +173,7 @@ func (l *ledger) request(c *idCaller, id string) bool {
 		c.t.Errorf("%s: repeating a reservation raised the used units from %d to %d", c.command, l.total, long.used)
 	}
 	begun, before, unanswered := time.Now(), max(l.total, long.used), c.unanswered
-	for _, cost := range []int64{3, 3, final, final} {
+	for _, cost := range []int64{estimate, estimate, final, final} {
 		words := fmt.Sprint(id, " COST ", cost)
 		if cost == final {
 			words += " END"
@@ -185,7 +185,13 @@ func (l *ledger) request(c *idCaller, id string) bool {
 		// The server remembers an ended request's ID for limit.EndedTTL. Each time that period has
 		// passed, a retry may be charged once more.
 		expired := int64(time.Since(begun)) / limit.EndedTTL
-		if reply.used > before+cost+l.late+expired*final {
+		most := before + cost + l.late + expired*final
+		if c.unanswered > unanswered {
+			// A takeover may have lost the reservation. If the failed owner's count returns, the estimate
+			// stays charged besides the final cost; see "lost reservation" in docs/consistency.md.
+			most += estimate
+		}
+		if reply.used > most {
 			c.t.Errorf("%s%s: the used units rose from %d to %d", c.command, words, before, reply.used)
 		}
 		l.total = max(l.total, before+cost, reply.used)
