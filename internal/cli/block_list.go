@@ -33,9 +33,13 @@ func listName(from, name string) (string, error) {
 }
 
 // loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
+// The file may be packed with gzip.
 func (c *call) loadBlocklist(path string, o listfile.Options) ([]string, error) {
 	name, file, err := readArgumentUpTo(path, c.Stdin, adminapi.MaxListBytes)
-	if err != nil && !input.IsGzip(file.Raw) {
+	if input.IsGzip(file.Raw) { // then err only says that the packed bytes are no text
+		file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes)
+	}
+	if err != nil {
 		return nil, err
 	}
 	all, warnings, err := listfile.Read(name, file, o)

@@ -1,7 +1,12 @@
 package cli
 
 import (
+	"compress/gzip"
+	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/format/listfile"
 )
 
 func TestListName(t *testing.T) {
@@ -13,6 +18,34 @@ func TestListName(t *testing.T) {
 	} {
 		if got, err := listName(from, ""); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: got %q, %v", from, got, err)
+		}
+	}
+}
+
+func packed(text string) string {
+	var out strings.Builder
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write([]byte(text))
+	_ = w.Close()
+	return out.String()
+}
+
+func TestPackedLists(t *testing.T) {
+	whole := packed("192.0.2.7\r\n")
+	for _, test := range []struct{ file, want, refusal string }{
+		{file: whole + packed("198.51.100.0/24\r\n2001:db8::/32"), want: "192.0.2.7 198.51.100.0/24 2001:db8::/32"},
+		{file: packed(`{"prefixes": [{"ip_prefix": "198.51.100.0/24"}]}`), want: "198.51.100.0/24"},
+		{file: whole[:len(whole)-3], refusal: "standard input ends in the middle of its gzip data"},
+		{file: whole + "192.0.2.8", refusal: "other data follows"},
+		{file: packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), refusal: "(unpacked) is longer than"},
+		{file: packed("192.0.2.7\nx y"), refusal: "standard input: line 2: "},
+	} {
+		var stderr strings.Builder
+		c := call{Process: Process{Stdin: strings.NewReader(test.file), Stderr: &stderr}}
+		all, err := c.loadBlocklist("-", listfile.Options{})
+		refused := err != nil && strings.Contains(err.Error(), test.refusal)
+		if got := strings.Join(all, " "); got != test.want || refused != (test.refusal != "") || stderr.Len() > 0 {
+			t.Errorf("got %q, %v, and the warnings %q; want %s%s", got, err, &stderr, test.want, test.refusal)
 		}
 	}
 }

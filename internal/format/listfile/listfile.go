@@ -15,14 +15,9 @@ import (
 	"github.com/rlserver/rlserver/internal/format/recordfile"
 )
 
-// Read returns the addresses and ranges in a file, which may be packed with gzip. They are sorted and have no
-// duplicates. The warnings and the error begin with name.
+// Read returns the addresses and ranges in a file. They are sorted and have no duplicates. The warnings and the
+// error begin with name.
 func Read(name string, file input.File, o Options) (all, warnings []string, err error) {
-	if input.IsGzip(file.Raw) {
-		if file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes); err != nil {
-			return nil, nil, err
-		}
-	}
 	all, warnings, err = readBlocklist(string(file.Text), o)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)

@@ -16,7 +16,7 @@ func load(text string) (got, stderr string) { return loadWith(text, Options{}) }
 func loadWith(text string, o Options) (got, stderr string) {
 	const name = "standard input"
 	file, err := input.ReadUpTo(strings.NewReader(text), name, adminapi.MaxListBytes)
-	if err != nil && !input.IsGzip(file.Raw) {
+	if err != nil {
 		return err.Error(), ""
 	}
 	all, warnings, err := Read(name, file, o)
@@ -44,15 +44,13 @@ func blocklists() map[string]string {
 			"LastStatus 2026-01-01 11:00:00\nExitAddress 192.0.2.7 2026-01-01 11:05:00\n198.51.100.0/24\n2001:db8::/32\n",
 		"CSV":         "IP Address,Reason\n\"192.0.2.7\",\"spam, twice\"\n198.51.100.0/24,\n,\n2001:db8::/32,x\n",
 		"spreadsheet": "\ufeffsep=;\r\nipAddress;count\r\n192.0.2.7;1\r\n198.51.100.0/24;2\r\n2001:db8::/32;3\r\n;\r\n",
-		"gzip":        packed("192.0.2.7\r\n") + packed("198.51.100.0/24\r\n2001:db8::/32"),
 		"start and end": "Start IP,End IP,Country\n192.0.2.7,192.0.2.7,US\n\"198.51.100.0\",\"198.51.100.255\",DE\n" +
 			"2001:db8::,2001:db8:ffff:ffff:ffff:ffff:ffff:ffff,FR\n",
-		"AWS":         awsRanges,
-		"AWS in gzip": packed(awsRanges),
-		"Google":      googleRanges,
-		"GitHub":      githubRanges,
-		"JSON array":  `["192.0.2.7", "198.51.100.0-198.51.100.255", "2001:db8::/32"]`,
-		"UTF-16":      "\xff\xfe" + utf16.String(),
+		"AWS":        awsRanges,
+		"Google":     googleRanges,
+		"GitHub":     githubRanges,
+		"JSON array": `["192.0.2.7", "198.51.100.0-198.51.100.255", "2001:db8::/32"]`,
+		"UTF-16":     "\xff\xfe" + utf16.String(),
 		"spellings": " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n" +
 			"198.51.100.9/24 - spam\n2001:DB8:0::/32#b\n192.0.2.7\u00a0\n",
 	}

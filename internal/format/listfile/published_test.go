@@ -1,11 +1,8 @@
 package listfile
 
 import (
-	"compress/gzip"
 	"strings"
 	"testing"
-
-	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
 const (
@@ -28,14 +25,6 @@ const (
 		`"ssh_keys": ["ssh-rsa AAAA/b"], "hooks": ["192.0.2.7/32", "2001:db8::/32"], "importer": ["192.0.2.7"], ` +
 		`"actions": ["198.51.100.0/24"], "domains": {"actions": ["*.example.com"], "website": ["example.com"]}}`
 )
-
-func packed(text string) string {
-	var out strings.Builder
-	w := gzip.NewWriter(&out)
-	_, _ = w.Write([]byte(text))
-	_ = w.Close()
-	return out.String()
-}
 
 func TestSelectedParts(t *testing.T) {
 	for _, test := range []struct{ text, parts, want, refusal string }{
@@ -98,12 +87,7 @@ func TestTitlesOfLists(t *testing.T) {
 }
 
 func TestDamagedLists(t *testing.T) {
-	whole := packed("192.0.2.7\n")
 	for _, test := range [][2]string{
-		{whole[:len(whole)-3], "standard input ends in the middle of its gzip data"},
-		{whole + "192.0.2.8", "other data follows"},
-		{packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), "(unpacked) is longer than"},
-		{packed("192.0.2.7\nx y"), "standard input: line 2: "},
 		{"192.0.2\n\n192.0.2.7", "line 1: "},
 		{"Spam 192.0.2.1\n192.0.2.7", "line 1: "},
 		{"From 192.0.2.1\n192.0.2.7", "line 1: "},
