@@ -155,7 +155,7 @@ func (t *detourTable) canUndo(id uint64, at int64) bool {
 	return ok && change.undoneBy == 0 && at-change.at <= CountsKeptFor
 }
 
-// undo marks a change as undone at the given time, if it can be.
+// undo records that a change was undone at the given time, if it can be.
 func (t *detourTable) undo(id, by uint64, at int64) {
 	if t.canUndo(id, at) {
 		change, _ := t.changes.Get(id)

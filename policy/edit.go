@@ -24,7 +24,7 @@ type Edit struct {
 }
 
 // Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
-// change that it reverses are marked, even if e changes no value.
+// change that it reverses count as undone, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
 	notes := v.notes(before, e)
 	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {

@@ -45,7 +45,7 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
 // It is meant for backups of served slots, and first moves each bucket to its schedule in the policies of KeepCounts.
-// It leaves out bases, marks and kept counts, because their slot versions and changes mean nothing in another cluster.
+// It leaves out bases, marks and kept counts, because their slot versions and change IDs mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
 	return s.recordsAt(s.listedSlot(slot, pos, now), pos, now, true, visit)
 }

@@ -15,7 +15,7 @@ import (
 // also stays that long after its arrival, because a replica may get it before it knows the detour.
 const tidyInterval = 600 * 1_000_000_000
 
-// TidyKept brings back the counts of undone changes, and deletes the kept counts that no undo can reach. It
+// TidyKept brings back the counts after a user's undo, and deletes the kept counts that no undo can reach. It
 // does nothing unless there was an undo or ten minutes have passed. serves reports whether the node decides for
 // a slot, which is then complete. Calls must not run concurrently.
 func (s *Store) TidyKept(now int64, serves func(slot uint16) bool) {
@@ -173,7 +173,7 @@ func (s *Store) followReset(sl *slot, d *policy.Detour, now int64) {
 	}
 }
 
-// isMistaken reports whether r, a bucket or its closed window, has the windows of a change that was undone.
+// isMistaken reports whether r, a bucket or its closed window, has the windows of a user's change that was undone.
 func (s *Store) isMistaken(r *Record, now int64) bool {
 	k := r.kind()
 	return (k == bucketKind || k == closedKind) && s.view().Undid(k.bucketKey(r.Key), k.isQuota(&r.Spec), r.follows, now)
