@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -44,18 +43,9 @@ func clean(t *testing.T, ports []string) {
 	t.Helper()
 	flush(t, ports)
 	sendCommand(t, "127.0.0.1:"+ports[0], "RL.POLICY.DEL", "logins")
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(2 * time.Second)
 	for _, port := range ports {
 		addr := "127.0.0.1:" + port
-		for sendCommand(t, addr, "RL.POLICY.GET", "logins") != "null" {
-			select {
-			case <-tick.C:
-			case <-deadline:
-				t.Fatalf("%s has the policy two seconds after another node deleted it", addr)
-			}
-		}
+		waitFor(t, "the policy's deletion on "+addr, func() bool { return sendCommand(t, addr, "RL.POLICY.GET", "logins") == "null" })
 	}
 }
 
