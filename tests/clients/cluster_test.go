@@ -45,7 +45,9 @@ func clean(t *testing.T, ports []string) {
 	sendCommand(t, "127.0.0.1:"+ports[0], "RL.POLICY.DEL", "logins")
 	for _, port := range ports {
 		addr := "127.0.0.1:" + port
-		waitFor(t, "the policy's deletion on "+addr, func() bool { return sendCommand(t, addr, "RL.POLICY.GET", "logins") == "null" })
+		servertest.Eventually(t, "the policy's deletion on "+addr, func() bool {
+			return sendCommand(t, addr, "RL.POLICY.GET", "logins") == "null"
+		})
 	}
 }
 
@@ -66,7 +68,7 @@ func startSteadyCluster(t *testing.T, flags ...string) []string {
 	pause := filepath.Join(t.TempDir(), "pause")
 	ports := startClusterWith(t, []string{"TEST_PAUSE_FILE=" + pause}, flags...)
 	t.Cleanup(func() { _ = os.Remove(pause) }) // the nodes need their clocks to shut down
-	waitFor(t, "leases and equal shares of the slots on all nodes", func() bool {
+	servertest.Eventually(t, "leases and equal shares of the slots on all nodes", func() bool {
 		if !isSteady(t, ports) {
 			return false
 		}

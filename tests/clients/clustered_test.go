@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -150,7 +149,7 @@ func checkWithRedisCLI(t *testing.T, port string, nodes int) {
 // slots.
 func waitForSlotMap(t *testing.T, ports []string) {
 	t.Helper()
-	waitFor(t, "the same slots on all nodes", func() bool { return haveSameSlotMap(t, ports) })
+	servertest.Eventually(t, "the same slots on all nodes", func() bool { return haveSameSlotMap(t, ports) })
 }
 
 func haveSameSlotMap(t *testing.T, ports []string) bool {
@@ -165,7 +164,7 @@ func haveSameSlotMap(t *testing.T, ports []string) bool {
 func setPolicyEverywhere(t *testing.T, ports []string) {
 	t.Helper()
 	sendCommand(t, "127.0.0.1:"+ports[0], "RL.POLICY.SET", "logins", "LIMIT", "1000", "WINDOW", "1h")
-	waitFor(t, "the policy on all nodes", func() bool {
+	servertest.Eventually(t, "the policy on all nodes", func() bool {
 		for _, port := range ports {
 			if sendCommand(t, "127.0.0.1:"+port, "RL.POLICY.GET", "logins") == "null" {
 				return false
@@ -173,20 +172,6 @@ func setPolicyEverywhere(t *testing.T, ports []string) {
 		}
 		return true
 	})
-}
-
-func waitFor(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(testTimeout)
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out after %s waiting for %s", testTimeout, what)
-		}
-	}
 }
 
 // allowCalls returns the number of RL.ALLOW calls that each node has received.

@@ -44,7 +44,7 @@ func TestClientsSurviveNodeLoss(t *testing.T) {
 			victim, survivors := ports[1], []string{ports[0], ports[2]}
 			moved := runAcrossFault(t, installed, victim, survivors, "its slots moved", func() {
 				sendCommand(t, "127.0.0.1:"+survivors[0], "RL.NODE.DRAIN", "node2")
-				waitFor(t, "no slots on the node", func() bool {
+				servertest.Eventually(t, "no slots on the node", func() bool {
 					return !strings.Contains(sendCommand(t, "127.0.0.1:"+survivors[0], "CLUSTER", "SLOTS"), victim)
 				})
 			})
@@ -58,7 +58,7 @@ func TestClientsSurviveNodeLoss(t *testing.T) {
 			sendCommand(t, "127.0.0.1:"+survivors[0], "RL.NODE.UNDRAIN", "node2")
 			waitForSlotMap(t, ports)
 			runAcrossFault(t, installed, victim, survivors, "it was killed", func() { kill(t, victim) })
-			waitFor(t, "decisions through redis-cli -c", func() bool { return redisCLIDecides(t, survivors[0]) })
+			servertest.Eventually(t, "decisions through redis-cli -c", func() bool { return redisCLIDecides(t, survivors[0]) })
 			waitForSlotMap(t, survivors)
 			if slots := sendCommand(t, "127.0.0.1:"+survivors[0], "CLUSTER", "SLOTS"); strings.Contains(slots, victim) {
 				t.Errorf("the killed node still owns slots: %s", slots)
