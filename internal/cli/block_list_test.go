@@ -31,10 +31,14 @@ func packed(text string) string {
 }
 
 func TestPackedLists(t *testing.T) {
+	const awsRanges = `{"syncToken": "1769850000", "prefixes": [
+		{"ip_prefix": "192.0.2.7/32", "service": "AMAZON"}, {"ip_prefix": "192.0.2.7", "service": "S3"},
+		{"ip_prefix": "198.51.100.0/24", "service": "EC2"}
+	], "ipv6_prefixes": [{"ipv6_prefix": "2001:db8::/32", "service": "EC2"}]}`
 	whole := packed("192.0.2.7\r\n")
 	for _, test := range []struct{ file, want, refusal string }{
 		{file: whole + packed("198.51.100.0/24\r\n2001:db8::/32"), want: "192.0.2.7 198.51.100.0/24 2001:db8::/32"},
-		{file: packed(`{"prefixes": [{"ip_prefix": "198.51.100.0/24"}]}`), want: "198.51.100.0/24"},
+		{file: packed(awsRanges), want: "192.0.2.7 198.51.100.0/24 2001:db8::/32"},
 		{file: whole[:len(whole)-3], refusal: "standard input ends in the middle of its gzip data"},
 		{file: whole + "192.0.2.8", refusal: "other data follows"},
 		{file: packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), refusal: "(unpacked) is longer than"},
