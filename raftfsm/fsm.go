@@ -241,7 +241,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: entry, level: level}, id, command, result), false)
+	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: entry, level: level}, id, command, result, f.state.level), false)
 	return result
 }
 

@@ -47,7 +47,8 @@ type indexedEntry struct {
 
 // forGateways returns what gateways get of the entry e, which has the command c. They hold no history. An old one
 // can do without the entries of a takeover, during which it must not be busy with reading the full state.
-func forGateways(e indexedEntry, id RequestID, c Command, result Result) indexedEntry {
+// used is the highest feature level that the cluster has used.
+func forGateways(e indexedEntry, id RequestID, c Command, result Result, used uint64) indexedEntry {
 	switch c := c.(type) {
 	case UseLevel:
 		e.optional = c.Level == GapLevel
@@ -61,6 +62,9 @@ func forGateways(e indexedEntry, id RequestID, c Command, result Result) indexed
 		}
 		e.entry = Encode(id, c.change)
 		e.level, _ = Requires(c.change)
+		if c.change.kind() == typeUndo { // it can bring back whatever the cluster has had
+			e.level = used
+		}
 	}
 	return e
 }

@@ -31,10 +31,12 @@ const (
 	// GapLevel is the first feature level that supports failure zones and the history of changes, and at which
 	// takeovers open Gaps.
 	GapLevel = 7
+	// keysLevel is the first feature level that supports domains with the word descriptor_keys.
+	keysLevel = 8
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
-	BuildLevel = GapLevel
+	BuildLevel = keysLevel
 )
 
 // The names of features in error messages.
@@ -91,7 +93,11 @@ func Requires(c Command) (level uint64, feature string) {
 		level, feature = DomainLevel, "--auto-remove"
 	case SetZone:
 		level, feature = GapLevel, "--failure-zone"
-	case signed, undo, resetsNoted:
+	case signed:
+		if level, feature = Requires(c.change); level <= GapLevel {
+			level, feature = GapLevel, historyFeature
+		}
+	case undo, resetsNoted:
 		level, feature = GapLevel, historyFeature
 	case RecordsChange:
 		level, feature = CallerLevel, recordFeature
@@ -135,12 +141,16 @@ func policyRequires(r *policy.Rule) (level uint64, word string) {
 
 // domainsRequire returns the feature level that a node needs to compile domains, and the feature that needs it.
 func domainsRequire(domains []*envoyconfig.Domain) (level uint64, feature string) {
+	level, feature = DomainLevel, "Envoy domains"
 	for _, d := range domains {
-		if d.NamesPolicies {
-			return CallerLevel, fmt.Sprintf("policies (Envoy domain %q)", d.Name)
+		switch {
+		case d.NamesKeys:
+			return keysLevel, fmt.Sprintf("descriptor_keys (Envoy domain %q)", d.Name)
+		case d.NamesPolicies && level < CallerLevel:
+			level, feature = CallerLevel, fmt.Sprintf("policies (Envoy domain %q)", d.Name)
 		}
 	}
-	return DomainLevel, "Envoy domains"
+	return level, feature
 }
 
 // policiesRequire returns the highest result of policyRequires. For error messages, feature names

@@ -29,6 +29,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
 		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
 		GapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
+		keysLevel:        {keysDomain(t), byAda(keysDomain(t))},
 		CallerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},
@@ -37,6 +38,23 @@ func levelCommands(t *testing.T, level uint64) []Command {
 			golden(t)["policy-set-1-bucket"], golden(t)["records-change-1"], golden(t)["grant-set-1"],
 		},
 	}[level]...)
+}
+
+func keysDomain(t *testing.T) DomainReplace {
+	t.Helper()
+	return DomainReplace{Domains: domains(t, "domain: a\npolicies: true\ndescriptor_keys: {path: p}\n")}
+}
+
+func TestOldGatewayGetsNoUndoThatItCannotRead(t *testing.T) {
+	m := newMachine(t)
+	m.must(byAda(keysDomain(t)))
+	m.must(byAda(DomainReplace{Domains: domains(t, "domain: a\n")}))
+	index := m.View().Index
+	reverse, _ := m.reverse(2)
+	m.must(byAda(reverse))
+	if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, GapLevel); err == nil || !strings.Contains(err.Error(), "descriptor_keys") {
+		t.Errorf("got %v, want the gateway to be refused", err)
+	}
 }
 
 // forEachLevel runs test for each feature level above that of the first release.

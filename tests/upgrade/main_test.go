@@ -54,6 +54,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.3.0/backup", backup)
 	add("0.3.0/backup/rollback", func(t *testing.T, bin binaries) { testBackup(t, bin, current, bin.released) })
 	add("0.4.0/awaited", testAwaitedCounts)
+	add("0.4.0/keys", testDescriptorKeys)
 	add("0.4.0/lists", testPackedLists)
 	add("0.4.0/rollback", testRollbackKeepsQuotas)
 	add("0.4.0/backup", backup)

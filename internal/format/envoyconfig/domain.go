@@ -53,11 +53,14 @@ type Domain struct {
 
 	// NamesPolicies says that Text has the word policies, with any value. Release 0.2.0 cannot compile it.
 	NamesPolicies bool
+	// NamesKeys says that Text has the word descriptor_keys, with any value. Release 0.4.0 cannot compile it.
+	NamesKeys bool
 	// CountsSecrets says that a node has a key for which IsSecret is true.
 	CountsSecrets bool
 
-	root  level
-	nodes int // number of nodes in root and below it
+	aliases aliases // from descriptor_keys
+	root    level
+	nodes   int // number of nodes in root and below it
 }
 
 // WithVersion returns a copy of d with another version.

@@ -26,7 +26,7 @@ const (
 func (in place) words() []string {
 	switch in {
 	case inDocument:
-		return []string{"domain", "descriptors", "charge", "shadow", "headers", "on_error", "policies"}
+		return []string{"domain", "descriptors", "charge", "shadow", "headers", "on_error", "policies", keysWord}
 	case inDescriptor:
 		return []string{
 			"key", "value", "descriptors", "rate_limit", "shadow_mode", "quota_mode", "share_threshold",
@@ -88,8 +88,8 @@ func (r *report) checkIgnored(f field, in place) {
 	if r.err != nil || f.word == "metadata" {
 		return
 	}
-	if f.word == "policies" { // so that only readDocument has to set Domain.NamesPolicies
-		r.failf(f.line, "policies must stand beside domain, at the top of a document")
+	if f.word == "policies" || f.word == keysWord { // so that only readDocument has to set NamesPolicies and NamesKeys
+		r.failf(f.line, "%s must stand beside domain, at the top of a document", f.word)
 	}
 	if _, known := placeOf(f.word); !known {
 		hint := ""

@@ -42,6 +42,9 @@ func Parse(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []stri
 		if d.Policies && d.OnError == policy.OnErrorError {
 			p.warnf(d.settings["on_error"].line, "on_error: error acts as closed in a domain with policies: true")
 		}
+		if f, given := d.settings[keysWord]; given && !d.Policies {
+			p.failf(f.line, "%s needs policies: true, because only the policies read these keys", keysWord)
+		}
 		for _, list := range d.lists {
 			d.root = p.readLevel(d.Domain, d.root, list, "", 1)
 		}
@@ -107,6 +110,8 @@ func (p *parser) readDocument(doc yamldoc.Document) {
 	set(p, d, fields["headers"], &d.Headers, p.boolean)
 	set(p, d, fields["on_error"], &d.OnError, p.onError)
 	set(p, d, fields["policies"], &d.Policies, p.policies)
+	set(p, d, fields[keysWord], &d.aliases, p.readAliases)
+	d.NamesKeys = d.NamesKeys || fields[keysWord].value != nil
 	d.NamesPolicies = d.NamesPolicies || fields["policies"].value != nil
 }
 
@@ -118,6 +123,8 @@ func set[T comparable](p *parser, d *draft, f field, target *T, read func(field)
 	value := read(f)
 	if first, ok := d.settings[f.word]; !ok {
 		d.settings[f.word], *target = f, value
+	} else if value != *target && f.value.Kind == yaml.MappingNode {
+		p.failf(f.line, "%s differs from line %d, which sets it for the same domain", f.word, first.line)
 	} else if value != *target {
 		p.failf(f.line, "%s is %s, but line %d sets it to %s for the same domain", f.word, describe(f.value), first.line, describe(first.value))
 	}

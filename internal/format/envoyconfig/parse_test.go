@@ -114,6 +114,18 @@ func TestRefusals(t *testing.T) {
 		"domain: d\ndescriptors:\n key: k":                                "line 2: descriptors must be a list",
 		"domain: d\ndescriptors: [~]":                                     "line 2: a descriptor must be a mapping of fields, each written as name: value, got nothing",
 		"domain: d\npolicies: [{name: p}]":                                `line 2: policies must be true or false, got a list; "rlserver policies apply"`,
+		withNode("key: k, descriptor_keys: {}"):                           "line 3: descriptor_keys must stand beside domain",
+		"domain: d\ndescriptor_keys: {path: p}":                           "line 2: descriptor_keys needs policies: true",
+		withKeys("[path]"):                                                "line 3: descriptor_keys must be a mapping",
+		withKeys("{apikey: k}"):                                           `line 3: a field of descriptor_keys must be api_key, method, path, host, remote_address, client or tier, got "apikey"`,
+		withKeys("{path: a, path: b}"):                                    "line 3: descriptor_keys gives path twice",
+		withKeys("{path: }"):                                              "line 3: path in descriptor_keys is empty",
+		withKeys("{path: [a, b]}"):                                        "line 3: path must be one value",
+		withKeys("{path: a, method: a}"):                                  `line 3: method in descriptor_keys cannot be "a", because that key has another meaning`,
+		withKeys("{api_key: client}"):                                     `line 3: api_key in descriptor_keys cannot be "client"`,
+		withKeys("{client: x-api-key}"):                                   `line 3: client in descriptor_keys cannot be "x-api-key", because its secret values would be shown`,
+		withKeys("{api_key: k}\ndescriptors: [{key: k}]"):                 `line 4: key "k" holds API keys, which would be stored in clear; write key: api_key`,
+		withKeys("{path: a}\n---\n" + withKeys("{path: b}")):              "line 7: descriptor_keys differs from line 3, which sets it for the same domain",
 		withNode("key: k, policies: true"):                                "line 3: policies must stand beside domain",
 		withNode("key: api_key, value: k") + "- {key: api_key, value: k}": `line 4: key "api_key" with value "sha256:8254c329`,
 		"domain: d\ncharge: never":                                        `line 2: charge must be always or allowed, got "never"`,
@@ -213,3 +225,5 @@ func TestSizeLimits(t *testing.T) {
 		}
 	}
 }
+
+func withKeys(keys string) string { return "domain: d\npolicies: true\ndescriptor_keys: " + keys }
