@@ -35,6 +35,7 @@ func judgeCluster(status *adminapi.Status, report *activity.Report, slots int64,
 	for i := range report.Health {
 		f.judgeNode(&report.Health[i], status.Leader != "")
 	}
+	f.judgeMistakes(report.Health)
 	var unknown []string
 	for _, n := range status.Nodes {
 		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {

@@ -9,8 +9,8 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// maxHostsShown is the number of addresses that a finding lists.
-const maxHostsShown = 3
+// maxNamesShown is the number of addresses or nodes that a finding lists.
+const maxNamesShown = 3
 
 // judgeRefusals adds a finding for each user that a node has refused, with all of its addresses.
 func (f *findings) judgeRefusals(h *activity.Health) {
@@ -40,7 +40,7 @@ func describeRefusals(group []activity.Refusal, now int64) string {
 		count += r.Count
 		last = max(last, r.Last)
 	}
-	from := display.List(hosts, maxHostsShown)
+	from := display.List(hosts, maxNamesShown)
 	caller, who := group[0].Caller, "a caller"
 	if caller.User != "" {
 		who = "the user " + caller.User

@@ -221,7 +221,7 @@ func metrics() []metric {
 			name: "rlserver_replies_total", kind: counter,
 			help: "Replies on --http-addr and --grpc-addr. The JSON API denies with 200, and forward-auth with 429 or 403.",
 			labels: []label{
-				{"route", "`allow`, `check`, `refund`, `usage`, `forward-auth`, `envoy-json`, `envoy-grpc`, `other`"},
+				{"route", "`allow`, `check`, `refund`, `usage`, `forward-auth`, `envoy-json`, `envoy-grpc`, `ext-authz`, `other`"},
 				{"status", "HTTP status, for gRPC the one that matches the outcome"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {

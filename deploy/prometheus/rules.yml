@@ -316,11 +316,11 @@ groups:
           description: A client uses an old password, or an attacker is guessing. The server log has user names and addresses.
 
       - alert: RlserverRequestsFail
-        # In forward-auth, 403 is a denial (deny=403) and no error.
+        # In forward-auth and ext-authz, 403 is a denial (deny=403) and no error.
         expr: >-
           sum by (job, instance, route) (
             rate(rlserver_replies_total{route!="other",status!~"200|429"}[5m])
-            unless rlserver_replies_total{route="forward-auth",status="403"})
+            unless rlserver_replies_total{route=~"forward-auth|ext-authz",status="403"})
           / sum by (job, instance, route) (rate(rlserver_replies_total[5m])) > 0.05
         for: 10m
         labels: { severity: warning }

@@ -41,6 +41,7 @@ tests:
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="200"}', values: "0+500x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="403"}', values: "0+200x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="400"}', values: "0+5x60" }
+      - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="ext-authz",status="403"}', values: "0+200x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="other",status="404"}', values: "0+50x60" }
     promql_expr_test:
       - { expr: 'count(ALERTS)', eval_time: 45m, exp_samples: [] }

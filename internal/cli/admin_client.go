@@ -16,8 +16,8 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 )
 
-// adminPasswordVariable is the environment variable with the admin password. The server reads the
-// same one.
+// adminPasswordVariable is read if config.CommandPasswordVariable is not set. A server takes it for the
+// password of its user admin.
 const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
 
 // adminClient connects to the admin HTTP server of a running node.
@@ -45,7 +45,7 @@ func (r *adminClient) flags(fs *flag.FlagSet) {
 	fs.StringVar(&r.url, "url", "http://127.0.0.1:8379", "`URL` of the server's --admin-addr; use https:// if the "+
 		"server has --admin-tls")
 	fs.StringVar(&r.user, "user", "admin", "user `name`; sent only with a password")
-	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password (default: $"+adminPasswordVariable+")")
+	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password (default: $"+config.CommandPasswordVariable+")")
 	r.tls.Register(fs)
 	fs.Var((*config.Duration)(&r.timeout), "timeout",
 		"maximum `time` to wait for each response; unless set, 1m for a large file")
@@ -115,13 +115,23 @@ func parseAdminURL(text string) (*url.URL, error) {
 	return target, nil
 }
 
+// passwordVariable returns the name of the environment variable with the password: that of the subcommands
+// if it is set, and otherwise the server's.
+func (c *call) passwordVariable(ofServer string) string {
+	if c.getenv(config.CommandPasswordVariable) != "" {
+		return config.CommandPasswordVariable
+	}
+	return ofServer
+}
+
 func (r *adminClient) readPassword() (err error) {
+	variable := r.call.passwordVariable(adminPasswordVariable)
 	if r.passwordFile != "" {
 		r.passwords = make([]string, 1)
 		r.passwords[0], err = config.ReadSecret(r.passwordFile)
-	} else if text := r.call.getenv(adminPasswordVariable); text != "" {
+	} else if text := r.call.getenv(variable); text != "" {
 		r.passwords = config.PasswordForms(text)
-		err = config.CheckSecret(r.passwords[0], adminPasswordVariable)
+		err = config.CheckSecret(r.passwords[0], variable)
 	}
 	if err != nil {
 		return err
@@ -130,7 +140,7 @@ func (r *adminClient) readPassword() (err error) {
 		return fmt.Errorf("--user must be a name without a colon, got %q", r.user)
 	}
 	if r.call.isSet("user") && len(r.passwords) == 0 {
-		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", adminPasswordVariable)
+		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", config.CommandPasswordVariable)
 	}
 	return nil
 }

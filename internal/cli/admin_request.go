@@ -18,6 +18,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/system"
+	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
@@ -245,7 +246,7 @@ func (r *adminClient) statusError(q request, response *http.Response) error {
 	hint := ""
 	switch status := response.StatusCode; {
 	case status == http.StatusUnauthorized && len(r.passwords) == 0:
-		hint = fmt.Sprintf(": set --user, and --password-file or %s in the environment", adminPasswordVariable)
+		hint = fmt.Sprintf(": set --user, and --password-file or %s in the environment", config.CommandPasswordVariable)
 	case status == http.StatusUnauthorized:
 		hint = fmt.Sprintf(": the server rejects user %q with this password", r.user)
 	case status == http.StatusForbidden:

@@ -15,8 +15,9 @@ import (
 )
 
 const watchHelp = `It asks any member, and exits when no slot has to move. Without --url, it
-connects to --addr. Then the defaults are the default user, the password in
-$RLSERVER_PASSWORD, and a timeout of 3s.
+connects to --addr. Then the timeout defaults to 3s. The user defaults to
+default, and the password to $RLSERVER_PASSWORD, unless the password comes
+from $RLSERVER_CLI_PASSWORD.
 
 Examples:
   rlserver cluster watch --url http://127.0.0.1:8379

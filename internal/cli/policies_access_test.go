@@ -23,7 +23,7 @@ func TestPolicyPasswords(t *testing.T) {
 	apply := func(environment map[string]string, words ...string) outcome {
 		return runPolicyWords(t, environment, document("a 1"), append([]string{"apply", "-", "--url", h.url}, words...)...)
 	}
-	apply(nil).expect(t, 1, "", "answers 401: a valid user name and password are required: set --user, and --password-file or RLSERVER_ADMIN_PASSWORD")
+	apply(nil).expect(t, 1, "", "answers 401: a valid user name and password are required: set --user, and --password-file or RLSERVER_CLI_PASSWORD")
 	apply(nil, "--password-file", wrong).expect(t, 1, "", `the server rejects user "admin" with this password`)
 	apply(nil, "--password-file", readers, "--user", "reader").expect(t, 1, "", "answers 403: this user does not have permission for this request (apply needs the ACL category @admin")
 	if have := h.policies.names(); have != "" {
@@ -31,6 +31,7 @@ func TestPolicyPasswords(t *testing.T) {
 	}
 	apply(nil, "--password-file", right).expect(t, 0, "1 added", "")
 	apply(map[string]string{adminPasswordVariable: "a"}).expect(t, 0, "nothing to change", "")
+	apply(map[string]string{adminPasswordVariable: "b", "RLSERVER_CLI_PASSWORD": "a"}).expect(t, 0, "nothing to change", "")
 	apply(map[string]string{adminPasswordVariable: "b"}, "--password-file", right).expect(t, 0, "nothing to change", "")
 	h.run(t, "", "export", "--password-file", readers, "--user", "reader").expect(t, 0, "name: a", "")
 

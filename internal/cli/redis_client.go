@@ -17,9 +17,9 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 )
 
-// passwordVariable is the environment variable with the default user's password. The server reads
-// the same one.
-const passwordVariable = "RLSERVER_PASSWORD"
+// defaultPasswordVariable is read if config.CommandPasswordVariable is not set. A server takes it for the
+// password of its user default.
+const defaultPasswordVariable = "RLSERVER_PASSWORD"
 
 // redisClient is a connection to a node's Redis address, for replies that consist of short strings.
 type redisClient struct {
@@ -58,7 +58,8 @@ func (c *call) dialRedis(ctx context.Context, addr string, secure bool) (*redisC
 }
 
 func (r *redisClient) login(ctx context.Context, c *call) (err error) {
-	passwords := config.PasswordForms(c.getenv(passwordVariable))
+	variable := c.passwordVariable(defaultPasswordVariable)
+	passwords := config.PasswordForms(c.getenv(variable))
 	if c.server.passwordFile != "" {
 		password, err := config.ReadSecret(c.server.passwordFile)
 		if err != nil {
@@ -67,7 +68,8 @@ func (r *redisClient) login(ctx context.Context, c *call) (err error) {
 		passwords = []string{password}
 	}
 	user := "default"
-	if c.isSet("user") && c.server.user != "" {
+	ownVariable := variable == config.CommandPasswordVariable && c.server.passwordFile == ""
+	if (c.isSet("user") || ownVariable) && c.server.user != "" {
 		user = c.server.user
 	} else if passwords[0] == "" {
 		return nil

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
@@ -59,13 +62,50 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 		fmt.Fprintln(w)
 	}
 	rows := [][]string{{"NODE", "ROLE", "STATE", "SLOTS", "KEYS", "MEMORY", "DISK", "UPTIME", "VERSION"}}
-	for i := range s.Nodes {
-		rows = append(rows, nodeRow(&s.Nodes[i]))
+	listed, healthy := splitGateways(s)
+	for i := range listed {
+		rows = append(rows, nodeRow(&listed[i]))
 	}
 	printTable(w, rows)
+	if len(healthy) > 0 {
+		fmt.Fprintln(w)
+		printWrapped(w, "", summarizeGateways(healthy))
+	}
 	if s.SlotsToMove > 0 && s.Rebalance == string(activity.RebalanceOn) {
 		fmt.Fprintf(w, "\nSlots that have yet to move: %d. rlserver cluster watch shows the progress.\n", s.SlotsToMove)
 	}
+}
+
+// maxGatewayRows is the number of healthy gateways that still get a row each.
+const maxGatewayRows = 3
+
+// splitGateways returns the nodes that get a row, and the healthy gateways if there are too many for that.
+func splitGateways(s *adminapi.Status) (listed, healthy []adminapi.Node) {
+	for _, n := range s.Nodes {
+		named := slices.ContainsFunc(s.Findings, func(f adminapi.Finding) bool { return f.Node == n.Name })
+		if n.Role == adminapi.RoleGateway && n.Figures != nil && !named {
+			healthy = append(healthy, n)
+		} else {
+			listed = append(listed, n)
+		}
+	}
+	if len(healthy) <= maxGatewayRows {
+		return s.Nodes, nil
+	}
+	return listed, healthy
+}
+
+// summarizeGateways counts gateways by their version, which matters during an upgrade.
+func summarizeGateways(gateways []adminapi.Node) string {
+	counts := map[string]int{}
+	for _, g := range gateways {
+		counts[g.Figures.Version]++
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d with version %s", counts[version], version))
+	}
+	return "Gateways that are up, and not in the table: " + strings.Join(parts, ", ") + ". --json lists them."
 }
 
 func nodeRow(n *adminapi.Node) []string {

@@ -30,6 +30,8 @@ type Config struct {
 	GRPCTLS   bool
 	NodeName  string
 
+	AnonymousProxies bool
+
 	password          secretValue
 	passwordFile      string
 	adminPassword     secretValue

@@ -10,17 +10,19 @@ import (
 
 func TestErrorsNameTheSourceOfEachSetting(t *testing.T) {
 	paths := strings.NewReplacer(
-		"USERS", servertest.WriteFile(t, "users.acl", "user default on >app ~* +@all\n"),
+		"USERS", servertest.WriteFile(t, "users.acl", "user default on >app ~* +@all\nuser admin on >root ~* +@all\n"),
 		"SECRET", servertest.WriteFile(t, "secret", "hunter2\n"))
 	for _, test := range []struct{ variable, line, arg, want string }{
 		{
 			variable: "RLSERVER_ADMIN_PASSWORD=hunter2", line: "acl-file USERS",
-			want: "--admin-password and --acl-file cannot be combined: the ACL file contains the passwords " +
+			want: "--admin-password and --acl-file cannot be combined: the user admin (USERS: line 2) is defined by both; " +
+				"if the variable is meant for the subcommands, name it RLSERVER_CLI_PASSWORD " +
 				"(--admin-password is from the variable RLSERVER_ADMIN_PASSWORD; --acl-file is from CONF: line 1)",
 		},
 		{
 			variable: "RLSERVER_PASSWORD_FILE=SECRET", arg: "--acl-file=USERS",
-			want: "--password-file and --acl-file cannot be combined: the ACL file contains the passwords " +
+			want: "--password-file and --acl-file cannot be combined: the user default (USERS: line 1) is defined by both; " +
+				"remove one of them " +
 				"(--password-file is from the variable RLSERVER_PASSWORD_FILE; --acl-file is from the command line)",
 		},
 		{
@@ -64,7 +66,7 @@ func TestErrorsNameTheSourceOfEachSetting(t *testing.T) {
 		if err == nil {
 			t.Fatalf("no error, want %s", test.want)
 		}
-		if got, _, _ := strings.Cut(strings.ReplaceAll(err.Error(), file, "CONF"), "\n"); got != test.want {
+		if got, _, _ := strings.Cut(strings.ReplaceAll(err.Error(), file, "CONF"), "\n"); got != paths.Replace(test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
 	}

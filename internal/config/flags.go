@@ -40,7 +40,7 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "listen `address` for decisions over HTTP: the JSON API, and "+
 		"forward-auth for nginx, Caddy and Traefik")
 	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "serve --http-addr over TLS, with the certificates of --tls-addr")
-	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "listen `address` of Envoy's rate limit service (gRPC)")
+	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "listen `address` of Envoy's rate limit and ext_authz services (gRPC)")
 	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "serve --grpc-addr over TLS, with the certificates of --tls-addr")
 	fs.StringVar(&c.NodeName, "node-name", "", "`name` of this node in replies and logs (default: the host name)")
 
@@ -51,7 +51,9 @@ func (c *Config) flags() *flag.FlagSet {
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
 	fs.StringVar(&c.aclFile, "acl-file", "", "`file` with users, passwords, command categories and key patterns; "+
-		"replaces the password flags")
+		"it must not define a user that has a password flag")
+	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies", "let callers without a password ask for the decisions of policies "+
+		"and Envoy domains on --http-addr and --grpc-addr; they can use up anybody's quota, so restrict who reaches these ports")
 
 	fs.StringVar(&c.tlsCert, "tls-cert", "", "PEM `file` with the server certificate and its intermediates")
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")

@@ -17,7 +17,7 @@ func flagTopics() []flagTopic {
 	return []flagTopic{
 		{"General", "config node-name log-level log-format version"},
 		{"Listeners", "addr http-addr grpc-addr admin-addr admin-host"},
-		{"Authentication", "password-file password admin-password-file admin-password acl-file"},
+		{"Authentication", "password-file password admin-password-file admin-password acl-file anonymous-proxies"},
 		{"TLS", "tls-addr http-tls grpc-tls admin-tls tls-cert tls-key tls-ca handshake-timeout"},
 		{"Memory and disk", "max-memory sweep-idle huge-pages dir sync disk-reserve"},
 		{"Cluster", "role join peers bootstrap-expect voters failure-zone auto-replace auto-remove bus-addr announce-addr announce-bus-addr on-error redirect raft-multiplier"},

@@ -85,13 +85,6 @@ func (c *Config) checkSecrets() (errs []error) {
 		if direct && fromFile {
 			bad("--%s and --%s-file cannot be combined", secret.flag, secret.flag)
 		}
-		given := secret.flag
-		if !direct {
-			given += "-file"
-		}
-		if c.IsSet(given) && c.IsSet("acl-file") {
-			bad("--%s and --acl-file cannot be combined: the ACL file contains the passwords", given)
-		}
 		if direct {
 			errs = append(errs, CheckSecret(string(*secret.value), "--"+secret.flag))
 		}
@@ -114,6 +107,9 @@ func (c *Config) checkListeners(users *commands.Users) (errs []error) {
 	if c.GRPCAddr != "" && c.embedded {
 		errs = append(errs, errors.New("--grpc-addr is not a setting of an embedded server, which does not link gRPC: "+
 			"run the rlserver command for Envoy"))
+	}
+	if c.AnonymousProxies && c.HTTPAddr+c.GRPCAddr == "" {
+		errs = append(errs, errors.New("--anonymous-proxies needs --http-addr or --grpc-addr"))
 	}
 	mutual := c.tlsCA != ""
 	for _, listener := range []struct {

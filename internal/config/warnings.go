@@ -23,6 +23,9 @@ func (c *Config) warnings() []string {
 		all = append(all, fmt.Sprintf("the data directory %q has a line end or byte order mark in its name; "+
 			"stop the server and rename it", dir))
 	}
+	if c.AnonymousProxies && !c.userList.users.Protected() {
+		all = append(all, "--anonymous-proxies restricts nobody, because the user default needs no password")
+	}
 	var damage []error
 	if c.certs != nil {
 		damage = c.certs.loaded.damage

@@ -80,7 +80,7 @@ func (n *Node) ownActivity() activity.Report {
 // health reads the node's state and counters.
 func (n *Node) health() activity.Health {
 	h := admin.TotalsOf(n.stats, n.now()).Health[0]
-	h.Refusals = n.refusals.Recent(h.Now)
+	h.Refusals, h.Mistakes = n.refusals.Recent(h.Now), n.mistakes.Lasting(h.Now)
 	if n.persister == nil {
 		return h
 	}

@@ -58,6 +58,7 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Node, error)
 		stopRequested: stopping.Done(), requestStop: stop,
 		fatal: make(chan error, 1), ready: make(chan struct{}), done: make(chan struct{}),
 	}
+	n.mistakes.Requests = func(route string) uint64 { return n.stats.replies.total(route) }
 	if err := n.open(ctx); err != nil {
 		n.saveAndLeave()
 		n.release()

@@ -14,6 +14,7 @@ import (
 // caches nothing, so reloaded users apply to the next request.
 type basicAuth struct {
 	users     func() *commands.Users
+	anonymous bool // --anonymous-proxies
 	succeeded func(remoteAddr func() string)
 	failed    func(user, addr string)
 }
@@ -27,6 +28,9 @@ func (a basicAuth) check(authorization string, remoteAddr func() string) (access
 	user := users.Initial()
 	open := user != nil && caller{user}.decides()
 	switch {
+	case a.anonymous && authorization == "" && !open:
+		a.succeeded(remoteAddr)
+		return anonymousProxy{}, nil
 	case user != nil && authorization == "":
 	case !open:
 		var err error
@@ -85,6 +89,19 @@ func (c caller) Runs(command string) bool {
 func (c caller) decides() bool {
 	return c.Runs(access.Check) || c.Runs(access.Allow) || c.Runs(access.Usage) || c.Runs(access.Refund)
 }
+
+// anonymousProxy is a caller without a password that --anonymous-proxies admits. It may only ask the policies
+// and Envoy's domains, so it cannot refund or choose a limit.
+type anonymousProxy struct{}
+
+// Name implements access.User. No user of an ACL file has a space in its name.
+func (anonymousProxy) Name() string { return "anonymous proxy" }
+
+// Reaches implements access.User.
+func (anonymousProxy) Reaches([]byte) bool { return true }
+
+// Runs implements access.User.
+func (anonymousProxy) Runs(command string) bool { return command == access.Check }
 
 // parseBasic reads the value of an Authorization header. An empty name means the default user, as
 // in a Redis URL.

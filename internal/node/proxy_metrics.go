@@ -41,6 +41,16 @@ func (c *replyCounts) add(route string, status int) {
 	c.n[replyKind{route, status}]++
 }
 
+// total returns the number of a route's replies.
+func (c *replyCounts) total(route string) (sum uint64) {
+	for _, count := range c.counts() {
+		if count.Route == route {
+			sum += count.N
+		}
+	}
+	return sum
+}
+
 func (c *replyCounts) counts() (all []admin.ReplyCount) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,6 +30,7 @@ type EnvoyConfig struct {
 	OnReply func(route string, status int)
 
 	OnRefusal access.Observer
+	OnMistake access.MistakeObserver
 
 	CommandTimeout, WriteTimeout func() time.Duration
 	MaxConnectionAge             time.Duration
@@ -93,6 +94,7 @@ func (n *Node) newProxyServers() error {
 	c := httpapi.Config{
 		Engine: n.engine, Ready: n.stats.Ready, Log: n.log, OnReply: n.stats.replies.add,
 		OnRefusal:      n.refusalsOf(&p.http),
+		OnMistake:      n.noteMistake,
 		CommandTimeout: func() time.Duration { return n.server.tuning.Load().CommandTimeout },
 		WriteTimeout:   func() time.Duration { return n.server.tuning.Load().WriteTimeout },
 	}
@@ -100,7 +102,7 @@ func (n *Node) newProxyServers() error {
 		p.envoy = n.opts.NewEnvoy(EnvoyConfig{
 			Engine: c.Engine, Domains: n.domains.View, Access: n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", ""),
 			Ready: c.Ready, Log: c.Log, OnReply: c.OnReply, CommandTimeout: c.CommandTimeout, WriteTimeout: c.WriteTimeout,
-			OnRefusal: n.refusalsOf(&p.grpc), MaxConnectionAge: n.cfg.GRPCMaxAge,
+			OnRefusal: n.refusalsOf(&p.grpc), OnMistake: c.OnMistake, MaxConnectionAge: n.cfg.GRPCMaxAge,
 		})
 		p.grpc.server, c.Envoy = p.envoy, p.envoy.JSON
 	}
@@ -136,10 +138,11 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 		}
 		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
 	}
-	return basicAuth{users: n.users.Current, succeeded: limited.authenticated, failed: func(user, addr string) {
+	failedLogin := func(user, addr string) {
 		port.authFailures.Add(1)
 		n.log.Warn("authentication failed", "listener", flag, "user", oneLine(user), "addr", addr)
-	}}.check
+	}
+	return basicAuth{users: n.users.Current, anonymous: n.cfg.AnonymousProxies, succeeded: limited.authenticated, failed: failedLogin}.check
 }
 
 // flag returns the name of the flag that sets the port's address.

@@ -21,6 +21,9 @@ func (n *Node) noteRefusal(entrance, addr string, reason access.Reason) {
 	n.refusals.Add(activity.Caller{User: reason.User, Host: host, Entrance: entrance, Why: reason.Why}, n.now())
 }
 
+// noteMistake implements access.MistakeObserver. It remembers the mistake for the node's health.
+func (n *Node) noteMistake(route string, cause error) { n.mistakes.Add(route, cause.Error(), n.now()) }
+
 func (n *Node) refusalsOf(port *proxyPort) access.Observer {
 	entrance := "on --" + port.flag()
 	return func(addr string, reason access.Reason) { n.noteRefusal(entrance, addr, reason) }

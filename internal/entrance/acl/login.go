@@ -24,6 +24,27 @@ func (u *Users) add(user *User) {
 	}
 }
 
+// Adopt adds a user of another set to u, which must not be in use yet. It returns false if u has that name.
+func (u *Users) Adopt(user *User) bool {
+	if u.byName[user.Name] != nil {
+		return false
+	}
+	u.add(user)
+	return true
+}
+
+// WeakerWithPasswordOf returns a user that has a password of other, but not all of its rights, or nil.
+func (u *Users) WeakerWithPasswordOf(other *User) *User {
+	for _, name := range u.Names() {
+		user := u.byName[name]
+		shared := slices.ContainsFunc(user.secrets, func(s secret) bool { return slices.Contains(other.secrets, s) })
+		if shared && !user.hasRightsOf(other) {
+			return user
+		}
+	}
+	return nil
+}
+
 // attach makes the copy of u for a password, and gives it to the clients of l.
 func (u *User) attach(s secret, l *login) {
 	c := *u

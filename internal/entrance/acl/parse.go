@@ -35,6 +35,7 @@ func Parse(known Commands, r io.Reader) (*Users, error) {
 			errs = append(errs, fmt.Errorf("%w: line %d: %w", ErrACL, i+1, err))
 			continue
 		}
+		user.line = i + 1
 		set.add(user)
 	}
 	if len(errs) == 0 && len(set.byName) == 0 {

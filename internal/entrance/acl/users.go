@@ -33,6 +33,7 @@ const (
 // User is an account and its permissions. It is immutable, except that it can be revoked.
 type User struct {
 	Name       string
+	line       int // in the ACL file, or 0
 	categories map[Category]bool
 	commands   map[string]bool // by full name; overrides categories
 	known      Commands
@@ -158,6 +159,9 @@ func (u *Users) Initial() *User {
 
 // Named returns the user with that name, or nil. It checks no password, and the user may be disabled.
 func (u *Users) Named(name string) *User { return u.byName[name] }
+
+// Line returns the line of the ACL file that defines the user, or 0.
+func (u *User) Line() int { return u.line }
 
 // Runs reports whether the user has the category c. [User.CommandRule] overrides it for single commands.
 func (u *User) Runs(c Category) bool { return c == CategoryConnection || u.categories[c] }

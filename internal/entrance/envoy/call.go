@@ -2,6 +2,8 @@ package envoy
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -35,8 +37,11 @@ type match struct {
 }
 
 // answer decides a request of either transport.
-func (s *Server) answer(ctx context.Context, user access.User, request *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+func (s *Server) answer(ctx context.Context, route string, user access.User, request *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	if err := validate(request); err != nil {
+		if errors.Is(err, decide.ErrInvalid) {
+			s.cfg.OnMistake.Report(route, err)
+		}
 		return nil, err
 	}
 	if err := checkCommands(user, request); err != nil {
@@ -61,7 +66,10 @@ func (s *Server) answer(ctx context.Context, user access.User, request *rls.Rate
 		return nil, err
 	}
 	c.domain = s.cfg.Domains().Get(request.GetDomain())
-	if c.domain != nil && c.domain.Policies {
+	if c.domain == nil {
+		s.cfg.OnMistake.Report(route, fmt.Errorf("the domain %s is unknown", decide.Quote([]byte(request.GetDomain()))))
+	} else if c.domain.Policies {
+		hideAPIKeys(c.domain, request)
 		if err := s.checkPolicies(ctx, c, request); err != nil {
 			return nil, err
 		}

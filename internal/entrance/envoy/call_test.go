@@ -322,7 +322,7 @@ func BenchmarkAnswer(b *testing.B) {
 	n, request := newTestNode(b, shop), parseRequest(b, ada)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := n.answer(b.Context(), onlyKey(""), request); err != nil {
+		if _, err := n.answer(b.Context(), grpcRoute, onlyKey(""), request); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -30,7 +30,7 @@ func TestDenialsAreLogged(t *testing.T) {
 		if err := protojson.Unmarshal([]byte(step{call: c.call}.request()), &request); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.answer(t.Context(), onlyKey(""), &request); err != nil {
+		if _, err := n.answer(t.Context(), grpcRoute, onlyKey(""), &request); err != nil {
 			t.Fatal(err)
 		}
 		var got []string

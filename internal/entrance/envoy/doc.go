@@ -7,6 +7,9 @@
 // package receives the request (message.go), checks it (request.go), asks the policies (policies.go),
 // combines the rules (call.go) and builds the response (response.go, headers.go).
 //
+// The same listener answers Envoy's ext_authz filter. Package forwardauth decides these calls, and authz.go
+// and authz_reply.go only translate.
+//
 // Envoy lets a visitor pass after an error. So nothing that a visitor can put into a request of up
 // to 4 MiB causes one.
 //

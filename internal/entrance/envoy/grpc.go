@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
@@ -46,13 +47,7 @@ func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, _ func(any) e
 }
 
 func (s *Server) answerGRPC(ctx context.Context) (_ *rls.RateLimitResponse, err error) {
-	// gRPC does not recover, so a bug in one call would end the process.
-	defer func() {
-		if value := recover(); value != nil {
-			s.cfg.Log.Error("panic while answering an Envoy call", "panic", value, "stack", string(debug.Stack()))
-			err = status.Error(codes.Internal, "internal error; the server log has the details")
-		}
-	}()
+	defer s.recoverInto(&err)
 	user, err := s.cfg.Access(header(ctx, "authorization"), func() string { return connOf(ctx).RemoteAddr().String() })
 	if err != nil {
 		return nil, err
@@ -66,7 +61,15 @@ func (s *Server) answerGRPC(ctx context.Context) (_ *rls.RateLimitResponse, err 
 	if err != nil {
 		return nil, err
 	}
-	return s.answer(ctx, user, request)
+	return s.answer(ctx, grpcRoute, user, request)
+}
+
+// recoverInto turns a panic into an error. gRPC does not recover, so a bug in one call would end the process.
+func (s *Server) recoverInto(err *error) {
+	if value := recover(); value != nil {
+		s.cfg.Log.Error("panic while answering an Envoy call", "panic", value, "stack", string(debug.Stack()))
+		*err = status.Error(codes.Internal, "internal error; the server log has the details")
+	}
 }
 
 // receive reads a call's request of at most limit bytes into m. It refuses a call with an Origin
@@ -86,6 +89,20 @@ func (s *Server) receive(ctx context.Context, m *message, limit int64) error {
 		return tooLarge(limit)
 	}
 	return s.read(ctx, m, body, body.left)
+}
+
+// receiveSmall reads a request before its caller has logged in. It must be small, because callers without a
+// password must not take room.
+func (s *Server) receiveSmall(ctx context.Context, request proto.Message) error {
+	m := s.newMessage()
+	defer s.release(m)
+	if err := s.receive(ctx, m, smallMessage); err != nil {
+		return err
+	}
+	if err := proto.Unmarshal(m.Bytes(), request); err != nil {
+		return invalid("message", "%s", protoErrorText(err))
+	}
+	return nil
 }
 
 // header returns the first value of a call's header, or "" if there is none.

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/codes"
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/rlserver/rlserver/internal/decide"
 )
@@ -40,24 +39,10 @@ func (s *Server) healthOf(service string) *health.HealthCheckResponse {
 	return response
 }
 
-// receiveHealth reads a request of the health service. It must be small, because callers without a
-// password must not take room.
-func (s *Server) receiveHealth(ctx context.Context, request proto.Message) error {
-	m := s.newMessage()
-	defer s.release(m)
-	if err := s.receive(ctx, m, smallMessage); err != nil {
-		return err
-	}
-	if err := proto.Unmarshal(m.Bytes(), request); err != nil {
-		return invalid("message", "%s", protoErrorText(err))
-	}
-	return nil
-}
-
 //nolint:revive // gRPC defines the order of the parameters
 func (s *Server) handleCheck(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 	request := new(health.HealthCheckRequest)
-	if err := s.receiveHealth(ctx, request); err != nil {
+	if err := s.receiveSmall(ctx, request); err != nil {
 		return nil, grpcError(err)
 	}
 	response := s.healthOf(request.GetService())
@@ -69,7 +54,7 @@ func (s *Server) handleCheck(_ any, ctx context.Context, _ func(any) error, _ gr
 
 //nolint:revive // gRPC defines the order of the parameters
 func (s *Server) handleList(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-	if err := s.receiveHealth(ctx, new(health.HealthListRequest)); err != nil {
+	if err := s.receiveSmall(ctx, new(health.HealthListRequest)); err != nil {
 		return nil, grpcError(err)
 	}
 	response := s.healthOf("")
@@ -81,7 +66,7 @@ func (s *Server) handleList(_ any, ctx context.Context, _ func(any) error, _ grp
 // begins, which would otherwise wait for it.
 func (s *Server) handleWatch(_ any, stream grpc.ServerStream) error {
 	ctx, request := stream.Context(), new(health.HealthCheckRequest)
-	if err := s.receiveHealth(ctx, request); err != nil {
+	if err := s.receiveSmall(ctx, request); err != nil {
 		return grpcError(err)
 	}
 	ticker := time.NewTicker(watchInterval)

@@ -16,6 +16,9 @@ import (
 	"github.com/rlserver/rlserver/internal/entrance/access"
 )
 
+// jsonRoute is the name under which the HTTP listener counts the replies of JSON.
+const jsonRoute = "envoy-json"
+
 // JSON answers a request in protobuf's JSON form. size is the length of body, or -1 if it is unknown.
 // status is the HTTP status: 200 for OK and 429 for OVER_LIMIT. With any other status, reply is nil
 // and err is the reason. The caller has authenticated user.
@@ -56,7 +59,7 @@ func (s *Server) answerJSON(ctx context.Context, user access.User, body io.Reade
 	if err != nil {
 		return nil, err
 	}
-	return s.answer(ctx, user, request)
+	return s.answer(ctx, jsonRoute, user, request)
 }
 
 // decodeJSON decodes a request in protobuf's JSON form.

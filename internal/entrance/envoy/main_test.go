@@ -60,8 +60,9 @@ type testNode struct {
 	password atomic.Bool // requests need "Basic DOMAIN", which permits that domain
 	log      bytes.Buffer
 
-	mu      sync.Mutex
-	replies map[int]int // calls of OnReply by status
+	mu       sync.Mutex
+	replies  map[int]int // calls of OnReply by status
+	mistakes []string    // the causes that OnMistake got
 
 	dials    atomic.Int32 // connections that client has opened
 	listener *bufconn.Listener
@@ -129,6 +130,11 @@ func newTestNode(tb testing.TB, domains string) *testNode {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.replies[status]++
+		},
+		OnMistake: func(_ string, cause error) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.mistakes = append(n.mistakes, cause.Error())
 		},
 		CommandTimeout:   func() time.Duration { return commandTimeout },
 		WriteTimeout:     func() time.Duration { return writeTimeout },

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/request/urlpath"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -65,6 +66,9 @@ func (s *Server) warnOfMissingEntries(c *call) {
 	if err != nil {
 		return
 	}
+	if view.Records().Len() > 0 && !c.check.seen[envoyconfig.APIKey] && !c.domain.NamesAPIKey() {
+		s.warnOfUnnamedKey(c)
+	}
 	var keys []string
 	var example string
 	for _, n := range s.needs.get(view, s.now) {
@@ -83,8 +87,19 @@ func (s *Server) warnOfMissingEntries(c *call) {
 	if keys != nil {
 		s.cfg.Log.Warn("an Envoy call lacks entries that policies need, so these do not apply to it",
 			"domain", c.domain.Name, "keys", strings.Join(keys, ", "), "policy", example,
-			"remedy", "add descriptors to the rate_limits in effect: a RateLimitPerRoute's replace the filter's, "+
-				"and the filter's replace those of routes")
+			"remedy", "name other keys in the domain's descriptor_keys, or add descriptors to the rate_limits in effect: "+
+				"a RateLimitPerRoute's replace the filter's, and the filter's replace those of routes")
+	}
+}
+
+// warnOfUnnamedKey logs that a call without api_key has an entry which seems to be one.
+func (s *Server) warnOfUnnamedKey(c *call) {
+	for _, attr := range c.check.request.About.Attrs {
+		if envoyconfig.IsSecret(string(attr.Name)) {
+			key := string(attr.Name)
+			s.warn(&s.warnings.unnamedKey, "an Envoy call seems to have an API key, but its entry selects no client's record",
+				"domain", c.domain.Name, "key", key, "remedy", "add descriptor_keys: {api_key: "+key+"} to the domain")
+		}
 	}
 }
 

@@ -73,6 +73,18 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 	return nil
 }
 
+// hideAPIKeys renames the entries that the domain takes for API keys, if nothing else shows that they are secret.
+// No rule has such a key.
+func hideAPIKeys(domain *envoyconfig.Domain, request *rls.RateLimitRequest) {
+	for _, d := range request.GetDescriptors() {
+		for _, entry := range d.GetEntries() {
+			if domain.HidesAPIKey(entry.GetKey()) {
+				entry.Key = envoyconfig.APIKey
+			}
+		}
+	}
+}
+
 // describe fills the check's request from the entries. It fails for a method, path or API key that
 // forward-auth refuses.
 func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
@@ -82,9 +94,9 @@ func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
 			continue
 		}
 		for _, entry := range d.GetEntries() {
-			if !k.seen[entry.GetKey()] {
-				k.seen[entry.GetKey()] = true
-				s.addEntry(c, entry.GetKey(), entry.GetValue())
+			if key := c.domain.Meaning(entry.GetKey()); !k.seen[key] {
+				k.seen[key] = true
+				s.addEntry(c, key, entry.GetValue())
 			}
 		}
 	}
@@ -106,7 +118,7 @@ func (s *Server) addEntry(c *call, key, value string) {
 	switch key {
 	case "client":
 		about.Client = c.keep(s.bounded(value))
-	case "api_key":
+	case envoyconfig.APIKey:
 		about.APIKey = c.keep(httprate.APIKey(value))
 	case "tier":
 		about.Tier = c.keep(s.bounded(value))

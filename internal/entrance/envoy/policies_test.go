@@ -368,7 +368,7 @@ func FuzzCheck(f *testing.F) {
 			entries = append(entries, &common.RateLimitDescriptor_Entry{Key: string(name), Value: value})
 		}
 		request := &rls.RateLimitRequest{Domain: "shop", Descriptors: []*common.RateLimitDescriptor{{Entries: entries}}}
-		return httpStatus(n.answer(context.Background(), onlyKey(""), request))
+		return httpStatus(n.answer(context.Background(), grpcRoute, onlyKey(""), request))
 	}
 	// The key of the bucket of wide has over 4,096 bytes.
 	if got := ask("a", strings.Repeat("x", n.maxKey)); got != http.StatusOK {

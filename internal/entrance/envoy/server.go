@@ -15,6 +15,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 )
 
@@ -41,12 +42,14 @@ type Config struct {
 	Ready   func() error // returns why the health service must report NOT_SERVING, or nil
 	Log     *slog.Logger
 
-	// OnReply counts a reply to ShouldRateLimit over gRPC. route is "envoy-grpc", and status is
-	// the HTTP status that the same outcome has in JSON.
+	// OnReply counts a reply over gRPC. route is "envoy-grpc" or "ext-authz", and status is the HTTP
+	// status that the same outcome has in JSON or in forward-auth.
 	OnReply func(route string, status int)
 
 	// OnRefusal is told of each gRPC caller that lacks a password or a right. It may be nil.
 	OnRefusal access.Observer
+	// OnMistake is told of each call that is not decided because of the configuration. It may be nil.
+	OnMistake access.MistakeObserver
 
 	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
 	// reply. A client that exceeds either is disconnected. 0 means no limit.
@@ -64,11 +67,12 @@ type Server struct {
 	conns   connSet
 	answers answerCounts
 	room    *room
+	authz   *forwardauth.Decider
 
 	now    func() time.Time // the engine's clock
 	maxKey int              // --max-key
 
-	warnings struct{ noClient, concurrency, failure background.Reminder }
+	warnings struct{ noClient, unnamedKey, concurrency, failure background.Reminder }
 	needs    needsCache
 
 	messages sync.Pool // of *message
@@ -89,6 +93,9 @@ func New(cfg Config) *Server {
 		conns:   connSet{open: map[*conn]struct{}{}},
 		answers: answerCounts{byRule: map[ruleID]*ruleCounts{}},
 	}
+	s.authz = forwardauth.New(forwardauth.Config{
+		Route: authzRoute, Engine: cfg.Engine, Log: cfg.Log, Now: s.now, OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
+	})
 	s.running, s.stopRunning = context.WithCancel(context.Background())
 	s.grpc = grpc.NewServer(
 		grpc.MaxHeaderListSize(maxHeaders),
@@ -106,6 +113,7 @@ func New(cfg Config) *Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 	)
 	s.grpc.RegisterService(s.rateLimitService(), nil)
+	s.grpc.RegisterService(s.authzService(), nil)
 	s.grpc.RegisterService(s.healthService(), nil)
 	return s
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
 )
 
 // Many languages do not keep numbers and strings apart. So each value becomes a text first, and its
@@ -80,7 +81,7 @@ func parse(req *decide.Request, field *decide.Field, text []byte) error {
 	case field.Name == "window":
 		return invalidf("window must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m or 1d, got %s", decide.Quote(text))
 	default:
-		return withFieldNames(err)
+		return httpresult.WithFieldNames(err)
 	}
 }
 

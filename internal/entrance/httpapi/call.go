@@ -6,11 +6,11 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
 )
 
 // call is the state of one request. Calls are reused, so that a decision allocates next to nothing.
@@ -25,9 +25,8 @@ type call struct {
 	texts    []byte // backing array of the byte slices in req
 	reply    []byte
 
-	maxKey int // the engine's, for forward-auth
+	envelope envelope // of forward-auth
 
-	query query
 	req   decide.Request
 	given decide.FieldSet // the fields of a JSON request that are present and not empty
 }
@@ -40,15 +39,9 @@ func (c *call) reset() bool {
 	c.body.Reset()
 	c.req.Reset()
 	c.limited.R, c.bodyRead = nil, false
+	c.envelope = envelope{}
 	c.texts, c.given = c.texts[:0], 0
 	return max(c.body.Cap(), cap(c.texts)) <= maxPooled
-}
-
-// keep copies text into c's memory.
-func (c *call) keep(text string) []byte {
-	from := len(c.texts)
-	c.texts = append(c.texts, text...)
-	return slices.Clip(c.texts[from:])
 }
 
 // readBody reads r's body into c.body.
@@ -60,9 +53,9 @@ func (c *call) readBody(r *http.Request) error {
 	}
 	switch {
 	case r.ContentLength > maxBody || c.body.Len() > maxBody:
-		return errorf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBody)
+		return httpresult.Errorf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBody)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return errorf(http.StatusRequestTimeout, "the body did not arrive within --command-timeout")
+		return httpresult.Errorf(http.StatusRequestTimeout, "the body did not arrive within --command-timeout")
 	case err != nil:
 		return invalidf("cannot read the body: %v", err)
 	}

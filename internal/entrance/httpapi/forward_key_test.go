@@ -97,7 +97,7 @@ func TestKeyParameter(t *testing.T) {
 		"client=address&attr.a=header:X-Api-Key" + keyParameter:       `and "attr.a"` + twice,
 		"client=text:a&trusted=::1&address=header:K&api_key=header:K": "and address cannot both",
 	} {
-		got := describe(forwardRequest(query, visitor("GET", "/", "X-Api-Key: s3cret")...))
+		got := summary(newTestServer(t).do(forwardRequest(query, visitor("GET", "/", "X-Api-Key: s3cret")...)))
 		if !strings.HasPrefix(got, "400 api_key "+want) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s:\n got %s\nwant %s", query, got, want)
 		}

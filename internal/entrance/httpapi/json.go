@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -35,11 +36,11 @@ func (s *Server) jsonRoute(
 			return 0, err
 		}
 		if err := c.req.ApplyVisitor(); err != nil {
-			return 0, withFieldNames(err)
+			return 0, httpresult.WithFieldNames(err)
 		}
 		b, err := run(c, append(c.reply[:0], '{'))
 		if err != nil {
-			return 0, withFieldNames(err)
+			return 0, httpresult.WithFieldNames(err)
 		}
 		c.reply = append(b, "}\n"...)
 		return write(w, http.StatusOK, "application/json", c.reply), nil

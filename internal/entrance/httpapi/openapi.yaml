@@ -137,6 +137,10 @@ paths:
           in: query
           schema: {type: integer, format: int64, minimum: 0, maximum: 1000000000000, default: 1}
           example: 1
+        - name: peek
+          in: query
+          description: With true, the reply is what the request would get, but nothing is charged, and no leaky bucket delays it.
+          schema: {type: boolean, default: false}
         - name: deny
           in: query
           description: The status of a denial.

@@ -19,6 +19,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
+	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -112,7 +113,7 @@ func TestOpenAPIRequests(t *testing.T) {
 		for _, p := range parameters {
 			switch {
 			case p == omitted, p.Value.Name == "address" && omitted.Value.Name == "trusted":
-			case p.Value.Name == "client" && omitted.Value.Name == forwardedFor:
+			case p.Value.Name == "client" && omitted.Value.Name == forwardauth.ForwardedFor:
 				r.URL.RawQuery += "&client=text:a"
 			default:
 				addExample(r, p.Value)
@@ -227,7 +228,7 @@ func TestOpenAPIHeaderNames(t *testing.T) {
 		schema := parameters.GetByInAndName(openapi3.ParameterInQuery, name).Schema.Value
 		for c := range rune(256) {
 			value := "header:X" + string(c)
-			described, served := schema.VisitJSON(value), new(query).set(name, value)
+			described, served := schema.VisitJSON(value), new(forwardauth.Params).ReadExtensions(map[string]string{name: value})
 			if (described == nil) != (served == nil) {
 				t.Fatalf("%s=%q: the description says %v, the server says %v", name, value, described, served)
 			}

@@ -14,9 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
 )
 
 // Size limits of a request, in bytes.
@@ -25,7 +26,7 @@ const (
 	maxHeaders = 64 << 10
 )
 
-// Config holds the dependencies of a Server. Only Envoy, OnReply and OnRefusal may be nil.
+// Config holds the dependencies of a Server. Only Envoy, OnReply, OnRefusal and OnMistake may be nil.
 type Config struct {
 	Engine *decide.Engine
 	Access access.Func
@@ -39,6 +40,8 @@ type Config struct {
 	OnReply func(route string, status int)
 	// OnRefusal is told of each caller that lacks a password or a right.
 	OnRefusal access.Observer
+	// OnMistake is told of each request to forward-auth that fails because of the configuration.
+	OnMistake access.MistakeObserver
 
 	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
 	// reply. Both are called for each request, so their results may change. 0 means no limit.
@@ -52,7 +55,7 @@ type Server struct {
 	routes map[string]route // by path
 	calls  sync.Pool        // of *call
 
-	addressWarning background.Reminder // of warnWithoutAddress
+	decider *forwardauth.Decider
 
 	// Decisions use ctx, which ends with the server. A request's own context would also end when a
 	// client closes only its sending side and still waits for the reply.
@@ -82,13 +85,16 @@ func New(cfg Config) *Server {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.draining, s.drain = context.WithCancel(s.ctx)
 	s.calls.New = func() any { return new(call) }
+	s.decider = forwardauth.New(forwardauth.Config{
+		Route: forwardAuthRoute, Engine: cfg.Engine, Log: cfg.Log, Now: now, OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
+	})
 	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
 	s.routes = map[string]route{
 		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
 		"/v1/check":        {"check", post, s.jsonRoute(access.Check, decide.InCheck, s.check)},
 		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund, s.refund)},
 		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck|decide.InUsage, s.usage)},
-		"/v1/forward-auth": {"forward-auth", nil, s.forwardAuth},
+		"/v1/forward-auth": {forwardAuthRoute, nil, s.forwardAuth},
 		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
 		"/healthcheck":     {otherRoute, get, s.healthcheck},
 	}
@@ -143,12 +149,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status, err = route.serve(c, w, r)
 	case r.Header["Origin"] != nil:
 		// Otherwise any web page could use up limits through its visitors' browsers.
-		err = errorf(http.StatusForbidden, "Origin: requests from web pages are refused")
+		err = httpresult.Errorf(http.StatusForbidden, "Origin: requests from web pages are refused")
 	case !known:
-		err = errorf(http.StatusNotFound, "no route has the path %s; GET /v1/openapi.yaml lists the routes", quote(r.URL.Path))
+		err = httpresult.Errorf(http.StatusNotFound, "no route has the path %s; GET /v1/openapi.yaml lists the routes", quote(r.URL.Path))
 	case !slices.Contains(route.methods, r.Method):
 		w.Header().Set("Allow", strings.Join(route.methods, ", "))
-		err = errorf(http.StatusMethodNotAllowed, "the method must be %s, got %s", route.methods[0], quote(r.Method))
+		err = httpresult.Errorf(http.StatusMethodNotAllowed, "the method must be %s, got %s", route.methods[0], quote(r.Method))
 	default:
 		status, err = route.serve(c, w, r)
 	}
@@ -157,7 +163,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			skipBody(w)
 		}
 		s.cfg.OnRefusal.Report(r.RemoteAddr, err)
-		status = writeError(w, err)
+		status = httpresult.WriteError(w, err)
 	}
 	if c.reset() {
 		s.calls.Put(c)
@@ -170,13 +176,18 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // skipBody makes net/http send the reply without waiting for the request's body first.
 func skipBody(w http.ResponseWriter) { w.Header().Set("Connection", "close") }
 
-// authenticate returns the caller, if it may run command.
-func (s *Server) authenticate(c *call, r *http.Request, command string) (access.User, error) {
+// login returns the caller.
+func (s *Server) login(c *call, r *http.Request) (access.User, error) {
 	if c.remoteAddr == nil {
 		c.remoteAddr = func() string { return c.peer }
 	}
 	c.peer = r.RemoteAddr
-	user, err := s.cfg.Access(r.Header.Get("Authorization"), c.remoteAddr)
+	return s.cfg.Access(r.Header.Get("Authorization"), c.remoteAddr)
+}
+
+// authenticate returns the caller, if it may run command.
+func (s *Server) authenticate(c *call, r *http.Request, command string) (access.User, error) {
+	user, err := s.login(c, r)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +210,7 @@ func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, er
 	}
 	status, reply, err := s.cfg.Envoy(s.ctx, user, r.Body, r.ContentLength)
 	if status == http.StatusRequestTimeout || status == http.StatusRequestEntityTooLarge {
-		return 0, errorf(status, "%v", err)
+		return 0, httpresult.Errorf(status, "%v", err)
 	}
 	c.bodyRead = true
 	if err != nil {
@@ -211,7 +222,7 @@ func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, er
 // healthcheck answers as envoyproxy/ratelimit does, so that existing probes keep working.
 func (s *Server) healthcheck(_ *call, w http.ResponseWriter, _ *http.Request) (int, error) {
 	if err := s.cfg.Ready(); err != nil {
-		return 0, errorf(http.StatusInternalServerError, "%v", err)
+		return 0, httpresult.Errorf(http.StatusInternalServerError, "%v", err)
 	}
 	return write(w, http.StatusOK, "text/plain; charset=utf-8", []byte("OK")), nil
 }

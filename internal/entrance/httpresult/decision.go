@@ -1,5 +1,5 @@
-// Package httpresult turns a result of the decision engine into what rate limit headers report, so that
-// visitors get the same headers through forward-auth and through Envoy.
+// Package httpresult turns a result of the decision engine into what rate limit headers report, and an
+// error into a status and a problem. So visitors get the same responses through forward-auth and through Envoy.
 package httpresult
 
 import (

@@ -15,6 +15,7 @@ const (
 	rateOverhead = 48
 
 	refusalOverhead = 36
+	mistakeOverhead = 32
 	healthOverhead  = 200 + 2*5*(HistorySteps+2)
 )
 
@@ -59,7 +60,11 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 // fitHealth returns as many nodes as fit into size bytes. Their refusals share the bytes that are left.
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
-		return len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+		for _, m := range h.Mistakes {
+			size += len(m.Route) + len(m.Cause) + mistakeOverhead
+		}
+		return size
 	}
 	kept := slices.Clone(fit(all, size, sizeOf))
 	refusing := 0

@@ -1,7 +1,6 @@
-package httpapi
+package forwardauth
 
 import (
-	"net/http"
 	"net/netip"
 	"strings"
 
@@ -12,24 +11,25 @@ import (
 // the entries left of that address, which a visitor can forge. If the address is unreadable, it
 // fails rather than use that of a proxy, which may be exempt. If the proxy reports no address at all,
 // the result is the zero Addr, unless required is set.
-func (q *query) visitorAddress(r *http.Request, required bool) (netip.Addr, error) {
-	list := strings.Join(r.Header[forwardedFor], ",")
-	entry := entryFromRight(list, q.hops)
+func (p *Params) visitorAddress(e Envelope, required bool) (netip.Addr, error) {
+	list, _ := e.Header(ForwardedFor)
+	entry := entryFromRight(list, p.hops)
 	addr, ok := address.Parse(entry)
-	proxies := address.Proxies{Trusted: q.trusted}
+	proxies := address.Proxies{Trusted: p.trusted}
+	unreported := !ok && address.IsSocket(entry) && address.IsSocket(entryFromRight(list, 1))
 	switch {
-	case !ok && !required && address.IsSocket(entry) && address.IsSocket(entryFromRight(list, 1)):
+	case unreported && !required:
 		return netip.Addr{}, nil
 	case !ok:
-		return netip.Addr{}, noAddress(forwardedFor, entry)
+		return netip.Addr{}, mistakeIf(unreported && p.clientIsAddress(), noAddress(ForwardedFor, entry))
 	case !proxies.Trusts(addr):
 		return addr, nil
-	case q.addressHeader != "":
-		return headerAddress(r, q.addressHeader)
+	case p.addressHeader != "":
+		return headerAddress(e, p.addressHeader)
 	}
 	addr, unreadable := proxies.Client(addr, list)
 	if unreadable != "" {
-		return netip.Addr{}, noAddress(forwardedFor, unreadable)
+		return netip.Addr{}, noAddress(ForwardedFor, unreadable)
 	}
 	return addr, nil
 }
@@ -48,15 +48,15 @@ func entryFromRight(list string, hops int64) (entry string) {
 
 // headerAddress returns the address in a header that a trusted proxy has set. There is no fallback to
 // X-Forwarded-For, which such a proxy may pass on as the visitor sent it.
-func headerAddress(r *http.Request, name string) (netip.Addr, error) {
-	value, _, err := header(r, name)
+func headerAddress(e Envelope, name string) (netip.Addr, error) {
+	value, found, err := header(e, name)
 	if err != nil {
 		return netip.Addr{}, err
 	}
 	// address.Parse would take the rest of a list for a port or a zone.
 	addr, ok := address.Parse(value)
 	if !ok || strings.Contains(value, ",") {
-		return netip.Addr{}, noAddress(name, value)
+		return netip.Addr{}, mistakeIf(!found, noAddress(name, value))
 	}
 	return addr, nil
 }
@@ -66,8 +66,8 @@ func noAddress(name, value string) error {
 }
 
 // warnWithoutAddress logs, at most once a minute, that a policy needs the address that a request lacks.
-func (s *Server) warnWithoutAddress(r *http.Request) {
-	view, err := s.cfg.Engine.Policies()
+func (d *Decider) warnWithoutAddress(e Envelope) {
+	view, err := d.cfg.Engine.Policies()
 	if err != nil {
 		return
 	}
@@ -75,8 +75,8 @@ func (s *Server) warnWithoutAddress(r *http.Request) {
 	if rule == nil {
 		return
 	}
-	if s.addressWarning.Due(now()) {
-		s.cfg.Log.Warn("forward-auth got no visitor's address, so policies that need one do not apply",
-			"policy", rule.Name, "addr", r.RemoteAddr, "hint", "does the proxy listen on a Unix socket?")
+	if d.addressWarning.Due(d.cfg.Now()) {
+		d.cfg.Log.Warn(d.cfg.Route+" got no visitor's address, so policies that need one do not apply",
+			"policy", rule.Name, "addr", e.RemoteAddr(), "hint", "does the proxy listen on a Unix socket?")
 	}
 }

@@ -1,0 +1,147 @@
+package envoy
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"strings"
+
+	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
+	"google.golang.org/grpc"
+
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
+)
+
+// authzRoute is the route of ext_authz for Config.OnReply.
+const authzRoute = "ext-authz"
+
+// The context_extensions with the proxy's login. All others are parameters of forward-auth.
+const userExtension, passwordExtension = "user", "password"
+
+// authzService describes the service of Envoy's ext_authz filter to gRPC.
+func (s *Server) authzService() *grpc.ServiceDesc {
+	return &grpc.ServiceDesc{
+		ServiceName: auth.Authorization_ServiceDesc.ServiceName,
+		Methods:     []grpc.MethodDesc{{MethodName: "Check", Handler: s.handleAuthz}},
+	}
+}
+
+// handleAuthz answers with the response that forward-auth would send. Only its 503 becomes an error of the
+// call, because Envoy may be set to let a visitor pass after an error.
+//
+//nolint:revive // gRPC defines the order of the parameters
+func (s *Server) handleAuthz(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+	e, reply := &envelope{s: s, call: ctx}, &authzReply{header: http.Header{}}
+	status, err := s.answerAuthz(ctx, e, reply)
+	if err != nil {
+		status = httpresult.WriteError(reply, err)
+	}
+	s.cfg.OnReply(authzRoute, status)
+	switch status {
+	case http.StatusOK:
+		return reply.allow(e), nil
+	case http.StatusServiceUnavailable:
+		return nil, grpcError(err)
+	}
+	return reply.deny(status), nil
+}
+
+func (s *Server) answerAuthz(ctx context.Context, e *envelope, reply *authzReply) (status int, err error) {
+	defer s.recoverInto(&err)
+	request := new(auth.CheckRequest)
+	switch err := s.receiveSmall(ctx, request); {
+	case errors.Is(err, errTooLarge):
+		return 0, httpresult.Errorf(http.StatusRequestHeaderFieldsTooLarge, "%v", err)
+	case err != nil:
+		return 0, err
+	}
+	e.attributes = request.GetAttributes()
+	status, wait, err := s.authz.Answer(ctx, reply, e)
+	if wait > 0 && !background.Sleep(ctx, wait) {
+		return 0, ctx.Err()
+	}
+	return status, err
+}
+
+// envelope is a call of ext_authz. It implements forwardauth.Envelope.
+type envelope struct {
+	s          *Server
+	call       context.Context
+	attributes *auth.AttributeContext
+	read       []string // the visitor's headers that the decision depends on, in lower case
+}
+
+// Login takes the password from context_extensions, or else from the call's own metadata.
+func (e *envelope) Login() (access.User, error) {
+	extensions, authorization := e.attributes.GetContextExtensions(), header(e.call, "authorization")
+	if user, password := extensions[userExtension], extensions[passwordExtension]; user != "" || password != "" {
+		// A secret that was made from a file has its line end.
+		login := user + ":" + strings.TrimRight(password, "\r\n")
+		authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(login))
+	}
+	delete(extensions, userExtension)
+	delete(extensions, passwordExtension)
+	return e.s.cfg.Access(authorization, e.RemoteAddr)
+}
+
+// ReadParams reads the context_extensions that Login has left.
+func (e *envelope) ReadParams(p *forwardauth.Params) error {
+	return p.ReadExtensions(e.attributes.GetContextExtensions())
+}
+
+// RemoteAddr returns the address of Envoy.
+func (e *envelope) RemoteAddr() string { return connOf(e.call).RemoteAddr().String() }
+
+// Header returns what a proxy would send to forward-auth. So Envoy's own view of the method, path, host and
+// address replaces the visitor's headers of these names.
+func (e *envelope) Header(name string) (values string, count int) {
+	request := e.attributes.GetRequest().GetHttp()
+	if request == nil { // the filter is in front of a TCP service
+		return "", 0
+	}
+	switch name {
+	case forwardauth.ForwardedMethod:
+		return request.GetMethod(), 1
+	case forwardauth.ForwardedURI:
+		return request.GetPath(), 1
+	case forwardauth.ForwardedHost, "Host":
+		return request.GetHost(), 1
+	case forwardauth.ForwardedFor:
+		return e.addresses(), 1
+	}
+	name = strings.ToLower(name)
+	e.read = append(e.read, name)
+	return e.sent(name)
+}
+
+// sent returns a header of the visitor, given its name in lower case. Envoy joins a repeated header into one,
+// unless it has encode_raw_headers.
+func (e *envelope) sent(name string) (values string, count int) {
+	request := e.attributes.GetRequest().GetHttp()
+	if value, ok := request.GetHeaders()[name]; ok {
+		return value, 1
+	}
+	var all []string
+	for _, h := range request.GetHeaderMap().GetHeaders() {
+		if h.GetKey() == name {
+			all = append(all, string(h.GetRawValue()))
+		}
+	}
+	return strings.Join(all, ","), len(all)
+}
+
+// addresses returns X-Forwarded-For with the address that Envoy reports as its last entry. Without
+// use_remote_address, Envoy leaves that header as the visitor has sent it.
+func (e *envelope) addresses() string {
+	list, _ := e.sent("x-forwarded-for")
+	source := cmp.Or(e.attributes.GetSource().GetAddress().GetSocketAddress().GetAddress(), "unix:")
+	if strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:]) == source {
+		return list
+	}
+	return list + "," + source
+}

@@ -1,0 +1,126 @@
+package forwardauth
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/entrance/httpresult"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// The headers in which a proxy describes the visitor's request.
+const (
+	ForwardedFor    = "X-Forwarded-For"
+	ForwardedHost   = "X-Forwarded-Host"
+	ForwardedMethod = "X-Forwarded-Method"
+	ForwardedURI    = "X-Forwarded-Uri"
+)
+
+// call is the state of one request. Calls are reused, so that a decision allocates next to nothing.
+type call struct {
+	engine *decide.Engine
+	maxKey int // the engine's
+
+	params Params
+	req    decide.Request
+	texts  []byte // backing array of the byte slices in req
+}
+
+// maxPooled is the size in bytes of the largest buffer that is reused.
+const maxPooled = 16 << 10
+
+// reset empties c's request, and reports whether its buffer is small enough to keep.
+func (c *call) reset() bool {
+	c.req.Reset()
+	c.texts = c.texts[:0]
+	return cap(c.texts) <= maxPooled
+}
+
+// keep copies text into c's memory.
+func (c *call) keep(text string) []byte {
+	from := len(c.texts)
+	c.texts = append(c.texts, text...)
+	return slices.Clip(c.texts[from:])
+}
+
+// read fills c with the parameters and the visitor's request.
+func (c *call) read(e Envelope) error {
+	c.params.reset()
+	if err := e.ReadParams(&c.params); err != nil {
+		return mistake{err}
+	}
+	if err := c.params.check(); err != nil {
+		return mistake{err}
+	}
+	return c.describeVisitor(e)
+}
+
+// describeVisitor fills c.req.About with the visitor's request, as the proxy reports it in e's headers.
+func (c *call) describeVisitor(e Envelope) error {
+	p := &c.params
+	endpointErr := c.setEndpoint(e)
+	host, _, hostErr := header(e, ForwardedHost)
+	client, _, clientErr := p.client.value(e)
+	tier, _, tierErr := p.tier.value(e)
+	key, keyErr := c.apiKey(e)
+	addr, addrErr := p.visitorAddress(e, client == "" && clientErr == nil)
+	if err := cmp.Or(addrErr, endpointErr, hostErr, clientErr, tierErr, keyErr); err != nil {
+		return err
+	}
+	c.req.SetVisitor(&decide.Visitor{
+		Address: addr, Client: client, Tier: tier, Host: host, APIKey: key, MaxKey: c.maxKey,
+		// Otherwise a visitor could get a customer's plan by sending the name without the key.
+		Unverified: len(p.keyHeaders) > 0 && p.client.header != "",
+	}, c.keep)
+	for _, attr := range p.attrs {
+		value, found, err := attr.value(e)
+		if err != nil {
+			return err
+		}
+		if found {
+			c.req.AddVisitorAttr(attr.name, value, c.keep)
+		}
+	}
+	return nil
+}
+
+func (s source) value(e Envelope) (value string, found bool, err error) {
+	if s.header == "" {
+		return s.text, true, nil
+	}
+	return header(e, s.header)
+}
+
+// header returns the value of a header, given its canonical name. A repeated header is an error,
+// because the application might use another of its values than the limit did.
+func header(e Envelope, name string) (value string, found bool, err error) {
+	value, count := e.Header(name)
+	if count > 1 {
+		return "", false, invalidf("the header %s is sent more than once", name)
+	}
+	return value, count == 1, nil
+}
+
+// setEndpoint sets the endpoint from the visitor's method and target.
+func (c *call) setEndpoint(e Envelope) error {
+	method, hasMethod, methodErr := header(e, ForwardedMethod)
+	uri, hasURI, uriErr := header(e, ForwardedURI)
+	if err := cmp.Or(methodErr, uriErr); err != nil {
+		return err
+	}
+	if !urlpath.IsMethod(method) {
+		return mistakeIf(!hasMethod, invalidf("X-Forwarded-Method must hold the visitor's method, got %s", quote(method)))
+	}
+	err := c.req.SetTarget(method, uri, c.params.loosePaths)
+	if long, ok := errors.AsType[*decide.LongTargetError](err); ok {
+		return httpresult.Errorf(http.StatusRequestURITooLong, "X-Forwarded-Uri: %v", long)
+	}
+	if bad, ok := errors.AsType[*limit.ArgError](err); ok {
+		return mistakeIf(!hasURI, invalidf("X-Forwarded-Uri %s", bad.Msg))
+	}
+	return err
+}
