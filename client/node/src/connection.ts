@@ -1,4 +1,4 @@
-import type { TLSSocket } from "node:tls";
+import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { Redis, type RedisOptions } from "ioredis";
 import type { Command } from "./commands.js";
 import { AccessError } from "./results.js";
@@ -6,7 +6,14 @@ import { AccessError } from "./results.js";
 const STALL_MS = 1000; // how long after the timeout a silent connection is replaced
 const TIMEOUT_STEPS = 10;
 
-export type Settings = Pick<RedisOptions, "host" | "port" | "username" | "password" | "tls">;
+export type Settings = Pick<RedisOptions, "host" | "port" | "username" | "password"> & { tls?: ConnectionOptions };
+
+/** A command failed before it was sent, so another server may get it. */
+export class UnsentError extends Error {
+  constructor(readonly reason: Error) {
+    super(reason.message);
+  }
+}
 
 /** A connection that all calls share. It never reconnects, so it never sends a command twice. */
 export class Connection {
@@ -41,15 +48,20 @@ export class Connection {
 
   async send([name, ...words]: Command, timeoutMs: number): Promise<unknown> {
     let abandoned = false;
-    const reply = this.#ready.then(() => (abandoned ? null : this.#redis.call(name, ...words)));
+    let sent = false;
+    const failure = (error: Error) => (sent ? error : new UnsentError(error));
+    const reply = this.#ready.then(() => {
+      sent = !abandoned;
+      return sent ? this.#redis.call(name, ...words) : null;
+    });
     if (await this.#settles(reply, timeoutMs)) {
       return reply.catch((error: Error) => {
-        throw error.name === "ReplyError" ? error : (this.#failure ?? error);
+        throw failure(error.name === "ReplyError" ? error : (this.#failure ?? error));
       });
     }
     abandoned = true;
     void this.#settles(reply, STALL_MS).then((answered) => answered || this.close());
-    throw new Error(`no reply within ${timeoutMs} ms`);
+    throw failure(new Error(`no reply within ${timeoutMs} ms`));
   }
 
   close(): void {

@@ -8,11 +8,12 @@ interface Peek {
   peek?: boolean;
 }
 
-/** A client of one node or gateway. It connects at its first call. */
+/** A client of one cluster. It connects at its first call. */
 export class Limiter {
   readonly #server: Server;
 
-  constructor(address = "127.0.0.1:7379", options: LimiterOptions = {}) {
+  /** `address` is host:port, or a list of the cluster's nodes or gateways. */
+  constructor(address: string | readonly string[] = "127.0.0.1:7379", options: LimiterOptions = {}) {
     this.#server = new Server(address, options);
   }
 
@@ -40,7 +41,7 @@ export class Limiter {
     return new Hold(this.#server, ask).begin();
   }
 
-  /** Closes the connection, and stops renewals and retries. */
+  /** Closes the connections, and stops renewals and retries. */
   close(): void {
     this.#server.close();
   }

@@ -73,7 +73,8 @@ export class Hold {
     } catch (error) {
       this.#server.warn("a settlement failed", error);
       if (!(error instanceof UnavailableError)) throw error;
-      if (!this.#answered) return; // otherwise the retries of a long outage would pile up
+      const recently = performance.now() - this.#server.nodes.heardAt < END_RETRY_MS;
+      if (!this.#answered && !recently) return; // otherwise the retries of a long outage would pile up
       setTimeout(() => void this.#end(end, deadline).catch(() => {}), END_PAUSE_MS);
     }
   }

@@ -1,7 +1,8 @@
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { type Ask, type Command, command, flag, integer, readDecision, readUsage } from "./commands.js";
 import { refuseUnknown, subject, text } from "./commands.js";
-import { Connection, type Settings } from "./connection.js";
+import { UnsentError } from "./connection.js";
+import { type Node, Nodes } from "./nodes.js";
 import { AccessError, type Decision, InvalidError, UnavailableError, type Usage } from "./results.js";
 
 const CLOSED_WAIT_MS = 100;
@@ -25,34 +26,25 @@ export interface LimiterOptions {
   warn?: (message: string) => void;
 }
 
-/** Calls the server, and tells an outage from a mistake. */
+/** Calls the servers, and tells an outage from a mistake. */
 export class Server {
   readonly timeoutMs: number;
+  readonly nodes: Nodes;
   closed = false;
-  readonly #name: string;
-  readonly #settings: Settings;
   readonly #failOpen: boolean;
   readonly #warn: (message: string) => void;
   readonly #quietUntil = new Map<string, number>();
   #olderUntil = 0;
-  #connection?: Connection;
 
-  constructor(address: string, options: LimiterOptions) {
+  constructor(address: string | readonly string[], options: LimiterOptions) {
     refuseUnknown(options, ["username", "password", "tls", "timeoutMs", "failOpen", "warn"]);
-    const parts = /^(?:\[([^\]]+)\]|([^\s:/@]+)):(\d+)$/.exec(text("address", address));
-    if (!parts) {
-      const shown = address.replace(/.*@/, "...@"); // a URL may hold a password
-      throw new InvalidError(`address must be host:port, such as 127.0.0.1:7379, got ${JSON.stringify(shown)}`);
-    }
-    this.#name = `rlserver at ${address}`;
-    this.#settings = {
-      host: parts[1] ?? parts[2],
-      port: integer("the port", Number(parts[3]), 1, 65535),
+    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 50, 1, MAX_TIMER_MS);
+    const settings = {
       username: text("username", options.username ?? ""),
       password: text("password", options.password ?? ""),
       tls: tlsSettings(options.tls ?? false),
     };
-    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 50, 1, MAX_TIMER_MS);
+    this.nodes = new Nodes(address, settings, this.timeoutMs);
     this.#failOpen = flag("failOpen", options.failOpen ?? true);
     this.#warn = options.warn ?? console.warn;
   }
@@ -69,12 +61,29 @@ export class Server {
       }
     }
     if (this.closed) throw new InvalidError("the limiter is closed");
-    if (!this.#connection?.usable) this.#connection = new Connection(this.#settings);
-    try {
-      return await this.#connection.send(words, this.timeoutMs);
-    } catch (error) {
-      throw this.#classify(error as Error);
+    return this.#send(words);
+  }
+
+  /** Tries one server after the other, until one may have executed the command. */
+  async #send(words: Command): Promise<unknown> {
+    const tried: Node[] = [];
+    let failure = new Error("the limiter has no server");
+    for (let node; (node = this.nodes.choose(words, tried)); tried.push(node)) {
+      try {
+        const reply = await node.send(words, this.timeoutMs);
+        this.nodes.answered(node);
+        return reply;
+      } catch (error) {
+        const cause = error instanceof UnsentError ? error.reason : (error as Error);
+        const unsent = error instanceof UnsentError || cause.message.startsWith("LOADING");
+        failure = classify(node, cause);
+        const down = failure instanceof UnavailableError && (unsent || cause.name !== "ReplyError");
+        if (down) this.nodes.failed(node);
+        else this.nodes.answered(node);
+        if (!down || !unsent || this.closed) break;
+      }
     }
+    throw failure;
   }
 
   async decide(ask: Ask, peek?: boolean): Promise<Decision> {
@@ -88,7 +97,7 @@ export class Server {
 
   close(): void {
     this.closed = true;
-    this.#connection?.close();
+    this.nodes.close();
   }
 
   /** Decides after an outage, and throws any other error. */
@@ -106,18 +115,19 @@ export class Server {
     this.#quietUntil.set(what, now + WARNING_PAUSE_MS);
     this.#warn(`${what}: ${(cause as Error).message}`);
   }
+}
 
-  // The result has no cause, because the errors of ioredis hold the command with its API key.
-  #classify(error: NodeJS.ErrnoException): Error {
-    const message = error.message.replace(/^ERR /, "") || String(error.code);
-    if (error instanceof AccessError) return new AccessError(`TLS with ${this.#name} failed: ${message}`);
-    if (REFUSAL.test(message)) return new AccessError(`${this.#name} refused the user or password: ${message}`);
-    if (message.startsWith("MOVED")) {
-      return new InvalidError(`${this.#name} runs with --redirect: connect to a gateway instead`);
-    }
-    if (error.name === "ReplyError" && !OUTAGE.test(message)) return new InvalidError(message);
-    return new UnavailableError(`${this.#name} is unavailable: ${message}`);
+// The result has no cause, because the errors of ioredis hold the command with its API key.
+function classify(node: Node, error: NodeJS.ErrnoException): Error {
+  const server = `rlserver at ${node.address}`;
+  const message = error.message.replace(/^ERR /, "") || String(error.code);
+  if (error instanceof AccessError) return new AccessError(`TLS with ${server} failed: ${message}`);
+  if (REFUSAL.test(message)) return new AccessError(`${server} refused the user or password: ${message}`);
+  if (message.startsWith("MOVED")) {
+    return new InvalidError(`${server} runs with --redirect: connect to a gateway instead`);
   }
+  if (error.name === "ReplyError" && !OUTAGE.test(message)) return new InvalidError(message);
+  return new UnavailableError(`${server} is unavailable: ${message}`);
 }
 
 export function says(error: unknown, firstWords: string): boolean {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import dns from "node:dns";
 import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
@@ -24,16 +25,18 @@ async function eventually(condition) {
 
 /**
  * Relays to the server. Each command gets the next fault: "lose" it, "drop" its reply and hang up, "mute" the
- * connection, or let its replies "trickle" at 9,000 bytes per second.
+ * connection, or let its replies "trickle" at 9,000 bytes per second. While the relay is loading, it refuses
+ * decisions and probes with LOADING.
  */
 async function relay(t, ...faults) {
-  const proxy = Object.assign(new EventEmitter(), { sent: [] });
+  const proxy = Object.assign(new EventEmitter(), { sent: [], faults });
   const listener = net.createServer((client) => {
     const server = net.connect(RLSERVER.split(":")[1], "127.0.0.1");
     let fault;
     t.after(() => client.destroy());
     client.on("error", () => {}).on("close", () => server.end());
     client.on("data", (data) => {
+      if (proxy.loading && /RL\.|PING/i.test(data)) return client.write("-LOADING rlserver is starting\r\n");
       if (data.includes("RL.")) {
         fault ??= faults.shift();
         proxy.sent.push(`${data}`);
@@ -98,6 +101,8 @@ test("a wrong argument is an error", async () => {
     [() => limiter.reserve("k", 1), /window/],
     [() => limiter.reserve("k", { peek: true }), /peek/],
     [async () => new Limiter("redis://a:secret@host:1"), /host:port.*"\.\.\.@host:1"/],
+    [async () => new Limiter([]), /empty list/],
+    [async () => new Limiter(["a:1", "b"]), /"b"/],
     [async () => connect({ timeout: 5 }), /timeoutMs/],
     [async () => connect({ failOpen: "false" }), /failOpen/],
     [async () => connect({ tls: { key: "client.key" } }), /PEM/],
@@ -212,6 +217,71 @@ for (const [name, username, lookups, ...limit] of [
     assert.equal(proxy.sent.filter((command) => command.includes("RL.INSPECT")).length, lookups);
   });
 }
+
+/** Charges enough keys for each server to get some, and returns the number of fallbacks. */
+async function chargeMany(limiter, key) {
+  let fallbacks = 0;
+  for (let i = 0; i < 30; i++) fallbacks += (await limiter.allow(`${key}-${i}`, 100, "365d")).fallback;
+  return fallbacks;
+}
+
+async function listen(t, host, port, serve) {
+  const listener = net.createServer((client) => {
+    t.after(() => client.destroy());
+    serve(client.on("error", () => {}));
+  });
+  await once(listener.listen(port, host), "listening");
+  t.after(() => listener.close());
+  return listener.address().port;
+}
+
+test("an unsent call goes to the next server", async (t) => {
+  const key = randomUUID();
+  const [dead, starting] = [await relay(t), await relay(t)];
+  await once(dead.listener.close(), "close");
+  starting.loading = true;
+  const paused = `127.0.0.1:${await listen(t, "127.0.0.1", 0, () => {})}`;
+  assert.equal(await chargeMany(connect({ timeoutMs: 1000 }, [dead.address, paused, starting.address, RLSERVER]), key), 0);
+  for (let i = 0; i < 30; i++) assert.equal(await remaining(`${key}-${i}`), 99);
+});
+
+for (const fault of ["drop", "mute"]) {
+  test(`a failed server is skipped until it answers: ${fault}`, async (t) => {
+    const proxy = await relay(t, fault);
+    const both = connect({ timeoutMs: 1000 }, [proxy.address, RLSERVER]);
+    let lost;
+    await eventually(async () => (await both.allow((lost = randomUUID()), 100, "365d")).fallback);
+    proxy.loading = true;
+    assert.equal(await chargeMany(both, randomUUID()), 0);
+    assert.deepEqual([proxy.sent.length, await remaining(lost)], [1, 99]); // it was not sent again
+    proxy.loading = false;
+    await eventually(async () => !(await both.allow(lost, 100, "365d")).fallback && proxy.sent.length > 1);
+  });
+}
+
+test("a settlement is retried on another server", async (t) => {
+  const key = randomUUID();
+  const both = [await relay(t), await relay(t)];
+  const reservation = await connect({}, both.map(({ address }) => address)).reserve(key, 100, "365d", { cost: 40 });
+  both.find(({ sent }) => sent.length > 0).faults.push(...Array(100).fill("lose"));
+  await reservation.settle({ cost: 15 });
+  await eventually(async () => (await remaining(key)) === 85);
+});
+
+test("a name with several addresses", async (t) => {
+  // The certificate has the name localhost, but none of these addresses. The last one is dead.
+  const hosts = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
+  const reached = new Set();
+  const serve = (client) => {
+    reached.add(client.localAddress);
+    client.pipe(net.connect(RLSERVER_TLS.split(":")[1], "127.0.0.1").on("error", () => {}).unref()).pipe(client);
+  };
+  const port = await listen(t, hosts[1], await listen(t, hosts[0], 0, serve), serve);
+  t.mock.method(dns.promises, "lookup", async () => hosts.map((address) => ({ address })));
+  const [ca, cert, key] = [TLS_CA, TLS_CERT, TLS_KEY].map((path) => readFileSync(path));
+  assert.equal(await chargeMany(connect({ tls: { ca, cert, key } }, `localhost:${port}`), randomUUID()), 0);
+  assert.equal(reached.size, 2);
+});
 
 test("a CommonJS script ends without close", () => {
   const script = `new (require("rlserver").Limiter)("${RLSERVER}", { password: "app-password", timeoutMs: 9000 })

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import redis
 import redis.asyncio
@@ -51,6 +51,13 @@ class TLS:
         self._versions = versions
 
 
+class Peer(NamedTuple):
+    """A server with TLS."""
+
+    tls: TLS
+    name: str  # that its certificate must have
+
+
 class Turns:
     """Lets few threads connect at once. The handshakes of a burst would delay each other until they time out."""
 
@@ -82,9 +89,9 @@ class Turns:
 
 
 class Connection(redis.Connection):
-    def __init__(self, *, tls: TLS | None, turns: Turns, **settings: Any) -> None:
+    def __init__(self, *, peer: Peer | None, turns: Turns, **settings: Any) -> None:
         super().__init__(**settings)  # type: ignore[no-untyped-call]
-        self._tls = tls
+        self._peer = peer
         self._turns = turns
 
     def connect(self) -> None:
@@ -93,11 +100,11 @@ class Connection(redis.Connection):
 
     def _connect(self) -> socket.socket:
         plain: socket.socket = super()._connect()  # type: ignore[no-untyped-call]
-        if not self._tls:
+        if not self._peer:
             return plain
         with plain:  # the wrapper takes over its descriptor
             plain.settimeout(self.socket_timeout and self.socket_timeout * HANDSHAKE_TIMEOUTS)
-            secure = self._tls.context().wrap_socket(plain, server_hostname=self.host)
+            secure = self._peer.tls.context().wrap_socket(plain, server_hostname=self._peer.name)
         secure.settimeout(self.socket_timeout)
         return secure
 
@@ -105,13 +112,14 @@ class Connection(redis.Connection):
 class AsyncConnection(redis.asyncio.Connection):
     """Calls heard after each reply, also after those of the handshake."""
 
-    def __init__(self, *, tls: TLS | None, heard: Callable[[], None], **settings: Any) -> None:
+    def __init__(self, *, peer: Peer | None, heard: Callable[[], None], **settings: Any) -> None:
         super().__init__(**settings)
-        self._tls = tls
+        self._peer = peer
         self._heard = heard
 
     def _connection_arguments(self) -> Mapping[str, Any]:
-        return {**super()._connection_arguments(), "ssl": self._tls and self._tls.context()}
+        secure = {"ssl": self._peer.tls.context(), "server_hostname": self._peer.name} if self._peer else {}
+        return {**super()._connection_arguments(), **secure}
 
     async def read_response(self, *args: Any, **options: Any) -> Any:
         try:

@@ -58,7 +58,8 @@ class Hold:
             await self._send(end)
         except UnavailableError as error:
             self._server.warn("a settlement failed", error)
-            if self._answered:  # otherwise the retries of a long outage would pile up
+            recently = time.monotonic() - self._server.nodes.heard_at < END_RETRY_SECONDS
+            if self._answered or recently:  # otherwise the retries of a long outage would pile up
                 self._transport.spawn(self._repeat(end, deadline))
         except CancelledError:
             self._transport.spawn(self._repeat(end, deadline))

@@ -1,16 +1,17 @@
 """The blocking and the asyncio interface."""
 
 import math
-import re
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from typing import Unpack
 
 from . import _commands as commands
 from ._commands import AllowOptions, CheckOptions, ReserveOptions, Window
-from ._connection import TLS
+from ._connection import TLS, Peer
 from ._hold import Hold
+from ._links import Link
+from ._nodes import Nodes
 from ._results import Decision, InvalidError, Usage
 from ._server import Server
 from ._transport import Asyncio, Blocking, run
@@ -21,7 +22,7 @@ class BaseLimiter:
 
     def __init__(
         self,
-        address: str = "127.0.0.1:7379",
+        address: str | Sequence[str] = "127.0.0.1:7379",
         *,
         username: str | None = None,
         password: str | None = None,
@@ -34,21 +35,16 @@ class BaseLimiter:
     ) -> None:
         """Prepare a limiter, which connects at its first call.
 
+        address is host:port, or a list of the nodes or gateways of one cluster.
         tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. tls_ca replaces the system's
         authorities. If the server is silent for timeout seconds, fail_open decides.
         """
-        parts = re.fullmatch(r"(?:\[([^]]+)\]|([^\s:/@]+)):(\d+)", address)
-        if not parts or not 0 < int(parts[3]) < 65536:
-            shown = re.sub(".*@", "...@", address)  # a URL may hold a password
-            raise InvalidError(f"address must be host:port, such as 127.0.0.1:7379, got {shown!r}")
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
             raise InvalidError(f"timeout must be a positive number of seconds, got {timeout!r}")
         for name, flag in (("tls", tls), ("fail_open", fail_open)):
             if not isinstance(flag, bool):
                 raise InvalidError(f"{name} must be True or False, got {flag!r}")
         settings = {
-            "host": parts[1] or parts[2],
-            "port": int(parts[3]),
             "username": username and commands.text("username", username),
             "password": commands.text("password", password or ""),
             # A missing password then fails the handshake; a long command would only close the connection.
@@ -58,7 +54,13 @@ class BaseLimiter:
             "encoding_errors": "replace",
         }
         secure = TLS(tls_ca, tls_cert, tls_key) if tls or tls_ca or tls_cert or tls_key else None
-        self._server = Server(address, self._transport(settings, secure, timeout), timeout, fail_open)
+        transport = self._transport()
+
+        def connect(name: str, host: str, port: int) -> Link:
+            peer = Peer(secure, name) if secure else None
+            return transport.Link(settings | {"host": host, "port": port}, peer, timeout)
+
+        self._server = Server(Nodes(address, connect, transport, timeout), transport, timeout, fail_open)
 
 
 @dataclass(frozen=True)

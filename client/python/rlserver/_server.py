@@ -1,4 +1,4 @@
-"""Calls the server, and tells an outage from a mistake."""
+"""Calls the servers, and tells an outage from a mistake."""
 
 import logging
 import math
@@ -10,6 +10,8 @@ from typing import Any
 from redis import exceptions
 
 from ._commands import Ask, Command, read_decision, read_usage
+from ._links import UnsentError
+from ._nodes import Node, Nodes
 from ._results import AccessError, Decision, InvalidError, LimiterError, UnavailableError, Usage
 from ._transport import Asyncio, Blocking
 
@@ -23,8 +25,8 @@ log = logging.getLogger("rlserver")
 
 
 class Server:
-    def __init__(self, address: str, transport: Blocking | Asyncio, timeout: float, fail_open: bool) -> None:
-        self.address = address
+    def __init__(self, nodes: Nodes, transport: Blocking | Asyncio, timeout: float, fail_open: bool) -> None:
+        self.nodes = nodes
         self.transport = transport
         self.timeout = timeout
         self.fail_open = fail_open
@@ -45,10 +47,30 @@ class Server:
                     self.warn("policies need the path's prefix until the server is 0.4.0", error)
         if self.closed:
             raise InvalidError("the limiter is closed")
-        try:
-            return await self.transport.send(command)
-        except (exceptions.RedisError, OSError) as error:
-            raise self._classify(error) from error
+        return await self._send(command)
+
+    async def _send(self, command: Command) -> Any:
+        """Try one server after the other, until one may have executed the command."""
+        tried: list[Node] = []
+        while node := self.nodes.choose(command, tried):
+            tried.append(node)
+            try:
+                reply = await node.link.send(command)
+            except UnsentError as error:
+                cause, unsent = error.cause, True
+            except (exceptions.RedisError, OSError) as error:
+                cause, unsent = error, isinstance(error, exceptions.BusyLoadingError)
+            else:
+                self.nodes.answered(node)
+                return reply
+            failure = classify(node, cause)
+            if isinstance(failure, UnavailableError) and not isinstance(cause, exceptions.ResponseError):
+                self.nodes.failed(node)
+            else:
+                self.nodes.answered(node)
+            if not unsent or not isinstance(failure, UnavailableError):
+                break
+        raise failure from cause
 
     async def decide(self, ask: Ask, peek: bool = False) -> Decision:
         try:
@@ -61,7 +83,7 @@ class Server:
 
     async def close(self) -> None:
         self.closed = True
-        await self.transport.close()
+        await self.nodes.close()
 
     def fall_back(self, error: UnavailableError) -> Decision:
         self.warn("failing open" if self.fail_open else "failing closed", error)
@@ -73,17 +95,18 @@ class Server:
             self._quiet_until[what] = now + WARNING_PAUSE_SECONDS
             log.warning("%s: %s", what, cause)
 
-    def _classify(self, error: Exception) -> LimiterError:
-        server = f"rlserver at {self.address}"
-        message = str(error)
-        if isinstance(error, exceptions.AuthenticationError | exceptions.NoPermissionError):
-            return AccessError(f"{server} refused the user or password: {message}")
-        # The other subclasses of SSLError report a lost connection.
-        if {type(error), type(error.__context__)} & {ssl.SSLError, ssl.SSLCertVerificationError}:
-            return AccessError(f"TLS with {server} failed: {message}")
-        if isinstance(error, exceptions.MovedError) or message.startswith("MOVED"):
-            return InvalidError(f"{server} runs with --redirect: connect to a gateway instead")
-        outage = isinstance(error, exceptions.TryAgainError | exceptions.ClusterDownError) or OUTAGE.match(message)
-        if isinstance(error, exceptions.ResponseError) and not outage:
-            return InvalidError(message)
-        return UnavailableError(f"{server} is unavailable: {message}")
+
+def classify(node: Node, error: Exception) -> LimiterError:
+    server = f"rlserver at {node.address}"
+    message = str(error)
+    if isinstance(error, exceptions.AuthenticationError | exceptions.NoPermissionError):
+        return AccessError(f"{server} refused the user or password: {message}")
+    # The other subclasses of SSLError report a lost connection.
+    if {type(error), type(error.__context__)} & {ssl.SSLError, ssl.SSLCertVerificationError}:
+        return AccessError(f"TLS with {server} failed: {message}")
+    if isinstance(error, exceptions.MovedError) or message.startswith("MOVED"):
+        return InvalidError(f"{server} runs with --redirect: connect to a gateway instead")
+    outage = isinstance(error, exceptions.TryAgainError | exceptions.ClusterDownError) or OUTAGE.match(message)
+    if isinstance(error, exceptions.ResponseError) and not outage:
+        return InvalidError(message)
+    return UnavailableError(f"{server} is unavailable: {message}")

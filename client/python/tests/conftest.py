@@ -3,11 +3,13 @@
 import math
 import os
 import queue
+import re
 import socket
 import socketserver
 import threading
 import time
 import uuid
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from select import select
 
@@ -63,12 +65,19 @@ def key():
 
 
 class Relay(socketserver.BaseRequestHandler):
-    """Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" the connection."""
+    """Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" the connection.
+
+    While the relay is loading, it refuses decisions and probes with LOADING.
+    """
 
     def handle(self):
         fault = None
-        with socket.create_connection(os.environ["RLSERVER"].split(":")) as upstream:
+        self.server.connections += 1
+        with socket.create_connection(self.server.upstream.split(":")) as upstream:
             while data := (source := select([self.request, upstream], [], [])[0][0]).recv(65536):
+                if self.server.loading and re.search(rb"RL\.|PING", data):
+                    self.reply(b"-LOADING rlserver is starting\r\n")
+                    continue
                 if b"RL." in data and source is self.request:
                     self.server.sent.put(data)
                     if self.server.faults and not fault:
@@ -86,14 +95,28 @@ class Relay(socketserver.BaseRequestHandler):
             time.sleep(500 / self.server.bytes_per_second)
 
 
-@pytest.fixture
-def relay():
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as server:
+@contextmanager
+def relay_on(host, port=0, upstream="RLSERVER"):
+    with socketserver.ThreadingTCPServer((host, port), Relay) as server:
         server.daemon_threads = True
-        server.address = f"127.0.0.1:{server.server_address[1]}"
+        server.upstream = os.environ[upstream]
+        server.address = f"{host}:{server.server_address[1]}"
         server.faults = []
+        server.loading = False
+        server.connections = 0
         server.bytes_per_second = math.inf
         server.sent = queue.Queue()
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         yield server
         server.shutdown()
+
+
+@pytest.fixture
+def relays():
+    with ExitStack() as stack:
+        yield lambda *args: stack.enter_context(relay_on(*args))
+
+
+@pytest.fixture
+def relay(relays):
+    return relays("127.0.0.1")

@@ -1,0 +1,126 @@
+"""Chooses the server for each call, and skips those that have failed."""
+
+import ipaddress
+import math
+import re
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from ._commands import Command
+from ._links import Link
+from ._results import InvalidError
+from ._transport import Asyncio, Blocking
+
+PROBE_SECONDS = 0.5  # between the probes of a server that has failed
+LOOKUP_SECONDS = 5  # between the lookups of a name
+
+
+@dataclass(eq=False)
+class Node:
+    """One server, which may be a node or a gateway."""
+
+    address: str
+    link: Link
+    failed_at: float | None = None  # None while it answers
+    next_probe: float = -math.inf
+
+
+@dataclass
+class Entry:
+    """One of the limiter's addresses. A name that has several addresses has a node for each."""
+
+    host: str
+    port: int
+    next_lookup: float = -math.inf
+    nodes: dict[str, Node] = field(default_factory=dict)  # by host; replaced as a whole, because threads read it
+    retired: list[Node] = field(default_factory=list)  # closed at the next lookup, when their calls have ended
+
+
+def parse(address: object) -> Entry:
+    parts = isinstance(address, str) and re.fullmatch(r"(?:\[([^]]+)\]|([^\s:/@]+)):(\d+)", address)
+    if not parts or not 0 < int(parts[3]) < 65536:
+        shown = re.sub(".*@", "...@", str(address))  # a URL may hold a password
+        raise InvalidError(f"address must be host:port, such as 127.0.0.1:7379, or a list of these, got {shown!r}")
+    entry = Entry(parts[1] or parts[2], int(parts[3]))
+    with suppress(ValueError):
+        ipaddress.ip_address(entry.host)
+        entry.next_lookup = math.inf
+    return entry
+
+
+class Nodes:
+    """Calls start the probes and lookups, so that these need no task that a fork or a new event loop would lose."""
+
+    def __init__(
+        self,
+        address: str | Sequence[str],
+        connect: Callable[[str, str, int], Link],
+        transport: Blocking | Asyncio,
+        timeout: float,
+    ) -> None:
+        """connect gets the name for TLS, and the host and the port to connect to."""
+        addresses = address if isinstance(address, list | tuple) and address else [address]
+        self._entries = [parse(one) for one in addresses]
+        self._connect = connect
+        self._transport = transport
+        self._probe_pause = max(PROBE_SECONDS, timeout)
+        self.heard_at = -math.inf  # when a server last answered
+        for entry in self._entries:
+            self._set_hosts(entry, [entry.host])
+
+    def choose(self, command: Command, tried: Sequence[Node]) -> Node | None:
+        """Return a server that answers, by the command's key. Without one, return that with the oldest failure."""
+        nodes = [node for entry in self._entries for node in entry.nodes.values()]
+        self._maintain(nodes)
+        first = hash(command[1]) % len(nodes)
+        untried = [node for node in nodes[first:] + nodes[:first] if node not in tried]
+        return min(untried, key=lambda node: node.failed_at or -math.inf, default=None)
+
+    def answered(self, node: Node) -> None:
+        node.failed_at = None
+        self.heard_at = time.monotonic()
+
+    def failed(self, node: Node) -> None:
+        node.failed_at = time.monotonic()
+
+    async def close(self) -> None:
+        for entry in self._entries:
+            for node in [*entry.nodes.values(), *entry.retired]:
+                await node.link.close()
+
+    def _maintain(self, nodes: list[Node]) -> None:
+        now = time.monotonic()
+        for entry in self._entries:
+            if now >= entry.next_lookup:
+                entry.next_lookup = now + LOOKUP_SECONDS
+                self._transport.spawn(self._look_up(entry))
+        for node in nodes:
+            if len(nodes) > 1 and node.failed_at is not None and now >= node.next_probe:
+                node.next_probe = now + self._probe_pause
+                self._transport.spawn(self._probe(node))
+
+    async def _probe(self, node: Node) -> None:
+        try:
+            await node.link.send(["PING"])
+        except Exception:
+            self.failed(node)
+        else:
+            self.answered(node)
+
+    async def _look_up(self, entry: Entry) -> None:
+        while entry.retired:
+            await entry.retired.pop().link.close()
+        with suppress(OSError, UnicodeError):  # keep the known addresses
+            hosts = await self._transport.resolve(entry.host)
+            self._set_hosts(entry, hosts if len(hosts) > 1 else [entry.host])
+
+    def _set_hosts(self, entry: Entry, hosts: list[str]) -> None:
+        old = entry.nodes
+        entry.nodes = {host: old.get(host) or self._new_node(entry, host) for host in hosts}
+        entry.retired += [node for host, node in old.items() if host not in hosts]
+
+    def _new_node(self, entry: Entry, host: str) -> Node:
+        address = f"[{host}]:{entry.port}" if ":" in host else f"{host}:{entry.port}"
+        return Node(address, self._connect(entry.host, host, entry.port))

@@ -1,0 +1,70 @@
+import os
+import socket
+
+import pytest
+from test_limiter import eventually, remaining
+
+from rlserver import InvalidError
+
+
+def charge_many(limiter, key, count=30):
+    """Charge enough keys for each server to get some, and return the number of fallbacks."""
+    return sum(limiter.allow(f"{key}-{i}", 100, "365d").fallback for i in range(count))
+
+
+def test_wrong_list(connect):
+    for address, message in [([], r"\[\]"), (["a:1", "b"], "'b'"), ([7379], "7379"), ("a:1,b:2", "a list of these")]:
+        with pytest.raises(InvalidError, match=message):
+            connect(address=address)
+
+
+def test_unsent_call_goes_to_the_next_server(connect, settings, relay, key):
+    relay.loading = True
+    with socket.socket() as dead, socket.create_server(("127.0.0.1", 0)) as paused:
+        dead.bind(("127.0.0.1", 0))
+        others = [f"127.0.0.1:{unusable.getsockname()[1]}" for unusable in (dead, paused)]
+        assert charge_many(connect(address=[*others, relay.address, settings["address"]], timeout=1), key) == 0
+    direct = connect()
+    assert {remaining(direct, f"{key}-{i}") for i in range(30)} == {99}
+
+
+@pytest.mark.parametrize("fault", ["drop", "mute"])
+def test_failed_server_is_skipped_until_it_answers(connect, settings, relay, key, fault):
+    limiter = connect(address=[relay.address, settings["address"]], timeout=1)
+    relay.faults = [fault]
+    keys = (f"{key}-first-{i}" for i in range(100))
+    lost = next(key for key in keys if limiter.allow(key, 100, "365d").fallback)
+    relay.loading = True
+    assert charge_many(limiter, key) == 0
+    assert (relay.sent.qsize(), remaining(connect(), lost)) == (1, 99)  # it was not sent again
+    relay.loading = False
+    eventually(lambda: not limiter.allow(lost, 100, "365d").fallback and relay.sent.qsize() > 1)
+
+
+def test_settlement_is_retried_on_another_server(connect, relays, key):
+    both = [relays("127.0.0.1"), relays("127.0.0.1")]
+    limiter = connect(address=[relay.address for relay in both], timeout=1)
+    with limiter.reserve(key, 100, "365d", cost=40) as reservation:
+        used = next(relay for relay in both if relay.sent.qsize())
+        used.faults = ["lose"] * 100
+        reservation.settle(15)
+    direct = connect()
+    eventually(lambda: remaining(direct, key) == 85)
+
+
+def test_name_with_several_addresses(connect, relays, key, monkeypatch):
+    # The certificate has the name localhost, but none of these addresses. The last one is dead.
+    first = relays("127.0.0.2", 0, "RLSERVER_TLS")
+    port = first.server_address[1]
+    second = relays("127.0.0.3", port, "RLSERVER_TLS")
+    real = socket.getaddrinfo
+
+    def getaddrinfo(host, *args, **options):
+        hosts = ["127.0.0.2", "127.0.0.3", "127.0.0.4"] if host == "localhost" else [host]
+        return [found for host in hosts for found in real(host, *args, **options)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    files = {name: os.environ[name.upper()] for name in ["tls_ca", "tls_cert", "tls_key"]}
+    limiter = connect(address=f"localhost:{port}", **files)
+    eventually(lambda: charge_many(limiter, key) == 0 and second.connections > 0)
+    assert charge_many(limiter, key) == 0
