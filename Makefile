@@ -31,7 +31,7 @@ TOOLS := .cache/tools/$(shell go env GOVERSION)
 MODULES = $(shell scripts/modules)
 # These download and build other projects' clients, so make test leaves them out.
 CLIENT_MODULES := ./tests/clients ./scripts/clientbench
-RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes
+RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes tests/proxies/testdata
 
 .PHONY: help
 help: ## show this list
@@ -75,6 +75,10 @@ test-faults: ## test pauses, packet loss and disk faults of real processes, and 
 	@scripts/install-test-deps
 	RLSERVER_TEST_FAULTS=1 RLSERVER_TEST_SOAK=$(SOAK) go test ./tests/faults -count=1 -timeout 0 -v -run TestFault $(ARGS)
 
+.PHONY: test-failover
+test-failover: test-deps ## kill, pause and stop each of three nodes behind every proxy and package; needs an idle machine
+	RLSERVER_TEST_FAILOVER=1 go test ./tests/proxies -count=1 -timeout 10m -v -run TestFailover
+
 .PHONY: test-deploy
 test-deploy: ## run the image, the Compose file and the Helm chart without a container engine (needs root and micromamba)
 	@CI=true scripts/install-test-deps --deploy
@@ -86,7 +90,7 @@ soak: ## run SEEDS=2000 random schedules of faults in simulated time (RLSERVER_T
 
 .PHONY: release-check
 release-check: export TEST_RELEASE_CHECK = 1
-release-check: test-all fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
+release-check: test-all test-failover fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)
@@ -125,7 +129,7 @@ lint-python: ## check the Python package and recipes with ruff and mypy (needs m
 .PHONY: lint-js
 lint-js: .cache/jslint/node_modules ## check the Node.js package and the status page with eslint and tsc (needs npm)
 	@CI=true tests/clients/node/install client/node
-	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} examples/recipes/express
+	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} examples/recipes/express tests/proxies/testdata
 	$</.bin/tsc --allowJs --checkJs --strict --noEmit --target es2022 --typeRoots $</none admin/web/*.js
 	$</.bin/tsc --noEmit --project client/node
 

@@ -40,9 +40,9 @@ func enable(t *testing.T, first string, edits ...string) []string {
 
 func failClosed() []string { return []string{"failure_mode_deny: false", "failure_mode_deny: true"} }
 
-// onlyHealthy returns the edit that makes a failed health check visible. Otherwise Envoy calls its last node anyway.
+// onlyHealthy returns the edit that makes a failed health check visible. Otherwise Envoy calls its nodes anyway.
 func onlyHealthy() []string {
-	return []string{"health_checks:", "common_lb_config: {healthy_panic_threshold: {value: 0}}\n      health_checks:"}
+	return []string{"panic_threshold: {value: 1}", "panic_threshold: {value: 0}"}
 }
 
 func applyExampleDomain(t *testing.T, node *harness.Server, flags ...string) {

@@ -3,9 +3,11 @@ package proxies_test
 import (
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
 )
 
 // checkLateTurn checks that an answer which a leaky bucket delays beyond the proxy's timeout does
@@ -69,4 +71,53 @@ func checkOddRequests(t *testing.T, s *site) {
 			t.Fatalf("after %.80q with the host %q and the body %q: got %d, want 429", r.headers, r.host, r.body, got.status)
 		}
 	}
+}
+
+// awaitOnlyDenials waits until a proxy asks only the node of startNode, although it knows another.
+func awaitOnlyDenials(t *testing.T, s *site) {
+	t.Helper()
+	denials := 0
+	servertest.Eventually(t, s.name+" avoids the other node", func() bool {
+		if denials++; s.send(t, login()).passed() {
+			denials = 0
+		}
+		return denials == 30
+	})
+}
+
+// TestStoppingNodeIsAvoided checks the health checks. The node that stops has no policies, so its answers show.
+func TestStoppingNodeIsAvoided(t *testing.T) {
+	t.Parallel()
+	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
+	stopping := &harness.Node{Name: "stopping", Dir: t.TempDir(), Flags: harness.ProxyFlags("--shutdown-delay", "1m")}
+	stopping.Start(t).ExpectReady(t)
+	defer stopping.Kill(t)
+	web, grpc := node.HTTPAddr+","+stopping.HTTPAddr, node.GRPCAddr+","+stopping.GRPCAddr
+	servertest.Need(t, caddy().probe...)
+	servertest.Need(t, recentCaddy().probe...)
+	sites := []*site{caddy().start(t, web), recentCaddy().start(t, web), envoy().start(t, grpc), extAuthz().start(t, grpc)}
+	for _, s := range sites {
+		servertest.Eventually(t, s.name+" asks the other node", func() bool { return s.send(t, login()).passed() })
+	}
+	stopping.Signal(t, syscall.SIGTERM)
+	for _, s := range sites {
+		awaitOnlyDenials(t, s)
+	}
+}
+
+// TestNginxPeeksAfterTimeout checks that a silent node neither lets a request pass nor has it charged by another.
+func TestNginxPeeksAfterTimeout(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, nginx().probe...)
+	node := startNode(t, servertest.FreeAddr(t), examplePassword)
+	silent := servertest.Listen(t)
+	defer silent.Close()
+	// In a round robin of two, each request goes to the silent node first.
+	s := nginx().withTimeouts().start(t, silent.Addr().String()+","+node.HTTPAddr, "200ms", "2s",
+		"server 127.0.0.1:9381", "#", "fail_timeout=2s", "max_fails=0")
+	expectLimits(t, s, s.expect(t, login(), http.StatusTooManyRequests), "login", "1")
+	expectLimits(t, s, expectStatus(t, s, request{line: "GET /pages/1"}, http.StatusOK), "pages", "1000")
+	c := harness.Dial(t, node.Addr, nil)
+	c.Expect(t, "AUTH ops ops-secret", "+OK")
+	c.Expect(t, "RL.CHECK 127.0.0.1 ENDPOINT /pages/1 COST 0", "[:1 :1000 :1000")
 }

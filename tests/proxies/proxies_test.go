@@ -41,6 +41,7 @@ func TestNginxAndCaddy(t *testing.T) {
 			t.Run("rlserver is down", func(t *testing.T) { checkOpen(t, s) })
 
 			startNode(t, node.HTTPAddr, "another-password")
+			servertest.Eventually(t, "the proxy asks rlserver again", func() bool { return !s.send(t, login()).passed() })
 			t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, s) })
 		})
 	}
@@ -87,21 +88,50 @@ func TestTraefik(t *testing.T) {
 func TestFailClosed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		proxy  proxy
-		delete string
-		want   int
+		proxy proxy
+		edit  []string
+		want  int
 	}{
-		{nginx(), "error_page 502 503 504 = @open;", http.StatusInternalServerError},
-		{caddy(), "reverse_proxy @unavailable 127.0.0.1:9000", http.StatusBadGateway},
-		{recentCaddy(), "reverse_proxy @unavailable 127.0.0.1:9000", http.StatusBadGateway},
+		{nginx(), []string{"unavailable.\n            return 204;", "\nreturn 500;"}, http.StatusInternalServerError},
+		{caddy(), []string{"reverse_proxy @unavailable 127.0.0.1:9000", ""}, http.StatusServiceUnavailable},
+		{recentCaddy(), []string{"reverse_proxy @unavailable 127.0.0.1:9000", ""}, http.StatusServiceUnavailable},
 	} {
 		t.Run(c.proxy.name, func(t *testing.T) {
 			servertest.Need(t, c.proxy.probe...)
-			s := c.proxy.start(t, servertest.FreeAddr(t), c.delete, "")
-			if got := s.send(t, request{line: "GET /pages/1"}); got.status != c.want {
-				t.Errorf("got %d %s, want %d", got.status, got.body, c.want)
-			}
+			s := c.proxy.start(t, servertest.FreeAddr(t), c.edit...)
+			// Caddy answers 502 until its health checks have failed.
+			servertest.Eventually(t, "the status "+strconv.Itoa(c.want), func() bool {
+				got := s.send(t, request{line: "GET /pages/1"})
+				if got.passed() {
+					t.Fatal("the request has reached the application")
+				}
+				return got.status == c.want
+			})
 		})
+	}
+}
+
+// TestSingleNode shortens the lists of nodes, as the comments in the configurations describe.
+func TestSingleNode(t *testing.T) {
+	t.Parallel()
+	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
+	edits := []string{" 127.0.0.1:9380 127.0.0.1:9381 {", " {", " fail_timeout=2s", "", "server 127.0.0.1:9379 backup", "#"}
+	for _, i := range []string{"0", "1"} {
+		edits = append(edits, "server 127.0.0.1:938"+i, "#",
+			"- endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 1038"+i, "#")
+	}
+	var sites []*site
+	for _, p := range []proxy{nginx(), caddy(), recentCaddy()} {
+		servertest.Need(t, p.probe...)
+		sites = append(sites, p.start(t, node.HTTPAddr, edits...))
+	}
+	sites = append(sites, envoy().start(t, node.GRPCAddr, edits...), extAuthz().start(t, node.GRPCAddr, edits...))
+	for _, s := range sites {
+		expectStatus(t, s, login(), http.StatusTooManyRequests)
+	}
+	node.Stop(t)
+	for _, s := range sites {
+		expectStatus(t, s, login(), http.StatusOK)
 	}
 }
 

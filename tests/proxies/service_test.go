@@ -171,6 +171,12 @@ func TestSmallService(t *testing.T) {
 		s := envoy().start(t, node.GRPCAddr, enable(t, "xff_num_trusted_hops")...)
 		checkVisits(t, s, node)
 	})
+	t.Run("ext_authz", func(t *testing.T) {
+		servertest.Need(t, envoy().probe...)
+		node := startSmallService(t)
+		s := extAuthz().start(t, node.GRPCAddr, "user: proxy", "trusted: "+balancer)
+		checkVisits(t, s, node)
+	})
 }
 
 func checkVisits(t *testing.T, s *site, node *harness.Server) {
@@ -214,6 +220,9 @@ func (v visit) send(t *testing.T, s *site) (got response) {
 func (a answer) check(t *testing.T, s *site, got response) {
 	t.Helper()
 	if s.name == "envoy" && a.envoyStatus != 0 {
+		a = answer{status: a.envoyStatus}
+	}
+	if s.name == "ext-authz" && a.envoyStatus == http.StatusBadRequest { // Envoy's own refusal
 		a = answer{status: a.envoyStatus}
 	}
 	if got.status != a.status || got.passed() != (a.status == http.StatusOK) {

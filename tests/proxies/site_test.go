@@ -3,6 +3,7 @@ package proxies_test
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -27,6 +28,7 @@ type proxy struct {
 	name     string   // of the folder
 	probe    []string // the program, and the argument that prints its version
 	args     []string
+	files    string // the folder with the configuration, if it is not that of the name
 	timesOut bool   // see withTimeouts
 	socket   string // the Unix socket on which an edit makes it listen, or ""
 }
@@ -61,6 +63,12 @@ func envoy() proxy {
 	}
 }
 
+func extAuthz() proxy {
+	p := envoy()
+	p.name = "ext-authz"
+	return p
+}
+
 // withTimeouts keeps the example's short timeouts, for a test of a late answer. In other tests the proxy
 // waits for rlserver, so that each request is sent once and must get the right answer.
 func (p proxy) withTimeouts() proxy {
@@ -78,10 +86,11 @@ type site struct {
 	waiting atomic.Int64 // the requests for /pages/slow that it is working on
 }
 
-// start runs the proxy until the test ends. limiter is the address of rlserver's HTTP listener, or for
-// Envoy of its gRPC listener. edits are pairs of old and new text, for a test of a change to the
+// start runs the proxy until the test ends. limiters has the addresses of up to three HTTP listeners of rlserver,
+// or for Envoy of gRPC listeners, separated by commas. The example's other nodes are down.
+// edits are pairs of old and new text, for a test of a change to the
 // configuration.
-func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
+func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 	t.Helper()
 	dir := t.TempDir()
 	s := &site{proxy: p, addr: servertest.FreeAddr(t), dir: dir}
@@ -89,12 +98,18 @@ func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
 	t.Cleanup(app.Close)
 	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }
 	portValue := func(addr string) string { return "port_value: " + strings.TrimPrefix(port(addr), ":") }
+	edits = slices.Clone(edits)
 	if !p.timesOut {
-		edits = slices.Concat(edits, []string{"200ms", "30s", "timeout: 0.2s", "timeout: 30s", "timeout: 1s", "timeout: 30s"})
+		edits = append(edits, "200ms", "30s", "timeout: 0.2s", "timeout: 30s", "timeout: 1s", "timeout: 30s")
+		edits = append(edits, "health_timeout 500ms", "health_timeout 30s", "timeout: 0.5s", "timeout: 30s")
+	}
+	nodes := append(strings.Split(limiters, ","), servertest.FreeAddr(t), servertest.FreeAddr(t))
+	for i, addr := range nodes[:3] {
+		edits = append(edits, fmt.Sprint(":", 9379+i), port(addr), portValue(fmt.Sprint(":", 10379+i)), portValue(addr))
 	}
 	p.copyFiles(t, dir, strings.NewReplacer(append(edits,
-		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()), ":9379", port(limiter),
-		portValue(":8080"), portValue(s.addr), portValue(":10379"), portValue(limiter),
+		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()),
+		portValue(":8080"), portValue(s.addr),
 		portValue(":9000"), portValue(app.Listener.Addr().String()),
 		"/var/log/nginx", dir, "/etc/traefik", dir,
 	)...))
@@ -124,7 +139,7 @@ func (p proxy) start(t *testing.T, limiter string, edits ...string) *site {
 
 func (p proxy) copyFiles(t *testing.T, dir string, replacer *strings.Replacer) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("../../examples/proxies", p.name, "*"))
+	files, err := filepath.Glob(filepath.Join(cmp.Or(p.files, "../../examples/proxies/"+p.name), "*"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -16,7 +17,7 @@ func TestVisitorTable(t *testing.T) {
 	table := servertest.ReadVisitors(t, "../..")
 	for name, p := range map[string]proxy{
 		"nginx": nginx(), "caddy": caddy(), "recent caddy": recentCaddy(), "traefik": traefik(), "envoy": envoy(),
-		"nginx recipe": nginxRecipe(),
+		"ext_authz": extAuthz(), "nginx recipe": nginxRecipe(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			servertest.Need(t, p.probe...)
@@ -32,6 +33,8 @@ func TestVisitorTable(t *testing.T) {
 			switch name {
 			case "envoy":
 				applyExampleDomain(t, node)
+				s = p.start(t, node.GRPCAddr)
+			case "ext_authz":
 				s = p.start(t, node.GRPCAddr)
 			case "nginx recipe":
 				s = startRecipe(t, node)
@@ -58,6 +61,8 @@ func checkVisit(t *testing.T, s *site, v *servertest.Visit) {
 	case got.status == http.StatusTooManyRequests && v.Status == http.StatusBadRequest && s.name == "envoy":
 	case got.status == http.StatusBadRequest && v.Status == http.StatusTooManyRequests: // the proxy's own refusal
 	case got.status == http.StatusBadRequest && len(r.headers) > 0 && len(r.headers[0]) > 4096 && s.name == nginxRecipe().name:
+	case s.name == extAuthz().name && !utf8.ValidString(strings.Join(r.headers, "")) && strings.Contains(got.app.Header.Get("X-Api-Key"), "!"):
+		// Envoy has spoiled the key for the application too.
 	case got.passed() && got.app.Line != r.line && s.name == "traefik":
 		// It has cleaned the path for the application too.
 		if cleaned := s.send(t, request{line: got.app.Line}); !cleaned.passed() {

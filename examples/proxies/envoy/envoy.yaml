@@ -1,7 +1,7 @@
 # Envoy listens on port 8080, asks rlserver about each request, and forwards allowed requests to an
 # application on port 9000. See docs/envoy.md.
 #
-#   rlserver --grpc-addr 127.0.0.1:10379 &
+#   make cluster                            # three nodes, with gRPC on the ports 10379 to 10381
 #   rlserver envoy apply domains
 #   rlserver policies apply policies.yaml   # your own
 #   envoy -c envoy.yaml
@@ -84,6 +84,8 @@ static_resources:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: rlserver}
+                          # If a node refuses the call unread, ask the next.
+                          retry_policy: {retry_on: "connect-failure,refused-stream", num_retries: 2}
                           initial_metadata:
                             # In rlserver's ACL file: user proxy on >change-me ~* +@decide -rl.refund -rl.allow -cl.throttle
                             # printf %s proxy:change-me | base64
@@ -115,20 +117,22 @@ static_resources:
       #        trusted_ca: {filename: /etc/envoy/rlserver-ca.crt}
       #        match_typed_subject_alt_names:
       #          - {san_type: DNS, matcher: {exact: localhost}}
+      # Ask only the nodes that are ready, unless none is.
+      common_lb_config: {healthy_panic_threshold: {value: 1}}
       health_checks:
         - grpc_health_check: {service_name: ratelimit}
-          timeout: 1s
-          interval: 1s
-          no_traffic_interval: 1s
+          timeout: 0.5s
+          interval: 0.5s
+          no_traffic_interval: 0.5s
           unhealthy_threshold: 2
           healthy_threshold: 1
       load_assignment:
         cluster_name: rlserver
         endpoints:
-          - lb_endpoints: # list all nodes here, or a gateway on this machine
-              - endpoint:
-                  address:
-                    socket_address: {address: 127.0.0.1, port_value: 10379}
+          - lb_endpoints: # for a single node or a gateway, keep only one line
+              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10379}}}
+              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10380}}}
+              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10381}}}
 
     - name: application
       connect_timeout: 1s

@@ -1,0 +1,34 @@
+# Limits all requests to Istio's ingress gateway with the chart's release "rlserver" in the namespace "default".
+# See docs/containers.md. The chart needs these values:
+#
+#   anonymousProxies:
+#     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: istio-system}}
+#
+# Add this first part to the file that you give to "istioctl install". The others are for "kubectl apply".
+apiVersion: install.istio.io/v1alpha1
+kind: IstioOperator
+spec:
+  meshConfig:
+    extensionProviders:
+      - name: rlserver
+        envoyExtAuthzGrpc: {service: rlserver.default.svc.cluster.local, port: 10379, timeout: 0.2s, failOpen: true}
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: rlserver, namespace: istio-system}
+spec:
+  selector:
+    matchLabels: {istio: ingressgateway}
+  action: CUSTOM
+  provider: {name: rlserver}
+  # If the gateway also has TCP ports, exclude them with notPorts, because rlserver refuses all but HTTP.
+  rules: [{}]
+---
+# Istio has no health checks. This avoids one failing pod until Kubernetes sees that it is not ready.
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: rlserver, namespace: default}
+spec:
+  host: rlserver.default.svc.cluster.local
+  trafficPolicy:
+    outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 15s, maxEjectionPercent: 50}

@@ -1,0 +1,77 @@
+package proxies_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+)
+
+func TestExtAuthz(t *testing.T) {
+	t.Parallel()
+	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
+	s := extAuthz().start(t, node.GRPCAddr)
+	checkEnvoyDecisions(t, s)
+	t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, s) })
+	t.Run("a flood", func(t *testing.T) { checkFlood(t, s, node) })
+	t.Run("raw headers", func(t *testing.T) {
+		raw := extAuthz().start(t, node.GRPCAddr, "failure_mode_allow: true", "encode_raw_headers: true")
+		checkEnvoyDecisions(t, raw)
+		raw.expect(t, request{line: "GET /pages/1", headers: keys("a", "b")}, http.StatusBadRequest)
+	})
+	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, extAuthz().start(t, node.GRPCAddr, "change-me", "wrong")) })
+
+	hasty := extAuthz().withTimeouts().start(t, node.GRPCAddr)
+	t.Run("a late turn", func(t *testing.T) { checkLateTurn(t, hasty) })
+	t.Run("rlserver hangs", func(t *testing.T) {
+		node.Signal(t, syscall.SIGSTOP)
+		defer node.Signal(t, syscall.SIGCONT)
+		expectNoLimits(t, hasty, expectStatus(t, hasty, login(), http.StatusOK))
+	})
+	node.Stop(t)
+	t.Run("rlserver is down", func(t *testing.T) {
+		expectNoLimits(t, s, expectStatus(t, s, login(), http.StatusOK))
+		closed := extAuthz().start(t, node.GRPCAddr, "failure_mode_allow: true", "failure_mode_allow: false")
+		closed.expect(t, login(), http.StatusForbidden)
+	})
+}
+
+// checkEnvoyDecisions is checkDecisions for ext_authz, without the upgrades, which these configurations do not allow.
+func checkEnvoyDecisions(t *testing.T, s *site) {
+	t.Helper()
+	checkAllowed(t, s)
+	checkNoPolicy(t, s)
+	checkForbidden(t, s)
+	checkForgedQuery(t, s)
+	checkLargeHeaders(t, s)
+	for _, header := range []string{
+		"X-Forwarded-For: 203.0.113.1", "X-Forwarded-For: 203.0.113.1, 127.0.0.1", "X-Envoy-External-Address: 203.0.113.1",
+		"X-Forwarded-Uri: /free", "X-Forwarded-Host: gold.example", "X-Envoy-Original-Path: /free", basic("proxy:wrong"),
+	} {
+		got := s.expect(t, request{line: "GET /login", headers: []string{header}}, http.StatusTooManyRequests)
+		expectLimits(t, s, got, "login", "1")
+		if !strings.Contains(got.body, `"violated-policies":["login"]`) || got.header.Get("Retry-After") == "" {
+			t.Errorf("%s: got %v %s", header, got.header, got.body)
+		}
+	}
+	s.expect(t, request{line: "GET /pages/" + strings.Repeat("p", 3000)}, http.StatusRequestURITooLong)
+}
+
+// TestExtAuthzAPIKeys checks the headers that count without a parameter.
+func TestExtAuthzAPIKeys(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, envoy().probe...)
+	for header, scheme := range map[string]string{"X-Api-Key": "", "Authorization": "Bearer "} {
+		s := keyedSite{extAuthz().start(t, startWithCustomer(t).GRPCAddr), header, scheme}
+		s.check(t)
+		// Envoy replaces this byte, which an application may trim.
+		r := s.with("s3cret-1\xa0")
+		r.from = "127.0.0.4"
+		if sent := s.expectRemaining(t, r, "anonymous", 2).app.Header.Values(header); !slices.Equal(sent, []string{scheme + "s3cret-1!"}) {
+			t.Errorf("the application got %s %q, want what rlserver got", header, sent)
+		}
+	}
+}

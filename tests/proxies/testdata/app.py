@@ -1,0 +1,30 @@
+"""An application behind the middleware. Its arguments are wsgi or asgi, its port, and the nodes' addresses."""
+
+import json
+import sys
+from wsgiref.simple_server import make_server
+
+import uvicorn
+
+from rlserver import AsyncLimiter, Limiter, asgi, wsgi
+
+kind, port, *addresses = sys.argv[1:]
+BODY = json.dumps({"Line": "passed"}).encode()
+
+
+def blocking(environ, start_response):
+    start_response("200 OK", [])
+    return [BODY]
+
+
+async def awaiting(scope, receive, send):
+    await send({"type": "http.response.start", "status": 200, "headers": []})
+    await send({"type": "http.response.body", "body": BODY})
+
+
+if kind == "wsgi":
+    limited = wsgi.RateLimitMiddleware(blocking, Limiter(addresses, timeout=0.2), api_key_header="X-Api-Key")
+    make_server("127.0.0.1", int(port), limited).serve_forever()
+else:
+    limited = asgi.RateLimitMiddleware(awaiting, AsyncLimiter(addresses, timeout=0.2), api_key_header="X-Api-Key")
+    uvicorn.run(limited, port=int(port), lifespan="off", access_log=False)
