@@ -125,11 +125,12 @@ func TestAPIServer(t *testing.T) {
 	}
 
 	// Create what Helm and the controllers would. The namespace admits only restricted pods.
-	m := render(t, fullValues)
+	output(t, upgrade(secured))
+	m := render(t, fullValues+secured)
 	s.create(t, "/apis/batch/v1/namespaces/limits/jobs", m[applyJob].value)
 	claim := m[statefulSet].at("spec.volumeClaimTemplates.0")
 	s.create(t, core+"persistentvolumeclaims", claim.value)
-	for name, key := range map[string]string{"node": statefulSet, "job": applyJob} {
+	for name, key := range map[string]string{"node": statefulSet, "job": applyJob, "gateway": gateways} {
 		spec := m[key].at("spec.template.spec").value.(map[string]any)
 		spec["volumes"] = append(spec["volumes"].([]any), decode(t, `{name: data, persistentVolumeClaim: {claimName: data}}`)[0].value)
 		s.create(t, core+"pods", map[string]any{"metadata": map[string]any{"name": name}, "spec": spec})

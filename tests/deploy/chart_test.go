@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,12 +16,14 @@ const (
 	statefulSet = "StatefulSet/rlserver"
 	applyJob    = "Job/rlserver-apply"
 	fullValues  = " --values testdata/full.yaml "
+	secured     = " --values testdata/secured.yaml "
+	gateways    = "Deployment/rlserver-gateway"
 	ownSecrets  = " --set existingSecret=own,existingTLSSecret=own-tls "
 )
 
 func TestChartLints(t *testing.T) {
 	needHelm(t)
-	for _, flags := range []string{"", fullValues + ownSecrets} {
+	for _, flags := range []string{"", fullValues + ownSecrets, fullValues + secured} {
 		output(t, helmCommand(t, "lint --strict "+chart+" --set image.repository=rlserver,image.tag=1 "+flags))
 	}
 }
@@ -69,6 +72,48 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
+func TestChartAdmitsProxies(t *testing.T) {
+	needHelm(t)
+	m := render(t, secured)
+	policy := m["NetworkPolicy/rlserver"].at("spec")
+	const want = "[map[from:[map[namespaceSelector:map[matchLabels:map[kubernetes.io/metadata.name:edge]]]] " +
+		"ports:[map[port:9379] map[port:10379]]] map[ports:[map[port:7379] map[port:8379] map[port:17379]]]]"
+	if got := policy.text("ingress"); got != want {
+		t.Errorf("got the rules %s", got)
+	}
+	otherUsers := render(t, secured+"--set acl.text=other")
+	for _, kind := range []string{statefulSet, gateways} {
+		pod := m[kind].at("spec.template")
+		for label, value := range policy.at("podSelector.matchLabels").fields() {
+			if pod.at("metadata.labels").fields()[label] != value {
+				t.Errorf("the policy does not cover %s, which lacks the label %s", kind, label)
+			}
+		}
+		if pod.String() == otherUsers[kind].text("spec.template") {
+			t.Errorf("%s would not restart for other users", kind)
+		}
+		if age := pod.at("spec.containers.0.env").named("RLSERVER_GRPC_MAX_CONNECTION_AGE").text("value"); age != "2m" {
+			t.Errorf("%s keeps gRPC connections for %q", kind, age)
+		}
+	}
+	if strings.Contains(render(t, fullValues)[statefulSet].String(), "ANONYMOUS") {
+		t.Error("proxies need no password, although there is no NetworkPolicy")
+	}
+	users := servertest.WriteFile(t, "users.acl", "user proxy off\r\nuser admin on >pw\r\n")
+	if got := servertest.Run(t, helmCommand(t, "template"+release+"--set-file acl.text="+users)); !strings.Contains(got.Stderr, "cannot define") {
+		t.Errorf("with the user admin: got %q", got.Stderr)
+	}
+}
+
+// helm upgrade --reuse-values renders without the defaults of values that the installed chart lacks.
+func TestChartWithoutNewDefaults(t *testing.T) {
+	needHelm(t)
+	bare := render(t, fullValues+ownSecrets+"--set acl=null,tls=null,gateways=null,anonymousProxies=null")
+	if diff := cmp.Diff(fmt.Sprint(render(t, fullValues+ownSecrets)), fmt.Sprint(bare)); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestChartZones(t *testing.T) {
 	needHelm(t)
 	const label = "topology.kubernetes.io/zone"
@@ -103,14 +148,22 @@ func TestReplicasChangeOnlyThePeers(t *testing.T) {
 func TestChartRefuses(t *testing.T) {
 	needHelm(t)
 	for value, want := range map[string]string{
-		"image.repository=":           "set image.repository and image.tag",
-		"replicas=2":                  "replicas must be 1 or at least 3, got 2",
-		"replicas=0":                  "/replicas",
-		"replica=3":                   "'replica' not allowed",
-		"autoRemove=soon":             "/autoRemove",
-		"policies[0].limit=1":         "/policies/0",
-		"resources.limits.memory=1Gi": "it follows from maxMemoryMiB",
-		"settings.bootstrap-expect=1": "settings.bootstrap-expect cannot be set",
+		"image.repository=":                        "set image.repository and image.tag",
+		"replicas=2":                               "replicas must be 1 or at least 3, got 2",
+		"replicas=0":                               "/replicas",
+		"replica=3":                                "'replica' not allowed",
+		"autoRemove=soon":                          "/autoRemove",
+		"policies[0].limit=1":                      "/policies/0",
+		"resources.limits.memory=1Gi":              "it follows from maxMemoryMiB",
+		"settings.anonymous-proxies=true":          "settings.anonymous-proxies cannot be set",
+		"anonymousProxies=true":                    "/anonymousProxies",
+		"anonymousProxies[0].podSelector.app=edge": "/anonymousProxies/0/podSelector",
+		"anonymousProxies[0].ipBlock.cidr=10.0.0.0/8,service.type=NodePort": "needs service.type ClusterIP, got NodePort",
+		"tls.enabled=true,existingTLSSecret=":                               "tls.enabled needs existingTLSSecret",
+		"tls.clientCertificateSecret=own":                                   "needs tls.enabled",
+		"acl.text=a,acl.existingSecret=b":                                   "cannot both be set",
+		"gateways.replica=2":                                                "'replica' not allowed",
+		"settings.bootstrap-expect=1":                                       "settings.bootstrap-expect cannot be set",
 	} {
 		got := servertest.Run(t, helmCommand(t, "template"+release+ownSecrets+"--set "+value))
 		if got.Exit == 0 || !strings.Contains(got.Stderr, want) {

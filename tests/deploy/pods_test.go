@@ -101,6 +101,9 @@ func (k *installation) prepare(t *testing.T, c *container, pod, spec object) {
 		if variable.text("valueFrom.fieldRef.fieldPath") == "metadata.name" {
 			value = podName(c)
 		}
+		if source := variable.at("valueFrom.configMapKeyRef"); source.value != nil {
+			value = k.manifest.data(t, "ConfigMap", source.text("name"))[source.text("key")]
+		}
 		c.env = append(c.env, variable.text("name")+"="+value)
 		references = append(references, "$("+variable.text("name")+")", value)
 	}
@@ -201,6 +204,13 @@ func (k *installation) get(t *testing.T, c *container, endpoint object, secure *
 func (k *installation) probe(t *testing.T, c *container, name string) bool {
 	t.Helper()
 	probe := k.podSpec().at("containers.0." + name + ".httpGet")
+	if probe.value == nil {
+		var words []string
+		for _, word := range k.podSpec().at("containers.0." + name + ".exec.command").list() {
+			words = append(words, word.String())
+		}
+		return servertest.Run(t, c.command(words)).Exit == 0
+	}
 	_, ok := k.get(t, c, probe, &tls.Config{InsecureSkipVerify: true}, func(req *http.Request) {
 		req.Host = probe.at("httpHeaders").named("Host").text("value")
 	})
@@ -216,6 +226,11 @@ func (k *installation) scrape(t *testing.T, c *container) string {
 	}
 	secure := &tls.Config{ServerName: endpoint.text("tlsConfig.serverName"), RootCAs: x509.NewCertPool()}
 	secure.RootCAs.AppendCertsFromPEM([]byte(secret("tlsConfig.ca.secret")))
+	if endpoint.text("tlsConfig.cert") != "" {
+		own, err := tls.X509KeyPair([]byte(secret("tlsConfig.cert.secret")), []byte(secret("tlsConfig.keySecret")))
+		must(t, err)
+		secure.Certificates = []tls.Certificate{own}
+	}
 	body, ok := k.get(t, c, endpoint, secure, func(req *http.Request) {
 		req.SetBasicAuth(secret("basicAuth.username"), secret("basicAuth.password"))
 	})

@@ -36,7 +36,8 @@ autoRemove: 1m
 # Kubernetes copies from the machine since 1.35. A pod without the label has no zone.
 failureZoneLabel: ""
 
-# More flags of the server, such as {log-level: debug, on-error: closed}.
+# More flags of the server, such as {log-level: debug, on-error: closed}. grpc-max-connection-age is 2m,
+# so that connections spread over all pods again after an upgrade.
 settings: {}
 
 # Policies, as in the list of a policy file. A job applies them after each install, upgrade and rollback.
@@ -65,6 +66,34 @@ existingSecret: ""
 # A secret with the keys tls.crt, tls.key and ca.crt, for the admin port. The certificate
 # must name the admin service, such as rlserver-admin.NAMESPACE.svc.
 existingTLSSecret: ""
+
+# More users than default and admin, as the text of an ACL file: --set-file acl.text=users.acl.
+# A change restarts the pods.
+acl:
+  text: ""
+  # In place of text, a secret with the key users.acl. After a change, restart the pods yourself.
+  existingSecret: ""
+
+tls:
+  # Serve Redis, HTTP and gRPC only with TLS, on the same ports. This needs existingTLSSecret, whose
+  # certificate must also name the services that clients use, such as rlserver.NAMESPACE.svc. Clients
+  # that connect to the owners of keys need *.rlserver-headless.NAMESPACE.svc.cluster.local too.
+  enabled: false
+  # If set, every caller needs a client certificate from the authority in ca.crt, also on the admin port.
+  # It names a secret with such a tls.crt and tls.key, for the probes, the job and Prometheus.
+  clientCertificateSecret: ""
+
+# The pods that may ask for decisions over HTTP and gRPC without a password, as in the list "from" of a
+# NetworkPolicy. They can use up anybody's quota, but do nothing else. The chart closes these two ports
+# to all other pods. That needs a network plugin that enforces policies; without one, every pod may ask.
+anonymousProxies: []
+#  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: envoy-gateway-system}}
+
+# Gateways have a service of their own, such as rlserver-gateway. They share all values with the nodes,
+# except these and those of the cluster, its volumes and the pods' placement.
+gateways:
+  replicas: 0
+  maxMemoryMiB: 64
 
 persistence:
   size: 4Gi

@@ -9,10 +9,30 @@
 {{- fail "resources.limits.memory cannot be set: it follows from maxMemoryMiB and memoryReserveMiB" -}}
 {{- end -}}
 
+{{- $acl := .Values.acl | default dict -}}
+{{- if and $acl.text $acl.existingSecret -}}
+{{- fail "acl.text and acl.existingSecret cannot both be set" -}}
+{{- end -}}
+{{- if regexMatch `(?m)^\s*user\s+(default|admin)\s` ($acl.text | default "") -}}
+{{- fail "acl.text cannot define the users default and admin, because the chart has their passwords" -}}
+{{- end -}}
+
+{{- if and (include "rlserver.tls" .) (not .Values.existingTLSSecret) -}}
+{{- fail "tls.enabled needs existingTLSSecret, because the generated certificate is only for the admin port" -}}
+{{- end -}}
+{{- if and (include "rlserver.clientSecret" .) (not (include "rlserver.tls" .)) -}}
+{{- fail "tls.clientCertificateSecret needs tls.enabled" -}}
+{{- end -}}
+
+{{- if and .Values.anonymousProxies (ne .Values.service.type "ClusterIP") -}}
+{{- fail (printf "anonymousProxies needs service.type ClusterIP, got %s: such a service can hide a caller's address from the NetworkPolicy"
+  .Values.service.type) -}}
+{{- end -}}
+
 {{- $own := concat
   (list "addr" "admin-addr" "http-addr" "grpc-addr" "bus-addr" "announce-bus-addr" "node-name" "dir" "role")
   (list "join" "peers" "bootstrap-expect" "max-memory" "shutdown-delay" "drain-timeout" "auto-remove" "failure-zone")
-  (list "password" "password-file" "admin-password" "admin-password-file" "acl-file")
+  (list "password" "password-file" "admin-password" "admin-password-file" "acl-file" "anonymous-proxies")
   (list "cluster-secret-file" "gateway-secret-file" "admin-tls" "tls-cert" "tls-key" "tls-ca") -}}
 {{- range $name, $_ := .Values.settings -}}
 {{- if has $name $own -}}

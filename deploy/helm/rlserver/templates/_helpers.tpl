@@ -15,6 +15,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: server
 {{- end }}
 
+{{- define "rlserver.gatewaySelector" -}}
+{{ include "rlserver.labels" . }}
+app.kubernetes.io/component: gateway
+{{- end }}
+
 {{/* The DNS domain in which each pod has its name. */}}
 {{- define "rlserver.podDomain" -}}
 {{ include "rlserver.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
@@ -30,6 +35,21 @@ app.kubernetes.io/component: server
 
 {{- define "rlserver.tlsSecret" -}}
 {{ .Values.existingTLSSecret | default (printf "%s-tls" (include "rlserver.name" .)) }}
+{{- end }}
+
+{{/*
+These are empty if their feature is off. They work without the values' defaults, which
+helm upgrade --reuse-values leaves out.
+*/}}
+{{- define "rlserver.aclSecret" -}}
+{{- $acl := .Values.acl | default dict -}}
+{{- if $acl.text }}{{ include "rlserver.name" . }}-acl{{ else }}{{ $acl.existingSecret | default "" }}{{ end -}}
+{{- end }}
+{{- define "rlserver.tls" -}}
+{{ (.Values.tls).enabled | default "" }}
+{{- end }}
+{{- define "rlserver.clientSecret" -}}
+{{ (.Values.tls).clientCertificateSecret | default "" }}
 {{- end }}
 
 {{/* A value as text. Helm reads numbers as floats, and would print 1000000 as 1e+06. */}}
@@ -61,14 +81,4 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{ $field }}: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
-{{- end }}
-
-{{/* A probe of the given path. The admin server accepts the name localhost from any address. */}}
-{{- define "rlserver.probe" -}}
-httpGet:
-  path: {{ . }}
-  port: admin
-  scheme: HTTPS
-  httpHeaders: [{name: Host, value: localhost}]
-timeoutSeconds: 3
 {{- end }}

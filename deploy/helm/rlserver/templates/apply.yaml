@@ -49,6 +49,10 @@ spec:
             - apply
             - --url=https://{{ include "rlserver.adminHost" $ }}:8379
             - --ca=/etc/rlserver/tls/ca.crt
+            {{- if include "rlserver.clientSecret" $ }}
+            - --cert=/etc/rlserver/client/tls.crt
+            - --key=/etc/rlserver/client/tls.key
+            {{- end }}
             - --password-file=/etc/rlserver/secrets/admin-password
             - --keep={{ not $.Values.prune }}
             - /etc/rlserver/apply/{{ $command }}.yaml
@@ -59,6 +63,9 @@ spec:
             - {name: apply, mountPath: /etc/rlserver/apply, readOnly: true}
             - {name: secrets, mountPath: /etc/rlserver/secrets, readOnly: true}
             - {name: tls, mountPath: /etc/rlserver/tls, readOnly: true}
+            {{- if include "rlserver.clientSecret" $ }}
+            - {name: client, mountPath: /etc/rlserver/client, readOnly: true}
+            {{- end }}
         {{- end }}
       volumes:
         - name: apply
@@ -72,4 +79,8 @@ spec:
           secret:
             secretName: {{ include "rlserver.tlsSecret" . | quote }}
             items: [{key: ca.crt, path: ca.crt}]
+        {{- with include "rlserver.clientSecret" . }}
+        - name: client
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
 {{- end }}

@@ -30,3 +30,13 @@ metadata:
 type: kubernetes.io/tls
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}
+{{- with (.Values.acl).text }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "rlserver.aclSecret" $ }}
+  labels: {{- include "rlserver.labels" $ | nindent 4 }}
+data:
+  users.acl: {{ b64enc . | quote }}
+{{- end }}

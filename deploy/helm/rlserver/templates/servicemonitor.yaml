@@ -33,4 +33,9 @@ spec:
         serverName: {{ include "rlserver.adminHost" . }}
         ca:
           secret: {name: {{ include "rlserver.tlsSecret" . | quote }}, key: ca.crt}
+        {{- with include "rlserver.clientSecret" . }}
+        cert:
+          secret: {name: {{ quote . }}, key: tls.crt}
+        keySecret: {name: {{ quote . }}, key: tls.key}
+        {{- end }}
 {{- end }}

@@ -10,10 +10,7 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "rlserver.selector" . | nindent 4 }}
-  ports:
-    - {name: resp, port: 7379, targetPort: resp, appProtocol: tcp}
-    - {name: http, port: 9379, targetPort: http}
-    - {name: grpc, port: 10379, targetPort: grpc}
+  ports: {{- include "rlserver.clientPorts" . | nindent 4 }}
 ---
 # The admin port has its own service, so that a load balancer for clients does not expose it.
 apiVersion: v1

@@ -1,0 +1,10 @@
+# Every value for the ways into the cluster. The tests make the two secrets.
+existingTLSSecret: own-tls
+tls: {enabled: true, clientCertificateSecret: own-client}
+acl:
+  text: |
+    user billing on >keep-plans-current ~* +@clients
+anonymousProxies:
+  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: edge}}
+gateways: {replicas: 2, maxMemoryMiB: 32}
+service: {type: ClusterIP}
