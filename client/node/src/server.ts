@@ -67,7 +67,7 @@ export class Server {
   /** Tries one server after the other, until one may have executed the command. */
   async #send(words: Command): Promise<unknown> {
     const tried: Node[] = [];
-    let failure = new Error("the limiter has no server");
+    let failure: unknown; // there is at least one server
     for (let node; (node = this.nodes.choose(words, tried)); tried.push(node)) {
       try {
         const reply = await node.send(words, this.timeoutMs);
