@@ -89,8 +89,8 @@ tls:
 anonymousProxies: []
 #  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: envoy-gateway-system}}
 
-# Gateways have a service of their own, such as rlserver-gateway. They share all values with the nodes,
-# except these and those of the cluster, its volumes and the pods' placement.
+# Gateways have a service of their own, such as rlserver-gateway. They share the nodes' settings, secrets,
+# resources and pod values, except affinity and topologySpreadConstraints.
 gateways:
   replicas: 0
   maxMemoryMiB: 64
