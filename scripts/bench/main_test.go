@@ -44,7 +44,7 @@ func TestUnsuitableRedisIsRefused(t *testing.T) {
 
 func TestNginxConfigFitsTheExample(t *testing.T) {
 	text, err := nginxConfig("../..", nginxAddrs{forwardAuth: "127.0.0.1:1"})
-	if err != nil || !strings.Contains(text, "listen 127.0.0.1:1;") || strings.Contains(text, "= @open") {
+	if err != nil || !strings.Contains(text, "listen 127.0.0.1:1;") || strings.Contains(text, ":938") || !strings.Contains(text, "\nreturn 500;") {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

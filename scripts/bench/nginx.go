@@ -30,8 +30,8 @@ const nginxPeers = `access_log off;
 // nginxAddrs holds the addresses of the suite nginx.
 type nginxAddrs struct{ application, unlimited, limitReq, forwardAuth, rlserver string }
 
-// nginxConfig returns the example's configuration with nginxPeers. It does not let requests pass while
-// rlserver is unavailable.
+// nginxConfig returns the example's configuration with nginxPeers. One server stands for all three nodes, and no
+// request passes while it is unavailable.
 func nginxConfig(root string, a nginxAddrs) (string, error) {
 	path := filepath.Join(root, "examples", "proxies", "nginx", "nginx.conf")
 	example, err := os.ReadFile(path)
@@ -44,14 +44,16 @@ func nginxConfig(root string, a nginxAddrs) (string, error) {
 		"access_log /var/log/nginx/access.log;": fmt.Sprintf(nginxPeers, a.application, a.unlimited, a.limitReq),
 		"127.0.0.1:8080":                        a.forwardAuth,
 		"127.0.0.1:9379":                        a.rlserver,
+		"127.0.0.1:9380":                        a.rlserver,
+		"127.0.0.1:9381":                        a.rlserver,
 		"127.0.0.1:9000":                        "application",
 		"default close;":                        `default "";`,
-		"error_page 502 503 504 = @open;":       "",
+		"unavailable.\n            return 204;": "\nreturn 500;",
 	} {
 		if !strings.Contains(text, old) {
 			return "", fmt.Errorf("%s does not contain %q", path, old)
 		}
-		text = strings.Replace(text, old, replacement, 1)
+		text = strings.ReplaceAll(text, old, replacement)
 	}
 	return text, nil
 }
