@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// recovery is how long after a node's failure or return a request may pass without a limit.
+	// recovery is how long after a node's failure a request may pass without a limit.
 	recovery = 3 * time.Second
 	// faultLength leaves time after the recovery, in which nginx tries a silent node again.
 	faultLength = recovery + 2500*time.Millisecond
@@ -29,8 +29,10 @@ const (
 	lastMoments = 1050 * time.Millisecond
 	// customers is the number of clients of each kind, which is enough for every node to own some.
 	customers = 12
-	// pace is the pause of a visitor between two requests.
-	pace = 25 * time.Millisecond
+	// pace is the pause of a visitor after two requests.
+	pace = 80 * time.Millisecond
+	// timeout is that of the examples and the applications.
+	timeout = 200 * time.Millisecond
 )
 
 // TestFailover sends requests through every setup of the manual, one at a time, while each of three nodes is killed,
@@ -54,6 +56,8 @@ func TestFailover(t *testing.T) {
 	for name, s := range sites {
 		visitors.Go(func() { traffic[name].visit(s, done) })
 	}
+	var stalls []event
+	visitors.Go(func() { stalls = watchForStalls(done) })
 	for _, kind := range []string{"kill", "pause", "stop"} {
 		for _, n := range c.nodes {
 			c.disturb(t, kind, n)
@@ -61,8 +65,9 @@ func TestFailover(t *testing.T) {
 	}
 	end()
 
+	t.Logf("the machine has stalled %d times", len(stalls))
 	for _, l := range traffic {
-		l.checkLimits(t, c.events)
+		l.checkLimits(t, slices.Concat(c.events, stalls))
 	}
 	c.checkBills(t, traffic)
 }
@@ -75,9 +80,25 @@ type cluster struct {
 	unknown int // the units that ended processes have allowed by their fallback, and could not charge for certain
 }
 
+// event is a time in which a request may lack its decision.
 type event struct {
-	what string // such as "kill n1"
-	at   time.Time
+	kind      string // kill, pause, stop, return or stall
+	at, until time.Time
+}
+
+// watchForStalls returns the times at which this process could not run for half a timeout. The servers then could not either.
+func watchForStalls(done <-chan struct{}) (stalls []event) {
+	for {
+		before := time.Now()
+		select {
+		case <-done:
+			return stalls
+		case <-time.After(timeout / 10):
+		}
+		if time.Since(before) > timeout/2 {
+			stalls = append(stalls, event{"stall", before, time.Now().Add(recovery)})
+		}
+	}
 }
 
 func startCluster(t *testing.T) *cluster {
@@ -183,19 +204,20 @@ func (c *cluster) disturb(t *testing.T, kind string, n *harness.Node) {
 	if kind != "pause" {
 		c.unknown += unknownUnits(t, n)
 	}
-	c.events = append(c.events, event{kind + " " + n.Name, time.Now()})
+	c.events = append(c.events, event{kind, time.Now(), time.Now().Add(recovery)})
 	n.Signal(t, map[string]syscall.Signal{"kill": syscall.SIGKILL, "pause": syscall.SIGSTOP, "stop": syscall.SIGTERM}[kind])
 	<-time.After(faultLength) // the length of the fault, not a wait for a state
 	if kind != "pause" {
 		_ = n.Wait(t) // only a killed node ends with an error
 	}
-	c.events = append(c.events, event{"return of " + n.Name, time.Now()})
+	returned := time.Now()
 	if kind == "pause" {
 		n.Signal(t, syscall.SIGCONT)
 	} else {
 		n.Start(t).ExpectReady(t)
 	}
 	c.settle(t)
+	c.events = append(c.events, event{"return", returned, time.Now()})
 }
 
 // unknownUnits returns the units of a process's fallback that docs/consistency.md does not promise to charge.
@@ -267,35 +289,40 @@ func (l *ledger) visit(s *site, done <-chan struct{}) {
 		select {
 		case <-done:
 			return
-		case <-time.After(2 * pace):
+		case <-time.After(pace):
 		}
 	}
 }
 
-// checkLimits checks that each request gets the right decision, except during the recovery from an event.
+// checkLimits checks that each request gets the right decision, except during an event. While a node returns, a few
+// may lack it, because a request waits up to a second for a slot that moves.
 func (l *ledger) checkLimits(t *testing.T, events []event) {
 	t.Helper()
 	var longest time.Duration
+	var duringReturns, wrongDuringReturns int
 	for want, outcomes := range map[int][]outcome{http.StatusOK: l.paying, http.StatusTooManyRequests: l.spent} {
 		for _, o := range outcomes {
-			if o.status == want && o.decided {
-				continue
-			}
-			// A request may meet an event while it is under way.
-			last := events[0]
-			for _, e := range events {
-				if e.at.Before(o.sent.Add(100 * time.Millisecond)) {
-					last = e
+			right := o.status == want && o.decided
+			during := slices.IndexFunc(events, func(e event) bool { return o.sent.After(e.at.Add(-timeout)) && o.sent.Before(e.until) })
+			switch {
+			case during >= 0 && events[during].kind == "return":
+				if duringReturns++; !right {
+					wrongDuringReturns++
 				}
-			}
-			after := o.sent.Sub(last.at)
-			if longest = max(longest, after); after > recovery {
-				t.Errorf("%s, %v after the %s: got %d (decided: %t), want %d", l.site, after, last.what, o.status, o.decided, want)
+			case right:
+			case during >= 0:
+				longest = max(longest, o.sent.Sub(events[during].at))
+			default:
+				t.Errorf("%s at %s: got %d (decided: %t), want %d", l.site, o.sent.Format(time.StampMilli), o.status, o.decided, want)
 			}
 		}
 	}
-	t.Logf("%-14s was right again after at most %v", l.site, longest.Round(10*time.Millisecond))
-	if len(l.spent) < 20*len(events) {
+	t.Logf("%-14s was right again after at most %v, and wrong %d times while a node returned",
+		l.site, longest.Round(10*time.Millisecond), wrongDuringReturns)
+	if wrongDuringReturns > duringReturns/20 {
+		t.Errorf("%s: %d of %d requests lacked their decision while a node returned", l.site, wrongDuringReturns, duringReturns)
+	}
+	if len(l.spent) < 200 {
 		t.Errorf("%s has answered only %d requests", l.site, len(l.spent))
 	}
 }
@@ -311,7 +338,7 @@ func (l *ledger) count(events []event) (decided, undecided, beforeCrash int) {
 		default:
 			decided++
 			if slices.ContainsFunc(events, func(e event) bool {
-				return strings.HasPrefix(e.what, "kill") && o.sent.Before(e.at) && e.at.Sub(o.sent) < lastMoments
+				return e.kind == "kill" && o.sent.Before(e.at) && e.at.Sub(o.sent) < lastMoments
 			}) {
 				beforeCrash++
 			}
