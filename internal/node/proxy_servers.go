@@ -138,11 +138,11 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 		}
 		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
 	}
-	failedLogin := func(user, addr string) {
+	logFailure := func(user, addr string) {
 		port.authFailures.Add(1)
 		n.log.Warn("authentication failed", "listener", flag, "user", oneLine(user), "addr", addr)
 	}
-	return basicAuth{users: n.users.Current, anonymous: n.cfg.AnonymousProxies, succeeded: limited.authenticated, failed: failedLogin}.check
+	return basicAuth{users: n.users.Current, anonymous: n.cfg.AnonymousProxies, succeeded: limited.authenticated, failed: logFailure}.check
 }
 
 // flag returns the name of the flag that sets the port's address.

@@ -6,9 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,7 +33,7 @@ const (
 	timeout = 200 * time.Millisecond
 )
 
-// TestFailover sends requests through every setup of the manual, one at a time, while each of three nodes is killed,
+// TestFailover sends requests through each proxy and package, one at a time, while each of three nodes is killed,
 // paused and stopped. It keeps the examples' timeouts, so it needs a machine that does nothing else.
 func TestFailover(t *testing.T) {
 	if os.Getenv("RLSERVER_TEST_FAILOVER") == "" {
@@ -221,14 +219,10 @@ func (c *cluster) disturb(t *testing.T, kind string, n *harness.Node) {
 }
 
 // unknownUnits returns the units of a process's fallback that docs/consistency.md does not promise to charge.
-func unknownUnits(t *testing.T, n *harness.Node) (sum int) {
+func unknownUnits(t *testing.T, n *harness.Node) int {
 	t.Helper()
 	_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
-	for _, sample := range regexp.MustCompile(`rlserver_fallback_units_total{outcome="unknown"} (\d+)`).FindAllStringSubmatch(metrics, -1) {
-		units, _ := strconv.Atoi(sample[1])
-		sum += units
-	}
-	return sum
+	return int(harness.NumberAfter(metrics, `rlserver_fallback_units_total{outcome="unknown"}`))
 }
 
 // checkBills compares the usage of the paying clients with their requests.

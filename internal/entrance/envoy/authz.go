@@ -62,7 +62,7 @@ func (s *Server) answerAuthz(ctx context.Context, e *envelope, reply *authzReply
 	}
 	e.attributes = request.GetAttributes()
 	status, wait, err := s.authz.Answer(ctx, reply, e)
-	if wait > 0 && !background.Sleep(ctx, wait) {
+	if !background.Sleep(ctx, wait) {
 		return 0, ctx.Err()
 	}
 	return status, err

@@ -55,7 +55,7 @@ func (c *call) apiKey(e Envelope) (chosen string, _ error) {
 			return "", err
 		}
 		if chosen == "" || value == "" {
-			chosen += value
+			chosen = cmp.Or(chosen, value)
 			continue
 		}
 		first, firstErr := c.holderOf(chosen)

@@ -89,7 +89,7 @@ func (p *Params) set(name, value string) (err error) {
 	switch name {
 	case "client":
 		var ok bool
-		if p.client, ok = parseSource(value); value != "address" && (!ok || p.client == source{}) {
+		if p.client, ok = parseSource(value); value != "address" && (!ok || p.clientIsAddress()) {
 			return invalidf("client must be address, header:NAME or text:VALUE, got %s", quote(value))
 		}
 	case "tier":
