@@ -34,7 +34,7 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 			continue
 		}
 		// The timeouts are four times the default, because the nodes compete for the cores.
-		nodes, _, err := b.startCluster(ctx, r.software, "--raft-multiplier", "4")
+		nodes, _, err := b.startCluster(ctx, r.software, clusterNodes, "--raft-multiplier", "4")
 		if err != nil {
 			return "", err
 		}
@@ -71,10 +71,10 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 		over(targets, redis, "INCREX"), over(targets, rlserver, "one node"), over(targets, rlserver, "direct")), nil
 }
 
-// startCluster starts three nodes and waits until each owns a third of the slots. It also returns
+// startCluster starts size nodes and waits until each owns its share of the slots. It also returns
 // the flags with which another process finds them.
 func (b *bench) startCluster(
-	ctx context.Context, s software, more ...string,
+	ctx context.Context, s software, size int, more ...string,
 ) (nodes []*process, join []string, err error) {
 	b.logf("starting a cluster of %s", s)
 	secret, err := b.writeSecret("secret-" + string(s))
@@ -82,7 +82,7 @@ func (b *bench) startCluster(
 		return nil, nil, err
 	}
 	join = []string{"--bootstrap-expect", "1"}
-	for n := range clusterNodes {
+	for n := range size {
 		bus, err := freeAddr()
 		if err != nil {
 			return nil, nil, err
@@ -99,7 +99,7 @@ func (b *bench) startCluster(
 			join = []string{"--join", bus}
 		}
 	}
-	const share = state.Slots / clusterNodes
+	share := state.Slots / size
 	for _, p := range nodes {
 		if err := p.waitForStatus(ctx, "slots_owned", strconv.Itoa(share), strconv.Itoa(share+1)); err != nil {
 			return nil, nil, err

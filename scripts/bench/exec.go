@@ -141,6 +141,17 @@ func (p *process) waitFor(ctx context.Context, ok func(reply) bool, command ...s
 	})
 }
 
+// waitForListener waits until the server accepts connections at addr.
+func (p *process) waitForListener(ctx context.Context, addr string) error {
+	return p.waitUntil(ctx, func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
 // waitUntil repeats try until it succeeds, for at most three minutes (readyTimeout).
 func (p *process) waitUntil(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)

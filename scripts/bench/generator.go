@@ -15,7 +15,9 @@ const generatorArg = "--generator"
 
 // order is the generator's standard input. The load ends when that is closed.
 type order struct {
-	Addr          string
+	Addrs         []string // the connections are spread over them
+	Rate          int      // requests per second
+	GRPC          bool     // send Envoy's calls, and not Command
 	Command, Want []string // as in row
 	Keys          []int
 }
@@ -49,7 +51,7 @@ func generate(ctx context.Context, stdout io.Writer) error {
 	if err := results.Encode(latency{}); err != nil {
 		return err
 	}
-	all, err := sendOnSchedule(s)
+	all, err := sendOnSchedule(s, o.Rate)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -22,18 +21,12 @@ func (c importCluster) all() []*process {
 
 // startImportCluster starts the processes, and gives them a policy that the load cannot exhaust.
 func (b *bench) startImportCluster(ctx context.Context) (c importCluster, err error) {
-	secret, err := b.writeSecret("gateway-secret")
+	nodes, gateways, err := b.startWithGateways(ctx, rlserver, stack{nodes: clusterNodes, gateways: 1})
 	if err != nil {
 		return c, err
 	}
-	nodes, join, err := b.startCluster(ctx, rlserver, "--gateway-secret-file", secret)
-	if err != nil {
-		return c, err
-	}
+	c.gateway = gateways[0]
 	for _, p := range nodes {
-		if err := p.waitForStatus(ctx, "slots_without_replica", "0"); err != nil {
-			return c, err
-		}
 		status, err := query(ctx, p.addr, "RL.CLUSTER.STATUS")
 		if err != nil {
 			return c, err
@@ -48,10 +41,6 @@ func (b *bench) startImportCluster(ctx context.Context) (c importCluster, err er
 		return c, errors.New("the leader changed before the import")
 	}
 	if _, err := query(ctx, c.leader.addr, "RL.POLICY.SET", "all", "LIMIT", "100000", "WINDOW", "366d"); err != nil {
-		return c, err
-	}
-	flags := []string{"--role", "gateway", "--node-name", "gateway1", "--gateway-secret-file", secret}
-	if c.gateway, err = b.start(ctx, rlserver, slices.Concat(flags, join)...); err != nil {
 		return c, err
 	}
 	found := func(r reply) bool { return r.field("name") == "all" }

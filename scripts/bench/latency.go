@@ -95,7 +95,7 @@ func (b *bench) latencyTurn(ctx context.Context, r row, generatorCores, serverCo
 	if err := wait(ctx, 2*tailTime); err != nil { // as in startFilled
 		return s, err
 	}
-	o := order{Addr: t.servers[0].addr, Command: t.command, Want: t.want, Keys: keys}
+	o := order{Addrs: []string{t.servers[0].addr}, Rate: fixedRate, Command: t.command, Want: t.want, Keys: keys}
 	var l latency
 	s, err = t.measureWork(ctx, 0, func() (_ int, err error) {
 		l, err = o.during(ctx, work)
@@ -124,7 +124,7 @@ func (b *bench) startForLatency(ctx context.Context, r row) (t *target, keys []i
 		t, err = b.startRow(ctx, r)
 		return t, rand.Perm(b.keys), err
 	}
-	nodes, _, err := b.startCluster(ctx, r.software)
+	nodes, _, err := b.startCluster(ctx, r.software, clusterNodes)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// turnTime is how long a server gets load in one turn. It is long enough for a CPU clock with
-	// 10 ms ticks, and short enough that the turns of a round see similar noise.
+	// turnTime is how long a server gets load in one turn. It is short enough that the turns of
+	// a round see similar noise.
 	turnTime = 1250 * time.Millisecond
 	// tailTime is how long CPU time is still counted after the load. It covers the next write of
 	// rlserver's journal.
@@ -37,6 +37,7 @@ type sample struct {
 	resident float64 // bytes of memory, in the suites that measure it
 	keys     float64 // keys in the server, in the suites that count them
 	latency  latency // in the suites that measure it
+	cost     cost    // in the suites with fixed rates
 }
 
 func (s sample) perSecond() float64         { return s.requests / s.seconds }
@@ -165,12 +166,10 @@ func (t *target) measureWork(ctx context.Context, tail time.Duration, work func(
 
 // readCounters returns the CPU seconds and the row's counter, each summed over the servers.
 func (t *target) readCounters(ctx context.Context) (cpu, count float64, err error) {
-	for i := 0; t.counter != "" && i < len(t.servers); i++ {
-		n, err := infoNumber(ctx, t.servers[i].addr, t.counter)
-		if err != nil {
+	if t.counter != "" {
+		if count, err = infoSum(ctx, t.servers, t.counter); err != nil {
 			return 0, 0, err
 		}
-		count += n
 	}
 	cpu, err = cpuSeconds(slices.Concat(t.servers, t.replicas)...)
 	return cpu, count, err

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -119,13 +118,7 @@ func (b *bench) startNginx(ctx context.Context) (servers []*process, a nginxAddr
 		return nil, a, err
 	}
 	b.running = append(b.running, proxy)
-	return []*process{proxy, ours.servers[0]}, a, proxy.waitUntil(ctx, func(ctx context.Context) error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", a.forwardAuth)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
+	return []*process{proxy, ours.servers[0]}, a, proxy.waitForListener(ctx, a.forwardAuth)
 }
 
 // visit takes a turn with requests to the proxy at addr.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // options holds the command line.
@@ -20,6 +21,8 @@ type options struct {
 	keyCount  int // 0 for the suite's default
 	only      *regexp.Regexp
 	pipelines []int               // nil for the suite's default
+	perSecond []int               // the fixed rates; nil for the suite's default
+	duration  time.Duration       // of a turn at a fixed rate
 	flags     []string            // additional flags for rlserver, but not for the baseline
 	programs  map[software]string // names or paths
 	out       string              // "-" is standard output, and "" is docs/benchmarks.md
@@ -36,7 +39,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
 	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, of records in clients, and of lines in replay\n"+
-		"(default: one million, two million for new, ten million for large;\n"+
+		"(default: one million, two million for new, ten million for large, 10,000 for rates;\n"+
 		"in each turn, two million for full and eight million for full-large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)
@@ -44,15 +47,21 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	})
 	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16)\n"+
 		"and clients (1)",
-		o.setPipelines)
+		numbers(&o.pipelines, 1, 1000))
+	fs.Func("rates", "`list` of requests per second for rates (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
+	fs.DurationVar(&o.duration, "duration", 2*time.Second, "`time` for which rates measures a row in each round")
+	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")
-	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later")
+	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later; rates accepts any version")
 	valkeyPath := fs.String("valkey", "valkey-server", "`program` of Valkey")
 	goaccessPath := fs.String("goaccess", "goaccess", "`program` of GoAccess")
+	twemproxyPath := fs.String("twemproxy", "nutcracker", "`program` of twemproxy")
+	ratelimitPath := fs.String("ratelimit", "", "`program` of envoyproxy/ratelimit; without it, its row is left out")
 	baselinePath := fs.String("baseline", "", "another rlserver `program`, which gets a copy of each rlserver row")
 	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/benchmarks.md,\n"+
-		"but standard output with --quick, --keys, --rows, --pipelines, --rlserver-flags or --baseline)")
+		"but standard output with --quick, --keys, --rows, --pipelines, --rates, --duration, --rlserver,\n"+
+		"--rlserver-flags or --baseline)")
 
 	var names []string
 	for { // suites and flags may come in any order
@@ -65,13 +74,16 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		names, args = append(names, fs.Arg(0)), fs.Args()[1:]
 	}
 	o.flags = strings.Fields(*flags)
-	o.programs = map[software]string{redis: *redisPath, valkey: *valkeyPath, goaccess: *goaccessPath, baseline: *baselinePath}
+	o.programs = map[software]string{
+		rlserver: *rlserverPath, baseline: *baselinePath,
+		redis: *redisPath, valkey: *valkeyPath, goaccess: *goaccessPath, twemproxy: *twemproxyPath, ratelimit: *ratelimitPath,
+	}
 	given := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	if o.quick && !given["rounds"] {
 		o.rounds = 1
 	}
-	for _, name := range []string{"quick", "keys", "rows", "pipelines", "rlserver-flags", "baseline"} {
+	for _, name := range []string{"quick", "keys", "rows", "pipelines", "rates", "duration", "rlserver", "rlserver-flags", "baseline"} {
 		if given[name] && !given["out"] {
 			o.out = "-"
 		}
@@ -79,6 +91,9 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	errs := []error{o.setSuites(names)}
 	if given["keys"] && o.keyCount < 1000 {
 		errs = append(errs, fmt.Errorf("--keys must be at least 1000, got %d", o.keyCount))
+	}
+	if o.duration < 100*time.Millisecond || o.duration > time.Minute {
+		errs = append(errs, fmt.Errorf("--duration must be from 100ms to 1m, got %s", o.duration))
 	}
 	if o.rounds < 1 {
 		errs = append(errs, fmt.Errorf("--rounds must be at least 1, got %d", o.rounds))
@@ -98,16 +113,19 @@ func usage(fs *flag.FlagSet) {
 	fs.PrintDefaults()
 }
 
-func (o *options) setPipelines(list string) error {
-	o.pipelines = nil
-	for word := range strings.SplitSeq(list, ",") {
-		n, err := strconv.Atoi(word)
-		if err != nil || n < 1 || n > 1000 {
-			return errors.New("want numbers from 1 to 1000, separated by commas")
+// numbers returns a function that parses a flag's list of numbers into to.
+func numbers(to *[]int, least, most int) func(string) error {
+	return func(list string) error {
+		*to = nil
+		for word := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(word)
+			if err != nil || n < least || n > most {
+				return fmt.Errorf("want numbers from %d to %d, separated by commas", least, most)
+			}
+			*to = append(*to, n)
 		}
-		o.pipelines = append(o.pipelines, n)
+		return nil
 	}
-	return nil
 }
 
 func (o *options) setSuites(names []string) error {

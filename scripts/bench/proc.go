@@ -1,52 +1,63 @@
 package main
 
 import (
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
+	"time"
 )
 
 // cpuSeconds returns the total user and system CPU time that the processes have used.
 func cpuSeconds(all ...*process) (float64, error) {
-	var sum uint64
+	var total time.Duration
 	for _, p := range all {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid))
+		used, err := cpuTime(p.pid)
 		if err != nil {
-			return 0, err
+			return 0, fmt.Errorf("the CPU time of %s: %w", p.name, err)
 		}
-		ticks, err := parseStat(string(stat))
-		if err != nil {
-			return 0, err
-		}
-		sum += ticks
+		total += used
 	}
-	hz, err := ticksPerSecond()
-	return float64(sum) / hz, err
+	return total.Seconds(), nil
 }
 
-// parseStat returns utime plus stime, in ticks: fields 14 and 15 of /proc/PID/stat. It counts from
-// the last ')', because the program name in field 2 may contain spaces and parentheses.
-func parseStat(stat string) (uint64, error) {
-	end := strings.LastIndexByte(stat, ')')
-	if end < 0 {
-		return 0, errors.New("/proc stat: no program name")
+// switches holds the number of context switches of each thread, by the path of its status file.
+type switches map[string]int64
+
+// readSwitches reads every thread, because /proc/PID/status counts only the first.
+func readSwitches(all ...*process) (switches, error) {
+	counts := switches{}
+	for _, p := range all {
+		paths, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.pid))
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range paths {
+			status, err := os.ReadFile(path)
+			if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
+				continue // the thread has ended
+			}
+			voluntary, err1 := statusNumber(string(status), "voluntary_ctxt_switches")
+			forced, err2 := statusNumber(string(status), "nonvoluntary_ctxt_switches")
+			if err := cmp.Or(err, err1, err2); err != nil {
+				return nil, err
+			}
+			counts[path] = voluntary + forced
+		}
 	}
-	fields := strings.Fields(stat[end+1:]) // fields[0] is field 3 of /proc/PID/stat
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("/proc stat: %d fields after the name", len(fields))
+	return counts, nil
+}
+
+// since returns the switches after an earlier reading, without those of threads that have ended.
+func (s switches) since(earlier switches) (total float64) {
+	for thread, n := range s {
+		total += float64(n - earlier[thread])
 	}
-	utime, err := strconv.ParseUint(fields[11], 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("/proc stat: utime: %w", err)
-	}
-	stime, err := strconv.ParseUint(fields[12], 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("/proc stat: stime: %w", err)
-	}
-	return utime + stime, nil
+	return total
 }
 
 // residentBytes returns the resident memory (VmRSS) of a process.
@@ -64,43 +75,22 @@ func statusBytes(pid int, field string) (int64, error) {
 }
 
 func parseBytes(status, field string) (int64, error) {
+	kb, err := statusNumber(status, field)
+	return kb << 10, err
+}
+
+// statusNumber returns a field of a status file in /proc, without its unit.
+func statusNumber(status, field string) (int64, error) {
 	for line := range strings.Lines(status) {
 		value, found := strings.CutPrefix(line, field+":")
 		if !found {
 			continue
 		}
-		kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(value), "kB")), 10, 64)
+		n, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(value), "kB")), 10, 64)
 		if err != nil {
 			return 0, fmt.Errorf("/proc status: %w", err)
 		}
-		return kb << 10, nil
+		return n, nil
 	}
 	return 0, errors.New("/proc status: no " + field)
-}
-
-// ticksPerSecond returns CLK_TCK, the unit of CPU times in /proc, from the auxiliary vector.
-func ticksPerSecond() (float64, error) {
-	vector, err := os.ReadFile("/proc/self/auxv")
-	if err != nil {
-		return 0, err
-	}
-	return parseTicks(vector)
-}
-
-// parseTicks finds AT_CLKTCK in an auxiliary vector, which consists of word-sized type-value pairs.
-func parseTicks(vector []byte) (float64, error) {
-	const clockTicks = 17
-	word := func(b []byte) uint64 {
-		if strconv.IntSize == 32 {
-			return uint64(binary.NativeEndian.Uint32(b))
-		}
-		return binary.NativeEndian.Uint64(b)
-	}
-	const size = strconv.IntSize / 8
-	for ; len(vector) >= 2*size; vector = vector[2*size:] {
-		if hz := word(vector[size:]); word(vector) == clockTicks && hz > 0 {
-			return float64(hz), nil
-		}
-	}
-	return 0, errors.New("/proc auxv: no CLK_TCK")
 }

@@ -30,9 +30,10 @@ const (
 	proxyTurn  = 250 * time.Millisecond
 )
 
-const benchDomains = `{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}
----
-{domain: checked, policies: true}`
+const (
+	ruleDomain   = `{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}`
+	benchDomains = ruleDomain + "\n---\n{domain: checked, policies: true}"
+)
 
 // proxyServer is rlserver or the empty server, with the addresses that proxies use.
 type proxyServer struct {
@@ -86,7 +87,7 @@ func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer,
 		}
 	}
 	empty, ours, adminAddr := &proxyServer{nil, addrs[0], addrs[1]}, &proxyServer{nil, addrs[2], addrs[3]}, addrs[4]
-	binary, domain := filepath.Join(b.dir, "empty"), filepath.Join(b.dir, "domain.yaml")
+	binary := filepath.Join(b.dir, "empty")
 	if _, err := output(ctx, b.root, "go", "build", "-o", binary, "./scripts/bench/empty"); err != nil {
 		return servers, err
 	}
@@ -103,11 +104,18 @@ func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer,
 	if _, err := query(ctx, ours.addr, "RL.POLICY.SET", "all", "LIMIT", "100000", "WINDOW", "300d"); err != nil {
 		return servers, err
 	}
-	if err := os.WriteFile(domain, []byte(benchDomains), 0o600); err != nil {
-		return servers, err
+	ours.adminURL = "http://" + adminAddr
+	return [2]*proxyServer{empty, ours}, b.applyDomains(ctx, rlserver, ours.process, benchDomains)
+}
+
+// applyDomains gives a server the Envoy domains in text.
+func (b *bench) applyDomains(ctx context.Context, s software, server *process, text string) error {
+	file := filepath.Join(b.dir, "domain.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		return err
 	}
-	_, err = output(ctx, "", b.programs[rlserver], "envoy", "apply", "--url", "http://"+adminAddr, domain)
-	return [2]*proxyServer{empty, ours}, err
+	_, err := output(ctx, "", b.programs[s], "envoy", "apply", "--url", server.adminURL, file)
+	return err
 }
 
 // measureCalls returns the CPU seconds per million calls, for each server and round.

@@ -145,3 +145,15 @@ func infoNumber(ctx context.Context, addr, field string) (sum float64, err error
 	}
 	return sum, nil
 }
+
+// infoSum returns the sum of infoNumber over the servers.
+func infoSum(ctx context.Context, servers []*process, field string) (total float64, err error) {
+	for _, p := range servers {
+		n, err := infoNumber(ctx, p.addr, field)
+		if err != nil {
+			return 0, err
+		}
+		total += n
+	}
+	return total, nil
+}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// fixedRate is the number of requests per second with which latency is measured.
+// fixedRate is the number of requests per second in the suite latency.
 const fixedRate = 10_000
 
 // sockets is the clock and the connections of a load with a fixed rate.
@@ -19,13 +19,14 @@ type sockets interface {
 	receive(conns []int, until time.Duration, answered func(conn int)) (end bool, err error)
 }
 
-// sendOnSchedule sends requests at fixedRate, whether or not the earlier ones are answered. It returns the
+// sendOnSchedule sends requests at a rate per second, whether or not the earlier ones are answered. It returns the
 // seconds from the time at which each was due until its reply. So a stall counts for every request that it
 // delays, even if it is the generator that stalls.
-func sendOnSchedule(s sockets) ([]float64, error) {
-	const interval, forever = time.Second / fixedRate, time.Duration(math.MaxInt64)
+func sendOnSchedule(s sockets, rate int) ([]float64, error) {
+	const forever = time.Duration(math.MaxInt64)
+	interval := time.Second / time.Duration(rate)
 	// Filling it now avoids page faults, which can take milliseconds in a virtual machine.
-	latencies := slices.Repeat([]float64{0}, 60*fixedRate)[:0]
+	latencies := slices.Repeat([]float64{0}, 60*rate)[:0]
 	var unanswered [connections][]time.Duration // when each request was due
 	answered := func(conn int) {
 		latencies = append(latencies, (s.now() - unanswered[conn][0]).Seconds())

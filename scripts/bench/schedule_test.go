@@ -35,7 +35,7 @@ func (s *stalling) receive(conns []int, until time.Duration, answered func(int))
 func TestStallCountsForEveryRequestThatWasDue(t *testing.T) {
 	for _, generator := range []bool{false, true} {
 		s := &stalling{generator: generator}
-		all, err := sendOnSchedule(s)
+		all, err := sendOnSchedule(s, fixedRate)
 		want := latency{Requests: fixedRate + 1, P99: 0.040, P999: 0.049}
 		if got := latencyOf(all); err != nil || got != want || s.unanswered != [connections]int{} {
 			t.Errorf("stall of the generator %t: got %+v, want %+v: %v", generator, got, want, err)

@@ -16,12 +16,14 @@ import (
 type software string
 
 const (
-	rlserver software = "rlserver"
-	baseline software = "baseline" // the rlserver program of --baseline
-	redis    software = "Redis"
-	valkey   software = "Valkey"
-	nginx    software = "nginx"
-	goaccess software = "GoAccess"
+	rlserver  software = "rlserver"
+	baseline  software = "baseline" // the rlserver program of --baseline
+	redis     software = "Redis"
+	valkey    software = "Valkey"
+	nginx     software = "nginx"
+	goaccess  software = "GoAccess"
+	twemproxy software = "twemproxy"
+	ratelimit software = "envoyproxy/ratelimit"
 )
 
 // bench holds the settings and the running servers of one program run.
@@ -31,15 +33,18 @@ type bench struct {
 	root     string              // root directory of the Go module
 	dir      string              // temporary directory for all files of the run
 	keys     int                 // number of keys in the current suite
-	versions map[software]string // of Redis, Valkey and GoAccess, once they are found
+	versions map[software]string // of the other programs, once they are found
 	running  []*process
 	progress io.Writer
 }
 
 func (b *bench) logf(format string, args ...any) { fmt.Fprintf(b.progress, format+"\n", args...) }
 
-// build compiles rlserver.
+// build compiles rlserver, unless --rlserver names a program.
 func (b *bench) build(ctx context.Context) error {
+	if b.programs[rlserver] != "" {
+		return b.locate(rlserver)
+	}
 	b.logf("building rlserver")
 	b.programs[rlserver] = filepath.Join(b.dir, "rlserver")
 	_, err := output(ctx, b.root, "go", "build", "-o", b.programs[rlserver], "./cmd/rlserver")
@@ -51,10 +56,10 @@ func (b *bench) find(ctx context.Context, s software) error {
 	if s == rlserver || b.versions[s] != "" {
 		return nil
 	}
-	path, err := exec.LookPath(b.programs[s])
-	if err == nil {
-		b.programs[s], err = filepath.Abs(path) // servers run in their own directories
+	if s == twemproxy || s == ratelimit {
+		return b.findProxy(ctx, s)
 	}
+	err := b.locate(s)
 	if s == baseline {
 		return err
 	}
@@ -75,16 +80,34 @@ func (b *bench) find(ctx context.Context, s software) error {
 	return nil
 }
 
-// checkPeer records the version of Redis or Valkey. It checks the product's name too, because
+// locate makes the path of a program absolute, because servers run in their own directories.
+func (b *bench) locate(s software) error {
+	path, err := exec.LookPath(b.programs[s])
+	if err == nil {
+		b.programs[s], err = filepath.Abs(path)
+	}
+	return err
+}
+
+// peerVersion returns the version of Redis or Valkey. It checks the product's name too, because
 // Valkey installs a link named redis-server.
-func (b *bench) checkPeer(ctx context.Context, s software) error {
+func (b *bench) peerVersion(ctx context.Context, s software) (string, error) {
 	text, err := output(ctx, "", b.programs[s], "--version")
 	if err != nil {
-		return err
+		return "", err
 	}
 	match := regexp.MustCompile(`^` + string(s) + ` server v=(\S+)`).FindStringSubmatch(text)
 	if match == nil {
-		return fmt.Errorf("%s is not %s: its version is %q", b.programs[s], s, strings.TrimSpace(text))
+		return "", fmt.Errorf("%s is not %s: its version is %q", b.programs[s], s, strings.TrimSpace(text))
+	}
+	return match[1], nil
+}
+
+// checkPeer records the version of Redis or Valkey. Redis must have INCREX.
+func (b *bench) checkPeer(ctx context.Context, s software) error {
+	version, err := b.peerVersion(ctx, s)
+	if err != nil {
+		return err
 	}
 	if s == redis {
 		p, err := b.start(ctx, redis)
@@ -93,12 +116,12 @@ func (b *bench) checkPeer(ctx context.Context, s software) error {
 		}
 		defer p.stop()
 		if _, err = query(ctx, p.addr, "INCREX", "key"); errors.Is(err, errReply) {
-			return fmt.Errorf("%s is Redis %s, which has no INCREX", b.programs[s], match[1])
+			return fmt.Errorf("%s is Redis %s, which has no INCREX", b.programs[s], version)
 		} else if err != nil {
 			return err
 		}
 	}
-	b.setVersion(s, match[1])
+	b.setVersion(s, version)
 	return nil
 }
 
@@ -109,12 +132,21 @@ func (b *bench) setVersion(s software, version string) {
 	b.versions[s] = version
 }
 
+// anyAddr stands for an address in the flags of a server.
+const anyAddr = "ADDR"
+
 // start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override
-// these settings. The server runs until stop or stopAll is called.
+// these settings, and a free address replaces anyAddr among them. The server runs until stop or stopAll is called.
 func (b *bench) start(ctx context.Context, s software, flags ...string) (*process, error) {
 	adminAddr, err := freeAddr()
 	if err != nil {
 		return nil, err
+	}
+	if i := slices.Index(flags, anyAddr); i >= 0 {
+		flags = slices.Clone(flags)
+		if flags[i], err = freeAddr(); err != nil {
+			return nil, err
+		}
 	}
 	p, err := start(ctx, b.dir, b.programs[s], func(home, host, port string) []string {
 		own := []string{"--addr", host + ":" + port, "--admin-addr", adminAddr, "--dir", filepath.Join(home, "data")}

@@ -17,27 +17,25 @@ import (
 // rawSockets makes its system calls without the Go runtime, whose timers can be a millisecond late, and whose
 // other threads would compete for the cores. The sockets stay open until the process ends.
 type rawSockets struct {
-	source  source
-	want    []string
-	began   time.Time
-	fds     [connections]rawFD
-	replies [connections]*bufio.Reader
-	request []byte
-	polled  []unix.PollFd
+	began     time.Time
+	fds       [connections]rawFD
+	replies   [connections]*bufio.Reader
+	protocols [connections]protocol
+	polled    []unix.PollFd
 }
 
 func openSockets(ctx context.Context, o order) (sockets, error) {
-	s := &rawSockets{source: ownedKeys(o.Command, [][]int{o.Keys}), want: o.Want}
+	s := new(rawSockets)
 	for i := range connections {
 		var err error
-		if s.fds[i], err = dialRaw(ctx, o.Addr); err != nil {
+		if s.fds[i], err = dialRaw(ctx, o.Addrs[i%len(o.Addrs)]); err != nil {
 			return nil, err
 		}
 		s.replies[i] = bufio.NewReader(s.fds[i])
-		if err := s.send(i); err != nil { // the first reply also waits until the connection is accepted
+		if s.protocols[i], err = o.speak(s.replies[i], s.fds[i]); err != nil {
 			return nil, err
 		}
-		if err := expectReply(s.replies[i], s.want); err != nil {
+		if err := call(s.protocols[i]); err != nil { // the first reply also waits until the connection is accepted
 			return nil, err
 		}
 	}
@@ -51,11 +49,7 @@ func (s *rawSockets) now() time.Duration {
 	return time.Since(s.began)
 }
 
-func (s *rawSockets) send(conn int) error {
-	s.request = s.source(s.request[:0], conn)
-	_, err := s.fds[conn].call(unix.SYS_WRITE, s.request)
-	return err
-}
+func (s *rawSockets) send(conn int) error { return s.protocols[conn].send() }
 
 func (s *rawSockets) receive(conns []int, until time.Duration, answered func(int)) (end bool, err error) {
 	runtime.Gosched() // or else the runtime interrupts with a signal
@@ -71,10 +65,13 @@ func (s *rawSockets) receive(conns []int, until time.Duration, answered func(int
 	}
 	for i, conn := range conns {
 		for more := s.polled[i+1].Revents != 0; more; more = s.replies[conn].Buffered() > 0 {
-			if err := expectReply(s.replies[conn], s.want); err != nil {
+			complete, err := s.protocols[conn].receive()
+			if err != nil {
 				return false, err
 			}
-			answered(conn)
+			if complete {
+				answered(conn)
+			}
 		}
 	}
 	return s.polled[0].Revents != 0, nil
@@ -103,6 +100,8 @@ func dialRaw(ctx context.Context, addr string) (rawFD, error) {
 
 func (fd rawFD) Read(b []byte) (int, error) { return fd.call(unix.SYS_READ, b) }
 
+func (fd rawFD) Write(b []byte) (int, error) { return fd.call(unix.SYS_WRITE, b) }
+
 func (fd rawFD) call(trap uintptr, b []byte) (int, error) {
 	switch n, _, errno := unix.RawSyscall(trap, uintptr(fd), uintptr(unsafe.Pointer(&b[0])), uintptr(len(b))); {
 	case errno != 0:
@@ -112,6 +111,14 @@ func (fd rawFD) call(trap uintptr, b []byte) (int, error) {
 	default:
 		return int(n), nil
 	}
+}
+
+// cpuTime reads the CPU clock of a process. It counts nanoseconds, whereas /proc has ticks of 10 ms.
+func cpuTime(pid int) (time.Duration, error) {
+	const scheduled = 2 // the kind of clock that clock_getcpuclockid(3) returns
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|scheduled), &used)
+	return time.Duration(used.Nano()), err
 }
 
 // allowedCores returns the numbers of the cores on which this process may run.

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/protobuf/proto"
+)
+
+// protocol is what the generator speaks on one connection.
+type protocol interface {
+	// send writes the request of a random client with one system call.
+	send() error
+	// receive reads one message, and reports whether that completes a reply. An unwanted reply is an error.
+	receive() (complete bool, err error)
+}
+
+// speak returns the protocol for a new connection.
+func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
+	if o.GRPC {
+		return newGRPCConn(o.Keys, in, out)
+	}
+	return &respConn{order: o, template: newTemplate(o.Command), in: in, out: out}, nil
+}
+
+// call sends one request and waits for its reply.
+func call(p protocol) error {
+	err := p.send()
+	for complete := false; err == nil && !complete; {
+		complete, err = p.receive()
+	}
+	return err
+}
+
+// anyTeam marks where a command has the name of a team. The last two digits of its key select the team.
+const anyTeam = "team:00"
+
+type respConn struct {
+	order
+	template template
+	in       *bufio.Reader
+	out      io.Writer
+	request  []byte
+}
+
+func (c *respConn) send() error {
+	c.request = c.template.append(c.request[:0], c.Keys[rand.IntN(len(c.Keys))])
+	if i := bytes.Index(c.request, []byte(anyTeam)); i >= 0 {
+		copy(c.request[i+len(anyTeam)-2:], c.request[c.template.keyEnd-2:c.template.keyEnd])
+	}
+	_, err := c.out.Write(c.request)
+	return err
+}
+
+func (c *respConn) receive() (bool, error) { return true, expectReply(c.in, c.Want) }
+
+// grpcConn sends Envoy's call ShouldRateLimit. It writes the frames of HTTP/2 itself, because the goroutines
+// and timers of grpc-go would not keep the schedule. The requests are too small to exhaust a window.
+type grpcConn struct {
+	keys    []int
+	out     *bufio.Writer
+	frames  *http2.Framer
+	encoder *hpack.Encoder
+	headers bytes.Buffer
+	stream  uint32 // of the next call
+	allowed int    // calls that are allowed, but whose streams have not ended
+}
+
+// grpcPrefix is the length of what precedes a message: a flag for compression, and the size.
+const grpcPrefix = 5
+
+func newGRPCConn(keys []int, in io.Reader, out io.Writer) (*grpcConn, error) {
+	c := &grpcConn{keys: keys, out: bufio.NewWriter(out), stream: 1}
+	c.frames = http2.NewFramer(c.out, in)
+	c.encoder = hpack.NewEncoder(&c.headers)
+	_, err := c.out.WriteString(http2.ClientPreface)
+	return c, errors.Join(err, c.frames.WriteSettings(), c.frames.WriteWindowUpdate(0, 1<<30))
+}
+
+func (c *grpcConn) send() error {
+	c.headers.Reset()
+	for field := range slices.Chunk([]string{
+		":method", "POST", ":scheme", "http", ":authority", "bench",
+		":path", rls.RateLimitService_ShouldRateLimit_FullMethodName,
+		"content-type", "application/grpc", "te", "trailers",
+		"grpc-timeout", "20S", // Envoy sends a deadline too
+	}, 2) {
+		if err := c.encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}); err != nil {
+			return err
+		}
+	}
+	request := ruleCall(c.keys[rand.IntN(len(c.keys))])
+	message, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcPrefix, 64), request)
+	if err != nil {
+		return err
+	}
+	binary.BigEndian.PutUint32(message[1:], uint32(len(message)-grpcPrefix))
+	headers := http2.HeadersFrameParam{StreamID: c.stream, BlockFragment: c.headers.Bytes(), EndHeaders: true}
+	c.stream += 2
+	return errors.Join(c.frames.WriteHeaders(headers), c.frames.WriteData(headers.StreamID, true, message), c.out.Flush())
+}
+
+func (c *grpcConn) receive() (complete bool, err error) {
+	frame, err := c.frames.ReadFrame()
+	switch f := frame.(type) {
+	case *http2.SettingsFrame:
+		if !f.IsAck() {
+			err = errors.Join(c.frames.WriteSettingsAck(), c.out.Flush())
+		}
+	case *http2.PingFrame:
+		err = errors.Join(c.frames.WritePing(true, f.Data), c.out.Flush())
+	case *http2.DataFrame:
+		c.allowed++
+		err = expectAllowed(f.Data())
+	case *http2.HeadersFrame:
+		if complete = f.StreamEnded(); complete {
+			c.allowed--
+		}
+		if c.allowed < 0 {
+			err = errors.New("a gRPC call failed")
+		}
+	case *http2.GoAwayFrame, *http2.RSTStreamFrame:
+		err = fmt.Errorf("the server sent %v", f.Header())
+	}
+	return complete, err
+}
+
+// expectAllowed fails unless a limit has allowed the call. A server that lacks the rule allows it too, at less cost.
+func expectAllowed(message []byte) error {
+	var reply rls.RateLimitResponse
+	if err := proto.Unmarshal(message[min(grpcPrefix, len(message)):], &reply); err != nil {
+		return err
+	}
+	statuses := reply.GetStatuses()
+	if reply.GetOverallCode() != rls.RateLimitResponse_OK || len(statuses) != 1 || statuses[0].GetCurrentLimit() == nil {
+		return fmt.Errorf("no limit allowed a gRPC call: the reply is {%v}", &reply)
+	}
+	return nil
+}
