@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -75,6 +76,7 @@ type BusConfig struct {
 	Addr        string       // host:port at which other nodes reach this node
 	Credentials func() *bus.Credentials
 	Dial        func(ctx context.Context, addr string) (net.Conn, error)
+	Adopt       polled.Adopt // see bus.Config.Adopt
 	Events      bus.Events
 
 	Join  []string // bus addresses of members of the cluster to join

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -29,6 +30,7 @@ type GatewayConfig struct {
 	Join        []string // bus addresses of members; one reachable member is enough
 	Credentials func() *bus.Credentials
 	Dial        func(ctx context.Context, addr string) (net.Conn, error)
+	Adopt       polled.Adopt // see bus.Config.Adopt
 	Events      bus.Events
 
 	ForwardTimeout time.Duration // see Config.ForwardTimeout
@@ -69,6 +71,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, follower: raftfsm.NewFollower(hex.EncodeToString(id)), ready: make(chan struct{})}
 	b := bus.DefaultConfig()
 	b.Credentials, b.Dial, b.Events, b.Now = cfg.Credentials, cfg.Dial, cfg.Events, cfg.Now
+	b.Adopt = cfg.Adopt
 	b.Identity = func() bus.Identity {
 		return bus.Identity{Cluster: g.follower.View().Cluster, Node: g.follower.ID(), Name: cfg.Name, Level: raftfsm.BuildLevel}
 	}

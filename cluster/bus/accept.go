@@ -154,7 +154,7 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 		return nil, b.sendRefusal(tlsConn, err)
 	}
 	g.hello.Role = role
-	c := &Conn{Conn: tlsConn, bus: b, raw: raw, peer: g.hello}
+	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello}
 	if err := b.addConn(c); err != nil {
 		return nil, b.sendRefusal(tlsConn, err)
 	}

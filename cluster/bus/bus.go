@@ -17,6 +17,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/polled"
 )
 
 // ErrClosed is returned after a Bus, a Listener or a Client has been closed.
@@ -32,6 +34,9 @@ type Config struct {
 	Credentials func() *Credentials
 	// Dial opens a network connection to addr, which is the Addr of a Target.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Adopt, if not nil, moves the connections of LaneDecide to an event loop. Its type is internal and may
+	// change.
+	Adopt polled.Adopt
 	// Now returns the system time. It is used for socket deadlines.
 	Now      func() time.Time
 	Announce string // address at which peers reach this node; returned by Listener.Addr

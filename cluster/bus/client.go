@@ -235,6 +235,7 @@ func (c *Client) connect(ctx context.Context) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
+	conn.moveToLoop()
 	l := newClientConn(conn, &c.cfg)
 	c.setState(&connState{conn: l})
 	if c.cfg.Events.Up != nil {

@@ -10,6 +10,7 @@ import (
 type clientConn struct {
 	conn  *Conn
 	cfg   *ClientConfig
+	in    *frameReader
 	out   *outbox
 	calls sync.Pool // reusable *call values
 
@@ -33,6 +34,7 @@ func newClientConn(conn *Conn, cfg *ClientConfig) *clientConn {
 	return &clientConn{
 		conn:    conn,
 		cfg:     cfg,
+		in:      newFrameReader(conn, cfg.Limits.MaxFrame),
 		out:     newOutbox(conn, cfg.Limits.MaxQueue, cfg.Limits.WriteTimeout),
 		pending: make(map[uint32]*call),
 	}
@@ -46,11 +48,10 @@ func (l *clientConn) run() error {
 	return err
 }
 
-// read handles reply frames until the connection ends.
+// read handles reply frames until reading fails.
 func (l *clientConn) read() error {
-	frames := newFrameReader(l.conn, l.cfg.Limits.MaxFrame)
 	for {
-		f, err := frames.next()
+		f, err := l.in.next()
 		if err != nil {
 			return err
 		}
@@ -65,6 +66,7 @@ func (l *clientConn) send(f frame) error {
 	if _, err := l.out.add(f, nil); err != nil {
 		return notExecuted(err)
 	}
+	l.out.push()
 	return nil
 }
 
@@ -72,6 +74,15 @@ func (l *clientConn) start(f frame, timeout time.Duration, done func([]byte, err
 	if len(f.payload) > l.cfg.Limits.MaxFrame {
 		return notExecuted(errTooLong(len(f.payload), l.cfg.Limits.MaxFrame))
 	}
+	if err := l.queueCall(f, timeout, done); err != nil {
+		return err
+	}
+	l.out.push()
+	return nil
+}
+
+// queueCall gives f a call id, queues it and starts its timeout.
+func (l *clientConn) queueCall(f frame, timeout time.Duration, done func([]byte, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.pending) >= l.cfg.Limits.MaxCalls {

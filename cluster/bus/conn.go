@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"sync"
+
+	"github.com/rlserver/rlserver/internal/base/polled"
 )
 
 // Conn is a connection that has completed the TLS handshake and the greetings. The caller of Dial
@@ -12,10 +14,14 @@ type Conn struct {
 	net.Conn // the TLS connection
 
 	bus    *Bus
-	raw    net.Conn // the network connection underneath TLS
+	raw    net.Conn // the network connection underneath TLS; closed once socket is set
+	under  *limitedConn
 	peer   Hello
 	dialed bool
 	once   sync.Once
+
+	mu     sync.Mutex    // keeps Close from running during moveToLoop
+	socket polled.Socket // replaces raw if an event loop serves the connection; otherwise nil
 }
 
 // Peer returns the identity and role of the remote node, and the connection's lane.
@@ -26,7 +32,13 @@ func (c *Conn) Peer() Hello { return c.peer }
 func (c *Conn) Close() error {
 	var err error
 	c.once.Do(func() {
-		err = c.raw.Close()
+		c.mu.Lock()
+		if c.socket != nil {
+			err = c.socket.Close()
+		} else {
+			err = c.raw.Close()
+		}
+		c.mu.Unlock()
 		c.bus.removeConn(c)
 		if c.bus.cfg.Events.Closed != nil {
 			c.bus.cfg.Events.Closed(c.peer, c.raw.RemoteAddr().String())
@@ -34,6 +46,34 @@ func (c *Conn) Close() error {
 	})
 	return err
 }
+
+// moveToLoop lets an event loop serve the connection, if it carries forwarded requests and Config.Adopt
+// takes it. Nobody may read or write meanwhile, and outbox.pump must follow. The other lanes keep their
+// goroutines: leases must not wait for a slow command, and clients must not wait for bulk data.
+func (c *Conn) moveToLoop() {
+	adopt := c.bus.cfg.Adopt
+	if adopt == nil || c.peer.Lane != LaneDecide {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.socket = adopt(c.raw); c.socket != nil {
+		c.under.Conn = loopConn{Conn: c.raw, socket: c.socket}
+	}
+}
+
+// loopConn is the connection underneath TLS on an event loop. Conn supplies only the addresses.
+type loopConn struct {
+	net.Conn
+
+	socket polled.Socket
+}
+
+// Read implements net.Conn.
+func (c loopConn) Read(b []byte) (int, error) { return c.socket.Read(b) }
+
+// Write implements net.Conn.
+func (c loopConn) Write(b []byte) (int, error) { return c.socket.Write(b) }
 
 // addConn registers an established connection. It fails if the Bus is closed, or if an incoming
 // connection exceeds the limit for the peer's role.

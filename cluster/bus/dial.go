@@ -104,7 +104,7 @@ func (b *Bus) clientHandshake(raw net.Conn, to Target, lane Lane) (*Conn, error)
 		return nil, err
 	}
 	g.hello.Role = RoleMember // the TLS check accepts only members as listeners
-	c := &Conn{Conn: tlsConn, bus: b, raw: raw, peer: g.hello, dialed: true}
+	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello, dialed: true}
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}

@@ -3,10 +3,18 @@ package bus
 import (
 	"context"
 	"errors"
+	"flag"
 	"net"
 	"testing"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/polled"
+	"github.com/rlserver/rlserver/resp"
+	respserver "github.com/rlserver/rlserver/resp/server"
 )
+
+// The -loops flag gives every node an event loop. TestLoops sets it in a subprocess.
+var loops = flag.Bool("loops", false, "serve LaneDecide on event loops")
 
 // testTimeout limits every wait in a test. Only a failing test reaches it.
 const testTimeout = 10 * time.Second
@@ -61,6 +69,15 @@ func newNode(tb testing.TB, change ...func(*Config)) *node {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
 	cfg.Now = time.Now
+	if *loops {
+		host := newLoopHost(tb)
+		cfg.Adopt = func(nc net.Conn) polled.Socket {
+			if _, isTCP := nc.(*net.TCPConn); !isTCP { // a real loop would stop simulated time
+				return nil
+			}
+			return host.Adopt(nc)
+		}
+	}
 	cfg.Events = Events{
 		Opened:  func(peer Hello, _ string) { n.opened <- peer },
 		Closed:  func(peer Hello, _ string) { n.closed <- peer },
@@ -76,6 +93,25 @@ func newNode(tb testing.TB, change ...func(*Config)) *node {
 	n.Bus = b
 	tb.Cleanup(b.Close)
 	return n
+}
+
+// newLoopHost returns a RESP server with one event loop and no clients.
+func newLoopHost(tb testing.TB) *respserver.Server {
+	tb.Helper()
+	cfg := respserver.DefaultConfig()
+	cfg.Handler, cfg.Loops = struct{ resp.Handler }{}, 1
+	cfg.Now = func() int64 { return time.Now().UnixNano() }
+	cfg.Deadline = func(from time.Duration) time.Time { return time.Now().Add(from) }
+	host, err := respserver.New(cfg)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := host.Shutdown(context.Background()); err != nil {
+			tb.Error(err)
+		}
+	})
+	return host
 }
 
 // startNode returns a member that listens on a loopback port.

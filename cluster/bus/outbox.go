@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Condition decides whether a queued reply is still valid. Holds is called once, on a goroutine of
-// the connection, right before the reply is written. It must not block.
+// Condition decides whether a queued reply is still valid. Holds is called once, on any
+// goroutine, right before the reply is written. It must not block.
 type Condition interface {
 	Holds() bool
 }
@@ -20,20 +20,20 @@ var errQueueFull = errors.New("bus: the queue to the peer is full")
 // larger buffer of up to keptSize bytes is reused only while the writes stay large.
 const spareSize = 64 << 10
 
-// outbox buffers frames while a write is in progress; the next write sends all of them. Any
-// goroutine may add frames. The outbox has its own writer goroutine, but a caller can also do the
-// write: see holdWrites.
+// outbox collects the frames of a connection, so that one write sends all that are due. Any goroutine may
+// add frames. push chooses who writes them.
 type outbox struct {
 	conn    *Conn
 	max     int // maximum number of queued bytes
 	timeout time.Duration
-	wake    chan struct{} // wakes the writer when the queue stops being empty
+	wake    chan struct{} // wakes the writer goroutine
+	task    func()        // tryFlush, bound once to save an allocation
 
 	mu         sync.Mutex
 	queued     []byte
 	conditions []conditional
 	dequeued   uint64 // total bytes taken from the queue for writing
-	held       bool   // set by holdWrites, whose caller will flush; add does not wake the writer
+	held       bool   // a flush will follow, so push has nothing to do
 	err        error  // why the connection ended; add fails once it is set
 
 	writing  sync.Mutex // guards the fields below; lock it before mu
@@ -49,11 +49,13 @@ type conditional struct {
 }
 
 func newOutbox(conn *Conn, maxBytes int, timeout time.Duration) *outbox {
-	return &outbox{conn: conn, max: maxBytes, timeout: timeout, wake: make(chan struct{}, 1)}
+	o := &outbox{conn: conn, max: maxBytes, timeout: timeout, wake: make(chan struct{}, 1)}
+	o.task = o.tryFlush
+	return o
 }
 
-// add queues a frame and returns its byte offset in the outgoing stream. If add fails, the frame is
-// never sent.
+// add queues a frame and returns its byte offset in the outgoing stream. The caller must then call push. If
+// add fails, the frame is never sent.
 func (o *outbox) add(f frame, c Condition) (offset uint64, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -68,21 +70,55 @@ func (o *outbox) add(f frame, c Condition) (offset uint64, err error) {
 	if c != nil {
 		o.conditions = append(o.conditions, conditional{offset: at, condition: c})
 	}
-	if at == 0 && !o.held {
-		select {
-		case o.wake <- struct{}{}:
-		default:
-		}
-	}
 	return o.dequeued + uint64(at), nil
 }
 
-// holdWrites stops add from waking the writer goroutine. The caller must call flush soon. Writing
-// directly is cheaper than waking another goroutine.
-func (o *outbox) holdWrites() {
+// push makes sure that the queued frames are written soon. It never blocks.
+//
+// Waking a thread costs more than a write. So if the connection's event loop sleeps, the caller writes. If
+// the loop is awake, it writes after it has served its other connections, whose frames share that write.
+func (o *outbox) push() {
+	switch {
+	case !o.holdWrites():
+	case o.conn.socket == nil:
+		o.wakeWriter()
+	case !o.conn.socket.Later(o.task):
+		o.tryFlush()
+	}
+}
+
+// holdWrites makes push do nothing until the next flush, which the caller must bring about. It returns false
+// if somebody else has done so already.
+func (o *outbox) holdWrites() (first bool) {
 	o.mu.Lock()
-	o.held = true
-	o.mu.Unlock()
+	defer o.mu.Unlock()
+	first, o.held = !o.held, true
+	return first
+}
+
+func (o *outbox) wakeWriter() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// tryFlush is flush for a connection on an event loop. It leaves any waiting to the writer goroutine.
+func (o *outbox) tryFlush() {
+	if !o.writing.TryLock() {
+		o.wakeWriter()
+		return
+	}
+	defer o.writing.Unlock()
+	socket := o.conn.socket
+	if !socket.Backlogged() {
+		if err := o.writeQueued(); err != nil {
+			o.end(err)
+		}
+	}
+	if socket.Backlogged() {
+		o.wakeWriter()
+	}
 }
 
 // run writes queued frames until a write fails or done is closed.
@@ -99,14 +135,34 @@ func (o *outbox) run(done <-chan struct{}) error {
 	}
 }
 
-// flush writes all queued frames. It marks a reply whose Condition is false as withdrawn, so that
-// the peer's call fails with ErrOutcomeUnknown.
+// flush writes all queued frames, and waits until the socket has taken them.
 func (o *outbox) flush() error {
 	o.writing.Lock()
 	defer o.writing.Unlock()
+	// What an earlier write has left goes first, so that no reply waits for it after its Condition.
+	if err := o.drain(); err != nil {
+		return err
+	}
+	if err := o.writeQueued(); err != nil {
+		return err
+	}
+	return o.drain()
+}
+
+// drain writes the bytes for which a socket on an event loop had no room.
+func (o *outbox) drain() error {
+	if o.conn.socket == nil {
+		return nil
+	}
+	return writeError(o.conn.socket.Drain(o.timeout))
+}
+
+// writeQueued passes all queued frames to the connection. It marks a reply whose Condition is false as
+// withdrawn, so that the peer's call fails with ErrOutcomeUnknown. The caller must hold o.writing.
+func (o *outbox) writeQueued() error {
 	o.mu.Lock()
 	o.held = false
-	if len(o.queued) == 0 {
+	if len(o.queued) == 0 || o.err != nil {
 		o.mu.Unlock()
 		return nil
 	}
@@ -134,22 +190,30 @@ func (o *outbox) flush() error {
 
 // write writes b with a deadline. Setting a deadline costs more than writing a small frame, so
 // write sets it to twice the timeout and renews it only when less than one timeout remains.
+// A socket on an event loop needs none, because only drain waits for it.
 func (o *outbox) write(b []byte) error {
-	now := o.conn.bus.cfg.Now()
-	if o.deadline.Sub(now) < o.timeout {
-		o.deadline = now.Add(2 * o.timeout)
-		if err := o.conn.SetWriteDeadline(o.deadline); err != nil {
-			return err
+	if o.conn.socket == nil {
+		if now := o.conn.bus.cfg.Now(); o.deadline.Sub(now) < o.timeout {
+			o.deadline = now.Add(2 * o.timeout)
+			if err := o.conn.SetWriteDeadline(o.deadline); err != nil {
+				return err
+			}
 		}
 	}
-	if _, err := o.conn.Write(b); err != nil {
+	_, err := o.conn.Write(b)
+	return writeError(err)
+}
+
+func writeError(err error) error {
+	if err != nil {
 		return fmt.Errorf("bus: write: %w", err)
 	}
 	return nil
 }
 
 // pump runs read and the writer goroutine until either fails or end is called, and returns the
-// first error. Afterwards add fails, and frames that are still queued are never sent.
+// first error. Afterwards add fails, and frames that are still queued are never sent. An event loop calls
+// read again for each input.
 func (o *outbox) pump(read func() error) error {
 	done := make(chan struct{})
 	var writer sync.WaitGroup
@@ -158,7 +222,11 @@ func (o *outbox) pump(read func() error) error {
 			o.end(err)
 		}
 	})
-	o.end(read())
+	if o.conn.socket != nil {
+		o.end(o.conn.socket.Serve(read))
+	} else {
+		o.end(read())
+	}
 	close(done)
 	writer.Wait()
 	o.mu.Lock()

@@ -152,9 +152,9 @@ func TestConditionsInABatch(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	done := make(chan struct{})
-	written := make(chan error, 1)
-	go func() { written <- out.run(done) }()
+	if err := out.flush(); err != nil {
+		t.Fatal(err)
+	}
 	frames := newFrameReader(dialed, 10)
 	for i := range 10 {
 		f, err := frames.next()
@@ -168,10 +168,6 @@ func TestConditionsInABatch(t *testing.T) {
 		if f.id != uint32(i) || f.kind != want {
 			t.Errorf("reply %d: id %d, kind %d, want kind %d", i, f.id, f.kind, want)
 		}
-	}
-	close(done)
-	if err := next(t, written); err != nil {
-		t.Error(err)
 	}
 }
 

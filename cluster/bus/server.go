@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Handler executes a call. It runs on the goroutine that reads the connection, so slow work must
-// run and reply on another goroutine. It must not retain payload. If reply.Wanted is true, the call
-// must be answered exactly once.
+// Handler executes a call. It runs on the goroutine or event loop that reads the connection, so slow
+// work must run and reply on another goroutine. It must not retain payload. If reply.Wanted is true, the
+// call must be answered exactly once.
 type Handler func(from *Conn, kind byte, payload []byte, reply Reply)
 
 // ServeConfig configures ServeCalls.
@@ -90,9 +90,11 @@ func (s *server) serve(c *Conn) {
 		return
 	}
 	defer s.untrack(c)
+	c.moveToLoop()
 	a := &serverConn{
 		server: s,
 		conn:   c,
+		in:     newFrameReader(c, s.cfg.Limits.MaxFrame),
 		out:    newOutbox(c, s.cfg.Limits.MaxQueue, s.cfg.Limits.WriteTimeout),
 	}
 	err := a.out.pump(a.read)
@@ -105,22 +107,22 @@ func (s *server) serve(c *Conn) {
 type serverConn struct {
 	server  *server
 	conn    *Conn
+	in      *frameReader
 	out     *outbox
 	pending atomic.Int64 // number of unanswered calls
 }
 
-// read passes incoming calls to the Handler until the connection ends or the Handler panics.
+// read passes incoming calls to the Handler until reading fails or the Handler panics.
 func (a *serverConn) read() error {
-	frames := newFrameReader(a.conn, a.server.cfg.Limits.MaxFrame)
 	for {
 		// No complete request is buffered, so the next read may block. First send all queued
 		// replies in one write.
-		if !frames.ready() {
+		if !a.in.ready() {
 			if err := a.out.flush(); err != nil {
 				return err
 			}
 		}
-		f, err := frames.next()
+		f, err := a.in.next()
 		if err != nil {
 			return err
 		}
@@ -198,5 +200,7 @@ func (r Reply) add(kind byte, payload []byte, c Condition) {
 		// The reply cannot be queued: the peer is not reading, or the connection has ended. Close
 		// the connection, so that the peer's calls fail instead of waiting.
 		r.conn.out.end(err)
+		return
 	}
+	r.conn.out.push()
 }

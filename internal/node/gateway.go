@@ -23,7 +23,7 @@ func (n *Node) openGateway() (r role, err error) {
 		return r, err
 	}
 	gateway, err := cluster.OpenGateway(cluster.GatewayConfig{
-		Name: cfg.NodeName, Join: cfg.Cluster.Join(), Credentials: credentials, Dial: n.dialBus,
+		Name: cfg.NodeName, Join: cfg.Cluster.Join(), Credentials: credentials, Dial: n.dialBus, Adopt: n.adoptBus,
 		Events: busEvents(n.log), Multiplier: cfg.Cluster.RaftMultiplier, ForwardTimeout: n.opts.Platform.ForwardTimeout,
 		Now: n.opts.Platform.Now, Boottime: n.opts.Platform.Boottime, Rand: rand.Reader, Log: n.log,
 	})

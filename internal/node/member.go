@@ -13,6 +13,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/node/commandstore"
@@ -134,6 +135,7 @@ func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
 		Addr:        cmp.Or(c.AnnounceBusAddr, listener.Addr().String()),
 		Credentials: credentials,
 		Dial:        n.dialBus,
+		Adopt:       n.adoptBus,
 		Events:      busEvents(n.log),
 		Join:        c.Join(),
 		Peers:       c.Peers(),
@@ -143,4 +145,14 @@ func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
 
 func (n *Node) dialBus(ctx context.Context, addr string) (net.Conn, error) {
 	return n.opts.Platform.Dial(ctx, "tcp", addr)
+}
+
+// adoptBus moves a connection for forwarded requests to an event loop. The bus starts before the loops'
+// server exists, so adoptBus waits for that.
+func (n *Node) adoptBus(nc net.Conn) polled.Socket {
+	<-n.assembled
+	if n.sockets == nil {
+		return nil
+	}
+	return n.sockets.Adopt(nc)
 }

@@ -33,7 +33,8 @@ type Node struct {
 	requestStop   context.CancelFunc
 	running       context.Context
 	endRunning    context.CancelFunc
-	fatal         chan error // see Fail
+	fatal         chan error    // see Fail
+	assembled     chan struct{} // closed when open has returned
 	ready         chan struct{}
 	done          chan struct{}
 	err           error // why the node failed; valid after done
@@ -56,10 +57,12 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Node, error)
 	n := &Node{
 		cfg: cfg, opts: opts, log: opts.Logger, now: newClock(opts.Platform.Now),
 		stopRequested: stopping.Done(), requestStop: stop,
-		fatal: make(chan error, 1), ready: make(chan struct{}), done: make(chan struct{}),
+		fatal: make(chan error, 1), assembled: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.mistakes.Requests = func(route string) uint64 { return n.stats.replies.total(route) }
-	if err := n.open(ctx); err != nil {
+	err := n.open(ctx)
+	close(n.assembled)
+	if err != nil {
 		n.saveAndLeave()
 		n.release()
 		return nil, err

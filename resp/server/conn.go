@@ -41,7 +41,7 @@ type conn struct {
 
 	// These fields are used only if an event loop serves the connection.
 	socket     *socket // same value as net; nil if the connection has its own goroutine
-	state      atomic.Uint32
+	state      connState
 	suspension atomic.Uint32
 	loop       *loop  // event loop that the serving goroutine is running, or nil
 	serveSeq   uint64 // value of loop.serveSeq when the loop began serving this connection

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -16,12 +18,16 @@ type epoll struct {
 	fd     int
 	wakeFD int // eventfd that wake writes to in order to interrupt wait
 	events [maxReady]unix.EpollEvent
-	ready  []*conn
+	ready  []pollee
+	polled bool // the last wait has asked the kernel
 
-	mu       sync.Mutex    // guards the fields below, and keeps descriptors from being closed and reused during a call
-	conns    map[int]*conn // open connections by descriptor, added by their first watch
-	reported []*conn       // the next wait returns these; see epollSocket.report
-	blocked  bool          // wait may be blocked, and wake was not called since
+	alarm   *os.File // a timerfd, for which the Go runtime waits
+	alarmFD int
+
+	mu       sync.Mutex     // guards the fields below, and keeps descriptors from being closed and reused during a call
+	conns    map[int]pollee // open connections by descriptor, added by their first watch
+	reported []pollee       // the next wait returns these; see epollSocket.report
+	blocked  bool           // wait may be blocked, and wake was not called since
 	stopped  bool
 }
 
@@ -40,13 +46,20 @@ func newEpoll() (poller, error) {
 	if err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
-	return &epoll{fd: fd, wakeFD: wakeFD, ready: make([]*conn, 0, maxReady), conns: make(map[int]*conn)}, nil
+	alarmFD, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
+	if err != nil {
+		return nil, errors.Join(err, unix.Close(wakeFD), unix.Close(fd))
+	}
+	return &epoll{
+		fd: fd, wakeFD: wakeFD, ready: make([]pollee, 0, maxReady), conns: make(map[int]pollee),
+		alarm: os.NewFile(uintptr(alarmFD), "timerfd"), alarmFD: alarmFD,
+	}, nil
 }
 
 // add takes a TCP socket away from the Go runtime: it duplicates the descriptor and closes the
 // original. Otherwise each packet would wake the runtime's poller as well as the event loop.
-func (e *epoll) add(c *conn) (descriptor, error) {
-	tcp, plain := c.net.(*net.TCPConn)
+func (e *epoll) add(nc net.Conn, p pollee) (descriptor, error) {
+	tcp, plain := nc.(*net.TCPConn)
 	if !plain {
 		return nil, errNotPlain
 	}
@@ -65,18 +78,26 @@ func (e *epoll) add(c *conn) (descriptor, error) {
 		return nil, failed
 	}
 	_ = tcp.Close() // the duplicate keeps the socket open
-	return &epollSocket{epoll: e, fd: fd, conn: c}, nil
+	return &epollSocket{epoll: e, fd: fd, conn: p}, nil
 }
 
-func (e *epoll) wait() []*conn {
+// wait returns reported connections without a system call, but not twice in a row, so that they cannot
+// keep the sockets waiting.
+func (e *epoll) wait() []pollee {
 	for {
-		n, err := unix.EpollWait(e.fd, e.events[:], e.beginWait())
-		if err != nil { // a signal interrupted EpollWait, so retry
-			continue
+		var events []unix.EpollEvent
+		timeout := e.beginWait()
+		if e.polled = timeout != 0 || !e.polled; e.polled {
+			n, err := unix.EpollWait(e.fd, e.events[:], timeout)
+			if err != nil { // a signal interrupted EpollWait, so retry
+				continue
+			}
+			events = e.events[:n]
 		}
-		if !e.find(e.events[:n]) {
+		if !e.find(events) {
 			_ = unix.Close(e.wakeFD) // a failed close cannot be handled
 			_ = unix.Close(e.fd)
+			_ = e.alarm.Close()
 			return nil
 		}
 		if len(e.ready) > 0 {
@@ -113,6 +134,26 @@ func (e *epoll) find(events []unix.EpollEvent) bool {
 	return !e.stopped
 }
 
+func (e *epoll) reportIfAwake(p pollee) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.blocked {
+		e.reported = append(e.reported, p)
+	}
+	return !e.blocked
+}
+
+func (e *epoll) setAlarm(d time.Duration) {
+	// The call cannot fail, because the descriptor stays open as long as the loop runs.
+	_ = unix.TimerfdSettime(e.alarmFD, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil)
+}
+
+func (e *epoll) awaitAlarm() bool {
+	var rings [8]byte
+	_, err := e.alarm.Read(rings[:])
+	return err == nil
+}
+
 func (e *epoll) stop() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -132,7 +173,7 @@ func (e *epoll) wake() {
 type epollSocket struct {
 	epoll *epoll
 	fd    int
-	conn  *conn
+	conn  pollee
 
 	closed bool // guarded by epoll.mu
 }
@@ -173,6 +214,13 @@ func (s *epollSocket) write(b []byte) (int, error) {
 			return 0, errno
 		}
 	}
+}
+
+func (s *epollSocket) awaitRoom(timeout time.Duration) error {
+	if !pollOne(s.fd, unix.POLLOUT, timeout) {
+		return os.ErrDeadlineExceeded
+	}
+	return nil
 }
 
 func (s *epollSocket) peerClosed() bool { return peerHasClosed(s.fd) }
@@ -241,9 +289,13 @@ func (s *epollSocket) ifOpen(do func()) {
 }
 
 // peerHasClosed reports whether the peer has closed its sending side, even if unread input remains.
-func peerHasClosed(fd int) bool {
+func peerHasClosed(fd int) bool { return pollOne(fd, unix.POLLRDHUP, 0) }
+
+// pollOne reports whether one of the events occurs within timeout, or the socket has failed.
+func pollOne(fd int, events int16, timeout time.Duration) bool {
+	left := unix.NsecToTimespec(int64(timeout)) // the kernel updates it, so a signal does not extend the wait
 	for {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		n, err := unix.Ppoll([]unix.PollFd{{Fd: int32(fd), Events: events}}, &left, nil)
 		if !errors.Is(err, unix.EINTR) {
 			return n > 0
 		}

@@ -29,7 +29,7 @@ func TestEpollReportsOnlyWatchedSockets(t *testing.T) {
 		e.wait()
 	}()
 	c := &conn{net: nc}
-	d, err := e.add(c)
+	d, err := e.add(nc, c)
 	if err != nil {
 		t.Fatal(err)
 	}

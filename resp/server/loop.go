@@ -1,6 +1,7 @@
 package server
 
 import (
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,14 +19,12 @@ type loops struct {
 	all     []*loop
 	next    atomic.Uint32 // round-robin counter for assigning connections to loops
 	running sync.WaitGroup
-	stopped chan struct{}
-
-	watcherAsleep atomic.Bool // the watchSlow goroutine sleeps until a loop has work
-	wakeWatcher   chan struct{}
+	users   atomic.Int64 // the Server, and each polledSocket; see release
+	started time.Time    // the origin of loop.alarmAt
 
 	mu          sync.Mutex
 	idleRunners []chan *loop // one channel per goroutine that is waiting to run a loop
-	closed      bool         // stop was called, so idle goroutines must exit
+	closed      bool         // the loops have ended, so idle goroutines must exit
 }
 
 // maxIdleRunners limits the idle goroutines kept for running event loops. Reusing them avoids
@@ -38,7 +37,7 @@ type loop struct {
 	poller poller
 	// ready holds the polled connections that are not yet served. A goroutine that takes over the
 	// loop continues with them.
-	ready []*conn
+	ready []pollee
 	// inputs[served:] holds what readAhead has read from the first connections in ready.
 	inputs []input
 	served int
@@ -49,43 +48,59 @@ type loop struct {
 	// the previous goroutine that it no longer runs the loop.
 	serveSeq atomic.Uint64
 
-	// shouldYield makes the loop call reschedule before its next poll.
-	shouldYield atomic.Bool
+	alarmAt     atomic.Int64 // when the poller's alarm rings, in nanoseconds since loops.started
+	shouldYield bool         // the loop calls reschedule before its next poll
+}
+
+// pollee is what a poller reports: a conn, a polledSocket or a loopTask.
+type pollee interface {
+	// serveReady runs on the goroutine of l, whose serveSeq is seq meanwhile.
+	serveReady(l *loop, seq uint64)
 }
 
 // poller reports which sockets are ready for I/O.
 type poller interface {
-	// add takes ownership of the connection's socket and closes its net.Conn.
-	add(c *conn) (descriptor, error)
+	// add takes ownership of the socket of nc, and closes nc. wait returns p for its events.
+	add(nc net.Conn, p pollee) (descriptor, error)
 	// wait blocks until it can return at least one connection that may be ready. After stop it
 	// returns no connections.
-	wait() []*conn
+	wait() []pollee
+	// reportIfAwake makes the next wait return p, unless a wait is blocked now.
+	reportIfAwake(p pollee) bool
+	// setAlarm makes awaitAlarm return true after d, in place of the previous setting.
+	setAlarm(d time.Duration)
+	awaitAlarm() bool // returns false after stop
 	stop()
 }
 
 // maxReady is the maximum number of socket events that one poll returns.
 const maxReady = 256
 
-// newLoops starts n event loops and the goroutine that watches them for slow commands.
+// newLoops starts n event loops and the goroutines that watch them for slow commands. The caller must call
+// release.
 func newLoops(n int, newPoller func() (poller, error)) (*loops, error) {
-	ls := &loops{stopped: make(chan struct{}), wakeWatcher: make(chan struct{}, 1)}
+	ls := &loops{started: time.Now()} //nolint:forbidigo // see loop.elapsed
+	ls.users.Store(1)
 	for range n {
 		p, err := newPoller()
 		if err != nil {
-			ls.stop()
+			ls.release()
 			return nil, err
 		}
 		l := &loop{loops: ls, poller: p}
 		ls.all = append(ls.all, l)
 		ls.startRunner(l)
+		ls.running.Go(l.watchSlow)
 	}
-	ls.running.Go(ls.watchSlow)
 	return ls, nil
 }
 
-// stop ends all event loops and waits for their goroutines. All connections must be closed already.
-func (ls *loops) stop() {
-	close(ls.stopped)
+// release ends a use of the loops, whose connections must be closed already. The last call ends all
+// loops and waits for their goroutines.
+func (ls *loops) release() {
+	if ls.users.Add(-1) > 0 {
+		return
+	}
 	for _, l := range ls.all {
 		l.poller.stop()
 	}
@@ -142,26 +157,24 @@ func (ls *loops) pick() *loop { return ls.all[int(ls.next.Add(1))%len(ls.all)] }
 // Go runtime takes its processor away at the next system call. The runtime then wastes CPU time by
 // checking again thousands of times per second.
 func (l *loop) run() {
-	l.shouldYield.Store(true)
+	l.shouldYield = true
 	for seq := l.serveSeq.Load(); ; seq += 2 {
 		if len(l.ready) == 0 {
-			if l.shouldYield.Load() {
-				l.shouldYield.Store(false)
+			if l.shouldYield {
+				l.shouldYield = false
 				reschedule()
 			}
 			if l.ready = l.poller.wait(); len(l.ready) == 0 {
 				return
 			}
 		}
-		c, in, claimed := l.next()
+		p, in, claimed := l.next()
+		l.postponeAlarm()
 		l.serveSeq.Store(seq + 1)
-		if l.loops.watcherAsleep.Load() {
-			l.loops.wake()
-		}
 		if claimed {
-			c.serveInput(l, seq+1, in)
+			p.(*conn).serveInput(l, seq+1, in)
 		} else {
-			c.serveReady(l, seq+1)
+			p.serveReady(l, seq+1)
 		}
 		if !l.serveSeq.CompareAndSwap(seq+1, seq+2) {
 			return
@@ -178,64 +191,30 @@ func (l *loop) handOff(seq uint64) {
 	}
 }
 
-// slowCheckInterval is how often watchSlow checks the event loops. A command that is slow, or waits
-// for a lock or the disk, delays its loop's other connections for at most two intervals.
-const slowCheckInterval = 2 * time.Millisecond
+// slowAfter is the time for which one connection may always occupy its loop. A command that is slow, or
+// waits for a lock or the disk, delays the loop's other connections for at most twice as long.
+const slowAfter = 2 * time.Millisecond
 
-// watchSlow moves an event loop to another goroutine if one connection has occupied it since the
-// previous check.
-func (ls *loops) watchSlow() {
-	seen := make([]uint64, len(ls.all))
-	const (
-		sleepAfter = 8 // checks without activity before this goroutine sleeps
-		yieldEvery = 3 // a busy event loop is told to call reschedule at every third check
-	)
-	tick := time.NewTicker(slowCheckInterval)
-	defer tick.Stop()
-	for checks, unchanged := 0, 0; ; checks++ {
-		select {
-		case <-ls.stopped:
-			return
-		case <-tick.C:
-		}
-		unchanged++
-		for i, l := range ls.all {
-			seq := l.serveSeq.Load()
-			if seq != seen[i] {
-				seen[i], unchanged = seq, 0
-				if checks%yieldEvery == 0 {
-					l.shouldYield.Store(true)
-				}
-			} else if seq%2 == 1 {
-				l.handOff(seq)
-			}
-		}
-		if unchanged >= sleepAfter {
-			tick.Stop()
-			ls.sleep(seen)
-			tick.Reset(slowCheckInterval)
-			unchanged = 0
+// postponeAlarm precedes the serving of each connection. It keeps the alarm between one and two slowAfter
+// ahead, so the alarm rings only if a connection is slow, or once when the loop becomes idle. A ticker would
+// wake a second thread hundreds of times per second.
+func (l *loop) postponeAlarm() {
+	if now := l.elapsed(); l.alarmAt.Load()-now < int64(slowAfter) {
+		l.alarmAt.Store(now + 2*int64(slowAfter))
+		l.poller.setAlarm(2 * slowAfter)
+		l.shouldYield = true
+	}
+}
+
+// watchSlow moves the loop to another goroutine if a connection occupies it when the alarm rings.
+func (l *loop) watchSlow() {
+	for l.poller.awaitAlarm() {
+		// The loop may have begun with another connection since the alarm rang.
+		if seq := l.serveSeq.Load(); seq%2 == 1 && l.elapsed() >= l.alarmAt.Load() {
+			l.handOff(seq)
 		}
 	}
 }
 
-// sleep pauses watchSlow, to save CPU time on an idle server, until an event loop serves a
-// connection or the loops stop.
-func (ls *loops) sleep(seen []uint64) {
-	ls.watcherAsleep.Store(true)
-	for i, l := range ls.all {
-		if l.serveSeq.Load() != seen[i] {
-			ls.wake()
-		}
-	}
-	select {
-	case <-ls.wakeWatcher:
-	case <-ls.stopped:
-	}
-}
-
-func (ls *loops) wake() {
-	if ls.watcherAsleep.CompareAndSwap(true, false) {
-		ls.wakeWatcher <- struct{}{} // cannot block: only the CompareAndSwap winner sends
-	}
-}
+//nolint:forbidigo // real time is used only for scheduling and affects no decision
+func (l *loop) elapsed() int64 { return int64(time.Since(l.loops.started)) }

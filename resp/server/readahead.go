@@ -13,8 +13,9 @@ type input struct {
 // pipelines. It never blocks, and the connections stay claimed until the loop serves them.
 func (l *loop) readAhead() {
 	l.inputs, l.served = l.inputs[:0], 0
-	for _, c := range l.ready {
-		if !c.state.CompareAndSwap(parked, busy) {
+	for _, p := range l.ready {
+		c, isConn := p.(*conn)
+		if !isConn || !c.state.CompareAndSwap(parked, busy) {
 			break
 		}
 		l.inputs = append(l.inputs, c.readSocket())
@@ -25,17 +26,17 @@ func (l *loop) readAhead() {
 	l.group.Foresee()
 }
 
-// next removes the first ready connection. If that was parked, it is now claimed, and in is its input.
-func (l *loop) next() (c *conn, in input, claimed bool) {
+// next removes the first ready connection. If that was a parked conn, it is now claimed, and in is its input.
+func (l *loop) next() (p pollee, in input, claimed bool) {
 	if l.served == len(l.inputs) {
 		l.readAhead()
 	}
-	c, l.ready = l.ready[0], l.ready[1:]
+	p, l.ready = l.ready[0], l.ready[1:]
 	if claimed = l.served < len(l.inputs); claimed {
 		in = l.inputs[l.served]
 		l.served++
 	}
-	return c, in, claimed
+	return p, in, claimed
 }
 
 // readSocket passes the input that has arrived to the session of a claimed connection.

@@ -78,15 +78,19 @@ func (s *Server) track(ln net.Listener) error {
 	if s.stopping.Err() != nil {
 		return ErrClosed
 	}
-	if s.loops == nil && s.cfg.Loops > 0 {
-		loops, err := newLoops(s.cfg.Loops, s.newPoller)
-		if err != nil {
-			return err
-		}
-		s.loops = loops
+	if err := s.startLoops(); err != nil {
+		return err
 	}
 	s.listeners[ln] = struct{}{}
 	return nil
+}
+
+// startLoops starts the configured event loops, unless they are running. The caller must hold s.mu.
+func (s *Server) startLoops() (err error) {
+	if s.loops == nil && s.cfg.Loops > 0 {
+		s.loops, err = newLoops(s.cfg.Loops, s.newPoller)
+	}
+	return err
 }
 
 func (s *Server) untrack(ln net.Listener) {
@@ -137,7 +141,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.running.Wait()
 		s.stopLoops.Do(func() {
 			if s.loops != nil {
-				s.loops.stop()
+				s.loops.release()
 			}
 		})
 		close(drained)

@@ -11,23 +11,30 @@ import (
 // Simulate gives the server's event loops a poller for in-memory connections, so that tests can use
 // the fake clock of testing/synctest. Call it before Serve.
 func Simulate(s *Server) {
-	s.newPoller = func() (poller, error) { return &simulated{changed: make(chan struct{}, 1)}, nil }
+	s.newPoller = func() (poller, error) {
+		p := &simulated{changed: make(chan struct{}, 1), rings: make(chan struct{}, 1), done: make(chan struct{})}
+		p.alarm = time.AfterFunc(time.Hour, func() { signal(p.rings) })
+		return p, nil
+	}
 }
 
 // simulated is a poller for in-memory connections. It rescans them after every state change.
 type simulated struct {
 	changed chan struct{}
+	alarm   *time.Timer
+	rings   chan struct{}
+	done    chan struct{} // closed by stop
 
 	mu      sync.Mutex // also guards the fields of each simulatedSocket
 	sockets []*simulatedSocket
 	stopped bool
 }
 
-func (p *simulated) add(c *conn) (descriptor, error) {
-	if underlying(c.net) != c.net {
+func (p *simulated) add(nc net.Conn, c pollee) (descriptor, error) {
+	if underlying(nc) != nc {
 		return nil, errors.New("not plain")
 	}
-	s := &simulatedSocket{poller: p, conn: c, net: c.net, empty: make(chan struct{}, 1)}
+	s := &simulatedSocket{poller: p, conn: c, net: nc, empty: make(chan struct{}, 1)}
 	p.change(func() { p.sockets = append(p.sockets, s) })
 	go s.receive()
 	return s, nil
@@ -48,7 +55,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-func (p *simulated) wait() (ready []*conn) {
+func (p *simulated) wait() (ready []pollee) {
 	for {
 		p.mu.Lock()
 		for _, s := range p.sockets {
@@ -71,13 +78,30 @@ func (p *simulated) wait() (ready []*conn) {
 	}
 }
 
-func (p *simulated) stop() { p.change(func() { p.stopped = true }) }
+func (*simulated) reportIfAwake(pollee) bool { return false }
+
+func (p *simulated) setAlarm(d time.Duration) { p.alarm.Reset(d) }
+
+func (p *simulated) awaitAlarm() bool {
+	select {
+	case <-p.rings:
+		return true
+	case <-p.done:
+		return false
+	}
+}
+
+func (p *simulated) stop() {
+	p.alarm.Stop()
+	close(p.done)
+	p.change(func() { p.stopped = true })
+}
 
 // simulatedSocket emulates a non-blocking socket on a pipe. A write blocks for at most 1 ms of fake
 // time, and takes no time if the peer is reading.
 type simulatedSocket struct {
 	poller *simulated
-	conn   *conn
+	conn   pollee
 	net    net.Conn
 	empty  chan struct{} // signaled when all buffered input has been read
 
@@ -164,6 +188,9 @@ func (s *simulatedSocket) write(b []byte) (int, error) {
 		return 0, errWouldBlock
 	}
 }
+
+// awaitRoom returns at once, because write waits for a moment.
+func (*simulatedSocket) awaitRoom(time.Duration) error { return nil }
 
 func (s *simulatedSocket) watch(what interest) error {
 	s.poller.change(func() { s.watched, s.what = true, what })

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,12 +12,14 @@ import (
 var errWouldBlock = errors.New("the socket is not ready")
 
 // descriptor is a non-blocking socket. Any goroutine may call unwatch, report and shutdown.
-// Only the goroutine that serves the connection may call the other methods.
+// The other methods must not run during or after close.
 type descriptor interface {
 	// read returns errWouldBlock if no input is available, and io.EOF if the peer has closed.
 	read([]byte) (int, error)
 	// write writes as many bytes as fit in the send buffer. It returns errWouldBlock if none fit.
 	write([]byte) (int, error)
+	// awaitRoom blocks until write may make progress. It returns os.ErrDeadlineExceeded after timeout.
+	awaitRoom(timeout time.Duration) error
 	peerClosed() bool // reports whether the peer has closed its sending side
 	closeWrite() error
 	close() error
@@ -50,7 +53,10 @@ type socket struct {
 	writeDeadline time.Time     // zero means no deadline
 }
 
-// Values of conn.state on an event loop. A connection is busy while a goroutine serves it, and
+// connState says who may use a connection on an event loop.
+type connState struct{ atomic.Uint32 }
+
+// Values of a connState. A connection is busy while a goroutine serves it, and
 // otherwise parked: it waits for input without a goroutine. The other bits record events that the
 // serving goroutine must handle before it parks the connection.
 const (
@@ -60,6 +66,31 @@ const (
 	readExpired = 1 << 2 // the read deadline has passed
 )
 
+// claim reports whether the caller has acquired the connection for serving. If another goroutine is
+// serving it, claim sets the event bits for that goroutine and returns false.
+func (s *connState) claim(events uint32) bool {
+	for {
+		state := s.Load()
+		if state == parked && s.CompareAndSwap(parked, busy) {
+			return true
+		}
+		if state != parked && s.CompareAndSwap(state, state|events) {
+			return false
+		}
+	}
+}
+
+// claimUnwatched is claim for a loop that has found the connection busy, possibly for a long time. It stops
+// polling the socket, or the loop would spin on it.
+func (s *connState) claimUnwatched(socket descriptor) bool {
+	socket.unwatch()
+	if !s.claim(notPolled) {
+		return false
+	}
+	s.Or(notPolled)
+	return true
+}
+
 // newSocket transfers the socket of c to the poller of the event loop l.
 func newSocket(c *conn, l *loop) (*socket, error) {
 	s := &socket{conn: c, local: c.net.LocalAddr(), remote: c.net.RemoteAddr(), ready: make(chan struct{}, 1)}
@@ -67,7 +98,7 @@ func newSocket(c *conn, l *loop) (*socket, error) {
 	s.timer.Stop()
 	c.state.Store(busy | notPolled)
 	var err error
-	s.descriptor, err = l.poller.add(c)
+	s.descriptor, err = l.poller.add(c.net, c)
 	return s, err
 }
 
@@ -211,14 +242,11 @@ func (c *conn) serveReady(l *loop, seq uint64) {
 			c.parkOrEnd(c.resume())
 			return
 		}
-		// The connection is suspended or another goroutine is serving it, possibly for a long time.
-		// Stop polling the socket, or the loop would spin on it.
-		c.socket.unwatch()
-		if !c.claim(notPolled) {
+		// The connection is suspended, or another goroutine is serving it.
+		if !c.state.claimUnwatched(c.socket.descriptor) {
 			c.socket.notify()
 			return
 		}
-		c.state.Or(notPolled)
 	}
 	c.serveInput(l, seq, c.readSocket())
 }
@@ -233,24 +261,10 @@ func (c *conn) serveInput(l *loop, seq uint64, in input) {
 	c.parkOrEnd(c.handleRead(in))
 }
 
-// claim reports whether the caller has acquired the connection for serving. If another goroutine is
-// serving it, claim sets the event bits for that goroutine and returns false.
-func (c *conn) claim(events uint32) bool {
-	for {
-		state := c.state.Load()
-		if state == parked && c.state.CompareAndSwap(parked, busy) {
-			return true
-		}
-		if state != parked && c.state.CompareAndSwap(state, state|events) {
-			return false
-		}
-	}
-}
-
 // onReadDeadline runs when the read timer fires. It checks an idle connection's timeouts, or
 // notifies the goroutine that is serving the connection.
 func (c *conn) onReadDeadline() {
-	if !c.claim(readExpired) {
+	if !c.state.claim(readExpired) {
 		c.socket.notify()
 		return
 	}

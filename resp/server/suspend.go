@@ -19,9 +19,6 @@ func (c *conn) maySuspend() bool { return c.loop != nil && c.session.Barrier() &
 
 // suspend leaves the connection to its event loop. The caller must stop serving it.
 func (c *conn) suspend() {
-	// The deferred commands may have woken a goroutine that sends their requests. If the loop yields
-	// before its next poll, that goroutine sends the requests of several connections in one write.
-	c.loop.shouldYield.Store(true)
 	c.suspension.Store(suspended)
 	if c.woken.Load() { // wakeUp may have run before the Store
 		c.requestResume()
