@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/rlserver/rlserver/state"
 )
@@ -81,31 +82,53 @@ func (b *bench) startCluster(
 	if err != nil {
 		return nil, nil, err
 	}
-	join = []string{"--bootstrap-expect", "1"}
-	for n := range size {
-		bus, err := freeAddr()
+	var buses []string
+	for len(buses) < size {
+		bus, err := b.spareAddr()
 		if err != nil {
 			return nil, nil, err
 		}
-		flags := []string{"--node-name", fmt.Sprint("node", n+1), "--cluster-secret-file", secret, "--bus-addr", bus}
-		p, err := b.start(ctx, s, slices.Concat(flags, more, join)...)
+		buses = append(buses, bus)
+	}
+	peers := strings.Join(buses, ",")
+	shared := []string{"--cluster-secret-file", secret, "--peers", peers, "--bootstrap-expect", strconv.Itoa(size)}
+	for n, bus := range buses {
+		own := []string{"--node-name", fmt.Sprint("node", n+1), "--bus-addr", bus}
+		p, err := b.start(ctx, s, slices.Concat(own, shared, more)...)
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := p.waitForStatus(ctx, "ready", "yes"); err != nil {
-			return nil, nil, err
-		}
-		if nodes = append(nodes, p); n == 0 {
-			join = []string{"--join", bus}
-		}
+		nodes = append(nodes, p)
 	}
 	share := state.Slots / size
 	for _, p := range nodes {
+		if err := p.waitForStatus(ctx, "ready", "yes"); err != nil {
+			return nil, nil, err
+		}
 		if err := p.waitForStatus(ctx, "slots_owned", strconv.Itoa(share), strconv.Itoa(share+1)); err != nil {
 			return nil, nil, err
 		}
 	}
-	return nodes, join, nil
+	return nodes, []string{"--join", peers}, nil
+}
+
+// byRole tells the leader from the followers.
+func byRole(ctx context.Context, nodes []*process) (leader *process, followers []*process, err error) {
+	for _, p := range nodes {
+		status, err := query(ctx, p.addr, "RL.CLUSTER.STATUS")
+		if err != nil {
+			return nil, nil, err
+		}
+		if status.field("leader") == status.field("node") {
+			leader = p
+		} else {
+			followers = append(followers, p)
+		}
+	}
+	if len(followers) != len(nodes)-1 {
+		return nil, nil, errors.New("the leader is changing")
+	}
+	return leader, followers, nil
 }
 
 // writeSecret writes a file with a new secret, and returns its path.

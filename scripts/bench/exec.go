@@ -125,6 +125,9 @@ func serverEnv(env []string) []string {
 	return slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, "RLSERVER_") })
 }
 
+// flag returns the value of one of p.flags.
+func (p *process) flag(name string) string { return p.flags[slices.Index(p.flags, name)+1] }
+
 // stop kills the server and waits for it to exit.
 func (p *process) stop() {
 	p.kill()
@@ -186,12 +189,32 @@ func (p *process) logTail() string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-// freeAddr returns a loopback address with a currently unused port. The port is below the ephemeral
-// range, so the kernel cannot give it to another socket before the server listens on it.
-func freeAddr() (addr string, err error) {
-	const first, last, tries = 24_000, 26_000, 100
+// The ports are below the ephemeral range, so the kernel cannot give one to another socket before a server
+// listens on it.
+const (
+	mainPorts  = 24_000 // the first of freeAddr
+	sparePorts = mainPorts + portCount
+	portCount  = 1000
+)
+
+// freeAddr returns a loopback address with a currently unused port, for the main address of a server.
+func freeAddr() (string, error) {
+	return firstFree(func() int { return mainPorts + rand.IntN(portCount) })
+}
+
+// spareAddr is freeAddr for all other addresses. It takes the ports in turn, so it does not repeat one that was
+// given to a server that does not listen yet.
+func (b *bench) spareAddr() (string, error) {
+	return firstFree(func() int {
+		b.spares++
+		return sparePorts + (os.Getpid()+b.spares)%portCount
+	})
+}
+
+func firstFree(nextPort func() int) (addr string, err error) {
+	const tries = 200
 	for range tries {
-		addr = "127.0.0.1:" + strconv.Itoa(first+rand.IntN(last-first))
+		addr = "127.0.0.1:" + strconv.Itoa(nextPort())
 		var l net.Listener
 		if l, err = net.Listen("tcp", addr); err == nil {
 			return addr, l.Close()

@@ -108,3 +108,15 @@ func TestFreeAddr(t *testing.T) {
 	}
 	l.Close()
 }
+
+func TestSpareAddrsDiffer(t *testing.T) {
+	var b bench
+	seen := map[string]bool{}
+	for range 200 {
+		addr, err := b.spareAddr()
+		if err != nil || seen[addr] {
+			t.Fatalf("got %s after %d others: %v", addr, len(seen), err)
+		}
+		seen[addr] = true
+	}
+}

@@ -19,13 +19,14 @@ type order struct {
 	Rate          int      // requests per second
 	GRPC          bool     // send Envoy's calls, and not Command
 	Command, Want []string // as in row
+	MayDeny       bool     // a denial is counted, and is no error
 	Keys          []int
 }
 
 // latency is the generator's result, in seconds.
 type latency struct {
-	Requests       int
-	P50, P99, P999 float64
+	Requests, Denied int
+	P50, P99, P999   float64
 }
 
 func latencyOf(all []float64) latency {
@@ -55,7 +56,9 @@ func generate(ctx context.Context, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return results.Encode(latencyOf(all))
+	result := latencyOf(all)
+	result.Denied = s.denied
+	return results.Encode(result)
 }
 
 // during runs a generator for as long as work takes.

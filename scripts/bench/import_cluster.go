@@ -26,19 +26,8 @@ func (b *bench) startImportCluster(ctx context.Context) (c importCluster, err er
 		return c, err
 	}
 	c.gateway = gateways[0]
-	for _, p := range nodes {
-		status, err := query(ctx, p.addr, "RL.CLUSTER.STATUS")
-		if err != nil {
-			return c, err
-		}
-		if status.field("leader") == status.field("node") {
-			c.leader = p
-		} else {
-			c.followers = append(c.followers, p)
-		}
-	}
-	if len(c.followers) != clusterNodes-1 {
-		return c, errors.New("the leader changed before the import")
+	if c.leader, c.followers, err = byRole(ctx, nodes); err != nil {
+		return c, err
 	}
 	if _, err := query(ctx, c.leader.addr, "RL.POLICY.SET", "all", "LIMIT", "100000", "WINDOW", "366d"); err != nil {
 		return c, err

@@ -50,6 +50,7 @@ func suites() []suite {
 		{"full", "new keys at a memory limit of 128 MiB", true, 2 * million, 1, fullRows("128mb"), (*bench).full},
 		{"cluster", "three nodes, with and without forwarding", true, million, 1, newRows, (*bench).cluster},
 		{"rates", "single requests at fixed rates, beside twemproxy and ratelimit", true, 10_000, 1, rateRows(), (*bench).rates},
+		{"gateways", "like rates, with 8 nodes and 50 gateways", true, 10_000, 1, gatewayRows(), (*bench).gateways},
 		{"nginx", "forward-auth beside limit_req and no limit", true, million, 1, nil, (*bench).nginx},
 		{"latency", "the slowest replies at a fixed rate, during other work", false, million, 1, latencyRows(), (*bench).latency},
 		{"large", "like new, with ten million keys", false, 10 * million, 1, newRows, (*bench).newKeys},

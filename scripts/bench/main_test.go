@@ -3,7 +3,7 @@ package main
 import (
 	"io"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +12,13 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if slices.Contains(os.Args, generatorArg) { // a suite has started this program again
+		main()
+		return
+	}
+	goleak.VerifyTestMain(m)
+}
 
 func TestEverySuiteHasARegion(t *testing.T) {
 	for _, s := range suites() {
@@ -24,16 +30,13 @@ func TestEverySuiteHasARegion(t *testing.T) {
 
 func TestUnsuitableRedisIsRefused(t *testing.T) {
 	servertest.Need(t, "redis-server", "--version")
-	for script, want := range map[string]string{
+	for text, want := range map[string]string{
 		"echo Valkey server v=9.1.0": "is not Redis",
 		// The ACL makes any version of Redis refuse INCREX.
 		`[ "$1" = --version ] && exec echo Redis server v=7.0.0
 		exec redis-server "$@" --user default on nopass '~*' -@all +ping`: "Redis 7.0.0, which has no INCREX",
 	} {
-		path := filepath.Join(t.TempDir(), "redis-server")
-		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		path := script(t, "redis-server", text)
 		b := bench{dir: t.TempDir(), progress: io.Discard, options: options{programs: map[software]string{redis: path}}}
 		err := b.find(t.Context(), redis)
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "conda-forge redis-server") {

@@ -132,7 +132,7 @@ func (b *bench) alternate(ctx context.Context, targets []*target, take func(cont
 
 func (b *bench) record(t *target, s sample) {
 	t.samples = append(t.samples, s)
-	b.logf("round %d of %d  %-42s pipeline %2d  %9.0f/s  %6.2f CPU s per million",
+	b.logf("round %d of %d  %-54s pipeline %2d  %9.0f/s  %6.2f CPU s per million",
 		len(t.samples), b.rounds, t.name(), t.load.pipeline, s.perSecond(), s.cpuPerMillion())
 }
 

@@ -95,7 +95,7 @@ func (b *bench) nginx(ctx context.Context, _ []row) (string, error) {
 // startNginx returns nginx, and rlserver with one policy.
 func (b *bench) startNginx(ctx context.Context) (servers []*process, a nginxAddrs, err error) {
 	for _, addr := range []*string{&a.application, &a.unlimited, &a.limitReq, &a.forwardAuth, &a.rlserver} {
-		if *addr, err = freeAddr(); err != nil {
+		if *addr, err = b.spareAddr(); err != nil {
 			return nil, a, err
 		}
 	}

@@ -21,7 +21,7 @@ type options struct {
 	keyCount  int // 0 for the suite's default
 	only      *regexp.Regexp
 	pipelines []int               // nil for the suite's default
-	perSecond []int               // the fixed rates; nil for the suite's default
+	perSecond []int               // the fixed rates
 	duration  time.Duration       // of a turn at a fixed rate
 	flags     []string            // additional flags for rlserver, but not for the baseline
 	programs  map[software]string // names or paths
@@ -39,7 +39,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
 	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, of records in clients, and of lines in replay\n"+
-		"(default: one million, two million for new, ten million for large, 10,000 for rates;\n"+
+		"(default: one million, two million for new, ten million for large, 10,000 for rates and gateways;\n"+
 		"in each turn, two million for full and eight million for full-large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)
@@ -48,8 +48,9 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16)\n"+
 		"and clients (1)",
 		numbers(&o.pipelines, 1, 1000))
-	fs.Func("rates", "`list` of requests per second for rates (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
-	fs.DurationVar(&o.duration, "duration", 2*time.Second, "`time` for which rates measures a row in each round")
+	o.perSecond = []int{3000, 10_000}
+	fs.Func("rates", "`list` of requests per second for rates and gateways (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
+	fs.DurationVar(&o.duration, "duration", 2*time.Second, "`time` for which rates and gateways measure a row in each round")
 	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")

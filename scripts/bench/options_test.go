@@ -11,10 +11,14 @@ func TestOptions(t *testing.T) {
 		args, suites, out string
 		rounds, keys      int // keys is for the first suite
 	}{
-		{"", "existing new steady full cluster rates nginx", "", 5, 1_000_000},
+		{"", "existing new steady full cluster rates gateways nginx", "", 5, 1_000_000},
 		{"--rounds 3 large disk --redis r", "large disk", "", 3, 10_000_000},
 		{"new --keys 5000", "new", "-", 5, 5000},
 		{"new --baseline old", "new", "-", 5, 2_000_000},
+		{"rates --rlserver built", "rates", "-", 5, 10_000},
+		{"gateways --rates 3000", "gateways", "-", 5, 10_000},
+		{"rates --duration 1s", "rates", "-", 5, 10_000},
+		{"rates --ratelimit theirs", "rates", "", 5, 10_000},
 		{"new --quick", "new", "-", 1, 100_000},
 		{"new --quick --rounds 2 --out x.md", "new", "x.md", 2, 100_000},
 	} {
@@ -37,6 +41,8 @@ func TestOptionsRefused(t *testing.T) {
 		"--rounds 0":          "--rounds",
 		"--rows (":            "-rows",
 		"--pipelines 1,x":     "from 1 to 1000",
+		"--rates 3000,5":      "from 100 to 100000",
+		"--duration 2m":       "from 100ms to 1m, got 2m0s",
 		"exsting":             `"exsting"; choose from existing, new`,
 		"--keys 0 --rounds 0": "--rounds", // the second error is reported too
 	} {

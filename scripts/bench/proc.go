@@ -25,12 +25,20 @@ func cpuSeconds(all ...*process) (float64, error) {
 	return total.Seconds(), nil
 }
 
-// switches holds the number of context switches of each thread, by the path of its status file.
-type switches map[string]int64
+// tally holds a counter of each thread or connection.
+type tally map[string]int64
 
-// readSwitches reads every thread, because /proc/PID/status counts only the first.
-func readSwitches(all ...*process) (switches, error) {
-	counts := switches{}
+// since returns the growth after an earlier reading, without that of threads or connections that have ended.
+func (t tally) since(earlier tally) (total float64) {
+	for name, n := range t {
+		total += float64(n - earlier[name])
+	}
+	return total
+}
+
+// readSwitches returns the context switches of every thread, because /proc/PID/status counts only the first.
+func readSwitches(all ...*process) (tally, error) {
+	counts := tally{}
 	for _, p := range all {
 		paths, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.pid))
 		if err != nil {
@@ -50,14 +58,6 @@ func readSwitches(all ...*process) (switches, error) {
 		}
 	}
 	return counts, nil
-}
-
-// since returns the switches after an earlier reading, without those of threads that have ended.
-func (s switches) since(earlier switches) (total float64) {
-	for thread, n := range s {
-		total += float64(n - earlier[thread])
-	}
-	return total
 }
 
 // residentBytes returns the resident memory (VmRSS) of a process.

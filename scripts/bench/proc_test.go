@@ -35,6 +35,20 @@ func TestThisProcess(t *testing.T) {
 	}
 }
 
+func TestSwitchesOfAllThreads(t *testing.T) {
+	threads, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		t.Skip("no /proc")
+	}
+	counts, err := readSwitches(&process{pid: os.Getpid()})
+	if len(counts) < len(threads) || counts.since(nil) == 0 || err != nil {
+		t.Errorf("%d threads: %v, %v", len(threads), counts, err)
+	}
+	if got := (tally{"old": 5, "new": 2}).since(tally{"old": 1, "ended": 100}); got != 6 {
+		t.Errorf("got a growth of %v", got)
+	}
+}
+
 func TestParseMachine(t *testing.T) {
 	const info = "processor\t: 0\nmodel\t\t: 1\nmodel name\t: Some CPU: 9000\n\nprocessor\t: 1\nmodel name\t: Another\n"
 	if got := parseCPU(info); got != "Some CPU: 9000" {

@@ -20,9 +20,18 @@ import (
 type protocol interface {
 	// send writes the request of a random client with one system call.
 	send() error
-	// receive reads one message, and reports whether that completes a reply. An unwanted reply is an error.
-	receive() (complete bool, err error)
+	// receive reads one message. An unwanted reply is an error.
+	receive() (outcome, error)
 }
+
+// outcome is what a message says about a request.
+type outcome int
+
+const (
+	incomplete outcome = iota // the reply is still to come
+	allowed
+	denied
+)
 
 // speak returns the protocol for a new connection.
 func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
@@ -35,8 +44,8 @@ func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
 // call sends one request and waits for its reply.
 func call(p protocol) error {
 	err := p.send()
-	for complete := false; err == nil && !complete; {
-		complete, err = p.receive()
+	for got := incomplete; err == nil && got == incomplete; {
+		got, err = p.receive()
 	}
 	return err
 }
@@ -61,7 +70,16 @@ func (c *respConn) send() error {
 	return err
 }
 
-func (c *respConn) receive() (bool, error) { return true, expectReply(c.in, c.Want) }
+func (c *respConn) receive() (outcome, error) {
+	if c.MayDeny {
+		const denial = "*10\r\n:0\r" // of RL.CHECK
+		if start, _ := c.in.Peek(len(denial)); string(start) == denial {
+			_, err := readReply(c.in)
+			return denied, err
+		}
+	}
+	return allowed, expectReply(c.in, c.Want)
+}
 
 // grpcConn sends Envoy's call ShouldRateLimit. It writes the frames of HTTP/2 itself, because the goroutines
 // and timers of grpc-go would not keep the schedule. The requests are too small to exhaust a window.
@@ -109,7 +127,7 @@ func (c *grpcConn) send() error {
 	return errors.Join(c.frames.WriteHeaders(headers), c.frames.WriteData(headers.StreamID, true, message), c.out.Flush())
 }
 
-func (c *grpcConn) receive() (complete bool, err error) {
+func (c *grpcConn) receive() (got outcome, err error) {
 	frame, err := c.frames.ReadFrame()
 	switch f := frame.(type) {
 	case *http2.SettingsFrame:
@@ -122,7 +140,8 @@ func (c *grpcConn) receive() (complete bool, err error) {
 		c.allowed++
 		err = expectAllowed(f.Data())
 	case *http2.HeadersFrame:
-		if complete = f.StreamEnded(); complete {
+		if f.StreamEnded() {
+			got = allowed
 			c.allowed--
 		}
 		if c.allowed < 0 {
@@ -131,7 +150,7 @@ func (c *grpcConn) receive() (complete bool, err error) {
 	case *http2.GoAwayFrame, *http2.RSTStreamFrame:
 		err = fmt.Errorf("the server sent %v", f.Header())
 	}
-	return complete, err
+	return got, err
 }
 
 // expectAllowed fails unless a limit has allowed the call. A server that lacks the rule allows it too, at less cost.

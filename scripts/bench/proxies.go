@@ -82,7 +82,7 @@ func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 func (b *bench) startProxyServers(ctx context.Context) (servers [2]*proxyServer, err error) {
 	var addrs [5]string
 	for i := range addrs {
-		if addrs[i], err = freeAddr(); err != nil {
+		if addrs[i], err = b.spareAddr(); err != nil {
 			return servers, err
 		}
 	}

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -22,6 +19,8 @@ const (
 	withEverybody = "gateway, rate, month and everybody"
 	grpcRedis     = "and Redis, gRPC"
 	grpcNodes     = "three nodes, gRPC"
+
+	prefetchSuffix = ", PREFETCH"
 )
 
 // The load stays far below these limits.
@@ -42,19 +41,29 @@ func limited(label string, s stack, policies ...string) row {
 	return r
 }
 
+// prefetched returns r with PREFETCH on its last policy.
+func (r row) prefetched() row {
+	r.label += prefetchSuffix
+	r.policies = slices.Clone(r.policies)
+	r.policies[len(r.policies)-1] += " PREFETCH"
+	return r
+}
+
 func rateRows() []row {
 	behindOne := stack{nodes: clusterNodes, gateways: 1}
 	proxied := incr(twemproxy)
 	proxied.label, proxied.stack = threeRedis, behindOne
+	everybody := limited(withEverybody, behindOne, ratePolicy, monthPolicy, everybodyPolicy)
 	return []row{
 		limited("one node", stack{nodes: 1}, ratePolicy),
 		proxied,
 		limited(oneLimit, behindOne, ratePolicy),
 		limited(withMonth, behindOne, ratePolicy, monthPolicy),
 		limited(withTeam, behindOne, ratePolicy, monthPolicy, teamPolicy),
-		limited(withEverybody, behindOne, ratePolicy, monthPolicy, everybodyPolicy),
+		everybody, everybody.prefetched(),
 		{software: ratelimit, label: grpcRedis, stack: stack{nodes: 1, gateways: 1, grpc: true}},
 		{software: rlserver, label: grpcNodes, stack: stack{nodes: clusterNodes, grpc: true}},
+		limited(idleLabel, stack{nodes: clusterNodes}, ratePolicy),
 	}
 }
 
@@ -62,7 +71,8 @@ func rateRows() []row {
 type cost struct {
 	gatewayCPU float64 // seconds
 	switches   float64
-	syscalls   float64 // per request; NaN if the machine cannot count them
+	syscalls   float64 // per request
+	received   float64 // bytes on the bus of the busiest node
 }
 
 // rateRun holds what the turns of a suite with fixed rates share.
@@ -74,49 +84,80 @@ type rateRun struct {
 }
 
 // newRateRun also returns the rows that can be measured.
-func (b *bench) newRateRun(ctx context.Context, rows []row) (*rateRun, []row) {
-	r := &rateRun{bench: b, canCount: true}
+func (b *bench) newRateRun(ctx context.Context, rows []row) (r *rateRun, kept []row, err error) {
+	r = &rateRun{bench: b, canCount: true}
 	if _, err := syscallsPerSecond(ctx, 0, &process{pid: os.Getpid()}); err != nil {
-		b.logf("system calls are not counted: %v", err)
+		b.logf("%v", err)
 		r.canCount = false
-		r.notes += "System calls were not counted, because `perf stat -e " + syscallEvent + "` fails on this machine.\n"
+		r.note("System calls are not counted, because `perf stat -e %s` fails on this machine.", syscallEvent)
 	}
-	var kept []row
 	for _, row := range rows {
 		if row.software == ratelimit && b.programs[ratelimit] == "" {
-			r.notes += fmt.Sprintf("The row of %s is left out, because no `--ratelimit` names its program.\n", ratelimit)
+			r.note("The row of %s is left out, because no `--ratelimit` names its program.", ratelimit)
 			continue
+		}
+		if row.software == baseline {
+			if err := r.tryPolicies(ctx, row); errors.Is(err, errReply) {
+				r.note("The row \"%s\" is left out, because that program refuses its policies.", row.name())
+				continue
+			} else if err != nil {
+				return nil, nil, err
+			}
 		}
 		kept = append(kept, row)
 	}
-	return r, kept
+	return r, kept, nil
 }
 
-// rates measures what a request costs if requests come one at a time.
+// tryPolicies sets the policies of a row on a single node.
+func (r *rateRun) tryPolicies(ctx context.Context, of row) error {
+	return r.deploy(ctx, &r.current, row{software: of.software, stack: stack{nodes: 1}, policies: of.policies})
+}
+
+// note adds a sentence to the results, and shows it at once.
+func (r *rateRun) note(format string, args ...any) {
+	r.logf(format, args...)
+	r.notes += fmt.Sprintf(format+"\n", args...)
+}
+
+// rates measures what a request costs if requests come one at a time, and what a node costs without any.
 func (b *bench) rates(ctx context.Context, rows []row) (string, error) {
-	r, rows := b.newRateRun(ctx, rows)
-	rates := b.perSecond
-	if rates == nil {
-		rates = []int{3000, 10_000}
+	r, rows, err := b.newRateRun(ctx, rows)
+	if err != nil {
+		return "", err
 	}
 	var targets []*target
+	var idle []row
 	for _, row := range rows {
-		for _, rate := range rates {
-			targets = append(targets, &target{row: row, load: load{pipeline: 1, rate: rate}})
+		if row.label == idleLabel {
+			idle = append(idle, row)
+		} else {
+			targets = append(targets, r.targets(row)...)
 		}
 	}
 	if err := b.alternate(ctx, targets, r.turn); err != nil {
 		return "", err
 	}
-	text := b.keysLine("possible") + r.notes
-	for _, rate := range rates {
-		text += costTable(rate, atRate(targets, rate))
-	}
-	return text + goalTable(rates, targets), nil
+	text, err := r.idleTable(ctx, idle)
+	return b.keysLine("possible") + r.notes + r.costTables(targets) + ratioTable(b.perSecond, targets) + text, err
 }
 
-func atRate(targets []*target, rate int) []*target {
-	return slices.DeleteFunc(slices.Clone(targets), func(t *target) bool { return t.load.rate != rate })
+// targets returns a target for each rate.
+func (r *rateRun) targets(of row) (targets []*target) {
+	for _, rate := range r.perSecond {
+		targets = append(targets, &target{row: of, load: load{pipeline: 1, rate: rate}})
+	}
+	return targets
+}
+
+func (r *rateRun) turnTime() time.Duration { return time.Duration(r.scaled(int(r.duration))) }
+
+// order returns the load of t for the current deployment.
+func (r *rateRun) order(t *target) order {
+	return order{
+		Addrs: r.current.addrs, Rate: t.load.rate, GRPC: t.stack.grpc,
+		Command: t.command, Want: t.want, Keys: rand.Perm(r.keys),
+	}
 }
 
 // turn sends the load of t twice. The first pass warms the servers up and then counts their system calls, so that
@@ -126,9 +167,8 @@ func (r *rateRun) turn(ctx context.Context, t *target) (sample, error) {
 	if err := r.deploy(ctx, d, t.row); err != nil {
 		return sample{}, err
 	}
-	o := order{Addrs: d.addrs, Rate: t.load.rate, GRPC: t.stack.grpc, Command: t.command, Want: t.want, Keys: rand.Perm(r.keys)}
-	duration := time.Duration(r.scaled(int(r.duration)))
-	syscalls := math.NaN()
+	o, duration := r.order(t), r.turnTime()
+	var syscalls float64
 	_, err := o.during(ctx, func() (err error) {
 		if err = wait(ctx, duration/4); err == nil && r.canCount {
 			syscalls, err = syscallsPerSecond(ctx, duration/2, d.all()...)
@@ -173,7 +213,7 @@ func (d *deployment) measure(ctx context.Context, o order, duration time.Duratio
 // effort is what the processes of a deployment have used since their start.
 type effort struct {
 	nodes, gateways float64 // CPU seconds
-	switches        switches
+	switches        tally
 }
 
 func (d *deployment) effort() (e effort, err error) {
@@ -182,68 +222,4 @@ func (d *deployment) effort() (e effort, err error) {
 	e.gateways, errs[1] = cpuSeconds(d.gateways...)
 	e.switches, errs[2] = readSwitches(d.all()...)
 	return e, errors.Join(errs[:]...)
-}
-
-// costTable returns the table for the targets of one rate.
-func costTable(rate int, targets []*target, more ...column) string {
-	gateway := medianOf("in gateway or proxy", func(s sample) float64 {
-		if s.cost.gatewayCPU == 0 {
-			return math.NaN()
-		}
-		return 1e6 * s.cost.gatewayCPU / s.requests
-	})
-	syscalls := column{"system calls", func(t *target) string {
-		return strings.Replace(digits3(median(t.each(func(s sample) float64 { return s.cost.syscalls }))), none, "not counted", 1)
-	}}
-	fallbacks := column{"fallbacks, %", func(t *target) string {
-		if total := t.total(); total.counted > 0 {
-			return digits3(100 * total.countedPerRequest())
-		}
-		return none
-	}}
-	columns := []column{
-		{"CPU µs per request", cpuCell},
-		gateway,
-		medianOf("context switches", func(s sample) float64 { return s.cost.switches / s.requests }),
-		syscalls,
-		medianOf("p50, ms", sample.p50),
-		medianOf("p99", sample.p99),
-	}
-	return tabulate(commas(int64(rate))+" requests/s", targets, slices.Concat(columns, more, []column{fallbacks})...)
-}
-
-// goalTable compares pairs of rows, with a column for each rate.
-func goalTable(rates []int, targets []*target) string {
-	header := []string{"×"}
-	for _, rate := range rates {
-		header = append(header, commas(int64(rate))+" requests/s")
-	}
-	var lines [][]string
-	for _, pair := range []struct {
-		title     string
-		value     func(sample) float64
-		label     string
-		peer      software // "" if the reference is a row of the same program
-		reference string
-	}{
-		{"CPU with one limit, over twemproxy", sample.cpuPerMillion, oneLimit, twemproxy, threeRedis},
-		{"CPU with gRPC, over envoyproxy/ratelimit", sample.cpuPerMillion, grpcNodes, ratelimit, grpcRedis},
-		{"p99 with gRPC, over envoyproxy/ratelimit", sample.p99, grpcNodes, ratelimit, grpcRedis},
-		{"p50 with a team's limit, over rate and month", sample.p50, withTeam, "", withMonth},
-	} {
-		for _, s := range []software{rlserver, baseline} {
-			line := []string{string(s) + " " + pair.title}
-			for _, rate := range rates {
-				all := atRate(targets, rate)
-				t, reference := lookup(all, s, pair.label), lookup(all, cmp.Or(pair.peer, s), pair.reference)
-				if t != nil && reference != nil {
-					line = append(line, ratioOf(pair.value, t, reference))
-				}
-			}
-			if len(line) > 1 {
-				lines = append(lines, line)
-			}
-		}
-	}
-	return "\n" + table(header, lines)
 }

@@ -57,7 +57,7 @@ func (b *bench) redisCluster(ctx context.Context, r row) (*target, error) {
 // startRedisNodes starts six nodes without slots, and introduces them to each other.
 func (b *bench) startRedisNodes(ctx context.Context) (nodes []*process, err error) {
 	for range 2 * clusterNodes {
-		bus, err := freeAddr()
+		bus, err := b.spareAddr()
 		if err != nil {
 			return nil, err
 		}

@@ -18,8 +18,11 @@ type row struct {
 	want     []string      // how each line of a reply that allows the request begins
 	counter  string        // an INFO field whose growth each sample records
 	extra    extraPolicies // in the suite conditions
-	stack    stack         // in the suites with fixed rates, like policies
-	policies []string      // the arguments of RL.POLICY.SET, separated by spaces
+
+	// Only in the suites rates and gateways:
+	stack       stack
+	policies    []string // the arguments of each RL.POLICY.SET, separated by spaces
+	sharedLimit int      // per second, if the only policy has one bucket for everybody
 }
 
 func (r row) name() string { return string(r.software) + " " + r.label }

@@ -35,6 +35,7 @@ type bench struct {
 	keys     int                 // number of keys in the current suite
 	versions map[software]string // of the other programs, once they are found
 	running  []*process
+	spares   int // ports that spareAddr has tried
 	progress io.Writer
 }
 
@@ -138,13 +139,13 @@ const anyAddr = "ADDR"
 // start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override
 // these settings, and a free address replaces anyAddr among them. The server runs until stop or stopAll is called.
 func (b *bench) start(ctx context.Context, s software, flags ...string) (*process, error) {
-	adminAddr, err := freeAddr()
+	adminAddr, err := b.spareAddr()
 	if err != nil {
 		return nil, err
 	}
 	if i := slices.Index(flags, anyAddr); i >= 0 {
 		flags = slices.Clone(flags)
-		if flags[i], err = freeAddr(); err != nil {
+		if flags[i], err = b.spareAddr(); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 // rawSockets makes its system calls without the Go runtime, whose timers can be a millisecond late, and whose
 // other threads would compete for the cores. The sockets stay open until the process ends.
 type rawSockets struct {
+	denied    int // replies since the load began
 	began     time.Time
 	fds       [connections]rawFD
 	replies   [connections]*bufio.Reader
@@ -24,7 +25,7 @@ type rawSockets struct {
 	polled    []unix.PollFd
 }
 
-func openSockets(ctx context.Context, o order) (sockets, error) {
+func openSockets(ctx context.Context, o order) (*rawSockets, error) {
 	s := new(rawSockets)
 	for i := range connections {
 		var err error
@@ -65,11 +66,14 @@ func (s *rawSockets) receive(conns []int, until time.Duration, answered func(int
 	}
 	for i, conn := range conns {
 		for more := s.polled[i+1].Revents != 0; more; more = s.replies[conn].Buffered() > 0 {
-			complete, err := s.protocols[conn].receive()
+			got, err := s.protocols[conn].receive()
 			if err != nil {
 				return false, err
 			}
-			if complete {
+			if got == denied {
+				s.denied++
+			}
+			if got != incomplete {
 				answered(conn)
 			}
 		}

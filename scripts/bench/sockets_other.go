@@ -8,7 +8,12 @@ import (
 	"time"
 )
 
-func openSockets(context.Context, order) (sockets, error) { return nil, errors.ErrUnsupported }
+type rawSockets struct {
+	sockets
+	denied int
+}
+
+func openSockets(context.Context, order) (*rawSockets, error) { return nil, errors.ErrUnsupported }
 
 func cpuTime(int) (time.Duration, error) { return 0, errors.ErrUnsupported }
 

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // stack describes the processes of a row with a fixed rate.
@@ -13,6 +14,7 @@ type stack struct {
 	nodes    int  // of rlserver, or the servers of Redis behind a proxy
 	gateways int  // or 1 for the proxy; they get the load if there are any
 	grpc     bool // the load is Envoy's calls
+	crowded  bool // the processes may need more than all cores, so they get longer timeouts and a low priority
 }
 
 // deployment is a running stack.
@@ -63,6 +65,11 @@ func (b *bench) startOurs(ctx context.Context, d *deployment) (err error) {
 	if d.nodes, d.gateways, err = b.startWithGateways(ctx, d.software, d.stack, flags...); err != nil {
 		return err
 	}
+	if d.stack.crowded {
+		if err := yieldToGenerator(d.all()); err != nil {
+			return err
+		}
+	}
 	if !d.stack.grpc {
 		for _, p := range d.gateways {
 			d.addrs = append(d.addrs, p.addr)
@@ -70,10 +77,22 @@ func (b *bench) startOurs(ctx context.Context, d *deployment) (err error) {
 		return nil
 	}
 	for _, p := range d.nodes {
-		d.addrs = append(d.addrs, p.flags[slices.Index(p.flags, "--grpc-addr")+1])
+		d.addrs = append(d.addrs, p.flag("--grpc-addr"))
 		// A node knows a domain once it has confirmed it.
 		if err := b.applyDomains(ctx, d.software, p, ruleDomain); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// yieldToGenerator lowers the priority of all threads. Otherwise the generator would get only the CPU time of one among
+// many processes, and could not keep its schedule.
+func yieldToGenerator(all []*process) error {
+	const lowest = 19
+	for _, p := range all {
+		if err := syscall.Setpriority(syscall.PRIO_PGRP, p.pid, lowest); err != nil { // each server has its own group
+			return fmt.Errorf("lowering the priority of %s: %w", p.name, err)
 		}
 	}
 	return nil
@@ -88,6 +107,9 @@ func (b *bench) startWithGateways(
 		return nil, nil, err
 	}
 	shared := []string{"--gateway-secret-file", secret}
+	if size.crowded {
+		shared = append(shared, "--raft-multiplier", "4")
+	}
 	nodes, join, err := b.startCluster(ctx, s, size.nodes, slices.Concat(shared, nodeFlags)...)
 	if err != nil {
 		return nil, nil, err

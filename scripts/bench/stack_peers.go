@@ -55,7 +55,7 @@ func (b *bench) startProxied(ctx context.Context, d *deployment) error {
 		}
 		d.nodes = append(d.nodes, p)
 	}
-	addr, err := freeAddr()
+	addr, err := b.spareAddr()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The rows with one bucket get sharedRate requests per second, which is half or twice their limit.
+const (
+	sharedRate   = 5000
+	underLabel   = "at half the limit"
+	overLabel    = "at twice the limit"
+	sharedWindow = time.Second
+)
+
+func gatewayRows() []row {
+	large := stack{nodes: 8, gateways: 50, crowded: true}
+	shared := func(label string, limit int) row {
+		r := limited(label, large, fmt.Sprintf("everybody LIMIT %d WINDOW %s PER -", limit, sharedWindow))
+		r.sharedLimit = limit
+		return r
+	}
+	everybody := limited(withEverybody, large, ratePolicy, monthPolicy, everybodyPolicy)
+	under, over := shared(underLabel, 2*sharedRate), shared(overLabel, sharedRate/2)
+	return []row{
+		limited(oneLimit, large, ratePolicy),
+		everybody, everybody.prefetched(),
+		under, under.prefetched(),
+		over, over.prefetched(),
+	}
+}
+
+// gateways is like rates for a large cluster. It also measures how a single bucket for everybody is shared.
+func (b *bench) gateways(ctx context.Context, rows []row) (string, error) {
+	if _, err := exec.LookPath("ss"); err != nil {
+		return "", fmt.Errorf("%w\nInstall the package iproute2", err)
+	}
+	r, rows, err := b.newRateRun(ctx, rows)
+	if err != nil {
+		return "", err
+	}
+	// The rows of one program follow each other, because so many processes take long to start.
+	slices.SortStableFunc(rows, func(a, b row) int { return strings.Compare(string(b.software), string(a.software)) })
+	var all, costs, shares []*target
+	for _, row := range rows {
+		if row.sharedLimit == 0 {
+			atRates := r.targets(row)
+			costs, all = append(costs, atRates...), append(all, atRates...)
+			continue
+		}
+		t := &target{row: row, load: load{pipeline: 1, rate: sharedRate}}
+		shares, all = append(shares, t), append(all, t)
+	}
+	err = b.alternate(ctx, all, func(ctx context.Context, t *target) (sample, error) {
+		if t.sharedLimit > 0 {
+			return r.sharedTurn(ctx, t)
+		}
+		return r.turn(ctx, t)
+	})
+	return b.keysLine("possible") + r.notes + r.costTables(costs) + sharedTable(shares), err
+}
+
+// sharedTurn sends the load of t to a full bucket, and counts the bytes that its owner gets.
+func (r *rateRun) sharedTurn(ctx context.Context, t *target) (sample, error) {
+	d := &r.current
+	if err := r.deploy(ctx, d, t.row); err != nil {
+		return sample{}, err
+	}
+	if err := wait(ctx, sharedWindow); err != nil { // the bucket refills
+		return sample{}, err
+	}
+	before, err := readReceived(ctx, d.nodes)
+	if err != nil {
+		return sample{}, err
+	}
+	o := r.order(t)
+	o.MayDeny = t.sharedLimit < sharedRate
+	s, err := d.measure(ctx, o, r.turnTime()*5/2)
+	if err != nil {
+		return s, err
+	}
+	after, err := readReceived(ctx, d.nodes)
+	for i := range after {
+		s.cost.received = max(s.cost.received, after[i].since(before[i]))
+	}
+	return s, err
+}
+
+// readReceived returns, for each node, the bytes that each connection to its bus has brought. Packets or
+// system calls would not tell the number of requests, because a busy gateway sends several at once.
+func readReceived(ctx context.Context, nodes []*process) (all []tally, err error) {
+	for _, p := range nodes {
+		text, err := output(ctx, "", "ss", "-tinHO", "state", "established", "src", p.flag("--bus-addr"))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, parseReceived(text))
+	}
+	return all, nil
+}
+
+// parseReceived reads the output of ss, whose fourth field is the address of the other side.
+func parseReceived(text string) tally {
+	counts := tally{}
+	for _, match := range regexp.MustCompile(`(?m)^(?:\S+ +){3}(\S+).* bytes_received:(\d+)`).FindAllStringSubmatch(text, -1) {
+		counts[match[1]], _ = strconv.ParseInt(match[2], 10, 64) // it has only digits
+	}
+	return counts
+}
+
+// passed returns the allowed requests as a percentage of all that a full bucket with this limit may allow.
+func (s sample) passed(limit int) float64 {
+	available := float64(limit) * (1 + s.seconds/sharedWindow.Seconds())
+	return 100 * (s.requests - float64(s.latency.Denied)) / available
+}
+
+func sharedTable(targets []*target) string {
+	received := func(s sample) float64 { return s.cost.received / s.requests }
+	share := column{"× without PREFETCH", func(t *target) string {
+		return ratioOf(received, t, lookup(targets, t.software, strings.TrimSuffix(t.label, prefetchSuffix)))
+	}}
+	passed := column{"allowed, % of the limit", func(t *target) string {
+		if t.sharedLimit > sharedRate {
+			return none
+		}
+		return spread(t.each(func(s sample) float64 { return s.passed(t.sharedLimit) }))
+	}}
+	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets,
+		medianOf("bytes to the owner per request", received), share, passed,
+		column{cpuPerRequest, cpuCell}, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), fallbackColumn())
+}

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// cpuPerRequest is a title for cpuCell, because seconds per million are microseconds per request.
+const cpuPerRequest = "CPU µs per request"
+
+func atRate(targets []*target, rate int) []*target {
+	return slices.DeleteFunc(slices.Clone(targets), func(t *target) bool { return t.load.rate != rate })
+}
+
+// costTables returns a table for each rate.
+func (r *rateRun) costTables(targets []*target) (text string) {
+	gateway := medianOf("in gateway or proxy", func(s sample) float64 {
+		if s.cost.gatewayCPU == 0 {
+			return math.NaN()
+		}
+		return 1e6 * s.cost.gatewayCPU / s.requests
+	})
+	switches := medianOf("context switches", func(s sample) float64 { return s.cost.switches / s.requests })
+	syscalls := medianOf("system calls", func(s sample) float64 { return s.cost.syscalls })
+	if !r.canCount {
+		syscalls.cell = func(*target) string { return "not counted" }
+	}
+	for _, rate := range r.perSecond {
+		text += tabulate(commas(int64(rate))+" requests/s", atRate(targets, rate), column{cpuPerRequest, cpuCell},
+			gateway, switches, syscalls, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), fallbackColumn())
+	}
+	return text
+}
+
+// fallbackColumn appears only if there were fallbacks, which cost less than a forwarded request.
+func fallbackColumn() column {
+	return column{"fallbacks, %", func(t *target) string {
+		if total := t.total(); total.counted > 0 {
+			return digits3(100 * total.countedPerRequest())
+		}
+		return none
+	}}
+}
+
+// ratioTable compares pairs of rows, with a column for each rate.
+func ratioTable(rates []int, targets []*target) string {
+	header := []string{"×"}
+	for _, rate := range rates {
+		header = append(header, commas(int64(rate))+" requests/s")
+	}
+	var lines [][]string
+	for _, pair := range []struct {
+		title     string
+		value     func(sample) float64
+		label     string
+		peer      software // "" if the reference is a row of the same program
+		reference string
+	}{
+		{"CPU with one limit, over twemproxy", sample.cpuPerMillion, oneLimit, twemproxy, threeRedis},
+		{"CPU with gRPC, over envoyproxy/ratelimit", sample.cpuPerMillion, grpcNodes, ratelimit, grpcRedis},
+		{"p99 with gRPC, over envoyproxy/ratelimit", sample.p99, grpcNodes, ratelimit, grpcRedis},
+		{"p50 with a team's limit, over rate and month", sample.p50, withTeam, "", withMonth},
+	} {
+		for _, s := range []software{rlserver, baseline} {
+			line := []string{string(s) + ": " + pair.title}
+			for _, rate := range rates {
+				all := atRate(targets, rate)
+				t, reference := lookup(all, s, pair.label), lookup(all, cmp.Or(pair.peer, s), pair.reference)
+				if t != nil && reference != nil {
+					line = append(line, ratioOf(pair.value, t, reference))
+				}
+			}
+			if len(line) > 1 {
+				lines = append(lines, line)
+			}
+		}
+	}
+	return "\n" + table(header, lines)
+}
