@@ -20,7 +20,7 @@ type loops struct {
 	next    atomic.Uint32 // round-robin counter for assigning connections to loops
 	running sync.WaitGroup
 	users   atomic.Int64 // the Server, and each polledSocket; see release
-	started time.Time    // the origin of loop.alarmAt
+	started time.Time    // the origin of the times in pacing
 
 	mu          sync.Mutex
 	idleRunners []chan *loop // one channel per goroutine that is waiting to run a loop
@@ -48,8 +48,7 @@ type loop struct {
 	// the previous goroutine that it no longer runs the loop.
 	serveSeq atomic.Uint64
 
-	alarmAt     atomic.Int64 // when the poller's alarm rings, in nanoseconds since loops.started
-	shouldYield bool         // the loop calls reschedule before its next poll
+	pacing
 }
 
 // pollee is what a poller reports: a conn, a polledSocket or a loopTask.
@@ -63,11 +62,11 @@ type poller interface {
 	// add takes ownership of the socket of nc, and closes nc. wait returns p for its events.
 	add(nc net.Conn, p pollee) (descriptor, error)
 	// wait blocks until it can return at least one connection that may be ready. After stop it
-	// returns no connections.
-	wait() []pollee
+	// returns no connections. rest says that it will probably block for long.
+	wait(rest bool) []pollee
 	// reportIfAwake makes the next wait return p, unless a wait is blocked now.
 	reportIfAwake(p pollee) bool
-	// setAlarm makes awaitAlarm return true after d, in place of the previous setting.
+	// setAlarm makes awaitAlarm return true after d, or never for 0. It replaces the previous setting.
 	setAlarm(d time.Duration)
 	awaitAlarm() bool // returns false after stop
 	stop()
@@ -149,27 +148,16 @@ func (ls *loops) awaitLoop(next chan *loop) *loop {
 func (ls *loops) pick() *loop { return ls.all[int(ls.next.Add(1))%len(ls.all)] }
 
 // run serves connections until the loop is handed to another goroutine or stopped.
-//
-// run calls reschedule before its first poll. The command that caused the hand-off may have woken
-// goroutines on this processor, and during the poll only another thread could run them.
-//
-// run also calls reschedule every few milliseconds. If a goroutine is not rescheduled for 10 ms, the
-// Go runtime takes its processor away at the next system call. The runtime then wastes CPU time by
-// checking again thousands of times per second.
 func (l *loop) run() {
-	l.shouldYield = true
+	l.shouldYield = true // see wait
 	for seq := l.serveSeq.Load(); ; seq += 2 {
 		if len(l.ready) == 0 {
-			if l.shouldYield {
-				l.shouldYield = false
-				reschedule()
-			}
-			if l.ready = l.poller.wait(); len(l.ready) == 0 {
+			if l.ready = l.wait(); len(l.ready) == 0 {
 				return
 			}
 		}
 		p, in, claimed := l.next()
-		l.postponeAlarm()
+		l.beginServing()
 		l.serveSeq.Store(seq + 1)
 		if claimed {
 			p.(*conn).serveInput(l, seq+1, in)
@@ -190,31 +178,3 @@ func (l *loop) handOff(seq uint64) {
 		l.loops.startRunner(l)
 	}
 }
-
-// slowAfter is the time for which one connection may always occupy its loop. A command that is slow, or
-// waits for a lock or the disk, delays the loop's other connections for at most twice as long.
-const slowAfter = 2 * time.Millisecond
-
-// postponeAlarm precedes the serving of each connection. It keeps the alarm between one and two slowAfter
-// ahead, so the alarm rings only if a connection is slow, or once when the loop becomes idle. A ticker would
-// wake a second thread hundreds of times per second.
-func (l *loop) postponeAlarm() {
-	if now := l.elapsed(); l.alarmAt.Load()-now < int64(slowAfter) {
-		l.alarmAt.Store(now + 2*int64(slowAfter))
-		l.poller.setAlarm(2 * slowAfter)
-		l.shouldYield = true
-	}
-}
-
-// watchSlow moves the loop to another goroutine if a connection occupies it when the alarm rings.
-func (l *loop) watchSlow() {
-	for l.poller.awaitAlarm() {
-		// The loop may have begun with another connection since the alarm rang.
-		if seq := l.serveSeq.Load(); seq%2 == 1 && l.elapsed() >= l.alarmAt.Load() {
-			l.handOff(seq)
-		}
-	}
-}
-
-//nolint:forbidigo // real time is used only for scheduling and affects no decision
-func (l *loop) elapsed() int64 { return int64(time.Since(l.loops.started)) }

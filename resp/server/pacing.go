@@ -1,0 +1,76 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// pacing is the state with which an event loop notices a slow command, and wakes few threads. Its times are
+// nanoseconds since loops.started.
+type pacing struct {
+	alarmAt     atomic.Int64 // when the poller's alarm rings, or 0 if it is off
+	servedAt    int64        // when the loop last began to serve a connection
+	steadySince int64        // the end of the last longPause
+	shouldYield bool         // the loop calls reschedule before its next poll
+}
+
+const (
+	// slowAfter is the time for which one connection may always occupy its loop. A command that is slow, or
+	// waits for a lock or the disk, delays the loop's other connections for at most twice as long.
+	slowAfter = 2 * time.Millisecond
+
+	// A loop's work is steady once it has had no longPause for steadyAfter.
+	longPause   = 15 * time.Millisecond
+	steadyAfter = 100 * time.Millisecond
+)
+
+// beginServing precedes the serving of each connection. It keeps the alarm between one and two slowAfter
+// ahead, so the alarm rings only if a connection is slow, or once when the loop becomes idle. A ticker would
+// wake a second thread hundreds of times per second.
+func (l *loop) beginServing() {
+	now := l.elapsed()
+	if now-l.servedAt > int64(longPause) {
+		l.steadySince = now
+	}
+	l.servedAt = now
+	if l.alarmAt.Load()-now < int64(slowAfter) {
+		l.alarmAt.Store(now + 2*int64(slowAfter))
+		l.poller.setAlarm(2 * slowAfter)
+		l.shouldYield = true
+	}
+}
+
+// wait returns the next ready connections, or none if the loop has been stopped.
+//
+// It calls reschedule before a goroutine's first poll. The command that caused the hand-off may have woken
+// goroutines on this processor, and during the poll only another thread could run them. It also does so every
+// few milliseconds, because the Go runtime takes the processor from a goroutine that was not rescheduled for
+// 10 ms, and then checks again some 60 times in quick succession.
+//
+// A poll that lasts that long has the same effect. So unless its work is steady, the loop rests: it gives the
+// processor back first. That costs more than keeping it for a short wait.
+func (l *loop) wait() []pollee {
+	if l.shouldYield {
+		l.shouldYield = false
+		reschedule()
+	}
+	rest := l.servedAt-l.steadySince < int64(steadyAfter)
+	if rest {
+		l.alarmAt.Store(0)
+		l.poller.setAlarm(0)
+	}
+	return l.poller.wait(rest)
+}
+
+// watchSlow moves the loop to another goroutine if a connection occupies it when the alarm rings.
+func (l *loop) watchSlow() {
+	for l.poller.awaitAlarm() {
+		// The loop may have begun with another connection since the alarm rang.
+		if seq := l.serveSeq.Load(); seq%2 == 1 && l.elapsed() >= l.alarmAt.Load() {
+			l.handOff(seq)
+		}
+	}
+}
+
+//nolint:forbidigo // real time is used only for scheduling and affects no decision
+func (l *loop) elapsed() int64 { return int64(time.Since(l.loops.started)) }
