@@ -16,6 +16,11 @@ const (
 	// The collector's CPU time is proportional to the allocations divided by GOGC. So GOGC rises by one for
 	// each bytesPerPercent that are allocated between two sweeps.
 	bytesPerPercent = 24 << 10
+
+	// Even a nearly empty node has a heap whose collection takes 10 ms and delays requests. So a heap may grow
+	// to smallHeap bytes, as far as that keeps collections sweepsApart, which is ten seconds.
+	smallHeap   = 80 << 20
+	sweepsApart = 100
 )
 
 // collectorHook returns the node's Memory hook, which leaves the environment's settings in force.
@@ -62,12 +67,14 @@ func (c *collector) tune(used, limit int64) {
 // gcPercent returns GOGC for a heap with live bytes, if rate bytes are allocated between two sweeps and
 // buckets use used of limit bytes. It is a multiple of minGCPercent, because each change pauses the process.
 func gcPercent(live, rate float64, used, limit int64) int {
-	live = max(live, 1) // 0 before the first collection
-	wanted := rate / bytesPerPercent
+	if live == 0 { // before the first collection
+		return maxGCPercent
+	}
+	wanted := max(min(rate/bytesPerPercent, maxGCPercent), 100*min(rate*sweepsApart, smallHeap-live)/live)
 	room := 100 * (heapFor(limit) - live) / live
 	// Other data is full of pointers, so it gets as much room for garbage as by default.
 	other := 100 * (live - heapFor(used)) / live
-	percent := min(max(min(wanted, room), other, minGCPercent), maxGCPercent)
+	percent := max(min(wanted, room), other, minGCPercent)
 	return int(percent) / minGCPercent * minGCPercent
 }
 
