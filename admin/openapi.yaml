@@ -990,6 +990,7 @@ components:
         prefix4: {type: integer, minimum: 1, maximum: 32}
         prefix6: {type: integer, minimum: 1, maximum: 128}
         bucket: {type: string, minLength: 1, maxLength: 128}
+        prefetch: {type: boolean}
         version: {type: integer, format: int64}
         warnings: {type: array, items: {type: string}, readOnly: true}
     Record:

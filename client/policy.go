@@ -44,6 +44,10 @@ type Policy struct {
 	// share their used units, so that a change of plan does not start the window again.
 	Bucket string
 
+	// Prefetch lets the servers charge units of a busy token bucket in advance, so that few requests go to its
+	// owner. The option Prefetch does the same in this client, for Allow.
+	Prefetch bool
+
 	// Prefix4 and Prefix6 group the Per values that are IP addresses into networks of that many bits.
 	Prefix4 int64
 	Prefix6 int64
@@ -256,6 +260,9 @@ func (p *Policy) arguments() ([]string, error) {
 	if p.Force {
 		words = append(words, "FORCE")
 	}
+	if p.Prefetch {
+		words = append(words, "PREFETCH")
+	}
 	return p.appendConditions(words)
 }
 
@@ -328,7 +335,7 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 		Per: text("per"), Bucket: text("bucket"), Scope: text("scope"), Priority: integer("priority"),
 		OnLoss: text("onloss"), Force: text("force") == "1", Mode: text("mode"),
 		Cost: text("cost"), Anchor: text("anchor"), Zone: text("zone"),
-		Attrs: fields.attrs(), Version: integer("version"),
+		Attrs: fields.attrs(), Prefetch: text("prefetch") == "1", Version: integer("version"),
 	}
 	for _, f := range p.listFields() {
 		name := strings.ToLower(f.name)

@@ -17,7 +17,7 @@ func policyGetCommand() Command {
 		Reply: "map, or null if the policy does not exist",
 		Help: []string{
 			"The map has name, each non-default option of RL.POLICY.SET in lower case, and the integer version.",
-			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force and exempt are 1. expires is a time in UTC.",
+			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force, exempt and prefetch are 1. expires is a time in UTC.",
 			"client, tier and endpoint are arrays if they have several values.",
 			"BRIEF: may show only the first ranges of a long blocklist or allow list.",
 		},

@@ -75,6 +75,7 @@ func (p *Policy) bucketWord() string {
 		{"ANCHOR", p.Anchor != ""},
 		{"ZONE", p.Zone != ""},
 		{"BUCKET", p.Bucket != ""},
+		{"PREFETCH", p.Prefetch},
 	} {
 		if option.given {
 			return option.word

@@ -98,6 +98,8 @@ type Policy struct {
 	// Bucket replaces Name in the keys of the policy's buckets. Policies with the same BucketName share
 	// their used units.
 	Bucket string
+	// Prefetch lets a node or gateway charge units of a busy bucket in advance, if another node owns it.
+	Prefetch bool
 
 	Scope    string // group in which at most one policy decides; empty means DefaultScope, except with Exempt
 	Priority int64  // the matching policy with the highest priority wins in its scope
@@ -124,7 +126,7 @@ func (p *Policy) Equal(o *Policy) bool {
 		slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
 		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
-		p.Scope == o.Scope && p.Priority == o.Priority &&
+		p.Scope == o.Scope && p.Priority == o.Priority && p.Prefetch == o.Prefetch &&
 		p.OnError == o.OnError && p.OnLoss == o.OnLoss && p.Force == o.Force && p.Mode == o.Mode
 }
 
@@ -135,6 +137,7 @@ func (p *Policy) sameRequests(o *Policy) bool {
 	other.Limit, other.Window, other.Burst, other.Algorithm = p.Limit, p.Window, p.Burst, p.Algorithm
 	other.Months, other.Anchor, other.Zone = p.Months, p.Anchor, p.Zone
 	other.OnError, other.OnLoss, other.Force, other.Penalty = p.OnError, p.OnLoss, p.Force, p.Penalty
+	other.Prefetch = p.Prefetch
 	return p.Equal(&other)
 }
 

@@ -98,6 +98,10 @@ func (r *Rule) checkSharing(other *Rule) error {
 		return invalidf("MODE", "must not be shadow for %s or %s, because they share the bucket %s",
 			quote(r.Name), quote(other.Name), quote(r.BucketName()))
 	}
+	if r.Prefetch || other.Prefetch {
+		return invalidf("PREFETCH", "cannot be used by %s or %s, because they share the bucket %s",
+			quote(r.Name), quote(other.Name), quote(r.BucketName()))
+	}
 	differing := func(word string, own, others any) error {
 		if own == others {
 			return nil

@@ -56,6 +56,8 @@ func Words() []Word {
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
 		textWord("BUCKET", "policies with the same BUCKET share their used units; the default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
+		flagWord("PREFETCH", "for token-bucket with a WINDOW of at most 1m: nodes and gateways charge units of a busy bucket in advance, "+
+			"so that few requests go to its owner", func(p *Policy) *bool { return &p.Prefetch }),
 	}
 }
 

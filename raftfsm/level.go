@@ -31,12 +31,13 @@ const (
 	// GapLevel is the first feature level that supports failure zones and the history of changes, and at which
 	// takeovers open Gaps.
 	GapLevel = 7
-	// keysLevel is the first feature level that supports domains with the word descriptor_keys.
-	keysLevel = 8
+	// prefetchLevel is the first feature level that supports policies with PREFETCH, and domains with the word
+	// descriptor_keys.
+	prefetchLevel = 8
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
-	BuildLevel = keysLevel
+	BuildLevel = prefetchLevel
 )
 
 // The names of features in error messages.
@@ -119,6 +120,9 @@ func Requires(c Command) (level uint64, feature string) {
 // that needs it. It returns 0 if every release can read r. To give a new option a level, add a case
 // here; higher levels come first.
 func policyRequires(r *policy.Rule) (level uint64, word string) {
+	if r.Prefetch {
+		return prefetchLevel, "PREFETCH"
+	}
 	if r.Ranges().Len() > policy.MaxCombinations {
 		return GapLevel, fmt.Sprintf("a list of more than %d ranges", policy.MaxCombinations)
 	}
@@ -145,7 +149,7 @@ func domainsRequire(domains []*envoyconfig.Domain) (level uint64, feature string
 	for _, d := range domains {
 		switch {
 		case d.NamesKeys:
-			return keysLevel, fmt.Sprintf("descriptor_keys (Envoy domain %q)", d.Name)
+			return prefetchLevel, fmt.Sprintf("descriptor_keys (Envoy domain %q)", d.Name)
 		case d.NamesPolicies && level < CallerLevel:
 			level, feature = CallerLevel, fmt.Sprintf("policies (Envoy domain %q)", d.Name)
 		}

@@ -71,6 +71,9 @@ func Limit(r *policy.Rule) string {
 	if r.Penalty != 0 {
 		fmt.Fprintf(&b, ", penalty %s", limit.FormatWindow(r.Penalty))
 	}
+	if r.Prefetch {
+		b.WriteString(", prefetched")
+	}
 	return b.String()
 }
 
