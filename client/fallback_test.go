@@ -148,10 +148,12 @@ func TestFillUsesFreshUnits(t *testing.T) {
 	}
 	defer c.Close()
 	now := c.now()
-	filled := &prefetched{units: 5, filled: now}
+	filled := &prefetched{}
+	filled.stock.Begin(now)
+	filled.stock.Add(now, 5, now)
 	d, err := c.fill(t.Context(), filled, &decisionKey{subject: "a", limit: PerSecond(100)}, now)
-	if err != nil || d.Source != Prefetched || filled.units != 4 {
-		t.Errorf("%+v, %v, %d units left", d, err, filled.units)
+	if err != nil || d.Source != Prefetched || filled.stock.Units() != 4 {
+		t.Errorf("%+v, %v, %d units left", d, err, filled.stock.Units())
 	}
 }
 

@@ -4,23 +4,18 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/request/stock"
 )
 
-const (
-	// prefetchTTL is how long prefetched units stay usable before they are refunded.
-	prefetchTTL = 250 * time.Millisecond
-
-	// maxPrefetchKeys is the maximum number of keys with prefetched units.
-	maxPrefetchKeys = 1 << 12
-)
+// maxPrefetchKeys is the maximum number of keys with prefetched units.
+const maxPrefetchKeys = 1 << 12
 
 // prefetched holds the prefetched units of one key. The server has already charged them, so all
 // clients together never exceed the limit.
 type prefetched struct {
 	mu       sync.Mutex
-	units    int64
-	used     int64         // units consumed since the last prefetch
-	filled   time.Duration // Client.now when the last prefetch was sent
+	stock    stock.Stock   // its times are those of Client.now
 	decision Decision      // the server's reply to the last prefetch
 	filling  chan struct{} // closed when the prefetch in flight ends; nil if there is none
 }
@@ -41,27 +36,15 @@ func (s *prefetched) take(now time.Duration) (Decision, bool) {
 
 // takeLocked is like take, but the caller must hold s.mu.
 func (s *prefetched) takeLocked(now time.Duration) (Decision, bool) {
-	if s.units == 0 || now-s.filled >= prefetchTTL {
+	if !s.stock.Take(1, now) {
 		return Decision{}, false
 	}
-	s.units--
-	s.used++
+	s.stock.Use(1)
 	d := s.decision
 	d.Granted, d.Source = 1, Prefetched
-	d.Remaining += s.units
-	d.Reset = max(d.Reset-(now-s.filled), 0)
+	d.Remaining += s.stock.Units()
+	d.Reset = max(d.Reset-(now-s.stock.Since()), 0)
 	return d, true
-}
-
-// batchSize returns how many extra units to prefetch: 80% of the expected use within prefetchTTL,
-// so that few are refunded. The maximum is a tenth of the capacity, which leaves units for other
-// clients.
-func (s *prefetched) batchSize(capacity int64, now time.Duration) int64 {
-	elapsed := max(now-s.filled, time.Millisecond)
-	if s.used == 0 || elapsed > 4*prefetchTTL {
-		return 0
-	}
-	return min(int64(float64(s.used)*float64(prefetchTTL)/float64(elapsed)*0.8), capacity/10)
 }
 
 // prefetchedFor returns the prefetch state of q, and creates it if needed.
@@ -103,9 +86,8 @@ func (c *Client) fill(ctx context.Context, s *prefetched, q *decisionKey, now ti
 	filling := make(chan struct{})
 	s.filling = filling
 	// Units left from the previous prefetch have expired, so remove and refund them.
-	key, left := q.subject, s.units
-	s.units = 0
-	extra := s.batchSize(q.limit.capacity(), now)
+	key, left := q.subject, s.stock.Drain(s.stock.Since())
+	extra := s.stock.Batch(q.limit.capacity(), now)
 	s.mu.Unlock()
 	if left > 0 {
 		c.tasks.Go(func() { c.refundUnused(key, left) })
@@ -115,16 +97,19 @@ func (c *Client) fill(ctx context.Context, s *prefetched, q *decisionKey, now ti
 
 	s.mu.Lock()
 	if err == nil && d.Allowed {
-		s.units, s.used, s.filled, s.decision = d.Granted-1, 1, now, d
-		d.Remaining += s.units
+		s.stock.Begin(now)
+		s.stock.Add(now, d.Granted-1, now)
+		s.stock.Use(1)
+		s.decision = d
+		d.Remaining += s.stock.Units()
 		d.Granted = 1
 	}
 	s.filling = nil
-	taken := s.units
+	taken := s.stock.Units()
 	s.mu.Unlock()
 	close(filling)
 	if taken > 0 {
-		time.AfterFunc(prefetchTTL, func() {
+		time.AfterFunc(stock.Lifetime, func() {
 			c.tasks.Go(func() { c.refundUnused(key, s.drain(now)) })
 		})
 	}
@@ -132,16 +117,10 @@ func (c *Client) fill(ctx context.Context, s *prefetched, q *decisionKey, now ti
 }
 
 // drain removes the unused units of the prefetch sent at the time filled, and returns their number.
-// It returns 0 if a newer prefetch has replaced them.
 func (s *prefetched) drain(filled time.Duration) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.filled != filled {
-		return 0
-	}
-	left := s.units
-	s.units = 0
-	return left
+	return s.stock.Drain(filled)
 }
 
 func (c *Client) refundUnused(key string, units int64) {
@@ -161,8 +140,7 @@ func (c *Client) refundAllUnused() {
 		if e := c.prefetched.cells[i].Load(); e != nil {
 			s := e.value
 			s.mu.Lock()
-			left := s.units
-			s.units = 0
+			left := s.stock.Drain(s.stock.Since())
 			s.mu.Unlock()
 			if left > 0 {
 				refunds.Go(func() { c.refundUnused(e.key.subject, left) })
