@@ -21,6 +21,8 @@ type check struct {
 	shadowRules   []*policy.Rule
 	shadowBuckets []policy.Ask
 
+	stocked []stockedBucket // left out of the slices above until finishCheck; see check_stock.go
+
 	exemptions []*policy.Rule // those that match; the reply names the first if no policy applies
 
 	client requester // its name is the request's until Check returns; a copy of the check has its own
@@ -33,6 +35,7 @@ type checkOptions struct {
 	req          limit.Request
 	newestPolicy uint64 // the newest policy version that this node knows
 	charges      bool   // the request changes a bucket if it is allowed
+	usesStocks   bool   // a policy has PREFETCH, and the request may use its stock
 
 	keyed    bool // the only bucket is a key of Allow
 	uncached bool // the denial cache neither answers nor keeps a denial
@@ -70,7 +73,12 @@ func (p *Pipeline) Check(
 	if k.blocked() {
 		result = p.denyBlocked(k, now)
 	} else {
-		result, pending, err = p.decideCheck(k, now)
+		if k.usesStocks {
+			p.takeFromStocks(k, now)
+		}
+		if result, pending, err = p.decideCheck(k, now); err != nil {
+			p.e.putBack(k, now)
+		}
 	}
 	k.client.name = nil // must not keep a client's input alive
 	return result, pending, err
@@ -180,7 +188,7 @@ func (k *check) reset(options checkOptions) {
 	k.rules, k.buckets = k.rules[:0], k.buckets[:0]
 	k.decisions, k.remoteVersions = k.decisions[:0], k.remoteVersions[:0]
 	k.shadowRules, k.shadowBuckets = k.shadowRules[:0], k.shadowBuckets[:0]
-	k.exemptions = k.exemptions[:0]
+	k.exemptions, k.stocked = k.exemptions[:0], k.stocked[:0]
 }
 
 // add adds a bucket, without copying its key.
@@ -196,6 +204,9 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, policy.Ask{})
 	bucket := &k.buckets[len(k.buckets)-1]
 	bucket.Trial = !k.req.Peek
+	if rule.Prefetch {
+		k.usesStocks = k.req == limit.Request{Cost: k.req.Cost} // only the owner can answer the others
+	}
 	if found := k.prefetched.take(rule, about.Client); found != nil {
 		fillBucket(bucket, rule, found.Slot, found.Key)
 	} else if err = e.setBucket(bucket, &k.keys, rule, about); err != nil {
@@ -291,6 +302,9 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		p.result = Result{Source: source}
 		return &p.result
 	}
+	if k.usesStocks {
+		p.e.settleStocks(k, source, now)
+	}
 	k.capWaits(now)
 	result := p.combine(k, source)
 	if len(k.shadowRules) > 0 && !k.req.Peek {
@@ -362,6 +376,7 @@ func (k *check) copyFrom(src *check) {
 		k.ownKey(&k.shadowBuckets[i])
 	}
 	k.exemptions = append(k.exemptions, src.exemptions...)
+	k.stocked = append(k.stocked, src.stocked...)
 }
 
 // ownKey replaces the key of bucket with a copy in k.keys.

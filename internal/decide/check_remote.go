@@ -154,6 +154,7 @@ func (m *remoteCheck) Finish(now int64) (*Result, Pending, error) {
 		source = max(source, part.countFallback())
 	}
 	if m.clientErr != nil {
+		m.e.putBack(&m.check, now)
 		return nil, nil, m.clientErr
 	}
 	if source == SourceFallback && !slices.ContainsFunc(m.decisions, isDenial) {

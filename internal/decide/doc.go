@@ -12,7 +12,8 @@
 //  1. If this node owns the buckets, it decides (allow.go, check.go).
 //  2. If the owner denied such a request recently, the denial cache answers
 //     (denial_cache.go). Right after a cached denial expires, the request may wait
-//     at a gate (gate.go).
+//     at a gate (gate.go). A bucket of a policy with PREFETCH needs no owner while
+//     this node has a stock of its units (check_stock.go, stocks.go).
 //  3. Otherwise the node forwards the request (check_remote.go, owner_request.go),
 //     and the owner decides (forward_server.go).
 //  4. If the owner does not answer, the fallback decides (fallback.go), and the

@@ -42,6 +42,8 @@ type Engine struct {
 	denials           *denialCache // nil on a standalone node
 	id                uint64       // random nonzero ID of this Engine, used as TakeID.By
 
+	stocks *stocks // nil on a standalone node
+
 	// What the fallback knows, and what it has allowed. The tables are nil on a standalone node.
 	lastDenials  *bucketTable[denial]
 	unpaid       *bucketTable[[]unpaid]
@@ -72,6 +74,7 @@ func New(cfg Config) *Engine {
 		e.lastDenials = newBucketTable[denial](nil)
 		e.unpaid = newBucketTable(func(all *[]unpaid) { e.countDropped(*all) })
 		e.charging = make(chan struct{}, 1)
+		e.stocks = newStocks(e)
 	}
 	return e
 }

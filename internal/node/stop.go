@@ -83,6 +83,7 @@ func (n *Node) drain() {
 	}
 	others.Wait()
 	endDeciding()
+	n.engine.ReturnStocks(ctx)
 	n.chargeLastFallbacks(ctx)
 	if err := n.admin.shutdown(ctx); err != nil {
 		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
