@@ -66,7 +66,7 @@ func (b *bench) gateways(ctx context.Context, rows []row) (string, error) {
 	return b.keysLine("possible") + r.notes + r.costTables(costs) + sharedTable(shares), err
 }
 
-// sharedTurn sends the load of t to a full bucket, and counts the bytes that its owner gets.
+// sharedTurn sends the load of t to a full bucket, and counts what its owner receives.
 func (r *rateRun) sharedTurn(ctx context.Context, t *target) (sample, error) {
 	d := &r.current
 	if err := r.deploy(ctx, d, t.row); err != nil {
@@ -86,29 +86,42 @@ func (r *rateRun) sharedTurn(ctx context.Context, t *target) (sample, error) {
 		return s, err
 	}
 	after, err := readReceived(ctx, d.nodes)
-	for i := range after {
-		s.cost.received = max(s.cost.received, after[i].since(before[i]))
+	for i := range after { // only the owner hears from most gateways
+		s.cost.packets = max(s.cost.packets, fromGateways(after[i].packets, before[i].packets, len(d.gateways)))
+		s.cost.bytes = max(s.cost.bytes, fromGateways(after[i].bytes, before[i].bytes, len(d.gateways)))
 	}
 	return s, err
 }
 
-// readReceived returns, for each node, the bytes that each connection to its bus has brought. Packets or
-// system calls would not tell the number of requests, because a busy gateway sends several at once.
-func readReceived(ctx context.Context, nodes []*process) (all []tally, err error) {
+// fromGateways returns what a node would have received if all gateways were like the median one. That leaves out Raft's
+// messages, and the reports of the few gateways that subscribe to this node.
+func fromGateways(after, before tally, gateways int) float64 {
+	growth := make([]int64, gateways) // for those that have no connection
+	for conn, n := range after {
+		growth = append(growth, n-before[conn])
+	}
+	slices.Sort(growth)
+	return float64(gateways) * float64(growth[len(growth)-1-gateways/2])
+}
+
+// received is what each connection to the bus of a node has brought. A busy gateway sends several requests in a packet.
+type received struct{ packets, bytes tally }
+
+func readReceived(ctx context.Context, nodes []*process) (all []received, err error) {
 	for _, p := range nodes {
 		text, err := output(ctx, "", "ss", "-tinHO", "state", "established", "src", p.flag("--bus-addr"))
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, parseReceived(text))
+		all = append(all, received{parseSockets(text, "data_segs_in"), parseSockets(text, "bytes_received")})
 	}
 	return all, nil
 }
 
-// parseReceived reads the output of ss, whose fourth field is the address of the other side.
-func parseReceived(text string) tally {
+// parseSockets returns a counter from the output of ss, whose fourth field is the address of the other side.
+func parseSockets(text, counter string) tally {
 	counts := tally{}
-	for _, match := range regexp.MustCompile(`(?m)^(?:\S+ +){3}(\S+).* bytes_received:(\d+)`).FindAllStringSubmatch(text, -1) {
+	for _, match := range regexp.MustCompile(`(?m)^(?:\S+ +){3}(\S+).* `+counter+`:(\d+)`).FindAllStringSubmatch(text, -1) {
 		counts[match[1]], _ = strconv.ParseInt(match[2], 10, 64) // it has only digits
 	}
 	return counts
@@ -121,9 +134,10 @@ func (s sample) passed(limit int) float64 {
 }
 
 func sharedTable(targets []*target) string {
-	received := func(s sample) float64 { return s.cost.received / s.requests }
-	share := column{"× without PREFETCH", func(t *target) string {
-		return ratioOf(received, t, lookup(targets, t.software, strings.TrimSuffix(t.label, prefetchSuffix)))
+	packets := medianOf("packets to the owner per request", func(s sample) float64 { return s.cost.packets / s.requests })
+	bytes := column{"bytes × without PREFETCH", func(t *target) string {
+		plain := lookup(targets, t.software, strings.TrimSuffix(t.label, prefetchSuffix))
+		return ratioOf(func(s sample) float64 { return s.cost.bytes / s.requests }, t, plain)
 	}}
 	passed := column{"allowed, % of the limit", func(t *target) string {
 		if t.sharedLimit > sharedRate {
@@ -131,7 +145,6 @@ func sharedTable(targets []*target) string {
 		}
 		return spread(t.each(func(s sample) float64 { return s.passed(t.sharedLimit) }))
 	}}
-	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets,
-		medianOf("bytes to the owner per request", received), share, passed,
+	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets, packets, bytes, passed,
 		column{cpuPerRequest, cpuCell}, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), fallbackColumn())
 }

@@ -72,7 +72,8 @@ type cost struct {
 	gatewayCPU float64 // seconds
 	switches   float64
 	syscalls   float64 // per request
-	received   float64 // bytes on the bus of the busiest node
+
+	packets, bytes float64 // from the gateways to the owner of a shared bucket
 }
 
 // rateRun holds what the turns of a suite with fixed rates share.

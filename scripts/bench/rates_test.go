@@ -4,9 +4,9 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -49,9 +49,9 @@ func TestRateTables(t *testing.T) {
 func TestSharedTable(t *testing.T) {
 	var targets []*target
 	for _, r := range gatewayRows() {
-		s := sample{requests: 25_000, seconds: 5, cpu: 5, cost: cost{received: 2_000_000}, latency: latency{Denied: 10_000}}
+		s := sample{requests: 25_000, seconds: 5, cpu: 5, cost: cost{packets: 25_000, bytes: 2e6}, latency: latency{Denied: 10_000}}
 		if strings.HasSuffix(r.label, prefetchSuffix) {
-			s.cost.received, s.latency.Denied = 200_000, 10_750
+			s.cost, s.latency.Denied = cost{packets: 2000, bytes: 2e5}, 10_750
 		}
 		if r.sharedLimit > 0 {
 			targets = append(targets, &target{row: r, samples: []sample{s}})
@@ -59,17 +59,26 @@ func TestSharedTable(t *testing.T) {
 	}
 	// A full bucket and five seconds at 2,500 per second are 15,000 units.
 	const want = `
-| rlserver at half the limit | 80.0 | - | - | 200 | 0 | 0 |
-| rlserver at half the limit, PREFETCH | 8.00 | 0.10 | - | 200 | 0 | 0 |
-| rlserver at twice the limit | 80.0 | - | 100.00 | 200 | 0 | 0 |
-| rlserver at twice the limit, PREFETCH | 8.00 | 0.10 | 95.00 | 200 | 0 | 0 |
+| rlserver at half the limit | 1.00 | - | - | 200 | 0 | 0 |
+| rlserver at half the limit, PREFETCH | 0.080 | 0.10 | - | 200 | 0 | 0 |
+| rlserver at twice the limit | 1.00 | - | 100.00 | 200 | 0 | 0 |
+| rlserver at twice the limit, PREFETCH | 0.080 | 0.10 | 95.00 | 200 | 0 | 0 |
 `
 	if got := sharedTable(targets); !strings.HasSuffix(got, want) {
 		t.Errorf("got%swant%s", got, want)
 	}
 }
 
-func TestReceivedBytes(t *testing.T) {
+func TestOnlyTheGatewaysRequestsCount(t *testing.T) {
+	before := tally{"a": 100, "b": 200, "raft": 5}
+	owner := tally{"a": 110, "b": 210, "c": 9, "d": 10, "subscriber": 900, "raft": 5000, "quiet": 0}
+	other := tally{"subscriber": 900, "raft": 5000}
+	if toOwner, toOther := fromGateways(owner, before, 5), fromGateways(other, before, 5); toOwner != 50 || toOther != 0 {
+		t.Errorf("got %v for the owner and %v for another node", toOwner, toOther)
+	}
+}
+
+func TestReceived(t *testing.T) {
 	servertest.Need(t, "ss", "-V")
 	p := serve(t, func([]string) string { return "+OK\r\n" })
 	p.flags = []string{"--bus-addr", p.addr}
@@ -84,7 +93,8 @@ func TestReceivedBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := readReceived(t.Context(), []*process{p})
-	if err != nil || !maps.Equal(got[0], tally{conn.LocalAddr().String(): int64(len(request))}) {
+	from := conn.LocalAddr().String()
+	if want := []received{{tally{from: 1}, tally{from: int64(len(request))}}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
