@@ -145,6 +145,6 @@ func sharedTable(targets []*target) string {
 		}
 		return spread(t.each(func(s sample) float64 { return s.passed(t.sharedLimit) }))
 	}}
-	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets, packets, bytes, passed,
-		column{cpuPerRequest, cpuCell}, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), fallbackColumn())
+	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets,
+		withLatency(packets, bytes, passed, column{cpuPerRequest, cpuCell})...)
 }

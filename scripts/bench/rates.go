@@ -172,7 +172,7 @@ func (r *rateRun) turn(ctx context.Context, t *target) (sample, error) {
 	var syscalls float64
 	_, err := o.during(ctx, func() (err error) {
 		if err = wait(ctx, duration/4); err == nil && r.canCount {
-			syscalls, err = syscallsPerSecond(ctx, duration/2, d.all()...)
+			syscalls, err = syscallsPerSecond(ctx, duration/4, d.all()...)
 		}
 		return err
 	})

@@ -27,20 +27,28 @@ func (r *rateRun) costTables(targets []*target) (text string) {
 		syscalls.cell = func(*target) string { return "not counted" }
 	}
 	for _, rate := range r.perSecond {
-		text += tabulate(commas(int64(rate))+" requests/s", atRate(targets, rate), column{cpuPerRequest, cpuCell},
-			gateway, switches, syscalls, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), fallbackColumn())
+		text += tabulate(commas(int64(rate))+" requests/s", atRate(targets, rate),
+			withLatency(column{cpuPerRequest, cpuCell}, gateway, switches, syscalls)...)
 	}
 	return text
 }
 
-// fallbackColumn appears only if there were fallbacks, which cost less than a forwarded request.
-func fallbackColumn() column {
-	return column{"fallbacks, %", func(t *target) string {
+// withLatency adds the percentiles to columns, and two warnings that appear only if a row needs them.
+func withLatency(columns ...column) []column {
+	const overloadedP50 = 10 // ms
+	overloaded := column{"overloaded", func(t *target) string {
+		if median(t.each(sample.p50)) > overloadedP50 {
+			return "yes"
+		}
+		return none
+	}}
+	fallbacks := column{"fallbacks, %", func(t *target) string {
 		if total := t.total(); total.counted > 0 {
 			return digits3(100 * total.countedPerRequest())
 		}
 		return none
 	}}
+	return append(columns, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), overloaded, fallbacks)
 }
 
 // ratioTable compares pairs of rows, with a column for each rate.
