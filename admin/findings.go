@@ -8,6 +8,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // fullMemory is the share of --max-memory from which a node needs attention, as in the alert
@@ -24,7 +25,9 @@ func (f *findings) add(topic, node, problem, action string) {
 }
 
 // judgeCluster returns the findings, the most serious first. slots is the number of all slots.
-func judgeCluster(status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks) []adminapi.Finding {
+func judgeCluster(
+	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, policies *policy.View,
+) []adminapi.Finding {
 	f := findings{}
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
@@ -36,6 +39,7 @@ func judgeCluster(status *adminapi.Status, report *activity.Report, slots int64,
 		f.judgeNode(&report.Health[i], status.Leader != "")
 	}
 	f.judgeMistakes(report.Health)
+	f.judgeLoad(status, report, policies)
 	var unknown []string
 	for _, n := range status.Nodes {
 		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {

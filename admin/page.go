@@ -122,7 +122,7 @@ type view struct {
 func (s *Server) view(r *http.Request) *view {
 	caller, policies := s.caller(r), s.ops.View()
 	snapshot, report := s.gather(r.Context())
-	v := &view{Status: newStatus(&snapshot, &report, s.cfg.Now())}
+	v := &view{Status: newStatus(&snapshot, &report, policies, s.cfg.Now())}
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
