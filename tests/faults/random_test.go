@@ -105,6 +105,7 @@ func (r *randomRun) run(withTour bool) {
 		r.keepBusy(n)
 	}
 	r.keepGreedy(r.Nodes[0])
+	crowd := r.startCrowd()
 	<-time.After(unsaved)
 	if !r.office.backup() {
 		r.t.Fatal("the first backup has failed")
@@ -131,6 +132,7 @@ func (r *randomRun) run(withTour bool) {
 	}
 	r.history.served = harness.ReadServed(r.t, r.served)
 	r.office.expectResetsRecorded(resets, listed)
+	r.auditCrowd(crowd)
 	wrong := r.ledger.audit(&r.history, r.results)
 	if len(wrong) > 0 {
 		slices.SortFunc(wrong, func(a, b string) int { return len(a) - len(b) })
