@@ -10,7 +10,7 @@ import (
 // keysDomain needs feature level 8.
 const keysDomain = "domain: edge\npolicies: true\ndescriptor_keys: {api_key: x-api-key}\n"
 
-// testDescriptorKeys tries descriptor_keys at each stage of an upgrade from 0.4.0.
+// testDescriptorKeys tries descriptor_keys at each stage of an upgrade from 0.4.0, and PREFETCH while it is refused.
 func testDescriptorKeys(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
@@ -25,6 +25,7 @@ func testDescriptorKeys(t *testing.T, bin binaries) {
 		for _, domain := range []string{keysDomain, "domain: d\ndescriptor_keys:"} {
 			must(t, apply(domain, "^400 .*"+old+" is too old for descriptor_keys .Envoy domain"))
 		}
+		checkRefused(t, n2, old, "RL.POLICY.SET all LIMIT 100 WINDOW 1s PER - PREFETCH")
 		must(t, apply(checkedDomain, "^200 "))
 		awaitStatus(t, n2, "feature_level_used", "7")
 	}
