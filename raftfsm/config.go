@@ -82,7 +82,7 @@ const (
 	electionTimeout   = 500 * time.Millisecond
 	leaseTimeout      = 400 * time.Millisecond
 	standaloneTimeout = 50 * time.Millisecond // election and lease timeout; short, as no other node competes
-	commitTimeout     = 25 * time.Millisecond
+	commitTimeout     = 10 * time.Millisecond // followers learn of a commit after once to twice this time
 	rpcTimeout        = 2 * time.Second
 	// writeTimeout limits a request to the leader, retries included. It is shorter than the 3 s
 	// after which a go-redis client gives up.

@@ -115,6 +115,7 @@ func (n *Node) open() (err error) {
 	if err := n.openTransport(); err != nil {
 		return err
 	}
+	n.store.appending = n.trans.appending
 	conf := n.raftConfig()
 	if n.cfg.Stream == nil {
 		hasState, err := raft.HasExistingState(n.store, n.store, snapshots)

@@ -26,6 +26,8 @@ type store struct {
 	room  room
 	leads func() bool // reports whether this node is the leader
 
+	appending func(last uint64) // called before entries are written, with the index of the last
+
 	writing sync.Mutex // held during a write; guards cutBack
 	cutBack bool       // the last write deleted the newest entries
 
@@ -103,7 +105,10 @@ func recoverDamage(path string, err *error) {
 }
 
 func newStore(bolt *raftboltdb.BoltStore, now func() time.Time, fatal func(error)) *store {
-	return &store{bolt: bolt, fatal: fatal, leads: func() bool { return false }, calls: map[uint64]time.Time{}, now: now}
+	return &store{
+		bolt: bolt, fatal: fatal, calls: map[uint64]time.Time{}, now: now,
+		leads: func() bool { return false }, appending: func(uint64) {},
+	}
 }
 
 // begin records the start of a disk call for checkHung. The caller must pass the call's error to
@@ -244,6 +249,9 @@ func (s *store) StoreLog(log *raft.Log) error {
 
 // StoreLogs implements raft.LogStore. It writes the entries to disk, each with a checksum.
 func (s *store) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 {
+		s.appending(logs[len(logs)-1].Index)
+	}
 	summed := make([]*raft.Log, len(logs))
 	for i, log := range logs {
 		summed[i] = withChecksum(log)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // transport combines the Raft transport interfaces that a Node needs.
@@ -24,7 +26,8 @@ type transport interface {
 // returning follower would wait that long for new entries. Heartbeats continue at least twice per
 // heartbeat timeout, so they detect the return quickly.
 //
-// It also keeps elections from getting stuck; see admitCandidate and answerPreVote.
+// It also keeps elections from getting stuck (see admitCandidate and answerPreVote), and lets an idle
+// cluster rest (see awaitNews).
 type pausingTransport struct {
 	transport
 	raft atomic.Pointer[raft.Raft] // nil until Raft has started
@@ -33,10 +36,17 @@ type pausingTransport struct {
 
 	received chan raft.RPC // see receive
 
+	newest atomic.Uint64     // index of the last entry that this node has begun to write
+	news   background.Signal // follows each change of newest, and each failed heartbeat
+
 	mu     sync.Mutex
+	told   map[raft.ServerID]commit        // what each follower has confirmed since its last failed heartbeat
 	silent map[raft.ServerID]chan struct{} // per unresponsive follower; closed when it answers
 	beats  map[raft.ServerID]heartbeat     // per responsive follower
 }
+
+// commit says that a follower's Raft log is committed up to index, according to the leader of term.
+type commit struct{ term, index uint64 }
 
 // heartbeat is a follower's latest answer to a heartbeat.
 type heartbeat struct {
@@ -48,6 +58,7 @@ func newPausingTransport(ctx context.Context, t transport, now func() time.Time)
 	return &pausingTransport{
 		transport: t, ctx: ctx, now: now, received: make(chan raft.RPC),
 		silent: map[raft.ServerID]chan struct{}{}, beats: map[raft.ServerID]heartbeat{},
+		told: map[raft.ServerID]commit{},
 	}
 }
 
@@ -58,17 +69,50 @@ const leaderCheckInterval = 250 * time.Millisecond
 var errNotFollower = errors.New("the target is no longer a follower of this node")
 
 // AppendEntries implements raft.Transport. It sends heartbeats at once. Other calls wait while the
-// follower does not answer heartbeats.
+// follower does not answer heartbeats, or while they would tell it nothing new.
 func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
 		err := t.transport.AppendEntries(id, target, args, resp)
 		t.recordHeartbeat(id, err == nil, resp.LastLog)
 		return err
 	}
+	c := commit{args.Term, args.LeaderCommitIndex}
+	onlyCommits := len(args.Entries) == 0 && args.PrevLogEntry == c.index
+	if onlyCommits {
+		t.awaitNews(id, c)
+	}
 	if err := t.await(id, args.Term); err != nil {
 		return err
 	}
-	return t.transport.AppendEntries(id, target, args, resp)
+	err := t.transport.AppendEntries(id, target, args, resp)
+	if onlyCommits && err == nil && resp.Success {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.told[id] = c
+	}
+	return err
+}
+
+// awaitNews blocks while the follower knows that the whole Raft log is committed. Raft would repeat that
+// after each commitTimeout, which is most of an idle cluster's messages. The call is sent late, and not
+// answered here, because Raft takes an answer as proof that this node still leads.
+func (t *pausingTransport) awaitNews(id raft.ServerID, c commit) {
+	news := t.news.Next()
+	t.mu.Lock()
+	known := t.told[id] == c
+	t.mu.Unlock()
+	if known && t.newest.Load() == c.index {
+		select {
+		case <-news:
+		case <-t.ctx.Done():
+		}
+	}
+}
+
+// appending ends the waits of awaitNews. It precedes the write, so that their calls end while the disk works.
+func (t *pausingTransport) appending(last uint64) {
+	t.newest.Store(last)
+	t.news.Notify()
 }
 
 // InstallSnapshot implements raft.Transport. It waits until the follower answers heartbeats, and
@@ -88,6 +132,9 @@ func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool, last
 	delete(t.beats, id)
 	if answered {
 		t.beats[id] = heartbeat{t.now(), last}
+	} else {
+		delete(t.told, id) // a follower that restarts has forgotten what is committed
+		t.news.Notify()
 	}
 	resumed := t.silent[id]
 	switch {

@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,13 +17,14 @@ type fakeTransport struct {
 	entries chan uint64 // receives the PrevLogEntry of each recorded call
 }
 
-func (w *fakeTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
+func (w *fakeTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry > 0 {
 		w.entries <- args.PrevLogEntry
 	}
 	if w.cut {
 		return errors.New("connection is cut")
 	}
+	resp.Success = true
 	return nil
 }
 
@@ -57,4 +59,42 @@ func TestEntriesWaitForHeartbeats(t *testing.T) {
 	if err := <-sent; err != nil || <-w.entries != 2 {
 		t.Errorf("send after the follower returned: %v", err)
 	}
+}
+
+// A call that repeats what the follower knows waits until there is a new entry, or the follower may have restarted.
+func TestRepeatedCommitWaitsForNews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeTransport{entries: make(chan uint64, 10)}
+		p := newPausingTransport(t.Context(), w, time.Now)
+		call := func(args raft.AppendEntriesRequest) {
+			go func() { _ = p.AppendEntries("other", "", &args, &raft.AppendEntriesResponse{}) }()
+			synctest.Wait()
+		}
+		commit := func(term, index uint64) {
+			call(raft.AppendEntriesRequest{Term: term, PrevLogEntry: index, LeaderCommitIndex: index})
+		}
+		expectSent := func(want int, when string) {
+			t.Helper()
+			synctest.Wait()
+			if len(w.entries) != want {
+				t.Fatalf("%s: %d calls were sent, want %d", when, len(w.entries), want)
+			}
+		}
+		p.appending(5)
+		commit(1, 5)
+		commit(1, 5)
+		expectSent(1, "after a repetition")
+		p.appending(6)
+		expectSent(2, "after a new entry")
+		commit(1, 5)
+		expectSent(3, "while that entry is not committed")
+		commit(1, 6)
+		commit(2, 6)
+		commit(2, 6)
+		expectSent(5, "after a commit, a new term and a repetition")
+		for _, w.cut = range []bool{true, false} {
+			call(raft.AppendEntriesRequest{Term: 2})
+		}
+		expectSent(6, "after a failed heartbeat")
+	})
 }

@@ -1,6 +1,6 @@
 // Package background runs goroutines that their owner can stop and wait for. It also holds the real
 // clock of the libraries, which have no main function to inject one. Tests control it with testing/synctest.
-// A Reminder spaces out warnings.
+// A Reminder spaces out warnings, and a Signal wakes goroutines.
 package background
 
 import (
