@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
@@ -35,6 +36,8 @@ type forwarder struct {
 	local func(a forwarding, slot uint16, requests []inFlight, hops int)
 
 	callPool sync.Pool // unused *ownerCall values
+
+	lastAwaited atomic.Pointer[awaitedAt] // see Risks
 
 	mu     sync.Mutex
 	peers  map[string]*peer // by node ID

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -10,12 +12,25 @@ func (n *forwarder) Risks() activity.Risks {
 	view := n.log.View()
 	r := activity.Risks{Zones: zoneRisks(view)}
 	r.GivenUp, r.GivenUpFrom = view.GivenUp()
-	for _, m := range view.Members() {
-		if a := awaitedFrom(view, m); a.All+a.Last > 0 {
-			r.Awaited = append(r.Awaited, a)
+	last := n.lastAwaited.Load()
+	if last == nil || last.index != view.Index {
+		last = &awaitedAt{index: view.Index}
+		for _, m := range view.Members() {
+			if a := awaitedFrom(view, m); a.All+a.Last > 0 {
+				last.all = append(last.all, a)
+			}
 		}
+		n.lastAwaited.Store(last)
 	}
+	r.Awaited = slices.Clone(last.all)
 	return r
+}
+
+// awaitedAt is the result of awaitedFrom for all members at an index of the Raft log. Each snapshot of the
+// statistics needs it, and after a takeover it takes a scan of thousands of gaps.
+type awaitedAt struct {
+	index uint64
+	all   []activity.Awaited
 }
 
 // LacksCopy reports whether a slot is served without its earlier counts; see raftfsm.Gaps.LackCopy.
