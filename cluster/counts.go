@@ -44,3 +44,9 @@ type Counts interface {
 	Newer(known []byte) (part, rest []byte, err error)
 	Take(part []byte) (slots int, err error)
 }
+
+// changeNotifier is an optional part of Counts. Without it, an idle node keeps calling Changed.
+type changeNotifier interface {
+	// NextChange returns a channel that is closed when Changed may have one more slot.
+	NextChange() <-chan struct{}
+}

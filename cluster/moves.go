@@ -55,6 +55,9 @@ func (n *Node) moveLoop(l *leaseLoop) {
 			// Retry failed handovers less often, because each one blocks the slots' requests.
 			every = min(2*every, n.scaled(maxMoveBackoff))
 		}
+		if len(planRebalance(view, nil)) == 0 {
+			n.awaitChange(view) // Drain writes an entry too
+		}
 	}
 }
 

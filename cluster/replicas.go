@@ -17,7 +17,7 @@ import (
 // Every slot of this node has a replica on another node. One stream per replica node sends the
 // changed buckets every 50 ms, one message (a "part") at a time. A slow or paused replica node does
 // not delay the other streams. Its backlog takes no memory on this node, because unsent changes are
-// tracked by dirty bits on the buckets.
+// tracked by dirty bits on the buckets. A stream whose replica has everything rests until the next change.
 //
 // A slot is copied completely (a resync) before the Raft log names its replica. So a takeover finds
 // the data on the node that the log names.
@@ -44,6 +44,7 @@ type replicator struct {
 	syncs   [slots]slotSync
 	streams map[string]*replicaStream // by node ID; used only by the run goroutine
 	sent    atomic.Uint64             // total bytes sent to replicas
+	planned background.Signal         // follows each new plan
 
 	ctx       context.Context // canceling it stops all streams
 	stop      context.CancelFunc
@@ -91,6 +92,7 @@ func (r *replicator) run() {
 		next := planReplicas(r.n.raft.View(), r.n.raft.ID())
 		r.updateStreams(next)
 		r.plan.Store(next)
+		r.planned.Notify()
 		changed, cancelWait := r.n.raft.Reached(next.view.Index + 1)
 		select {
 		case <-r.ctx.Done():
@@ -144,6 +146,8 @@ type replicaStream struct {
 	committing atomic.Bool
 	commitAt   int64        // earliest Boottime for the next commitReplica during a resync
 	syncedAt   atomic.Int64 // the replica has all changes made before this Boottime
+
+	restsUntil atomic.Pointer[<-chan struct{}] // the next change, while the stream rests; otherwise nil
 }
 
 // newStream starts a stream to a replica. It returns nil if no client can be created; run retries
@@ -171,26 +175,67 @@ func (s *replicaStream) run() {
 			s.round(s.r.plan.Load())
 			return
 		case <-tick.C:
-			s.round(s.r.plan.Load())
+			s.roundOrRest(tick.C)
 		}
+	}
+}
+
+// roundOrRest runs a round. If that had nothing to do, it waits for a changed bucket or a new plan.
+func (s *replicaStream) roundOrRest(tick <-chan time.Time) {
+	var changed <-chan struct{}
+	if counts, ok := s.r.counts.(changeNotifier); ok {
+		changed = counts.NextChange()
+	}
+	planned := s.r.planned.Next()
+	if idle := s.round(s.r.plan.Load()); !idle || changed == nil {
+		return
+	}
+	s.restsUntil.Store(&changed)
+	select {
+	case <-changed:
+	case <-planned:
+	case <-s.r.finishing:
+	case <-s.ctx.Done():
+	}
+	s.syncedAt.Store(s.r.n.cfg.Boottime() - int64(streamEvery)) // as if the last round had been on time
+	s.restsUntil.Store(nil)
+	select {
+	case <-tick: // a tick from during the rest would send the first change alone
+	default:
+	}
+}
+
+// lag returns the maximum age of a change that the replica has not received.
+func (s *replicaStream) lag() time.Duration {
+	changed := s.restsUntil.Load()
+	if changed == nil {
+		return time.Duration(s.r.n.cfg.Boottime() - s.syncedAt.Load())
+	}
+	select {
+	case <-*changed:
+		return streamEvery // the stream is about to wake
+	default:
+		return 0
 	}
 }
 
 // round updates the replica once: it sends the changed buckets, copies whole slots that the replica
 // lacks until resyncTime is over, and records the replica in the Raft log. It does nothing while
-// the replica is disconnected.
-func (s *replicaStream) round(p *replicaPlan) {
+// the replica is disconnected. idle is true if nothing had changed, and nothing is left to do for p.
+func (s *replicaStream) round(p *replicaPlan) (idle bool) {
 	if _, connected := s.client.Peer(); !connected {
-		return
+		return false
 	}
 	clock := s.r.n.cfg.Boottime
 	begun := clock()
 	s.changed = s.changed[:0]
+	s.contended = false
 	s.r.counts.Changed(func(slot uint16) {
 		if s.claim(p, slot, true) {
 			s.changed = append(s.changed, raftfsm.SlotVersion{Slot: slot, Version: p.version(slot)})
 		}
 	})
+	idle = len(s.changed) == 0 && !s.contended && s.complete == p
 	ok := s.sendSlots(s.changed, false)
 	if !ok || s.complete != p {
 		s.complete = nil
@@ -204,9 +249,11 @@ func (s *replicaStream) round(p *replicaPlan) {
 	}
 	s.commitReplica(p, begun)
 	// Until the Raft log names this replica, a takeover would use the former one, which gets no more changes.
-	if ok && s.complete == p && s.committed.Load() == p {
+	synced := ok && s.complete == p && s.committed.Load() == p
+	if synced {
 		s.syncedAt.Store(begun)
 	}
+	return idle && synced
 }
 
 // claim locks a slot so that only this stream sends its buckets, and reports whether it succeeded.
@@ -282,8 +329,7 @@ func (s *replicaStream) send(part []byte, missing map[uint16]bool) error {
 	ctx, cancel := context.WithTimeout(s.ctx, s.r.n.scaled(streamTimeout))
 	defer cancel()
 	s.r.sent.Add(uint64(len(part)))
-	lag := time.Duration(s.r.n.cfg.Boottime() - s.syncedAt.Load())
-	s.payload = append(binary.AppendUvarint(s.payload[:0], uint64(lag.Milliseconds())), part...)
+	s.payload = append(binary.AppendUvarint(s.payload[:0], uint64(s.lag().Milliseconds())), part...)
 	answer, err := s.client.Call(ctx, callChanges, s.payload)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func (n *Node) Followers() (all []Follower) {
 	}
 	for i, s := range p.streams {
 		if s != nil && follows[i+1] {
-			all = append(all, Follower{n.nameOf(s.peer), time.Duration(n.cfg.Boottime() - s.syncedAt.Load())})
+			all = append(all, Follower{n.nameOf(s.peer), s.lag()})
 		}
 	}
 	return all

@@ -84,6 +84,9 @@ func (n *Node) returnCopies() {
 				}
 			}
 		}
+		if failures == 0 {
+			n.awaitChange(done)
+		}
 		background.Sleep(n.ctx, pause)
 	}
 }

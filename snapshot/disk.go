@@ -224,7 +224,8 @@ func (d *Disk) cancelCleanMark(found Found) error {
 
 // Tick writes changed buckets to the journal when the sync interval has passed. If the journals
 // have outgrown the snapshot, it also writes the next 512 slots of a new snapshot. With SyncAlways
-// it writes only 64 slots, because replies wait meanwhile. Call Tick several times per second.
+// it writes only 64 slots, because replies wait meanwhile. Call Tick several times per second, or
+// when Due says so.
 func (d *Disk) Tick(now int64) {
 	if d.journal == nil && !d.resume(now) {
 		return
@@ -244,6 +245,14 @@ func (d *Disk) Tick(now int64) {
 		slots /= 8
 	}
 	_ = d.stepCompaction(now, slots) // errors are reported through Events
+}
+
+// Due returns the time before which Tick has nothing urgent to do. It is at most a second after now.
+func (d *Disk) Due(now int64) int64 {
+	if d.compaction != nil || d.journal == nil {
+		return now
+	}
+	return min(d.lastWrite+d.c.Sync.interval(), now+int64(time.Second))
 }
 
 // Write writes changed buckets to the journal immediately. With SyncAlways, call it for replies

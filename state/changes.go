@@ -3,6 +3,8 @@ package state
 import (
 	"math/bits"
 	"sync/atomic"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // Collector identifies a reader of changed buckets: the journal or the replication stream. Each
@@ -28,6 +30,7 @@ func (w Collector) index() int { return bits.TrailingZeros8(uint8(w)) }
 type changes struct {
 	slots [collectorCount]slotSet // the dirty slots of each collector
 	bytes atomic.Int64            // memory of all slots' deletions
+	added background.Signal       // follows each addition to slots
 }
 
 // Collects reports whether the store tracks changes for the collector.
@@ -62,6 +65,7 @@ func (s *Store) markSlotDirty(sl *slot, collectors Collector) {
 			s.changes.slots[i].add(sl.number)
 		}
 	}
+	s.changes.added.Notify()
 }
 
 // markResync makes the next call of Changed by the given collectors (journal, replica) return the
@@ -90,3 +94,6 @@ func (s *Store) takeChanges(sl *slot, w Collector) (dirty, resync bool, chunks c
 func (s *Store) ChangedSlots(w Collector, visit func(slot uint16)) {
 	s.changes.slots[w.index()].each(visit)
 }
+
+// NextChange returns a channel that is closed when ChangedSlots has one more slot for a collector.
+func (s *Store) NextChange() <-chan struct{} { return s.changes.added.Next() }

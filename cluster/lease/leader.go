@@ -6,6 +6,7 @@ package lease
 type leader struct {
 	cfg      Config
 	nextPoll int64
+	rests    bool      // the last poll had nobody to ask about
 	silent   []Suspect // the suspects of the last poll
 	cases    map[NodeID]*takeoverCase
 }

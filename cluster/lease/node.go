@@ -87,7 +87,9 @@ func (n *Node) Follow() { n.leader = nil }
 // time to renew the lease.
 func (n *Node) Due() int64 {
 	due := n.holder.due()
-	if n.leader != nil {
+	// A resting leader looks for silent nodes only when it renews its lease. That delays no takeover,
+	// because it suspects a node 0.4 lease times before a voter may fence it.
+	if n.leader != nil && (!n.leader.rests || n.wantVoterChange) {
 		due = min(due, n.leader.nextPoll)
 	}
 	return due
@@ -196,7 +198,8 @@ func (n *Node) poll(now int64, out *Output) {
 	}
 	n.leader.silent = n.leader.suspects(now, n.view, n.lastRequest)
 	p := Poll{Suspects: n.leader.silent}
-	if len(p.Suspects) == 0 && !n.wantVoterChange {
+	n.leader.rests = len(p.Suspects) == 0 && !n.wantVoterChange
+	if n.leader.rests {
 		return
 	}
 	for _, voter := range n.view.Voters() {

@@ -50,8 +50,8 @@ type Persister struct {
 	recordsAtSave int64 // journal records written up to lastSave
 }
 
-// diskInterval is the time between two calls of snapshot.Disk.Tick, which writes changed buckets to
-// disk when they are due.
+// diskInterval is the shortest time between two calls of snapshot.Disk.Tick, which writes changed buckets
+// to disk when they are due.
 const diskInterval = 50 * time.Millisecond
 
 // NewPersister returns a Persister for slots. It touches no file before Start.
@@ -91,7 +91,7 @@ func (p *Persister) run(restarted bool) {
 			loaded = nil
 		}
 	}
-	tick := time.NewTicker(diskInterval)
+	tick := time.NewTimer(diskInterval)
 	defer tick.Stop()
 	var s pendingSave
 	for {
@@ -99,7 +99,10 @@ func (p *Persister) run(restarted bool) {
 		case <-loaded:
 			finishLoading()
 		case <-tick.C:
-			disk.Tick(p.now())
+			begun := p.now()
+			disk.Tick(begun)
+			pause := max(time.Duration(disk.Due(begun)-begun), diskInterval)
+			tick.Reset(pause - max(time.Duration(p.now()-begun), 0)) // the clock may have stepped back
 		case <-s.next():
 			p.continueSave(disk)
 		case done := <-p.saves:

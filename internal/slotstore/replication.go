@@ -32,6 +32,10 @@ func (r *Replication) Changed(visit func(slot uint16)) {
 	r.buckets.ChangedSlots(state.ForReplica, visit)
 }
 
+// NextChange returns a channel that is closed when Changed may have one more slot. It lets the streams
+// of an idle node rest.
+func (r *Replication) NextChange() <-chan struct{} { return r.buckets.NextChange() }
+
 // Gather implements cluster.Counts. It passes the changed buckets of the slots, or all their
 // buckets if resync is set, to send for the replica. skipped lists the slots whose local data has
 // another slot version than requested.
