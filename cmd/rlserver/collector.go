@@ -15,12 +15,12 @@ const (
 
 	// The collector's CPU time is proportional to the allocations divided by GOGC. So GOGC rises by one for
 	// each bytesPerPercent that are allocated between two sweeps.
-	bytesPerPercent = 24 << 10
+	bytesPerPercent = 60 << 10
 
 	// Even a nearly empty node has a heap whose collection takes 10 ms and delays requests. So a heap may grow
 	// to smallHeap bytes, as far as that keeps collections sweepsApart, which is ten seconds.
 	smallHeap   = 80 << 20
-	sweepsApart = 100
+	sweepsApart = 40
 )
 
 // collectorHook returns the node's Memory hook, which leaves the environment's settings in force.
@@ -53,7 +53,7 @@ func (c *collector) tune(used, limit int64) {
 	read := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(read)
 	live, allocated := float64(read[0].Value.Uint64()), float64(read[1].Value.Uint64())
-	c.rate += (allocated - c.allocated - c.rate) / 8
+	c.rate += (allocated - c.allocated - c.rate) / 3
 	c.allocated = allocated
 	collected := live != c.live
 	c.live = live

@@ -42,11 +42,19 @@ func (n *Node) startForwarding() {
 }
 
 // chargeInterval is how often a node tries to send the units that its fallback has allowed to their owners.
-const chargeInterval = 250 * time.Millisecond
+// It equals sweepInterval, so that an idle node wakes once for both.
+const chargeInterval = sweepInterval
 
 func (n *Node) chargeFallbacks(ctx context.Context) {
-	for background.Sleep(ctx, chargeInterval) {
-		n.engine.ChargeFallbacks(ctx)
+	tick := time.NewTicker(chargeInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			n.engine.ChargeFallbacks(ctx)
+		}
 	}
 }
 

@@ -25,7 +25,7 @@ type Options struct {
 
 // Hooks are calls from a node to the surrounding program. Each may be nil.
 type Hooks struct {
-	// Memory receives the bytes that buckets use and --max-memory, after each sweep: about ten times
+	// Memory receives the bytes that buckets use and --max-memory, after each sweep: about four times
 	// per second, from one goroutine.
 	Memory func(used, limit int64)
 	// EventLoops receives the number of event loops before they start.

@@ -14,12 +14,12 @@ import (
 // buckets, and sweepReward more for each one that it deletes. So it costs little while it finds nothing,
 // and under a flood it goes on for as long as about one bucket in sweepReward can be deleted.
 const (
-	sweepInterval = 100 * time.Millisecond
+	sweepInterval = 250 * time.Millisecond
 	sweepSlots    = 4
-	sweepBudget   = 2000
+	sweepBudget   = 5000
 	sweepReward   = 6
 	sweepSlotCost = 8       // a visit of a slot counts as this many buckets
-	sweepMaxWork  = 250_000 // buckets; ends a sweep in time for the tasks that follow it
+	sweepMaxWork  = 625_000 // buckets; ends a sweep in time for the tasks that follow it
 )
 
 // sweep periodically deletes idle buckets that have all their units available, until ctx ends.

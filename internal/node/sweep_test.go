@@ -66,7 +66,8 @@ func TestSweepSome(t *testing.T) {
 
 // Under a steady flood, a key is deleted soon after it may be.
 func TestSweepKeepsUpWithAFlood(t *testing.T) {
-	const perSweep, life = 3000, 2 * time.Second
+	const perSecond, life = 30_000, 2 * time.Second
+	const perSweep = perSecond * int64(sweepInterval) / int64(time.Second)
 	const needed = perSweep * int64(life/sweepInterval)
 	store, err := newBuckets(1<<30, life, 0, 0)
 	if err != nil {
