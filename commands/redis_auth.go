@@ -102,9 +102,11 @@ func (c *Call) authorize(e *entry) error {
 			}
 		}
 	}
-	if err != nil && e.Category == CategoryDecide {
+	switch {
+	case err == nil:
+	case e.Category == CategoryDecide:
 		c.reportRefusal(lacked)
-	} else if errors.Is(err, errNoKey) {
+	case errors.Is(err, errNoKey):
 		_ = c.logRefusal(e, ops.ErrUnseen)
 	}
 	return err

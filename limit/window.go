@@ -38,7 +38,7 @@ func parseTerm(text []byte, first bool) (ns int64, rest []byte, ok bool) {
 	i, whole := 0, int64(0)
 	for ; i < len(text) && isDigit(text[i]); i++ {
 		digit := int64(text[i] - '0')
-		if whole > (math.MaxInt64-digit)/10 {
+		if whole >= math.MaxInt64/10 && whole > (math.MaxInt64-digit)/10 { // the first test saves the division
 			return 0, nil, false
 		}
 		whole = whole*10 + digit

@@ -106,9 +106,11 @@ func (w *Writer) number(kind byte, n int64) {
 		w.buf = append(w.buf, '\r', '\n')
 	case n < 10:
 		w.buf = append(w.buf, kind, '0'+byte(n), '\r', '\n')
+	case n < 100:
+		w.buf = append(w.buf, kind, '0'+byte(n)/10, '0'+byte(n)%10, '\r', '\n')
 	default:
-		size := len(":10\r\n")
-		for least := int64(100); n >= least; least *= 10 {
+		size := len(":100\r\n")
+		for least := int64(1000); n >= least; least *= 10 {
 			size++
 		}
 		from := len(w.buf)

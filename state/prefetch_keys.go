@@ -130,7 +130,9 @@ func (x *expected) prefetchEntry(f *prefetcher) bool {
 	switch {
 	case x.cell != 0:
 		prefetchEnds(f, sl.at(x.cell.number()), size)
-		x.extra = sl.extraOf(sl.at(x.cell.number()))
+		if sl.hadExtras { // extraOf reads the entry, and so waits for the miss that was just started
+			x.extra = sl.extraOf(sl.at(x.cell.number()))
+		}
 	case x.victim != 0:
 		prefetchEnds(f, sl.at(x.victim.number()), size)
 	case int(sl.open) < len(sl.chunks):

@@ -49,10 +49,12 @@ func (u *Users) HasCommandRules() bool { return u.hasCommandRules }
 
 // MayRun reports whether the user may run the command with this full name and these categories.
 func (u *User) MayRun(name string, categories []Category) bool {
-	if allowed, ok := u.commands[name]; ok {
-		return allowed
+	if len(u.commands) > 0 { // few users have such rules, and every command comes here
+		if allowed, ok := u.commands[name]; ok {
+			return allowed
+		}
 	}
-	return slices.ContainsFunc(categories, u.Runs)
+	return slices.ContainsFunc(categories, func(c Category) bool { return u.Runs(c) }) //nolint:gocritic // a method value is not inlined
 }
 
 // setCommandRule applies +word or -word. An alias stands for its command, and a command for all its
