@@ -188,11 +188,19 @@ func (r *Record) merge(other *Record, versions []uint64, version, reset uint64, 
 }
 
 // recordOf returns e as a record, which shares its key, log and request IDs.
-func (s *Store) recordOf(sl *slot, e *entry) Record {
-	return Record{
-		Key: e.key(), Policy: e.policy(), Strict: e.strict(),
-		Spec: *s.specs.at(e.bits), Bucket: sl.bucket(e), Bases: s.basesOf(sl, e),
-	}
+func (s *Store) recordOf(sl *slot, e *entry) (r Record) {
+	s.loadRecord(sl, e, &r)
+	return r
+}
+
+// loadRecord is recordOf in place, which saves the journal two copies of each record. r must be zero.
+func (s *Store) loadRecord(sl *slot, e *entry, r *Record) {
+	r.Key = e.key()
+	r.Policy = e.policy()
+	r.Strict = e.strict()
+	r.Spec = *s.specs.at(e.bits)
+	r.Bases = s.basesOf(sl, e)
+	sl.load(e, &r.Bucket)
 }
 
 // recordAt returns a copy of the bucket at an address. One that is missing or unused gets the spec of like.

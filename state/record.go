@@ -196,8 +196,9 @@ func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64,
 // add appends a copy of e to the batch, without expired log entries. If w is not 0, the copy may omit
 // the ended requests that w (the journal or the replica) has already read. e's slot must be locked.
 func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
-	b.records = append(b.records, s.recordOf(sl, e))
+	b.records = append(b.records, Record{})
 	r := &b.records[len(b.records)-1]
+	s.loadRecord(sl, e, r)
 	r.Key = b.copyKey(r.Key)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)

@@ -183,8 +183,11 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
 // recent data loss: without its entry, it would count as emptied. Kept counts and marks are never redundant.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
+	if s.fullIn(sl, e, now) > 0 {
+		return false
+	}
 	spec, ids := s.specs.at(e.bits), sl.extra(e).reservations()
-	inUse := s.fullIn(sl, e, now) > 0 || !ids.Expired(*spec, now) || basesInUse(s.basesOf(sl, e), now)
+	inUse := !ids.Expired(*spec, now) || basesInUse(s.basesOf(sl, e), now)
 	return !inUse && kinds[e.kind()].sweep == untilFull && (!e.strict() || !sl.startsSpent(spec, now))
 }
 
