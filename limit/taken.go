@@ -31,13 +31,13 @@ func Took(spec Spec, b *Bucket, units int64) Taken {
 func (t *Taken) Units() int64 { return t.units }
 
 // GiveBack undoes the part of the charge t that has not been refilled, and reports whether it
-// succeeded. It fails if the spec has changed, if t's window has ended, or if later requests are
-// queued in a leaky-bucket. The bucket never ends up with more units than it would have without t.
+// succeeded. It fails if more of the spec has changed than the limit of a window, if t's window has ended, or if later
+// requests are queued in a leaky-bucket. The bucket never ends up with more units than it would have without t.
 //
 // The caller must discard t when a request with an ID lowers its cost or is canceled, because t may
 // then refill earlier than recorded.
 func GiveBack(spec Spec, b *Bucket, now int64, t *Taken) bool {
-	if spec != t.spec || spec.Algorithm == Concurrency {
+	if !keepsState(t.spec, spec) || spec.Algorithm == Concurrency {
 		return false
 	}
 	next, ok := algorithms[spec.Algorithm].giveBack(spec.params(), b.counts(), now, t)

@@ -72,7 +72,9 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	}
 	if *stored != c.spec {
 		s.counters.conversions.Add(1)
-		sl.revokeTakes(e, 0) // the new spec may refill their units
+		if !limit.SameWindows(*stored, c.spec) || stored.Algorithm <= limit.LeakyBucket {
+			sl.revokeTakes(e, 0) // the new spec may refill their units
+		}
 		grown = s.setSpec(e, &c.spec)
 	}
 	if c.adjusts {

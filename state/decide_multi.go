@@ -35,19 +35,20 @@ type part struct {
 
 // multiDecide is one all-or-nothing decision over several buckets.
 type multiDecide struct {
+	taking
 	parts  []part  // one per bucket, in the caller's order
 	slots  []*slot // those of the parts, each once, in the order of their numbers
 	holder *Held
-	id     TakeID // if non-zero, charges are recorded under this ID for GiveBack
 
 	penalized bool // a denial has started a penalty
 }
 
-func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
+// decideMulti reports whether the request is allowed, or for TakeEarly whether it is charged.
+func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
 	if req.AtMost && len(asks) > 1 {
 		return false, errAtMost
 	}
-	t := multiDecide{holder: holder, id: id, slots: make([]*slot, 0, largeStackParts)}
+	t := multiDecide{holder: holder, taking: how, slots: make([]*slot, 0, largeStackParts)}
 	if len(asks) <= smallStackParts {
 		t.parts = make([]part, 0, smallStackParts)
 	} else {
@@ -69,6 +70,9 @@ func (s *Store) decideMulti(holder *Held, id TakeID, asks []Ask, req limit.Reque
 	}
 	slices.SortFunc(t.slots, func(a, b *slot) int { return int(a.number) - int(b.number) })
 	t.slots = slices.Compact(t.slots)
+	if t.early {
+		return s.decideEarly(&t, out), nil
+	}
 	return s.decideParts(&t, out)
 }
 
@@ -216,7 +220,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			p.fullIn = fullInAtLeast(d)
 			return true
 		})
-		t.recordTake(p, &p.bucket)
+		t.recordTake(p)
 	}
 	return grown
 }

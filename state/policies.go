@@ -34,7 +34,7 @@ func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limi
 		}
 		allowed = out[0].Allowed > 0
 	default:
-		allowed, err = s.decideMulti(holder, TakeID{}, asks, req, now, out)
+		allowed, err = s.decideMulti(holder, taking{}, asks, req, now, out)
 	}
 	s.countError(err)
 	return allowed && err == nil, err

@@ -40,10 +40,10 @@ type slot struct {
 	sweepBounds
 	slab
 
-	keys     int32         // number of entries, including policy buckets
-	policies int32         // number of policy buckets
-	lossAt   int64         // time of the last possible data loss in Unix nanoseconds, or 0
-	takes    *[]takeRecord // recent charges that GiveBack can undo, oldest first; may be nil
+	keys     int32     // number of entries, including policy buckets
+	policies int32     // number of policy buckets
+	lossAt   int64     // time of the last possible data loss in Unix nanoseconds, or 0
+	takes    *takeList // may be nil
 	tree     btree.Map[item, struct{}]
 	deleted  deletions
 	gaps     *slotGaps // nil unless a takeover may have left counts on other nodes

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // TakeID identifies the charges of one request, so that they can be given back if another node
@@ -13,14 +14,28 @@ type TakeID struct {
 	N  uint64 // the request's number within that run of the sender
 }
 
+// taking says how a decision records its charges for GiveBack. With the zero value, it records none.
+type taking struct {
+	id    TakeID
+	early bool // see TakeEarly
+}
+
+// takeList holds the recent charges of a slot that GiveBack can undo.
+type takeList struct {
+	records   []takeRecord // oldest first
+	lastEarly int64        // the time of the last early charge
+}
+
 // takeRecord records one charge of one bucket, so that GiveBack can undo it.
 type takeRecord struct {
-	id      TakeID
+	taking
 	entry   *entry // nil once the bucket is deleted
 	hash    uint64 // identifies the bucket then
 	at      int64
 	taken   limit.Taken
 	request uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
+
+	earlyUnits earlyUnits // of the bucket, up to this charge
 }
 
 // Limits on the age and the number of the charges that a slot keeps for GiveBack.
@@ -37,7 +52,7 @@ func (s *Store) Take(id TakeID, asks []Ask, req limit.Request, now int64, out []
 	if id.By == 0 {
 		return false, errNoTakeID
 	}
-	allowed, err = s.decideMulti(nil, id, asks, req, now, out)
+	allowed, err = s.decideMulti(nil, taking{id: id}, asks, req, now, out)
 	s.countError(err)
 	return allowed && err == nil, err
 }
@@ -72,7 +87,7 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 			return undone
 		}))
 		if !undone {
-			return false
+			return t.early && hasExpired(t.at, c.spec, now)
 		}
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {
@@ -84,9 +99,18 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 	return false
 }
 
+// hasExpired reports whether a charge at the given time no longer counts at now, not even in a previous window.
+// It knows that only of a fixed window and a sliding log.
+func hasExpired(at int64, spec limit.Spec, now int64) bool {
+	if spec.Algorithm == limit.SlidingLog {
+		return now-at >= spec.Window
+	}
+	return spec.Algorithm == limit.FixedWindow && !policy.KeepsPrevious(spec) && at < limit.WindowStart(spec, limit.Spent(spec, now))
+}
+
 // recordTake records p's charge for GiveBack, if the request has a TakeID. If the slot's list is
 // full, it drops the older half.
-func (t *multiDecide) recordTake(p *part, b *limit.Bucket) {
+func (t *multiDecide) recordTake(p *part) {
 	sl := p.slot
 	if p.idState == limit.IDInFlight {
 		// This call repeats a request ID, and the client may learn that it was allowed. So GiveBack
@@ -99,16 +123,26 @@ func (t *multiDecide) recordTake(p *part, b *limit.Bucket) {
 	}
 	sl.expireTakes(p.now)
 	if sl.takes == nil {
-		sl.takes = new([]takeRecord)
+		sl.takes = &takeList{}
 	}
-	all := *sl.takes
-	if len(all) == maxTakes {
-		all = append(all[:0], all[maxTakes/2:]...)
+	record := takeRecord{
+		taking: t.taking, entry: sl.find(&p.address), hash: p.hash, at: p.now,
+		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID,
 	}
-	*sl.takes = append(all, takeRecord{
-		id: t.id, entry: sl.find(&p.address), hash: p.hash, at: p.now,
-		taken: limit.Took(p.spec, b, p.req.Cost), request: p.req.ID,
-	})
+	list, most := sl.takes, maxTakes
+	if t.early {
+		list.lastEarly = p.now
+	}
+	if p.now-list.lastEarly <= takeTTL {
+		record.earlyUnits, most = sl.earlyUnits(p.hash, p.now), maxEarlyTakes
+	}
+	if t.early {
+		record.earlyUnits.current += p.req.Cost
+	}
+	if all := list.records; len(all) >= most {
+		list.records = append(all[:0], all[len(all)-most/2:]...)
+	}
+	list.records = append(list.records, record)
 }
 
 // redirectTakes makes the recorded charges of old refer to its new place, or to nil if old is being
@@ -124,11 +158,12 @@ func (sl *slot) redirectTakes(old, moved *entry) {
 
 // revokeTakes stops GiveBack from undoing charges of e, or all of them if request is 0. After a request ID was repeated
 // or canceled, that applies to the request's own charge, and to charges without an ID. Those may now
-// refill earlier than recorded, so undoing them could return too many units.
+// refill earlier than recorded, so undoing them could return too many units. An early charge cannot, because
+// it precedes all IDs of its bucket.
 func (sl *slot) revokeTakes(e *entry, request uint64) {
 	takes := sl.takeRecords()
 	for i := range takes {
-		if t := &takes[i]; t.entry == e && (request == 0 || t.request == request || t.request == 0) {
+		if t := &takes[i]; t.entry == e && (request == 0 || t.request == request || t.request == 0 && !t.early) {
 			t.id = TakeID{}
 		}
 	}
@@ -139,7 +174,7 @@ func (sl *slot) takeRecords() []takeRecord {
 	if sl.takes == nil {
 		return nil
 	}
-	return *sl.takes
+	return sl.takes.records
 }
 
 // expireTakes drops recorded charges older than takeTTL, once at least half of them have expired.
@@ -150,6 +185,6 @@ func (sl *slot) expireTakes(now int64) {
 	case now-all[n-1].at > takeTTL:
 		sl.takes = nil
 	case n > 1 && now-all[n/2].at > takeTTL:
-		*sl.takes = append(all[:0], all[n/2:]...)
+		sl.takes.records = append(all[:0], all[n/2:]...)
 	}
 }
