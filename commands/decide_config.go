@@ -57,6 +57,18 @@ func (p *policyPort) Take(id state.TakeID, asks []policy.Ask, req limit.Request,
 	return p.PolicyBuckets.Take(TakeID(id), asks, req, now, out)
 }
 
+// TakeEarly implements decide.PolicyStore. It only peeks, unless the store has this method of state.Store.
+func (p *policyPort) TakeEarly(id state.TakeID, asks []policy.Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
+	type earlyTaker interface {
+		TakeEarly(state.TakeID, []policy.Ask, limit.Request, int64, []limit.Decision) (bool, error)
+	}
+	if store, ok := p.PolicyBuckets.(earlyTaker); ok {
+		return store.TakeEarly(id, asks, req, now, out)
+	}
+	_, err := p.DecideAll(asks, req, now, out)
+	return false, err
+}
+
 // GiveBack implements decide.PolicyStore.
 func (p *policyPort) GiveBack(id state.TakeID, slot uint16, key []byte, now int64) bool {
 	return p.PolicyBuckets.GiveBack(TakeID(id), slot, key, now)

@@ -4,35 +4,36 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
 )
 
 // rounds is the state of a remoteCheck that is divided into parts, one for each owner.
 //
 // The first round sends one request to each owner, in parallel. If one node owns all buckets, that
-// request decides. Otherwise it is a peek, which charges nothing. If all owners would allow the
-// request, they are charged one by one, in the order of their slots. An owner can still deny,
-// because another request came in between. The earlier owners are then told to undo their charges
-// (a give-back), even if their reply was lost. If a give-back is lost or late, the units stay
-// charged. There is no commit message, so a lost message never undoes an allowed request.
+// request decides. Otherwise it is a peek. An owner whose buckets have ample room may charge them
+// nevertheless (an early charge), and says so; see check_early.go. If all owners would allow the
+// request, those that have only peeked are charged one by one. Such an owner can still deny, because
+// another request came in between.
+//
+// After a denial, the owners that may have charged are told to undo that (a give-back), even if their
+// reply was lost. If a give-back is lost or late, the units stay charged. There is no commit message,
+// so a lost message never undoes an allowed request.
 //
 // No owner can deny an END, which ends a reservation, so all owners execute it in the first round.
 type rounds struct {
 	parts      arena[ownerPart]
 	attempts   int          // how often the check was repeated because a slot had moved
 	unanswered atomic.Int32 // owners that have not yet answered their first request
-	// charging is the index in parts of the owner that is being charged. It is firstRound during the
-	// initial request, which goes to all owners at once.
-	charging int
+	charging   bool         // the first round is over
 }
 
-const firstRound = -1
-
-// If a slot is moving to another node (a handover), the whole check is retried for about one
+// If a slot is moving to another node (a handover), the check is retried for about one
 // second. A single forwarded request waits equally long.
 const (
 	handoverRetries    = 50
@@ -62,9 +63,9 @@ type placement struct {
 
 // queueParts adds the first round to the pipeline's batch.
 func (m *remoteCheck) queueParts() {
-	m.prepareFirstRound()
+	m.parts.used = 0
 	q := &m.p.queue
-	for _, part := range m.parts.inUse() {
+	for _, part := range m.prepareFirstRound() {
 		if at := slices.Index(part.indexes, m.gated); at >= 0 {
 			part.gate, part.gated = m.gate, at
 		}
@@ -77,44 +78,59 @@ func (m *remoteCheck) queueParts() {
 	}
 }
 
-// retry repeats the whole check after handoverRetryDelay.
+// retry repeats the check after handoverRetryDelay. What other nodes may have charged stays so, and is not
+// repeated: if its give-back were lost, an allowed request would count twice.
 func (m *remoteCheck) retry() {
+	parts := m.parts.inUse()
+	m.parts.used = 0
+	for i, part := range parts {
+		if part.remote && part.mayHaveCharged() {
+			parts[i], parts[m.parts.used] = parts[m.parts.used], part
+			m.parts.used++
+		} else {
+			part.giveBack()
+		}
+	}
 	m.attempts++
 	m.e.cfg.After(handoverRetryDelay, func() {
-		m.prepareFirstRound()
-		for _, part := range m.parts.inUse() {
+		for _, part := range m.prepareFirstRound() {
 			part.execute()
 		}
 	})
 }
 
-// prepareFirstRound divides the check into parts. It sorts them by their lowest slots, which is the
-// order in which they are charged.
-func (m *remoteCheck) prepareFirstRound() {
-	m.parts.used = 0
+// prepareFirstRound divides the buckets that no part has yet into new parts, and returns those.
+func (m *remoteCheck) prepareFirstRound() []*ownerPart {
+	kept := m.parts.inUse()
 	for i := range m.buckets {
-		part := m.partFor(i)
+		if slices.ContainsFunc(kept, func(part *ownerPart) bool { return slices.Contains(part.indexes, i) }) {
+			continue
+		}
+		part := m.partFor(i, len(kept))
 		part.add(m.rules[i], &m.buckets[i], m.remoteVersions[i])
 		part.indexes = append(part.indexes, i)
 		part.lowestSlot = min(part.lowestSlot, m.buckets[i].Slot)
 	}
-	parts := m.parts.inUse()
-	slices.SortFunc(parts, func(a, b *ownerPart) int {
-		return cmp.Or(cmp.Compare(a.lowestSlot, b.lowestSlot), cmp.Compare(a.owner, b.owner))
-	})
-	m.charging = firstRound
+	parts := m.parts.inUse()[len(kept):]
+	m.charging = false
 	m.unanswered.Store(int32(len(parts)))
-	if len(parts) > 1 && !m.req.End {
-		m.id = state.TakeID{By: m.e.id, N: m.e.lastCharge.Add(1)}
-		for _, part := range parts {
-			part.req.Peek, part.charges = true, false
+	if m.parts.used == 1 || m.req.End {
+		return parts
+	}
+	m.id = state.TakeID{By: m.e.id, N: m.e.lastCharge.Add(1)}
+	early := m.charges && m.attempts == 0 && m.e.caution.allowsEarly(&m.check, m.sent)
+	for _, part := range parts {
+		part.req.Peek, part.charges = true, early && part.mayChargeEarly()
+		if part.charges {
+			part.id = m.id
 		}
 	}
+	return parts
 }
 
-// partFor returns the part for bucket i. An owner gets a further part if its buckets do not fit in one
-// request.
-func (m *remoteCheck) partFor(i int) *ownerPart {
+// partFor returns the part for bucket i, which is none of the first kept parts. An owner gets a further part if
+// its buckets do not fit in one request.
+func (m *remoteCheck) partFor(i, kept int) *ownerPart {
 	slot, owner := m.buckets[i].Slot, ""
 	// On the first attempt, a bucket that Locate reported as remote is forwarded even if this
 	// node now serves its slot. Otherwise it could overtake earlier requests of the pipeline.
@@ -122,7 +138,7 @@ func (m *remoteCheck) partFor(i int) *ownerPart {
 	if remote {
 		owner = m.e.cfg.Ownership.Owner(slot)
 	}
-	for _, part := range m.parts.inUse() {
+	for _, part := range m.parts.inUse()[kept:] {
 		if part.remote == remote && part.owner == owner && len(part.buckets) < maxWireBuckets {
 			return part
 		}
@@ -140,8 +156,8 @@ func (m *remoteCheck) partFor(i int) *ownerPart {
 
 // execute decides the part outside the batch, either locally or by forwarding it to the owner.
 func (part *ownerPart) execute() {
-	// If this owner already failed in the peek (the trial that charges nothing), do not send it the
-	// charge. The fallback decides for its buckets again.
+	// If this owner already failed in the first round, do not send it the charge. The fallback
+	// decides for its buckets again.
 	if part.fellBack {
 		part.complete(part.err)
 		return
@@ -179,65 +195,100 @@ func (part *ownerPart) advance() {
 			m.rules[i], m.buckets[i] = part.rules[n], part.buckets[n]
 		}
 	}
-	if m.charging != firstRound || m.unanswered.Add(-1) == 0 {
+	part.noteDenials()
+	if m.charging || m.unanswered.Add(-1) == 0 {
 		m.nextRound()
 	}
 }
 
-// nextRound charges the next owner or finishes the check. After a denial, an error or a moved slot, it
-// undoes the earlier charges; a moved slot also restarts the check.
+// nextRound charges the next owner or finishes the check. After a denial or an error, it undoes the earlier
+// charges. After a moved slot, it restarts the check.
 func (m *remoteCheck) nextRound() {
 	parts := m.parts.inUse()
 	if slices.ContainsFunc(parts, func(part *ownerPart) bool { return part.slotMoved }) {
-		m.giveBack()
 		m.retry()
 		return
 	}
+	var next *ownerPart
 	for _, part := range parts {
 		m.clientErr = cmp.Or(m.clientErr, part.clientErr)
+		if m.charges && part.req.Peek && (next == nil || part.chargedBefore(next)) {
+			next = part
+		}
 	}
 	switch {
 	case m.clientErr != nil || slices.ContainsFunc(m.decisions, isDenial):
 		m.capLateWaits()
-		m.giveBack()
+		for _, part := range parts {
+			part.giveBack()
+		}
 		m.p.queue.advance()
-	case len(parts) == 1 || m.req.End || !m.charges || m.charging == len(parts)-1:
+	case next == nil:
 		m.p.queue.advance()
 	default:
-		m.charging++
-		part := parts[m.charging]
-		part.checkOptions, part.id = m.checkOptions, m.id
-		part.uncached = true // after an allowed peek, the request that took the units may give them back
-		part.execute()
+		m.charging = true
+		next.checkOptions, next.id = m.checkOptions, m.id
+		next.uncached = true // after an allowed peek, the request that took the units may give them back
+		next.execute()
 	}
+}
+
+// chargedBefore orders two parts that have only peeked. All requests of a burst can pass their peeks. So the
+// client's own buckets come first, and then those with the least room, to deny the excess before it takes
+// the units of others.
+func (part *ownerPart) chargedBefore(other *ownerPart) bool {
+	if own := part.isClients(); own != other.isClients() {
+		return own
+	}
+	return cmp.Or(cmp.Compare(part.room(), other.room()), cmp.Compare(part.lowestSlot, other.lowestSlot)) < 0
+}
+
+// isClients reports whether one of the part's policies has a bucket for each client.
+func (part *ownerPart) isClients() bool {
+	return slices.ContainsFunc(part.rules, func(rule *policy.Rule) bool { return rule.Per == nil || slices.Contains(rule.Per, "client") })
+}
+
+// room returns how many more such requests the part's buckets would allow.
+func (part *ownerPart) room() int64 {
+	room := int64(math.MaxInt64)
+	for i := range part.buckets {
+		if cost := part.buckets[i].Request(part.req).Cost; cost > 0 {
+			room = min(room, part.decisions[i].Remaining/cost)
+		}
+	}
+	return room
 }
 
 func (m *remoteCheck) capLateWaits() {
 	for i := range m.decisions {
-		if d := &m.decisions[i]; m.charging != firstRound && isDenial(*d) && m.buckets[i].Penalty == 0 {
+		if d := &m.decisions[i]; m.charging && isDenial(*d) && m.buckets[i].Penalty == 0 {
 			d.WaitMS = min(d.WaitMS, maxLateWaitMS)
 		}
 	}
 }
 
-// giveBack undoes the charges made since the owners allowed the peek, so that a check that fails
-// halfway charges nothing. It does not wait for the owners' replies. Buckets that may stay charged are
-// counted in lostGiveBacks.
-func (m *remoteCheck) giveBack() {
-	for _, part := range m.parts.values[:m.charging+1] {
-		switch {
-		case !part.mayHaveCharged():
-		case part.remote:
-			m.e.forwardGiveBack(part.message())
-		default:
-			m.e.counters.lostGiveBacks.Add(m.e.giveBack(part.message(), m.sent))
-		}
+// giveBack undoes the part's charge, if any, so that a check that fails halfway charges nothing. It does not
+// wait for the owner's reply. Buckets that may stay charged are counted in lostGiveBacks.
+func (part *ownerPart) giveBack() {
+	if !part.mayHaveCharged() {
+		return
+	}
+	e, charge := part.e, part.message()
+	charge.req.Peek = false // it is still set if the reply to an early charge was lost
+	if part.remote {
+		e.forwardGiveBack(charge)
+	} else {
+		e.counters.lostGiveBacks.Add(e.giveBack(charge, part.sent))
 	}
 }
 
+// mayHaveCharged reports whether the owner may have a charge of the part that can be given back.
 func (part *ownerPart) mayHaveCharged() bool {
-	if part.err == nil {
-		return !slices.ContainsFunc(part.decisions, isDenial)
+	switch {
+	case part.id.By == 0:
+		return false
+	case part.err == nil:
+		return !part.req.Peek && !slices.ContainsFunc(part.decisions, isDenial)
 	}
 	return !errors.Is(part.err, ErrNotExecuted) && !errors.Is(part.err, limit.ErrTooManyIDs)
 }

@@ -62,7 +62,11 @@ func TestChecksRace(outer *testing.T) {
 	rapid.Check(outer, func(t *rapid.T) {
 		pair.Restart() // start from a clean state, so that a seed reproduces the run
 		w.waiting = nil
-		pair.Nodes[0].MustSend("RL.POLICY.SET mine LIMIT 5 WINDOW 1h SCOPE mine", "RL.POLICY.SET all LIMIT 7 WINDOW 1h SCOPE all PER team")
+		// The larger limits have room for some early charges.
+		mine, all := rapid.SampledFrom([]int64{5, 9, 40}).Draw(t, "own limit"), rapid.SampledFrom([]int64{7, 10, 40}).Draw(t, "team's limit")
+		pair.Nodes[0].MustSend(
+			fmt.Sprintf("RL.POLICY.SET mine LIMIT %d WINDOW 1d SCOPE mine", mine),
+			fmt.Sprintf("RL.POLICY.SET all LIMIT %d WINDOW 1d SCOPE all PER team", all))
 		losses := rapid.Bool().Draw(t, "messages are lost")
 		client, team := memcluster.KeyOn(0, "client"), memcluster.KeyOn(1, "team")
 		check := fmt.Sprintf("RL.CHECK %s ATTR team %s", client, team)
@@ -107,7 +111,7 @@ func TestChecksRace(outer *testing.T) {
 			}
 		}
 		lost := lostGiveBacks(pair)
-		for _, counted := range []int64{used(pair, 0, "mine", client, team, 5), used(pair, 1, "all", client, team, 7)} {
+		for _, counted := range []int64{used(pair, 0, "mine", client, team, mine), used(pair, 1, "all", client, team, all)} {
 			if counted < passed || counted > passed+lost || !losses && lost > 0 {
 				t.Fatalf("%d requests allowed, %d units charged, %d give-backs lost", passed, counted, lost)
 			}

@@ -152,6 +152,8 @@ type PolicyStore interface {
 	ExpectPolicies(buckets []policy.Ask)
 	// Take is DecideAll with a charge that GiveBack can undo for two seconds.
 	Take(id state.TakeID, buckets []policy.Ask, req limit.Request, now int64, out []limit.Decision) (allowed bool, err error)
+	// TakeEarly is Take if all buckets have ample room, and otherwise the peek req. It reports whether it has charged.
+	TakeEarly(id state.TakeID, buckets []policy.Ask, req limit.Request, now int64, out []limit.Decision) (charged bool, err error)
 	// GiveBack undoes the charge id on one bucket, and reports whether it could.
 	GiveBack(id state.TakeID, slot uint16, key []byte, now int64) bool
 }

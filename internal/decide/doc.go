@@ -15,7 +15,8 @@
 //     at a gate (gate.go). A bucket of a policy with PREFETCH needs no owner while
 //     this node has a stock of its units (check_stock.go, stocks.go).
 //  3. Otherwise the node forwards the request (check_remote.go, owner_request.go),
-//     and the owner decides (forward_server.go).
+//     and the owner decides (forward_server.go). Several owners are asked at
+//     once (check_parts.go).
 //  4. If the owner does not answer, the fallback decides (fallback.go), and the
 //     owner is charged later (fallback_charge.go).
 //  5. Before a reply is sent, the node confirms that it still owns the slots that it

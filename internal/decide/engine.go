@@ -40,6 +40,7 @@ type Engine struct {
 	cfg               Config
 	starting, loading startupStep
 	denials           *denialCache // nil on a standalone node
+	caution           *caution     // nil on a standalone node
 	id                uint64       // random nonzero ID of this Engine, used as TakeID.By
 
 	stocks *stocks // nil on a standalone node
@@ -71,6 +72,7 @@ func New(cfg Config) *Engine {
 	e.starting.pending, e.loading.pending = cfg.Starting, cfg.Loading
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}
+		e.caution = &caution{seed: maphash.MakeSeed()}
 		e.lastDenials = newBucketTable[denial](nil)
 		e.unpaid = newBucketTable(func(all *[]unpaid) { e.countDropped(*all) })
 		e.charging = make(chan struct{}, 1)

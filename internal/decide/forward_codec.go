@@ -59,6 +59,9 @@ const (
 // tooManyIDs is the value of a reply's Allowed field that encodes limit.ErrTooManyIDs.
 const tooManyIDs = -1
 
+// chargedEarly follows the decisions of a reply if the owner has charged early. It is no index of a bucket.
+const chargedEarly byte = 0xff
+
 // MaxSlot is the highest hash slot.
 const MaxSlot = 16383
 
@@ -149,6 +152,10 @@ func endOfMessage(r *wire.Reader) error {
 	}
 	return nil
 }
+
+// isEarly reports whether w is a peek that lets the owner charge early. To an owner before 0.5.0, it is a
+// plain peek. No sender before 0.5.0 gives a peek a TakeID.
+func (w *wireRequest) isEarly() bool { return w.req.Peek && w.id.By != 0 }
 
 // isHit reports whether w is a valid request for opOverdraw or opSubtract.
 func (w *wireRequest) isHit(op byte) bool {

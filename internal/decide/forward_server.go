@@ -111,7 +111,13 @@ func (f *ForwardedCall) decide(b []byte, op byte) ([]byte, error) {
 		}
 		newer = f.useNewerPolicies()
 	}
-	err := f.e.execute(op, r, f.now, out)
+	var charged bool
+	var err error
+	if r.isEarly() {
+		charged, err = f.e.cfg.PolicyBuckets.TakeEarly(r.id, r.buckets, r.req, f.now, out)
+	} else {
+		err = f.e.execute(op, r, f.now, out)
+	}
 	// Encode the refusal "too many request IDs" as a decision. After an error, the sending node
 	// would treat this node as unavailable and decide with its fallback.
 	if errors.Is(err, limit.ErrTooManyIDs) {
@@ -120,7 +126,10 @@ func (f *ForwardedCall) decide(b []byte, op byte) ([]byte, error) {
 	if err != nil {
 		return b, err
 	}
-	return append(appendDecisions(b, out), newer...), nil
+	if b = appendDecisions(b, out); charged {
+		b = append(b, chargedEarly)
+	}
+	return append(b, newer...), nil
 }
 
 // useNewerPolicies replaces the request's specs if this node knows newer versions of

@@ -94,13 +94,17 @@ func (r *ownerRequest) message() *wireRequest {
 
 func (r *ownerRequest) encode() { r.data = r.message().append(r.data[:0], r.op) }
 
-// readReply decodes the owner's decisions, or keeps a reply that has none.
+// readReply decodes the owner's decisions, or keeps a reply that has none. After an early charge, the request
+// is no longer a peek.
 func (r *ownerRequest) readReply(reply []byte) error {
 	if !hasDecisions(r.op) {
 		r.reply = bytes.Clone(reply)
 		return nil
 	}
 	rest, err := readDecisions(reply, r.decisions)
+	if len(rest) > 0 && rest[0] == chargedEarly && r.message().isEarly() {
+		r.req.Peek, rest = false, rest[1:]
+	}
 	if len(rest) > 0 {
 		return r.readNewerPolicies(rest)
 	}
