@@ -290,6 +290,8 @@ func (r *randomRun) ask(n *harness.Node, accounts []*account, prepare func(*acco
 		switch {
 		case e.outcome == executed && e.action == refund:
 			e.refunded = int(harness.NumberAfter(replies[i], "[:"))
+		case e.outcome == executed && e.atDoor && strings.HasPrefix(replies[i], fmt.Sprintf("[:0 :%d ", doorLimit)):
+			e.outcome = turnedAway
 		case e.outcome == executed && e.action == charge && !strings.HasPrefix(replies[i], "[:1 "):
 			r.t.Errorf("%s: %s: %s, although its limit is far away", n.Name, commands[i], replies[i])
 		}

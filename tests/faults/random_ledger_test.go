@@ -36,6 +36,7 @@ const (
 	unanswered outcome = "outcome unknown"
 	fellBack   outcome = "allowed by the fallback"
 	shutOut    outcome = "denied by the fallback"
+	turnedAway outcome = "denied by a door"
 )
 
 // request is one attempt to change something.
@@ -65,6 +66,7 @@ type entry struct {
 	action action
 	units  int
 
+	atDoor      bool     // of a charge: the request has a second limit, which may deny it
 	refunded    int      // of a refund: the units that its reply names
 	reservation *entry   // of a settlement
 	source      *reading // of a restore: what the backup has

@@ -16,6 +16,7 @@ type rule string
 
 const (
 	noReply         rule = "no reply"
+	giveBack        rule = "give-back"
 	lastMoments     rule = "last moments"
 	awaitedUnits    rule = "awaited units"
 	outdatedCopy    rule = "outdated copy"
@@ -36,7 +37,7 @@ const (
 
 func allRules() []rule {
 	return []rule{
-		noReply, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
+		noReply, giveBack, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
 		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, interruptedUndo,
 		movedUnits, grantStays,
 	}
@@ -118,6 +119,8 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	if j.isUncertain(e) {
 		arrived = j.linksGoodFrom(e.to)
 		s.doubts, s.delays = []rule{noReply}, []delay{{noReply, arrived}}
+	} else if !s.expected && e.atDoor {
+		s = j.untilGivenBack(s)
 	} else if !s.expected {
 		return nil
 	}
@@ -184,7 +187,7 @@ func (j *judge) isUncertain(e *entry) bool {
 	waited := e.to.Sub(e.from) > roundTrip || len(nodesDuring(j.crashes, e.period)) > 0 ||
 		slices.ContainsFunc(j.service, func(s stay) bool { return e.overlaps(instant(s.to)) }) ||
 		slices.ContainsFunc(j.badLinks, func(bad period) bool { return e.overlaps(period{bad.from, bad.from.Add(givesUpLink)}) })
-	return e.outcome == unanswered || e.outcome != executed && waited
+	return e.outcome == unanswered || e.outcome != executed && e.outcome != turnedAway && waited
 }
 
 // effectsOf returns what a request does if it is executed as s.

@@ -101,6 +101,7 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 func (r *randomRun) run(withTour bool) {
 	r.traffic = startTraffic(r.t, r.processes())
 	r.traffic.every(surveyEvery, r.survey)
+	r.keepKnocking()
 	for _, n := range r.processes() {
 		r.keepBusy(n)
 	}
@@ -119,6 +120,7 @@ func (r *randomRun) run(withTour bool) {
 	members := r.repair()
 	r.traffic.stopAndCheck(append(members, r.gateway))
 	r.healed = true
+	r.knockInVain()
 	r.readHealed(members)
 	r.expectNoDebt(members[0])
 	r.expectOutcomes()
