@@ -111,6 +111,9 @@ func (f *ForwardedCall) decide(b []byte, op byte) ([]byte, error) {
 		}
 		newer = f.useNewerPolicies()
 	}
+	if op == opSubtract && f.e.cfg.Policies != nil && len(f.useNewerPolicies()) > 0 {
+		r.req.Cost = 0 // the rest of a stock must not return to what may be a quota by now
+	}
 	var charged bool
 	var err error
 	if r.isEarly() {

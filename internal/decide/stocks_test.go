@@ -259,7 +259,7 @@ func TestStockEndsWithItsPolicyOrOwner(t *testing.T) {
 
 // A gateway may not know yet that the policy has become a quota.
 func TestStockNeverMeetsAQuota(t *testing.T) {
-	for _, inFlight := range []string{"prefetch"} {
+	for _, inFlight := range []string{"prefetch", "return"} {
 		t.Run(inFlight, func(t *testing.T) {
 			behind := &memcluster.Policies{}
 			c := newStockCluster(t, memcluster.Options{Configure: func(node int, cfg *commands.Config) {
