@@ -106,7 +106,7 @@ fuzz: ## fuzz each target for longer (FUZZTIME=10m)
 	@scripts/fuzz $(or $(FUZZTIME),10m)
 
 .PHONY: bench
-bench: ## compare with Redis 8.8 and Valkey and update docs/benchmarks.md (ARGS=--help lists the options)
+bench: ## compare with Redis and other peers, and update docs/benchmarks.md (ARGS=--help lists the options)
 	go run ./scripts/bench $(ARGS)
 
 .PHONY: lint
