@@ -162,7 +162,7 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 		b.removeConn(c)
 		return nil, err
 	}
-	limited.unlimited = true
+	limited.open(g.hello.Lane)
 	return c, nil
 }
 

@@ -3,14 +3,14 @@ package server
 import (
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"sync"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // epoll is the Linux poller of one event loop.
@@ -185,43 +185,9 @@ type epollSocket struct {
 	closed bool // guarded by epoll.mu
 }
 
-// rawIO makes a read or write system call without notifying the Go scheduler. This is safe because
-// the socket never blocks, and it saves about as much time as parsing a command.
-func (s *epollSocket) rawIO(call uintptr, b []byte) (int, unix.Errno) {
-	n, _, errno := unix.RawSyscall(call, uintptr(s.fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))) //nolint:gosec // as unix.Read does
-	return int(n), errno
-}
+func (s *epollSocket) read(b []byte) (int, error) { return system.ReadNow(s.fd, b) }
 
-func (s *epollSocket) read(b []byte) (int, error) {
-	for {
-		switch n, errno := s.rawIO(unix.SYS_READ, b); errno {
-		case 0:
-			if n == 0 {
-				return 0, io.EOF
-			}
-			return n, nil
-		case unix.EAGAIN:
-			return 0, errWouldBlock
-		case unix.EINTR:
-		default:
-			return 0, errno
-		}
-	}
-}
-
-func (s *epollSocket) write(b []byte) (int, error) {
-	for {
-		switch n, errno := s.rawIO(unix.SYS_WRITE, b); errno {
-		case 0:
-			return n, nil
-		case unix.EAGAIN:
-			return 0, errWouldBlock
-		case unix.EINTR:
-		default:
-			return 0, errno
-		}
-	}
-}
+func (s *epollSocket) write(b []byte) (int, error) { return system.WriteNow(s.fd, b) }
 
 func (s *epollSocket) awaitRoom(timeout time.Duration) error {
 	if !pollOne(s.fd, unix.POLLOUT, timeout) {

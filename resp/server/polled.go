@@ -5,14 +5,10 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/polled"
 )
-
-// errNoInput is what a polledSocket's Read returns for errWouldBlock. It is a temporary net.Error.
-var errNoInput error = syscall.EAGAIN
 
 // polledSocket implements polled.Socket.
 type polledSocket struct {
@@ -72,7 +68,7 @@ func (p *polledSocket) serveReady(*loop, uint64) {
 func (p *polledSocket) readAndPark() {
 	p.exhausted = false
 	err := p.read()
-	if errors.Is(err, errNoInput) {
+	if errors.Is(err, errWouldBlock) {
 		err = nil
 	}
 	for err == nil {
@@ -91,13 +87,10 @@ func (p *polledSocket) Read(b []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	if p.exhausted {
-		return 0, errNoInput
+		return 0, errWouldBlock
 	}
 	n, err := p.socket.read(b)
 	p.exhausted = n < len(b)
-	if errors.Is(err, errWouldBlock) {
-		return 0, errNoInput
-	}
 	return n, err
 }
 

@@ -5,11 +5,12 @@ import (
 	"net"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
-// errWouldBlock means that a non-blocking read or write cannot make progress now.
-var errWouldBlock = errors.New("the socket is not ready")
+// errWouldBlock means that a non-blocking read or write cannot make progress now. It is a temporary net.Error.
+var errWouldBlock error = syscall.EAGAIN
 
 // descriptor is a non-blocking socket. Any goroutine may call unwatch, report and shutdown.
 // The other methods must not run during or after close.
