@@ -30,6 +30,7 @@ type Slot struct {
 // numbers instead of ids, so that a copy takes 450 KiB instead of about 1 MiB.
 type slotTable struct {
 	nodes       []string // node ids; may include nodes that no slot refers to any more
+	totals      []int    // how many slots each of nodes owns
 	owners      [Slots]uint16
 	replicas    [Slots]uint16
 	versions    [Slots]uint64
@@ -61,17 +62,11 @@ func (t *slotTable) number(id string) uint16 {
 }
 
 // owned returns the number of slots that a node owns.
-func (t *slotTable) owned(id string) (n int) {
-	number := t.number(id)
-	if number == noNode {
-		return 0
+func (t *slotTable) owned(id string) int {
+	if number := t.number(id); number != noNode {
+		return t.totals[number-1]
 	}
-	for _, owner := range t.owners {
-		if owner == number {
-			n++
-		}
-	}
-	return n
+	return 0
 }
 
 // slotsByReplica counts the slots that a node owns, grouped by replica id. Slots without a replica
@@ -98,8 +93,17 @@ func (t *slotTable) slotsByReplica(id string) map[string]int {
 
 // set updates one slot. The table must not be shared with a View; see mutableSlots.
 func (t *slotTable) set(slot uint16, s Slot) {
+	t.countOwner(slot, -1)
 	t.owners[slot], t.replicas[slot] = t.add(s.Owner), t.add(s.Replica)
+	t.countOwner(slot, 1)
 	t.versions[slot], t.oldestData[slot], t.takenOverAt[slot] = s.Version, s.Counts, s.Crashed
+}
+
+// countOwner adds n to the total of the slot's owner, if it has one.
+func (t *slotTable) countOwner(slot uint16, n int) {
+	if number := t.owners[slot]; number != noNode {
+		t.totals[number-1] += n
+	}
 }
 
 // add returns the table's number for a node id, and adds the node if needed.
@@ -107,7 +111,7 @@ func (t *slotTable) add(id string) uint16 {
 	if number := t.number(id); number != noNode || id == "" {
 		return number
 	}
-	t.nodes = append(t.nodes, id)
+	t.nodes, t.totals = append(t.nodes, id), append(t.totals, 0)
 	return uint16(len(t.nodes))
 }
 
@@ -115,7 +119,7 @@ func (t *slotTable) add(id string) uint16 {
 // that are neither owner nor replica of any slot.
 func (s *state) mutableSlots() *slotTable {
 	next := *s.slots
-	next.nodes = nil
+	next.nodes, next.totals = nil, nil
 	numbers := make([]uint16, len(s.slots.nodes)+1) // maps old node numbers to new ones
 	renumber := func(number *uint16) {
 		if *number != noNode && numbers[*number] == noNode {
@@ -126,6 +130,7 @@ func (s *state) mutableSlots() *slotTable {
 	for slot := range next.owners {
 		renumber(&next.owners[slot])
 		renumber(&next.replicas[slot])
+		next.countOwner(uint16(slot), 1)
 	}
 	s.slots = &next
 	return &next
