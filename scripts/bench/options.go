@@ -50,7 +50,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		numbers(&o.pipelines, 1, 1000))
 	o.perSecond = []int{3000, 10_000}
 	fs.Func("rates", "`list` of requests per second for rates and gateways (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
-	fs.DurationVar(&o.duration, "duration", 2*time.Second, "`time` for which rates and gateways measure a row in each round")
+	fs.DurationVar(&o.duration, "duration", 6*time.Second, "`time` for which rates and gateways measure a row in each round")
 	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")

@@ -31,9 +31,11 @@ func (d *deployment) all() []*process { return slices.Concat(d.nodes, d.gateways
 func (d *deployment) ours() bool { return d.software == rlserver || d.software == baseline }
 
 // deploy makes d ready for the load of r. It keeps the processes if they fit, and otherwise stops them, because
-// even idle ones would delay replies.
+// even idle ones would delay replies. A quota is never replaced: an undo could bring it back, so its buckets would
+// take the slower way for a day.
 func (b *bench) deploy(ctx context.Context, d *deployment, r row) error {
-	if d.software == r.software && d.stack == r.stack {
+	replacesQuota := slices.Contains(d.policies, monthPolicy) && !slices.Equal(d.policies, r.policies)
+	if d.software == r.software && d.stack == r.stack && !replacesQuota {
 		return d.setPolicies(ctx, r.policies)
 	}
 	if err := b.discardAll(); err != nil {
