@@ -58,9 +58,9 @@ func parseTerm(text []byte, first bool) (ns int64, rest []byte, ok bool) {
 	for end < len(text) && !isDigit(text[end]) && text[end] != '.' {
 		end++
 	}
-	unit := unitLength(text[i:end])
-	if first && i == len(text) {
-		unit = second
+	unit := int64(second)
+	if !first || i < len(text) {
+		unit = unitLength(text[i:end])
 	}
 	sum := product(whole, unit)
 	if fraction > 0 {

@@ -1,7 +1,7 @@
 package resp
 
 import (
-	"slices"
+	"encoding/binary"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -101,7 +101,7 @@ func (w *Writer) aggregate(kind byte, n, flat int) {
 // package redcon; see BenchmarkIntegers.
 func (w *Writer) number(kind byte, n int64) {
 	switch {
-	case n < 0 || n >= 1e9:
+	case n < 0 || n >= 1e8:
 		w.buf = strconv.AppendInt(append(w.buf, kind), n, 10)
 		w.buf = append(w.buf, '\r', '\n')
 	case n < 10:
@@ -109,19 +109,15 @@ func (w *Writer) number(kind byte, n int64) {
 	case n < 100:
 		w.buf = append(w.buf, kind, '0'+byte(n)/10, '0'+byte(n)%10, '\r', '\n')
 	default:
-		size := len(":100\r\n")
-		for least := int64(1000); n >= least; least *= 10 {
-			size++
+		// Shift the digits into one word, so that the first ends up in its lowest byte.
+		var digits uint64
+		count := 0
+		for rest := uint32(n); rest > 0; rest /= 10 {
+			digits = digits<<8 | uint64('0'+rest%10)
+			count++
 		}
-		from := len(w.buf)
-		w.buf = slices.Grow(w.buf, size)[:from+size]
-		line := w.buf[from:]
-		line[0], line[size-2], line[size-1] = kind, '\r', '\n'
-		rest := uint32(n)
-		for i := size - 3; i > 0; i-- {
-			line[i] = '0' + byte(rest%10)
-			rest /= 10
-		}
+		line := binary.LittleEndian.AppendUint64(append(w.buf, kind), digits)
+		w.buf = append(line[:len(line)-8+count], '\r', '\n')
 	}
 }
 
