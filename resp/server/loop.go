@@ -149,7 +149,7 @@ func (ls *loops) pick() *loop { return ls.all[int(ls.next.Add(1))%len(ls.all)] }
 
 // run serves connections until the loop is handed to another goroutine or stopped.
 func (l *loop) run() {
-	l.shouldYield = true // see wait
+	l.yieldAt = 0 // see wait
 	for seq := l.serveSeq.Load(); ; seq += 2 {
 		if len(l.ready) == 0 {
 			if l.ready = l.wait(); len(l.ready) == 0 {
@@ -157,8 +157,8 @@ func (l *loop) run() {
 			}
 		}
 		p, in, claimed := l.next()
-		l.beginServing()
 		l.serveSeq.Store(seq + 1)
+		l.postponeAlarm()
 		if claimed {
 			p.(*conn).serveInput(l, seq+1, in)
 		} else {

@@ -9,9 +9,9 @@ import (
 // nanoseconds since loops.started.
 type pacing struct {
 	alarmAt     atomic.Int64 // when the poller's alarm rings, or 0 if it is off
-	servedAt    int64        // when the loop last began to serve a connection
+	wokeAt      int64        // when the last poll returned
 	steadySince int64        // the end of the last longPause
-	shouldYield bool         // the loop calls reschedule before its next poll
+	yieldAt     int64        // from then on, reschedule is due
 }
 
 const (
@@ -24,19 +24,15 @@ const (
 	steadyAfter = 100 * time.Millisecond
 )
 
-// beginServing precedes the serving of each connection. It keeps the alarm between one and two slowAfter
+// postponeAlarm precedes the serving of each connection. It keeps the alarm between one and two slowAfter
 // ahead, so the alarm rings only if a connection is slow, or once when the loop becomes idle. A ticker would
 // wake a second thread hundreds of times per second.
-func (l *loop) beginServing() {
-	now := l.elapsed()
-	if now-l.servedAt > int64(longPause) {
-		l.steadySince = now
-	}
-	l.servedAt = now
-	if l.alarmAt.Load()-now < int64(slowAfter) {
+//
+// serveSeq must be odd already. Otherwise a thread that stalls here could miss the ring, and then block unwatched.
+func (l *loop) postponeAlarm() {
+	if now := l.elapsed(); l.alarmAt.Load()-now < int64(slowAfter) {
 		l.alarmAt.Store(now + 2*int64(slowAfter))
 		l.poller.setAlarm(2 * slowAfter)
-		l.shouldYield = true
 	}
 }
 
@@ -50,16 +46,22 @@ func (l *loop) beginServing() {
 // A poll that lasts that long has the same effect. So unless its work is steady, the loop rests: it gives the
 // processor back first. That costs more than keeping it for a short wait.
 func (l *loop) wait() []pollee {
-	if l.shouldYield {
-		l.shouldYield = false
+	if l.wokeAt >= l.yieldAt {
+		l.yieldAt = l.wokeAt + int64(slowAfter)
 		reschedule()
 	}
-	rest := l.servedAt-l.steadySince < int64(steadyAfter)
+	rest := l.wokeAt-l.steadySince < int64(steadyAfter)
 	if rest {
 		l.alarmAt.Store(0)
 		l.poller.setAlarm(0)
 	}
-	return l.poller.wait(rest)
+	ready := l.poller.wait(rest)
+	now := l.elapsed()
+	if now-l.wokeAt > int64(longPause) {
+		l.steadySince = now
+	}
+	l.wokeAt = now
+	return ready
 }
 
 // watchSlow moves the loop to another goroutine if a connection occupies it when the alarm rings.

@@ -10,7 +10,8 @@ import (
 type pacingSpy struct {
 	poller
 
-	ringsAt time.Time // zero if the alarm is off
+	gap     time.Duration // how long wait blocks
+	ringsAt time.Time     // zero if the alarm is off
 	rested  bool
 }
 
@@ -22,6 +23,7 @@ func (p *pacingSpy) setAlarm(d time.Duration) {
 
 func (p *pacingSpy) wait(rest bool) []pollee {
 	p.rested = rest
+	<-time.After(p.gap)
 	return nil
 }
 
@@ -32,14 +34,14 @@ func TestPacing(t *testing.T) {
 		spy := new(pacingSpy)
 		l := &loop{loops: &loops{started: time.Now()}, poller: spy}
 		for _, gap := range []time.Duration{time.Second, 300 * time.Microsecond, 20 * time.Millisecond, slowAfter} {
+			spy.gap = gap
 			rings := 0
 			for range 1000 {
-				l.beginServing()
+				l.postponeAlarm()
 				if left := time.Until(spy.ringsAt); left < slowAfter || left > 2*slowAfter {
 					t.Fatalf("a request every %s: the alarm rings after %s", gap, left)
 				}
 				l.wait()
-				<-time.After(gap)
 				if !spy.ringsAt.IsZero() && time.Now().After(spy.ringsAt) {
 					rings++
 				}
