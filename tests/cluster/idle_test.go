@@ -16,30 +16,30 @@ func TestIdleClusterRests(t *testing.T) {
 		all := harness.BalancedNodes(t)
 		harness.WaitReplicated(t, 10*time.Second, all...)
 		leader, others := harness.WaitLeader(t, all...)
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second)
 
 		const seconds, maxBytesPerSecond = 10, 6000
 		before := servertest.Network(t).Sent(leader.IP, others[0].IP)
-		time.Sleep(seconds * time.Second)
+		<-time.After(seconds * time.Second)
 		perSecond := (servertest.Network(t).Sent(leader.IP, others[0].IP) - before) / seconds
 		if perSecond > maxBytesPerSecond {
 			t.Errorf("the leader sends a follower %d bytes a second, want at most %d", perSecond, maxBytesPerSecond)
 		}
 
 		leader.SetPolicy(t, "new", 5)
-		time.Sleep(21 * time.Millisecond)
+		<-time.After(21 * time.Millisecond)
 		for _, n := range others {
 			if !n.HasPolicy("new", 5) {
 				t.Errorf("%s lacks the policy after 21 ms", n.Name)
 			}
 		}
 
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second)
 		const keys = 30
 		for i := range keys {
 			leader.Do(t, fmt.Sprintf("RL.ALLOW key%d 1000 366d COST 100", i))
 		}
-		time.Sleep(51 * time.Millisecond)
+		<-time.After(51 * time.Millisecond)
 		others[0].Kill(t)
 		harness.WaitReplicated(t, 10*time.Second, leader, others[1])
 		for i := range keys {
