@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestParseResident(t *testing.T) {
@@ -20,7 +22,7 @@ func TestParseResident(t *testing.T) {
 
 func TestThisProcess(t *testing.T) {
 	if _, err := os.Stat("/proc/self/stat"); err != nil {
-		t.Skip("no /proc")
+		servertest.Missing(t, "/proc: %v", err)
 	}
 	this := &process{pid: os.Getpid()}
 	once, err := cpuSeconds(this)
@@ -38,7 +40,7 @@ func TestThisProcess(t *testing.T) {
 func TestSwitchesOfAllThreads(t *testing.T) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
-		t.Skip("no /proc")
+		servertest.Missing(t, "/proc: %v", err)
 	}
 	counts, err := readSwitches(&process{pid: os.Getpid()})
 	if len(counts) < len(threads) || counts.since(nil) == 0 || err != nil {

@@ -127,7 +127,7 @@ func script(t *testing.T, name, text string) string {
 func TestRatesSayWhatIsMissing(t *testing.T) {
 	servertest.Need(t, "redis-server", "--version")
 	if _, err := describeMachine(); err != nil {
-		t.Skip(err)
+		servertest.Missing(t, "a description of the machine: %v", err)
 	}
 	dir, err := servertest.BuildServer("../..")
 	if err != nil {
