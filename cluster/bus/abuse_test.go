@@ -54,6 +54,10 @@ func TestMalformedAnswer(t *testing.T) {
 	}
 	next(t, calls.up)
 	call := calls.begin(t, kindEcho, "x", testTimeout)
+	// Until the peer has the call, it may still be queued, and would fail with ErrNotDone.
+	if _, err := newFrameReader(peer, 100).next(); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := peer.Write([]byte("\xff\xff\xff\xff")); err != nil {
 		t.Fatal(err)
 	}
