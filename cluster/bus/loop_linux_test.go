@@ -127,9 +127,9 @@ func fillSocket(t *testing.T, calls *caller) (sent int) {
 func numbered(i int) []byte { return bytes.Repeat([]byte(strconv.Itoa(1000+i)), 16<<10) }
 
 // connectToSilentPeer returns a client on an event loop, and the other end of its connection.
-func connectToSilentPeer(t *testing.T, writeTimeout time.Duration) (*caller, *Conn) {
+func connectToSilentPeer(t *testing.T, writeTimeout time.Duration, change ...func(*Config)) (*caller, *Conn) {
 	t.Helper()
-	a, b := startNode(t), newDialer(t, onLoop(t, spySocket{}))
+	a, b := startNode(t), newDialer(t, append(change, onLoop(t, spySocket{}))...)
 	l := a.listen(t, LaneDecide)
 	calls := client(t, b, a, LaneDecide, func(c *ClientConfig) { c.Limits.WriteTimeout = writeTimeout })
 	peer, err := l.AcceptConn()
@@ -152,10 +152,24 @@ func TestFullSocketOnLoop(t *testing.T) {
 	}
 }
 
+// smallSendBuffer is an option that keeps the kernel from growing the send buffers of a node's connections.
+func smallSendBuffer(c *Config) {
+	c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return nc, nc.(*net.TCPConn).SetWriteBuffer(4 << 10)
+	}
+}
+
 // Close does not wait for the write timeout. A call that was still queued was not executed.
 func TestCloseWithFullSocketOnLoop(t *testing.T) {
-	calls, _ := connectToSilentPeer(t, time.Hour)
-	fillSocket(t, calls)
+	calls, _ := connectToSilentPeer(t, time.Hour, smallSendBuffer)
+	// This frame never fits into the sockets, so the next one stays in the queue.
+	if err := calls.Send(kindEcho, make([]byte, DefaultCallLimits().MaxFrame)); err != nil {
+		t.Fatal(err)
+	}
 	queued := calls.begin(t, kindEcho, "", time.Hour)
 	calls.Close()
 	if err := next(t, queued); !errors.Is(err, ErrNotDone) {
