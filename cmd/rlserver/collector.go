@@ -4,6 +4,8 @@ import (
 	"math"
 	"runtime/debug"
 	"runtime/metrics"
+
+	"github.com/rlserver/rlserver/internal/node"
 )
 
 // By default, the garbage collector waits until the heap has doubled. Buckets contain few pointers and
@@ -14,13 +16,13 @@ const (
 	maxGCPercent = 100
 
 	// The collector's CPU time is proportional to the allocations divided by GOGC. So GOGC rises by one for
-	// each bytesPerPercent that are allocated between two sweeps.
-	bytesPerPercent = 60 << 10
+	// each bytesPerPercent that are allocated per second.
+	bytesPerPercent = 240 << 10
 
 	// Even a nearly empty node has a heap whose collection takes 10 ms and delays requests. So a heap may grow
-	// to smallHeap bytes, as far as that keeps collections sweepsApart, which is ten seconds.
-	smallHeap   = 80 << 20
-	sweepsApart = 40
+	// to smallHeap bytes, as far as that keeps collections secondsApart.
+	smallHeap    = 80 << 20
+	secondsApart = 10
 )
 
 // collectorHook returns the node's Memory hook, which leaves the environment's settings in force.
@@ -44,7 +46,7 @@ func collectorHook(getenv func(string) string) func(used, limit int64) {
 // what it needs for other data than buckets.
 type collector struct {
 	allocated float64 // bytes since the start of the process
-	rate      float64 // bytes between two sweeps, as a moving average
+	rate      float64 // bytes per second, as a moving average
 	live      float64 // bytes after the last collection
 	percent   int
 }
@@ -53,7 +55,7 @@ func (c *collector) tune(used, limit int64) {
 	read := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(read)
 	live, allocated := float64(read[0].Value.Uint64()), float64(read[1].Value.Uint64())
-	c.rate += (allocated - c.allocated - c.rate) / 3
+	c.rate += ((allocated-c.allocated)/node.MemoryInterval.Seconds() - c.rate) / 3
 	c.allocated = allocated
 	collected := live != c.live
 	c.live = live
@@ -64,13 +66,13 @@ func (c *collector) tune(used, limit int64) {
 	}
 }
 
-// gcPercent returns GOGC for a heap with live bytes, if rate bytes are allocated between two sweeps and
+// gcPercent returns GOGC for a heap with live bytes, if rate bytes are allocated per second and
 // buckets use used of limit bytes. It is a multiple of minGCPercent, because each change pauses the process.
 func gcPercent(live, rate float64, used, limit int64) int {
 	if live == 0 { // before the first collection
 		return maxGCPercent
 	}
-	wanted := max(min(rate/bytesPerPercent, maxGCPercent), 100*min(rate*sweepsApart, smallHeap-live)/live)
+	wanted := max(min(rate/bytesPerPercent, maxGCPercent), 100*min(rate*secondsApart, smallHeap-live)/live)
 	room := 100 * (heapFor(limit) - live) / live
 	// Other data is full of pointers, so it gets as much room for garbage as by default.
 	other := 100 * (live - heapFor(used)) / live

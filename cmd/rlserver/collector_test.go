@@ -13,20 +13,20 @@ func TestGCPercent(t *testing.T) {
 		used, limit int64
 		want        int
 	}{
-		"before the first collection": {0, 5 * mb, 0, 1024 * mb, 100},
-		"little garbage":              {100 * mb, 0.1 * mb, 80 * mb, 1024 * mb, 5},
-		"some garbage":                {100 * mb, 2.5 * mb, 80 * mb, 1024 * mb, 40},
-		"much garbage":                {100 * mb, 20 * mb, 80 * mb, 1024 * mb, 100},
-		"much garbage, memory full":   {144 * mb, 20 * mb, 128 * mb, 128 * mb, 10},
-		"no room at all":              {164 * mb, 20 * mb, 128 * mb, 128 * mb, 5},
-		"a small heap, idle":          {20 * mb, 0.01 * mb, 4 * mb, 1024 * mb, 5},
-		"a small heap, some garbage":  {20 * mb, 0.75 * mb, 4 * mb, 1024 * mb, 150},
-		"a small heap, much garbage":  {20 * mb, 20 * mb, 4 * mb, 1024 * mb, 300},
-		"a small heap and limit":      {20 * mb, 20 * mb, 4 * mb, 16 * mb, 70},
+		"before the first collection": {0, 20 * mb, 0, 1024 * mb, 100},
+		"little garbage":              {100 * mb, 0.4 * mb, 80 * mb, 1024 * mb, 5},
+		"some garbage":                {100 * mb, 10 * mb, 80 * mb, 1024 * mb, 40},
+		"much garbage":                {100 * mb, 80 * mb, 80 * mb, 1024 * mb, 100},
+		"much garbage, memory full":   {144 * mb, 80 * mb, 128 * mb, 128 * mb, 10},
+		"no room at all":              {164 * mb, 80 * mb, 128 * mb, 128 * mb, 5},
+		"a small heap, idle":          {20 * mb, 0.04 * mb, 4 * mb, 1024 * mb, 5},
+		"a small heap, some garbage":  {20 * mb, 3 * mb, 4 * mb, 1024 * mb, 150},
+		"a small heap, much garbage":  {20 * mb, 80 * mb, 4 * mb, 1024 * mb, 300},
+		"a small heap and limit":      {20 * mb, 80 * mb, 4 * mb, 16 * mb, 70},
 		"client records":              {400 * mb, 0, 0, 256 * mb, 95},
-		"client records, memory full": {330 * mb, 20 * mb, 128 * mb, 128 * mb, 50},
-		"a lowered limit":             {1100 * mb, 20 * mb, 1024 * mb, 128 * mb, 5},
-		"the largest limit":           {100 * mb, 20 * mb, 80 * mb, 1<<63 - 1, 100},
+		"client records, memory full": {330 * mb, 80 * mb, 128 * mb, 128 * mb, 50},
+		"a lowered limit":             {1100 * mb, 80 * mb, 1024 * mb, 128 * mb, 5},
+		"the largest limit":           {100 * mb, 80 * mb, 80 * mb, 1<<63 - 1, 100},
 	} {
 		if got := gcPercent(tt.live, tt.rate, tt.used, tt.limit); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)

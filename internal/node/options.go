@@ -23,10 +23,12 @@ type Options struct {
 	ExitsOnFailure bool
 }
 
+// MemoryInterval is the usual time between two calls of Hooks.Memory.
+const MemoryInterval = sweepInterval
+
 // Hooks are calls from a node to the surrounding program. Each may be nil.
 type Hooks struct {
-	// Memory receives the bytes that buckets use and --max-memory, after each sweep: about four times
-	// per second, from one goroutine.
+	// Memory receives the bytes that buckets use and --max-memory, after each sweep, from one goroutine.
 	Memory func(used, limit int64)
 	// EventLoops receives the number of event loops before they start.
 	EventLoops func(loops int)
