@@ -81,7 +81,7 @@ func (r *rateRun) sharedTurn(ctx context.Context, t *target) (sample, error) {
 	}
 	o := r.order(t)
 	o.MayDeny = t.sharedLimit < sharedRate
-	s, err := d.measure(ctx, o, r.turnTime())
+	s, err := d.measure(ctx, o, r.passTime())
 	if err != nil {
 		return s, err
 	}

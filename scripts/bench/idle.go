@@ -43,7 +43,7 @@ func (r *rateRun) idleShares(ctx context.Context, row row) (shares [clusterNodes
 	for range r.rounds {
 		began := time.Now()
 		before, err := cpuOfEach(nodes)
-		if err := errors.Join(err, wait(ctx, 2*r.turnTime())); err != nil {
+		if err := errors.Join(err, wait(ctx, 2*r.passTime())); err != nil {
 			return shares, err
 		}
 		after, err := cpuOfEach(nodes)

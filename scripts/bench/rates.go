@@ -151,7 +151,8 @@ func (r *rateRun) targets(of row) (targets []*target) {
 	return targets
 }
 
-func (r *rateRun) turnTime() time.Duration { return time.Duration(r.scaled(int(r.duration))) }
+// passTime returns how long the measured pass of a turn lasts.
+func (r *rateRun) passTime() time.Duration { return time.Duration(r.scaled(int(r.duration))) }
 
 // order returns the load of t for the current deployment.
 func (r *rateRun) order(t *target) order {
@@ -168,7 +169,7 @@ func (r *rateRun) turn(ctx context.Context, t *target) (sample, error) {
 	if err := r.deploy(ctx, d, t.row); err != nil {
 		return sample{}, err
 	}
-	o, duration := r.order(t), r.turnTime()
+	o, duration := r.order(t), r.passTime()
 	var syscalls float64
 	_, err := o.during(ctx, func() (err error) {
 		if err = wait(ctx, duration/4); err == nil && r.canCount {
