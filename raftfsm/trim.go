@@ -3,10 +3,10 @@ package raftfsm
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
@@ -18,21 +18,14 @@ const snapshotBytes = 4 << 20
 // thresholds count entries, but one entry can hold all policies. It also refills
 // the log's spare disk space.
 func (n *Node) boundLog() {
-	tick := time.NewTicker(maintenanceInterval)
-	defer tick.Stop()
 	wasFull := false
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case <-tick.C:
-		}
+	background.Every(n.ctx, maintenanceInterval, func() {
 		wasFull = n.refillSpare(wasFull)
 		n.adjustSnapshotThreshold()
 		if err := n.trimLog(); err != nil && n.ctx.Err() == nil {
 			n.cfg.Log.Warn("cannot trim the Raft log", "err", err)
 		}
-	}
+	})
 }
 
 // refillSpare reports whether the disk is too full for the log's spare space, and logs when that changes.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/base/background"
@@ -46,16 +45,7 @@ func (n *Node) startForwarding() {
 const chargeInterval = sweepInterval
 
 func (n *Node) chargeFallbacks(ctx context.Context) {
-	tick := time.NewTicker(chargeInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			n.engine.ChargeFallbacks(ctx)
-		}
-	}
+	background.Every(ctx, chargeInterval, func() { n.engine.ChargeFallbacks(ctx) })
 }
 
 // chargeLastFallbacks follows the last decision of a stopping node. It sends the unpaid units until none are

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/state"
 )
@@ -25,18 +26,11 @@ const (
 // sweep periodically deletes idle buckets that have all their units available, until ctx ends.
 // After each run, it calls swept with the start and end time.
 func sweep(ctx context.Context, store *state.Store, now func() int64, swept func(begun, ended int64)) {
-	tick := time.NewTicker(sweepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			begun := now()
-			sweepSome(store, begun)
-			swept(begun, now())
-		}
-	}
+	background.Every(ctx, sweepInterval, func() {
+		begun := now()
+		sweepSome(store, begun)
+		swept(begun, now())
+	})
 }
 
 // sweepSome deletes the full, idle buckets of the next slots, and returns how many slots it visited.

@@ -68,3 +68,18 @@ func Sleep(ctx context.Context, delay time.Duration) bool {
 		return false
 	}
 }
+
+// Every calls task at each multiple of interval, until ctx is done. The task's own time does not shift
+// the later calls, so tasks that began together keep waking the process together.
+func Every(ctx context.Context, interval time.Duration, task func()) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			task()
+		}
+	}
+}
