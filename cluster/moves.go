@@ -56,7 +56,7 @@ func (n *Node) moveLoop(l *leaseLoop) {
 			every = min(2*every, n.scaled(maxMoveBackoff))
 		}
 		if len(planRebalance(view, nil)) == 0 {
-			n.awaitChange(view) // Drain writes an entry too
+			n.awaitView(n.ctx, view.Index+1) // Drain writes an entry too
 		}
 	}
 }

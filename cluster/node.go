@@ -132,16 +132,6 @@ func (n *Node) run() {
 	}
 }
 
-// awaitChange waits until the Raft log has an entry that view lacks, or the node closes.
-func (n *Node) awaitChange(view *raftfsm.View) {
-	changed, cancelWait := n.raft.Reached(view.Index + 1)
-	defer cancelWait()
-	select {
-	case <-changed:
-	case <-n.ctx.Done():
-	}
-}
-
 // step polls the peers, advances the start-up and assigns unowned slots. It reports whether the
 // node is settled: ready, and with a known leader.
 func (n *Node) step() bool {

@@ -85,7 +85,7 @@ func (n *Node) returnCopies() {
 			}
 		}
 		if failures == 0 {
-			n.awaitChange(done)
+			n.awaitView(n.ctx, done.Index+1)
 		}
 		background.Sleep(n.ctx, pause)
 	}
