@@ -5,9 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // ClientConfig configures a Client.
@@ -67,10 +68,8 @@ type Client struct {
 	stop context.CancelFunc
 	done chan struct{} // closed when run has returned
 
-	state atomic.Pointer[connState] // current connection state; never nil
-
-	mu           sync.Mutex
-	stateChanged chan struct{} // closed and replaced when the Client connects or shuts down
+	state        atomic.Pointer[connState] // current connection state; never nil
+	stateChanged background.Signal         // notified when the Client connects or shuts down
 }
 
 // connState holds a Client's current connection, or the reason why it has none.
@@ -85,7 +84,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(cfg.Bus.stopping)
-	c := &Client{cfg: cfg, stop: stop, done: make(chan struct{}), stateChanged: make(chan struct{})}
+	c := &Client{cfg: cfg, stop: stop, done: make(chan struct{})}
 	c.state.Store(&connState{err: notExecuted(errNotConnected)})
 	go c.run(ctx)
 	return c, nil
@@ -167,9 +166,7 @@ func (c *Client) Call(ctx context.Context, kind byte, payload []byte) ([]byte, e
 // waitConnected blocks until the Client is connected or closed. It fails if ctx ends first.
 func (c *Client) waitConnected(ctx context.Context) error {
 	for {
-		c.mu.Lock()
-		changed := c.stateChanged
-		c.mu.Unlock()
+		changed := c.stateChanged.Next()
 		p := c.state.Load()
 		if p.conn != nil || errors.Is(p.err, ErrClosed) {
 			// Stop waiting for a closed Client too: Call then gets ErrClosed from Start.
@@ -189,10 +186,7 @@ func (c *Client) waitConnected(ctx context.Context) error {
 // setState stores the connection state and wakes the goroutines in waitConnected.
 func (c *Client) setState(p *connState) {
 	c.state.Store(p)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	close(c.stateChanged)
-	c.stateChanged = make(chan struct{})
+	c.stateChanged.Notify()
 }
 
 // run keeps the Client connected until ctx ends, with exponential backoff between attempts.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/request/stock"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -27,8 +28,8 @@ type stocks struct {
 	e     *Engine
 	table *bucketTable[bucketStock]
 
-	inFlight atomic.Int64  // prefetches and returns
-	answered chan struct{} // is signaled after each of them
+	inFlight atomic.Int64      // prefetches and returns
+	answered background.Signal // notified after each of them
 }
 
 type bucketStock struct {
@@ -43,7 +44,7 @@ type bucketStock struct {
 }
 
 func newStocks(e *Engine) *stocks {
-	return &stocks{e: e, table: newBucketTable[bucketStock](nil), answered: make(chan struct{}, 1)}
+	return &stocks{e: e, table: newBucketTable[bucketStock](nil)}
 }
 
 func (s *bucketStock) noteReply(d *limit.Decision, now int64) {
@@ -177,10 +178,7 @@ func (t *stocks) send(op byte, o *stockOrigin, units int64, done func(*ownerRequ
 	r.next = continueWith(func() {
 		done(r)
 		t.inFlight.Add(-1)
-		select {
-		case t.answered <- struct{}{}:
-		default:
-		}
+		t.answered.Notify()
 	})
 	r.encode()
 	t.inFlight.Add(1)
@@ -203,9 +201,9 @@ func (e *Engine) ReturnStocks(ctx context.Context) {
 	for i := range all {
 		t.giveBack(&all[i].stockOrigin, all[i].Units())
 	}
-	for t.inFlight.Load() > 0 && ctx.Err() == nil {
+	for next := t.answered.Next(); t.inFlight.Load() > 0 && ctx.Err() == nil; next = t.answered.Next() {
 		select {
-		case <-t.answered:
+		case <-next:
 		case <-ctx.Done():
 		}
 	}
