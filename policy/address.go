@@ -42,7 +42,7 @@ func (v *View) NeedingAddress() *Rule {
 }
 
 func (r *Rule) needsAddress() bool {
-	return r.Mode != Off && (r.list(address.Attr) != nil || r.countsBy(address.Attr))
+	return r.Mode != Off && (r.list(address.Attr) != nil || r.CountsBy(address.Attr))
 }
 
 func prefixWord(name, version string, bits int64, field func(*Policy) *int64) Word {

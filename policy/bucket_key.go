@@ -51,7 +51,7 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 	switch {
 	case r.Per == nil && !r.Groups():
 		return req.Client
-	case r.countsBy(attrClient):
+	case r.CountsBy(attrClient):
 		return r.perValue(buf, req, attrClient)
 	case len(r.Per) == 0:
 		return append(buf, r.BucketName()...)
@@ -63,8 +63,8 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 	return buf
 }
 
-// countsBy reports whether name is among the attributes that select the rule's bucket.
-func (r *Rule) countsBy(name string) bool {
+// CountsBy reports whether name is among the attributes that select the rule's bucket.
+func (r *Rule) CountsBy(name string) bool {
 	return r.Per == nil && name == attrClient || slices.Contains(r.Per, name)
 }
 

@@ -131,7 +131,7 @@ func (v *View) Personalize(bucket *Ask, rule *Rule, req *Request) (granted int64
 
 // hasOwnBucket reports whether r gives the client of req a bucket that it shares with no other.
 func (r *Rule) hasOwnBucket(req *Request) bool {
-	return r.countsBy(attrClient) && (!r.Groups() || bytes.Equal(r.Home(nil, req), req.Client))
+	return r.CountsBy(attrClient) && (!r.Groups() || bytes.Equal(r.Home(nil, req), req.Client))
 }
 
 // takesAnchors reports whether a client's anchor replaces that of r.

@@ -237,15 +237,15 @@ func (m *remoteCheck) nextRound() {
 // client's own buckets come first, and then those with the least room, to deny the excess before it takes
 // the units of others.
 func (part *ownerPart) chargedBefore(other *ownerPart) bool {
-	if own := part.isClients(); own != other.isClients() {
+	if own := part.countsByClient(); own != other.countsByClient() {
 		return own
 	}
 	return cmp.Or(cmp.Compare(part.room(), other.room()), cmp.Compare(part.lowestSlot, other.lowestSlot)) < 0
 }
 
-// isClients reports whether one of the part's policies has a bucket for each client.
-func (part *ownerPart) isClients() bool {
-	return slices.ContainsFunc(part.rules, func(rule *policy.Rule) bool { return rule.Per == nil || slices.Contains(rule.Per, "client") })
+// countsByClient reports whether one of the part's policies has a bucket for each client.
+func (part *ownerPart) countsByClient() bool {
+	return slices.ContainsFunc(part.rules, func(rule *policy.Rule) bool { return rule.CountsBy("client") })
 }
 
 // room returns how many more such requests the part's buckets would allow.
