@@ -94,10 +94,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 			if charges {
 				grown += s.chargeAll(t, out)
 			}
-			unlockAll(t.slots)
-			if s.memory.adjust(grown); grown > 0 || t.penalized {
-				s.evictExcess(first.now, s.requesterOfAll(t, out))
-			}
+			s.unlockAndEvict(t, grown, out)
 			return allowed, err
 		}
 		unlockAll(t.slots)
@@ -106,6 +103,15 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 			return t.outOfMemory(out)
 		}
 		reserved = need
+	}
+}
+
+// unlockAndEvict ends a decision that has added grown bytes beyond those it had reserved. It evicts buckets if the
+// decision has taken the store over its limit.
+func (s *Store) unlockAndEvict(t *multiDecide, grown int64, out []limit.Decision) {
+	unlockAll(t.slots)
+	if s.memory.adjust(grown); grown > 0 || t.penalized {
+		s.evictExcess(t.parts[0].now, s.requesterOfAll(t, out))
 	}
 }
 

@@ -38,10 +38,7 @@ func (s *Store) decideEarly(t *multiDecide, out []limit.Decision) (charged bool)
 	if charged = charged && (need == 0 || s.memory.reserve(need)); charged {
 		grown = s.chargeAll(t, out) - need
 	}
-	unlockAll(t.slots)
-	if s.memory.adjust(grown); grown > 0 || t.penalized {
-		s.evictExcess(t.parts[0].now, s.requesterOfAll(t, out))
-	}
+	s.unlockAndEvict(t, grown, out)
 	return charged
 }
 
