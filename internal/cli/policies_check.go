@@ -10,25 +10,33 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
-const checkHelp = `FILE is YAML or JSON; use - for standard input. Warnings go to standard error
-and do not change the exit code.
+const checkHelp = `FILE is YAML or JSON; use - for standard input. Warnings go to standard error.
+They change the exit code only with --strict.
 
-Example:
+Examples:
   rlserver policies check policies.yaml
+  rlserver policies check --strict policies.yaml
 `
 
 func checkPolicies(c *call) action {
 	bounds := c.maxLogFlag()
+	var strict bool
+	c.boolFlag(&strict, "strict", "exit with 1 if there is a warning, as for CI")
 	return func(context.Context) error {
 		file, err := c.checkPolicyFile(c.words[0], *bounds)
-		if err == nil {
-			fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
+		if err != nil {
+			return err
 		}
-		return err
+		if strict && len(file.warnings) > 0 {
+			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(file.warnings), "warning"))
+		}
+		fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
+		return nil
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
@@ -15,6 +16,20 @@ func TestPoliciesCheck(t *testing.T) {
 	runPolicyWords(t, nil, document("a 1", "b 1"), "check", "-").expect(t, 0, "is ok", "policy b: policy a matches the same requests")
 	runPolicyWords(t, nil, long, "check", "-").expect(t, 1, "", "must be at most 100000")
 	runPolicyWords(t, nil, long, "check", "--max-log", "200000", "-").expect(t, 0, "is ok", "")
+}
+
+func TestStrictCheckFailsOnAWarning(t *testing.T) {
+	for file, want := range map[string]string{
+		misspelled:             "standard input has 2 warnings, and --strict allows none",
+		document("a 1", "b 1"): "standard input has 1 warning, and --strict allows none", // about two policies
+	} {
+		got := runPolicyWords(t, nil, file, "check", "--strict", "-")
+		if got.expect(t, 1, "", want); got.stdout != "" || !strings.HasPrefix(got.stderr, "warning: ") {
+			t.Errorf("want the warnings first, and no ok: %+v", got)
+		}
+	}
+	runPolicyWords(t, nil, document("a 1"), "check", "--strict", "-").expect(t, 0, "is ok", "")
+	runPolicyWords(t, nil, document("a -1"), "check", "--strict", "-").expect(t, 1, "", "limit must be")
 }
 
 func TestMistakesDeleteNoPolicy(t *testing.T) {
