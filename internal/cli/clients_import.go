@@ -16,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/recordfile"
 	"github.com/rlserver/rlserver/internal/format/recordjson"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -36,7 +37,8 @@ seconds, with Z, UTC or an offset, or below a header like "Created (UTC)" is
 converted to the ZONE of the policies with months.
 
 Harmful effects, such as "moves 96 billing dates", come first, on standard
-error. On a terminal, the command then asks before it changes anything.
+error. On a terminal, the command then asks before it changes anything. Before
+that, it says how many clients change from which tier to which.
 
 Examples:
   rlserver clients import --dry-run customers.csv
@@ -49,6 +51,7 @@ const (
 	clientsPath   = "/v1/clients"
 	maxImportFile = 1 << 30 // bytes
 	maxBatchSize  = 1 << 20 // bytes of a request after which no further change is added
+	movesShown    = 20      // changes of tier that get a line of their own
 )
 
 // importer runs one import.
@@ -84,6 +87,7 @@ func (im *importer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	printMoves(im.Stdout, &plan.Moves)
 	if len(im.effects) > 0 && !im.dryRun {
 		question := fmt.Sprintf("Add %d, change %d and delete %d records?", plan.Added, plan.Changed, plan.Deleted)
 		if err := im.confirm(ctx, question); err != nil {
@@ -146,6 +150,16 @@ func effectsOfImport(plan *recordfile.Plan) (effects []string) {
 	add("moves", plan.Harm.MovedDates, "billing date")
 	add("removes the tier of", plan.Harm.LostTiers, "client")
 	return effects
+}
+
+func printMoves(w io.Writer, moves *recordfile.Moves) {
+	counts, others := moves.Largest(movesShown)
+	for _, count := range counts {
+		fmt.Fprintln(w, display.Plural(count.Clients, "client"), count.Text)
+	}
+	if others > 0 {
+		fmt.Fprintln(w, display.Plural(others, "client"), "with other changes of tier")
+	}
 }
 
 // readRecordFile reads the file at path, or stdin if path is -. It prints the file's notes only if it fails.

@@ -96,6 +96,10 @@ func TestImportNamesEffectsAndAsks(t *testing.T) {
 	const before = header + "a,pro,2026-01-05,\nb,pro,2026-01-06,\nc,pro,2026-02-01,\nd,pro,2026-01-07,k1\ne,,,k2\n"
 	const after = header + "a,,,\nb,free,,\nc,pro,,\nf,,2026-01-09,k2\n" // c stays on the first, and k2 stays valid
 	const monthly = "policies: [{name: m, limit: 5, window: 1mo, algo: fixed-window}]"
+	const moves = `1 client from tier "pro" to no record
+1 client from tier "pro" to no tier
+1 client from tier "pro" to tier "free"
+`
 	for _, c := range askCases() {
 		h := hostRecords(t)
 		runPolicyWords(t, nil, monthly, "apply", "-", "--url", h.url).expect(t, 0, "1 added", "")
@@ -104,9 +108,23 @@ func TestImportNamesEffectsAndAsks(t *testing.T) {
 		got := c.run(t, command, after,
 			"deletes 2 records", "revokes 1 API key", "moves 2 billing dates", "removes the tier of 1 client")
 		changed := h.View().Records().Len() == 4
-		if changed != c.changes || changed && got.stdout != "1 added, 3 changed, 2 deleted, 0 unchanged\n" {
+		summary, hasMoves := strings.CutPrefix(got.stdout, moves) // also if the user then declines
+		if !hasMoves || changed != c.changes || changed && summary != "1 added, 3 changed, 2 deleted, 0 unchanged\n" {
 			t.Errorf("%+v: changed: %v, %+v", c, changed, got)
 		}
+	}
+}
+
+func TestImportSumsUpManyChangesOfTier(t *testing.T) {
+	file := "client,tier\na,pro\nb,pro\n"
+	for i := range 50 {
+		file += fmt.Sprintf("c%d,t%02[1]d\n", i)
+	}
+	got := hostRecords(t).run(t, file, "import", "--dry-run", "-")
+	const first = "2 clients from no record to tier \"pro\"\n"
+	const last = "\"t18\"\n31 clients with other changes of tier\na dry run: 52 to add, 0 to change, 0 to delete, 0 unchanged\n"
+	if !strings.HasPrefix(got.stdout, first) || !strings.HasSuffix(got.stdout, last) {
+		t.Errorf("got %+v", got)
 	}
 }
 

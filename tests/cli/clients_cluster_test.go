@@ -50,7 +50,7 @@ func TestImportSurvivesAKilledLeader(t *testing.T) {
 			fmt.Fprintf(&file, "c%d;pro;secret-%d\n", i, i)
 		}
 		r := importClients(t, front.Listener.Addr().String(), file.String())
-		if r.Exit != 0 || !strings.HasPrefix(r.Stdout, "11000 added") || writes.Load() < 3 {
+		if r.Exit != 0 || !strings.Contains(r.Stdout, "\n11000 added") || writes.Load() < 3 {
 			t.Fatalf("after %d writes: %+v", writes.Load(), r)
 		}
 

@@ -49,6 +49,8 @@ func TestImportMemory(t *testing.T) {
 	for name, format := range map[string]struct{ header, row string }{
 		"CSV":  {"client,tier,api_key,anchor,note\n", "customer-%07d,pro,secret-%[1]d,170%07[1]d,%s\r\n"},
 		"JSON": {"", `{"client": "customer-%07d", "api_key": "secret-%[1]d", "attr": {"zone": "eu"}, "note": "%s"}` + "\n"},
+
+		"a tier for each": {"client,tier,api_key,note\n", "customer-%07d,plan-%07[1]d,secret-%[1]d,%s\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,8 @@ import (
 type Plan struct {
 	Added, Changed, Unchanged, Deleted int
 
-	Harm Harm
+	Harm  Harm
+	Moves Moves
 
 	file     *File
 	outcomes []outcome // by the first row of a client
@@ -82,7 +83,8 @@ func (f *File) Plan(existing iter.Seq[policy.Record], replace bool) (Plan, error
 	for first := range f.rows.firsts() {
 		if p.outcomes[first] == added {
 			p.Added++
-			p.preview(f.client(first), &policy.Record{})
+			after, _ := p.preview(f.client(first), &policy.Record{})
+			p.Moves.count(nil, &after)
 		}
 	}
 	if total += p.Added - p.Deleted; total > policy.MaxRecords {
@@ -99,6 +101,7 @@ func (p *planner) change(record *policy.Record, first int) {
 		p.outcomes[first] = changed
 		p.Changed++
 		p.Harm.count(record, &after)
+		p.Moves.count(record, &after)
 	} else {
 		p.outcomes[first] = unchanged
 		p.Unchanged++
@@ -127,6 +130,7 @@ func (p *planner) keepKeys(record *policy.Record, listed []policy.KeyHash) {
 
 func (p *planner) delete(record *policy.Record) {
 	p.Deleted++
+	p.Moves.count(record, nil)
 	p.omitted.add(&Change{RecordChange: policy.RecordChange{Name: record.Name}})
 	for _, key := range record.Keys {
 		if heir, _ := p.keys.find(key[:]); heir.name == nil {
