@@ -50,6 +50,10 @@ func TestPython(t *testing.T) {
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
 	t.Run("FastAPI", func(t *testing.T) { testPackage(t, p.serve(serveFastAPI)) })
 	t.Run("Flask", func(t *testing.T) { testPackage(t, p.serve(serveFlask)) })
+	for name, script := range map[string]string{"FastAPI": serveFastAPI, "Flask": serveFlask} {
+		script = strings.Replace(script, "app:with", "metered_app:with", 1)
+		inParallel(t, name+" settles", func(t *testing.T) { testPackageSettles(t, p.serve(script)) })
+	}
 	t.Run("last release", func(t *testing.T) {
 		testPythonRelease(t, p.release(t, "client/python/tests", "client/python/rlserver"), python)
 	})
@@ -65,7 +69,7 @@ func TestNode(t *testing.T) {
 	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
 	old := p.release(t, "client/node/test", "client/node/src")
 	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--lib", "esnext",
-		"app.mts", old.dir+"/app.mts")
+		"app.mts", "metered-app.mts", old.dir+"/app.mts")
 
 	t.Run("ioredis", func(t *testing.T) {
 		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")
@@ -73,6 +77,8 @@ func TestNode(t *testing.T) {
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
 	t.Run("Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
+	inParallel(t, "Express settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs express")) })
+	inParallel(t, "Fastify settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs fastify")) })
 	t.Run("last release", func(t *testing.T) { testNodeRelease(t, old) })
 }
 

@@ -3,7 +3,9 @@ package packages_test
 import (
 	"io"
 	"net"
+	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 )
@@ -12,6 +14,20 @@ import (
 type relay struct {
 	addr  string
 	older atomic.Bool // the server refuses the options that 0.3.0 lacks
+
+	mu   sync.Mutex
+	sent strings.Builder
+}
+
+// lengths matches what RESP puts between the words of a command.
+var lengths = regexp.MustCompile(`\r\n\$\d+\r\n`)
+
+// checksOf returns the words of each RL.CHECK that has been sent for a client.
+func (r *relay) checksOf(client string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	check := regexp.MustCompile(`RL\.CHECK ` + client + ` [^\r]*`)
+	return check.FindAllString(lengths.ReplaceAllString(r.sent.String(), " "), -1)
 }
 
 func newRelay(t *testing.T, server string) *relay {
@@ -40,6 +56,9 @@ func (r *relay) serve(conn net.Conn, server string) {
 		buffer := make([]byte, 1<<16)
 		for n, err := conn.Read(buffer); err == nil; n, err = conn.Read(buffer) {
 			commands := string(buffer[:n])
+			r.mu.Lock()
+			r.sent.WriteString(commands)
+			r.mu.Unlock()
 			if r.older.Load() {
 				commands = misspell.Replace(commands)
 			}

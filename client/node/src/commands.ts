@@ -42,7 +42,8 @@ export interface AllowOptions {
 }
 
 /** One request. Its costs are separate, because a settlement replaces them. */
-export interface Ask extends Required<Costs> {
+export interface Ask extends Costs {
+  costs: Record<string, number>;
   name: "RL.ALLOW" | "RL.CHECK";
   words: (string | number | Buffer)[];
   concurrency?: boolean;
@@ -95,7 +96,7 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
 
 export function check(client: string, options: VisitOptions, ...more: string[]): Ask {
   refuseUnknown(options, [...TEXT_OPTIONS, "attrs", "cost", "costs", ...more]);
-  const { cost = 1, costs = {} } = present(options);
+  const { cost, costs = {} } = present(options);
   const attrs = present(options.attrs);
   const words = [text("client", client)];
   for (const name of TEXT_OPTIONS) {
@@ -125,7 +126,26 @@ export function subject(ask: Ask): Ask["words"] {
 }
 
 export function command(ask: Ask, ...options: string[]): Command {
-  return [ask.name, ...subject(ask), "COST", integer("cost", ask.cost), ...options];
+  const cost = ask.cost === undefined ? [] : ["COST", integer("cost", ask.cost)];
+  return [ask.name, ...subject(ask), ...cost, ...options];
+}
+
+/** Returns `reserved` with other costs. An omitted one stays as it is. */
+export function withCosts<T extends Costs>(reserved: T, final: Costs): T {
+  refuseUnknown(final, ["cost", "costs"]);
+  const costs = { ...reserved.costs };
+  for (const [name, cost] of Object.entries(final.costs ?? {})) {
+    if (!Object.hasOwn(costs, name)) {
+      throw new InvalidError(`costs may only have the reserved names, got ${JSON.stringify(name)}`);
+    }
+    costs[name] = integer(name, cost);
+  }
+  const { cost } = present(final);
+  return { ...reserved, cost: cost === undefined ? reserved.cost : integer("cost", cost), costs };
+}
+
+export function zeroed({ costs = {} }: Costs): Record<string, number> {
+  return Object.fromEntries(Object.keys(costs).map((name) => [name, 0]));
 }
 
 type DecisionReply = [number, number, number, number, number, (string | null)?, ...number[]];

@@ -23,6 +23,11 @@ export interface Request {
   socket: Writable;
 }
 
+/** Returns the method and the whole path, as the visitor has spelled it. */
+export function uriOf({ method, originalUrl }: Request): string {
+  return `${method} ${utf8(originalUrl).split("?", 1)[0]}`;
+}
+
 /** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */
 export function apiKeyOf(request: Request, header: string): Buffer | null {
   const name = header.toLowerCase();
@@ -63,7 +68,7 @@ export function hostName(host: string): string {
 }
 
 /** Node reads the bytes of a request as Latin-1. */
-export function utf8(value: string): string {
+function utf8(value: string): string {
   return Buffer.from(value, "latin1").toString();
 }
 

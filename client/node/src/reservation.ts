@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { type Ask, type Command, command, type Costs, readDecision, readMap } from "./commands.js";
-import { refuseUnknown, subject } from "./commands.js";
-import { AccessError, type Decision, DeniedError, InvalidError, UnavailableError } from "./results.js";
+import { subject, withCosts, zeroed } from "./commands.js";
+import { AccessError, type Decision, DeniedError, UnavailableError } from "./results.js";
 import type { Server } from "./server.js";
 
 const ASSUMED_LEASE_MS = 1000; // until the real one is known
@@ -55,11 +55,7 @@ export class Hold {
     clearTimeout(this.#renewal);
     let end = command(this.#ask, "END"); // a wrong cost must not leave the units held
     try {
-      refuseUnknown(final, ["cost", "costs"]);
-      const costs = { ...this.#ask.costs, ...final.costs };
-      const unknown = Object.keys(costs).find((name) => !Object.hasOwn(this.#ask.costs, name));
-      if (unknown) throw new InvalidError(`costs may only have the reserved names, got ${JSON.stringify(unknown)}`);
-      end = command({ ...this.#ask, cost: final.cost ?? this.#ask.cost, costs }, "END");
+      end = command(withCosts(this.#ask, final), "END");
     } finally {
       await this.#end(end, performance.now() + END_RETRY_MS);
     }
@@ -81,8 +77,7 @@ export class Hold {
 
   /** Cancels a request that will not run, but that the server may have charged. */
   #undo(): void {
-    const costs = Object.fromEntries(Object.keys(this.#ask.costs).map((name) => [name, 0]));
-    this.#settle({ cost: 0, costs }).catch(() => {});
+    this.#settle({ cost: 0, costs: zeroed(this.#ask) }).catch(() => {});
   }
 
   /** The ID prevents a second charge, so a call that fails early is sent once more. */

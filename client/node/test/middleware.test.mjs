@@ -4,9 +4,10 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import http from "node:http";
 import test from "node:test";
+import { setInterval } from "node:timers/promises";
 import express from "express";
 import fastify from "fastify";
-import { expressLimit, fastifyLimit, Limiter } from "rlserver";
+import { expressLimit, fastifyLimit, InvalidError, Limiter, setCost } from "rlserver";
 
 const limiter = new Limiter(process.env.RLSERVER, { password: "app-password", timeoutMs: 10_000, failOpen: false });
 const ok = (_, response) => response.send("ok");
@@ -81,3 +82,67 @@ for (const [name, build] of Object.entries(prefixed)) {
     assert.equal((await limiter.usage(client, { tier: "mounted" }))[0].used, 3);
   });
 }
+
+const used = async (client, tier) => (await limiter.usage(client, { tier }))[0].used;
+const metered = (client, tier) =>
+  expressLimit(limiter, { identify: () => ({ client, tier, cost: 2 }), handlerCost: true });
+
+async function expectUsed(client, tier, want) {
+  for (const deadline = Date.now() + 30_000; (await used(client, tier)) !== want; ) {
+    assert.ok(Date.now() < deadline, `${tier} has not used ${want}`);
+  }
+}
+
+test("the handler reports to each middleware", async (t) => {
+  const client = randomUUID();
+  let handled;
+  const app = express().use(metered(client, "gold"), metered(client, "inner"), (request, response) => {
+    assert.ok(setCost(request, { cost: 9 }) && setCost(request, { cost: 3 }));
+    for (const wrong of [{ cost: -1 }, { costs: { tokens: 1 } }, { tokens: 1 }, 1]) {
+      assert.throws(() => setCost(request, wrong), InvalidError);
+    }
+    handled = request;
+    response.end();
+  });
+  const send = await serve(t, app);
+  assert.equal((await send("GET", "/")).statusCode, 200);
+  await expectUsed(client, "inner", 3);
+  assert.equal((await send("GET", "/")).statusCode, 429); // so the outer one returns its estimate
+  await expectUsed(client, "gold", 3);
+  assert.deepEqual([setCost(handled, { cost: 1 }), setCost({}, { cost: 1 })], [false, false]);
+});
+
+test("a handler that writes on after a disconnect still reports its cost", async (t) => {
+  const client = randomUUID();
+  const app = express().use(metered(client, "gold"), async (request, response) => {
+    response.write("first");
+    await once(response, "close");
+    let words = 15; // for longer than a handler may stay silent
+    for await (const word of setInterval(100, "word")) {
+      response.write(word);
+      if (--words === 0) break;
+    }
+    setCost(request, { cost: 7 });
+    response.end();
+  });
+  const send = await serve(t, app);
+  (await send("GET", "/")).destroy();
+  await expectUsed(client, "gold", 7);
+});
+
+test("a mount cannot leave out another route", async (t) => {
+  const client = randomUUID();
+  const options = { identify: () => ({ client, tier: "gold" }), exclude: ["/health", "/api/health"] };
+  const send = await serve(t, express().use(["/api", "/files"], expressLimit(limiter, options), ok));
+  for (const [path, want] of [["/api/health", 0], ["/files/health", 1], ["/api//health", 2]]) {
+    await send("GET", path);
+    assert.equal(await used(client, "gold"), want, path);
+  }
+});
+
+test("wrong options", () => {
+  for (const exclude of ["/", [""], ["health"], ["get /a"], ["/a*"], ["/**/a"], ["/a/{id}"], ["/jobs/:id"], [null]]) {
+    assert.throws(() => expressLimit(limiter, { exclude }), /exclude must/);
+  }
+  assert.throws(() => fastifyLimit(limiter, { handlerCost: "no" }), /handlerCost must/);
+});

@@ -1,6 +1,6 @@
 """Ask rlserver whether a request may pass. The middleware is in rlserver.asgi and rlserver.wsgi."""
 
-from ._http import Identity
+from ._http import Identity, set_cost
 from ._limiter import AsyncLimiter, AsyncReservation, Limiter, Reservation
 from ._results import AccessError, Decision, DeniedError, InvalidError, LimiterError, UnavailableError, Usage
 
@@ -17,4 +17,5 @@ __all__ = [
     "Reservation",
     "UnavailableError",
     "Usage",
+    "set_cost",
 ]

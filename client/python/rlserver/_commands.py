@@ -1,7 +1,7 @@
 """Turns arguments into commands, and replies into results. The server checks all but types and sizes."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from datetime import timedelta
 from typing import Any, TypeAlias, TypedDict
 
@@ -58,6 +58,12 @@ def units(name: str, value: object, least: int = 0) -> int:
     return int(value)
 
 
+def flag(name: str, value: object) -> bool:
+    if not isinstance(value, bool):
+        raise InvalidError(f"{name} must be True or False, got {value!r}")
+    return value
+
+
 def present(values: Mapping[str, Any] | None) -> dict[str, Any]:
     """Leave out the values that are None."""
     return {name: value for name, value in (values or {}).items() if value is not None}
@@ -75,7 +81,7 @@ class Ask:
 
     name: str
     arguments: Command
-    cost: int
+    cost: int | None  # None leaves it to the server
     costs: Mapping[str, int] = field(default_factory=dict)
     concurrency: bool = False
     # Options of the middleware that a server before 0.4.0 refuses; see Server.call.
@@ -93,7 +99,15 @@ class Ask:
         return [*self.aliases, "WITHALGO"] if self.with_algo else self.aliases
 
     def command(self, *options: str) -> Command:
-        return [self.name, *self.subject(), "COST", units("cost", self.cost), *options]
+        cost: Command = [] if self.cost is None else ["COST", units("cost", self.cost)]
+        return [self.name, *self.subject(), *cost, *options]
+
+    def with_costs(self, cost: int | None, costs: Mapping[str, int] | None) -> "Ask":
+        """Return the same request with other costs. An omitted one stays as it is."""
+        final = {**self.costs, **{name: units(name, value) for name, value in (costs or {}).items()}}
+        if len(final) > len(self.costs):
+            raise InvalidError(f"costs may only have the reserved names {list(self.costs)}, got {costs}")
+        return replace(self, cost=self.cost if cost is None else units("cost", cost), costs=final)
 
 
 def allow(key: str, limit: int | None, window: Window | None, options: AllowOptions) -> Ask:
@@ -122,7 +136,7 @@ def check(client: str, options: CheckOptions) -> Ask:
         raise InvalidError(f"attrs and costs must have at most {MAX_ATTRS} names, got {len(attrs) + len(costs)}")
     for name, attr in attrs.items():
         words += ["ATTR", text("the name of an attribute", name), text(name, str(attr) if type(attr) is int else attr)]
-    return Ask("RL.CHECK", words, options.get("cost", 1), costs)
+    return Ask("RL.CHECK", words, options.get("cost"), costs)
 
 
 def reserve(key: str, limit: int | None, window: Window | None, options: ReserveOptions) -> Ask:

@@ -5,10 +5,9 @@ import time
 from asyncio import CancelledError
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
 
 from ._commands import Ask, Command, read_decision, read_map
-from ._results import AccessError, Decision, DeniedError, InvalidError, LimiterError, UnavailableError
+from ._results import AccessError, Decision, DeniedError, LimiterError, UnavailableError
 from ._server import Server
 
 ASSUMED_LEASE_MS = 1000  # until the real one is known
@@ -23,7 +22,8 @@ class Hold:
     def __init__(self, server: Server, ask: Ask) -> None:
         self._server = server
         self._transport = server.transport
-        self._ask = ask
+        self._ask = ask  # with the estimates, which renewals repeat
+        self._final = ask
         self._id = secrets.token_hex(16)
         self._ended = server.transport.Event()
         self._answered = False
@@ -44,14 +44,22 @@ class Hold:
         self._transport.spawn(self._renew(decision))
         return decision
 
-    async def settle(self, cost: int | None = None, costs: Mapping[str, int] | None = None) -> None:
+    def report(self, cost: int | None, costs: Mapping[str, int] | None) -> bool:
+        """Set the costs of the settlement, and report whether that is still to come."""
         if self._ended.is_set():
+            return False
+        self._final = self._final.with_costs(cost, costs)
+        return True
+
+    def waive(self) -> None:
+        """Return the estimates that nothing has replaced: those of the attributes, or without any the cost."""
+        if self._final is self._ask:
+            self.report(None if self._ask.costs else 0, dict.fromkeys(self._ask.costs, 0))
+
+    async def settle(self, cost: int | None = None, costs: Mapping[str, int] | None = None) -> None:
+        if not self.report(cost, costs):
             return
-        estimate = self._ask
-        final = {**estimate.costs, **(costs or {})}
-        if len(final) > len(estimate.costs):
-            raise InvalidError(f"costs may only have the reserved names {list(estimate.costs)}, got {costs}")
-        end = replace(estimate, cost=estimate.cost if cost is None else cost, costs=final).command("END")
+        end = self._final.command("END")
         self._ended.set()
         deadline = time.monotonic() + END_RETRY_SECONDS
         try:

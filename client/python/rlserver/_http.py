@@ -3,12 +3,12 @@
 import hashlib
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass, replace
 from typing import Any, TypedDict
 from urllib.parse import quote
 
-from ._commands import MAX_ATTRS, MAX_TEXT_BYTES, CheckOptions, check, present, refuse_unknown
+from ._commands import MAX_ATTRS, MAX_TEXT_BYTES, Ask, CheckOptions, check, present, refuse_unknown
 from ._hold import Hold
 from ._response import BAD_REQUEST, LONG_PATH, Response, respond
 from ._results import Decision, DeniedError, InvalidError
@@ -16,6 +16,7 @@ from ._server import Server
 
 MAX_API_KEY_BYTES = 4096
 MAX_VALUE_BYTES = 512
+HOLDS = "rlserver.holds"  # in a scope or environ: the holds of each middleware with handler_cost
 MAX_MOUNTS = 3  # a header can make a prefix of any length
 # Routers take a dot segment for a parameter, and Starlette ignores a final line feed. A server before 0.4.0 does
 # neither, so it would apply the policy of another path.
@@ -30,6 +31,17 @@ class Identity(TypedDict, total=False):
     tier: str | None
     attrs: Mapping[str, str | int | None]
     cost: int
+    costs: Mapping[str, int]  # by the attribute that a policy's COST names
+
+
+def set_cost(request: Mapping[str, Any], cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> bool:
+    """Report the total costs so far of a request, which is an ASGI scope, Starlette's Request or a WSGI environ.
+
+    The last values are charged when the response ends, and an omitted one stays as it is. The result is False if
+    no middleware with handler_cost has the request, or if its response has ended.
+    """
+    reported = [hold.report(cost, costs) for hold in request.get(HOLDS, ())]
+    return any(reported)
 
 
 @dataclass(frozen=True)
@@ -55,12 +67,20 @@ def mounted(prefix: bytes, route: bytes) -> list[bytes]:
 @dataclass
 class Admission:
     server: Server
+    handler_cost: bool
+    context: MutableMapping[str, Any]  # the scope or environ
     delay_seconds: float = 0  # of a leaky bucket
-    hold: Hold | None = None  # of a concurrency limit
+    hold: Hold | None = None  # of a concurrency limit, or for handler_cost
 
     async def decide(self, request: Request, identity: Identity | None) -> Response:
         refuse_unknown(identity or {}, Identity)
         response = await self._respond(request, present(identity))
+        outer = self.context.get(HOLDS, ())
+        if response.status:
+            for hold in outer:
+                hold.waive()  # the handler will not run
+        elif self.handler_cost:
+            self.context[HOLDS] = (*outer, self.hold)
         return replace(response, body=b"") if request.method == "HEAD" else response  # not all servers drop it
 
     async def end(self) -> None:
@@ -77,15 +97,18 @@ class Admission:
         if keys or len(key) > MAX_API_KEY_BYTES:  # the application may use a key that the server would not see
             return BAD_REQUEST
         attrs = present(identity.get("attrs"))
-        if request.host and len(attrs) < MAX_ATTRS - 1:  # the address is one too
+        costs = present(identity.get("costs"))
+        if request.host and len(attrs) + len(costs) < MAX_ATTRS - 1:  # the address is one too
             attrs.setdefault("host", host_name(request.host))
         options: CheckOptions = {
             "uri": uri,
             "address": bounded(request.address),
             "tier": bounded(identity.get("tier")),
             "attrs": {name: bounded(value) for name, value in attrs.items()},
-            "cost": identity.get("cost", 1),
+            "costs": costs,
         }
+        if "cost" in identity:
+            options["cost"] = identity["cost"]
         asked = time.time()
         try:
             decision = await self._check(bounded(identity.get("client")), options, key, aliases)
@@ -103,12 +126,21 @@ class Admission:
         arguments = [*ask.arguments, "APIKEY", key] if key else ask.arguments
         ask = replace(ask, arguments=arguments, aliases=["ALIAS", aliases] if aliases else [], with_algo=True)
         try:
-            return await self.server.decide(ask)
+            return await self._admit(ask)
         except InvalidError as error:
-            if str(error).startswith("ADDRESS must be"):  # all visitors without an IP address share a bucket
-                return await self._check(client, {**options, "address": None}, key, aliases)
-            if not str(error).startswith("ID is required with concurrency"):
+            if not str(error).startswith("ADDRESS must be"):
                 raise
+        # All visitors without an IP address share a bucket.
+        return await self._check(client, {**options, "address": None}, key, aliases)
+
+    async def _admit(self, ask: Ask) -> Decision:
+        """Reserve only if the request needs it, because that costs another call and fails with a leaky bucket."""
+        if not self.handler_cost:
+            try:
+                return await self.server.decide(ask)
+            except InvalidError as error:
+                if not str(error).startswith("ID is required with concurrency"):
+                    raise
         hold = Hold(self.server, ask)
         try:
             decision = await hold.begin()

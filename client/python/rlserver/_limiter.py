@@ -41,9 +41,8 @@ class BaseLimiter:
         """
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
             raise InvalidError(f"timeout must be a positive number of seconds, got {timeout!r}")
-        for name, flag in (("tls", tls), ("fail_open", fail_open)):
-            if not isinstance(flag, bool):
-                raise InvalidError(f"{name} must be True or False, got {flag!r}")
+        commands.flag("tls", tls)
+        commands.flag("fail_open", fail_open)
         settings = {
             "username": username and commands.text("username", username),
             "password": commands.text("password", password or ""),

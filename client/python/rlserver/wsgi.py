@@ -2,17 +2,19 @@
 
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
+from ._commands import flag
 from ._http import Admission, Identity, Request, mounted
 from ._limiter import Limiter
 from ._response import Headers
 from ._results import InvalidError
+from ._routes import Routes
 from ._transport import run
 
 __all__ = ["RateLimitMiddleware"]
@@ -28,16 +30,27 @@ class RateLimitMiddleware:
         *,
         api_key_header: str = "",
         identify: Callable[[WSGIEnvironment], Identity | None] = lambda _: {},
+        handler_cost: bool = False,
+        exclude: Sequence[str] = (),
     ) -> None:
+        """With handler_cost, the costs from identify are estimates, which the handler replaces with set_cost.
+
+        The routes in exclude, such as "GET /health", are neither decided nor charged. They have no prefix.
+        """
         if not isinstance(limiter, Limiter):
             raise InvalidError(f"limiter must be a Limiter, got {type(limiter).__name__}")
         self.app = app
         self._server = limiter._server
         self._api_key_variable = "HTTP_" + api_key_header.upper().replace("-", "_")
         self._identify = identify
+        self._handler_cost = flag("handler_cost", handler_cost)
+        self._excluded = Routes(exclude)
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        admission = Admission(self._server)
+        # A header can choose SCRIPT_NAME, so that is no part of the route.
+        if self._excluded.match(environ["REQUEST_METHOD"], environ.get("PATH_INFO", "")):
+            return self.app(environ, start_response)
+        admission = Admission(self._server, self._handler_cost, environ)
         response = run(admission.decide(self._describe(environ), self._identify(environ)))
 
         def start_with_headers(status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], object]:

@@ -32,4 +32,6 @@ def print_class(name, cls):
 
 for module in (rlserver, rlserver.asgi, rlserver.wsgi):
     for exported in module.__all__:
-        print_class(f"{module.__name__}.{exported}", getattr(module, exported))
+        value = getattr(module, exported)
+        show = print_class if inspect.isclass(value) else print_parameters
+        show(f"{module.__name__}.{exported}", value)

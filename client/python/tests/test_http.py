@@ -8,7 +8,7 @@ import pytest
 from starlette.responses import Response
 from starlette.testclient import TestClient, WebSocketDenialResponse
 
-from rlserver import AsyncLimiter, Limiter, asgi, wsgi
+from rlserver import AsyncLimiter, InvalidError, Limiter, asgi, set_cost, wsgi
 from rlserver._commands import read_decision
 from rlserver._response import respond
 
@@ -72,3 +72,53 @@ def test_wsgi_body_holds_its_unit_until_it_is_closed(settings, key):
     assert list(body) == []
     assert list(app({"REQUEST_METHOD": "GET"}, None)) == []  # read, but not closed
     assert limiter.usage(key, tier="llm")[0].used == 0
+
+
+def serve(app, path="/", **more):
+    environ = {"REQUEST_METHOD": "GET", "PATH_INFO": path, **more}
+    list(app(environ, lambda *_: None))
+    return environ
+
+
+def test_handler_reports_to_each_middleware(settings, key):
+    def handler(environ, _):
+        assert set_cost(environ, 9)
+        assert set_cost(environ, 3)
+        for wrong in [{"cost": -1}, {"cost": 1.5}, {"costs": {"tokens": 1}}]:
+            with pytest.raises(InvalidError):
+                set_cost(environ, **wrong)
+        return []
+
+    def metered(app, tier):
+        identity = {"client": key, "tier": tier, "cost": 2}
+        return wsgi.RateLimitMiddleware(app, limiter, identify=lambda _: identity, handler_cost=True)
+
+    limiter = Limiter(**settings)
+    app = metered(metered(handler, "inner"), "gold")
+    assert not set_cost(serve(app), 1)  # too late
+    serve(app)  # the inner one denies it, so the outer one returns its estimate
+    assert [limiter.usage(key, tier=tier)[0].used for tier in ["gold", "inner"]] == [3, 3]
+    assert not set_cost({}, 1)
+
+
+def test_prefix_cannot_leave_out_another_route(settings, key):
+    limiter = Limiter(**settings)
+    options = {"identify": lambda _: {"client": key, "tier": "gold"}, "exclude": ["/internal/state"]}
+    app = wsgi.RateLimitMiddleware(lambda *_: [], limiter, **options)
+    rooted = TestClient(
+        asgi.RateLimitMiddleware(Response(), AsyncLimiter(**settings), **options), root_path="/internal"
+    )
+    for route, used in [("/internal/state", 0), ("/state", 2)]:
+        serve(app, route, SCRIPT_NAME="/internal")
+        rooted.get("/internal" + route)
+        assert limiter.usage(key, tier="gold")[0].used == used
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"exclude": routes} for routes in ["/", [""], ["health"], ["get /a"], ["/a*"], ["/**/a"], ["/a/{id}"], [None]]]
+    + [{"handler_cost": "no"}],
+)
+def test_wrong_option(options):
+    with pytest.raises(InvalidError, match=next(iter(options))):
+        wsgi.RateLimitMiddleware(None, Limiter(), **options)
