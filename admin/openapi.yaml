@@ -991,6 +991,10 @@ components:
         prefix6: {type: integer, minimum: 1, maximum: 128}
         bucket: {type: string, minLength: 1, maxLength: 128}
         prefetch: {type: boolean}
+        overage:
+          oneOf:
+            - {type: integer, format: int64, minimum: 0, maximum: 1000000000000}
+            - {type: string, enum: [unlimited]}
         version: {type: integer, format: int64}
         warnings: {type: array, items: {type: string}, readOnly: true}
     Record:

@@ -44,6 +44,10 @@ type Policy struct {
 	// share their used units, so that a change of plan does not start the window again.
 	Bucket string
 
+	// Overage is the units that a FixedWindow of a day or more passes beyond Limit.Units, so that they can be
+	// billed. It may be UnlimitedOverage.
+	Overage int64
+
 	// Prefetch lets the servers charge units of a busy token bucket in advance, so that few requests go to its
 	// owner. The option Prefetch does the same in this client, for Allow.
 	Prefetch bool
@@ -75,6 +79,12 @@ type Policy struct {
 	// Version is assigned by the server when it stores the policy. SetPolicy ignores this field.
 	Version int64
 }
+
+// UnlimitedOverage is the Overage of a quota that passes any number of units.
+const UnlimitedOverage = -1
+
+// unlimitedWord is UnlimitedOverage in commands and replies.
+const unlimitedWord = "unlimited"
 
 // nominalMonth is the length of a month in a fallback, which has no calendar.
 const nominalMonth = 30 * 24 * time.Hour
@@ -252,6 +262,7 @@ func (p *Policy) arguments() ([]string, error) {
 		{"ZONE", p.Zone},
 		{"EXPIRES", expires},
 		{"PENALTY", formatDuration(p.Penalty)},
+		{"OVERAGE", formatOverage(p.Overage)},
 	} {
 		if w.value != "" {
 			words = append(words, w.name, w.value)
@@ -310,6 +321,13 @@ func formatNonZero(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
+func formatOverage(units int64) string {
+	if units == UnlimitedOverage {
+		return unlimitedWord
+	}
+	return formatNonZero(units)
+}
+
 // formatDuration formats d in milliseconds, rounded up so that a short time does not become 0. It
 // returns "" for 0. The server refuses a negative time.
 func formatDuration(d time.Duration) string {
@@ -354,6 +372,9 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 	if expires := text("expires"); expires != "" {
 		p.Expires, err = time.Parse(time.RFC3339, expires)
 		r.note(err)
+	}
+	if p.Overage = UnlimitedOverage; text("overage") != unlimitedWord {
+		p.Overage = integer("overage")
 	}
 	for f := Local; f <= Fail; f++ {
 		if text("onerror") == f.keyword() {

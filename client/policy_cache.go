@@ -218,6 +218,11 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	if !policy.Expires.IsZero() {
 		cached.expires = max(1, c.now()+policy.Expires.Sub(background.Now()))
 	}
+	if policy.Overage == UnlimitedOverage {
+		cached.limit.Units, cached.limit.Burst = maxUnits, 0
+	} else if policy.Overage > 0 {
+		cached.limit.Units, cached.limit.Burst = policy.Limit.Units+policy.Overage, 0
+	}
 	if policy.Months > 0 {
 		cached.limit.Window = time.Duration(policy.Months) * nominalMonth
 	}

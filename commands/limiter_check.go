@@ -92,7 +92,7 @@ func writeRule(c *Call, result *decide.Result) {
 		from := w.Len()
 		w.BulkString(rule.Name)
 		w.Int(int64(rule.Version))
-		w.Int(rule.Limit)
+		w.Int(rule.PerWindow())
 		w.Int(rule.Window / millisecond)
 		buffers.lastRule, buffers.ruleFields = rule, append(buffers.ruleFields[:0], w.From(from)...)
 	}

@@ -43,7 +43,7 @@ const (
 type Spec struct {
 	Limit     int64 // units per Window, 1..MaxUnits
 	Window    int64 // nanoseconds, MinWindow..MaxWindow
-	Burst     int64 // capacity in units, 1..MaxUnits; Limit for the window algorithms
+	Burst     int64 // capacity in units, 1..MaxUnits; Limit for the window algorithms, but see WithOverage
 	Algorithm Algorithm
 	Calendar  *Calendar // if set, it defines the windows of FixedWindow, and Window is their nominal length
 }

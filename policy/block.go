@@ -76,6 +76,7 @@ func (p *Policy) bucketWord() string {
 		{"ZONE", p.Zone != ""},
 		{"BUCKET", p.Bucket != ""},
 		{"PREFETCH", p.Prefetch},
+		{"OVERAGE", p.Overage != 0},
 	} {
 		if option.given {
 			return option.word

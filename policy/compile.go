@@ -84,7 +84,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	}
 	for _, step := range []func(*Rule) error{
 		compileCalendar, compileCost, compileConditions, compilePer, compilePrefixes,
-		compileScope, compileFailure, compilePenalty, compileExpires, compileBucket, compilePrefetch,
+		compileScope, compileFailure, compilePenalty, compileExpires, compileBucket, compilePrefetch, compileOverage,
 	} {
 		if err := step(r); err != nil {
 			return nil, err

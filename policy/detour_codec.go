@@ -84,7 +84,7 @@ func readNote(r *wire.Reader) note {
 	n.to = string(r.Bytes())
 	n.limit = number()
 	var err error
-	n.spec, err = limit.Bounds{MaxLog: limit.MaxUnits}.Spec(limit.Algorithm(r.Byte()), number(), number(), number())
+	n.spec, err = limit.StoredSpec(limit.Algorithm(r.Byte()), number(), number(), number())
 	if text := r.Bytes(); len(text) > 0 && err == nil {
 		n.spec.Calendar, err = calendar.Parse(string(text))
 		n.takeAnchors = r.AtMost(1) == 1

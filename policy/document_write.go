@@ -25,7 +25,7 @@ func (p *Policy) node() *yaml.Node {
 			value = pairsNode(values)
 		case word.Values == 0:
 			value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"}
-		case word.Number:
+		case word.Number && values[0][0] != unlimited:
 			value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: values[0][0]}
 		default:
 			value = valuesNode(values)

@@ -124,7 +124,7 @@ func (v *View) Personalize(bucket *Ask, rule *Rule, req *Request) (granted int64
 	if g, ok := v.records.grant(rule, req.Client); ok {
 		granted = g.unitsAt(bucket.Spec, req.Now)
 		bucket.Spec.Limit += granted
-		bucket.Spec.Burst += granted
+		bucket.Spec = bucket.Spec.WithOverage(rule.Overage)
 	}
 	return granted
 }

@@ -61,6 +61,9 @@ type Policy struct {
 	Burst  int64  // units that can be used at once; 0 selects the default
 	Cost   string // the request attribute that holds the cost; empty means the request's COST
 
+	// Overage is the units that a quota passes beyond Limit, or limit.UnlimitedOverage.
+	Overage int64
+
 	// Block must be set for a Limit of 0, so that an omitted Limit is an error and not a block.
 	Block   bool
 	Penalty int64 // nanoseconds for which a bucket stays denied after a request exceeds its limit
@@ -121,7 +124,7 @@ func (p *Policy) Equal(o *Policy) bool {
 	return p.Name == o.Name &&
 		p.Limit == o.Limit && p.Window == o.Window && p.Burst == o.Burst && p.Algorithm == o.Algorithm &&
 		p.Block == o.Block && p.Penalty == o.Penalty && p.Expires == o.Expires && p.ExpiresIn == o.ExpiresIn &&
-		p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
+		p.Overage == o.Overage && p.Cost == o.Cost && p.Months == o.Months && p.Anchor == o.Anchor && p.Zone == o.Zone &&
 		p.Tier == o.Tier && p.Endpoint == o.Endpoint && p.sameLists(o) &&
 		slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
 		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
@@ -137,7 +140,7 @@ func (p *Policy) sameRequests(o *Policy) bool {
 	other.Limit, other.Window, other.Burst, other.Algorithm = p.Limit, p.Window, p.Burst, p.Algorithm
 	other.Months, other.Anchor, other.Zone = p.Months, p.Anchor, p.Zone
 	other.OnError, other.OnLoss, other.Force, other.Penalty = p.OnError, p.OnLoss, p.Force, p.Penalty
-	other.Prefetch = p.Prefetch
+	other.Prefetch, other.Overage = p.Prefetch, p.Overage
 	return p.Equal(&other)
 }
 

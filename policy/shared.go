@@ -63,7 +63,7 @@ func chargeOnce(req *Request, exact, loose []Pick) {
 			for j := range earlier {
 				switch {
 				case !sameBucket(req, &earlier[j], &loose[i]):
-				case loose[i].Rule.Limit < earlier[j].Rule.Limit:
+				case loose[i].Rule.allowsLess(earlier[j].Rule):
 					earlier[j].Rule = nil
 				default:
 					loose[i].Rule = nil

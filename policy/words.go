@@ -17,7 +17,7 @@ type Word struct {
 	Field  string // field name in YAML and JSON, such as on_error
 	Values int    // number of arguments after the keyword: 0, 1, or 2 (ATTR)
 	Repeat bool   // the option may be given more than once
-	Number bool   // the value is a number in YAML and JSON
+	Number bool   // the value is a number in YAML and JSON, except for OVERAGE unlimited
 	List   bool   // the value may be a list in YAML and JSON
 	Help   string // meaning and allowed values, for errors and documentation
 	// Set parses the option's arguments into p. Errors name the option and its allowed values.
@@ -58,6 +58,7 @@ func Words() []Word {
 		textWord("BUCKET", "policies with the same BUCKET share their used units; the default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
 		flagWord("PREFETCH", "for token-bucket with a WINDOW of at most 1m: nodes and gateways charge units of a busy bucket in advance, "+
 			"so that few requests go to its owner", func(p *Policy) *bool { return &p.Prefetch }),
+		overageWord(),
 	}
 }
 

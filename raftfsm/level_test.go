@@ -29,7 +29,10 @@ func levelCommands(t *testing.T, level uint64) []Command {
 		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
 		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
 		GapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
-		prefetchLevel:    {keysDomain(t), byAda(keysDomain(t)), PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "prefetch": true`)}},
+		prefetchLevel: {
+			keysDomain(t), byAda(keysDomain(t)), PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "prefetch": true`)},
+			PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1d", "algo": "fixed-window", "overage": "unlimited"`)},
+		},
 		CallerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},

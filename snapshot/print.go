@@ -140,7 +140,9 @@ func (p printer) record(r *state.Record, now int64) {
 		p.printf("  %s %q is gone\n", kind, r.Key)
 	default:
 		p.printf("  %s %q, %s %d %s", kind, r.Key, r.Spec.Algorithm, r.Spec.Limit, formatWindow(r.Spec))
-		if r.Spec.Burst != r.Spec.Limit {
+		if overage := r.Spec.Overage(); overage > 0 {
+			p.printf(" overage %d", overage)
+		} else if r.Spec.Burst != r.Spec.Limit {
 			p.printf(" burst %d", r.Spec.Burst)
 		}
 		p.printf(": %d of %d remain, full in %s\n",

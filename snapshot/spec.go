@@ -21,8 +21,7 @@ func needsFormat2(spec limit.Spec) bool {
 
 // checkSpec validates a spec against the widest bounds that any server configuration allows.
 func checkSpec(spec limit.Spec) error {
-	bounds := limit.Bounds{MaxLog: limit.MaxUnits}
-	_, err := bounds.Spec(spec.Algorithm, spec.Limit, spec.Window, spec.Burst)
+	_, err := limit.StoredSpec(spec.Algorithm, spec.Limit, spec.Window, spec.Burst)
 	switch {
 	case err != nil:
 	case spec.Burst < 1:

@@ -143,7 +143,7 @@ func (s *Store) addBases(g *slotGaps, r *Record, now int64) bool {
 		return false
 	}
 	// Units from before the gap are gone after two refills, which a sliding window needs.
-	refill := float64(r.Spec.Window) * float64(r.Spec.Burst) / float64(r.Spec.Limit)
+	refill := float64(r.Spec.Window) * float64(r.Spec.Burst) / float64(r.Spec.Limit+r.Spec.Overage())
 	if float64(now-g.since) > 2*refill || !s.hasRoomFor(r, baseListBytes+baseBytes) {
 		return false
 	}

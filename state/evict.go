@@ -76,10 +76,11 @@ func costAfter(spec *limit.Spec, d *limit.Decision) int64 {
 // costOfUse returns the used share of the capacity times fullIn, and at least 1. The units of a quota's fixed window
 // may be billed, so they cost as much on its last day as on its first.
 func costOfUse(spec *limit.Spec, remaining, fullIn int64) int64 {
+	capacity := max(spec.Capacity(), 1)
 	if policy.KeepsPrevious(*spec) {
 		fullIn = spec.Window
+		capacity, remaining = spec.Limit, remaining-spec.Overage() // or else any share of a large overage would be 0
 	}
-	capacity := max(spec.Capacity(), 1)
 	used := min(max(capacity-remaining, 0), capacity) // so Div64 cannot overflow
 	high, low := bits.Mul64(uint64(used), uint64(fullIn))
 	share, _ := bits.Div64(high, low, uint64(capacity))

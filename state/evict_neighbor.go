@@ -61,5 +61,5 @@ func (s *Store) isCheap(sl *slot, e *entry, now int64) bool {
 		return false
 	}
 	b, spec := sl.bucket(e), *s.specs.at(e.bits)
-	return 2*limit.Remaining(spec, &b, now) >= spec.Capacity()
+	return 2*limit.Remaining(spec, &b, now) >= spec.Capacity()+spec.Overage()
 }

@@ -90,7 +90,7 @@ func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
 	}
 	// A shared or granted bucket has a limit of its own.
 	if own.Algorithm == limit.FixedWindow && own.Window == q.spec.Window {
-		own.Limit, own.Burst = q.spec.Limit, q.spec.Limit
+		own.Limit, own.Burst = q.spec.Limit, q.spec.Limit+q.spec.Overage()
 	} else if e != nil && limit.SameWindows(own, *s.specs.at(e.bits)) {
 		own = *s.specs.at(e.bits)
 	}

@@ -107,7 +107,7 @@ func withCapacity(spec limit.Spec, remaining int64) limit.Spec {
 func shareOf(spec limit.Spec, nodes int64) limit.Spec {
 	const longestRefill = 73_000 * 24 * 3600 * second // longest time for an empty bucket to fill
 	nodes = min(max(nodes, 1), longestRefill/spec.Window)
-	share := limit.Spec{Limit: spec.Limit, Window: spec.Window * nodes, Burst: max(1, spec.Capacity()/nodes)}
+	share := limit.Spec{Limit: spec.Limit + spec.Overage(), Window: spec.Window * nodes, Burst: max(1, spec.Capacity()/nodes)}
 	if spec.Algorithm == limit.LeakyBucket {
 		share.Algorithm = limit.LeakyBucket
 	}

@@ -66,7 +66,7 @@ func (s *Server) check(c *call, b []byte) ([]byte, error) {
 	} else {
 		b, _ = jsontext.AppendQuote(append(b, `,"policy":`...), rule.Name) // an error only reports that invalid UTF-8 was replaced
 		b = appendInt(b, `,"version":`, int64(rule.Version))
-		b = appendInt(b, `,"per_window":`, rule.Limit)
+		b = appendInt(b, `,"per_window":`, rule.PerWindow())
 		b = appendInt(b, `,"window_ms":`, time.Duration(rule.Window).Milliseconds())
 	}
 	b = append(append(b, `,"source":"`...), sourceNames[result.Source]...)

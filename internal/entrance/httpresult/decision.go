@@ -17,7 +17,7 @@ func Decision(result *decide.Result, now time.Time) (d httprate.Decision, from t
 		Wait: time.Duration(result.WaitMS) * time.Millisecond, Reset: time.Duration(result.ResetMS) * time.Millisecond,
 	}
 	if rule := result.Rule; rule != nil {
-		d.Policy, d.Units, d.Window = rule.Name, rule.Limit, time.Duration(rule.Window)
+		d.Policy, d.Units, d.Window = rule.Name, rule.PerWindow(), time.Duration(rule.Window)
 		d.Lease = rule.Algorithm == limit.Concurrency
 		d.Fixed = rule.Algorithm == limit.FixedWindow && result.Source != decide.SourceFallback
 	}

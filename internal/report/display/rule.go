@@ -55,7 +55,10 @@ func Limit(r *policy.Rule) string {
 	if r.Cost != "" {
 		fmt.Fprintf(&b, ", cost from %s", r.Cost)
 	}
-	if r.Spec.Burst != r.Limit {
+	switch {
+	case r.Overage != 0:
+		fmt.Fprintf(&b, ", overage %s", Overage(r.Overage))
+	case r.Spec.Burst != r.Limit:
 		fmt.Fprintf(&b, ", burst %s", Count(r.Spec.Burst))
 	}
 	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
@@ -75,6 +78,14 @@ func Limit(r *policy.Rule) string {
 		b.WriteString(", prefetched")
 	}
 	return b.String()
+}
+
+// Overage returns the value of a policy's OVERAGE.
+func Overage(units int64) string {
+	if units == limit.UnlimitedOverage {
+		return "unlimited"
+	}
+	return Count(units)
 }
 
 // Conditions lists the conditions of a policy. It returns "" if the policy matches all requests.
