@@ -52,6 +52,8 @@ type Request struct {
 	// APIKey is the secret that the caller has presented. If a record has that key, the record's name
 	// replaces Client. Any other key is ignored, so this is no authentication.
 	APIKey string
+
+	keyHash *policy.KeyHash // stands for APIKey in a reservation
 }
 
 // Decision is the result of Allow, Check or a reservation.
@@ -237,7 +239,7 @@ func (b *requestBuffer) copy(s string) []byte {
 func (b *requestBuffer) fill(r *Request, costs *attrcost.List) error {
 	about := &b.request.About
 	about.Client, about.Tier, about.Endpoint = b.copy(r.Client), b.copy(r.Tier), b.copy(r.Endpoint)
-	about.APIKey = b.copy(r.APIKey)
+	about.APIKey, about.KeyHash = b.copy(r.APIKey), r.keyHash
 	for name, value := range r.Attrs {
 		if costs.Find(name) == nil {
 			about.Attrs = append(about.Attrs, policy.RequestAttr{Name: b.copy(name), Value: b.copy(value)})

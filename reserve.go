@@ -49,7 +49,7 @@ func (s *Server) ReserveCheck(ctx context.Context, r Request, estimate int64, op
 	return t.begin(ctx)
 }
 
-// resolveKey replaces r.APIKey by the client that it selects. It leaves an invalid r for check to refuse.
+// resolveKey replaces r.APIKey by its hash and its client. It leaves an invalid r for check to refuse.
 func (s *Server) resolveKey(r *Request) {
 	if r.APIKey == "" || len(r.APIKey) > policy.MaxAPIKey || r.Client == "" {
 		return
@@ -60,7 +60,7 @@ func (s *Server) resolveKey(r *Request) {
 		return
 	}
 	if found {
-		r.Client = string(about.Client)
+		r.Client, r.keyHash = string(about.Client), about.KeyHash
 	}
 	r.APIKey = ""
 }

@@ -995,6 +995,7 @@ components:
           oneOf:
             - {type: integer, format: int64, minimum: 0, maximum: 1000000000000}
             - {type: string, enum: [unlimited]}
+        price: {type: integer, format: int64, minimum: 0, maximum: 1000000000000}
         version: {type: integer, format: int64}
         warnings: {type: array, items: {type: string}, readOnly: true}
     Record:

@@ -82,7 +82,7 @@ func newRateList(rows []rateRow) rateList {
 		row := &shown[i]
 		if row.rule != nil {
 			row.About = display.Readable(display.Rule(row.rule))
-			if !row.rule.Exempt && !row.rule.Blocks() {
+			if row.rule.HasBuckets() {
 				row.Link = "/clients?usage=" + url.QueryEscape(row.Name)
 			}
 		}

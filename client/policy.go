@@ -13,7 +13,7 @@ import (
 )
 
 // Policy is a named limit stored on the server. Only Name, Limit.Units and Limit.Window (or
-// Months) are required; a block needs only Name and Block, and an exemption Name and Exempt.
+// Months) are required; a block needs only Name and Block, an exemption Name and Exempt, and a price Name and Price.
 // See docs/policy-reference.md for how requests are matched.
 type Policy struct {
 	Name  string
@@ -69,6 +69,9 @@ type Policy struct {
 	// Exempt makes the policy an exemption, which has no Limit. Without a Scope, it lifts all limits
 	// but no block. With one, which may be "default", it lifts everything in that scope.
 	Exempt bool
+	// Price makes the policy a price, which has no Limit: the units that a matching request takes from the
+	// policies whose Cost is "price". It may point to 0.
+	Price *int64
 	// Penalty is how long a bucket stays denied after a request exceeds its limit.
 	Penalty time.Duration
 	// Expires or ExpiresIn makes the policy temporary; set at most one. The server converts
@@ -225,12 +228,14 @@ func (p *Policy) arguments() ([]string, error) {
 		return nil, fmt.Errorf("%w: Units must be 0 if Block is set, got %d", ErrInvalid, limit.Units)
 	case p.Exempt && (p.Block || limit != Limit{} || p.Months != 0):
 		return nil, fmt.Errorf("%w: Limit, Months and Block must be zero if Exempt is set", ErrInvalid)
+	case p.Price != nil && (p.Exempt || p.Block || limit != Limit{} || p.Months != 0):
+		return nil, fmt.Errorf("%w: Limit, Months, Block and Exempt must be zero if Price is set", ErrInvalid)
 	case !p.Expires.IsZero() && p.ExpiresIn != 0:
 		return nil, fmt.Errorf("%w: ExpiresIn must be 0 if Expires is set, got %s", ErrInvalid, p.ExpiresIn)
 	case p.Months > 0:
 		limit.Window, window = nominalMonth, strconv.Itoa(p.Months)+"mo"
 	}
-	if err := limit.validate(); err != nil && !p.Block && !p.Exempt {
+	if err := limit.validate(); err != nil && !p.Block && !p.Exempt && p.Price == nil {
 		return nil, err
 	}
 	if limit.Window == 0 {
@@ -243,6 +248,9 @@ func (p *Policy) arguments() ([]string, error) {
 	words := []string{"LIMIT", strconv.FormatInt(p.Limit.Units, 10)}
 	if p.Exempt {
 		words = []string{"EXEMPT"}
+	}
+	if p.Price != nil {
+		words = []string{"PRICE", strconv.FormatInt(*p.Price, 10)}
 	}
 	for _, w := range []struct{ name, value string }{
 		{"WINDOW", window},
@@ -372,6 +380,9 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 	if expires := text("expires"); expires != "" {
 		p.Expires, err = time.Parse(time.RFC3339, expires)
 		r.note(err)
+	}
+	if text("price") != "" {
+		p.Price = new(integer("price"))
 	}
 	if p.Overage = UnlimitedOverage; text("overage") != unlimitedWord {
 		p.Overage = integer("overage")

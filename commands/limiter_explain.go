@@ -26,6 +26,7 @@ func explainCommand() Command {
 			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
 			"record: one more field if a client's record applies, with its name, or null if the user's key patterns hide that.",
 			"exemption: one more field if an exemption lifts the scope's policy, or matches while none does. It is also the first candidate.",
+			"price, priced_by: two more fields if the deciding policy has COST price and a price applies, with its units and its name.",
 			"With URI, a scope has a second map if another policy matches the path loosely.",
 			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",
 			"cause, loss_ms: two more fields if the policy denies because ONLOSS empty has emptied its bucket. loss_ms is the time until such buckets are full.",
@@ -67,7 +68,7 @@ func runExplain(c *Call) error {
 	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
 	for i := range scopes {
 		if rule := scopes[i].Rule; rule != nil {
-			if err := x.AddPick(&scopes[i].Pick, rule, &request); err != nil {
+			if err := x.AddPick(view, &scopes[i].Pick, rule, &request); err != nil {
 				return err
 			}
 		}
@@ -90,7 +91,7 @@ func runExplain(c *Call) error {
 // is nil if no record applies, and "" if the user may not see its name.
 func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained, record *string) {
 	w := c.W
-	w.Map(8 + int(bit(record != nil)+bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)))
+	w.Map(8 + int(bit(record != nil)+bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)+2*bit(result.Price != nil)))
 	c.field("scope").BulkString(s.Scope)
 	w.BulkString("policy")
 	c.textOrNull(nameOf(s.Rule))
@@ -112,7 +113,7 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	if s.Rule != nil {
 		warnings = view.Warnings(s.Rule)
 	}
-	for _, other := range []*policy.Rule{s.Shadow, s.Exempt} {
+	for _, other := range []*policy.Rule{s.Shadow, s.Exempt, result.Price} {
 		if other == nil {
 			continue
 		}
@@ -134,6 +135,10 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	}
 	if s.Exempt != nil {
 		c.field("exemption").BulkString(s.Exempt.Name)
+	}
+	if result.Price != nil {
+		c.field("price").Int(result.Price.Price)
+		c.field("priced_by").BulkString(result.Price.Name)
 	}
 	if result.Penalized {
 		c.field("penalty_ms").Int(result.PenaltyMS)

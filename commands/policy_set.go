@@ -43,7 +43,7 @@ func ifVersionArg() Arg {
 func policySetHelp() []string {
 	help := []string{
 		"Options may come in any order. Omitted options get their defaults.",
-		"LIMIT and WINDOW are required, except that LIMIT 0 needs no WINDOW, and EXEMPT takes neither.",
+		"LIMIT and WINDOW are required, except that LIMIT 0 needs no WINDOW, and EXEMPT and PRICE take neither.",
 	}
 	for _, word := range policy.Words() {
 		help = append(help, word.Name+": "+word.Help)

@@ -15,7 +15,8 @@ const (
 	ipv6Bits = 128
 )
 
-const maxNetworkText = len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/127")
+// maxMadeValue is the most bytes that perValue appends.
+const maxMadeValue = max(len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/127"), keyValueSize)
 
 // network returns the value of the named attribute as a range, or the zero Prefix if it is neither an
 // address nor a network.
@@ -78,9 +79,12 @@ func compilePrefixes(r *Rule) error {
 }
 
 // perValue returns what the named PER attribute adds to a bucket's key. The result either aliases req,
-// or is a network that is appended to buf.
+// or is a network or the hash of an API key that is appended to buf.
 func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
-	value, _ := req.attr(name)
+	value, sent := req.attr(name)
+	if !sent && name == PerAPIKey && req.KeyHash != nil {
+		return appendKeyValue(buf, req.KeyHash)
+	}
 	if !r.Groups() {
 		return value
 	}

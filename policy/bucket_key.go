@@ -56,9 +56,9 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 	case len(r.Per) == 0:
 		return append(buf, r.BucketName()...)
 	}
-	var network [maxNetworkText]byte
+	var made [maxMadeValue]byte
 	for _, name := range r.Per {
-		buf = append(buf, r.perValue(network[:0], req, name)...)
+		buf = append(buf, r.perValue(made[:0], req, name)...)
 	}
 	return buf
 }
@@ -90,12 +90,12 @@ func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 	if r.Per == nil && !r.Groups() {
 		return wire.AppendBytes(dst, req.Client)
 	}
-	var network [maxNetworkText]byte
+	var made [maxMadeValue]byte
 	if r.Per == nil {
-		return wire.AppendBytes(dst, r.perValue(network[:0], req, attrClient))
+		return wire.AppendBytes(dst, r.perValue(made[:0], req, attrClient))
 	}
 	for _, name := range r.Per {
-		dst = wire.AppendBytes(dst, r.perValue(network[:0], req, name))
+		dst = wire.AppendBytes(dst, r.perValue(made[:0], req, name))
 	}
 	return dst
 }

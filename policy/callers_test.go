@@ -23,12 +23,12 @@ const exampleFile = `policies:
   - {name: pro-month, scope: quota, bucket: monthly, tier: pro, limit: 1000000, window: 1mo, algo: fixed-window}
 `
 
-// policies returns a view of the given policies. Those that are neither blocks nor exemptions get a rate.
+// policies returns a view of the given policies. The limits among them get a rate.
 func policies(t *testing.T, texts ...string) *View {
 	t.Helper()
 	v := &View{}
 	for _, text := range texts {
-		if !strings.Contains(text, "LIMIT") && !strings.Contains(text, "EXEMPT") {
+		if !strings.Contains(text, "LIMIT") && !strings.Contains(text, "EXEMPT") && !strings.Contains(text, "PRICE") {
 			text += rate
 		}
 		v = v.Set(mustRead(t, text))

@@ -15,8 +15,8 @@ type ClientRule struct {
 // ClientRules returns the policies that give the client of req a bucket of its own, and the blocks
 // that name the client, whatever their tier, endpoint, attributes and mode. It omits a policy if
 // neither req nor the policy's conditions have the value of an attribute in its PER. A policy with a
-// list of such values is returned once for each. The policies that match req come first. Of the
-// others, it examines at most 10,000.
+// list of such values is returned once for each, and one with PER api_key once for each key of the client's
+// record. The policies that match req come first. Of the others, it examines at most 10,000.
 func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	if v.Len() == 0 {
 		return nil
@@ -41,14 +41,17 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 		for _, scope := range v.scopes() {
 			from := pivot(scope, audience)
 			v.orders.byClient.Ascend(from, func(c *combination) bool {
-				if compareClients(from, c) != 0 || examined == maxClientRules {
+				if compareClients(from, c) != 0 || examined >= maxClientRules {
 					return false
 				}
 				if r := c.rule; !done[r] && (c.client() == nil || c.client().matches(p)) {
-					examined++
 					done[r] = r.Per == nil || !r.limitsOneClient(req) // its other combinations add no bucket
-					if completed := c.complete(req); !r.Expired(req.Now) && r.Lacks(completed) == "" {
-						add(r, completed, false)
+					completions := v.withEachKey(r, c.complete(req))
+					examined += max(len(completions), 1)
+					for _, completed := range completions {
+						if !r.Expired(req.Now) && r.Lacks(completed) == "" {
+							add(r, completed, false)
+						}
 					}
 				}
 				return true
@@ -64,7 +67,7 @@ func (r *Rule) limitsOneClient(req *Request) bool {
 	if r.Blocks() {
 		return r.list(attrClient) != nil
 	}
-	return r.hasOwnBucket(req)
+	return r.HasBuckets() && (r.hasOwnBucket(req) || r.needsKey(req))
 }
 
 // complete returns req with those values of PER replaced that the conditions of c allow only one of.

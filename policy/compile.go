@@ -35,7 +35,7 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // Compile validates and normalizes a new policy. Errors have type *Error and name the invalid
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
-	if !p.Block && !p.Exempt && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
+	if p.HasBuckets() && p.Price == 0 && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
 		return nil, invalidf("LIMIT", "and WINDOW must be given and greater than 0")
 	}
 	r, err := Recompile(p, bounds)
@@ -69,9 +69,12 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if p.Window%limit.MinWindow != 0 {
 		return nil, invalidf("WINDOW", "must be whole milliseconds, got %d ns", p.Window)
 	}
+	p.HasPrice = p.HasPrice || p.Price != 0
 	r := &Rule{Policy: p}
 	var err error
 	switch {
+	case p.HasPrice:
+		err = checkPrice(&p)
 	case p.Exempt:
 		err = checkExemption(&p)
 	case p.Block:
@@ -102,7 +105,7 @@ func compileCost(r *Rule) error {
 	case r.Cost == "":
 		return nil
 	case r.Cost == attrClient, r.Cost == attrTier, r.Cost == attrEndpoint, strings.Trim(r.Cost, "0123456789.") == "":
-		return invalidf("COST", "must be the name of an attribute that requests pass with ATTR, such as tokens; got %s", quote(r.Cost))
+		return invalidf("COST", "must be price, or the name of an attribute that requests pass with ATTR, such as tokens; got %s", quote(r.Cost))
 	}
 	return checkAttrName("COST", r.Cost)
 }
@@ -209,7 +212,7 @@ func checkAttrName(word, name string) error {
 }
 
 // Check returns an *Error if adding r would give the view more than MaxScopes scopes, or its lists more
-// than MaxListed combinations. The scopes of exemptions do not count. It also fails if r disagrees with the
+// than MaxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
 	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)))
@@ -234,7 +237,7 @@ func (v *View) checkRoom(r *Rule) error {
 
 // checkRoom is View.checkRoom, given the scopes and the listed combinations of the other policies.
 func (r *Rule) checkRoom(scopes []string, listed int) error {
-	if !r.Exempt && !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
+	if r.takesScope() && !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
 		return invalidf("SCOPE", "must be one of the %d scopes in use, because that is the maximum: %s; got %s",
 			MaxScopes, strings.Join(scopeNames(scopes), ", "), quote(r.Scope))
 	}
@@ -244,6 +247,9 @@ func (r *Rule) checkRoom(scopes []string, listed int) error {
 	}
 	return nil
 }
+
+// takesScope reports whether the rule's scope counts towards MaxScopes.
+func (r *Rule) takesScope() bool { return !r.Exempt && !r.HasPrice }
 
 func scopeNames(scopes []string) []string {
 	all := make([]string, len(scopes))

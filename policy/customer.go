@@ -3,12 +3,15 @@ package policy
 import "github.com/rlserver/rlserver/internal/base/wire"
 
 // OfCustomer reports whether a policy's bucket belongs to a client that has a record, because its PER includes
-// client. A client whose record a recent change has deleted still counts while an undo can bring its counts back.
+// client or api_key. A client whose record a recent change has deleted still counts while an undo can bring its counts back.
 func (v *View) OfCustomer(bucket []byte) bool {
 	if v.records.Len() == 0 && v.detours == nil {
 		return false
 	}
-	client := clientOf(bucket)
+	client := perValueOf(bucket, attrClient)
+	if client == nil {
+		return v.records.Holder(string(perValueOf(bucket, PerAPIKey))) != ""
+	}
 	if len(client) == 0 || len(client) > MaxValue { // no record has such a name, and visitors choose long ones
 		return false
 	}
@@ -21,15 +24,15 @@ func OnlyPerClient(bucket []byte) bool {
 	return client != nil
 }
 
-// clientOf returns the client in a bucket's key, or nil if the key has none.
-func clientOf(bucket []byte) []byte {
+// perValueOf returns the value of a PER attribute in a bucket's key, or nil if the key has none.
+func perValueOf(bucket []byte, name string) []byte {
 	r := wire.NewReader(bucket)
 	if len(r.Bytes()) == 0 { // an Envoy domain has keys of another form
 		return nil
 	}
 	place := -1
 	for i := range r.Count() {
-		if string(r.Bytes()) == attrClient {
+		if string(r.Bytes()) == name {
 			place = i
 		}
 	}

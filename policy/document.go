@@ -76,11 +76,11 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			w.Line = lineOf(node, words, w.word, w.value)
 			warnings = append(warnings, w)
 		}
-		if i, found := slices.BinarySearch(scopes, rule.Scope); !found && !rule.Exempt {
+		if i, found := slices.BinarySearch(scopes, rule.Scope); !found && rule.takesScope() {
 			scopes = slices.Insert(scopes, i, rule.Scope)
 		}
 		listed += rule.listedCombinations()
-		if rule.hasBuckets() {
+		if rule.HasBuckets() {
 			charging[rule.BucketName()] = rule
 		}
 	}

@@ -123,7 +123,7 @@ func (v *View) quotaChanges(before *View, names []string) (changes []Change) {
 // movesTo reports whether next, which may be nil, counts the same units as r in buckets that differ only in
 // their name. Without PER values, the name also selects the slot.
 func (r *Rule) movesTo(next *Rule) bool {
-	return next != nil && next.hasBuckets() && next.keyPrefix != r.keyPrefix &&
+	return next != nil && next.HasBuckets() && next.keyPrefix != r.keyPrefix &&
 		(r.Per == nil && next.Per == nil || len(r.Per) > 0 && slices.Equal(r.Per, next.Per)) &&
 		next.Prefix4 == r.Prefix4 && next.Prefix6 == r.Prefix6 && next.Cost == r.Cost
 }

@@ -4,21 +4,26 @@ import "fmt"
 
 // checkExemption refuses the options that have no meaning with EXEMPT.
 func checkExemption(p *Policy) error {
-	word := p.bucketWord()
-	switch {
-	case p.Limit != 0 || p.Block:
-		word = "LIMIT"
-	case p.Window != 0:
-		word = "WINDOW"
-	case p.Per != nil:
-		word = "PER"
-	case p.Mode == Shadow:
-		return invalidf("MODE", "must be enforce or off with EXEMPT, got shadow")
-	}
-	if word != "" {
+	if word := p.countingWord(); word != "" {
 		return invalidf(word, "cannot be used with EXEMPT, which has no limit and no bucket")
 	}
+	if p.Mode == Shadow {
+		return invalidf("MODE", "must be enforce or off with EXEMPT, got shadow")
+	}
 	return nil
+}
+
+// countingWord returns the first option of p that neither an exemption nor a price can have, or "".
+func (p *Policy) countingWord() string {
+	switch {
+	case p.Limit != 0 || p.Block:
+		return "LIMIT"
+	case p.Window != 0:
+		return "WINDOW"
+	case p.Per != nil:
+		return "PER"
+	}
+	return p.bucketWord()
 }
 
 // Lifts reports whether r is an exemption that lifts the limit or block other, for a request that

@@ -31,7 +31,8 @@ func (v *View) Identify(req *Request) bool {
 
 // Recognize applies a record to req, and reports whether there is one. Call it before Resolve or Explain.
 // If a record has req.APIKey, or else one of its words, its name becomes the client. The client's record then
-// overwrites the tier and the attributes that it has. The new values of req must not be modified.
+// overwrites the tier and the attributes that it has. A key also sets req.KeyHash. The new values of req must
+// not be modified.
 //
 // If the words are keys of two records, it changes nothing and returns an *Error. Refuse such a request,
 // because the application may use either key.
@@ -41,7 +42,7 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 	}
 	var record packedRecord
 	if len(req.APIKey) > 0 {
-		if record, _, err = v.records.inValue(req.APIKey); err != nil {
+		if record, _, req.KeyHash, err = v.records.inValue(req.APIKey); err != nil {
 			return false, err
 		}
 	}
@@ -57,42 +58,42 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 
 // KeyIn returns the part of a header's value by which View.Recognize finds a record, or nil.
 func (r *Records) KeyIn(value []byte) []byte {
-	_, key, _ := r.inValue(value)
+	_, key, _, _ := r.inValue(value)
 	return key
 }
 
-// inValue returns the record whose key is in a header's value, and that key. A key that is the whole value
-// wins, so that one with a space can contain another.
-func (r *Records) inValue(value []byte) (found packedRecord, key []byte, err error) {
-	if found = r.withSecret(value); found != nil {
-		return found, value, nil
+// inValue returns the record whose key is in a header's value, that key, and its hash. A key that is the whole
+// value wins, so that one with a space can contain another.
+func (r *Records) inValue(value []byte) (found packedRecord, key []byte, hash *KeyHash, err error) {
+	if found, hash = r.withSecret(value); found != nil {
+		return found, value, hash, nil
 	}
 	if key = apikey.WithoutBearer(value); len(key) < len(value) {
-		if found = r.withSecret(key); found != nil {
-			return found, key, nil
+		if found, hash = r.withSecret(key); found != nil {
+			return found, key, hash, nil
 		}
 	}
 	if apikey.IsToken(key) {
-		return nil, nil, nil
+		return nil, nil, nil, nil
 	}
 	return r.inParts(value)
 }
 
-func (r *Records) inParts(value []byte) (found packedRecord, key []byte, err error) {
+func (r *Records) inParts(value []byte) (found packedRecord, key []byte, hash *KeyHash, err error) {
 	for part := range apikey.Parts(value) {
-		switch record := r.withSecret(part); {
+		switch record, partHash := r.withSecret(part); {
 		case record == nil:
 		case found == nil:
-			found, key = record, part
+			found, key, hash = record, part, partHash
 		case !bytes.Equal(record.name(), found.name()):
-			return nil, nil, invalidf("APIKEY", "holds the keys of two clients")
+			return nil, nil, nil, invalidf("APIKEY", "holds the keys of two clients")
 		}
 	}
-	return found, key, nil
+	return found, key, hash, nil
 }
 
-// withSecret returns the record that has an API key, or nil.
-func (r *Records) withSecret(secret []byte) packedRecord {
+// withSecret is withKey for the API key itself.
+func (r *Records) withSecret(secret []byte) (packedRecord, *KeyHash) {
 	key := KeyHash(sha256.Sum256(secret))
 	return r.withKey(&key)
 }

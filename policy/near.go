@@ -31,7 +31,7 @@ func (v *View) nearMisses(p *lookup, loose []Explanation) map[string][]NearMiss 
 		}
 		attr, n := r.misses(p)
 		applies := func(e Explanation) bool { return e.Rule == r || e.Shadow == r }
-		if n != 1 || r.Mode == Off || r.Expired(p.Now) || slices.ContainsFunc(loose, applies) {
+		if n != 1 || r.Mode == Off || r.HasPrice || r.Expired(p.Now) || slices.ContainsFunc(loose, applies) {
 			continue
 		}
 		target := near
@@ -65,8 +65,7 @@ func (r *Rule) misses(p *lookup) (attr string, n int) {
 		check(list[0].field, list.matches(p))
 	}
 	for _, name := range r.Per {
-		_, has := p.attr(name)
-		check(name, has)
+		check(name, p.hasPer(name))
 	}
 	return attr, n
 }

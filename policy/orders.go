@@ -20,6 +20,7 @@ const (
 	kindBlock
 	kindShadow
 	kindOff
+	kindPrice  // conflicts only with a price that has the same conditions
 	kindExempt // conflicts with nothing, and is not in orders
 )
 
@@ -29,6 +30,8 @@ func (c *combination) classify() kind {
 		return kindExempt
 	case r.Mode == Off:
 		return kindOff
+	case r.HasPrice:
+		return kindPrice
 	case r.Mode == Shadow:
 		return kindShadow
 	case r.Blocks():
@@ -76,7 +79,7 @@ func audienceOf(x *condition) audience {
 	return oneClient
 }
 
-// orders holds the combinations of all limits and blocks in two orders, so that those that can conflict
+// orders holds the combinations of all limits, blocks and prices in two orders, so that those that can conflict
 // with one are neighbors.
 type orders struct {
 	byClient *btree.BTreeG[*combination] // by compareConditions, then by sort key
@@ -142,7 +145,7 @@ func (o orders) remove(combinations []*combination) {
 // hasScope reports whether a limit or a block has the scope.
 func (o orders) hasScope(scope string) (has bool) {
 	o.byKind.Ascend(pivot(scope, nil), func(c *combination) bool {
-		has = c.rule.Scope == scope
+		has = c.rule.Scope == scope && !c.rule.HasPrice
 		return false
 	})
 	return has
@@ -257,7 +260,7 @@ func (s *search) twins(c *combination) (all []*combination) {
 	}
 	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind, audience: c.audience}
 	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
-	if c.rule.Mode == Enforce {
+	if c.rule.Mode == Enforce && c.kind != kindPrice {
 		from.kind = c.limitKind()
 		all = s.scan(all, s.byClient, from, same, wanted)
 		from.kind = kindBlock

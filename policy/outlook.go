@@ -107,7 +107,7 @@ func (v *View) planOutlooks(before, after *View, e *Edit, client string, notes [
 		if !IsQuota(o.Old.Spec) || o.New != nil && o.New.keyPrefix == o.Old.keyPrefix {
 			continue
 		}
-		if o.New == nil || !o.New.hasBuckets() {
+		if o.New == nil || !o.New.HasBuckets() {
 			o.Fate = FateUncounted
 		} else if i := slices.IndexFunc(notes, func(n note) bool { return n.from == o.Old.keyPrefix }); i >= 0 {
 			o.Fate = v.fateOf(&notes[i], before, e)

@@ -72,6 +72,11 @@ type Policy struct {
 	// the requests that it matches, but no block. With a Scope it lifts everything in that scope.
 	Exempt bool
 
+	// HasPrice makes the policy a price, which has no limit. A request that it matches takes Price units from
+	// the policies whose Cost is PriceAttr. Compile sets HasPrice if Price is not 0.
+	HasPrice bool
+	Price    int64
+
 	Expires   int64 // Unix nanoseconds from which the policy matches nothing; 0 if it is permanent
 	ExpiresIn int64 // EXPIRES as a duration in nanoseconds; Rule.StartingAt converts it to Expires
 
@@ -128,6 +133,7 @@ func (p *Policy) Equal(o *Policy) bool {
 		p.Tier == o.Tier && p.Endpoint == o.Endpoint && p.sameLists(o) &&
 		slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
 		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
+		p.HasPrice == o.HasPrice && p.Price == o.Price &&
 		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
 		p.Scope == o.Scope && p.Priority == o.Priority && p.Prefetch == o.Prefetch &&
 		p.OnError == o.OnError && p.OnLoss == o.OnLoss && p.Force == o.Force && p.Mode == o.Mode
@@ -175,6 +181,8 @@ type Request struct {
 	// set, only the key selects a record, because a visitor may have chosen Client.
 	APIKey           []byte
 	UnverifiedClient bool
+	// KeyHash is the hash of the key that has selected the record, or nil. View.Recognize sets it, for PerAPIKey.
+	KeyHash *KeyHash
 
 	// IgnoreBlocks makes policies with LIMIT 0 match nothing. The END of a reservation needs it, to
 	// find the policies that applied before a block.

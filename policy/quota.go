@@ -35,7 +35,7 @@ func (c Change) QuotaEffect(after *View) QuotaEffect {
 		return QuotaUnchanged
 	}
 	heir := c.New
-	if heir == nil || !heir.hasBuckets() {
+	if heir == nil || !heir.HasBuckets() {
 		heir = after.sharer(c.Old.BucketName(), "")
 	}
 	switch {

@@ -79,8 +79,12 @@ func (p packedRecord) unpack() Record {
 	return record
 }
 
-func (p packedRecord) hasKey(key *KeyHash) bool {
+// findKey returns the record's own copy of a hash, or nil.
+func (p packedRecord) findKey(key *KeyHash) *KeyHash {
 	keys := p.fields().keys
-	_, found := sort.Find(len(keys)/hashSize, func(i int) int { return bytes.Compare(key[:], keys[i*hashSize:][:hashSize]) })
-	return found
+	i, found := sort.Find(len(keys)/hashSize, func(i int) int { return bytes.Compare(key[:], keys[i*hashSize:][:hashSize]) })
+	if !found {
+		return nil
+	}
+	return (*KeyHash)(keys[i*hashSize:])
 }

@@ -71,7 +71,7 @@ func (r *Records) Get(name string) (_ Record, ok bool) {
 
 // Owner returns the name of the record that has a key.
 func (r *Records) Owner(key KeyHash) (name string, ok bool) {
-	found := r.withKey(&key)
+	found, _ := r.withKey(&key)
 	return string(found.fields().name), found != nil
 }
 
@@ -90,27 +90,30 @@ func (r *Records) named(name []byte) packedRecord {
 		return nil
 	}
 	number, ok := r.numberOf(name)
-	return r.recordIf(ok, number)
+	if !ok {
+		return nil
+	}
+	return r.numbered.at(number)
 }
 
 func (r *Records) numberOf(name []byte) (number uint32, ok bool) {
 	return r.byName.find(maphash.Bytes(r.seed, name), func(n uint32) bool { return bytes.Equal(r.numbered.at(n).name(), name) })
 }
 
-// withKey returns the record that has a key, or nil.
-func (r *Records) withKey(key *KeyHash) packedRecord {
+// withKey returns the record that has a key, and the record's own copy of the hash. Both are nil if there is none.
+func (r *Records) withKey(key *KeyHash) (record packedRecord, stored *KeyHash) {
 	if r.Len() == 0 {
-		return nil
+		return nil, nil
 	}
-	number, ok := r.byKey.find(maphash.Bytes(r.seed, key[:]), func(n uint32) bool { return r.numbered.at(n).hasKey(key) })
-	return r.recordIf(ok, number)
-}
-
-func (r *Records) recordIf(found bool, number uint32) packedRecord {
-	if !found {
-		return nil
+	_, ok := r.byKey.find(maphash.Bytes(r.seed, key[:]), func(n uint32) bool {
+		record = r.numbered.at(n)
+		stored = record.findKey(key)
+		return stored != nil
+	})
+	if !ok {
+		return nil, nil
 	}
-	return r.numbered.at(number)
+	return record, stored
 }
 
 // Apply makes a change at the time now, in Unix nanoseconds. If the record differs afterwards, it gets
@@ -139,7 +142,7 @@ func (r *Records) Apply(c *RecordChange, version uint64, now int64) (RecordResul
 	}
 	for i := range c.AddKeys {
 		// The owner is not named, because the writer may not be allowed to see it.
-		if owner := r.withKey(&c.AddKeys[i]); owner != nil && string(owner.name()) != c.Name {
+		if owner, _ := r.withKey(&c.AddKeys[i]); owner != nil && string(owner.name()) != c.Name {
 			return RecordResult{}, invalidf("client",
 				"%s cannot get the API key with the hash %s, because another client has it", quote(c.Name), c.AddKeys[i])
 		}

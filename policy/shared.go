@@ -14,7 +14,8 @@ import (
 // BucketName returns the name in the keys of the policy's buckets: its BUCKET, or else its own name.
 func (p *Policy) BucketName() string { return cmp.Or(p.Bucket, p.Name) }
 
-func (p *Policy) hasBuckets() bool { return !p.Block && !p.Exempt }
+// HasBuckets reports whether the policy is a limit, and not a block, an exemption or a price.
+func (p *Policy) HasBuckets() bool { return !p.Block && !p.Exempt && !p.HasPrice }
 
 // compileBucket validates BUCKET and normalizes its default, the policy's name, to "".
 func compileBucket(r *Rule) error {
@@ -36,7 +37,7 @@ func (v *View) Sharing(bucket string) []*Rule { return slices.Collect(v.sharing(
 
 func (v *View) sharing(bucket string) iter.Seq[*Rule] {
 	return func(yield func(*Rule) bool) {
-		if r := v.Get(bucket); r != nil && r.hasBuckets() && r.Policy.Bucket == "" && !yield(r) {
+		if r := v.Get(bucket); r != nil && r.HasBuckets() && r.Policy.Bucket == "" && !yield(r) {
 			return
 		}
 		if v.sharers != nil && v.sharers.Len() > 0 {
@@ -91,7 +92,7 @@ func (p *Pick) bucket(req Request) []byte {
 
 // checkSharing returns an *Error if r and other, which may be nil, cannot share their buckets.
 func (r *Rule) checkSharing(other *Rule) error {
-	if other == nil || other.Name == r.Name || !r.hasBuckets() {
+	if other == nil || other.Name == r.Name || !r.HasBuckets() {
 		return nil
 	}
 	if r.Mode == Shadow || other.Mode == Shadow {
@@ -130,7 +131,7 @@ func (v *View) checkShared(changes []Change) error {
 	checked := map[string]bool{}
 	for _, change := range changes {
 		r := change.New
-		if r == nil || !r.hasBuckets() || checked[r.BucketName()] {
+		if r == nil || !r.HasBuckets() || checked[r.BucketName()] {
 			continue
 		}
 		checked[r.BucketName()] = true
@@ -152,7 +153,7 @@ func (p *Policy) option(name string) string {
 
 // abandonedWarnings warns if r replaces old, which may be nil, and charges buckets of another name.
 func (r *Rule) abandonedWarnings(old *Rule) []Warning {
-	if old == nil || !old.hasBuckets() || !r.hasBuckets() || old.BucketName() == r.BucketName() {
+	if old == nil || !old.HasBuckets() || !r.HasBuckets() || old.BucketName() == r.BucketName() {
 		return nil
 	}
 	return []Warning{r.warning("BUCKET", fmt.Sprintf(

@@ -22,6 +22,7 @@ type View struct {
 	names       *btree.Map[string, *Rule] // rules by name; nil in the zero View
 	limits      index                     // the limits and blocks, by the requests that they match
 	exemptions  index                     // likewise; those without a scope are under ""
+	prices      index                     // likewise; they have no scope
 	orders      orders                    // for finding conflicts, and the policies of a client
 	byExpiry    *btree.BTreeG[*Rule]      // the temporary rules in the order of lessByExpiry
 	needAddress *btree.Map[string, *Rule] // by name; see NeedingAddress
@@ -92,7 +93,7 @@ func (v *View) Newer(bucket []byte, known uint64) *Rule {
 		return nil
 	}
 	r := v.Get(string(policyOf(bucket)))
-	if r == nil || !r.hasBuckets() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
+	if r == nil || !r.HasBuckets() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
 		return nil
 	}
 	if r.Policy.Bucket != "" || v.sharer(r.Name, r.Name) != nil || v.isPersonal(r, bucket) {
@@ -198,13 +199,13 @@ func (v *View) copy() *View {
 			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
 			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
-			quotaEndpoints: &btree.Map[string, int]{},
+			quotaEndpoints: &btree.Map[string, int]{}, prices: newIndex(),
 		}
 	}
 	v.copying.Lock()
 	defer v.copying.Unlock()
 	return &View{
-		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), seed: v.seed,
+		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), prices: v.prices.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
 		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
 		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges,
@@ -214,8 +215,11 @@ func (v *View) copy() *View {
 
 // indexOf returns the index to which r belongs.
 func (v *View) indexOf(r *Rule) *index {
-	if r.Exempt {
+	switch {
+	case r.Exempt:
 		return &v.exemptions
+	case r.HasPrice:
+		return &v.prices
 	}
 	return &v.limits
 }
@@ -262,6 +266,7 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.uses = usedFields{}
 	v.uses.add(v.limits.shapes)
 	v.uses.add(v.exemptions.shapes)
+	v.uses.add(v.prices.shapes)
 }
 
 // scopes returns the sorted scopes of the limits and blocks, with "" for the default scope.

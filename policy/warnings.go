@@ -77,8 +77,9 @@ func (v *View) Warnings(r *Rule) []string {
 	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
 	crowds := newCrowds(v, func(name string) bool { return name == r.Name })
 	otherScopes := func(c *combination) []Warning { return s.otherScopeWarnings(c, scopes) }
-	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)))
-	for _, find := range []func(*combination) []Warning{s.blockConflicts, s.overrides, s.twinWarnings, otherScopes, crowds.add} {
+	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)),
+		v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
+	for _, find := range []func(*combination) []Warning{s.blockConflicts, s.overrides, s.twinWarnings, s.keyScopeWarnings, otherScopes, crowds.add} {
 		found = append(found, firstFound(combinations, find)...)
 	}
 	for _, w := range found {
@@ -118,7 +119,8 @@ func Conflicts(set []*Rule) []Warning {
 // or are hidden by it. A policy hides another if it wins for requests that the other is meant to limit.
 // Up to 1,000 warnings about policies that never apply come first, and then as many about overrides and
 // blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
-// scopes, about a new BUCKET, and about too many patterns that are not indexed.
+// scopes, about the scope of a limit for API keys, about a new BUCKET, about too many patterns that are not
+// indexed, and about prices that nothing counts.
 func (v *View) Conflicts(changes []Change) []Warning {
 	maxCompared := baseCompared
 	for _, change := range changes {
@@ -165,9 +167,13 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	for _, change := range changes {
 		if change.New != nil {
 			others = append(others, s.unusedScopeWarnings(change.New)...)
+			if change.New.CountsBy(PerAPIKey) {
+				others = append(others, firstFound(slices.Collect(change.New.combinations()), s.keyScopeWarnings)...)
+			}
 			others = append(others, change.New.abandonedWarnings(change.Old)...)
 		}
 	}
+	others = append(others, v.uncountedPriceWarnings(changes)...)
 	return slices.Concat(twins, overlaps, others[:min(len(others), maxWarnings)])
 }
 
@@ -207,6 +213,9 @@ func (s *search) twinWarnings(c *combination) (all []Warning) {
 		}
 		text := fmt.Sprintf("policy %s matches the same requests in scope %s and %s%s",
 			other.rule.Name, r.ScopeName(), result, r.scopeAdvice(other.rule))
+		if r.HasPrice {
+			text = fmt.Sprintf("the price %s matches the same requests and %s", other.rule.Name, result)
+		}
 		if r.countCombinations()+other.rule.countCombinations() > 2 {
 			text = fmt.Sprintf("for %s, %s", cmp.Or(c.chosen(), other.chosen()), text)
 		}

@@ -46,7 +46,8 @@ func Words() []Word {
 		choiceWord("ONLOSS", "on_loss", "how a bucket starts after a possible data loss", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
 		flagWord("FORCE", "allows ONLOSS empty even if a refill takes more than an hour", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "whether the policy decides, only counts, or is ignored", modes(), func(p *Policy) *Mode { return &p.Mode }),
-		textWord("COST", "the request attribute that holds the cost for this policy; without the attribute, the request's COST counts", func(p *Policy) *string { return &p.Cost }),
+		textWord("COST", "the request attribute that holds the cost for this policy; without the attribute, the request's COST counts, "+
+			"or with COST price the request's PRICE", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "for fixed-window: a local time at which a window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "for fixed-window: the IANA time zone that the windows follow, such as Europe/Berlin; the default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
@@ -59,6 +60,7 @@ func Words() []Word {
 		flagWord("PREFETCH", "for token-bucket with a WINDOW of at most 1m: nodes and gateways charge units of a busy bucket in advance, "+
 			"so that few requests go to its owner", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
+		priceWord(),
 	}
 }
 
@@ -122,7 +124,7 @@ func windowWord() Word {
 			return nil
 		},
 		Get: func(p *Policy) [][]string {
-			return valueIf(!p.Block && !p.Exempt || p.Window != 0 || p.Months != 0, p.WindowText())
+			return valueIf(p.HasBuckets() || p.Window != 0 || p.Months != 0, p.WindowText())
 		},
 	}
 }
@@ -188,7 +190,7 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "comma-separated attributes that select the bucket (client, tier, endpoint or any other), or - for one shared bucket; the default is client",
+		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint or any other), or - for one shared bucket; the default is client",
 		Set: func(p *Policy, values [][]byte) error {
 			if string(values[0]) == sharedBucket {
 				p.Per = []string{}

@@ -31,8 +31,8 @@ const (
 	// GapLevel is the first feature level that supports failure zones and the history of changes, and at which
 	// takeovers open Gaps.
 	GapLevel = 7
-	// prefetchLevel is the first feature level that supports policies with PREFETCH or OVERAGE, and domains with
-	// the word descriptor_keys.
+	// prefetchLevel is the first feature level that supports policies with PREFETCH, OVERAGE or PRICE, and domains
+	// with the word descriptor_keys.
 	prefetchLevel = 8
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
@@ -125,6 +125,9 @@ func policyRequires(r *policy.Rule) (level uint64, word string) {
 	}
 	if r.Overage != 0 {
 		return prefetchLevel, "OVERAGE"
+	}
+	if r.HasPrice {
+		return prefetchLevel, "PRICE"
 	}
 	if r.Ranges().Len() > policy.MaxCombinations {
 		return GapLevel, fmt.Sprintf("a list of more than %d ranges", policy.MaxCombinations)

@@ -30,8 +30,10 @@ func levelCommands(t *testing.T, level uint64) []Command {
 		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
 		GapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
 		prefetchLevel: {
-			keysDomain(t), byAda(keysDomain(t)), PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "prefetch": true`)},
+			keysDomain(t), byAda(keysDomain(t)),
+			PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "prefetch": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1d", "algo": "fixed-window", "overage": "unlimited"`)},
+			PolicySet{Rule: rule(t, "p", `"price": 0`)},
 		},
 		CallerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},

@@ -127,17 +127,12 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 			if req.AtMost && len(k.rules) > 0 {
 				return nil, atMostError(k.rules[0], pick.Rule)
 			}
-			if err := k.addBucket(p.e, view, pick.Rule, k.loose.of(pick, pick.Rule, about)); err != nil {
+			if err := k.addBucket(p.e, view, pick, about); err != nil {
 				return nil, err
 			}
 		}
 		if pick.Shadow != nil {
-			about := k.loose.of(pick, pick.Shadow, about)
-			bucket := policy.Ask{Trial: !req.Peek}
-			if p.e.setBucket(&bucket, &k.keys, pick.Shadow, about) == nil && ApplyRule(&bucket, pick.Shadow, about, req) == nil {
-				view.Personalize(&bucket, pick.Shadow, about)
-				k.shadowRules, k.shadowBuckets = append(k.shadowRules, pick.Shadow), append(k.shadowBuckets, bucket)
-			}
+			k.addShadow(p.e, view, pick, about)
 		}
 	}
 	if about.LoosePath {
@@ -198,9 +193,24 @@ func (k *check) add(rule *policy.Rule, bucket *policy.Ask, remoteVersion uint64)
 	k.remoteVersions = append(k.remoteVersions, remoteVersion)
 }
 
-// addBucket adds an enforced (not shadow) policy to the check, with the bucket that the policy
+// addShadow adds the shadow policy of pick to the check, unless it cannot decide the request.
+func (k *matcher) addShadow(e *Engine, view *policy.View, pick *policy.Pick, sent *policy.Request) {
+	rule := pick.Shadow
+	about, bucket := k.loose.of(pick, rule, sent), policy.Ask{Trial: !k.req.Peek}
+	if e.setBucket(&bucket, &k.keys, rule, about) != nil {
+		return
+	}
+	if _, err := applyRule(&bucket, view, rule, sent, k.req); err == nil {
+		view.Personalize(&bucket, rule, about)
+		k.shadowRules, k.shadowBuckets = append(k.shadowRules, rule), append(k.shadowBuckets, bucket)
+	}
+}
+
+// addBucket adds the enforced (not shadow) policy of pick to the check, with the bucket that the policy
 // charges for the request.
-func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, about *policy.Request) (err error) {
+func (k *matcher) addBucket(e *Engine, view *policy.View, pick *policy.Pick, sent *policy.Request) (err error) {
+	rule := pick.Rule
+	about := k.loose.of(pick, rule, sent)
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, policy.Ask{})
 	bucket := &k.buckets[len(k.buckets)-1]
 	bucket.Trial = !k.req.Peek
@@ -222,7 +232,7 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 		k.rules[len(k.rules)-1] = &raised
 	}
 	if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
-		err = ApplyRule(bucket, rule, about, k.req)
+		_, err = applyRule(bucket, view, rule, sent, k.req)
 		k.charges = k.charges || bucket.Request(k.req).Charges()
 	}
 	return err

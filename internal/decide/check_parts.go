@@ -243,9 +243,11 @@ func (part *ownerPart) chargedBefore(other *ownerPart) bool {
 	return cmp.Or(cmp.Compare(part.room(), other.room()), cmp.Compare(part.lowestSlot, other.lowestSlot)) < 0
 }
 
-// countsByClient reports whether one of the part's policies has a bucket for each client.
+// countsByClient reports whether one of the part's policies has a bucket for each client or API key.
 func (part *ownerPart) countsByClient() bool {
-	return slices.ContainsFunc(part.rules, func(rule *policy.Rule) bool { return rule.CountsBy("client") })
+	return slices.ContainsFunc(part.rules, func(rule *policy.Rule) bool {
+		return rule.CountsBy("client") || rule.CountsBy(policy.PerAPIKey)
+	})
 }
 
 // room returns how many more such requests the part's buckets would allow.

@@ -18,13 +18,14 @@ const maxUnmatched = 100
 type Explained struct {
 	Rule      *policy.Rule
 	Bucket    bucketname.Name // set by Engine.Explain, except for a block or an exemption
+	Price     *policy.Rule    // the price that Rule would charge, or nil
 	Decision  limit.Decision
 	Penalized bool  // the bucket's penalty is running
 	PenaltyMS int64 // the time until the penalty ends
 	// LossMS is set if the policy denies because a possible data loss has emptied its strict bucket.
 	// It is the time until the buckets that the loss emptied are full.
 	LossMS  int64
-	Unknown bool // the bucket's owner did not answer, so only Rule and Unmatched are valid
+	Unknown bool // the bucket's owner did not answer, so only Rule, Price and Unmatched are valid
 	// Unmatched is set if the policy applies only to the client's other requests, such as those with
 	// a tier or an endpoint that was not given.
 	Unmatched bool
@@ -52,7 +53,7 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 			if rule == nil {
 				continue
 			}
-			if err := x.AddPick(&pick, rule, &c.about); err != nil {
+			if err := x.AddPick(view, &pick, rule, &c.about); err != nil {
 				return nil, err
 			}
 		}
@@ -63,7 +64,7 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 			continue
 		}
 		for _, rule := range otherRules(view, other) {
-			_ = x.Add(rule, other.Request) // a request with this error cannot have used the bucket
+			_ = x.AddPick(view, &policy.Pick{}, rule, other.Request) // a request with this error cannot have used the bucket
 		}
 	}
 	if err := c.runBatch(ctx, limit.Request{Peek: true}, x.Start); err != nil {
@@ -96,7 +97,7 @@ func otherRules(view *policy.View, other policy.ClientRule) []*policy.Rule {
 }
 
 // Explanation calculates what policies would do with a request, each on its own and without charging
-// it. It asks the buckets' owners, and uses neither the denial cache nor the fallback. Call Add for
+// it. It asks the buckets' owners, and uses neither the denial cache nor the fallback. Call AddPick for
 // each policy, then Start, then Results.
 type Explanation struct {
 	p         *Pipeline
@@ -117,6 +118,7 @@ type Explanation struct {
 // policyPeek is one policy of an Explanation.
 type policyPeek struct {
 	rule    *policy.Rule
+	price   *policy.Rule
 	bucket  policy.Ask
 	local   bool
 	granted int64 // the units of a grant in the bucket's limit; only for a UsageQuery
@@ -133,19 +135,15 @@ func (p *Pipeline) NewExplanation(req limit.Request) *Explanation {
 	return &Explanation{p: p, req: req}
 }
 
-// AddPick is like Add for one of the policies of pick, which may match loosely.
-func (x *Explanation) AddPick(pick *policy.Pick, rule *policy.Rule, about *policy.Request) error {
-	return x.Add(rule, new(looseRequest).of(pick, rule, about))
-}
-
-// Add adds a policy. It returns ErrInvalid if the policy cannot decide the request about.
-func (x *Explanation) Add(rule *policy.Rule, about *policy.Request) (err error) {
+// AddPick adds one of the policies of pick, which may match loosely. It returns ErrInvalid if the policy cannot
+// decide the request about.
+func (x *Explanation) AddPick(view *policy.View, pick *policy.Pick, rule *policy.Rule, about *policy.Request) (err error) {
 	peek := policyPeek{rule: rule}
-	if !rule.Blocks() && !rule.Exempt {
-		if peek.bucket, err = x.p.e.Bucket(rule, about); err != nil {
+	if rule.HasBuckets() {
+		if peek.bucket, err = x.p.e.Bucket(rule, new(looseRequest).of(pick, rule, about)); err != nil {
 			return err
 		}
-		if err := ApplyRule(&peek.bucket, rule, about, x.req); err != nil {
+		if peek.price, err = applyRule(&peek.bucket, view, rule, about, x.req); err != nil {
 			return err
 		}
 	}
@@ -242,12 +240,12 @@ func (peek *policyPeek) readReplies() error {
 	return nil
 }
 
-// Results returns one element for each policy, in the order of Add.
+// Results returns one element for each policy, in the order of AddPick.
 func (x *Explanation) Results() []Explained {
 	all := make([]Explained, len(x.peeks))
 	for i := range x.peeks {
 		peek, r := &x.peeks[i], &all[i]
-		r.Rule = peek.rule
+		r.Rule, r.Price = peek.rule, peek.price
 		if x.readState && peek.bucket.Key != nil {
 			r.Bucket, _ = bucketname.OfKey(peek.rule.NamedKey(peek.bucket.Key))
 		}

@@ -60,6 +60,9 @@ func ruleWithBuckets(view *policy.View, name []byte, now int64) (*policy.Rule, e
 	if rule.Exempt {
 		return nil, errorf(ErrInvalid, "policy %s is an exemption and therefore has no buckets", Quote(name))
 	}
+	if rule.HasPrice {
+		return nil, errorf(ErrInvalid, "policy %s is a price and therefore has no buckets; name a policy with COST price", Quote(name))
+	}
 	return rule, nil
 }
 

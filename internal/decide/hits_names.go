@@ -15,6 +15,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -57,7 +58,7 @@ func keyOfName(domain *envoyconfig.Domain, name string) (entries []envoyconfig.E
 			`the bucket of a domain must be given as RL.TOP lists it, or as a descriptor such as "plan=free user=ada"`)
 	}
 	isHash := func(e envoyconfig.Entry) bool {
-		return envoyconfig.IsSecret(e.Key) && strings.HasPrefix(e.Value, envoyconfig.HashPrefix)
+		return envoyconfig.IsSecret(e.Key) && strings.HasPrefix(e.Value, apikey.HashPrefix)
 	}
 	if slices.ContainsFunc(entries, isHash) {
 		return nil, nil, errorf(ErrInvalid, "a bucket with a hash needs the tag that RL.TOP lists after it, which begins with #")

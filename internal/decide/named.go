@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -80,7 +81,7 @@ func withTag(domain *envoyconfig.Domain, name string) string {
 	entries, ok := input.ParsePairs(name)
 	public := func(e envoyconfig.Entry) bool { return !envoyconfig.IsSecret(e.Key) }
 	secrets := slices.DeleteFunc(slices.Clone(entries), public)
-	inClear := func(e envoyconfig.Entry) bool { return !strings.HasPrefix(e.Value, envoyconfig.HashPrefix) }
+	inClear := func(e envoyconfig.Entry) bool { return !strings.HasPrefix(e.Value, apikey.HashPrefix) }
 	if !ok || !domain.Policies || len(secrets) == 0 || slices.ContainsFunc(secrets, inClear) {
 		return name
 	}

@@ -2,12 +2,10 @@ package decide
 
 import (
 	"errors"
-	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 )
 
 // maxID is the length of the longest request ID, in bytes.
@@ -38,28 +36,6 @@ func (e *Engine) RequireIDs() error {
 	}
 	if err := e.cfg.EnableIDs(); err != nil {
 		return &kindError{ErrInvalid, err}
-	}
-	return nil
-}
-
-// ApplyRule sets the cost of rule's bucket, if the rule takes it from an attribute. It returns
-// ErrInvalid if the rule cannot decide req.
-func ApplyRule(bucket *policy.Ask, rule *policy.Rule, about *policy.Request, req limit.Request) error {
-	for i := 0; rule.Cost != "" && i < len(about.Attrs); i++ {
-		attr := &about.Attrs[i]
-		if string(attr.Name) != rule.Cost {
-			continue
-		}
-		least := uint64(flagIf(req.AtMost, 1))
-		cost, err := strconv.ParseUint(string(attr.Value), 10, 64)
-		if err != nil || cost < least || cost > limit.MaxUnits {
-			return fieldErrorf(ErrInvalid, "ATTR", "%s is the cost for policy %s and must be an integer between %d and %d, got %s",
-				rule.Cost, Quote([]byte(rule.Name)), least, int64(limit.MaxUnits), Quote(attr.Value))
-		}
-		bucket.HasCost, bucket.Cost = true, int64(cost)
-	}
-	if err := rule.Spec.Algorithm.Check(bucket.Request(req)); err != nil {
-		return &RuleError{rule.Name, err}
 	}
 	return nil
 }

@@ -202,7 +202,7 @@ func scopeForBlock(view *policy.View, value string) (string, error) {
 		if !slices.Contains(scopes, rule.ScopeName()) {
 			scopes = append(scopes, rule.ScopeName())
 		}
-		if rule.Priority == policy.MaxPriority && !rule.Blocks() && !rule.Exempt &&
+		if rule.Priority == policy.MaxPriority && rule.HasBuckets() &&
 			(isNetwork(value) || slices.Contains(rule.ClientValues(), value)) {
 			contested[rule.ScopeName()] = true
 		}

@@ -123,6 +123,8 @@ func (q *inquiry) checkResettable() error {
 		return errorf(Invalid, "policy %q is a block, and has no buckets", q.bucketless.Name)
 	case q.bucketless != nil && q.bucketless.Exempt:
 		return errorf(Invalid, "policy %q is an exemption, and has no buckets", q.bucketless.Name)
+	case q.bucketless != nil && q.bucketless.HasPrice:
+		return errorf(Invalid, "policy %q is a price, and has no buckets", q.bucketless.Name)
 	case q.bucketless != nil:
 		return noPolicyOrDomain(q.bucketless.Name)
 	}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -109,6 +109,6 @@ func erasedUnits(s *bucketname.State) int64 {
 // values of secret attributes.
 func withoutKeys(view *policy.View, name string) string {
 	return hideSecrets(name, func(p input.Pair) bool {
-		return holderOf(view, p.Value) != "" || input.IsSecret(p.Key) && !strings.HasPrefix(p.Value, envoyconfig.HashPrefix)
+		return holderOf(view, p.Value) != "" || input.IsSecret(p.Key) && !strings.HasPrefix(p.Value, apikey.HashPrefix)
 	})
 }

@@ -104,6 +104,7 @@ func (c *Core) newInquiry(caller Caller, question Question) (*inquiry, error) {
 	if q.about, err = subject.request(); err != nil {
 		return nil, err
 	}
+	q.about.KeyHash = recognize(q.view, q.secret).KeyHash
 	return q, q.checkCaller(subject.Client)
 }
 
@@ -171,10 +172,10 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	if !ok {
 		values = nil
 	}
-	if rule.Blocks() || rule.Exempt {
+	if !rule.HasBuckets() {
 		q.bucket, q.bucketless = bucketname.Name{}, rule
 	}
-	client := cmp.Or(bucketname.Value(values, "client"), subject.Client)
+	client := cmp.Or(clientAmong(q.view, values), subject.Client)
 	if from := bucketname.Value(values, address.Attr); client == "" && isNetwork(from) {
 		client = from
 	}
@@ -264,9 +265,14 @@ func clientOf(view *policy.View, name bucketname.Name) string {
 	}
 	if rule := view.Get(name.Policy); rule != nil {
 		values, _ := name.Values(rule)
-		return bucketname.Value(values, "client")
+		return clientAmong(view, values)
 	}
 	return ""
+}
+
+// clientAmong returns the client that the values of a PER name, or whose API key they have, or "".
+func clientAmong(view *policy.View, values []input.Pair) string {
+	return cmp.Or(bucketname.Value(values, "client"), view.Records().Holder(bucketname.Value(values, policy.PerAPIKey)))
 }
 
 func (q *inquiry) client() string { return string(q.about.Client) }

@@ -213,6 +213,9 @@ func (q *inquiry) describeRule(r *foundRow) (text string) {
 	default:
 		text = fmt.Sprintf("%s per %s, %s", display.Count(r.Spec.Limit), limit.FormatWindow(r.Spec.Window), r.Spec.Algorithm)
 	}
+	if r.price != nil && !r.other {
+		text += fmt.Sprintf("; this request costs %s, by the price %s", display.Count(r.price.Price), r.price.Name)
+	}
 	if r.lifted {
 		text += "; lifted by an exemption"
 	}

@@ -23,6 +23,7 @@ type foundRow struct {
 	bucketname.State
 
 	rule   *policy.Rule // nil for a key or a domain's rule
+	price  *policy.Rule // what rule charges for the subject's request, or nil
 	other  bool         // it applies only to some of the subject's requests
 	lifted bool         // an exemption keeps it from applying
 	recent bool         // it has denied a request in the last one to two minutes
@@ -51,7 +52,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 			return err
 		}
 		for _, e := range withoutLifted(all) {
-			q.add(foundRow{rule: e.Rule, other: e.Unmatched, previous: e.Previous, State: bucketname.State{
+			q.add(foundRow{rule: e.Rule, price: e.Price, other: e.Unmatched, previous: e.Previous, State: bucketname.State{
 				Name: e.Bucket, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown,
 			}})
 		}
@@ -112,7 +113,7 @@ func (q *inquiry) add(row foundRow) {
 		row.stray = true
 	case row.Name.Bucket != "" && row.Name != q.bucket:
 		values, _ := row.Name.Values(row.rule)
-		client, from := bucketname.Value(values, "client"), bucketname.Value(values, address.Attr)
+		client, from := clientAmong(q.view, values), bucketname.Value(values, address.Attr)
 		hasAddress := from != "" && (!row.other || q.inGroup(row.rule, from))
 		row.stray = !hasAddress && !q.inGroup(row.rule, client) && !q.isWord(input.Pair{Value: client})
 		hasWord := client == "" && slices.ContainsFunc(values, func(value input.Pair) bool {

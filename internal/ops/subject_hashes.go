@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/httprate"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -34,7 +35,7 @@ func (q *inquiry) findAliases() (aliases []string) {
 	}
 	record, _ := q.view.Records().Get(q.word)
 	for _, key := range record.Keys {
-		aliases = append(aliases, envoyconfig.HashPrefix+key.String())
+		aliases = append(aliases, apikey.HashPrefix+key.String())
 	}
 	slices.Sort(aliases)
 	// A word that is not the client is also looked up as one.
@@ -43,7 +44,7 @@ func (q *inquiry) findAliases() (aliases []string) {
 
 // mayHave reports whether a field can have a value: only a secret one has a value that ShownValue has hashed.
 func (q *inquiry) mayHave(field, value string) bool {
-	return value == q.word || envoyconfig.IsSecret(field) || !strings.HasPrefix(value, envoyconfig.HashPrefix)
+	return value == q.word || envoyconfig.IsSecret(field) || !strings.HasPrefix(value, apikey.HashPrefix)
 }
 
 // guessesOfAlias returns the buckets that an alias may select as a key of RL.ALLOW or as a client.

@@ -12,12 +12,15 @@ import (
 
 // This file finds a client by its API key, and keeps that key out of responses and the log.
 
-// holderOf returns the client whose record has an API key, or "".
-func holderOf(view *policy.View, key string) string {
-	about := policy.Request{APIKey: []byte(key)}
-	view.Identify(&about)
-	return string(about.Client)
+// recognize returns a request that has only an API key, with the key's record if there is one.
+func recognize(view *policy.View, key string) *policy.Request {
+	about := &policy.Request{APIKey: []byte(key)}
+	view.Identify(about)
+	return about
 }
+
+// holderOf returns the client whose record has an API key, or "".
+func holderOf(view *policy.View, key string) string { return string(recognize(view, key).Client) }
 
 // typedHolder returns the client whose API key a search has in place of a name, or "". A word that a record,
 // a block or a link uses as a name stays one.

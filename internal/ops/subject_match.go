@@ -43,7 +43,7 @@ func (q *inquiry) outOfReach(row *foundRow) bool {
 		return false
 	case rule.Blocks() && rule.ClientValues() != nil:
 		values = nil
-	case bucketname.Value(values, "client") != q.client(), rule.Groups():
+	case clientAmong(q.view, values) != q.client(), rule.Groups():
 		return false // other clients may use the bucket
 	}
 	fixed := q.fixedValues()

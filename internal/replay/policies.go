@@ -16,7 +16,7 @@ import (
 // Policy is what one policy did. A request that two policies deny counts for both.
 type Policy struct {
 	Name          string `json:"name"`
-	Kind          string `json:"kind"` // limit, block, exemption, shadow or off
+	Kind          string `json:"kind"` // limit, block, exemption, price, shadow or off
 	Requests      int64  `json:"requests"`
 	Denied        int64  `json:"denied"`
 	Clients       int64  `json:"clients"`
@@ -90,6 +90,8 @@ func kindOf(rule *policy.Rule) string {
 		return "shadow"
 	case rule.Exempt:
 		return "exemption"
+	case rule.HasPrice:
+		return "price"
 	case rule.Blocks():
 		return "block"
 	}
@@ -111,10 +113,16 @@ func (p *policyRun) decide(about *policy.Request, c *client, now int64) error {
 			p.available[string(attr.Name)] = true
 		}
 	}
+	if about.KeyHash != nil {
+		p.available[policy.PerAPIKey] = true
+	}
 	// Unlike Check, CheckCall leaves out a concurrency policy and still applies the other scopes.
 	result, err := p.engine.CheckCall(context.Background(), about, 1, decide.CallOptions{OnError: policy.OnErrorClosed})
 	if err != nil {
 		return err
+	}
+	if price := decide.PriceOf(p.view, about, limit.Request{Cost: 1}); price != nil {
+		p.count(price, false)
 	}
 	if result.Allowed == 0 {
 		c.denied++
@@ -168,7 +176,7 @@ func (p *policyRun) obstacle(rule *policy.Rule) string {
 			return fmt.Sprintf("no request has %q; see --field and --clients", name)
 		}
 	}
-	if rule.Cost != "" && !p.available[rule.Cost] {
+	if rule.Cost != "" && rule.Cost != policy.PriceAttr && !p.available[rule.Cost] {
 		return fmt.Sprintf("no request has its cost %q, so each has cost 1; see --field", rule.Cost)
 	}
 	return ""

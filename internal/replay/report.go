@@ -89,7 +89,7 @@ func (r *replay) reportPolicies(out *Report) {
 		counts := r.policies.byName[rule.Name]
 		counts.CannotReplay = r.policies.obstacle(rule)
 		out.Policies = append(out.Policies, counts)
-		if counts.Requests > 0 && !rule.Exempt && !rule.Blocks() {
+		if counts.Requests > 0 && rule.HasBuckets() {
 			out.warnOfResolution("policy "+rule.Name, rule.Spec)
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/rlserver/rlserver/client"
 )
 
+// priceAttr repeats policy.PriceAttr, which the client must not link.
+const priceAttr = "price"
+
 // Rule holds the settings that the rules of httplimit and grpclimit share. It must not be copied.
 type Rule struct {
 	Limiter  *client.Client
@@ -29,6 +32,7 @@ type Rule struct {
 func (r *Rule) Admit(ctx context.Context, request client.Request, cost *int64) (client.Decision, *Ticket, error) {
 	options := r.Options
 	switch {
+	case cost == nil && r.CostAttr == priceAttr: // the server's prices give the estimate
 	case r.CostAttr != "":
 		if cost == nil {
 			cost = new(int64(1))

@@ -6,11 +6,9 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/httprate"
 )
-
-// HashPrefix begins the text that stands for a secret value.
-const HashPrefix = "sha256:"
 
 // IsSecret reports whether the values of a key must be shown only as hashes.
 func IsSecret(key string) bool { return input.SecrecyOf(key) >= input.Hashed }
@@ -21,7 +19,7 @@ func ShownValue(key, value string) string {
 	if !IsSecret(key) {
 		return value
 	}
-	return HashPrefix + httprate.Hash(cmp.Or(httprate.APIKey(value), value))
+	return apikey.HashPrefix + httprate.Hash(cmp.Or(httprate.APIKey(value), value))
 }
 
 // WithoutSecrets returns entries, or a copy in which hashes replace the secret values.

@@ -35,6 +35,8 @@ func Limit(r *policy.Rule) string {
 	switch {
 	case r.Blocks():
 		return "block"
+	case r.HasPrice:
+		return "price " + Count(r.Price)
 	case r.Exempt && r.Scope == "":
 		return "exempt from all limits, not from blocks"
 	case r.Exempt:

@@ -15,6 +15,9 @@ import (
 // Max is the length in bytes of the longest API key that a record can have.
 const Max = 4096
 
+// HashPrefix begins the text that stands for an API key or another secret value. Its SHA-256 in hex follows.
+const HashPrefix = "sha256:"
+
 // ErrRefused marks the errors of the Go client that a visitor's header has caused.
 var ErrRefused = errors.New("the API key is refused")
 

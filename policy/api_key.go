@@ -1,0 +1,85 @@
+package policy
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/request/apikey"
+)
+
+// This file gives each API key of a record its own bucket.
+
+// PerAPIKey in PER stands for Request.KeyHash, unless the request has an attribute of that name. A bucket's key
+// then has "sha256:" and the hash in hex.
+const PerAPIKey = "api_key"
+
+const keyValueSize = len(apikey.HashPrefix) + 2*hashSize
+
+// hasPer reports whether the request has a value for a name in PER. Conditions do not see the API key.
+func (q *Request) hasPer(name string) bool {
+	_, has := q.attr(name)
+	return has || name == PerAPIKey && q.KeyHash != nil
+}
+
+// appendKeyValue appends what stands for an API key in the key of a bucket.
+func appendKeyValue(dst []byte, hash *KeyHash) []byte {
+	return hex.AppendEncode(append(dst, apikey.HashPrefix...), hash[:])
+}
+
+// Holder returns the client whose API key a value of PER api_key stands for, or "".
+func (r *Records) Holder(value string) string {
+	digits, isHash := strings.CutPrefix(value, apikey.HashPrefix)
+	if !isHash {
+		return ""
+	}
+	hash, err := ParseKeyHash(digits)
+	if err != nil {
+		return ""
+	}
+	name, _ := r.Owner(hash)
+	return name
+}
+
+// needsKey reports whether the bucket of r depends on req.KeyHash.
+func (r *Rule) needsKey(req *Request) bool {
+	_, sent := req.attr(PerAPIKey)
+	return !sent && r.CountsBy(PerAPIKey)
+}
+
+// withEachKey returns a copy of req for each API key of its client if r needs one, and otherwise only req.
+func (v *View) withEachKey(r *Rule, req *Request) (all []*Request) {
+	if !r.needsKey(req) {
+		return []*Request{req}
+	}
+	keys := v.records.named(req.Client).fields().keys
+	for i := 0; i < len(keys); i += hashSize {
+		other := *req
+		other.KeyHash = (*KeyHash)(keys[i:])
+		all = append(all, &other)
+	}
+	return all
+}
+
+// keyScopeWarnings warns if c limits each API key, and competes with a limit for customers. Its author probably
+// wants both, but a scope applies one. A limit without TIER and CLIENT that loses to c may be meant for requests
+// without a key, and PRIORITY shows that the choice is deliberate.
+func (s *search) keyScopeWarnings(c *combination) []Warning {
+	r := c.rule
+	if c.kind >= kindBlock || !r.CountsBy(PerAPIKey) {
+		return nil
+	}
+	var names []string
+	for _, other := range s.overlapping(c, r.Scope, everything(), kindClientWide, kindEndpoint, kindOther) {
+		forCustomers := other.client() != nil || other.on(attrTier) != nil || other.rank() == c.rank()
+		if forCustomers && !other.rule.CountsBy(PerAPIKey) && other.rule.Priority == r.Priority {
+			names = append(names, other.rule.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Warning{r.warning("PER", fmt.Sprintf(
+		"in scope %s a request gets either this limit for its API key or %s, never both: give the limit for API keys its own SCOPE",
+		r.ScopeName(), joinNames(names)))}
+}

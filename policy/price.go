@@ -1,0 +1,123 @@
+package policy
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// A price is a policy with PRICE. It has no limit and no bucket, and says what the requests that it matches cost.
+
+// PriceAttr in COST makes a policy count the price of a request, unless the request has an attribute of that name.
+const PriceAttr = "price"
+
+// priceWord is PRICE. It sets HasPrice, so that a price of 0 differs from an omitted PRICE.
+func priceWord() Word {
+	w := numberWord("PRICE", "makes the policy a price, without LIMIT and WINDOW: the units that a matching request takes "+
+		"from the policies with COST price, 0 to 1000000000000", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Price })
+	setNumber := w.Set
+	w.Set = func(p *Policy, values [][]byte) error {
+		err := setNumber(p, values)
+		p.HasPrice = err == nil
+		return err
+	}
+	w.Get = func(p *Policy) [][]string { return valueIf(p.HasPrice, strconv.FormatInt(p.Price, 10)) }
+	return w
+}
+
+// checkPrice validates PRICE, and refuses the options that have no meaning with it.
+func checkPrice(p *Policy) error {
+	word := p.countingWord()
+	switch {
+	case p.Price < 0 || p.Price > limit.MaxUnits:
+		return invalidf("PRICE", "must be an integer between 0 and %d, got %d", int64(limit.MaxUnits), p.Price)
+	case p.Exempt:
+		return invalidf("EXEMPT", "cannot be used with PRICE; PRICE 0 makes a request free")
+	case p.Scope != "":
+		return invalidf("SCOPE", "cannot be used with PRICE, because one list of prices serves all policies with COST price; got %s", quote(p.Scope))
+	case p.Mode == Shadow:
+		return invalidf("MODE", "must be enforce or off with PRICE, got shadow")
+	case word != "":
+		return invalidf(word, "cannot be used with PRICE, which has no limit and no bucket; give the limit a policy of its own, with COST price")
+	}
+	return nil
+}
+
+// Price returns the price that applies to req, or nil if the request costs the usual one unit. Of several, the
+// most specific one applies. If the application may read the path in several ways, the dearest reading counts.
+func (v *View) Price(req *Request) *Rule {
+	if len(v.prices.shapes) == 0 {
+		return nil
+	}
+	price := v.priceOfPath(req)
+	for i := range req.Aliases {
+		// As with limits, an alias adds only a policy that the request's own path does not match.
+		other := v.priceOfPath(req.as(&req.Aliases[i]))
+		if other != nil && unitsOf(other) > unitsOf(price) && !v.matchesPrice(other, req) {
+			price = other
+		}
+	}
+	return price
+}
+
+// priceOfPath is Price without the aliases.
+func (v *View) priceOfPath(req *Request) *Rule {
+	var p lookup
+	p.init(v, req)
+	price := v.prices.winner(&p)
+	if !req.LoosePath {
+		return price
+	}
+	var buf [maxStackPath]byte
+	paths := foldedPaths{req: req}
+	for folded, ok := paths.next(buf[:0]); ok; folded, ok = paths.next(buf[:0]) {
+		p.loose, p.folding = true, paths.folding
+		p.path = toLower(folded)
+		other := v.prices.winner(&p)
+		// A form with empty segments matches only what the others have missed, so it leaves no path without a price.
+		if p.folding.empty && !p.folding.sent && (other == nil || other.list(attrEndpoint) == nil) {
+			continue
+		}
+		if unitsOf(other) > unitsOf(price) {
+			price = other
+		}
+	}
+	return price
+}
+
+func (v *View) matchesPrice(price *Rule, req *Request) bool {
+	return slices.ContainsFunc(v.prices.matching(v.lookup(req)), func(c *combination) bool { return c.rule == price })
+}
+
+// winner returns the policy that wins for p in an index with a single scope, or nil.
+func (x *index) winner(p *lookup) *Rule {
+	var one [1]Pick
+	if picks := x.resolve(p, one[:0]); len(picks) > 0 {
+		return picks[0].Rule
+	}
+	return nil
+}
+
+// unitsOf returns what a request with a result of View.Price costs.
+func unitsOf(price *Rule) int64 {
+	if price == nil {
+		return 1
+	}
+	return price.Price
+}
+
+// uncountedPriceWarnings warns if changes set a price, and leave no policy that counts it.
+func (v *View) uncountedPriceWarnings(changes []Change) []Warning {
+	counts := func(r *Rule) bool { return r != nil && r.Cost == PriceAttr && r.Mode != Off }
+	i := slices.IndexFunc(changes, func(c Change) bool { return c.New != nil && c.New.HasPrice && c.New.Mode != Off })
+	if i < 0 || slices.ContainsFunc(changes, func(c Change) bool { return counts(c.New) }) {
+		return nil
+	}
+	for r := range v.From("") {
+		if counts(r) && !slices.ContainsFunc(changes, func(c Change) bool { return c.Name == r.Name }) {
+			return nil
+		}
+	}
+	return []Warning{changes[i].New.warning("PRICE", "no policy counts prices, so they have no effect: add COST price to the quotas")}
+}
