@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 var oneAtOnce = Limit{Units: 1, Window: time.Hour, Algorithm: limit.Concurrency}
@@ -148,5 +149,36 @@ func TestUndosLeaveRoomForSettlements(t *testing.T) {
 				t.Errorf("%s: got %q and %d warnings, want %q and 1", c.name, got, warnings, c.want)
 			}
 		})
+	}
+}
+
+func TestReservationKeepsItsKey(t *testing.T) {
+	s, ctx := startServer(t, Options{}), t.Context()
+	noError(t, s.ApplyPolicies(ctx, strings.NewReader(`
+policies:
+  - {name: streams, scope: streams, per: api_key, limit: 1, window: 1h, algo: concurrency}
+  - {name: quota, limit: 100, window: 366d, cost: price}
+  - {name: chat, price: 5}
+`)))
+	key, err := policy.HashKey([]byte("secret"))
+	noError(t, err)
+	noError(t, second(s.SetRecord(ctx, policy.RecordChange{Name: "acme", AddKeys: []policy.KeyHash{key}})))
+	request := Request{Client: "visitor", APIKey: "Bearer secret"}
+	reserve := func(want bool) *Reservation {
+		t.Helper()
+		r, err := s.ReserveCheck(ctx, request, 1)
+		if err != nil || r.Allowed != want {
+			t.Fatalf("got %+v, %v; want allowed %v", r, err, want)
+		}
+		return r
+	}
+	held := reserve(true)
+	reserve(false)
+	noError(t, second(s.SetRecord(ctx, policy.RecordChange{Name: "acme", DelKeys: []policy.KeyHash{key}})))
+	noError(t, held.Release(ctx))
+	noError(t, second(s.SetRecord(ctx, policy.RecordChange{Name: "acme", AddKeys: []policy.KeyHash{key}})))
+	noError(t, reserve(true).Release(ctx))
+	if usage, err := s.Usage(ctx, Request{Client: "acme"}); err != nil || len(usage) != 1 || usage[0].Used != 10 {
+		t.Errorf("after two requests at their price: %+v, %v", usage, err)
 	}
 }

@@ -88,6 +88,25 @@ func TestHandlerCost(t *testing.T) {
 	}
 }
 
+func TestPriceIsTheEstimate(t *testing.T) {
+	t.Parallel()
+	c, _ := withServer(t, client.Options{},
+		client.Policy{Name: "requests", Limit: yearly(100)},
+		client.Policy{Name: "quota", Limit: yearly(1000), Cost: "price"})
+	if _, err := c.SetPolicy(t.Context(), client.Policy{Name: "any", Price: new(int64(5))}); err != nil {
+		t.Fatal(err)
+	}
+	if p, _, err := c.Policy(t.Context(), "any"); err != nil || p.Price == nil || *p.Price != 5 {
+		t.Errorf("the price is read as %+v, %v", p, err)
+	}
+	limited := httplimit.Middleware(c, httplimit.Rule{Key: alwaysAda, CostAttr: "price", HandlerCost: true})
+	statusOf(limited(http.NotFoundHandler()))
+	statusOf(limited(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { httplimit.SetCost(r.Context(), 1) })))
+	if requests, quota := usedByAda(t, c, "requests"), usedByAda(t, c, "quota"); requests != 2 || quota != 6 {
+		t.Errorf("%d requests and %d units are used, want 2 and 6", requests, quota)
+	}
+}
+
 func TestOnlyFailedLoginsCount(t *testing.T) {
 	t.Parallel()
 	c, _ := withServer(t, client.Options{})
