@@ -194,7 +194,7 @@ func (s *Server) Usage(ctx context.Context, r Request) ([]Usage, error) {
 	if err := b.fill(&r, nil); err != nil {
 		return nil, err
 	}
-	rows, err := s.engine.Usage(ctx, &b.request.About)
+	rows, err := s.engine.Usage(ctx, &b.request.About, decide.UsageOptions{})
 	var all []Usage
 	for _, u := range rows {
 		all = append(all, Usage{

@@ -11,19 +11,24 @@ func usageCommand() Command {
 	return Command{
 		Name: "rl.usage", Group: GroupDecision, Since: "0.3.0",
 		Summary:    "Shows how much a client has used of each policy that applies to a request.",
-		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
+		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope; with ALL, O(n) in the policies without another CLIENT",
 		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
 		Args:  usageForm.declare(),
 		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
 		Help: []string{
 			"The options are those of RL.CHECK. Nothing is charged or counted, " +
 				"so COST, ATMOST, PEEK, ID and END have no effect.",
-			"limit: the bucket's capacity, including the units in granted. It is 0 for a block.",
-			"used: it can exceed limit, for example after a change to a smaller plan.",
-			"remaining: the units that are available now; 0 during a PENALTY.",
+			"limit: the bucket's capacity, including the units in granted but not OVERAGE. It is 0 for a block.",
+			"used: it can exceed limit, for example with OVERAGE or after a change to a smaller plan.",
+			"remaining: the units of limit that are available now; 0 during a PENALTY.",
 			"reset_ms: the time until the bucket is full; for a fixed window, until it ends, even if it is unused. " +
 				"For a block, the time until it expires, or -1.",
-			"PREVIOUS adds previous: limit, used, start_ms and end_ms (Unix time) of the window before this one. " +
+			"start_ms, end_ms, over, overage: four more fields for a fixed window. They are its start and end in Unix time, " +
+				"the used units beyond limit, and the policy's OVERAGE, which is -1 if unlimited.",
+			"ALL lists the request's blocks and each of the client's own buckets, whatever the endpoint. " +
+				"Buckets that other clients use too are left out.",
+			"per: one more field with ALL if more than the client selects the bucket, such as model=small.",
+			"PREVIOUS adds previous: limit, used, start_ms, end_ms, over and overage of the window before this one. " +
 				"It is null unless that was a used fixed window of a day or more.",
 			"Shadow policies, exemptions and the policies that they lift are not listed.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
@@ -48,33 +53,35 @@ func runUsage(c *Call) error {
 	if _, err := decide.Identify(view, &req.About); err != nil {
 		return err
 	}
-	query, err := c.pipeline.NewUsageQuery(view, &req.About, req.Previous)
+	query, err := c.pipeline.NewUsageQuery(view, &req.About, req.Usage)
 	if err != nil {
 		return err
 	}
 	return c.startAndReply(query.Start, func() error {
 		all, err := query.Results()
 		if err == nil {
-			c.writeUsage(all, req.Previous)
+			c.writeUsage(all, req.Usage.Previous)
 		}
 		return err
 	})
 }
 
 func (c *Call) writeUsage(all []decide.Usage, previous bool) {
-	fields := 6
-	if previous {
-		fields++
-	}
 	c.W.Array(len(all))
 	for _, u := range all {
-		c.W.Map(fields)
+		c.W.Map(6 + int(periodFields*bit(u.Period != nil)+bit(u.Per != "")+bit(previous)))
 		c.field("policy").BulkString(u.Rule.Name)
 		c.field("limit").Int(u.Limit)
 		c.field("used").Int(u.Used)
 		c.field("remaining").Int(u.Remaining)
 		c.field("reset_ms").Int(u.ResetMS)
 		c.field("granted").Int(u.Granted)
+		if u.Period != nil {
+			c.writePeriod(u.Period)
+		}
+		if u.Per != "" {
+			c.field("per").BulkString(u.Per)
+		}
 		if previous {
 			c.writePrevious(u.Previous)
 		}
@@ -86,9 +93,17 @@ func (c *Call) writePrevious(w *activity.Window) {
 		c.field("previous").Null()
 		return
 	}
-	c.field("previous").Map(4)
+	c.field("previous").Map(2 + periodFields)
 	c.field("limit").Int(w.Limit)
 	c.field("used").Int(w.Used)
-	c.field("start_ms").Int(w.StartMS)
-	c.field("end_ms").Int(w.EndMS)
+	c.writePeriod(&w.Period)
+}
+
+const periodFields = 4
+
+func (c *Call) writePeriod(p *activity.Period) {
+	c.field("start_ms").Int(p.StartMS)
+	c.field("end_ms").Int(p.EndMS)
+	c.field("over").Int(p.Over)
+	c.field("overage").Int(p.Overage)
 }

@@ -32,6 +32,15 @@ func WindowStart(spec Spec, b Bucket) int64 {
 	return start
 }
 
+// WindowAt returns the start and the end of the fixed window of s that contains the time at, in Unix nanoseconds.
+func (s Spec) WindowAt(at int64) (start, end int64) {
+	if s.Calendar != nil {
+		return s.Calendar.Window(at)
+	}
+	start = aligned(at, s.Window)
+	return start, addSat(start, s.Window)
+}
+
 // decideRescheduled is DecideSince for a change of schedule at the time changed.
 func decideRescheduled(stored, spec Spec, b *Bucket, changed, now int64, req Request) (Decision, bool) {
 	next := Rescheduled(stored, spec, *b, changed)

@@ -74,8 +74,8 @@ func (r *Rule) takesGrants() bool { return r.Per == nil && r.Algorithm == limit.
 
 // windowEnd returns the end of the fixed window that contains at.
 func windowEnd(spec limit.Spec, at int64) int64 {
-	spent := limit.Spent(spec, at)
-	return at + limit.FullIn(spec, &spent, at)
+	_, end := spec.WindowAt(at)
+	return end
 }
 
 // unitsAt returns the units that g adds to spec at now. If windows have become shorter or have moved since

@@ -19,6 +19,7 @@ const maxDrift = 600 * 1_000_000_000
 type Window struct {
 	Start, End int64 // Unix nanoseconds
 	Limit      int64 // at the last charge, with any grant
+	Overage    int64 // at the last charge; see limit.Spec.Overage
 	Used       int64 // it can exceed Limit
 }
 
@@ -69,7 +70,7 @@ func (r *Record) window() Window {
 	}
 	end := boundary(r.Spec, r.Bucket.A)
 	start := limit.WindowStart(r.Spec, limit.Bucket{A: end - r.Spec.Window})
-	return Window{Start: start, End: end, Limit: r.Spec.Limit, Used: r.Bucket.B}
+	return Window{Start: start, End: end, Limit: r.Spec.Limit, Overage: r.Spec.Overage(), Used: r.Bucket.B}
 }
 
 // follows reports whether r, which may be a closed window, has the windows of spec.

@@ -19,7 +19,7 @@ type Request struct {
 	Policy []byte
 
 	WithAlgo bool // the reply names the policy's algorithm
-	Previous bool // a reading of usage includes the previous window
+	Usage    UsageOptions
 
 	URI, Address []byte // as sent; see ApplyVisitor
 	Alias        []byte // likewise
@@ -170,7 +170,8 @@ func makeFields() []Field {
 			Help: "END: ends the request with its final cost. For 10 seconds, the same ID gets the same reply. " +
 				"Without END, an ID expires 10 minutes after its last call.",
 		},
-		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Previous }},
+		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
+		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
 	}
 	for i := range all {
 		all[i].Bit = 1 << i

@@ -3,10 +3,13 @@ package decide
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // ErrUsageLost replaces ErrSlotLost for a reading of usage, which cannot have charged anything.
@@ -15,34 +18,35 @@ var ErrUsageLost = errorf(ErrNotExecuted, "this node lost a bucket's slot while 
 // Usage is how much of one policy's bucket is used. All counts are in units.
 type Usage struct {
 	Rule      *policy.Rule
-	Limit     int64 // the bucket's capacity, which includes Granted; 0 for a block
+	Limit     int64 // the bucket's capacity with Granted, but without an overage; 0 for a block
 	Used      int64 // rounded up; it can exceed Limit
-	Remaining int64 // 0 during a penalty
+	Remaining int64 // of Limit; 0 during a penalty
 	ResetMS   int64 // until the bucket is full or a block expires; for an unused fixed window, until it ends
 	Granted   int64
 
+	// Per has the values other than the client that select the bucket, as name=value pairs. Only
+	// UsageOptions.All sets it.
+	Per      string
+	Period   *activity.Period // nil unless the policy has fixed windows
 	Previous *activity.Window // nil unless it was asked for, and the bucket has one
+}
+
+// UsageOptions selects what a reading of usage lists.
+type UsageOptions struct {
+	Previous bool // also read the previous windows, which can fail with ErrNoPrevious
+	All      bool // list the request's blocks and all of the client's own buckets; see View.OwnBuckets
 }
 
 // Usage returns one element for each enforced policy that applies to about, in the order of the scopes.
 // It charges and counts nothing. If an owner does not answer, it fails with ErrNotExecuted.
-func (e *Engine) Usage(ctx context.Context, about *policy.Request) ([]Usage, error) {
-	return e.usage(ctx, about, false)
-}
-
-// UsageWithPrevious is like Usage, and also reads the previous windows. It can fail with ErrNoPrevious.
-func (e *Engine) UsageWithPrevious(ctx context.Context, about *policy.Request) ([]Usage, error) {
-	return e.usage(ctx, about, true)
-}
-
-func (e *Engine) usage(ctx context.Context, about *policy.Request, previous bool) ([]Usage, error) {
+func (e *Engine) Usage(ctx context.Context, about *policy.Request, options UsageOptions) ([]Usage, error) {
 	c := e.beginCall()
 	defer c.end()
 	view, err := c.beginClientCall(about)
 	if err != nil {
 		return nil, err
 	}
-	q, err := c.p.NewUsageQuery(view, &c.about, previous)
+	q, err := c.p.NewUsageQuery(view, &c.about, options)
 	if err != nil {
 		return nil, err
 	}
@@ -60,34 +64,58 @@ func (c *blockingCall) readUsage(ctx context.Context, q UsageQuery) ([]Usage, er
 }
 
 // UsageQuery reads the usage of buckets from their owners. Call Start, then Results.
-type UsageQuery struct{ x *Explanation }
+type UsageQuery struct {
+	x   *Explanation
+	own []policy.OwnBucket // with UsageOptions.All, the buckets of the last peeks
+}
 
 func (p *Pipeline) emptyUsageQuery() UsageQuery {
 	x := p.NewExplanation(limit.Request{})
 	x.readUsage = true
-	return UsageQuery{x}
+	return UsageQuery{x: x}
 }
 
 // NewUsageQuery finds the buckets that Engine.Usage reads. about must have Now and the client's
 // record; see View.Identify.
-func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, previous bool) (UsageQuery, error) {
+func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, options UsageOptions) (UsageQuery, error) {
 	q := p.emptyUsageQuery()
-	q.x.readPrevious = previous
+	q.x.readPrevious = options.Previous
 	for _, pick := range view.Resolve(about, nil) {
 		switch rule := pick.Rule; {
 		case rule == nil:
 		case rule.Blocks():
 			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule})
-		default:
-			bucket, err := p.e.Bucket(rule, new(looseRequest).of(&pick, rule, about))
-			if err != nil {
+		case !options.All:
+			if err := q.add(rule, new(looseRequest).of(&pick, rule, about)); err != nil {
 				return q, err
 			}
-			granted := bucket.Spec.Limit - rule.Spec.Limit
-			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: granted})
 		}
 	}
-	return q, nil
+	if !options.All {
+		return q, nil
+	}
+	err := q.addOwnBuckets(view, about)
+	return q, err
+}
+
+func (q *UsageQuery) add(rule *policy.Rule, about *policy.Request) error {
+	bucket, err := q.x.p.e.Bucket(rule, about)
+	q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
+	return err
+}
+
+func (q *UsageQuery) addOwnBuckets(view *policy.View, about *policy.Request) error {
+	all, err := view.OwnBuckets(about)
+	if err != nil {
+		return &kindError{ErrInvalid, err}
+	}
+	q.own = all
+	for _, own := range all {
+		if err := q.add(own.Rule, own.Request); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Start is like Explanation.Start.
@@ -105,37 +133,92 @@ func appendUsageRequests(all []bucketRequest, bucket *policy.Ask) []bucketReques
 
 // Results returns the usage of each bucket, or the error of the first owner that did not answer.
 func (q UsageQuery) Results() ([]Usage, error) {
-	all := make([]Usage, len(q.x.peeks))
+	all := make([]Usage, 0, len(q.x.peeks))
+	firstOwn := len(q.x.peeks) - len(q.own)
 	for i := range q.x.peeks {
 		peek := &q.x.peeks[i]
-		if err := peek.readReplies(); err != nil {
-			return nil, forwardError(err)
-		}
-		previous, err := peek.previous.result()
+		u, err := peek.usage(q.x.now)
 		if err != nil {
 			return nil, err
 		}
-		state, wide := peek.decisions[0], peek.decisions[1]
-		used := wide.Limit - wide.Remaining
-		if !isDenial(state) {
-			// Only the first peek sees a strict bucket that a data loss has emptied, and that is not stored.
-			used = max(used, state.Limit-state.Remaining)
+		if i >= firstOwn {
+			if q.own[i-firstOwn].AnyTier && u.Used == 0 && u.Previous == nil {
+				continue // nothing shows that the client has this plan
+			}
+			u.Per = valuesBesideClient(peek.bucket.Key)
 		}
-		all[i] = Usage{
-			Rule:      peek.rule,
-			Limit:     state.Limit,
-			Used:      used,
-			Remaining: min(state.Remaining, max(state.Limit-used, 0)), // a charge may come between the peeks
-			ResetMS:   state.ResetMS,
-			Granted:   peek.granted,
-			Previous:  previous,
-		}
-		if spec := peek.bucket.Spec; state.ResetMS == 0 && spec.Algorithm == limit.FixedWindow {
-			// A customer's billing date does not depend on whether it has used anything.
-			spent := limit.Spent(spec, q.x.now)
-			d, _ := limit.Decide(spec, spec, &spent, q.x.now, limit.Request{})
-			all[i].ResetMS = d.ResetMS
-		}
+		all = append(all, u)
 	}
 	return all, nil
+}
+
+// valuesBesideClient returns Usage.Per for a bucket. A user who knows an API key need not be allowed to see its client.
+func valuesBesideClient(key []byte) string {
+	var pairs []input.Pair
+	_, per, values, _ := policy.ParseBucket(key)
+	for i, value := range values {
+		if per[i] != "client" {
+			pairs = append(pairs, input.Pair{Key: per[i], Value: value})
+		}
+	}
+	return input.FormatPairs(pairs)
+}
+
+// usage returns the result of the peeks from appendUsageRequests, which were made at now.
+func (peek *policyPeek) usage(now int64) (Usage, error) {
+	if err := peek.readReplies(); err != nil {
+		return Usage{}, forwardError(err)
+	}
+	previous, err := peek.previous.result()
+	if err != nil {
+		return Usage{}, err
+	}
+	spec, found, wide := peek.bucket.Spec, peek.decisions[0], peek.decisions[1]
+	used, included := wide.Limit-wide.Remaining, found.Limit-spec.Overage()
+	if !isDenial(found) {
+		// Only the first peek sees a strict bucket that a data loss has emptied, and that is not stored.
+		used = max(used, found.Limit-found.Remaining)
+	}
+	u := Usage{
+		Rule:      peek.rule,
+		Limit:     included,
+		Used:      used,
+		Remaining: min(found.Remaining, max(included-used, 0)), // a charge may come between the peeks
+		ResetMS:   found.ResetMS,
+		Granted:   peek.granted,
+		Previous:  previous,
+	}
+	if spec.Algorithm != limit.FixedWindow {
+		return u, nil
+	}
+	w := state.Window{Limit: included, Overage: spec.Overage(), Used: used}
+	w.Start, w.End = currentWindow(spec, now, wide.ResetMS)
+	u.Period = new(periodOf(w))
+	if u.ResetMS == 0 { // a customer's billing date does not depend on whether it has used anything
+		u.ResetMS = (w.End - now + millisecond - 1) / millisecond
+	}
+	return u, nil
+}
+
+// currentWindow returns the start and the end of a bucket's fixed window, in Unix nanoseconds. resetMS is its
+// owner's time until the end, or 0 if it is unused. Callers tell windows apart by their dates, so these must not
+// depend on the time that a reply takes, nor on which node's clock has passed a boundary.
+func currentWindow(spec limit.Spec, now, resetMS int64) (start, end int64) {
+	if resetMS == 0 {
+		return spec.WindowAt(now)
+	}
+	reported, slack := now+resetMS*millisecond, min(spec.Window/2, int64(time.Minute))
+	if start, end = spec.WindowAt(reported - slack); end > reported+slack { // it began under another schedule
+		end = int64(time.Duration(reported).Round(time.Second))
+	}
+	return start, end
+}
+
+func periodOf(w state.Window) activity.Period {
+	if w.Overage > 0 && w.Limit+w.Overage == limit.MaxUnits {
+		w.Overage = limit.UnlimitedOverage
+	}
+	return activity.Period{
+		StartMS: w.Start / millisecond, EndMS: w.End / millisecond, Over: max(w.Used-w.Limit, 0), Overage: w.Overage,
+	}
 }

@@ -147,7 +147,7 @@ func (e *Engine) usageOf(ctx context.Context, plans *plans, l *listing, previous
 		rows = append(rows, activity.Usage{
 			Bucket: described.Bucket, Client: described.Client, Policy: u.Rule.Name,
 			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
-			Previous: u.Previous,
+			Period: u.Period, Previous: u.Previous,
 		})
 	}
 	return rows, nil

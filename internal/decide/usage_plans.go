@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -79,7 +80,7 @@ func (p *plans) peek(scanned *policy.Ask) policyPeek {
 		candidates = append(candidates, p.general...)
 	}
 	granted := p.view.Personalize(&policy.Ask{Spec: p.first.Spec}, p.first, about)
-	rule := cmp.Or(likeliest(candidates, scanned.Spec.Limit, granted), p.first)
+	rule := cmp.Or(likeliest(candidates, scanned.Spec, granted), p.first)
 
 	peek := policyPeek{rule: rule}
 	fillBucket(&peek.bucket, rule, scanned.Slot, scanned.Key)
@@ -121,12 +122,13 @@ func (p *plans) selected(about *policy.Request, key []byte) (rules []*policy.Rul
 	return rules
 }
 
-// likeliest returns the rule that best explains a charge with the limit last, or nil if there are no rules.
-// That is the one whose limit gives last with today's grant, or else with the smallest other grant.
-func likeliest(rules []*policy.Rule, last, granted int64) (best *policy.Rule) {
+// likeliest returns the rule that best explains a charge with the spec charged, or nil if there are no rules.
+// That is the one that gives this spec with today's grant, or else its limit with the smallest other grant.
+func likeliest(rules []*policy.Rule, charged limit.Spec, granted int64) (best *policy.Rule) {
+	last := charged.Limit
 	for _, rule := range rules {
 		switch {
-		case rule.Limit+granted == last:
+		case rule.Limit+granted == last && charged.WithOverage(rule.Overage).Overage() == charged.Overage():
 			return rule
 		case best == nil, best.Limit > last && rule.Limit < best.Limit, best.Limit < rule.Limit && rule.Limit <= last:
 			best = rule

@@ -35,6 +35,9 @@ func (f *ForwardedCall) previous(b, body []byte) ([]byte, error) {
 	for _, n := range []int64{max(w.Start, 0), w.End, w.Limit, w.Used} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
+	if w.Overage > 0 { // releases without OVERAGE accept no further number
+		b = binary.AppendUvarint(b, uint64(w.Overage))
+	}
 	return b, nil
 }
 
@@ -72,7 +75,7 @@ func (p *previousPeek) result() (*activity.Window, error) {
 	if err != nil || w.Used == 0 {
 		return nil, err
 	}
-	return &activity.Window{Limit: w.Limit, Used: w.Used, StartMS: w.Start / 1e6, EndMS: w.End / 1e6}, nil
+	return &activity.Window{Limit: w.Limit, Used: w.Used, Period: periodOf(w)}, nil
 }
 
 func readPrevious(asked *ownerRequest) (w state.Window, _ error) {
@@ -86,5 +89,8 @@ func readPrevious(asked *ownerRequest) (w state.Window, _ error) {
 	r := wire.NewReader(asked.reply)
 	w.Start, w.End = r.AtMost(math.MaxInt64), r.AtMost(math.MaxInt64)
 	w.Limit, w.Used = r.AtMost(limit.MaxUnits), r.AtMost(limit.MaxUnits)
+	if r.Len() > 0 {
+		w.Overage = r.AtMost(limit.MaxUnits)
+	}
 	return w, endOfMessage(&r)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -23,7 +24,10 @@ func usageCluster(t *testing.T, lines ...string) *memcluster.Cluster {
 	return c
 }
 
-// expectUsage checks the reply to RL.USAGE on every node. A row is the values of a map, with spaces between.
+var periodFields = regexp.MustCompile(` "start_ms" \d+ "end_ms" \d+ "over" \d+ "overage" -?\d+`)
+
+// expectUsage checks the reply to RL.USAGE on every node. A row is the values of a map, with spaces between,
+// but without those that only a fixed window has.
 func expectUsage(t *testing.T, c *memcluster.Cluster, request string, rows ...string) {
 	t.Helper()
 	var maps []string
@@ -33,7 +37,8 @@ func expectUsage(t *testing.T, c *memcluster.Cluster, request string, rows ...st
 			v[0], v[1], v[2], v[3], v[4], v[5]))
 	}
 	for i, n := range c.Nodes {
-		if got, want := n.Send("RL.USAGE "+request), "["+strings.Join(maps, " ")+"]\n"; got != want {
+		got := periodFields.ReplaceAllString(n.Send("RL.USAGE "+request), "")
+		if want := "[" + strings.Join(maps, " ") + "]\n"; got != want {
 			t.Errorf("node %d, RL.USAGE %s:\n got %swant %s", i, request, got, want)
 		}
 	}
@@ -126,7 +131,7 @@ func TestUsageNeverGuesses(t *testing.T) {
 	losing.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1h")
 	for client, c := range map[string]*memcluster.Cluster{memcluster.KeyOn(1, "k"): c, memcluster.KeyOn(0, "k"): losing} {
 		c.Expect(0, "RL.USAGE "+client, "(error) TRYAGAIN")
-		if all, err := c.Nodes[0].Usage(t.Context(), &policy.Request{Client: []byte(client)}); !errors.Is(err, decide.ErrNotExecuted) {
+		if all, err := c.Nodes[0].Usage(t.Context(), &policy.Request{Client: []byte(client)}, decide.UsageOptions{}); !errors.Is(err, decide.ErrNotExecuted) {
 			t.Errorf("%s: got %v, %v", client, all, err)
 		}
 	}

@@ -81,14 +81,16 @@ func (a *adminServer) shutdown(ctx context.Context) error {
 // clientUsage implements admin.Config.ClientUsage.
 func (n *Node) clientUsage(ctx context.Context, client string) (all []activity.Usage, err error) {
 	about := &policy.Request{Client: []byte(client)}
-	usage, err := n.engine.UsageWithPrevious(ctx, about)
+	usage, err := n.engine.Usage(ctx, about, decide.UsageOptions{All: true, Previous: true})
 	if errors.Is(err, decide.ErrNoPrevious) {
-		usage, err = n.engine.Usage(ctx, about)
+		usage, err = n.engine.Usage(ctx, about, decide.UsageOptions{All: true})
 	}
 	for _, u := range usage {
-		all = append(all, activity.Usage{
-			Policy: u.Rule.Name, Limit: u.Limit, Used: u.Used, ResetMS: u.ResetMS, Previous: u.Previous,
-		})
+		if u.Per == "" { // a client may have a thousand API keys
+			all = append(all, activity.Usage{
+				Policy: u.Rule.Name, Limit: u.Limit, Used: u.Used, ResetMS: u.ResetMS, Period: u.Period, Previous: u.Previous,
+			})
+		}
 	}
 	return all, err
 }

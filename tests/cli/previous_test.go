@@ -114,7 +114,7 @@ func expectPreviousEverywhere(t *testing.T, n *harness.Node) {
 	expectRun(t, n, "usage free --previous --above 0.7%", 0,
 		`^CLIENT POLICY LIMIT USED SHARE START END\n(c\d+ \w+ 1000 7 0% 1999-12-01T00:01:40Z 2000-01-01T00:01:40Z\n)+$`)
 	expectRun(t, n, "usage team --previous --format json", 0,
-		`{"client":"c2","policy":"team","limit":9000,"used":3,"start_ms":944006500000,"end_ms":946684900000}`)
+		`{"client":"c2","policy":"team","limit":9000,"used":3,"start_ms":944006500000,"end_ms":946684900000,"over":0,"overage":0}`)
 	for _, page := range []string{"/?client=c2", "/clients?from=c2", "/clients?usage=team&previous=1"} {
 		_, body := servertest.HTTPGet(t, "http://"+n.AdminAddr+page, "", "")
 		if !strings.Contains(body, " of 9,000 used, 1999-12-01 00:01:40 UTC to 2000-01-01 00:01:40 UTC") {

@@ -94,11 +94,7 @@ func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 	if err := c.req.Charge.Check(); err != nil { // these fields have no effect, but check would refuse them
 		return nil, invalidf("%v", err)
 	}
-	read := s.cfg.Engine.Usage
-	if c.req.Previous {
-		read = s.cfg.Engine.UsageWithPrevious
-	}
-	all, err := read(s.ctx, &c.req.About)
+	all, err := s.cfg.Engine.Usage(s.ctx, &c.req.About, c.req.Usage)
 	b = append(b, `"usage":[`...)
 	for i, u := range all {
 		if i > 0 {
@@ -110,7 +106,16 @@ func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 		b = appendInt(b, `,"remaining":`, u.Remaining)
 		b = appendInt(b, `,"reset_ms":`, u.ResetMS)
 		b = appendInt(b, `,"granted":`, u.Granted)
-		if c.req.Previous {
+		if p := u.Period; p != nil {
+			b = appendInt(b, `,"start_ms":`, p.StartMS)
+			b = appendInt(b, `,"end_ms":`, p.EndMS)
+			b = appendInt(b, `,"over":`, p.Over)
+			b = appendInt(b, `,"overage":`, p.Overage)
+		}
+		if u.Per != "" {
+			b, _ = jsontext.AppendQuote(append(b, `,"per":`...), u.Per)
+		}
+		if c.req.Usage.Previous {
 			previous, _ := json.Marshal(u.Previous) // integers cannot fail
 			b = append(append(b, `,"previous":`...), previous...)
 		}

@@ -381,6 +381,7 @@ components:
         id: {$ref: "#/components/schemas/ID"}
         end: {$ref: "#/components/schemas/End"}
         previous: {type: boolean, nullable: true, description: Adds the previous window to each policy.}
+        all: {type: boolean, nullable: true, description: "Lists the request's blocks and each of the client's own buckets, whatever the endpoint."}
     RefundRequest:
       type: object
       additionalProperties: false
@@ -483,21 +484,28 @@ components:
       required: [policy, limit, used, remaining, reset_ms, granted]
       properties:
         policy: {type: string, description: The policy's name.}
-        limit: {type: integer, format: int64, description: "The bucket's capacity, including granted. 0 for a block."}
+        limit: {type: integer, format: int64, description: "The bucket's capacity, including granted but not overage. 0 for a block."}
         used: {type: integer, format: int64, description: "It can exceed limit, for example after a change to a smaller plan."}
-        remaining: {$ref: "#/components/schemas/Remaining"}
+        remaining: {type: integer, format: int64, description: The whole units of limit that are available now.}
         reset_ms: {type: integer, format: int64, minimum: -1, description: "The time until the bucket is full, or until an unused fixed window ends. For a block, the time until it expires, or -1."}
         granted: {type: integer, format: int64, description: The units that RL.GRANT has added to the limit of this window.}
+        start_ms: {type: integer, format: int64, description: "Only for a fixed window, like the next three fields. Unix milliseconds."}
+        end_ms: {type: integer, format: int64, description: Unix milliseconds.}
+        over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+        overage: {type: integer, format: int64, minimum: -1, description: "The policy's OVERAGE, or -1 if that is unlimited."}
+        per: {type: string, description: "Only with all, if more than the client selects the bucket. The other values, such as model=small."}
         previous:
           type: object
           nullable: true
           description: Only on request. It is null unless the window before this one was a used fixed window of a day or more.
-          required: [limit, used, start_ms, end_ms]
+          required: [limit, used, start_ms, end_ms, over, overage]
           properties:
             limit: {type: integer, format: int64, description: "At the window's last charge, with any grant."}
             used: {type: integer, format: int64, description: It can exceed limit.}
             start_ms: {type: integer, format: int64, description: Unix milliseconds.}
             end_ms: {type: integer, format: int64, description: Unix milliseconds.}
+            over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+            overage: {type: integer, format: int64, minimum: -1, description: "The OVERAGE that applied with limit, or -1 if that was unlimited."}
     Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
     Capacity: {type: integer, format: int64, description: The bucket's capacity.}
     Remaining: {type: integer, format: int64, description: The whole units that are available now.}

@@ -27,7 +27,17 @@ type Usage struct {
 	ResetMS   int64  `json:"reset_ms"`
 	Granted   int64  `json:"granted"`
 
+	*Period // nil unless the policy has fixed windows
+
 	Previous *Window `json:"previous,omitempty"`
+}
+
+// Period holds what is billed of a fixed window. Its times are Unix milliseconds.
+type Period struct {
+	StartMS int64 `json:"start_ms"`
+	EndMS   int64 `json:"end_ms"`
+	Over    int64 `json:"over"`    // the used units beyond the limit
+	Overage int64 `json:"overage"` // the policy's OVERAGE, or limit.UnlimitedOverage
 }
 
 // Listed returns the numbers of the window that a list is about: the previous one, if u has it.
@@ -38,10 +48,9 @@ func (u *Usage) Listed() (used, limit int64) {
 	return u.Used, u.Limit
 }
 
-// Window is the previous window of a bucket. Its times are Unix milliseconds.
+// Window is the previous window of a bucket.
 type Window struct {
-	Limit   int64 `json:"limit"` // at the window's last charge, with any grant
-	Used    int64 `json:"used"`
-	StartMS int64 `json:"start_ms"`
-	EndMS   int64 `json:"end_ms"`
+	Limit int64 `json:"limit"` // at the window's last charge, with any grant
+	Used  int64 `json:"used"`
+	Period
 }
