@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // maxClientRules is the most policies that ClientRules examines beyond those that match.
 const maxClientRules = 10_000
@@ -32,33 +35,51 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 		add(c.rule, req, true)
 	}
 	examined, done := 0, map[*Rule]bool{}
-	client := condition{field: attrClient, text: string(req.Client), network: p.network(attrClient)}
-	if client.network.IsValid() {
-		client.form = rangeForm
-	}
-	firstRange := condition{field: attrClient, form: rangeForm}
-	for _, audience := range []*condition{&client, nil, &firstRange} {
-		for _, scope := range v.scopes() {
-			from := pivot(scope, audience)
-			v.orders.byClient.Ascend(from, func(c *combination) bool {
-				if compareClients(from, c) != 0 || examined >= maxClientRules {
-					return false
-				}
-				if r := c.rule; !done[r] && (c.client() == nil || c.client().matches(p)) {
-					done[r] = r.Per == nil || !r.limitsOneClient(req) // its other combinations add no bucket
-					completions := v.withEachKey(r, c.complete(req))
-					examined += max(len(completions), 1)
-					for _, completed := range completions {
-						if !r.Expired(req.Now) && r.Lacks(completed) == "" {
-							add(r, completed, false)
-						}
-					}
-				}
-				return true
-			})
+	for c := range v.combinationsFor(p) {
+		if examined >= maxClientRules {
+			break
+		}
+		r := c.rule
+		if done[r] {
+			continue
+		}
+		done[r] = r.Per == nil || !r.limitsOneClient(req) // its other combinations add no bucket
+		completions := v.withEachKey(r, c.complete(req))
+		examined += max(len(completions), 1)
+		for _, completed := range completions {
+			if !r.Expired(req.Now) && r.Lacks(completed) == "" {
+				add(r, completed, false)
+			}
 		}
 	}
 	return all
+}
+
+// combinationsFor yields the combinations whose CLIENT the request of p meets, or that have none.
+func (v *View) combinationsFor(p *lookup) iter.Seq[*combination] {
+	return func(yield func(*combination) bool) {
+		client := condition{field: attrClient, text: string(p.Client), network: p.network(attrClient)}
+		if client.network.IsValid() {
+			client.form = rangeForm
+		}
+		firstRange := condition{field: attrClient, form: rangeForm}
+		more := true
+		for _, audience := range []*condition{&client, nil, &firstRange} {
+			for _, scope := range v.scopes() {
+				from := pivot(scope, audience)
+				v.orders.byClient.Ascend(from, func(c *combination) bool {
+					if compareClients(from, c) != 0 {
+						return false
+					}
+					more = c.client() != nil && !c.client().matches(p) || yield(c)
+					return more
+				})
+				if !more {
+					return
+				}
+			}
+		}
+	}
 }
 
 // limitsOneClient reports whether r gives the client of req a bucket that it shares with no other, or

@@ -20,7 +20,7 @@ type OwnBucket struct {
 // OwnBuckets returns the buckets of the client of req that an enforced policy charges for some request of that
 // client, even while it is blocked. req must have the client's record; see Identify. Its tier and attributes
 // count as the same in all requests, and its endpoint only selects a bucket for PER endpoint. As in
-// ClientRules, req or a policy's conditions must have the values of its PER.
+// ClientRules, req or a policy's conditions must have the values of its PER, and each API key of the record counts.
 //
 // A shared bucket comes once, with the policy that decides req if there is one. If there are more than 5,000
 // requests to try, the error has type *Error.
@@ -30,7 +30,7 @@ func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 	}
 	known := &Request{
 		Client: req.Client, Tier: req.Tier, Endpoint: req.Endpoint, Attrs: req.Attrs, Address: req.Address,
-		Now: req.Now, IgnoreBlocks: true,
+		KeyHash: req.KeyHash, Now: req.Now, IgnoreBlocks: true,
 	}
 	places := map[string]int{} // in all, by the bucket's key
 	for _, pick := range v.Resolve(known, nil) {
@@ -70,11 +70,13 @@ func (v *View) possibleBuckets(req *Request) iter.Seq[OwnBucket] {
 			if r.Mode != Enforce || r.Blocks() || !r.limitsOneClient(req) {
 				continue
 			}
-			sample, named := c.sample(req), c.complete(req)
-			// The text of a pattern matches it, but is no value that selects a bucket.
-			isReal := r.Lacks(named) == "" && bytes.Equal(r.Bucket(nil, sample), r.Bucket(nil, named))
-			if isReal && c.matches(v.lookup(sample)) && !yield(OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
-				return
+			for _, keyed := range v.withEachKey(r, req) {
+				sample, named := c.sample(keyed), c.complete(keyed)
+				// The text of a pattern matches it, but is no value that selects a bucket.
+				isReal := r.Lacks(named) == "" && bytes.Equal(r.Bucket(nil, sample), r.Bucket(nil, named))
+				if isReal && c.matches(v.lookup(sample)) && !yield(OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
+					return
+				}
 			}
 		}
 	}
@@ -99,31 +101,4 @@ func (c *combination) sample(req *Request) *Request {
 		}
 	}
 	return &sample
-}
-
-// combinationsFor yields the combinations whose CLIENT the request of p meets, or that have none.
-func (v *View) combinationsFor(p *lookup) iter.Seq[*combination] {
-	return func(yield func(*combination) bool) {
-		client := condition{field: attrClient, text: string(p.Client), network: p.network(attrClient)}
-		if client.network.IsValid() {
-			client.form = rangeForm
-		}
-		firstRange := condition{field: attrClient, form: rangeForm}
-		more := true
-		for _, audience := range []*condition{&client, nil, &firstRange} {
-			for _, scope := range v.scopes() {
-				from := pivot(scope, audience)
-				v.orders.byClient.Ascend(from, func(c *combination) bool {
-					if compareClients(from, c) != 0 {
-						return false
-					}
-					more = c.client() != nil && !c.client().matches(p) || yield(c)
-					return more
-				})
-				if !more {
-					return
-				}
-			}
-		}
-	}
 }

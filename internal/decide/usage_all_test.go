@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"regexp"
 	"strings"
@@ -86,6 +87,22 @@ func TestAllWithFurtherValues(t *testing.T) {
 		"RL.CHECK acme ATTR model b ENDPOINT /api/x COST 2")
 	expectAll(t, c, "acme", `models 0/5 "model=a"`, `models 2/5 "model=b"`)
 	expectAll(t, c, "acme ATTR model c1 ENDPOINT /api/x", `models 0/5 "model=c1"`, `paths 2/7 "endpoint=/api/x"`)
+}
+
+func TestAllListsEachAPIKey(t *testing.T) {
+	c := usageCluster(t,
+		"RL.POLICY.SET key SCOPE key PER api_key LIMIT 5"+daily,
+		"RL.POLICY.SET embed PRICE 3 ENDPOINT /embed",
+		"RL.POLICY.SET quota COST price LIMIT 100"+daily,
+		"RL.CLIENT.SET acme APIKEY one APIKEY two",
+		"RL.CHECK visitor APIKEY two ENDPOINT /embed")
+	row := func(key string, used int) string {
+		return fmt.Sprintf(`key %d/5 "api_key=sha256:%x"`, used, sha256.Sum256([]byte(key)))
+	}
+	for _, request := range []string{"acme", "visitor APIKEY two ENDPOINT /embed"} {
+		expectAll(t, c, request, "quota 3/100", row("two", 1), row("one", 0))
+	}
+	expectAll(t, c, "visitor APIKEY invented", "quota 0/100")
 }
 
 func TestAllIsBounded(t *testing.T) {
