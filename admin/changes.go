@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -71,7 +72,8 @@ func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 type historyView struct {
 	adminapi.History
 	ops.HistoryQuery
-	Err error
+	Err      error
+	UndoURLs map[uint64]string // by the IDs of the changes that the visitor may undo
 }
 
 // newHistoryView returns the changes that belong to the view of r, or nil.
@@ -89,7 +91,28 @@ func (s *Server) newHistoryView(r *http.Request, subject adminapi.Subject) *hist
 	if !own && len(v.Changes) == 0 {
 		return nil
 	}
+	v.UndoURLs = map[uint64]string{}
+	for _, change := range v.Changes {
+		if s.ops.OffersUndo(s.caller(r), change.ID) {
+			v.UndoURLs[change.ID] = undoURL(change.ID)
+		}
+	}
 	return v
+}
+
+// latestChange returns the latest change that the caller sees, with only its first edit. It returns nil if there is
+// none, if the server has no history, or if that may lack later changes because it is paused.
+func (s *Server) latestChange(ctx context.Context, caller ops.Caller) *adminapi.Change {
+	page, err := s.ops.ListHistory(ctx, caller, ops.HistoryQuery{Count: 1, Local: true})
+	if err != nil || len(page.Changes) == 0 || len(page.Notes) > 0 {
+		return nil
+	}
+	change := &page.Changes[0]
+	if rest := len(change.Edits) - 1; rest > 0 {
+		change.Edits = change.Edits[:1]
+		change.More += rest
+	}
+	return change
 }
 
 // Kinds returns the choices for Kind.
@@ -97,5 +120,5 @@ func (*historyView) Kinds() []string { return history.KindNames() }
 
 // URL returns the link to the changes of the same name and kind, with an ID as the given parameter.
 func (v *historyView) URL(parameter string, id uint64) string {
-	return "/history?" + url.Values{"name": {v.Name}, "kind": {v.Kind}, parameter: {strconv.FormatUint(id, 10)}}.Encode()
+	return historyPath + "?" + url.Values{"name": {v.Name}, "kind": {v.Kind}, parameter: {strconv.FormatUint(id, 10)}}.Encode()
 }

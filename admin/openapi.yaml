@@ -506,6 +506,7 @@ paths:
               properties:
                 id: {type: integer, minimum: 1}
                 force: {type: boolean, description: "Overwrite later changes, and leave out what cannot be restored."}
+                plan: {type: string, description: "From a dry run. If the plan has changed since, the undo gets 409."}
       responses:
         "200":
           description: The first 20 edits, conflicts and notes.
@@ -520,6 +521,7 @@ paths:
                   of: {$ref: "#/components/schemas/Change"}
                   edits: {type: array, items: {$ref: "#/components/schemas/Edit"}}
                   more: {type: integer, description: The number of further edits.}
+                  plan: {type: string, description: "A digest of all edits, conflicts and notes."}
                   conflicts: {$ref: "#/components/schemas/Texts"}
                   warning: {$ref: "#/components/schemas/Warning"}
                   notes: {$ref: "#/components/schemas/Texts"}

@@ -114,6 +114,7 @@ func probes() []probe {
 		{"POST /v1/undo?dry_run=true", `{"id": 1}`, 200},
 		{"POST /v1/undo", `{"id": 1}`, 409},
 		{"POST /v1/undo", `{"id": 1, "force": true}`, 200},
+		{"POST /v1/undo", `{"id": 1, "force": true, "plan": "another"}`, 409},
 		{"POST /v1/undo", `{"id": 1, "dry_run": true}`, 400},
 		{"POST /v1/undo", "id: 1", 415},
 

@@ -68,6 +68,9 @@ func viewName(r *http.Request) string {
 
 // render responds with the named template. failed is the error of a form's action, or nil.
 func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
+	if asksForPlan(r) { // that of a large import takes seconds
+		p.server.allowSlowResponse(w)
+	}
 	v, status := p.server.view(r), http.StatusOK
 	if failed != nil {
 		v.Failed, status = failed.Error(), statusOf(failed)
@@ -107,7 +110,9 @@ type view struct {
 	Nodes    *nodesView
 
 	History   *historyView
-	OnHistory bool // the view is History, and not that of a client or a policy
+	OnHistory bool       // the view is History, and not that of a client or a policy
+	Undo      *undoPanel // nil unless the user has asked for the plan of an undo
+	Undone    string     // the result of the undo that the user has just made
 
 	Search     *adminapi.Subject // values of the search box; nil if the page has none
 	Client     *clientPanel      // nil unless the user has searched for a client
@@ -136,11 +141,17 @@ func (s *Server) view(r *http.Request) *view {
 		}
 	case "history":
 		v.OnHistory = true
+		if !live {
+			v.Undo, v.Undone = s.newUndoPanel(r), undoResult(r)
+		}
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
 		v.LiveURL = q.Subject.URL("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
+		if q.Subject.Empty() { // a search lists the changes of its subject instead
+			v.Overview.Latest = s.latestChange(r.Context(), caller)
+		}
 	}
 	if !live {
 		v.History = s.newHistoryView(r, q.Subject)

@@ -28,6 +28,7 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 		mux.Handle("POST "+clientPath+string(action), s.require(mayDo(action), p.post(action)))
 	}
 	mux.Handle("POST "+findPath, p.guarded(p.findByKey))
+	mux.Handle("POST "+historyPath, p.guarded(p.postUndo)) // each edit needs its own commands
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
 		// A browser asks for another password only after a 401, so a reader must not get 403 here.
 		if visitor, hasCredentials := s.permissions(r); visitor.Role < RoleAdmin {
@@ -41,18 +42,22 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 // managesClients reports whether the status page can explain, block and reset clients.
 func (s *Server) managesClients() bool { return s.ops.Policies != nil && s.ops.Clients != nil }
 
-// postsAction reports whether r is a POST that asks for an action of ops.Core.Act, or for the client of a key.
+// postsAction reports whether r is a POST that asks for an action of ops.Core.Act, or goes to a route of the page.
 func (s *Server) postsAction(r *http.Request) bool {
 	routes := []string{
 		adminapi.BlockPath, adminapi.UnblockPath, adminapi.ExemptPath, adminapi.UnexemptPath, adminapi.ResetPath,
 	}
 	return s.managesClients() && r.Method == http.MethodPost &&
-		(strings.HasPrefix(r.URL.Path, clientPath) || slices.Contains(routes, r.URL.Path))
+		(takesOnlyForms(r.URL.Path) || slices.Contains(routes, r.URL.Path))
+}
+
+func takesOnlyForms(path string) bool {
+	return strings.HasPrefix(path, clientPath) || path == historyPath
 }
 
 // postsForm is like postsAction, but false for JSON.
 func (s *Server) postsForm(r *http.Request) bool {
-	return s.postsAction(r) && (!sendsJSON(r) || strings.HasPrefix(r.URL.Path, clientPath))
+	return s.postsAction(r) && (!sendsJSON(r) || takesOnlyForms(r.URL.Path))
 }
 
 // sendsJSON reports whether r has the content type of JSON, which a page of another site cannot send.

@@ -99,7 +99,7 @@ func TestFormsRefuseOtherSites(t *testing.T) {
 		{"Sec-Fetch-Site": {"cross-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 		{"Sec-Fetch-Site": {"same-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 	} {
-		for _, path := range []string{"/client/block", "/client/unblock", "/client/reset", "/v1/block", "/v1/unblock", "/v1/reset"} {
+		for _, path := range []string{"/client/block", "/client/unblock", "/client/reset", "/v1/block", "/v1/unblock", "/v1/reset", "/history"} {
 			r := newPost(path+"?client=a", "for=1h")
 			maps.Copy(r.Header, header)
 			expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusForbidden, "cross-origin")

@@ -10,13 +10,15 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// overview is the first view of the status page: is it healthy, what is happening, and who is denied.
+// overview is the first view of the status page: is it healthy, what is happening, who is denied, and what has
+// changed last.
 type overview struct {
 	Tiles         []tile
 	Chart         chart
 	DeniedPercent string
 	Unknown       string // the nodes whose history is not in the chart
 	Denied        []keyRow
+	Latest        *adminapi.Change // may be nil
 }
 
 // tile sums up one topic of the findings.

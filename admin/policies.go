@@ -183,10 +183,14 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 	return nil, problemf(http.StatusBadRequest, `If-Match must be the ETag of a policy or record, such as "7", or If-None-Match must be *; not both`)
 }
 
+// allowSlowResponse gives the response setTimeout. If that fails, the shorter writeTimeout applies.
+func (s *Server) allowSlowResponse(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, s.cfg.Now()).Add(setTimeout))
+}
+
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
 func (s *Server) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
-	// If extending the response deadline fails, the shorter writeTimeout applies.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, s.cfg.Now()).Add(setTimeout))
+	s.allowSlowResponse(w)
 	expected := min(max(r.ContentLength, 512), maxBytes, 4<<20) // a mere header must not reserve more
 	body, err := yield.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes), int(expected))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {

@@ -30,7 +30,7 @@ func (s *Server) routes() *http.ServeMux {
 	})))
 	mux.Handle("/v1/openapi.yaml", allowOnly("GET, HEAD"))
 	public("GET /v1/openapi.yaml", serveOpenAPI)
-	for _, path := range []string{"/{$}", "/policies", "/clients", "/history", "/nodes"} {
+	for _, path := range []string{"/{$}", "/policies", "/clients", historyPath, "/nodes"} {
 		mux.Handle(path, page.guarded(page.full))
 	}
 	mux.Handle("/live", page.guarded(page.live))

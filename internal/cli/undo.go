@@ -38,24 +38,20 @@ func undo(c *call) action {
 		if !c.isSet("timeout") {
 			c.server.timeout = time.Minute
 		}
-		if err := previewUndo(ctx, c, q, dryRun); err != nil || dryRun {
+		if err := previewUndo(ctx, c, &q, dryRun); err != nil || dryRun {
 			return err
 		}
 		var result adminapi.Undone
 		err = c.show(ctx, postRequest(adminapi.UndoPath, c.withIncomplete(url.Values{}), q), "edits", &result, func() {
-			if result.ID == 0 {
-				fmt.Fprintln(c.Stdout, "Nothing was changed.")
-			} else {
-				fmt.Fprintf(c.Stdout, "Change %d is undone. The undo is change %d.\n", q.ID, result.ID)
-			}
+			fmt.Fprintln(c.Stdout, adminapi.DescribeUndo(q.ID, result.ID))
 		})
 		c.warnIncomplete(result.Warning)
 		return err
 	}
 }
 
-// previewUndo shows the plan. It returns an error if the undo must not follow.
-func previewUndo(ctx context.Context, c *call, q adminapi.Undo, dryRun bool) (err error) {
+// previewUndo shows the plan, and binds q to it if the user is asked. It returns an error if the undo must not follow.
+func previewUndo(ctx context.Context, c *call, q *adminapi.Undo, dryRun bool) (err error) {
 	preview := postRequest(adminapi.UndoPath, c.withIncomplete(url.Values{"dry_run": {"true"}}), q)
 	preview.changes = false
 	var plan adminapi.Undone
@@ -72,6 +68,8 @@ func previewUndo(ctx context.Context, c *call, q adminapi.Undo, dryRun bool) (er
 		return errors.New("there are conflicts: undo later changes first, or add --force")
 	case dryRun:
 		return nil
+	case c.asks():
+		q.Plan = plan.Plan
 	}
 	return c.confirm(ctx, "Undo it?")
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
 )
@@ -17,4 +18,20 @@ func TestUndoAsksOnATerminal(t *testing.T) {
 		}
 		o.expectDecision(agreed, "RL.CHECK", "acme")
 	}
+}
+
+// slowAnswer is a user who says yes after something else has happened.
+type slowAnswer struct{ meanwhile func() }
+
+func (a slowAnswer) Read(p []byte) (int, error) {
+	a.meanwhile()
+	return copy(p, "y\n"), io.EOF
+}
+
+func TestUndoMakesOnlyThePlanThatWasConfirmed(t *testing.T) {
+	o := newOperator(t, "closed LIMIT 0")
+	answer := slowAnswer{func() { o.do("RL.POLICY.SET", "closed", "LIMIT", "0", "CLIENT", "acme") }}
+	runIn(t.Context(), Process{Stdin: answer, Interactive: true}, "undo", "1", "--force", "--url", o.url).
+		has(t, 1, "no longer the one that was shown")
+	o.expectDecision(false, "RL.CHECK", "acme")
 }

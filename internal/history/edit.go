@@ -62,6 +62,9 @@ func (e Edit) Values() (before, after Value) {
 	return before, readValue(&r, before)
 }
 
+// Creates reports whether there is no old value. It reads only the first byte; see appendValue.
+func (e Edit) Creates() bool { return bytes.HasPrefix(e.values, []byte{0}) }
+
 // Deletes reports whether there is no new value.
 func (e Edit) Deletes() bool {
 	_, after := e.Values()

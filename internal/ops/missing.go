@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +19,9 @@ const (
 	copyPatience = 4 * time.Second
 	copyPause    = 20 * time.Millisecond
 )
+
+// ErrInexact is part of the error of a function that was refused because slots have no copy.
+var ErrInexact = errors.New("cannot be exact")
 
 // exactness refuses a function that cannot be exact while slots have no copy.
 type exactness struct {
@@ -50,12 +54,12 @@ func (e *exactness) check() error {
 	if m.Slots == 0 {
 		return nil
 	}
-	why := describeMissing(m) + ", so " + e.what + " cannot be exact"
+	why := fmt.Errorf("%s, so %s %w", describeMissing(m), e.what, ErrInexact)
 	if e.incomplete {
-		e.warning = why
+		e.warning = why.Error()
 		return nil
 	}
-	return errorf(Conflict, "%s: start the awaited nodes, give their counts up with RL.NODE.REMOVE, "+
+	return errorf(Conflict, "%w: start the awaited nodes, give their counts up with RL.NODE.REMOVE, "+
 		"or go ahead anyway with --%[2]s (%[2]s=true)", why, adminapi.IncompleteParameter)
 }
 

@@ -2,9 +2,12 @@ package ops
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/history"
 )
@@ -13,7 +16,8 @@ import (
 const linesOfUndo = 20
 
 // Undo makes the reverse of a change as a new change, all or none. A conflict is an error, unless the undo is
-// forced or a dry run. Without incomplete, an undo that moves counts is refused while slots have no copy.
+// forced or a dry run. So is a plan other than q.Plan, if that is set. Without incomplete, an undo that moves counts
+// is refused while slots have no copy.
 func (c *Core) Undo(
 	ctx context.Context, caller Caller, q adminapi.Undo, dryRun, incomplete bool,
 ) (_ adminapi.Undone, err error) {
@@ -26,6 +30,10 @@ func (c *Core) Undo(
 		return adminapi.Undone{}, err
 	}
 	result := showPlan(of, plan)
+	if q.Plan != "" && q.Plan != result.Plan {
+		return adminapi.Undone{}, errorf(Conflict, "the plan for change %d is no longer the one that was shown, "+
+			"so nothing was undone; start the undo again to see the new plan", q.ID)
+	}
 	if plan.MovesCounts {
 		exact := c.exactness("an undo that moves counts", incomplete)
 		if err := exact.await(ctx); err != nil {
@@ -76,28 +84,46 @@ func (c *Core) planUndo(
 		return of, plan, errorf(Forbidden, "this user may not see all that the undo of change %d touches", id)
 	}
 	for _, e := range plan.Edits {
-		if err := caller.mayEdit(e); err != nil {
+		if err := caller.mayEdit(e.Kind, e.Deletes()); err != nil {
 			return of, plan, err
 		}
 	}
 	return of, plan, nil
 }
 
+// OffersUndo reports whether the caller has the rights for the plain reverse of a change. It plans nothing, and reads
+// only this node's history, so Undo may still refuse.
+func (c *Core) OffersUndo(caller Caller, id uint64) bool {
+	r, err := c.historyReader(caller)
+	if err != nil {
+		return false
+	}
+	change, found := c.History.View().Log.Get(id)
+	var slice yield.Slice
+	for e := range change.Edits() {
+		slice.Check()
+		if !r.seesEdit(e) || caller.mayEdit(e.Kind, e.Creates()) != nil {
+			return false
+		}
+	}
+	return found && change.Irreversible() == nil
+}
+
 // mayEdit fails unless the caller could make an edit, which it sees, without an undo.
-func (c Caller) mayEdit(e history.Edit) error {
+func (c Caller) mayEdit(kind history.Kind, deletes bool) error {
 	action := SetClient
 	switch {
-	case e.Kind == history.Domain && !c.Runs(adminCategory):
+	case kind == history.Domain && !c.Runs(adminCategory):
 		return errorf(Forbidden, "a change of Envoy's domains needs %s", adminCategory)
-	case e.Kind == history.Domain:
+	case kind == history.Domain:
 		action = ApplyDomains
-	case e.Kind == history.Grant:
+	case kind == history.Grant:
 		action = Grant
-	case e.Kind == history.Policy && e.Deletes():
+	case kind == history.Policy && deletes:
 		action = DeletePolicy
-	case e.Kind == history.Policy:
+	case kind == history.Policy:
 		action = SetPolicy
-	case e.Deletes():
+	case deletes:
 		action = DeleteClient
 	}
 	return c.Check(action.Commands()...)
@@ -110,7 +136,18 @@ func showPlan(of adminapi.Change, plan history.Plan) adminapi.Undone {
 		result.Edits = append(result.Edits, showEdit(e))
 	}
 	result.More = len(plan.Edits) - len(result.Edits)
+	result.Plan = digestOf(plan)
 	return result
+}
+
+// digestOf also covers the lines that a result leaves out. It is the same on every node.
+func digestOf(plan history.Plan) string {
+	hash := sha256.New()
+	for edits := range slices.Chunk(plan.Edits, 1000) { // those of an import take megabytes
+		hash.Write(history.AppendEdits(nil, edits))
+	}
+	hash.Write(fmt.Appendf(nil, "%q %q", plan.Conflicts, plan.Notes))
+	return hex.EncodeToString(hash.Sum(nil))
 }
 
 func firstLines(lines []string) []string {

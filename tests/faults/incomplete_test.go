@@ -1,9 +1,11 @@
 package faults_test
 
 import (
+	"html"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -137,7 +139,9 @@ func TestUndoOfCountsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
 		q.useAll(s.Nodes[0], 50)
 		s.Nodes[0].Do(t, "RL.POLICY.SET quota LIMIT 100 WINDOW 1mo ALGO fixed-window BUCKET wrong "+loosely) // change 2
 		s.Nodes[0].Do(t, "RL.POLICY.SET login TIER login LIMIT 1 WINDOW 1s")                                 // change 3
-		harness.WaitPolicy(t, s.Nodes, "login")
+		s.Nodes[0].Do(t, "RL.POLICY.SET trial TIER trial LIMIT 1 WINDOW 1d")
+		s.Nodes[0].Do(t, "RL.POLICY.SET trial TIER trial LIMIT 1 WINDOW 1s") // change 5
+		harness.WaitPolicy(t, s.Nodes, "trial")
 		q.useAll(s.Nodes[0], 10)
 		alive, dead := s.loseTwo(t)
 		for _, flag := range []string{"", "--force", "--dry-run"} {
@@ -145,6 +149,7 @@ func TestUndoOfCountsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
 		}
 		expectCommand(t, alive[0], "undo 2 --dry-run --incomplete", 0, "warning: "+noCopy)
 		expectCommand(t, alive[0], "undo 3", 0)
+		undoIncompletelyOnThePage(t, alive[0], "/history?id=5")
 		startTogether(t, dead...)
 		s.expectHealed(t)
 		expectCommand(t, alive[0], "undo 2", 0)
@@ -152,6 +157,40 @@ func TestUndoOfCountsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
 		harness.WaitPolicy(t, s.Nodes, "later")
 		q.expectExact(alive[0])
 	})
+}
+
+// undoIncompletelyOnThePage follows the link in the page's refusal of an undo, and confirms the plan behind it.
+func undoIncompletelyOnThePage(t *testing.T, n *harness.Node, change string) {
+	t.Helper()
+	find := func(path, expression string) []string {
+		t.Helper()
+		found := regexp.MustCompile(expression).FindStringSubmatch(html.UnescapeString(adminGet(t, n, path)))
+		if found == nil {
+			t.Fatalf("%s lacks %s", path, expression)
+		}
+		return found
+	}
+	link := find(change+"&confirm=undo", noCopy+`.*href="([^"]*)">Plan it without`)[1]
+	form := find(link, `(?s)Warning: <bdi>`+noCopy+`.*?action="([^"]*)".*?name="plan" value="(\w+)"`)
+	for _, post := range []struct {
+		path   string
+		status int
+	}{{change, http.StatusConflict}, {form[1], http.StatusOK}} {
+		body := strings.NewReader("plan=" + form[2])
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.AdminAddr+post.path, body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header.Set("Sec-Fetch-Site", "same-origin")
+		response, err := servertest.HTTPClient(t).Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if response.StatusCode != post.status {
+			t.Errorf("%s: got %d, want %d", post.path, response.StatusCode, post.status)
+		}
+	}
 }
 
 func TestRefundIsRefusedWhileItsSlotHasNoCopy(t *testing.T) {

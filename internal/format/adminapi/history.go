@@ -1,5 +1,7 @@
 package adminapi
 
+import "fmt"
+
 // The routes of the history.
 const (
 	HistoryPath = "/v1/history"
@@ -46,6 +48,7 @@ type Edit struct {
 type Undo struct {
 	ID    uint64 `json:"id"`
 	Force bool   `json:"force"`
+	Plan  string `json:"plan,omitempty"` // of a dry run; if it is set, an undo with another plan is refused
 }
 
 // Undone is what an undo has done, or would do.
@@ -56,4 +59,13 @@ type Undone struct {
 	Conflicts []string `json:"conflicts,omitempty"` // with these, only a forced undo makes the edits
 	Notes     []string `json:"notes,omitempty"`
 	Warning   string   `json:"warning,omitempty"` // says which counts are missing
+	Plan      string   `json:"plan"`              // a digest of all edits, conflicts and notes
+}
+
+// DescribeUndo says that change of is undone by the change by, which is 0 if the undo had no edits.
+func DescribeUndo(of, by uint64) string {
+	if by == 0 {
+		return "Nothing was changed."
+	}
+	return fmt.Sprintf("Change %d is undone. The undo is change %d.", of, by)
 }
