@@ -175,32 +175,52 @@ func (s *Server) check(ctx context.Context, r *Request, o callOptions) (Decision
 // Usage is how much a client has used of one policy. All counts are in units.
 type Usage struct {
 	Policy    *policy.Policy // the caller must not change it
-	Limit     int64          // the bucket's capacity, which includes Granted; 0 for a block
+	Limit     int64          // the bucket's capacity with Granted, but without an overage; 0 for a block
 	Used      int64          // can exceed Limit, for example after a change to a smaller plan
-	Remaining int64
-	Reset     time.Duration // as in Decision; for an unused fixed window, the time until it ends
-	Granted   int64         // set by Server.Grant
+	Remaining int64          // of Limit
+	Reset     time.Duration  // as in Decision; for an unused fixed window, the time until it ends
+	Granted   int64          // set by Server.Grant
+
+	// These are zero unless the policy has fixed windows.
+	Start, End time.Time
+	Over       int64 // the used units beyond Limit
+
+	// Per has the values other than the client that select the bucket, such as "model=small". Only AllUsage sets it.
+	Per string
 }
 
 // Usage lists the policies that apply to r, as RL.USAGE does. It charges nothing. If the owner of a
 // bucket does not answer, the error is ErrNotExecuted.
 func (s *Server) Usage(ctx context.Context, r Request) ([]Usage, error) {
+	return s.usage(ctx, &r, decide.UsageOptions{})
+}
+
+// AllUsage is like Usage, but lists the blocks of r and each of the client's own buckets, whatever the endpoint.
+func (s *Server) AllUsage(ctx context.Context, r Request) ([]Usage, error) {
+	return s.usage(ctx, &r, decide.UsageOptions{All: true})
+}
+
+func (s *Server) usage(ctx context.Context, r *Request, options decide.UsageOptions) ([]Usage, error) {
 	if !s.calls.begin() {
 		return nil, ErrClosed
 	}
 	defer s.calls.end()
 	b := s.buffers.Get().(*requestBuffer)
 	defer s.release(b)
-	if err := b.fill(&r, nil); err != nil {
+	if err := b.fill(r, nil); err != nil {
 		return nil, err
 	}
-	rows, err := s.engine.Usage(ctx, &b.request.About, decide.UsageOptions{})
+	rows, err := s.engine.Usage(ctx, &b.request.About, options)
 	var all []Usage
 	for _, u := range rows {
-		all = append(all, Usage{
+		row := Usage{
 			Policy: &u.Rule.Policy, Limit: u.Limit, Used: u.Used, Remaining: u.Remaining,
-			Reset: waitOf(u.ResetMS), Granted: u.Granted,
-		})
+			Reset: waitOf(u.ResetMS), Granted: u.Granted, Per: u.Per,
+		}
+		if p := u.Period; p != nil {
+			row.Start, row.End, row.Over = time.UnixMilli(p.StartMS), time.UnixMilli(p.EndMS), p.Over
+		}
+		all = append(all, row)
 	}
 	return all, err
 }

@@ -933,6 +933,7 @@ components:
         wait_ms: {type: integer, format: int64, description: "At most this long until a request passes; -1 for never."}
         left: {type: string, example: 0 of 5}
         again: {type: string, example: in 12m 0s}
+        used: {type: string, description: "With OVERAGE, the used and the included units in words. left is then of the included units."}
         previous: {type: string, description: "The units and dates of the previous window in words, if it was used."}
         shadow: {type: boolean}
         other: {type: boolean, description: It applies only to some of the subject's requests.}

@@ -37,7 +37,7 @@ func parseTemplates() *template.Template {
 		"time":    func(ms int64) string { return display.Time(ms * 1e6) },
 		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
 
-		"previous": ops.DescribePrevious,
+		"previous": ops.DescribePrevious, "used": ops.DescribeUsed, "overage": display.Overage,
 	}).ParseFS(web, "web/*.html"))
 }
 

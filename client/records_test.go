@@ -108,8 +108,8 @@ func TestGrantAndUsage(t *testing.T) {
 		t.Error(diff, err)
 	}
 	usage, err := c.Usage(ctx, request)
-	want := []client.PolicyUsage{{Policy: "pro", Limit: 150, Used: 7, Remaining: 143, Granted: 50}}
-	if diff := cmp.Diff(want, usage, cmpopts.IgnoreFields(client.PolicyUsage{}, "Reset")); diff != "" {
+	want := []client.PolicyUsage{{Policy: "pro", Limit: 150, Used: 7, Remaining: 143, Granted: 50, End: end}}
+	if diff := cmp.Diff(want, usage, cmpopts.IgnoreFields(client.PolicyUsage{}, "Reset", "Start")); diff != "" {
 		t.Fatal(diff, err)
 	}
 	if usage[0].Reset < 100*24*time.Hour {

@@ -35,6 +35,25 @@ func (s *Store) ScanPrevious(
 	}, visit)
 }
 
+// SetIncluded gives a policy's bucket the limit and the overage of the spec that choose returns, so that its window
+// is billed by these. It does nothing unless the window is in use, and both specs have an overage. choose runs with
+// the slot locked.
+func (s *Store) SetIncluded(slot uint16, key []byte, now int64, choose func(stored limit.Spec) limit.Spec) {
+	at := s.locatePolicy(slot, key)
+	at.slot.lockFor(nil)
+	defer at.slot.mu.Unlock()
+	s.followUndo(&at, 0, now)
+	e := at.slot.find(&at)
+	c := s.adjustment(&at, e, now)
+	if c.spec.Overage() == 0 || s.fullIn(at.slot, e, now) == 0 || s.ended(at.slot, e, now) != nil {
+		return
+	}
+	if chosen := choose(c.spec); chosen.Overage() > 0 {
+		c.spec.Limit, c.spec.Burst = chosen.Limit, chosen.Burst
+		s.memory.adjust(s.apply(&c, e, func() bool { return true }))
+	}
+}
+
 // scheduleOf returns the windows that a bucket should follow now, or a zero Spec.
 func (s *Store) scheduleOf(key []byte, now int64) *limit.Spec {
 	spec, _ := s.view().ScheduleSince(key, now)

@@ -98,6 +98,9 @@ func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
 	for i := range rows {
 		fmt.Fprintln(w, lines[i+1])
 		printWrapped(w, "  ", rows[i].Rule)
+		if rows[i].Used != "" {
+			printWrapped(w, "  ", rows[i].Used)
+		}
 		if rows[i].Previous != "" {
 			printWrapped(w, "  ", rows[i].Previous)
 		}

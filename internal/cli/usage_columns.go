@@ -3,9 +3,11 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/limit"
 )
 
 // usageColumns gives what a list has after the client, the policy, the limit and the used units.
@@ -19,32 +21,38 @@ type usageColumns interface {
 
 type currentColumns struct{}
 
-func (currentColumns) tableHead() string { return "REMAINING\tRESET\tGRANTED" }
-func (currentColumns) csvHead() []string { return []string{"remaining", "reset_ms", "granted"} }
+func (currentColumns) tableHead() string { return "REMAINING\tRESET\tGRANTED\tOVER\tOVERAGE" }
+
+func (currentColumns) csvHead() []string {
+	return append([]string{"remaining", "reset_ms", "granted"}, periodHead()...)
+}
 
 func (currentColumns) tableCells(u *activity.Usage) string {
-	return fmt.Sprintf("%d\t%s\t%d", u.Remaining, formatReset(u.ResetMS), u.Granted)
+	over := "-\t-"
+	if u.Period != nil {
+		over = fmt.Sprintf("%d\t%s", u.Over, formatOverage(u.Overage))
+	}
+	return fmt.Sprintf("%d\t%s\t%d\t%s", u.Remaining, formatReset(u.ResetMS), u.Granted, over)
 }
 
 func (currentColumns) csvCells(u *activity.Usage) []any {
-	return []any{u.Remaining, u.ResetMS, u.Granted}
+	return append([]any{u.Remaining, u.ResetMS, u.Granted}, periodCells(u.Period)...)
 }
 
 func (currentColumns) object(u *activity.Usage) any { return u }
 
 type previousColumns struct{}
 
-func (previousColumns) tableHead() string { return "START\tEND" }
-func (previousColumns) csvHead() []string { return []string{"start", "end"} }
+func (previousColumns) tableHead() string { return "START\tEND\tOVER\tOVERAGE" }
+func (previousColumns) csvHead() []string { return periodHead() }
 
 func (c previousColumns) tableCells(u *activity.Usage) string {
-	return fmt.Sprintf("%s\t%s", c.csvCells(u)...)
+	return fmt.Sprintf("%s\t%s\t%d\t%s", c.csvCells(u)...)
 }
 
 func (previousColumns) csvCells(u *activity.Usage) []any {
-	date := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 	w := cmp.Or(u.Previous, &activity.Window{}) // only a faulty server omits it
-	return []any{date(w.StartMS), date(w.EndMS)}
+	return periodCells(&w.Period)
 }
 
 // object leaves out the current window, so that nobody bills its units by mistake.
@@ -54,4 +62,22 @@ func (previousColumns) object(u *activity.Usage) any {
 		Policy string `json:"policy"`
 		*activity.Window
 	}{u.Bucket, u.Policy, u.Previous}
+}
+
+func periodHead() []string { return []string{"start", "end", "over", "overage"} }
+
+// periodCells returns the cells below periodHead. They are empty if p is nil.
+func periodCells(p *activity.Period) []any {
+	if p == nil {
+		return []any{"", "", "", ""}
+	}
+	date := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
+	return []any{date(p.StartMS), date(p.EndMS), p.Over, formatOverage(p.Overage)}
+}
+
+func formatOverage(units int64) string {
+	if units == limit.UnlimitedOverage {
+		return "unlimited"
+	}
+	return strconv.FormatInt(units, 10)
 }

@@ -18,9 +18,12 @@ sorted, and leaves out clients that have used nothing. If a node does not
 answer, the command fails, and what it has printed is incomplete. It also fails
 while slots have no copy, unless --incomplete is given.
 
+LIMIT, SHARE and --above refer to the included units. For a fixed window, OVER
+is the used units beyond them, and OVERAGE is how many the policy allows.
+
 --previous needs fixed windows of a day or more. It lists each client's window
-before the current one, with the limit at its last charge and its dates in UTC.
-The policy is the client's present one.
+before the current one, with the limit and the overage at its last charge and
+its dates in UTC. The policy is the client's present one.
 
 Examples:
   rlserver usage monthly --above 80% --format csv > heavy-users.csv

@@ -61,15 +61,15 @@ func TestUsageFormats(t *testing.T) {
 		[]activity.Usage{usageRow("=1+1", 801), usageRow("below 80", 799)},
 		[]activity.Usage{usageRow("a,\"\x1b[2J\u009b\n\t", 1500), usageRow("\xff", 900)})
 	for format, want := range map[string]string{
-		"table": `CLIENT      POLICY  LIMIT  USED  SHARE  REMAINING  RESET  GRANTED
-=1+1        pro     1000   801   80%    199        1d1h   5
-a," [2J     pro     1000   1500  150%   0          1d1h   5
-\xff        pro     1000   900   90%    100        1d1h   5
+		"table": `CLIENT      POLICY  LIMIT  USED  SHARE  REMAINING  RESET  GRANTED  OVER  OVERAGE
+=1+1        pro     1000   801   80%    199        1d1h   5        -     -
+a," [2J     pro     1000   1500  150%   0          1d1h   5        -     -
+\xff        pro     1000   900   90%    100        1d1h   5        -     -
 `,
-		"csv": `client,policy,limit,used,remaining,reset_ms,granted
-'=1+1,pro,1000,801,199,90000000,5
-"'a,"" [2J   ",pro,1000,1500,0,90000000,5
-\xff,pro,1000,900,100,90000000,5
+		"csv": `client,policy,limit,used,remaining,reset_ms,granted,start,end,over,overage
+'=1+1,pro,1000,801,199,90000000,5,,,,
+"'a,"" [2J   ",pro,1000,1500,0,90000000,5,,,,
+\xff,pro,1000,900,100,90000000,5,,,,
 `,
 		"json": `{"usage": [
   {"client":"=1+1","policy":"pro","limit":1000,"used":801,"remaining":199,"reset_ms":90000000,"granted":5},
@@ -112,7 +112,7 @@ func TestUsageAboveIncludesTheShare(t *testing.T) {
 func TestUsageRights(t *testing.T) {
 	network := activity.Usage{Bucket: "team:=1", Policy: "nets", Limit: 1, Used: 1}
 	run := hostUsage(t, []activity.Usage{usageRow("other", 1), network}, []activity.Usage{usageRow("team:a", 1)})
-	if got := run("a/b c", "--user", "team", "--format", "csv"); !strings.HasSuffix(got.stdout, "granted\nteam:a,pro,1000,1,999,90000000,5\n") {
+	if got := run("a/b c", "--user", "team", "--format", "csv"); !strings.HasSuffix(got.stdout, "granted,start,end,over,overage\nteam:a,pro,1000,1,999,90000000,5,,,,\n") {
 		t.Errorf("got %+v", got)
 	}
 	run("a/b c", "--user", "app").expect(t, 1, "", "usage needs the ACL category @read")

@@ -30,7 +30,11 @@ type Explained struct {
 	// a tier or an endpoint that was not given.
 	Unmatched bool
 	Previous  *activity.Window // set by Engine.Explain, if the owner tells of one
+	Billed    Billed           // zero unless the policy has OVERAGE
 }
+
+// Billed holds the units of a quota with an overage, which a Decision does not tell apart.
+type Billed struct{ Included, Used int64 }
 
 // Explain returns what the policies that apply to about would do with a request of one unit, for
 // each scope the deciding policy and then the shadow policy, and last the exemptions. It charges
@@ -123,7 +127,7 @@ type policyPeek struct {
 	local   bool
 	granted int64 // the units of a grant in the bucket's limit; only for a UsageQuery
 	// The first decision is for the request. The second, if needed, is for a cost of 0, which only a
-	// penalty denies. The third, for a strict bucket, is that of lossProbe.
+	// penalty denies. The third, for a strict bucket, is that of lossProbe, and with an overage that of widest.
 	decisions [3]limit.Decision
 	forwarded []*ownerRequest // one for each decision, if another node owns the bucket
 	previous  previousPeek
@@ -196,6 +200,9 @@ func (x *Explanation) requests(peek *policyPeek) []bucketRequest {
 	if peek.bucket.Strict {
 		all = append(all, bucketRequest{lossProbe(&peek.bucket), limit.Request{Peek: true}})
 	}
+	if x.readState && peek.rule.Overage != 0 { // it is never strict
+		all = append(all, bucketRequest{widest(&peek.bucket), limit.Request{Peek: true}})
+	}
 	return all
 }
 
@@ -260,7 +267,9 @@ func (x *Explanation) Results() []Explained {
 		if peek.rule.Penalty != 0 && isDenial(state) {
 			r.Penalized, r.PenaltyMS = true, state.WaitMS
 		}
-		if isDenial(r.Decision) && r.Decision.WaitMS >= 0 && !r.Penalized {
+		if wide := peek.decisions[2]; x.readState && peek.rule.Overage != 0 {
+			r.Billed = Billed{Included: peek.bucket.Spec.Limit, Used: wide.Limit - wide.Remaining}
+		} else if isDenial(r.Decision) && r.Decision.WaitMS >= 0 && !r.Penalized {
 			r.LossMS = peek.decisions[2].ResetMS
 		}
 	}

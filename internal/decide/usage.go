@@ -122,13 +122,18 @@ func (q *UsageQuery) addOwnBuckets(view *policy.View, about *policy.Request) err
 func (q UsageQuery) Start(now int64) (queued bool, err error) { return q.x.Start(now) }
 
 // appendUsageRequests appends two peeks with a cost of 0. The first shows bucket as a client finds it. Its
-// Remaining stops at 0, so the second has the largest capacity, from which all used units are missing.
-// The rate stays the same, because another one would refill the bucket differently.
+// Remaining stops at 0, so the second is of widest.
 func appendUsageRequests(all []bucketRequest, bucket *policy.Ask) []bucketRequest {
+	peek := limit.Request{Peek: true}
+	return append(all, bucketRequest{*bucket, peek}, bucketRequest{widest(bucket), peek})
+}
+
+// widest returns bucket with the largest capacity, from which all used units are missing. The rate stays the same,
+// because another one would refill the bucket differently.
+func widest(bucket *policy.Ask) policy.Ask {
 	wide := policy.Ask{Slot: bucket.Slot, Key: bucket.Key, Spec: bucket.Spec}
 	wide.Spec.Burst = limit.MaxUnits
-	peek := limit.Request{Peek: true}
-	return append(all, bucketRequest{*bucket, peek}, bucketRequest{wide, peek})
+	return wide
 }
 
 // Results returns the usage of each bucket, or the error of the first owner that did not answer.

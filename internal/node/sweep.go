@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -44,8 +45,8 @@ func sweepSome(store *state.Store, now int64) (slots int) {
 	return slots
 }
 
-// followSchedules moves the buckets of policies whose schedule has changed, and brings counts back after an
-// undo. It runs after each sweep, and before buckets leave the process. It does nothing until the node has
+// followSchedules moves the buckets of policies whose schedule has changed, stores new grants in them, and brings counts
+// back after an undo. It runs after each sweep, and before buckets leave the process. It does nothing until the node has
 // registered, because the policies are outdated while the Raft log is replayed.
 func (n *Node) followSchedules() {
 	if n.member == nil {
@@ -57,7 +58,10 @@ func (n *Node) followSchedules() {
 		defer n.schedulesMu.Unlock()
 		now := n.now() // read first, so that the policies are at least as recent
 		n.buckets.TidyKept(now, n.engine.Serves)
-		n.buckets.FollowSchedules(n.policies.View(), now)
+		view := n.policies.View()
+		n.buckets.FollowSchedules(view, now)
+		n.engine.FollowGrants(cmp.Or(n.followed, view), view, now, n.buckets.SetIncluded)
+		n.followed = view
 	default:
 	}
 }

@@ -178,6 +178,10 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 		Shadow: r.Shadow, Other: r.other, Shared: r.shared, Quota: r.isQuota(), Resets: r.used() && q.reaches(r),
 		Previous: DescribePrevious(r.previous),
 	}
+	if b := r.billed; b.Included > 0 {
+		row.Left = display.Count(max(b.Included-b.Used, 0)) + " of " + display.Count(b.Included)
+		row.Used = DescribeUsed(b.Used, b.Included)
+	}
 	if d.Limit == 0 {
 		row.Left = "–"
 	}

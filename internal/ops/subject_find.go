@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
@@ -33,6 +34,7 @@ type foundRow struct {
 	stray  bool         // a block of the subject does not reach the requests that use the bucket
 
 	previous *activity.Window // may be nil
+	billed   decide.Billed
 }
 
 func (r *foundRow) used() bool   { return !r.Unknown && (r.Decision.ResetMS > 0 || r.Penalized) }
@@ -52,7 +54,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 			return err
 		}
 		for _, e := range withoutLifted(all) {
-			q.add(foundRow{rule: e.Rule, price: e.Price, other: e.Unmatched, previous: e.Previous, State: bucketname.State{
+			q.add(foundRow{rule: e.Rule, price: e.Price, other: e.Unmatched, previous: e.Previous, billed: e.Billed, State: bucketname.State{
 				Name: e.Bucket, Decision: e.Decision, Penalized: e.Penalized, Unknown: e.Unknown,
 			}})
 		}

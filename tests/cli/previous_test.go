@@ -30,7 +30,7 @@ func invoices(step int) (rows []string) {
 		}
 		start := earlyOrLate(i)
 		end := strings.Replace(start, "1999-12", "2000-01", 1)
-		rows = append(rows, fmt.Sprintf("c%d,%s,%d,%sZ,%sZ", i, plan, charges*(1+i%7), start, end))
+		rows = append(rows, fmt.Sprintf("c%d,%s,%d,%sZ,%sZ,0,0", i, plan, charges*(1+i%7), start, end))
 	}
 	slices.Sort(rows)
 	return rows
@@ -41,7 +41,7 @@ func (s *shop) expectInvoices(when string, want []string) {
 	var got []string
 	for _, bucket := range []string{"monthly", "team"} {
 		file := s.run("usage", bucket, "--previous", "--format", "csv")
-		got = append(got, strings.Fields(strings.TrimPrefix(file, "client,policy,limit,used,start,end"))...)
+		got = append(got, strings.Fields(strings.TrimPrefix(file, "client,policy,limit,used,start,end,over,overage"))...)
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		s.t.Fatalf("%s: got %d rows, want %d\n%.600s\n%.600s", when, len(got), len(want), fmt.Sprint(got), fmt.Sprint(want))
@@ -104,15 +104,15 @@ func TestPreviousWindow(t *testing.T) {
 func expectPreviousEverywhere(t *testing.T, n *harness.Node) {
 	t.Helper()
 	for command, want := range map[string]string{
-		"RL.USAGE c2":          "granted :0]]",
-		"RL.USAGE c2 PREVIOUS": "previous [limit :9000 used :3 start_ms :944006500000 end_ms :946684900000]]]",
+		"RL.USAGE c2":          "over :0 overage :0]]",
+		"RL.USAGE c2 PREVIOUS": "previous [limit :9000 used :3 start_ms :944006500000 end_ms :946684900000 over :0 overage :0]]]",
 	} {
 		if got := n.Do(t, command); !strings.HasSuffix(got, want) {
 			t.Errorf("%s on %s: got %s, want it to end with %s", command, n.Name, got, want)
 		}
 	}
 	expectRun(t, n, "usage free --previous --above 0.7%", 0,
-		`^CLIENT POLICY LIMIT USED SHARE START END\n(c\d+ \w+ 1000 7 0% 1999-12-01T00:01:40Z 2000-01-01T00:01:40Z\n)+$`)
+		`^CLIENT POLICY LIMIT USED SHARE START END OVER OVERAGE\n(c\d+ \w+ 1000 7 0% 1999-12-01T00:01:40Z 2000-01-01T00:01:40Z 0 0\n)+$`)
 	expectRun(t, n, "usage team --previous --format json", 0,
 		`{"client":"c2","policy":"team","limit":9000,"used":3,"start_ms":944006500000,"end_ms":946684900000,"over":0,"overage":0}`)
 	for _, page := range []string{"/?client=c2", "/clients?from=c2", "/clients?usage=team&previous=1"} {

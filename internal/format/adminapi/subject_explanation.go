@@ -56,6 +56,7 @@ type ExplainedRow struct {
 	Left      string `json:"left"`    // Remaining and Limit in words, such as "0 of 5"
 	Again     string `json:"again"`   // WaitMS in words, such as "now" or "in 12m 0s"
 
+	Used     string `json:"used,omitempty"`     // with OVERAGE, the used and the included units in words; Left is then of the included
 	Previous string `json:"previous,omitempty"` // the previous window in words, if it was used
 
 	Shadow bool `json:"shadow,omitempty"` // it counts, but never denies
