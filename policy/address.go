@@ -82,7 +82,7 @@ func compilePrefixes(r *Rule) error {
 // or is a network or the hash of an API key that is appended to buf.
 func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
 	value, sent := req.attr(name)
-	if !sent && name == PerAPIKey && req.KeyHash != nil {
+	if !sent && req.hasKeyFor(name) {
 		return appendKeyValue(buf, req.KeyHash)
 	}
 	if !r.Groups() {

@@ -16,11 +16,8 @@ const PerAPIKey = "api_key"
 
 const keyValueSize = len(apikey.HashPrefix) + 2*hashSize
 
-// hasPer reports whether the request has a value for a name in PER. Conditions do not see the API key.
-func (q *Request) hasPer(name string) bool {
-	_, has := q.attr(name)
-	return has || name == PerAPIKey && q.KeyHash != nil
-}
+// hasKeyFor reports whether the API key stands in for a PER attribute that the request lacks.
+func (q *Request) hasKeyFor(name string) bool { return name == PerAPIKey && q.KeyHash != nil }
 
 // appendKeyValue appends what stands for an API key in the key of a bucket.
 func appendKeyValue(dst []byte, hash *KeyHash) []byte {

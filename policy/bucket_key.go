@@ -46,7 +46,7 @@ func (a *Ask) Request(req limit.Request) limit.Request {
 
 // Home returns the bytes from which the bucket's hash slot is computed: the client if PER includes
 // client, otherwise the PER values, or the BucketName if PER is empty. PREFIX4 and PREFIX6
-// apply to these values. The result either aliases req.Client or is appended to buf.
+// apply to these values. The result either aliases req or is appended to buf.
 func (r *Rule) Home(buf []byte, req *Request) []byte {
 	switch {
 	case r.Per == nil && !r.Groups():
@@ -55,6 +55,8 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 		return r.perValue(buf, req, attrClient)
 	case len(r.Per) == 0:
 		return append(buf, r.BucketName()...)
+	case len(r.Per) == 1:
+		return r.perValue(buf, req, r.Per[0])
 	}
 	var made [maxMadeValue]byte
 	for _, name := range r.Per {

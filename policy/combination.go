@@ -74,7 +74,7 @@ func (c *combination) matches(p *lookup) bool {
 
 // appliesTo reports whether the rule applies to a request that meets its conditions.
 func (r *Rule) appliesTo(req *Request) bool {
-	return !r.Expired(req.Now) && (!r.Block || !req.IgnoreBlocks) && r.Lacks(req) == ""
+	return !r.Expired(req.Now) && (!r.Block || !req.IgnoreBlocks) && (r.Per == nil || r.Lacks(req) == "")
 }
 
 // chosen names those conditions that come from a list or are a wide range, such as "TIER pro". The

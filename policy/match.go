@@ -45,7 +45,7 @@ func builtinName(name string) string {
 // if none is missing.
 func (r *Rule) Lacks(req *Request) string {
 	for _, name := range r.Per {
-		if !req.hasPer(name) {
+		if _, has := req.attr(name); !has && !req.hasKeyFor(name) {
 			return name
 		}
 	}

@@ -65,7 +65,8 @@ func (r *Rule) misses(p *lookup) (attr string, n int) {
 		check(list[0].field, list.matches(p))
 	}
 	for _, name := range r.Per {
-		check(name, p.hasPer(name))
+		_, has := p.attr(name)
+		check(name, has || p.hasKeyFor(name))
 	}
 	return attr, n
 }

@@ -3,7 +3,6 @@ package policy
 import (
 	"bytes"
 	"encoding/binary"
-	"sort"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
 )
@@ -81,10 +80,16 @@ func (p packedRecord) unpack() Record {
 
 // findKey returns the record's own copy of a hash, or nil.
 func (p packedRecord) findKey(key *KeyHash) *KeyHash {
-	keys := p.fields().keys
-	i, found := sort.Find(len(keys)/hashSize, func(i int) int { return bytes.Compare(key[:], keys[i*hashSize:][:hashSize]) })
-	if !found {
-		return nil
+	for keys := p.fields().keys; len(keys) > 0; {
+		middle := len(keys) / hashSize / 2 * hashSize
+		switch own := (*KeyHash)(keys[middle:]); bytes.Compare(key[:], own[:]) {
+		case 0:
+			return own
+		case -1:
+			keys = keys[:middle]
+		default:
+			keys = keys[middle+hashSize:]
+		}
 	}
-	return (*KeyHash)(keys[i*hashSize:])
+	return nil
 }

@@ -123,12 +123,19 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 		if pick.Exempt != nil {
 			k.exemptions = append(k.exemptions, pick.Exempt)
 		}
-		if pick.Rule != nil && !blocked && !k.skips(pick.Rule) {
+		if rule := pick.Rule; rule != nil && !blocked && !k.skips(rule) {
 			if req.AtMost && len(k.rules) > 0 {
-				return nil, atMostError(k.rules[0], pick.Rule)
+				return nil, atMostError(k.rules[0], rule)
 			}
-			if err := k.addBucket(p.e, view, pick, about); err != nil {
+			if err := k.addBucket(p.e, view, rule, k.loose.of(pick, rule, about)); err != nil {
 				return nil, err
+			}
+			if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
+				bucket := &k.buckets[len(k.buckets)-1]
+				if _, err := applyRule(bucket, view, rule, about, req); err != nil {
+					return nil, err
+				}
+				k.charges = k.charges || bucket.Request(req).Charges()
 			}
 		}
 		if pick.Shadow != nil {
@@ -206,11 +213,9 @@ func (k *matcher) addShadow(e *Engine, view *policy.View, pick *policy.Pick, sen
 	}
 }
 
-// addBucket adds the enforced (not shadow) policy of pick to the check, with the bucket that the policy
+// addBucket adds an enforced (not shadow) policy to the check, with the bucket that the policy
 // charges for the request.
-func (k *matcher) addBucket(e *Engine, view *policy.View, pick *policy.Pick, sent *policy.Request) (err error) {
-	rule := pick.Rule
-	about := k.loose.of(pick, rule, sent)
+func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, about *policy.Request) error {
 	k.rules, k.buckets = append(k.rules, rule), append(k.buckets, policy.Ask{})
 	bucket := &k.buckets[len(k.buckets)-1]
 	bucket.Trial = !k.req.Peek
@@ -219,23 +224,18 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, pick *policy.Pick, sen
 	}
 	if found := k.prefetched.take(rule, about.Client); found != nil {
 		fillBucket(bucket, rule, found.Slot, found.Key)
-	} else if err = e.setBucket(bucket, &k.keys, rule, about); err != nil {
+	} else if err := e.setBucket(bucket, &k.keys, rule, about); err != nil {
 		if !k.envoy.on {
 			return err
 		}
 		bucket.Key = hashedKey(rule, bucket.Key)
-		err = nil
 	}
 	if view.Records() != nil && view.Personalize(bucket, rule, about) > 0 {
 		raised := *rule // replies show the rule's limit
 		raised.Limit, raised.Spec = bucket.Spec.Limit, bucket.Spec
 		k.rules[len(k.rules)-1] = &raised
 	}
-	if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
-		_, err = applyRule(bucket, view, rule, sent, k.req)
-		k.charges = k.charges || bucket.Request(k.req).Charges()
-	}
-	return err
+	return nil
 }
 
 // Bucket returns the bucket that rule charges for a request, with the client's anchor and grant. It fails
