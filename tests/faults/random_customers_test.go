@@ -10,43 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
-
-// plan is a tier with one policy of the same name, whose buckets neither refill nor run out during a run.
-type plan struct {
-	name, words string
-
-	busy bool // its clients ask all the time through every node, and do nothing else
-	open bool // its fallback allows
-}
-
-const (
-	monthly   = "ALGO fixed-window WINDOW 1mo"
-	planLimit = 50_000
-	spareTier = "spare" // only a mistake puts customers there
-
-	customersPerPlan = 40
-	busyPerPlan      = 6 // half of them are strangers
-)
-
-func allPlans() []*plan {
-	return []*plan{
-		{name: "basic", words: monthly},
-		{name: "pro", words: monthly},
-		{name: "lenient", words: monthly, open: true},
-		{name: "month", words: monthly, busy: true},
-		{name: "tokens", words: "ALGO token-bucket WINDOW 366d", busy: true},
-		{name: "sliding", words: "ALGO sliding-window WINDOW 30d", busy: true},
-		{name: "open", words: monthly, busy: true, open: true},
-	}
-}
-
-// command returns the command that sets the plan's policy with other words.
-func (p *plan) command(words string) string {
-	fallback := map[bool]string{false: "closed", true: "open"}[p.open]
-	return fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s LIMIT %d ONERROR %s %s", p.name, planLimit, fallback, words)
-}
 
 // office acts for the customers and their operator, one operation after another, while the faults go on.
 type office struct {
@@ -70,7 +36,10 @@ func openOffice(r *randomRun, seed uint64) *office {
 		entrances: r.processes(), plans: allPlans(), reserved: map[*account]*entry{},
 	}
 	first := r.Nodes[0]
-	records := "client,tier,anchor\n"
+	if q, output := o.subcommand(first, "policies apply", "--keep", servertest.WriteFile(r.t, "prices.yaml", priceList())); q.outcome != executed {
+		r.t.Fatal(output)
+	}
+	records := "client,tier,anchor,api_key_hash\n"
 	for _, p := range o.plans {
 		first.Do(r.t, p.command(p.words))
 		for i := range map[bool]int{false: customersPerPlan, true: busyPerPlan}[p.busy] {
@@ -80,8 +49,11 @@ func openOffice(r *randomRun, seed uint64) *office {
 				a.date = o.secondsAhead(3, 25)
 				anchor = anchorAt(a.date)
 			}
-			if !a.stranger {
-				records += fmt.Sprintf("%s,%s,%s\n", a.name, p.name, anchor)
+			switch {
+			case p.byKey:
+				records += fmt.Sprintf("%d-holder,%s,,%s\n", i/2, p.name, a.countByKey())
+			case !a.stranger:
+				records += fmt.Sprintf("%s,%s,%s,\n", a.name, p.name, anchor)
 			}
 			if r.ledger.accounts = append(r.ledger.accounts, a); !p.busy {
 				o.customers = append(o.customers, a)
@@ -159,10 +131,10 @@ func (o *office) some(count int, suitable func(*account) bool) []*account {
 func anyone(*account) bool { return true }
 
 // cost returns units that are many times those of a busy client's request.
-func (o *office) cost() int { return 10 + o.random.IntN(90) }
+func (o *office) cost() int { return lowestPrice + o.random.IntN(highestPrice-lowestPrice+1) }
 
 func chargeOf(a *account, units int) (string, *entry) {
-	return fmt.Sprintf("RL.CHECK %s TIER %s COST %d", a.name, a.plan.name, units), &entry{action: charge, units: units}
+	return fmt.Sprintf("RL.CHECK %s %s", a.sender(), costWords(units)), &entry{action: charge, units: units}
 }
 
 func (o *office) use() bool {
@@ -192,7 +164,7 @@ func (o *office) settle() bool {
 	return o.ask(o.entrance(true), due, func(a *account) (string, *entry) {
 		e := &entry{action: settlement, units: o.cost(), reservation: o.reserved[a]}
 		delete(o.reserved, a)
-		return fmt.Sprintf("RL.CHECK %s COST %d ID %s END", a.name, e.units, requestID(a, e.reservation)), e
+		return fmt.Sprintf("RL.CHECK %s %s ID %s END", a.name, costWords(e.units), requestID(a, e.reservation)), e
 	})
 }
 
@@ -262,15 +234,17 @@ func (o *office) readAll(n *harness.Node) {
 	for _, a := range o.ledger.accounts {
 		<-time.After(time.Microsecond)
 		begun := time.Now()
-		reply := c.Do(o.t, fmt.Sprintf("RL.USAGE %s TIER %s PREVIOUS", a.name, a.plan.name))
+		reply := c.Do(o.t, "RL.USAGE "+a.sender()+" PREVIOUS")
 		current, previous, found := strings.Cut(reply, " previous ")
 		if !found {
 			o.t.Fatalf("RL.USAGE %s: %s", a.name, reply)
 		}
+		o.expectOver(a, current)
+		o.expectOver(a, previous)
 		at, by := period{begun, time.Now()}, "RL.USAGE"
 		a.readings = append(a.readings,
 			&reading{period: at, by: by, units: int(harness.NumberAfter(current, " used :"))},
-			&reading{period: at, by: by, units: int(harness.NumberAfter(current, " limit :")) - planLimit, granted: true},
+			&reading{period: at, by: by, units: int(harness.NumberAfter(current, " limit :")) - a.plan.limit(), granted: true},
 			&reading{period: at, by: by, units: int(harness.NumberAfter(previous, " used :")), previous: true})
 	}
 }

@@ -92,7 +92,8 @@ type reading struct {
 type account struct {
 	name     string
 	plan     *plan
-	stranger bool // it has no record
+	stranger bool   // it has no record
+	key      string // the API key whose bucket it is, if its plan is byKey
 
 	date      time.Time // the one billing date that can pass during a run, or never
 	dateSetBy *request  // nil if the record was created with it

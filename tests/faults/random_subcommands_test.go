@@ -89,11 +89,6 @@ func (o *office) backup() bool {
 	return true
 }
 
-// bucket returns the key of the account's bucket, as policy/DESIGN.md describes it.
-func (a *account) bucket() string {
-	return fmt.Sprintf("%c%s\x01\x06client%c%s", len(a.plan.name), a.plan.name, len(a.name), a.name)
-}
-
 // usedInBackup returns the units of each bucket at now. state/DESIGN.md says how a previous window is stored.
 func usedInBackup(path string, now time.Time) (current, previous map[string]int, _ error) {
 	file, err := os.ReadFile(path)
