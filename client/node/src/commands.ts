@@ -7,6 +7,7 @@ export const MAX_TEXT_BYTES = 8192;
 export const MAX_ATTRS = 16;
 const MAX_UNITS = 1e12;
 const SOURCE_FALLBACK = 2;
+const PRICE = "price"; // the cost whose estimate may come from the server's prices
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
 
 /** A duration such as "1m", or a number of seconds. */
@@ -135,8 +136,8 @@ export function withCosts<T extends Costs>(reserved: T, final: Costs): T {
   refuseUnknown(final, ["cost", "costs"]);
   const costs = { ...reserved.costs };
   for (const [name, cost] of Object.entries(final.costs ?? {})) {
-    if (!Object.hasOwn(costs, name)) {
-      throw new InvalidError(`costs may only have the reserved names, got ${JSON.stringify(name)}`);
+    if (name !== PRICE && !Object.hasOwn(costs, name)) {
+      throw new InvalidError(`costs may only have ${PRICE} and the reserved names, got ${JSON.stringify(name)}`);
     }
     costs[name] = integer(name, cost);
   }

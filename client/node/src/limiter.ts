@@ -8,6 +8,11 @@ interface Peek {
   peek?: boolean;
 }
 
+interface All {
+  /** List each of the client's own buckets, whatever the endpoint. */
+  all?: boolean;
+}
+
 /** A client of one cluster. It connects at its first call. */
 export class Limiter {
   readonly #server: Server;
@@ -28,8 +33,8 @@ export class Limiter {
   }
 
   /** Lists the policies that apply to a request, without charging them. An outage throws an UnavailableError. */
-  async usage(client: string, options: CheckOptions = {}): Promise<Usage[]> {
-    return this.#server.usage(check(client, options));
+  async usage(client: string, options: CheckOptions & All = {}): Promise<Usage[]> {
+    return this.#server.usage(check(client, options, "all"), options.all);
   }
 
   /** Holds the estimated costs until `settle`, or throws a DeniedError. Without a limit, policies decide. */

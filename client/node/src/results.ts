@@ -23,12 +23,21 @@ export interface Decision {
 /** How much of one policy's limit a client has used. */
 export interface Usage {
   policy: string;
-  /** Includes granted. */
+  /** Includes granted, but not overage. */
   limit: number;
   used: number;
   remaining: number;
   resetMs: number;
   granted: number;
+  /** In Unix time. Only a fixed window has startMs, endMs, over and overage. */
+  startMs?: number;
+  endMs?: number;
+  /** The used units beyond limit. */
+  over?: number;
+  /** The policy's OVERAGE, or -1 for unlimited. */
+  overage?: number;
+  /** With `all`: what selects the bucket besides the client, such as model=small. */
+  per?: string;
 }
 
 export class LimiterError extends Error {

@@ -91,8 +91,9 @@ export class Server {
     return this.call(words, ask.newer).then(readDecision, (error) => this.fallBack(error));
   }
 
-  async usage(ask: Ask): Promise<Usage[]> {
-    return readUsage(await this.call(["RL.USAGE", ...subject(ask)], ask.aliases));
+  async usage(ask: Ask, all?: boolean): Promise<Usage[]> {
+    const options = flag("all", all ?? false) ? ["ALL"] : [];
+    return readUsage(await this.call(["RL.USAGE", ...subject(ask), ...options], ask.aliases));
   }
 
   close(): void {

@@ -78,6 +78,20 @@ test("allow", async () => {
   assert.equal((await limiter.allow(randomUUID(), 1, 1.001)).resetMs, 1001);
 });
 
+test("whole usage", async () => {
+  const [key, began] = [randomUUID(), Date.now()];
+  for (const costs of [{}, { price: 1 }]) {
+    const reservation = await limiter.reserve(key, { tier: "metered", endpoint: "POST /embed" }); // its price is 5
+    await reservation.settle({ costs });
+  }
+  assert.deepEqual(await limiter.usage(key, { tier: "metered" }), []);
+  const rows = await limiter.usage(key, { tier: "metered", all: true });
+  const { limit, used, over, overage, startMs, endMs } = rows.find((row) => row.policy === "credits");
+  assert.deepEqual({ limit, used, over, overage }, { limit: 4, used: 6, over: 2, overage: 20 });
+  assert.ok(startMs <= began && began < endMs);
+  await assert.rejects(limiter.usage(key, { all: "yes" }), /all must/);
+});
+
 test("check and usage", async () => {
   const key = randomUUID();
   const request = { tier: "free", uri: "GET /Items/", address: "192.0.2.1", attrs: { team: 7, org: null } };

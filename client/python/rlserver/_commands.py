@@ -12,6 +12,7 @@ MAX_TEXT_BYTES = 8192
 MAX_ATTRS = 16
 MAX_UNITS = 10**12
 SOURCE_FALLBACK = 2
+PRICE = "price"  # the cost whose estimate may come from the server's prices
 
 Window: TypeAlias = str | float | timedelta  # such as "1m", or a number of seconds
 Command: TypeAlias = list[str | bytes | int]
@@ -105,8 +106,8 @@ class Ask:
     def with_costs(self, cost: int | None, costs: Mapping[str, int] | None) -> "Ask":
         """Return the same request with other costs. An omitted one stays as it is."""
         final = {**self.costs, **{name: units(name, value) for name, value in (costs or {}).items()}}
-        if len(final) > len(self.costs):
-            raise InvalidError(f"costs may only have the reserved names {list(self.costs)}, got {costs}")
+        if final.keys() - {*self.costs, PRICE}:
+            raise InvalidError(f"costs may only have {PRICE} and the reserved names {list(self.costs)}, got {costs}")
         return replace(self, cost=self.cost if cost is None else units("cost", cost), costs=final)
 
 
@@ -156,4 +157,5 @@ def read_map(reply: list[Any]) -> dict[str, Any]:
 
 
 def read_usage(reply: list[Any]) -> list[Usage]:
-    return [Usage(*(row[known.name] for known in fields(Usage))) for row in map(read_map, reply)]
+    known = {column.name for column in fields(Usage)}
+    return [Usage(**{name: row[name] for name in known & row.keys()}) for row in map(read_map, reply)]

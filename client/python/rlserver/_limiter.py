@@ -89,9 +89,12 @@ class Limiter(BaseLimiter):
         """Decide with the server's policies."""
         return run(self._server.decide(commands.check(client, options), peek))
 
-    def usage(self, client: str, **options: Unpack[CheckOptions]) -> list[Usage]:
-        """List the policies that apply to a request, without charging them. An outage raises UnavailableError."""
-        return run(self._server.usage(commands.check(client, options)))
+    def usage(self, client: str, *, all: bool = False, **options: Unpack[CheckOptions]) -> list[Usage]:
+        """List the policies that apply to a request, or with all each of the client's own buckets.
+
+        Nothing is charged. An outage raises UnavailableError.
+        """
+        return run(self._server.usage(commands.check(client, options), all))
 
     @contextmanager
     def reserve(
@@ -134,8 +137,8 @@ class AsyncLimiter(BaseLimiter):
     async def check(self, client: str, *, peek: bool = False, **options: Unpack[CheckOptions]) -> Decision:
         return await self._server.decide(commands.check(client, options), peek)
 
-    async def usage(self, client: str, **options: Unpack[CheckOptions]) -> list[Usage]:
-        return await self._server.usage(commands.check(client, options))
+    async def usage(self, client: str, *, all: bool = False, **options: Unpack[CheckOptions]) -> list[Usage]:
+        return await self._server.usage(commands.check(client, options), all)
 
     @asynccontextmanager
     async def reserve(

@@ -50,11 +50,17 @@ class Usage:
     """How much of one policy's limit a client has used."""
 
     policy: str
-    limit: int  # includes granted
+    limit: int  # includes granted, but not overage
     used: int
     remaining: int
     reset_ms: int
     granted: int
+    # Only a fixed window has these four.
+    start_ms: int | None = None  # in Unix time
+    end_ms: int | None = None
+    over: int | None = None  # the used units beyond limit
+    overage: int | None = None  # the policy's OVERAGE, or -1 for unlimited
+    per: str | None = None  # with all: what selects the bucket besides the client, such as model=small
 
 
 class DeniedError(LimiterError):

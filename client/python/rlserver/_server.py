@@ -9,7 +9,7 @@ from typing import Any
 
 from redis import exceptions
 
-from ._commands import Ask, Command, read_decision, read_usage
+from ._commands import Ask, Command, flag, read_decision, read_usage
 from ._links import UnsentError
 from ._nodes import Node, Nodes
 from ._results import AccessError, Decision, InvalidError, LimiterError, UnavailableError, Usage
@@ -78,8 +78,9 @@ class Server:
         except UnavailableError as error:
             return self.fall_back(error)
 
-    async def usage(self, ask: Ask) -> list[Usage]:
-        return read_usage(await self.call(["RL.USAGE", *ask.subject()], ask.aliases))
+    async def usage(self, ask: Ask, all_buckets: bool = False) -> list[Usage]:
+        options = ["ALL"] if flag("all", all_buckets) else []
+        return read_usage(await self.call(["RL.USAGE", *ask.subject(), *options], ask.aliases))
 
     async def close(self) -> None:
         self.closed = True

@@ -43,6 +43,21 @@ def test_check_and_usage(connect, key):
     assert limiter.usage(key, **request) == [Usage("free", limit=5, used=2, remaining=3, reset_ms=ANY, granted=0)]
 
 
+def test_whole_usage(connect, key):
+    limiter = connect()
+    began_ms = time.time() * 1000
+    with limiter.reserve(key, tier="metered", endpoint="POST /embed"):  # its price is 5
+        pass
+    with limiter.reserve(key, tier="metered", endpoint="POST /embed") as reservation:
+        reservation.settle(costs={"price": 1})
+    assert limiter.usage(key, tier="metered") == []
+    [row] = [row for row in limiter.usage(key, tier="metered", all=True) if row.policy == "credits"]
+    assert row == Usage("credits", 4, 6, 0, ANY, 0, start_ms=ANY, end_ms=ANY, over=2, overage=20)
+    assert row.start_ms <= began_ms < row.end_ms
+    with pytest.raises(InvalidError, match="all must"):
+        limiter.usage(key, all="yes")
+
+
 def test_wrong_argument(connect):
     limiter = connect()
     for call, message in [

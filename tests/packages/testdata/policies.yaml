@@ -8,6 +8,8 @@ policies:
   - {name: long, tier: mounted, endpoint: POST /api/v1/long, limit: 1, window: 365d}
   - {name: total, tier: mounted, scope: total, limit: 100, window: 365d}
   - {name: static, tier: mounted, endpoint: /static/**, exempt: true}
+  - {name: credits, tier: metered, endpoint: POST /embed, cost: price, limit: 4, overage: 20, window: 365d, algo: fixed-window}
+  - {name: embed, tier: metered, endpoint: POST /embed, price: 5}
   # For middleware_test.go.
   - {name: login, endpoint: POST /login, limit: 1, window: 365d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
