@@ -24,6 +24,9 @@ const (
 	wordEvent  = `data: {"choices":[{"delta":{"content":"word` + "\u2028" + `"}}],"usage":null}` + "\n\n"
 	lastEvents = `data: {"choices":[],"usage":{"total_tokens":1530}}` + "\n\ndata: [DONE]\n\n"
 
+	// neverFits is in the middleware's denial of a request for which waiting would not help.
+	neverFits = "exceeds the capacity"
+
 	// streamLease is how long a stream keeps its concurrency unit without a renewal. The test uses
 	// it instead of the recipe's 30 seconds.
 	streamLease = 5 * time.Second
@@ -41,7 +44,7 @@ func llmGateways() []recipe {
 			command: []string{filepath.Join(bin, "llm-gateway")},
 		},
 		{
-			name: "Python", file: "llm-gateway/main.py",
+			name: "Python", file: "llm-gateway/main.py", sendsKey: true,
 			probe:   []string{condaPython, "-c", "import fastapi, httpx, redis.asyncio, uvicorn"},
 			install: "(no package: the script needs micromamba)",
 			command: []string{"env", "PYTHONPATH=../../../client/python", condaPython, "-B", "main.py"},
@@ -49,7 +52,8 @@ func llmGateways() []recipe {
 	}
 }
 
-// TestLLMGateway checks what each gateway charges for every way in which a request can end.
+// TestLLMGateway checks what each gateway charges for every way in which a request can end. The plans of the one in
+// Python are tested in tests/packages.
 func TestLLMGateway(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
@@ -58,8 +62,12 @@ func TestLLMGateway(t *testing.T) {
 			t.Parallel()
 			g := startLLMGateway(t, r)
 			g.expectAnswer("eve", "talk", 401, "unknown API key")
-			g.expectAnswer("ada", strings.Repeat("x", 64<<10+1), 413, "64 KiB")
-			g.expectAnswer("ada", strings.Repeat("x", 40_000), 413, "limit of tokens")
+			if r.sendsKey { // its middleware decides before the prompt is read
+				g.expectAnswer("ada", strings.Repeat("x", 40_000), 429, neverFits)
+			} else {
+				g.expectAnswer("ada", strings.Repeat("x", 64<<10+1), 413, "64 KiB")
+				g.expectAnswer("ada", strings.Repeat("x", 40_000), 413, "limit of tokens")
+			}
 			g.expectChange("refused requests", usage{})
 
 			g.expectAnswer("ada", "talk", 200, wordEvent+wordEvent+lastEvents)
@@ -79,7 +87,7 @@ func TestLLMGateway(t *testing.T) {
 				g.expectAnswer("ada", "talk", 200, lastEvents)
 				g.expectChange("a complete answer", usage{requests: 1, tokens: 1530})
 			}
-			g.expectAnswer("ada", "talk", 429, "limit of tokens")
+			g.expectAnswer("ada", "talk", 429, "tokens")
 
 			noError(t, g.limiter.Close())
 			g.expectAnswer("ada", "talk", 200, lastEvents)
@@ -127,7 +135,7 @@ func (g *llmGateway) testDisconnects() {
 	}()
 	g.expectChange("two open streams", usage{requests: 2, tokens: 2002, streams: 2})
 
-	g.expectAnswer("ada", "talk", 429, "limit of streams")
+	g.expectAnswer("ada", "talk", 429, "streams")
 	g.expectAnswer("bob", "talk", 200, lastEvents)
 	servertest.Always(t, holdTime, "the streams keep their units", func() bool { return g.usage() == g.want })
 
@@ -179,6 +187,7 @@ func startLLMGateway(t *testing.T, r recipe) *llmGateway {
 	windows := strings.NewReplacer("window: 1m", "window: 365d", "window: 30s", "window: "+streamLease.String())
 	policies := windows.Replace(readFile(t, "recipes/llm-gateway/policies.yaml"))
 	noError(t, limiter.ApplyPolicies(t.Context(), strings.NewReader(policies)))
+	addCustomers(t, limiter.Addr())
 
 	model := httptest.NewServer(http.HandlerFunc(mockModel))
 	t.Cleanup(model.Close)
@@ -191,7 +200,8 @@ func (g *llmGateway) post(ctx context.Context, key, prompt string) (*http.Respon
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("X-Api-Key", key+"-secret")
+	r.Header.Set("X-Api-Key", key+"-secret")               // for Go
+	r.Header.Set("Authorization", "Bearer "+key+"-secret") // for Python
 	return http.DefaultClient.Do(r)
 }
 
@@ -202,11 +212,12 @@ func (g *llmGateway) chat(key, prompt string) (status int, body string, err erro
 	response, err := g.post(ctx, key, prompt)
 	noError(g.t, err)
 	defer func() { _ = response.Body.Close() }()
-	if retry := response.Header.Get("Retry-After"); (retry != "") != (response.StatusCode == http.StatusTooManyRequests) {
-		g.t.Errorf("status %d with Retry-After %q", response.StatusCode, retry)
-	}
 	text, err := io.ReadAll(response.Body)
 	noError(g.t, ctx.Err())
+	mayRetry := response.StatusCode == http.StatusTooManyRequests && !strings.Contains(string(text), neverFits)
+	if retry := response.Header.Get("Retry-After"); (retry != "") != mayRetry {
+		g.t.Errorf("status %d with Retry-After %q", response.StatusCode, retry)
+	}
 	return response.StatusCode, string(text), err
 }
 
