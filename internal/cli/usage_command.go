@@ -22,7 +22,7 @@ LIMIT, SHARE and --above refer to the included units. For a fixed window, OVER
 is the used units beyond them, and OVERAGE is how many the policy allows.
 
 --previous needs fixed windows of a day or more. It lists each client's window
-before the current one, with the limit and the overage at its last charge and
+before the current one, with the limit and the overage at its last charge, and
 its dates in UTC. The policy is the client's present one.
 
 Examples:
