@@ -108,11 +108,6 @@ func (s *Store) current(at *address, like *Record, now int64) (own, other *Recor
 	if limit.Reschedules(own.Spec, other.Spec) && limit.Used(own.Spec, &own.Bucket, now) == 0 {
 		own.Spec, own.Bucket = other.Spec, limit.Bucket{Reservations: own.Bucket.Reservations}
 	}
-	// The first units of a window bring its limit. That of the window before may include a grant.
-	if policy.KeepsPrevious(own.Spec) && limit.SameWindows(own.Spec, other.Spec) &&
-		limit.Used(own.Spec, &own.Bucket, now) == 0 && limit.Used(other.Spec, &other.Bucket, now) > 0 {
-		own.Spec = other.Spec
-	}
 	return own, other
 }
 

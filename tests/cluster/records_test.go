@@ -55,9 +55,10 @@ func appliedIndex(t *testing.T, n *harness.Node) int64 {
 func expectUsage(t *testing.T, client, policy string, limit, used, granted int, nodes ...*harness.Node) {
 	t.Helper()
 	begin := fmt.Sprintf("[[policy %s limit :%d used :%d remaining :%d reset_ms :", policy, limit, used, limit-used)
-	end := fmt.Sprintf(" granted :%d]]", granted)
+	end := fmt.Sprintf(" granted :%d start_ms :", granted)
 	for _, n := range nodes {
-		if reply := n.Do(t, "RL.USAGE "+client); !strings.HasPrefix(reply, begin) || !strings.HasSuffix(reply, end) {
+		if reply := n.Do(t, "RL.USAGE "+client); !strings.HasPrefix(reply, begin) || !strings.Contains(reply, end) ||
+			strings.Count(reply, "[policy ") != 1 {
 			t.Errorf("%s: the usage of %s is %s, want %s...%s", n.Name, client, reply, begin, end)
 		}
 	}

@@ -137,7 +137,7 @@ func checkUsage(t *testing.T, old *node, current ...*node) {
 			exchange{"RL.CHECK " + request + " APIKEY unknown", fmt.Sprint("1 10 ", remaining)}.check(t, n)
 			usage, err := n.retry(t, strings.Fields("RL.USAGE "+request)...).ToAny()
 			must(t, err)
-			want := fmt.Sprintf(`^\[map\[granted:0 limit:10 policy:quota remaining:%d reset_ms:\d+ used:%d\]\]$`,
+			want := fmt.Sprintf(`^\[map\[end_ms:\d+ granted:0 limit:10 over:0 overage:0 policy:quota remaining:%d reset_ms:\d+ start_ms:\d+ used:%d\]\]$`,
 				remaining, 10-remaining)
 			must(t, matches(fmt.Sprint(usage), want))
 		}
