@@ -36,9 +36,6 @@ func openOffice(r *randomRun, seed uint64) *office {
 		entrances: r.processes(), plans: allPlans(), reserved: map[*account]*entry{},
 	}
 	first := r.Nodes[0]
-	if q, output := o.subcommand(first, "policies apply", "--keep", servertest.WriteFile(r.t, "prices.yaml", priceList())); q.outcome != executed {
-		r.t.Fatal(output)
-	}
 	records := "client,tier,anchor,api_key_hash\n"
 	for _, p := range o.plans {
 		first.Do(r.t, p.command(p.words))
@@ -61,6 +58,9 @@ func openOffice(r *randomRun, seed uint64) *office {
 		}
 	}
 	if q, output := o.importRecords(first, records); q.outcome != executed {
+		r.t.Fatal(output)
+	}
+	if q, output := o.subcommand(first, "policies apply", "--keep", servertest.WriteFile(r.t, "prices.yaml", priceList())); q.outcome != executed {
 		r.t.Fatal(output)
 	}
 	first.Do(r.t, (&plan{name: spareTier}).command(monthly))

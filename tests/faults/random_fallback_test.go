@@ -39,7 +39,7 @@ func (r *randomRun) expectOutcomes() {
 	var allowed, counted int
 	for _, a := range r.ledger.accounts {
 		for _, e := range a.entries {
-			if e.via == r.gateway.Name && e.outcome == fellBack && e.from.After(r.gatewayStart) {
+			if e.via == r.gateway.Name && e.outcome == fellBack && e.to.After(r.gatewayStart) { // it may wait for the start
 				allowed += e.units
 			}
 		}
