@@ -94,12 +94,14 @@ type Option func(callOptions) callOptions
 
 type callOptions struct {
 	req       limit.Request
+	ownCost   bool // req.Cost wins over a price even if it is 1
 	attrCosts *attrcost.List
 }
 
-// Cost sets the units that the request takes, from 0 to 10^12. The default is 1.
+// Cost sets the units that the request takes, from 0 to 10^12. The default is 1, or the
+// request's price for the policies that count prices.
 func Cost(units int64) Option {
-	return func(o callOptions) callOptions { o.req.Cost = units; return o }
+	return func(o callOptions) callOptions { o.req.Cost, o.ownCost = units, true; return o }
 }
 
 // AttrCost sets the cost for the policies whose Cost is name, such as "tokens". Other
@@ -168,6 +170,7 @@ func (s *Server) check(ctx context.Context, r *Request, o callOptions) (Decision
 	if err := b.fill(r, o.attrCosts); err != nil {
 		return Decision{}, err
 	}
+	b.request.About.OwnCost = o.ownCost
 	result, err := s.engine.Check(ctx, &b.request.About, o.req)
 	return newDecision(&result, o.req), err
 }

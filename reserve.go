@@ -38,8 +38,9 @@ func (s *Server) Reserve(ctx context.Context, key string, l Limit, estimate int6
 }
 
 // ReserveCheck is like Reserve, but uses the policies that match r. To reserve one request
-// and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000). The reservation
-// stays with the client that r.APIKey selects now, even if the key is revoked meanwhile.
+// and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000). An estimate of 1 stands for
+// one request, so its price applies. The reservation stays with the client that r.APIKey selects
+// now, even if the key is revoked meanwhile.
 func (s *Server) ReserveCheck(ctx context.Context, r Request, estimate int64, options ...Option) (*Reservation, error) {
 	// Copy the caller's map, because renewing the reservation reads it after this call returns.
 	r.Attrs = maps.Clone(r.Attrs)
@@ -68,7 +69,7 @@ func (s *Server) resolveKey(r *Request) {
 // Settle ends the reservation with the request's total cost, and returns the bucket's new state. A
 // lower cost than the estimate returns units. A higher cost is always charged, even if it puts the
 // bucket into debt. The only option with an effect is AttrCost, which replaces the estimate for one
-// attribute.
+// attribute. Beside it, a cost of 1 stands for one request, so its price still applies.
 //
 // Settle works even if ctx has ended. If the owner does not answer, Settle returns
 // ErrOutcomeUnknown or ErrNotExecuted, and the server retries in the background for five
@@ -82,6 +83,7 @@ func (r *Reservation) Settle(ctx context.Context, cost int64, options ...Option)
 	}
 	o := r.hold.Estimate
 	o.req.Cost, o.attrCosts = cost, o.with(options).attrCosts
+	o.ownCost = o.ownCost || len(options) == 0
 	return r.hold.End(ctx, o)
 }
 
@@ -92,7 +94,7 @@ func (r *Reservation) Release(ctx context.Context) error {
 	if r.hold == nil {
 		return nil
 	}
-	_, err := r.Settle(ctx, r.hold.Estimate.req.Cost)
+	_, err := r.hold.End(ctx, r.hold.Estimate)
 	return err
 }
 

@@ -178,7 +178,9 @@ policies:
 	noError(t, held.Release(ctx))
 	noError(t, second(s.SetRecord(ctx, policy.RecordChange{Name: "acme", AddKeys: []policy.KeyHash{key}})))
 	noError(t, reserve(true).Release(ctx))
-	if usage, err := s.Usage(ctx, Request{Client: "acme"}); err != nil || len(usage) != 1 || usage[0].Used != 10 {
-		t.Errorf("after two requests at their price: %+v, %v", usage, err)
+	noError(t, second(reserve(true).Settle(ctx, 1)))
+	noError(t, second(s.Check(ctx, Request{Client: "acme"}, Cost(1))))
+	if usage, err := s.Usage(ctx, Request{Client: "acme"}); err != nil || len(usage) != 1 || usage[0].Used != 12 {
+		t.Errorf("after two requests at their price and two at their own cost: %+v, %v", usage, err)
 	}
 }

@@ -236,7 +236,7 @@ func (q *decisionKey) arguments(opts callOptions) []string {
 			args = append(args, "ALGO", string(q.limit.Algorithm))
 		}
 	}
-	if opts.cost != 1 {
+	if opts.cost != 1 || opts.ownCost && q.policies {
 		args = append(args, "COST", strconv.FormatInt(opts.cost, 10))
 	}
 	if opts.atMost {

@@ -12,6 +12,7 @@ const maxDenialAge = time.Second
 // denial is an entry of the denial cache.
 type denial struct {
 	cost     int64         // the denial applies to requests of at least this cost
+	priced   bool          // a price may have replaced that cost
 	sent     time.Duration // Client.now when the denied request was sent
 	decision Decision
 	gate     chan struct{} // lets one caller at a time ask the server after the denial expires
@@ -22,7 +23,7 @@ type denial struct {
 // may be only a node's fallback share of the real limit.
 func (c *Client) cachedDenial(q *decisionKey, opts callOptions, now time.Duration) (decision Decision, hit bool, expired *denial) {
 	cached := c.denials.get(q)
-	if cached == nil || opts.attrCosts != nil || opts.minCost() < cached.cost {
+	if cached == nil || opts.attrCosts != nil || opts.minCost() < cached.cost || opts.mayBePriced(q) != cached.priced {
 		return Decision{}, false, nil
 	}
 	elapsed := now - cached.sent
@@ -70,7 +71,9 @@ func (c *Client) updateDenials(q *decisionKey, opts callOptions, sent time.Durat
 	case !decision.Allowed && opts.peek && q.policies:
 		// A peek starts no penalty, so the next real request must reach the server.
 	case !decision.Allowed:
-		c.denials.put(q, denial{cost: opts.minCost(), sent: sent, decision: decision, gate: make(chan struct{}, 1)})
+		c.denials.put(q, denial{
+			cost: opts.minCost(), priced: opts.mayBePriced(q), sent: sent, decision: decision, gate: make(chan struct{}, 1),
+		})
 	case decision.Remaining > 0 || decision.Units == 0: // without Units, no limit applies any longer
 		c.denials.remove(q)
 	}
@@ -117,4 +120,9 @@ func (opts callOptions) minCost() int64 {
 		return min(opts.cost, 1)
 	}
 	return opts.cost
+}
+
+// mayBePriced reports whether the server may charge a price in place of the call's cost.
+func (opts callOptions) mayBePriced(q *decisionKey) bool {
+	return q.policies && !opts.ownCost && !opts.atMost
 }

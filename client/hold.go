@@ -53,6 +53,7 @@ func (t *target) begin(ctx context.Context, now time.Duration) (*Reservation, er
 	r := &Reservation{Decision: d, target: t}
 	switch {
 	case d.Allowed:
+		t.opts.ownCost = t.opts.ownCost || t.opts.atMost
 		t.opts.cost, t.opts.atMost = d.Granted, false
 		t.lease = t.key.firstLease(d.Window)
 		r.hold = reservation.Start(c.holds, t, t.opts, c.start.Add(now), t.lease)

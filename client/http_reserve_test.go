@@ -107,6 +107,45 @@ func TestPriceIsTheEstimate(t *testing.T) {
 	}
 }
 
+func TestOwnCostWinsOverAPrice(t *testing.T) {
+	t.Parallel()
+	c, _ := withServer(t, client.Options{}, client.Policy{Name: "quota", Limit: yearly(19), Cost: "price"})
+	ctx, ada := t.Context(), client.Request{Client: "ada"}
+	if _, err := c.SetPolicy(ctx, client.Policy{Name: "any", Price: new(int64(5))}); err != nil {
+		t.Fatal(err)
+	}
+	check := func(options ...client.Option) func() { return func() { _, _ = c.Check(ctx, ada, options...) } }
+	reserve := func(end func(*client.Reservation), options ...client.Option) func() {
+		return func() {
+			r, err := c.ReserveCheck(ctx, ada, 1, options...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			end(r)
+		}
+	}
+	release := func(r *client.Reservation) { _ = r.Release(ctx) }
+	var used int64
+	for _, step := range []struct {
+		name  string
+		do    func()
+		units int64
+	}{
+		{"no cost", check(), 5},
+		{"Release", reserve(release), 5},
+		{"AtMost", reserve(release, client.AtMost()), 1},
+		{"Settle", reserve(func(r *client.Reservation) { _, _ = r.Settle(ctx, 1) }), 1},
+		{"Settle of tokens", reserve(func(r *client.Reservation) { _, _ = r.Settle(ctx, 1, client.AttrCost("tokens", 9)) }), 5},
+		{"denied for its price", check(), 0},
+		{"Cost after that denial", check(client.Cost(1)), 1},
+	} {
+		step.do()
+		if used += step.units; usedByAda(t, c, "quota") != used {
+			t.Fatalf("%s: %d units are used, want %d", step.name, usedByAda(t, c, "quota"), used)
+		}
+	}
+}
+
 func TestOnlyFailedLoginsCount(t *testing.T) {
 	t.Parallel()
 	c, _ := withServer(t, client.Options{})

@@ -5,6 +5,7 @@ import "github.com/rlserver/rlserver/internal/request/attrcost"
 // callOptions holds the options of one RL.ALLOW or RL.CHECK.
 type callOptions struct {
 	cost      int64
+	ownCost   bool // cost wins over a price even if it is 1
 	atMost    bool
 	peek      bool
 	prefetch  bool
@@ -30,10 +31,10 @@ func (opts callOptions) with(options []Option) callOptions {
 	return opts
 }
 
-// Cost sets the number of units to charge. The default is 1. A cost of 0 reads the bucket without
-// charging it.
+// Cost sets the number of units to charge. The default is 1, or the request's price for the policies
+// that count prices. A cost of 0 reads the bucket without charging it.
 func Cost(units int64) Option {
-	return func(opts callOptions) callOptions { opts.cost = units; return opts }
+	return func(opts callOptions) callOptions { opts.cost, opts.ownCost = units, true; return opts }
 }
 
 // AtMost allows a partial grant if fewer units than the cost are available. Decision.Granted holds

@@ -39,7 +39,8 @@ func (c *Client) Reserve(ctx context.Context, key string, limit Limit, estimate 
 
 // ReserveCheck is like Reserve, but takes the limits from the server's policies that match request.
 // To reserve one request and 4,000 tokens, pass an estimate of 1 and AttrCost("tokens", 4000).
-// AtMost cannot be combined with AttrCost or Request.Attrs.
+// An estimate of 1 stands for one request, so its price applies. AtMost cannot be combined with
+// AttrCost or Request.Attrs.
 func (c *Client) ReserveCheck(ctx context.Context, request Request, estimate int64, options ...Option) (*Reservation, error) {
 	q, err := requestKey(request)
 	if err != nil {
@@ -80,7 +81,7 @@ func (c *Client) reserve(ctx context.Context, q decisionKey, opts callOptions) (
 // Settle ends the reservation with the request's total cost, and returns the bucket's new state. A
 // lower cost than the estimate returns units. A higher cost is always charged, even if it puts the
 // bucket into debt. The only option with an effect is AttrCost, which replaces the estimate for one
-// attribute.
+// attribute. Beside it, a cost of 1 stands for one request, so its price still applies.
 //
 // Settle works even if ctx is done, and returns within Options.Timeout. If no server answers, the
 // client retries in the background for five seconds. The decision's Source is then FellBack, or the
@@ -99,6 +100,7 @@ func (r *Reservation) Settle(ctx context.Context, cost int64, options ...Option)
 	}
 	opts := h.Estimate
 	opts.cost, opts.attrCosts = cost, opts.with(options).attrCosts
+	opts.ownCost = opts.ownCost || len(options) == 0
 	if invalid := r.target.key.validate(opts); invalid != nil {
 		_, err := h.End(ctx, h.Estimate)
 		return Decision{}, errors.Join(invalid, err)
@@ -112,6 +114,6 @@ func (r *Reservation) Release(ctx context.Context) error {
 	if r.hold == nil {
 		return nil
 	}
-	_, err := r.Settle(ctx, r.hold.Estimate.cost)
+	_, err := r.hold.End(ctx, r.hold.Estimate)
 	return err
 }

@@ -184,6 +184,9 @@ type Request struct {
 	// KeyHash is the hash of the key that has selected the record, or nil. View.Recognize sets it, for PerAPIKey.
 	KeyHash *KeyHash
 
+	// OwnCost says that the application has sent the request's cost, which then wins over a price even if it is 1.
+	OwnCost bool
+
 	// IgnoreBlocks makes policies with LIMIT 0 match nothing. The END of a reservation needs it, to
 	// find the policies that applied before a block.
 	IgnoreBlocks bool

@@ -11,11 +11,10 @@ import (
 // This file finds the units that a request takes from the bucket of one policy.
 
 // PriceOf returns the price that the policies with COST price charge for a request. It returns nil if no price
-// matches, or if the request has a cost of its own. A cost of 1 is not its own, because Envoy and the client
-// libraries send that when the application gives none.
+// matches, or if the request has a cost of its own.
 func PriceOf(view *policy.View, about *policy.Request, req limit.Request) *policy.Rule {
 	isPrice := func(attr policy.RequestAttr) bool { return string(attr.Name) == policy.PriceAttr }
-	if req.Cost != 1 || req.AtMost || slices.ContainsFunc(about.Attrs, isPrice) {
+	if about.OwnCost || req.Cost != 1 || req.AtMost || slices.ContainsFunc(about.Attrs, isPrice) {
 		return nil
 	}
 	return view.Price(about)

@@ -146,7 +146,7 @@ func makeFields() []Field {
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
 			Word: "COST", Name: "cost", In: InAllow | InCheck, Value: "n", Max: limit.MaxUnits,
-			Number: func(r *Request) *int64 { return &r.Charge.Cost },
+			Number: ownCost,
 			Help:   "COST: the units that the request takes, 0 to 1000000000000 (default 1). COST 0 only reads the bucket.",
 		},
 		{
@@ -177,6 +177,12 @@ func makeFields() []Field {
 		all[i].Bit = 1 << i
 	}
 	return all
+}
+
+// ownCost returns where a parser stores COST, and notes that the request has it.
+func ownCost(r *Request) *int64 {
+	r.About.OwnCost = true
+	return &r.Charge.Cost
 }
 
 func parseWindow(r *Request, text []byte) error {

@@ -36,12 +36,14 @@ func entrances() map[string]visit {
 	return map[string]visit{"envoy-grpc": envoy(overGRPC), "envoy-json": envoy(overJSON), "forward-auth": forwardAuth, "json": checkOverHTTP}
 }
 
+const authPath = "/v1/forward-auth?client=address&api_key=header:X-Api-Key"
+
 func forwardAuth(t *testing.T, n *harness.Node, key, method, path string) bool {
 	t.Helper()
 	header := http.Header{
 		"X-Api-Key": {key}, "X-Forwarded-For": {"192.0.2.1"}, "X-Forwarded-Method": {method}, "X-Forwarded-Uri": {path},
 	}
-	return passes(t, n, http.MethodGet, "/v1/forward-auth?client=address&api_key=header:X-Api-Key", header, "")
+	return passes(t, n, http.MethodGet, authPath, header, "")
 }
 
 func checkOverHTTP(t *testing.T, n *harness.Node, key, method, path string) bool {
@@ -153,5 +155,15 @@ func TestPlansAtEveryEntrance(t *testing.T) {
 		<-time.After(time.Second)
 		checkOverHTTP(t, s.nodes[3], "canary-json-1", "POST", "/embed")
 		s.expectUsed("json", 6)
+
+		t.Log("a cost of 1 wins over the price")
+		header := http.Header{
+			"X-Api-Key": {"canary-json-2"}, "X-Forwarded-For": {"192.0.2.1"}, "X-Forwarded-Method": {"POST"}, "X-Forwarded-Uri": {"/embed"},
+		}
+		passes(t, s.nodes[0], http.MethodGet, authPath+"&cost=1", header, "")
+		passes(t, s.nodes[1], http.MethodPost, "/v1/check", http.Header{}, `{"client": "json", "uri": "POST /embed", "cost": 1}`)
+		s.expectUsed("json", 8)
+		forwardAuth(t, s.nodes[0], "canary-json-2", "POST", "/embed")
+		s.expectUsed("json", 13)
 	})
 }

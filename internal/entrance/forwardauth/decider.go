@@ -110,6 +110,7 @@ func (d *Decider) check(ctx context.Context, c *call, e Envelope) (decide.Result
 	if !c.req.About.Address.IsValid() {
 		d.warnWithoutAddress(e)
 	}
+	c.req.About.OwnCost = c.params.ownCost
 	result, err := d.cfg.Engine.Check(ctx, &c.req.About, limit.Request{Cost: c.params.cost, Peek: c.params.peek})
 	if err != nil {
 		return decide.Result{}, d.checkError(c, err)

@@ -25,6 +25,7 @@ type Params struct {
 	keyHeaders   []string // those with the API key, in canonical form
 	attrs        []attr
 	cost         int64
+	ownCost      bool // cost is given, and so wins over a price
 	peek         bool
 	deny         int // the status of a denial
 	loosePaths   bool
@@ -100,6 +101,7 @@ func (p *Params) set(name, value string) (err error) {
 	case "api_key":
 		return p.setKeyHeader(value)
 	case "cost":
+		p.ownCost = true
 		p.cost, err = integer(name, value, 0, limit.MaxUnits)
 	case "peek":
 		if p.peek = value == "true"; !p.peek && value != "false" {
