@@ -33,6 +33,7 @@ type rateRow struct {
 	Link          string  // URL of the policy's usage; may be empty
 	Mode          string  // "off", "shadow" or ""; in shadow mode, Denied is what would be denied
 	Asked, Denied float64 // per second
+	Uncounted     bool    // a price decides nothing, so no node counts its requests
 
 	rule *policy.Rule // nil for a rule of Envoy
 }
@@ -48,7 +49,7 @@ func newPoliciesView(report *activity.Report, policies *policy.View, now int64, 
 			continue
 		}
 		r := rates[rule.Name]
-		row := rateRow{Name: rule.Name, Asked: r.Asked, Denied: r.Denied, rule: rule}
+		row := rateRow{Name: rule.Name, Asked: r.Asked, Denied: r.Denied, Uncounted: rule.HasPrice, rule: rule}
 		switch rule.Mode {
 		case policy.Shadow:
 			row.Mode = "shadow"

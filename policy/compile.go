@@ -36,7 +36,8 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if p.HasBuckets() && p.Price == 0 && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
-		return nil, invalidf("LIMIT", "and WINDOW must be given and greater than 0")
+		// A number in COST explains why the policy has no limit.
+		return nil, cmp.Or(checkCost(p.Cost), invalidf("LIMIT", "and WINDOW must be given and greater than 0"))
 	}
 	r, err := Recompile(p, bounds)
 	if err != nil {
@@ -98,16 +99,21 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	return r, nil
 }
 
-// compileCost validates COST, which must name a custom attribute. It refuses a number, because the
-// policy's author probably meant a fixed cost.
-func compileCost(r *Rule) error {
+func compileCost(r *Rule) error { return checkCost(r.Cost) }
+
+// checkCost validates COST, which must name a custom attribute. It refuses a number, because the
+// policy's author probably meant a price.
+func checkCost(name string) error {
+	const allowed = "must be price, or the name of an attribute that requests pass with ATTR, such as tokens; got %s"
 	switch {
-	case r.Cost == "":
+	case name == "":
 		return nil
-	case r.Cost == attrClient, r.Cost == attrTier, r.Cost == attrEndpoint, strings.Trim(r.Cost, "0123456789.") == "":
-		return invalidf("COST", "must be price, or the name of an attribute that requests pass with ATTR, such as tokens; got %s", quote(r.Cost))
+	case name == attrClient, name == attrTier, name == attrEndpoint:
+		return invalidf("COST", allowed, quote(name))
+	case strings.Trim(name, "0123456789.") == "":
+		return invalidf("COST", allowed+". A policy with PRICE sets a fixed cost", quote(name))
 	}
-	return checkAttrName("COST", r.Cost)
+	return checkAttrName("COST", name)
 }
 
 // compilePer validates PER and normalizes its default, client, to nil.

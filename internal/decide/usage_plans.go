@@ -44,7 +44,7 @@ func (e *Engine) plansOf(name string) (*plans, error) {
 	case p.count > 0:
 		return p, nil
 	case named != nil:
-		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block or an exemption, so it has no buckets", quoted)
+		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block, an exemption or a price, so it has no buckets", quoted)
 	}
 	return nil, errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", quoted)
 }
