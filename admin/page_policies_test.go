@@ -106,6 +106,7 @@ func TestDescribeRule(t *testing.T) {
 		want   string
 	}{
 		{policy.Policy{Limit: 10, Window: 1e9}, "10 per 1s, token-bucket, per client"},
+		{policy.Policy{Price: 5, Endpoint: "/embed"}, "price 5; for ENDPOINT /embed"},
 		{
 			policy.Policy{
 				Limit: 5000, Window: 90e9, Burst: 1, Per: []string{"client", "region"}, Tier: "gold", Endpoint: "GET /a/*",
