@@ -52,9 +52,8 @@ func (v *View) Price(req *Request) *Rule {
 	}
 	price := v.priceOfPath(req)
 	for i := range req.Aliases {
-		// As with limits, an alias adds only a policy that the request's own path does not match.
-		other := v.priceOfPath(req.as(&req.Aliases[i]))
-		if other != nil && unitsOf(other) > unitsOf(price) && !v.matchesPrice(other, req) {
+		// A visitor's header may have chosen the prefix, so that the request's own path has a low price.
+		if other := v.priceOfPath(req.as(&req.Aliases[i])); unitsOf(other) > unitsOf(price) {
 			price = other
 		}
 	}
@@ -84,10 +83,6 @@ func (v *View) priceOfPath(req *Request) *Rule {
 		}
 	}
 	return price
-}
-
-func (v *View) matchesPrice(price *Rule, req *Request) bool {
-	return slices.ContainsFunc(v.prices.matching(v.lookup(req)), func(c *combination) bool { return c.rule == price })
 }
 
 // winner returns the policy that wins for p in an index with a single scope, or nil.

@@ -64,11 +64,21 @@ func TestNoSpellingLowersAPrice(t *testing.T) {
 	}
 }
 
-func TestAliasOnlyRaisesAPrice(t *testing.T) {
-	v := policies(t, "embed PRICE 5 ENDPOINT /embed", "models PRICE 0 ENDPOINT /models", "free PRICE 0 ENDPOINT /api/free", "other PRICE 3")
-	for path, want := range map[string]string{"/embed": "embed", "/Embed/": "embed", "/models": "other", "/free": "free"} {
-		if got := v.Price(visit(t, "GET /api"+path, path)); got.Name != want {
-			t.Errorf("%s has the price %s, want %s", path, got.Name, want)
+func TestNoPrefixLowersAPrice(t *testing.T) {
+	v := policies(t, "embed PRICE 5 ENDPOINT /embed", "models PRICE 0 ENDPOINT /models ENDPOINT /api/models", "docs PRICE 0 ENDPOINT /docs/**")
+	for _, c := range []struct {
+		prefix, route string
+		want          int64
+	}{
+		{"/api", "/embed", 5},
+		{"/api", "/Embed/", 5},
+		{"/api", "/models", 0},
+		{"/api", "/docs/a", 1},
+		{"/docs", "/embed", 5},
+		{"/docs", "/other", 1},
+	} {
+		if got := unitsOf(v.Price(visit(t, "GET "+c.prefix+c.route, c.route))); got != c.want {
+			t.Errorf("%s below %s costs %d, want %d", c.route, c.prefix, got, c.want)
 		}
 	}
 }
