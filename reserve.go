@@ -69,7 +69,8 @@ func (s *Server) resolveKey(r *Request) {
 // Settle ends the reservation with the request's total cost, and returns the bucket's new state. A
 // lower cost than the estimate returns units. A higher cost is always charged, even if it puts the
 // bucket into debt. The only option with an effect is AttrCost, which replaces the estimate for one
-// attribute. Beside it, a cost of 1 stands for one request, so its price still applies.
+// attribute. Without options, cost also replaces the request's price. With AttrCost, a cost of 1
+// stands for one request, so its price still applies.
 //
 // Settle works even if ctx has ended. If the owner does not answer, Settle returns
 // ErrOutcomeUnknown or ErrNotExecuted, and the server retries in the background for five

@@ -15,8 +15,8 @@ const (
 	ipv6Bits = 128
 )
 
-// maxMadeValue is the most bytes that perValue appends.
-const maxMadeValue = max(len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/127"), keyValueSize)
+// maxPerText is the most bytes that perValue appends.
+const maxPerText = max(len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/127"), keyValueSize)
 
 // network returns the value of the named attribute as a range, or the zero Prefix if it is neither an
 // address nor a network.

@@ -58,9 +58,9 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 	case len(r.Per) == 1:
 		return r.perValue(buf, req, r.Per[0])
 	}
-	var made [maxMadeValue]byte
+	var text [maxPerText]byte
 	for _, name := range r.Per {
-		buf = append(buf, r.perValue(made[:0], req, name)...)
+		buf = append(buf, r.perValue(text[:0], req, name)...)
 	}
 	return buf
 }
@@ -92,12 +92,12 @@ func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 	if r.Per == nil && !r.Groups() {
 		return wire.AppendBytes(dst, req.Client)
 	}
-	var made [maxMadeValue]byte
+	var text [maxPerText]byte
 	if r.Per == nil {
-		return wire.AppendBytes(dst, r.perValue(made[:0], req, attrClient))
+		return wire.AppendBytes(dst, r.perValue(text[:0], req, attrClient))
 	}
 	for _, name := range r.Per {
-		dst = wire.AppendBytes(dst, r.perValue(made[:0], req, name))
+		dst = wire.AppendBytes(dst, r.perValue(text[:0], req, name))
 	}
 	return dst
 }

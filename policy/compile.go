@@ -36,7 +36,7 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if p.HasBuckets() && p.Price == 0 && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
-		// A number in COST explains why the policy has no limit.
+		// COST 5 without a limit was meant as a price, so that error helps more.
 		return nil, cmp.Or(checkCost(p.Cost), invalidf("LIMIT", "and WINDOW must be given and greater than 0"))
 	}
 	r, err := Recompile(p, bounds)

@@ -74,7 +74,8 @@ func (v *View) priceOfPath(req *Request) *Rule {
 		p.loose, p.folding = true, paths.folding
 		p.path = toLower(folded)
 		other := v.prices.winner(&p)
-		// A form with empty segments matches only what the others have missed, so it leaves no path without a price.
+		// A form that keeps empty segments serves only to let * match one. If no ENDPOINT matches it, the path's other
+		// forms have the price. Otherwise a final slash would make a free path cost the default.
 		if p.folding.empty && !p.folding.sent && (other == nil || other.list(attrEndpoint) == nil) {
 			continue
 		}

@@ -78,7 +78,8 @@ func (p packedRecord) unpack() Record {
 	return record
 }
 
-// findKey returns the record's own copy of a hash, or nil.
+// findKey returns the record's own copy of a hash, or nil. Every request with an API key comes here, and this
+// binary search takes fewer instructions than sort.Find.
 func (p packedRecord) findKey(key *KeyHash) *KeyHash {
 	for keys := p.fields().keys; len(keys) > 0; {
 		middle := len(keys) / hashSize / 2 * hashSize
