@@ -14,9 +14,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/address"
-	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/format/accesslog"
 	"github.com/rlserver/rlserver/internal/replay"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -25,7 +23,8 @@ const replayHelp = `It needs no server. Without --policies it compares candidate
 in the common or combined format, Envoy's default format, the JSON of nginx,
 Caddy, Traefik or Envoy, a log of an AWS load balancer, a W3C log (CloudFront,
 IIS) or HAProxy's HTTP log. Docker, Kubernetes, Compose or syslog may wrap its
-lines, and gzip may compress it. Use - for standard input.
+lines, and gzip may compress it. A folder stands for all files below it. Use -
+for standard input.
 
 Examples:
   rlserver replay access.log
@@ -166,27 +165,9 @@ func (c *replayCommand) readClients() error {
 }
 
 func (c *replayCommand) replay(ctx context.Context) (*replay.Report, error) {
-	var files []accesslog.File
-	var opened []os.FileInfo
-	for _, path := range c.words {
-		if path == "-" {
-			files = append(files, accesslog.File{Name: "standard input", Reader: c.Stdin})
-			continue
-		}
-		file, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer file.Close() //nolint:errcheck // it was only read
-		info, err := file.Stat()
-		if err != nil {
-			return nil, err
-		}
-		if slices.ContainsFunc(opened, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
-			return nil, fmt.Errorf("%s is given twice, which would count its requests twice", path)
-		}
-		opened = append(opened, info)
-		files = append(files, accesslog.File{Name: input.Visible(path), Reader: file})
+	files, err := c.logFiles()
+	if err != nil {
+		return nil, err
 	}
 	line := newProgress(c.Stderr)
 	defer line.clear()

@@ -79,8 +79,8 @@ func TestReplayErrors(t *testing.T) {
 	enterReplayFolder(t)
 	for args, want := range map[string]string{
 		"limits.yaml":                        "limits.yaml has no request in a known format",
-		"missing":                            "open missing",
-		".":                                  ". cannot be read",
+		"missing":                            "missing: no such file",
+		".":                                  "clients.csv has no request in a known format",
 		"log ./log":                          "./log is given twice",
 		"--policies - -":                     "only one file can come from standard input",
 		"--policies none.yaml log":           "none.yaml has no policies",

@@ -27,7 +27,7 @@ func run(t *testing.T, log string, policies ...string) *Report {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := []accesslog.File{{Name: "log", Reader: strings.NewReader(log)}}
+	files := []accesslog.File{accesslog.Stream("log", strings.NewReader(log))}
 	report, err := Run(t.Context(), files, &Options{Policies: rules, Top: 10})
 	if err != nil {
 		t.Fatal(err)

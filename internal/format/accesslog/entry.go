@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/request/urlpath"
@@ -18,7 +15,7 @@ import (
 type Entry struct {
 	Place
 
-	Time           int64      // Unix nanoseconds
+	Time           int64      // Unix nanoseconds of the request's start, or of its end if the log has only that
 	Address        netip.Addr // the zero Addr only if Named.Client is set
 	Method, Target string     // without the query, which no policy sees
 	Host           string
@@ -29,7 +26,8 @@ type Entry struct {
 	Restart bool
 
 	rewinds bool  // the file goes back in time here
-	written int64 // when the line was written: Time, plus the duration if that is the request's start
+	precise bool  // the line's time is finer than a second
+	written int64 // when the line was written, at the request's end; Time if the log has no durations
 }
 
 // Named holds the values that are read only from fields that the user has named.
@@ -46,37 +44,53 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
 
-// parser reads lines in any of the formats.
-type parser struct {
-	*record
+// grammar is what the parsers of all files have in common. It takes longer to make than a small file takes to read.
+type grammar struct {
+	*Options
 
-	trusted  address.Proxies
-	json     jsonParser
-	namedURI bool // it wins over the request line; a usual field may hold a rewritten path
-	usePeer  bool // --trusted, and not the proxy's choice, selects the visitor
+	uses      map[string][]use
+	trusted   address.Proxies
+	namedURI  bool // it wins over the request line; a usual field may hold a rewritten path
+	namedTime bool
+	usePeer   bool // --trusted, and not the proxy's choice, selects the visitor
 
 	exact, common []format
 	logFormat     *layout // if not nil, the only format
-	columns       *layout // of the latest #Fields, or nil
-
-	found     []bool // by role: some request had a value in a field with a name
-	forwarded bool   // some address came from a trusted proxy
 }
 
-func newParser(o *Options) *parser {
-	n := len(o.Fields.roleNames())
-	r := &record{uses: o.Fields.uses(), values: make([]string, n), ranks: make([]int, n)}
-	return &parser{
-		record:    r,
+func newGrammar(o *Options) *grammar {
+	return &grammar{
+		Options:   o,
+		uses:      o.Fields.uses(),
 		trusted:   address.Proxies{Trusted: o.Trusted},
-		json:      jsonParser{record: r},
+		namedURI:  o.Fields.has(roleURI),
+		namedTime: o.Fields.has(roleTime),
+		usePeer:   len(o.Trusted) > 0 && !o.Fields.has(roleAddress),
 		exact:     append(exactFormats(), haproxyFormats()...),
 		common:    commonFormats(len(o.Trusted) > 0),
 		logFormat: o.layout(),
-		namedURI:  o.Fields.has(roleURI),
-		usePeer:   len(o.Trusted) > 0 && !o.Fields.has(roleAddress),
-		found:     make([]bool, n),
 	}
+}
+
+// parser reads the lines of one file in any of the formats.
+type parser struct {
+	*grammar
+	*record
+
+	matcher matcher
+	json    jsonParser
+	columns *layout // of the latest #Fields, or nil
+	starts  lineStarts
+
+	found     []bool // by role: some request had a value in a field with a name
+	forwarded bool   // some address came from a trusted proxy
+	visited   bool   // some line had a time and an address, though perhaps no request
+}
+
+func newParser(g *grammar) *parser {
+	n := int(roleAttrs) + len(g.Fields.Attrs)
+	r := &record{values: make([]string, n), ranks: make([]int, n)}
+	return &parser{grammar: g, record: r, json: jsonParser{record: r, uses: g.uses}, found: make([]bool, n)}
 }
 
 // parse reads a line that is not empty. The entry shares no memory with it.
@@ -89,7 +103,7 @@ func (p *parser) parse(line []byte) (*Entry, error) {
 		syntaxErr = p.readText(string(line))
 	}
 	e, err := p.entry()
-	if err != nil {
+	if err != nil || errors.Is(syntaxErr, errSeveral) {
 		return nil, cmp.Or(syntaxErr, err)
 	}
 	for r, rank := range p.ranks {
@@ -141,42 +155,23 @@ func (p *parser) entry() (*Entry, error) {
 	if logger := v[roleLogger]; strings.HasPrefix(logger, "http.") && !strings.HasPrefix(logger, "http.log.access") {
 		return nil, errors.New("the line is from another of Caddy's logs")
 	}
-	if v[roleDate] != "" && strings.IndexByte(v[roleTime], ':') == len("09") {
-		v[roleTime] = v[roleDate] + " " + v[roleTime]
+	if v[roleEdge] != "" {
+		decodeCloudFront(v)
 	}
 	for r := int(roleHost); r < len(v); r++ {
 		v[r] = strings.Clone(v[r]) // or the whole line would stay in memory
 	}
 	e := &Entry{Host: v[roleHost]}
-	if err := cmp.Or(e.setTime(v[roleTime]), p.setRequest(e), p.setAddress(e)); err != nil {
+	timeErr, addressErr := p.setTime(e), p.setAddress(e)
+	p.visited = p.visited || timeErr == nil && addressErr == nil
+	if err := cmp.Or(timeErr, p.setRequest(e), addressErr); err != nil {
 		return nil, err
 	}
-	e.written = e.Time + p.duration()
 	if cmp.Or(v[roleClient:]...) != "" {
 		e.Named = &Named{Client: v[roleClient], APIKey: v[roleAPIKey], Tier: v[roleTier]}
 		e.Named.Attrs = append(e.Named.Attrs, v[roleAttrs:]...)
 	}
 	return e, nil
-}
-
-// duration returns the nanoseconds from the line's time to the request's end, or 0 if they are unknown.
-// nginx and Caddy log the time of the end.
-func (p *parser) duration() int64 {
-	const longest = 366 * 24 * time.Hour
-	text, unit := p.values[roleDuration], time.Millisecond
-	switch {
-	case text == "":
-		return 0
-	case p.values[roleStartNS] != "":
-		unit = time.Nanosecond
-	case p.values[roleStartMS] == "":
-		return 0
-	}
-	n, err := strconv.ParseFloat(text, 64)
-	if n *= float64(unit); err == nil && n > 0 && n < float64(longest) {
-		return int64(n)
-	}
-	return 0
 }
 
 func unreadable(what, value, want string) error {
@@ -243,47 +238,4 @@ func isAddress(text string) bool {
 	}
 	_, ok := address.Parse(text)
 	return ok
-}
-
-// timeLayouts all accept a fraction of a second. A time without a zone is in UTC.
-var timeLayouts = [...]string{
-	"2/Jan/2006:15:04:05 -0700", time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05",
-	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", time.DateTime, "2006/01/02 15:04:05",
-	"2/Jan/2006:15:04:05",
-}
-
-func (e *Entry) setTime(text string) error {
-	t := parseTime(text)
-	if year := t.Year(); year < 1990 || year > 2200 {
-		return unreadable("time", text, "like 31/Jan/2026:09:00:00 +0000, ISO 8601 or Unix time, from 1990 to 2200")
-	}
-	e.Time = t.UnixNano()
-	return nil
-}
-
-// parseTime returns the zero Time if text is none.
-func parseTime(text string) time.Time {
-	if !strings.Contains(text, ":") {
-		return parseUnixTime(text)
-	}
-	for _, layout := range timeLayouts {
-		if strings.Contains(layout, " ") != strings.Contains(text, " ") {
-			continue // an error is slow
-		}
-		if t, err := time.ParseInLocation(layout, text, time.UTC); err == nil {
-			return t
-		}
-	}
-	return time.Time{}
-}
-
-// parseUnixTime tells seconds, milliseconds, microseconds and nanoseconds apart by their size.
-func parseUnixTime(text string) time.Time {
-	n, err := strconv.ParseFloat(text, 64)
-	for perSecond := 1.0; err == nil && n > 0 && perSecond <= 1e9; perSecond *= 1000 {
-		if n < 1e10*perSecond {
-			return time.UnixMicro(int64(math.Round(n / perSecond * 1e6)))
-		}
-	}
-	return time.Time{}
 }

@@ -107,7 +107,7 @@ func caddy(remoteIP, clientIP, forwarded string) string {
 
 func TestVisitors(t *testing.T) {
 	visitor := func(line string, trusted ...netip.Prefix) string {
-		e, err := newParser(&Options{Trusted: trusted}).parse([]byte(line))
+		e, err := newParser(newGrammar(&Options{Trusted: trusted})).parse([]byte(line))
 		if err != nil {
 			return err.Error()
 		}
@@ -136,7 +136,7 @@ func TestLines(t *testing.T) {
 	for _, c := range lineCases {
 		o := options(t, c.fields)
 		o.Trusted = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
-		e, err := newParser(o).parse([]byte(c.line))
+		e, err := newParser(newGrammar(o)).parse([]byte(c.line))
 		if part, fails := strings.CutPrefix(c.want, "!"); fails || err != nil {
 			if !fails || !strings.Contains(fmt.Sprint(err), part) {
 				t.Errorf("%s: got the error %v, want %s", c.line, err, c.want)
@@ -159,7 +159,7 @@ func FuzzLine(f *testing.F) {
 	for _, c := range visitorCases {
 		f.Add(c.line)
 	}
-	p := newParser(&Options{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})
+	p := newParser(newGrammar(&Options{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}))
 	want, _ := p.parse([]byte(object("}")))
 	f.Fuzz(func(t *testing.T, line string) {
 		e, err := p.parse([]byte(line + " "))
@@ -182,7 +182,7 @@ func BenchmarkLine(b *testing.B) {
 		"wrapped":  "2026-01-31T09:00:00.123456789Z " + combined,
 	} {
 		b.Run(name, func(b *testing.B) {
-			p, line := newParser(&Options{}), []byte(text)
+			p, line := newParser(newGrammar(&Options{})), []byte(text)
 			for b.Loop() {
 				if _, err := p.parse(line); err != nil {
 					b.Fatal(err)

@@ -22,6 +22,11 @@ const (
 	roleDuration
 	roleStartMS // a sign that the time is the request's start, and the duration in milliseconds
 	roleStartNS // the same for nanoseconds
+	roleCreated // the request's start, beside a time that is its end
+	roleSeconds // the duration, beside a time that is the request's end
+	roleTaken   // the same in a W3C log, where it may be in milliseconds
+	roleCaddy   // a sign that Caddy wrote the line
+	roleEdge    // a sign that CloudFront wrote the line
 	rolePeer    // the connection's address, if the proxy may have taken roleAddress from a header
 	roleTime    // this and the following have names for --field
 	roleAddress
@@ -49,6 +54,11 @@ var roles = [roleAttrs]roleInfo{
 	roleDuration: {"", "duration"},
 	roleStartMS:  {"", "start_time"},
 	roleStartNS:  {"", "StartUTC StartLocal"},
+	roleCreated:  {"", "request_creation_time"},
+	roleSeconds:  {"", "request_time"},
+	roleTaken:    {"", "time-taken"},
+	roleCaddy:    {"", "request.uri"},
+	roleEdge:     {"", "x-edge-location x-edge-request-id x-edge-result-type"},
 	rolePeer:     {"", "request.remote_ip ClientAddr"},
 
 	roleTime: {"time", "msec start_time StartUTC StartLocal ts time_iso8601 time_local @timestamp timestamp time"},
@@ -144,7 +154,6 @@ func (f *Fields) uses() map[string][]use {
 
 // record holds the values of the current line.
 type record struct {
-	uses   map[string][]use
 	values []string // by role
 	ranks  []int    // of the fields that the values are from, or 0
 }

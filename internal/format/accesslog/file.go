@@ -1,22 +1,18 @@
 package accesslog
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"time"
-
-	"golang.org/x/text/encoding/unicode"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 const (
-	maxLine   = 1 << 20 // bytes of a line that are read; the rest is ignored
-	batchSize = 512     // entries
+	batchSize  = 512     // entries
+	maxWaiting = 4 << 20 // bytes of the lines that wait until it is known how the file's lines begin
 )
 
 const expected = `Expected one request per line, in plain text or gzip, in one of these formats:
@@ -26,12 +22,21 @@ const expected = `Expected one request per line, in plain text or gzip, in one o
   AWS               of an Application or Classic Load Balancer
   W3C               of CloudFront or IIS, after its line #Fields
   HAProxy           with option httplog
-Docker, Kubernetes, Compose or syslog may wrap the lines; --log-format describes any other format`
+Docker, Kubernetes, Compose or syslog may wrap the lines; --log-format describes any other format.
+For requests that are a list within one JSON object, use jq -c '.NAME[]'`
 
-// File is an open log.
+// File is a log.
 type File struct {
-	Name   string
-	Reader io.Reader
+	Name string
+	Open func() (io.ReadCloser, error)
+
+	// Regular says that Open can be called again, unlike that of a pipe.
+	Regular bool
+}
+
+// Stream returns a File that can be read once.
+func Stream(name string, r io.Reader) File {
+	return File{Name: name, Open: func() (io.ReadCloser, error) { return io.NopCloser(r), nil }}
 }
 
 // Problem is what is wrong with a line.
@@ -54,69 +59,84 @@ type fileReader struct {
 	File
 	*parser
 
-	hideText bool
-	batches  chan []*Entry
+	batches chan []*Entry
+	stop    context.CancelFunc
+	finder  rewindFinder // gets each request
 
 	held     [2]piece // of a container's stdout and stderr
 	lineEnds bool     // some piece from Docker had a line end
 	bare     bool     // some request was not a piece, so a line that looks like one may begin with a visitor's text
 
+	waiting      []piece // the lines since the first that began with two addresses; see lineStarts
+	waitingBytes int
+
 	requests, skipped int64
 	firstSkipped      *Problem
-	fractions         bool // some time has a fraction of a second
-	cutOff            bool // the gzip data ends early
-	trailing          bool // other data follows the gzip data
+	longLine          int64 // the first line that has over maxLine bytes, or 0
+	fractions         bool  // some time is finer than a second
+	cutOff            bool  // the gzip data ends early
+	trailing          bool  // other data follows the gzip data
 	err               error
 }
 
-func startReading(ctx context.Context, file File, o *Options) *fileReader {
-	f := &fileReader{File: file, parser: newParser(o), hideText: o.Fields.HasAPIKey(), batches: make(chan []*Entry)}
+func startReading(ctx context.Context, file File, g *grammar) *fileReader {
+	f := &fileReader{File: file, parser: newParser(g), batches: make(chan []*Entry)}
+	ctx, f.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(f.batches)
+		defer f.stop()
 		err := f.read(ctx)
 		switch {
-		case errors.Is(err, io.ErrUnexpectedEOF) && f.requests > 0:
+		case errors.Is(err, io.ErrUnexpectedEOF) && f.visited:
 			f.cutOff = true
-		case errors.Is(err, input.ErrAfterGzip) && f.requests > 0:
+		case errors.Is(err, input.ErrAfterGzip) && f.visited:
 			f.trailing = true
 		case err != nil:
 			f.err = fmt.Errorf("%s cannot be read: %w", f.Name, err)
-		case f.requests == 0 && f.skipped > 0 && f.logFormat != nil:
-			f.err = fmt.Errorf("%s has no request.\n%v\nExpected %q", f.Name, f.firstSkipped, o.LogFormat.text)
-		case f.requests == 0 && f.skipped > 0:
-			f.err = fmt.Errorf("%s has no request in a known format.\n%v\n%s", f.Name, f.firstSkipped, expected)
+		case f.skipped > 0 && !f.visited:
+			f.err = f.noRequest(f.firstSkipped)
 		}
 	}()
 	return f
 }
 
+// noRequest is the error for a file whose lines were all skipped.
+func (o *Options) noRequest(first *Problem) error {
+	if o.LogFormat.text != "" {
+		return fmt.Errorf("%s has no request.\n%v\nExpected %q", first.File, first, o.LogFormat.text)
+	}
+	return fmt.Errorf("%s has no request in a known format.\n%v\n%s", first.File, first, expected)
+}
+
 func (f *fileReader) read(ctx context.Context) error {
+	file, err := f.Open()
+	if err != nil {
+		return err
+	}
 	var batch []*Entry
-	finder := rewindFinder{yield: func(e *Entry) {
+	f.finder.yield = func(e *Entry) {
 		if batch = append(batch, e); len(batch) == batchSize {
 			f.send(ctx, batch)
-			batch = make([]*Entry, 0, batchSize)
-		}
-	}}
-	lines := scanLines(f.Reader)
-	for n := int64(1); ctx.Err() == nil && lines.Scan(); n++ {
-		if e := f.readPiece(lines.Bytes(), Place{f.Name, n}); e != nil {
-			finder.add(e)
+			batch = nil
 		}
 	}
+	lines := newSplitter(file, f.logFormat == nil)
+	for ctx.Err() == nil && lines.Scan() {
+		f.readPiece(lines.Bytes(), Place{f.Name, lines.line})
+	}
+	f.longLine = lines.longLine
+	err = errors.Join(lines.Err(), file.Close())
 	for _, held := range f.held {
-		if !held.partial {
-			continue
-		}
-		if e := f.readLine(held.text, held.place); e != nil {
-			finder.add(e)
+		if held.partial {
+			f.readLine(held.text, held.place)
 		}
 	}
-	finder.end()
+	f.readWaiting()
+	f.finder.end()
 	if len(batch) > 0 {
 		f.send(ctx, batch)
 	}
-	return errors.Join(lines.Err(), ctx.Err())
+	return errors.Join(err, ctx.Err())
 }
 
 func (f *fileReader) send(ctx context.Context, batch []*Entry) {
@@ -126,80 +146,49 @@ func (f *fileReader) send(ctx context.Context, batch []*Entry) {
 	}
 }
 
-// readLine returns nil for a line that is blank or skipped.
-func (f *fileReader) readLine(line []byte, place Place) *Entry {
+// readLine reports whether the line is a request.
+func (f *fileReader) readLine(line []byte, place Place) bool {
 	line = bytes.TrimSpace(line)
-	if len(line) == 0 {
-		return nil
+	if len(bytes.TrimLeft(line, aroundObjects)) == 0 {
+		return false
 	}
 	e, err := f.parse(line)
-	if err == nil {
+	switch {
+	case f.starts.waits():
+		f.waiting = append(f.waiting, piece{text: bytes.Clone(line), place: place})
+		if f.waitingBytes += len(line); f.waitingBytes > maxWaiting {
+			f.readWaiting()
+		}
+	case err == nil:
 		e.Place = place
 		f.requests++
-		f.fractions = f.fractions || e.Time%int64(time.Second) != 0
-		return e
+		f.fractions = f.fractions || e.precise
+		f.finder.add(e)
+	case !errors.Is(err, errNoRequest):
+		f.skip(line, place, err)
 	}
-	if errors.Is(err, errNoRequest) {
-		return nil
+	return err == nil
+}
+
+// readWaiting decides how the file's lines begin, if some wait for that, and reads them again.
+func (f *fileReader) readWaiting() {
+	if !f.starts.waits() {
+		return
 	}
+	f.starts.decide()
+	once := f.starts
+	for _, line := range f.waiting {
+		f.readLine(line.text, line.place)
+	}
+	f.starts = once // each line has one vote
+	f.waiting = nil
+}
+
+func (f *fileReader) skip(line []byte, place Place, reason error) {
 	if f.skipped++; f.skipped == 1 {
-		f.firstSkipped = &Problem{Place: place, Reason: err.Error()}
-		if isJSON := bytes.Contains(line, []byte(`":`)); !isJSON && !f.hideText {
+		f.firstSkipped = &Problem{Place: place, Reason: reason.Error()}
+		if isJSON := bytes.Contains(line, []byte(`":`)); !isJSON && !f.Fields.HasAPIKey() {
 			f.firstSkipped.Text = excerpt(string(line))
 		}
 	}
-	return nil
-}
-
-// scanLines returns the lines of text that may be compressed, or in UTF-16 as PowerShell saves it.
-func scanLines(r io.Reader) *bufio.Scanner {
-	start, r := peek(r)
-	if input.IsGzip(start) {
-		start, r = peek(input.Gunzip(r))
-	}
-	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
-		r = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Reader(r)
-	}
-	splitter := lineSplitter{end: '\n'}
-	if !bytes.Contains(start, []byte("\n")) && bytes.Contains(start, []byte("\r")) {
-		splitter.end = '\r'
-	}
-	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 64<<10), maxLine)
-	lines.Split(splitter.split)
-	return lines
-}
-
-// peek returns the first bytes of r, and a reader of all.
-func peek(r io.Reader) (start []byte, all io.Reader) {
-	buffered := bufio.NewReader(r)
-	start, err := buffered.Peek(buffered.Size())
-	if errors.Is(err, io.EOF) { // a terminal would wait for more
-		return start, bytes.NewReader(start)
-	}
-	return start, buffered // files and gzip repeat any other error
-}
-
-type lineSplitter struct {
-	end     byte
-	tooLong bool // the start of the current line has been returned
-}
-
-func (s *lineSplitter) split(data []byte, atEOF bool) (advance int, line []byte, _ error) {
-	rest := data
-	if s.tooLong {
-		var found bool
-		_, rest, found = bytes.Cut(rest, []byte{s.end})
-		s.tooLong = !found
-	}
-	rest = bytes.TrimLeft(rest, "\x00") // logrotate's copytruncate can leave a hole
-	line, after, found := bytes.Cut(rest, []byte{s.end})
-	switch {
-	case found, atEOF && len(line) > 0:
-	case len(line) >= maxLine:
-		s.tooLong = true
-	default:
-		return len(data) - len(rest), nil, nil
-	}
-	return len(data) - len(after), line, nil
 }

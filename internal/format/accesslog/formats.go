@@ -3,7 +3,6 @@ package accesslog
 import (
 	"cmp"
 	"errors"
-	"net/netip"
 	"strconv"
 	"strings"
 )
@@ -27,6 +26,7 @@ func knownVariables() map[string]variable {
 		"ESCAPED":       {escaped: true},
 		"time":          {uses: as(roleTime), shape: madeOf(0, alphanumeric+" /:.,+-")},
 		"iso_time":      {uses: as(roleTime), shape: madeOf(len("2026-01-31T09:00:00"), digits+"-:.TZ")},
+		"created":       {uses: as(roleCreated), shape: madeOf(1, digits+"-:.TZ")},
 		"duration":      {uses: as(roleDuration), shape: numberShape()},
 		"address":       {uses: as(roleAddress), shape: addressShape()},
 		"addresses":     {uses: as(roleAddress), shape: without(`"`)},
@@ -60,15 +60,17 @@ const (
 func exactFormats() []format {
 	const (
 		envoy = `[$time] "$raw_request HTTP/$TEXT"$numbers"$addresses"`
-		aws   = `$iso_time $WORD $address:$N $WORD $N $N $N $N $N $N $N "$request"$ANY`
+		aws   = `$iso_time $WORD $address:$N $WORD $N $N $N $N $N $N $N "$request"`
+		alb   = `$TYPE ` + aws + ` "$ESCAPED" $WORD $WORD $WORD "$ESCAPED" "$ESCAPED" "$ESCAPED" $WORD $created`
 	)
 	return []format{
 		known(envoy+` "$tail`, finishEnvoy),
 		known(envoy, finishEnvoy),
 		known(`[$time] "$ANY HTTP/$ANY`, refuse(noForwarded)),
 		known(`[$time] "$ANY`, refuse("the line has no whole HTTP request")),
-		known(`$TYPE `+aws, finishAWS),
-		known(aws, finishAWS),
+		known(alb+`$ANY`, finishAWS),
+		known(`$TYPE `+aws+`$ANY`, finishAWS),
+		known(aws+`$ANY`, finishAWS), // a Classic Load Balancer, whose time is the request's start
 		known(`tls $N $iso_time net/$ANY`, refuse("a Network Load Balancer logs connections, not requests; "+
 			"replay the log of the server behind it")),
 		known(`$N/$N/$N $WORD [$TYPE] $N#$N: $ANY`, refuse("the line is from nginx's error log")), // it escapes nothing
@@ -110,9 +112,9 @@ func commonFormats(needForwarded bool) []format {
 // readKnown returns errFormat if the line has none of the formats.
 func (p *parser) readKnown(formats []format, line string) error {
 	for _, f := range formats {
-		switch err := f.match(line); {
+		switch err := p.matcher.match(f.layout, line); {
 		case err == nil:
-			f.fill(func(uses []use, value string) { p.values[uses[0].role] = value })
+			p.matcher.fill(func(uses []use, value string) { p.values[uses[0].role] = value })
 			return f.finish(p)
 		case errors.Is(err, errAmbiguous):
 			return err
@@ -171,7 +173,7 @@ func finishEnvoy(p *parser) error {
 func finishCommon(p *parser) error {
 	v := p.values
 	v[roleRequest] = decodeBackslashes(v[roleRequest])
-	parseAddresses(v[roleHead], v)
+	p.readStart(v[roleHead])
 	if before, isTraefik := strings.CutSuffix(v[roleTail], "ms"); isTraefik {
 		setMilliseconds(before, v)
 	}
@@ -182,45 +184,6 @@ func finishCommon(p *parser) error {
 		v[roleForwarded] += "," + v[roleAddress]
 	}
 	return nil
-}
-
-// parseAddresses reads the start of a line: [host] address [peer] - user. The address may be a whole
-// X-Forwarded-For, whose first entries can be any text.
-func parseAddresses(head string, values []string) {
-	words, _, _ := strings.Cut(head, " - ")
-	if first, rest, found := strings.Cut(words, " "); found && isHost(first) {
-		if _, last, _ := cutList(rest); isAddress(last) {
-			values[roleHost] = first
-			words = rest
-		}
-	}
-	list, _, rest := cutList(words)
-	peer, _, _ := strings.Cut(rest, " ")
-	if isAbsent(list) && peer != "" {
-		list = peer
-	}
-	values[roleAddress] = list
-	values[rolePeer] = peer
-}
-
-// isHost reports whether word can be Apache's %v or %v:%p. An address without a port is the visitor's.
-func isHost(word string) bool {
-	if _, err := netip.ParseAddrPort(word); err == nil {
-		return true
-	}
-	return !isAbsent(word) && !strings.Contains(word, ",") && !isAddress(word)
-}
-
-// cutList splits words after the address that follows the last comma, or else after the first word.
-func cutList(words string) (list, last, rest string) {
-	if comma := strings.LastIndexByte(words, ','); comma >= 0 {
-		last, rest, _ = strings.Cut(strings.TrimLeft(words[comma+1:], " "), " ")
-		if isAddress(last) {
-			return words[:comma+1] + last, last, rest
-		}
-	}
-	list, rest, _ = strings.Cut(words, " ")
-	return list, list, rest
 }
 
 // setMilliseconds takes the last word of text as the duration of a request that began at the line's time.

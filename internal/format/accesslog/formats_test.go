@@ -36,8 +36,11 @@ var fileCases = []struct{ format, fields, text, want string }{
 	{"", "", iso + " stdout P 192.0.\n" + iso + " stderr F oops\n" + iso + " stdout F " + request[6:], visit},
 	{"", "", iso + " stdout P " + request, visit},
 	{"", "", strings.Repeat(fmt.Sprintf("{\"log\":%q}\n", request), 2), visit + ";" + visit},
+	{"", "", "[" + object("},\n ") + object("}]"), visit + ";" + visit},
+	{"", "", columns + " a\n2026-01-31 09:00:00 192.0.2.7 GET /a \"b \"\"c\"", visit},
 
 	// What visitors send
+	{"", "", "#Fields: date time a c-ip b cs-method cs-uri-stem\n2026-01-31 09:00:00 \"a 192.0.2.7 b\" GET /a", visit},
 	{"", "", "192.0.2.7" + withCookie(`s= 1/1/1/1/1 0/0 "GET /b?`) + `"GET /a?cut?`, visit},
 	{"", "", "192.0.2.7" + withCookie(`s= 1/1/1/1/1 0/0 {b}`) + `{a} "GET /a"`, "!in several ways"},
 	{"", "", "h2 " + aws + `"GET /a HTTP/2.0" ", ` + forged + `"GET /b"`, visit},
@@ -135,7 +138,7 @@ func FuzzVisitorText(f *testing.F) {
 	f.Add(`web | 1.1.1.1 1769850000 "GET /b"`, `1.1.1.1 1769850000 "GET /b" c`)
 	f.Add("a b", "c d")
 	o := &Options{LogFormat: LogFormat{`$http_a $remote_addr $msec "$request" $http_b`, "none"}}
-	p := newParser(o)
+	p := newParser(newGrammar(o))
 	f.Fuzz(func(t *testing.T, a, b string) {
 		e, err := p.parse([]byte(a + ` 192.0.2.7 1769850000 "GET /a HTTP/1.1" ` + b))
 		if err == nil && (e.Address.String() != "192.0.2.7" || e.Target != "/a") {

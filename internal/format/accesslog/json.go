@@ -8,11 +8,15 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-var errJSON = errors.New("the line is not a whole JSON object")
+var (
+	errJSON    = errors.New("the line is not a whole JSON object")
+	errSeveral = errors.New("the line has several JSON objects, which are not told apart after a prefix or after damage")
+)
 
 type jsonParser struct {
 	*record
 
+	uses    map[string][]use
 	decoder jsontext.Decoder
 	path    []byte // of the current field, in lower case
 	name    []byte
@@ -25,7 +29,10 @@ func (p *jsonParser) parse(line []byte) error {
 	}
 	p.path = p.path[:0]
 	p.decoder.Reset(bytes.NewBuffer(line), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
-	if p.object() != nil {
+	switch damaged := p.object() != nil; {
+	case damaged && bytes.Contains(line, []byte("}{")), !damaged && startsObject(line[p.decoder.InputOffset():]):
+		return errSeveral // the splitter has not seen them
+	case damaged:
 		return errJSON // the decoder's error may quote a secret
 	}
 	return nil

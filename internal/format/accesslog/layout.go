@@ -12,12 +12,17 @@ var (
 	errAmbiguous = errors.New("the line can be split in several ways; a visitor's text must be in quotes and escaped")
 )
 
-// layout reads the lines of one text format: fixed texts with values between them. It is for one goroutine.
+// layout reads the lines of one text format: fixed texts with values between them.
 type layout struct {
 	start     string
 	variables []variable
 	decode    func(string) string // nil if nothing is escaped
 	unique    bool                // all ways to split a line must agree; otherwise the shortest values win
+}
+
+// matcher splits lines by layouts. It is for one goroutine.
+type matcher struct {
+	*layout // that was tried last
 
 	values   []string // of the line that matched last, by variable
 	trying   []string
@@ -50,22 +55,23 @@ func newLayout(description string, lookUp func(name string) variable) *layout {
 	return l
 }
 
-// match sets l.values, or returns errFormat or errAmbiguous.
-func (l *layout) match(line string) error {
+// match sets m.values, or returns errFormat or errAmbiguous.
+func (m *matcher) match(l *layout, line string) error {
 	rest, found := strings.CutPrefix(line, l.start)
 	if !found {
 		return errFormat
 	}
-	if l.trying == nil {
-		l.trying = make([]string, len(l.variables))
-		l.deadEnds = make([]deadEnd, len(l.variables))
+	m.layout = l
+	if len(m.trying) < len(l.variables) {
+		m.trying = make([]string, len(l.variables))
+		m.deadEnds = make([]deadEnd, len(l.variables))
 	}
-	clear(l.deadEnds)
-	l.values = l.values[:0]
-	l.budget = 1<<22 + 64*len(line)
-	found = l.split(0, rest)
+	clear(m.deadEnds)
+	m.values = m.values[:0]
+	m.budget = 1<<22 + 64*len(line)
+	found = m.split(0, rest)
 	switch {
-	case l.budget < 0:
+	case m.budget < 0:
 		return errAmbiguous
 	case !found:
 		return errFormat
@@ -74,29 +80,29 @@ func (l *layout) match(line string) error {
 }
 
 // split reports whether text matches the variables from i on.
-func (l *layout) split(i int, text string) (found bool) {
-	if i == len(l.variables) {
-		return text == "" && l.accept()
+func (m *matcher) split(i int, text string) (found bool) {
+	if i == len(m.variables) {
+		return text == "" && m.accept()
 	}
-	v := &l.variables[i]
-	least, most := v.bounds(text, i == len(l.variables)-1)
+	v := &m.variables[i]
+	least, most := v.bounds(text, i == len(m.variables)-1)
 	stretch := deadEnd{len(text) - least + 1, len(text) - most}
-	l.budget -= max(most, 1)
-	if dead := l.deadEnds[i]; least > most || stretch.from <= dead.from && stretch.to >= dead.to {
+	m.budget -= max(most, 1)
+	if dead := m.deadEnds[i]; least > most || stretch.from <= dead.from && stretch.to >= dead.to {
 		return false
 	}
 	within := text[:min(most+len(v.end), len(text))]
-	for n := least; n <= most && l.budget >= 0 && (l.unique || !found); n++ {
+	for n := least; n <= most && m.budget >= 0 && (m.unique || !found); n++ {
 		skip := strings.Index(within[n:], v.end)
 		if skip < 0 {
 			break
 		}
 		n += skip
-		l.trying[i] = text[:n]
-		found = l.split(i+1, text[n+len(v.end):]) || found
+		m.trying[i] = text[:n]
+		found = m.split(i+1, text[n+len(v.end):]) || found
 	}
 	if !found {
-		l.deadEnds[i] = stretch
+		m.deadEnds[i] = stretch
 	}
 	return found
 }
@@ -122,27 +128,27 @@ func (v *variable) bounds(text string, isLast bool) (least, most int) {
 }
 
 // accept keeps the first way to split a line, and reports whether a further one has the same meaning.
-func (l *layout) accept() bool {
-	if len(l.values) == 0 {
-		l.values = append(l.values, l.trying...)
+func (m *matcher) accept() bool {
+	if len(m.values) == 0 {
+		m.values = append(m.values, m.trying[:len(m.variables)]...)
 		return true
 	}
-	for i, v := range l.variables {
-		afterProtocol := v.has(roleRequest) && strings.HasPrefix(l.trying[i], l.values[i]) &&
-			strings.Contains(l.values[i], " HTTP/")
-		if len(v.uses) > 0 && l.trying[i] != l.values[i] && !afterProtocol {
-			l.budget = -1
+	for i, v := range m.variables {
+		afterProtocol := v.has(roleRequest) && strings.HasPrefix(m.trying[i], m.values[i]) &&
+			strings.Contains(m.values[i], " HTTP/")
+		if len(v.uses) > 0 && m.trying[i] != m.values[i] && !afterProtocol {
+			m.budget = -1
 		}
 	}
-	return l.budget >= 0
+	return m.budget >= 0
 }
 
 // fill passes on the values of the line that matched last.
-func (l *layout) fill(set func([]use, string)) {
-	for i, value := range l.values {
-		if uses := l.variables[i].uses; len(uses) > 0 {
-			if l.decode != nil {
-				value = l.decode(value)
+func (m *matcher) fill(set func([]use, string)) {
+	for i, value := range m.values {
+		if uses := m.variables[i].uses; len(uses) > 0 {
+			if m.decode != nil {
+				value = m.decode(value)
 			}
 			set(uses, value)
 		}

@@ -127,7 +127,7 @@ func (p *parser) readLogFormat(line string) error {
 		end := l.variables[i].end
 		kept := strings.TrimRight(end, " \t")
 		lost = end[len(kept):] + lost
-		if err = l.match(line + lost); kept != "" {
+		if err = p.matcher.match(l, line+lost); kept != "" {
 			break
 		}
 	}
@@ -136,10 +136,10 @@ func (p *parser) readLogFormat(line string) error {
 	}
 	if l.start == "" && l.variables[0].shape == nil { // the first value includes any wrappers
 		for range maxWrappers {
-			l.values[0], _ = cutWrapper(l.values[0])
+			p.matcher.values[0], _ = cutWrapper(p.matcher.values[0])
 		}
 	}
-	l.fill(p.set)
+	p.matcher.fill(p.set)
 	p.takeHostFromURL()
 	return nil
 }

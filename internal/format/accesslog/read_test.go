@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -44,7 +47,7 @@ func readAll(t *testing.T, o *Options, texts ...string) (entries []*Entry, s Sum
 	t.Helper()
 	var files []File
 	for i, text := range texts {
-		files = append(files, File{"log" + strconv.Itoa(i), strings.NewReader(text)})
+		files = append(files, Stream("log"+strconv.Itoa(i), strings.NewReader(text)))
 	}
 	s, err = Read(t.Context(), files, o, func(e *Entry) {
 		if n := len(entries); n > 0 && e.Time < entries[n-1].Time && !e.Restart {
@@ -133,6 +136,45 @@ func TestOrder(t *testing.T) {
 		if err != nil || len(entries) != 2*n || !strings.Contains(fmt.Sprint(s.Warnings), c.warning) {
 			t.Errorf("%s: got %d entries, %+v, %v", name, len(entries), s, err)
 		}
+	}
+}
+
+type countedFile struct {
+	io.Reader
+
+	open *atomic.Int64
+}
+
+func (f countedFile) Close() error {
+	f.open.Add(-1)
+	return nil
+}
+
+// Each file overlaps the next two, and has several batches.
+func TestClosedFilesMergeAsOpenOnesDo(t *testing.T) {
+	const lines = 3 * batchSize
+	var texts []string
+	var files []File
+	var open atomic.Int64
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(3 * keptOpen) {
+		text := logOf(lines, func(n int) int { return i*lines + 3*n + i%3 })
+		files = append(files, File{Name: "log" + strconv.Itoa(len(texts)), Regular: true, Open: func() (io.ReadCloser, error) {
+			if open.Add(1) > keptOpen+4 {
+				return nil, syscall.EMFILE
+			}
+			return countedFile{strings.NewReader(text), &open}, nil
+		}})
+		texts = append(texts, text)
+	}
+	want, _, _ := readAll(t, &Options{}, texts...)
+	var got []*Entry
+	s, err := Read(t.Context(), files, &Options{}, func(e *Entry) { got = append(got, e) })
+	if err != nil || len(s.Warnings) > 0 || len(got) != len(files)*lines || !reflect.DeepEqual(got, want) || open.Load() != 0 {
+		t.Errorf("got %d entries, %+v, %v; %d files are open", len(got), s, err, open.Load())
+	}
+	_, err = Read(t.Context(), slices.Repeat(files[:1], 3*keptOpen), &Options{}, func(*Entry) {})
+	if !strings.Contains(fmt.Sprint(err), "raise ulimit -n") {
+		t.Errorf("too many files of the same time: got %v", err)
 	}
 }
 
@@ -226,7 +268,7 @@ func TestCancelWhileInputWaits(t *testing.T) {
 	defer w.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Read(ctx, []File{{"pipe", r}}, &Options{}, nil); !errors.Is(err, context.Canceled) {
+	if _, err := Read(ctx, []File{Stream("pipe", r)}, &Options{}, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

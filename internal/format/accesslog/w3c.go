@@ -1,8 +1,10 @@
 package accesslog
 
 import (
+	"encoding/csv"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -47,21 +49,56 @@ func (p *parser) setColumns(names []string) error {
 	return errNoRequest
 }
 
-// readColumns reports whether the line matches #Fields. CloudFront separates values with tabs and writes a
-// space as %20. IIS separates them with spaces and writes +.
+// readColumns reports whether the line matches #Fields. CloudFront separates values with tabs. IIS separates
+// them with spaces, writes a space as +, and leaves a visitor's quotes as they are. Others put texts in quotes.
 func (p *parser) readColumns(line string) bool {
-	space := "%20"
-	if p.columns.match(line+"\t") != nil {
-		words := strings.FieldsFunc(strings.ReplaceAll(line, "\t", "+"), func(c rune) bool { return c == ' ' })
-		if p.columns.match(strings.Join(words, "\t")+"\t") != nil {
-			return false
-		}
-		space = "+"
-	}
-	p.columns.fill(p.set)
 	v := p.values
-	v[roleAddress] = strings.ReplaceAll(v[roleAddress], space, " ")
-	v[roleForwarded] = strings.ReplaceAll(decodeBackslashes(v[roleForwarded]), space, " ")
-	v[roleAPIKey] = strings.Replace(v[roleAPIKey], "Bearer"+space, "Bearer ", 1)
+	switch {
+	case p.matchQuoted(line, '\t'), p.matchQuoted(line, ' '):
+	case p.matcher.match(p.columns, line+"\t") == nil:
+		v[roleEdge] = "tabs"
+	case !p.matchColumns(strings.FieldsFunc(line, func(c rune) bool { return c == ' ' })):
+		return false
+	}
+	p.matcher.fill(p.set)
+	v[roleAddress] = strings.ReplaceAll(v[roleAddress], "+", " ")
+	v[roleForwarded] = strings.ReplaceAll(decodeBackslashes(v[roleForwarded]), "+", " ")
+	v[roleAPIKey] = strings.Replace(v[roleAPIKey], "Bearer+", "Bearer ", 1)
 	return true
+}
+
+// matchQuoted reads values in quotes, within which a quote is doubled. In a log that quotes nothing, a
+// visitor's quotes can only join values, and then too few remain.
+func (p *parser) matchQuoted(line string, separator rune) bool {
+	if !strings.Contains(line, `"`) || !strings.ContainsRune(line, separator) {
+		return false
+	}
+	r := csv.NewReader(strings.NewReader(line))
+	r.Comma = separator
+	r.LazyQuotes = true
+	r.TrimLeadingSpace = separator == ' '
+	values, err := r.Read()
+	return err == nil && p.matchColumns(values)
+}
+
+func (p *parser) matchColumns(values []string) bool {
+	for i, value := range values {
+		values[i] = strings.ReplaceAll(value, "\t", " ")
+	}
+	return p.matcher.match(p.columns, strings.Join(values, "\t")+"\t") == nil
+}
+
+var escapedEscape = regexp.MustCompile(`%25([[:xdigit:]]{2})`)
+
+// decodeCloudFront removes the escapes that CloudFront adds to each value. The path keeps those of the visitor.
+func decodeCloudFront(values []string) {
+	for r := int(roleAddress); r < len(values); r++ {
+		switch {
+		case !strings.Contains(values[r], "%"):
+		case r == int(roleURI), r == int(roleRequest):
+			values[r] = escapedEscape.ReplaceAllString(values[r], "%$1")
+		default:
+			values[r] = decode(values[r], "%", func(rest string) (byte, int) { return nextHex(rest, "%") })
+		}
+	}
 }

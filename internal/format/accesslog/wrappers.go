@@ -82,17 +82,16 @@ func (f *fileReader) cutDocker(line []byte) (_ piece, found bool) {
 	return piece{text: []byte(v[roleLog]), stream: v[roleStream], partial: partial}, true
 }
 
-// readPiece joins the parts of a container's line, each stream by itself. It returns nil until a request is whole.
-func (f *fileReader) readPiece(line []byte, place Place) *Entry {
+// readPiece joins the parts of a container's line, each stream by itself, and reads the line when it is whole.
+func (f *fileReader) readPiece(line []byte, place Place) {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	next, found := f.cutDocker(line)
 	if !found && !f.bare {
 		next, found = cutCRI(line)
 	}
 	if !found {
-		e := f.readLine(line, place)
-		f.bare = f.bare || e != nil
-		return e
+		f.bare = f.readLine(line, place) || f.bare
+		return
 	}
 	held := &f.held[0]
 	if next.stream == "stderr" {
@@ -102,8 +101,7 @@ func (f *fileReader) readPiece(line []byte, place Place) *Entry {
 		*held = piece{text: held.text[:0], place: place}
 	}
 	held.text = append(held.text, next.text[:min(len(next.text), maxLine-len(held.text))]...)
-	if held.partial = next.partial; held.partial {
-		return nil
+	if held.partial = next.partial; !held.partial {
+		f.readLine(held.text, held.place)
 	}
-	return f.readLine(held.text, held.place)
 }
