@@ -46,13 +46,13 @@ type blockFlags struct {
 
 // register adds the flags. what is the thing that the command stores.
 func (f *blockFlags) register(c *call, what string) {
-	f.Selected = listfile.Selection{}
+	f.Selected = input.Selection{}
 	c.flags.Func("for", "`time` until the "+what+" ends, such as 15m or 7d; without it, until it is removed",
 		notEmpty(&f.body.For))
 	c.boolFlag(&f.body.Shorten, "shorten", "use --for even if the earlier "+what+" would end later")
 	c.flags.StringVar(&f.from, "from", "", "a `file` with a list, or - for standard input")
 	c.flags.StringVar(&f.name, "name", "", "`name` of the list (default: the file's name without its extension)")
-	c.flags.Func("select", "a `part` of a JSON file: an array such as hooks, or a field such as service=S3,EC2; "+
+	c.flags.Func("select", "a `part` of a JSON file: a key such as hooks, or a field such as service=S3,EC2; "+
 		"if repeated, an entry needs one value of each field", f.Selected.Add)
 	c.boolFlag(&f.AllowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
 	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")

@@ -55,7 +55,7 @@ func Read(name string, file input.File, o Options) (all, warnings []string, err 
 type Options struct {
 	Exempt    bool // it is an allow list
 	AllowWide bool
-	Selected  Selection
+	Selected  input.Selection
 }
 
 // Verb returns the subcommand that loads the list.

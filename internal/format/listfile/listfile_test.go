@@ -49,6 +49,8 @@ func blocklists() map[string]string {
 		"AWS":        awsRanges,
 		"Google":     googleRanges,
 		"GitHub":     githubRanges,
+		"Datadog":    datadogRanges,
+		"Atlassian":  atlassianRanges,
 		"JSON array": `["192.0.2.7", "198.51.100.0-198.51.100.255", "2001:db8::/32"]`,
 		"UTF-16":     "\xff\xfe" + utf16.String(),
 		"spellings": " 192.0.2.7 # a\n::ffff:192.0.2.7\n192.0.2.7:8080\n\n" +

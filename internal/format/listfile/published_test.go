@@ -3,6 +3,8 @@ package listfile
 import (
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 const (
@@ -24,6 +26,12 @@ const (
 	githubRanges = `{"verifiable_password_authentication": false, "ssh_key_fingerprints": {"SHA256_RSA": "a/b"}, ` +
 		`"ssh_keys": ["ssh-rsa AAAA/b"], "hooks": ["192.0.2.7/32", "2001:db8::/32"], "importer": ["192.0.2.7"], ` +
 		`"actions": ["198.51.100.0/24"], "domains": {"actions": ["*.example.com"], "website": ["example.com"]}}`
+	datadogRanges = `{"version": 7, "webhooks": {"prefixes_ipv4": ["192.0.2.7/32"], "prefixes_ipv6": ["2001:db8::/32"]},
+  "synthetics": {"prefixes_ipv4": ["198.51.100.0/24"], "prefixes_ipv4_by_location": {"aws:eu": ["198.51.100.0/24"]}}}`
+	atlassianRanges = `{"syncToken": 1, "items": [
+  {"network": "192.0.2.7", "mask_len": 32, "cidr": "192.0.2.7/32", "mask": "255.255.255.255", "product": ["jira"]},
+  {"network": "198.51.100.0", "mask_len": 24, "cidr": "198.51.100.0/24", "mask": "255.255.255.0", "product": ["jira", "forge"]},
+  {"network": "2001:db8::", "mask_len": 32, "cidr": "2001:db8::/32", "mask": "ffff:ffff:0000:0000:0000:0000:0000:0000"}]}`
 )
 
 func TestSelectedParts(t *testing.T) {
@@ -35,6 +43,16 @@ func TestSelectedParts(t *testing.T) {
 		{text: awsRanges, parts: "prefixes service=EC2", want: "198.51.100.0/24"},
 		{text: googleRanges, parts: "scope=asia-east1", want: "192.0.2.7 2001:db8::/32"},
 		{text: `{"prefixes": [{"ipv4Prefix": "192.0.2.0/27"}]}`, want: "192.0.2.0/27"},
+		{text: datadogRanges, parts: "webhooks", want: "192.0.2.7 2001:db8::/32"},
+		{text: datadogRanges, parts: "aws:eu,prefixes_ipv6", want: "198.51.100.0/24 2001:db8::/32"},
+		{text: datadogRanges, parts: "webhooks prefixes_ipv4", refusal: "prefixes_ipv4 is within webhooks"},
+		{text: `{"a": {"v4": ["192.0.2.0/24"]}, "b": {"v4": ["198.51.100.0/24"]}}`, refusal: "--allow-wide:\n  --select a, b, v4"},
+		{text: `[{"a": {"v4": ["192.0.2.0/24"]}, "b": {"v4": ["198.51.100.0/24"]}}]`, refusal: "choose a part"},
+		{text: `{"a": {"b": [{"c": ["192.0.2.0/24"]}]}, "d": ["192.0.2.7"]}`, parts: "b", want: "192.0.2.0/24"},
+		{text: `{"result": {"ipv4": [{"cidr": "192.0.2.0/24", "tags": ["a", "b"]}]}}`, want: "192.0.2.0/24"},
+		{text: atlassianRanges, parts: "product=forge", want: "198.51.100.0/24"},
+		{text: atlassianRanges, refusal: "--select product=forge, jira"},
+		{text: `[{"first": "192.0.2.0", "last": "192.0.2.255", "range": "192.0.2.0/24"}]`, want: "192.0.2.0/24"},
 		{text: githubRanges, refusal: "choose a part"},
 		{text: githubRanges, parts: "hooks,wbe", refusal: "no part wbe; it has:\n  --select actions, hooks, importer"},
 		{text: awsRanges, parts: "S3", refusal: "--select service=AMAZON, EC2, S3"},
@@ -42,7 +60,7 @@ func TestSelectedParts(t *testing.T) {
 		{text: "192.0.2.7", parts: "hooks", refusal: "--select needs a JSON document"},
 		{text: "192.0.0.0/2", refusal: "line 1: 192.0.0.0/2 is a large part"},
 	} {
-		o := Options{Exempt: true, Selected: Selection{}}
+		o := Options{Exempt: true, Selected: input.Selection{}}
 		for part := range strings.FieldsSeq(test.parts) {
 			if err := o.Selected.Add(part); err != nil {
 				t.Fatal(err)
@@ -114,6 +132,8 @@ func TestDamagedLists(t *testing.T) {
 		{`{"message": "too many requests", "ip": "192.0.2.7"}`, "it has no address"},
 		{`[{"start": "192.0.2.1", "end": "192.0.2.9"}]`, "half of a range"},
 		{`[{"ip": "192.0.2.0", "prefix": 24}]`, "half of a range"},
+		{`[{"ip": "192.0.2.7", "cidr": "192.0.2.0/24"}]`, "half of a range"},
+		{`[{"cidr": "192.0.2.0/24"}, {"network": "192.0.2.0", "mask": "255.255.0.0"}]`, "half of a range"},
 		{`[["192.0.2.1", "192.0.2.9"]]`, "half of a range"},
 		{strings.Repeat("[", 99), "16 levels"},
 	} {
