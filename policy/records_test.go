@@ -299,8 +299,13 @@ func TestTierWarnings(t *testing.T) {
 	for _, tier := range []string{"pro", "Pro", "", "Pro", "entreprise", "Free", "internal"} {
 		changes = append(changes, RecordChange{Tier: &tier}, RecordChange{})
 	}
-	want := []string{`no policy has the tier "Pro"; did you mean "pro"?`, `no policy has the tier "entreprise"; did you mean "enterprise"?`}
-	if got := v.TierWarnings(changes); !slices.Equal(got, want) || new(View).TierWarnings(changes) != nil {
+	want := []string{
+		`no policy has the tier "Pro"; did you mean "pro"?`,
+		`no policy has the tier "entreprise"; did you mean "enterprise"?`,
+		`no policy has the tier "Free", so only policies without TIER apply`,
+		`no policy has the tier "internal", so only policies without TIER apply`,
+	}
+	if got := v.TierWarnings(changes); !slices.Equal(got, want) || v.Delete("a").TierWarnings(changes) != nil {
 		t.Errorf("the warnings are %q", got)
 	}
 }

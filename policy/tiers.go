@@ -13,10 +13,10 @@ const (
 	maxKnownTiers   = 1000
 )
 
-// TierWarnings returns a warning for each tier in changes that no policy names, but that looks like a
-// misspelling of one. Such a client would silently get the limits of a stranger.
+// TierWarnings returns a warning for each tier in changes that no policy names, unless no policy names any.
+// Such a client would silently get the limits of a stranger, or none.
 func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
-	if v.tiers == nil {
+	if v.tiers == nil || v.tiers.Len() == 0 {
 		return nil
 	}
 	var unknown, known []string
@@ -32,9 +32,11 @@ func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
 		return len(unknown) > 0 && len(known) < maxKnownTiers
 	})
 	for _, tier := range unknown {
+		rest := ", so only policies without TIER apply"
 		if near := input.Nearest(tier, known...); near != "" {
-			warnings = append(warnings, fmt.Sprintf("no policy has the tier %s; did you mean %s?", quote(tier), quote(near)))
+			rest = fmt.Sprintf("; did you mean %s?", quote(near))
 		}
+		warnings = append(warnings, "no policy has the tier "+quote(tier)+rest)
 	}
 	return warnings
 }

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -34,7 +36,9 @@ An import that stops halfway exits with 2, and can be repeated.
 For a billing system's export, name its columns with --column. Other columns
 are not sent, unless they have one of the headers above. An anchor in Unix
 seconds, with Z, UTC or an offset, or below a header like "Created (UTC)" is
-converted to the ZONE of the policies with months.
+converted to the ZONE of the policies with months. The anchor must be the date
+from which the system bills, such as Stripe's billing_cycle_anchor, and not the
+start of a trial. Leave out canceled subscriptions with --select.
 
 Harmful effects, such as "moves 96 billing dates", come first, on standard
 error. On a terminal, the command then asks before it changes anything. Before
@@ -43,8 +47,9 @@ that, it says how many clients change from which tier to which.
 Examples:
   rlserver clients import --dry-run customers.csv
   rlserver clients import --replace --password-file admin.secret customers.csv
-  rlserver clients import subscriptions.csv --column client='Customer ID' \
-    --column tier=Plan --column anchor='Start Date (UTC)'
+  rlserver clients import subscriptions.csv --column client=customer \
+    --column tier=plan --column anchor=billing_cycle_anchor \
+    --select status=active,trialing
 `
 
 const (
@@ -52,6 +57,8 @@ const (
 	maxImportFile = 1 << 30 // bytes
 	maxBatchSize  = 1 << 20 // bytes of a request after which no further change is added
 	movesShown    = 20      // changes of tier that get a line of their own
+	tiersChecked  = 100     // the most frequent ones of a file, whose warnings count their clients
+	warningsShown = 20      // of the server
 )
 
 // importer runs one import.
@@ -62,16 +69,19 @@ type importer struct {
 	options         recordfile.Options
 	zone            string // of --policy-zone
 	zoneUsed        bool
-	warnings        []string // of the server, without repeats
 	effects         []string // the harmful ones
+	warnings        []string
+	serverWarnings  map[string]int // with the number of clients that each concerns, or 0 if that is not known
 }
 
 func importClients(c *call) action {
-	im := importer{call: c}
+	im := importer{call: c, serverWarnings: map[string]int{}}
 	c.boolFlag(&im.dryRun, "dry-run", "check the file and count the changes, but change nothing")
 	c.boolFlag(&im.replace, "replace", "delete the records of the clients that the file does not name")
 	c.flags.Func("column", "read a field from the column with another header, as `field=header`; may be repeated",
 		im.options.SetColumn)
+	c.flags.Func("select", "import only the rows with one of these values, as `header=value,value`; if repeated, "+
+		"a row needs one value of each header", im.options.Select)
 	c.flags.Func("date-order", "`order` of anchors like 03/04/2026: dmy, mdy or ymd (default: that of the anchors "+
 		"with only one meaning)", im.options.SetDateOrder)
 	c.flags.Func("policy-zone", "the policies' `zone`, if they have several, do not exist yet, or the user may not "+
@@ -118,7 +128,7 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	if err != nil {
 		return recordfile.Plan{}, err
 	}
-	defer func() { im.warn(name+": ", slices.Concat(im.effects, file.Notes, im.warnings)) }()
+	defer func() { im.warn(name+": ", slices.Concat(im.effects, file.Notes, im.warnings, im.countedWarnings())) }()
 	var unread error
 	plan, err := file.Plan(func(use func(policy.Record) bool) {
 		unread = im.server.eachRecord(ctx, true, func(r *policy.Record) { use(*r) }) // Plan takes them all
@@ -132,10 +142,17 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	if err == nil {
 		err = im.checkRights(ctx, &plan)
 	}
+	if err == nil {
+		err = im.checkTiers(ctx, plan.Tiers)
+	}
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
 	im.effects = effectsOfImport(&plan)
+	if plan.LeftOut > 0 {
+		im.warnings = append(im.warnings, "clients that --select leaves out keep their records and tiers: "+
+			display.Count(int64(plan.LeftOut))+"; --replace deletes the records of all clients without a selected row")
+	}
 	return plan, nil
 }
 
@@ -192,15 +209,55 @@ func (c *call) readRecordFile(path string, o recordfile.Options) (name string, _
 func (im *importer) checkRights(ctx context.Context, plan *recordfile.Plan) error {
 	var problems recordfile.Problems
 	for body, lines := range importBatches(plan) {
-		refused, err := im.sendBatch(ctx, body, true)
+		reply, err := im.sendBatch(ctx, body, true)
 		if err != nil {
 			return err
 		}
-		for _, r := range refused {
+		for _, warning := range reply.Warnings {
+			im.serverWarnings[warning] = 0
+		}
+		for _, r := range reply.Refused {
 			problems.Add(lines[min(r.Index, uint(len(lines)-1))], errors.New(input.Visible(r.Detail)))
 		}
 	}
 	return problems.Err()
+}
+
+// checkTiers asks the server about each tier alone, so that a warning can count the clients of the whole file,
+// also the unchanged ones. The server knows the policies, which the user may not be allowed to read.
+func (im *importer) checkTiers(ctx context.Context, clients map[string]int) error {
+	for _, tier := range mostFrequent(clients, tiersChecked) {
+		body := recordjson.AppendChange([]byte("["), &policy.RecordChange{Name: "any", Tier: &tier})
+		reply, err := im.sendBatch(ctx, append(body, ']'), true)
+		if err != nil {
+			return err
+		}
+		for _, warning := range reply.Warnings {
+			im.serverWarnings[warning] = clients[tier]
+		}
+	}
+	return nil
+}
+
+func (im *importer) countedWarnings() []string {
+	shown := mostFrequent(im.serverWarnings, warningsShown)
+	for i, warning := range shown {
+		if n := im.serverWarnings[warning]; n > 0 {
+			shown[i] += " (" + display.Plural(n, "client") + ")"
+		}
+	}
+	if len(im.serverWarnings) > len(shown) {
+		return append(shown, "the server has further warnings")
+	}
+	return shown
+}
+
+// mostFrequent returns at most n keys of counts, the one with the highest count first.
+func mostFrequent(counts map[string]int, n int) []string {
+	keys := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
+	})
+	return keys[:min(len(keys), n)]
 }
 
 // write makes the changes. Its error says how far it came.
@@ -228,10 +285,13 @@ type unfinishedError struct{ error }
 // Is implements the interface of errors.Is.
 func (unfinishedError) Is(target error) bool { return target == policy.ErrOutcomeUnknown }
 
-// refusal is a change that the user may not make.
-type refusal struct {
-	Index  uint
-	Detail string
+// batchReply is the server's answer to a list of changes.
+type batchReply struct {
+	Refused []struct { // the changes that the user may not make
+		Index  uint
+		Detail string
+	}
+	Warnings []string
 }
 
 // importBatches iterates over the bodies of a plan's requests, each with the line of each of its changes.
@@ -254,22 +314,13 @@ func importBatches(plan *recordfile.Plan) iter.Seq2[[]byte, []int] {
 	}
 }
 
-func (im *importer) sendBatch(ctx context.Context, body []byte, dryRun bool) ([]refusal, error) {
+func (im *importer) sendBatch(ctx context.Context, body []byte, dryRun bool) (reply batchReply, _ error) {
 	q := request{
 		method: http.MethodPatch, path: clientsPath, retry: true,
 		query:   url.Values{"dry_run": {strconv.FormatBool(dryRun)}},
 		body:    body,
 		changes: !dryRun,
 	}
-	var result struct {
-		Refused  []refusal
-		Warnings []string
-	}
-	if _, err := im.server.decode(ctx, q, "refused", &result); err != nil {
-		return nil, err
-	}
-	im.warnings = append(im.warnings, result.Warnings...)
-	slices.Sort(im.warnings)
-	im.warnings = slices.Compact(im.warnings)
-	return result.Refused, nil
+	_, err := im.server.decode(ctx, q, "refused", &reply)
+	return reply, err
 }

@@ -64,8 +64,9 @@ func (o *Options) findHeader(text []byte) (best header) {
 type table struct {
 	header
 
-	columns []string // by position; "" if the column is skipped
-	unnamed []bool   // the column has no header, and no value so far
+	columns  []string                      // by position; "" if the column is skipped
+	unnamed  []bool                        // the column has no header, and no value so far
+	watchers []func(text string, line int) // nil for most columns
 }
 
 // readCSV reads a file that begins with text, which includes the header.
@@ -127,6 +128,7 @@ func (f *File) useHeaders(t *table) error {
 		seen[column] = i + 1
 		t.columns = append(t.columns, column)
 		t.unnamed = append(t.unnamed, isBlank(header))
+		t.watchers = append(t.watchers, f.watcher(strings.TrimSpace(header)))
 	}
 	return f.options.checkHeaders(t.cells)
 }
@@ -148,10 +150,14 @@ func (f *File) readCells(t *table, cells []string, line int) error {
 			len(t.columns), t.separator, len(cells))
 	}
 	row := &Change{Line: line}
+	var invalid error
 	for i, column := range t.columns[:width] {
 		if t.unnamed[i] && hasValue(cells[i]) {
 			t.unnamed[i] = false
 			f.notef("column %d has no header and is skipped", i+1)
+		}
+		if watch := t.watchers[i]; watch != nil {
+			watch(strings.TrimSpace(cells[i]), line)
 		}
 		if column == "" {
 			continue
@@ -160,12 +166,12 @@ func (f *File) readCells(t *table, cells []string, line int) error {
 		if err == nil {
 			err = f.set(row, column, text)
 		}
-		if err != nil {
-			return fmt.Errorf("%s %w", input.Visible(column), err)
+		if err != nil && invalid == nil {
+			invalid = fmt.Errorf("%s %w", input.Visible(column), err)
 		}
 	}
-	if t.guessed && strings.EqualFold(row.Name, clientColumn) {
-		return errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
+	if invalid == nil && t.guessed && strings.EqualFold(row.Name, clientColumn) {
+		invalid = errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
 	}
-	return f.add(row)
+	return f.endRow(row, invalid)
 }

@@ -23,6 +23,7 @@ type File struct {
 	rows     rowList // sorted at the end of Read
 	undated  rowList // the rows with an ambiguous anchor, until all dates are known
 	anchors  anchorReader
+	filter   rowFilter
 	problems Problems
 
 	listLines []int // the lines in which one key looks like several
@@ -48,7 +49,7 @@ func Read(source io.Reader, o Options) (*File, error) {
 	if o.Rules == nil {
 		o.Rules = func() []*policy.Rule { return nil }
 	}
-	f := &File{options: o}
+	f := &File{options: o, filter: rowFilter{row: input.Selection{}, all: input.Selection{}}}
 	f.anchors = anchorReader{given: o.order, zone: sync.OnceValues(o.Zone), known: map[string]string{}}
 	text := &textReader{blocks: input.NewBlocks(source, blockSize)}
 	err := f.readRows(text)
@@ -62,6 +63,9 @@ func Read(source io.Reader, o Options) (*File, error) {
 	f.settleDates()
 	if err == nil {
 		err = f.checkAnchors()
+	}
+	if err == nil {
+		err = f.checkSelection()
 	}
 	f.rows.sort()
 	for first := range f.rows.firsts() {

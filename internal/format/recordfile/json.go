@@ -17,8 +17,9 @@ import (
 type jsonRows struct {
 	recordjson.Reader
 
-	file    *File
-	columns map[string]string // by field
+	file     *File
+	columns  map[string]string                      // by field
+	watchers map[string]func(text string, line int) // by field; nil for most
 
 	text *lineCounter
 	line int // of row
@@ -44,6 +45,7 @@ func (c *lineCounter) Read(b []byte) (int, error) {
 
 func (f *File) readJSON(text io.Reader) error {
 	r := jsonRows{file: f, columns: map[string]string{}, text: &lineCounter{Reader: text}, seen: map[string]bool{}}
+	r.watchers = map[string]func(string, int){}
 	r.Reader = recordjson.NewStreamReader(r.text)
 	for r.PeekKind() != 0 || len(bytes.TrimLeft(r.UnreadBuffer(), " \t\n")) > 0 {
 		var err error
@@ -57,7 +59,7 @@ func (f *File) readJSON(text io.Reader) error {
 			break
 		}
 	}
-	if f.rows.len()+f.undated.len() == 0 {
+	if f.rows.len()+f.undated.len()+f.filter.leftOut.len() == 0 {
 		f.Notes = nil // the file has another form, in which the names of fields may be keys
 		return nil
 	}
@@ -72,11 +74,8 @@ func (r *jsonRows) readRow() error {
 	if err := r.Object(r.readField); err != nil {
 		return err
 	}
-	if r.invalid == nil {
-		r.invalid = r.file.add(r.row)
-	}
-	if r.invalid != nil {
-		r.file.problems.Add(r.line, r.invalid)
+	if err := r.file.endRow(r.row, r.invalid); err != nil {
+		r.file.problems.Add(r.line, err)
 	}
 	return nil
 }
@@ -86,21 +85,28 @@ func (r *jsonRows) readField(field string) error {
 		if r.PeekKind() == 'n' {
 			return r.Skip()
 		}
-		return r.Object(func(name string) error { return r.readCell(attrPrefix + name) })
+		return r.Object(func(name string) error { return r.readCell(attrPrefix+name, nil) })
 	}
 	column, known := r.columns[field]
 	if !known {
 		column = r.file.useHeader(field, "field")
 		r.columns[field] = column
+		r.watchers[field] = r.file.watcher(field)
 	}
-	if column == "" {
+	watch := r.watchers[field]
+	switch kind := r.PeekKind(); {
+	case column != "":
+		return r.readCell(column, watch)
+	case watch == nil || kind == '{' || kind == '[':
 		return r.Skip()
 	}
-	return r.readCell(column)
+	text, err := r.Text()
+	watch(text, r.line)
+	return err
 }
 
-// readCell reads the value of a column. Keys may be a list.
-func (r *jsonRows) readCell(column string) (err error) {
+// readCell reads the value of a column, and passes it to watch too, unless that is nil. Keys may be a list.
+func (r *jsonRows) readCell(column string, watch func(string, int)) (err error) {
 	if r.seen[column] {
 		return fmt.Errorf("%s is given twice", input.QuoteLabel(column))
 	}
@@ -118,6 +124,9 @@ func (r *jsonRows) readCell(column string) (err error) {
 		var text string
 		text, err = read()
 		r.set(column, text)
+		if watch != nil {
+			watch(text, r.line)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("field %s: %w", input.QuoteLabel(column), err)

@@ -20,8 +20,9 @@ type Options struct {
 	// Rules returns the policies. Plan calls it at most once, and only if an anchor changes. nil means none.
 	Rules func() []*policy.Rule
 
-	headers map[string]string // by column
-	order   dateOrders
+	headers  map[string]string // by column
+	order    dateOrders
+	selected input.Selection
 }
 
 // SetColumn reads a value of --column, such as "client=Customer ID".
@@ -81,21 +82,29 @@ func (o *Options) knownColumns(headers []string) (columns []string) {
 
 // checkHeaders fails if an option needs a column that the file lacks.
 func (o *Options) checkHeaders(headers []string) error {
-	const mostNamed = 100
 	found := o.knownColumns(headers)
 	for _, column := range slices.Sorted(maps.Keys(o.headers)) {
-		if slices.Contains(found, column) {
-			continue
+		if !slices.Contains(found, column) {
+			return fmt.Errorf("--column %s: there is no column %q; the file has %s", column, o.headers[column], quoteLabels(headers))
 		}
-		var labels []string
-		for _, header := range headers[:min(len(headers), mostNamed)] {
-			labels = append(labels, input.QuoteLabel(header))
+	}
+	for _, field := range slices.Sorted(maps.Keys(o.selected)) {
+		if !slices.ContainsFunc(headers, func(header string) bool { return sameHeader(header, field) }) {
+			return fmt.Errorf("--select: there is no column %q; the file has %s", field, quoteLabels(headers))
 		}
-		return fmt.Errorf("--column %s: there is no column %q; the file has %s",
-			column, o.headers[column], strings.Join(labels, ", "))
 	}
 	if o.order != 0 && !slices.Contains(found, anchorColumn) {
 		return errors.New("--date-order needs the column anchor; name it with --column anchor=HEADER")
 	}
 	return nil
+}
+
+// quoteLabels lists the first texts, without those that may be secrets.
+func quoteLabels(texts []string) string {
+	const most = 100
+	var labels []string
+	for _, text := range texts[:min(len(texts), most)] {
+		labels = append(labels, input.QuoteLabel(text))
+	}
+	return strings.Join(labels, ", ")
 }

@@ -13,8 +13,12 @@ import (
 type Plan struct {
 	Added, Changed, Unchanged, Deleted int
 
+	// LeftOut counts the records that stay although --select has left out all rows of their clients.
+	LeftOut int
+
 	Harm  Harm
 	Moves Moves
+	Tiers map[string]int // the clients to which the file gives each tier, for the first maxMoves tiers
 
 	file     *File
 	outcomes []outcome // by the first row of a client
@@ -67,6 +71,7 @@ func (f *File) Plan(existing iter.Seq[policy.Record], replace bool) (Plan, error
 		return Plan{}, errors.New("the file has no rows, so --replace would delete all records")
 	}
 	p := planner{Plan: Plan{file: f, outcomes: make([]outcome, f.rows.len()), Harm: newHarm(f.options.Rules)}}
+	p.Tiers = map[string]int{}
 	p.keys = indexKeys(&f.rows, &p.conflicts)
 	total := 0
 	for record := range existing {
@@ -78,6 +83,9 @@ func (f *File) Plan(existing iter.Seq[policy.Record], replace bool) (Plan, error
 			p.delete(&record)
 		default:
 			p.keepKeys(&record, nil)
+			if _, found := f.filter.leftOut.find(record.Name); found {
+				p.LeftOut++
+			}
 		}
 	}
 	for first := range f.rows.firsts() {
@@ -108,7 +116,11 @@ func (p *planner) change(record *policy.Record, first int) {
 	}
 }
 
+// preview is called once for each client of the file.
 func (p *planner) preview(c *Change, record *policy.Record) (after policy.Record, differs bool) {
+	if c.Tier != nil && *c.Tier != "" && (p.Tiers[*c.Tier] > 0 || len(p.Tiers) < maxMoves) {
+		p.Tiers[*c.Tier]++
+	}
 	after, differs, err := c.Preview(*record)
 	if err != nil {
 		p.conflicts.Add(c.Line, err)

@@ -67,7 +67,7 @@ func (f *File) useHeader(header, place string) string {
 	switch {
 	case column == anchorColumn:
 		f.anchors.inUTC = utcHeader.MatchString(header)
-	case f.options.headers[column] != "":
+	case f.options.headers[column] != "", column == "" && f.options.selectedField(header) != "":
 	case column == "" && f.options.headers != nil: // an export has dozens of other columns
 	case isAttr && !strings.HasSuffix(header, attr):
 		f.notef("%s %s is read as %s", place, input.QuoteLabel(header), input.QuoteLabel(column))
