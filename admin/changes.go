@@ -54,18 +54,36 @@ func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 	var q adminapi.Undo
 	dryRun, badQuery := boolParameter(r, "dry_run")
 	incomplete, badIncomplete := boolParameter(r, adminapi.IncompleteParameter)
-	text, err := s.readBody(w, r, maxFormBody)
-	switch {
-	case !sendsJSON(r):
-		err = problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
-	case err == nil && (!decodeObject(text, &q) || q.ID == 0):
-		err = errors.New(`the body must be like {"id": 17} or {"id": 17, "force": true}`)
-	}
+	err := s.readChangeID(w, r, &q, &q.ID, `{"id": 17} or {"id": 17, "force": true}`)
 	if err := cmp.Or(err, badQuery, badIncomplete, refuseConditions(r)); err != nil {
 		return s.ops.Refuse(s.caller(r), ops.Undo, "", err)
 	}
 	result, err := s.ops.Undo(r.Context(), s.caller(r), q, dryRun, incomplete)
 	return respond(w, result, err)
+}
+
+func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
+	var q adminapi.Forget
+	err := cmp.Or(s.readChangeID(w, r, &q, &q.ID, `{"id": 17}`), refuseConditions(r))
+	if r.URL.Query().Has("dry_run") {
+		err = errors.New("this route has no dry run; GET /v1/history?id=17 shows what it would remove")
+	}
+	if err != nil {
+		return s.ops.Refuse(s.caller(r), ops.Forget, "", err)
+	}
+	return respond(w, q, s.ops.Forget(r.Context(), s.caller(r), q.ID))
+}
+
+// readChangeID decodes a JSON body into object, of which id is a required field.
+func (s *Server) readChangeID(w http.ResponseWriter, r *http.Request, object any, id *uint64, example string) error {
+	text, err := s.readBody(w, r, maxFormBody)
+	switch {
+	case !sendsJSON(r):
+		return problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
+	case err == nil && (!decodeObject(text, object) || *id == 0):
+		return errors.New("the body must be like " + example)
+	}
+	return err
 }
 
 // historyView is the view History, or the changes of one name in another view.

@@ -30,6 +30,8 @@ func (*oneChange) Undo(_ history.Origin, _ uint64, _ []history.Edit, done func(u
 	done(2, nil)
 }
 
+func (*oneChange) Forget(_ uint64, done func(error)) { done(nil) }
+
 func TestViewsShowTheirOwnChanges(t *testing.T) {
 	const name = "<b>acme"
 	s, _ := describedServer(t)

@@ -485,6 +485,25 @@ paths:
                   next: {type: integer, description: The last page has none.}
                   notes: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/history/forget:
+    post:
+      operationId: forgetChange
+      summary: Remove the names and values of a change from the history of all members.
+      description: |
+        The change keeps its ID, time, user and action, and can no longer be undone. The user needs @admin and the key
+        pattern ~*. All members must have feature level 8.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ChangeID"}
+      responses:
+        "200":
+          description: The change is forgotten.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ChangeID"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/undo:
     post:
       operationId: undo
@@ -743,6 +762,12 @@ components:
         title: {type: string}
         status: {type: integer}
         detail: {type: string}
+    ChangeID:
+      type: object
+      additionalProperties: false
+      required: [id]
+      properties:
+        id: {type: integer, minimum: 1}
     Change:
       type: object
       additionalProperties: false

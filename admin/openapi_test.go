@@ -117,6 +117,9 @@ func probes() []probe {
 		{"POST /v1/undo", `{"id": 1, "force": true, "plan": "another"}`, 409},
 		{"POST /v1/undo", `{"id": 1, "dry_run": true}`, 400},
 		{"POST /v1/undo", "id: 1", 415},
+		{"POST /v1/history/forget", `{"id": 1}`, 200},
+		{"POST /v1/history/forget", `{"id": 2}`, 404},
+		{"POST /v1/history/forget?dry_run=true", `{"id": 1}`, 400},
 
 		{"GET /v1/backup", "", 200},
 		{"PUT /v1/restore?force=true&dry_run=false", emptyBackup(), 200},

@@ -52,7 +52,7 @@ const setTimeout = time.Minute
 func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.ops.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
-			r.URL.Path == adminapi.UndoPath ||
+			r.URL.Path == adminapi.UndoPath || r.URL.Path == adminapi.ForgetPath ||
 			s.ops.Domains != nil && r.URL.Path == envoyPath ||
 			s.ops.Backups != nil && r.URL.Path == restorePath ||
 			s.ops.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))

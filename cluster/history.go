@@ -53,6 +53,11 @@ func (m memberHistory) Undo(origin history.Origin, of uint64, edits []history.Ed
 	}, func(err error) { done(0, err) })
 }
 
+// Forget implements history.Store.
+func (m memberHistory) Forget(id uint64, done func(error)) {
+	m.n.write(func(ctx context.Context) { done(m.n.raft.ProposeForget(ctx, id)) }, done)
+}
+
 // checkUndo checks what an undo brings back as if it were new: against this node's bounds, and for old gateways.
 func (m memberHistory) checkUndo(all []history.Edit, now int64) error {
 	ofClient := func(e history.Edit) bool { return e.Kind == history.Record || e.Kind == history.Grant }

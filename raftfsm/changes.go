@@ -13,6 +13,8 @@ import (
 // historyFeature names the history in error messages.
 const historyFeature = "the history of changes"
 
+const forgetFeature = "rlserver history forget"
+
 // userChange is a command that changes policies, domains, records or grants.
 type userChange interface {
 	Command
@@ -165,6 +167,15 @@ func (c resetsNoted) apply(s *state, _ uint64) Result {
 	return Result{}
 }
 
+// forget is the command that removes the values of a change from the history.
+type forget struct{ id uint64 }
+
+func (forget) kind() Type               { return typeForget }
+func (c forget) append(b []byte) []byte { return appendNumber(b, c.id) }
+func readForget(d *decoder) forget      { return forget{d.Uvarint()} }
+
+func (c forget) apply(s *state, _ uint64) Result { return Result{Existed: s.history.Forget(c.id)} }
+
 func (s *state) saveHistory(write func([]byte)) { s.history.Save(write) }
 func (s *state) restoreHistory(d *decoder)      { s.history.Restore(&d.Reader) }
 
@@ -205,5 +216,11 @@ func (n *Node) ProposeUndo(ctx context.Context, by history.Origin, of uint64, ed
 // ProposeResets adds resets to the history. Its type is internal and may change.
 func (n *Node) ProposeResets(ctx context.Context, resets history.Resets) error {
 	_, err := n.Propose(ctx, resetsNoted{resets})
+	return err
+}
+
+// ProposeForget removes the values of a change from the history, if that still has it.
+func (n *Node) ProposeForget(ctx context.Context, id uint64) error {
+	_, err := n.Propose(ctx, forget{id})
 	return err
 }

@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -144,7 +145,7 @@ func TestUndoWalksBack(t *testing.T) {
 		for id := last; id > last-changes; id-- {
 			before = append(before, contents(m.View()))
 			c, plan := m.reverse(id)
-			if got := m.must(byAda(c)).Version; got != uint64(len(before)) || len(plan.Conflicts) > 0 {
+			if got := m.must(signed{ada().AsUndoOf(id), c}).Version; got != uint64(len(before)) || len(plan.Conflicts) > 0 {
 				t.Fatalf("the undo of %d is change %d, with conflicts %q", id, got, plan.Conflicts)
 			}
 			syncFollower(t, m, gateway)
@@ -173,11 +174,12 @@ func TestUndoPlans(t *testing.T) {
 	}
 	const secret, ended = `, "attr": {"x-api-key": "hunter2"}`, `, "expires": "2001-09-09T02:00:00Z"`
 	key, deletePolicy := policy.KeyHash{1}, byAda(PolicyDelete{Name: "p"})
+	key2, key3 := policy.KeyHash{2}, policy.KeyHash{3}
 	deleteRecord := byAda(recordsOf(policy.RecordChange{Name: "a", Delete: true}))
 	withToken := recordsOf(policy.RecordChange{Name: "a", Tier: new("pro"), Attrs: map[string]string{"token": "hunter2"}})
 	type commands = []Command
 	for name, c := range map[string]struct {
-		log      commands // the undo is of the signed ones
+		log      commands // the undo is of the first signed change
 		conflict string
 		want     commands // these give the same state
 	}{
@@ -197,6 +199,31 @@ func TestUndoPlans(t *testing.T) {
 			commands{record("a", "pro", key), byAda(record("a", "free", key)), record("a", "free")},
 			"changed again",
 			commands{record("a", "pro")},
+		},
+		"key was added, and another revoked later": {
+			commands{record("a", "pro", key), byAda(record("a", "free", key, key2)), record("a", "free", key2)},
+			"changed again",
+			commands{record("a", "pro")},
+		},
+		"key was replaced, and another added later": {
+			commands{record("a", "pro", key2), byAda(record("a", "pro", key3)), record("a", "pro", key, key3)},
+			"changed again",
+			commands{record("a", "pro", key, key2)},
+		},
+		"key was revoked with its record": {
+			commands{record("a", "pro", key), byAda(record("a", "free", key)), deleteRecord.change},
+			"changed again",
+			commands{record("a", "pro")},
+		},
+		"key was revoked in a new record": {
+			commands{record("a", "pro", key, key2), deleteRecord, byAda(record("a", "", key)), byAda(record("a", "", key3))},
+			"change 3 has revoked again",
+			commands{record("a", "pro", key2, key3)},
+		},
+		"key was revoked twice": {
+			commands{record("a", "pro", key), byAda(record("a", "pro")), byAda(record("b", "", key)), byAda(record("b", ""))},
+			"change 3 has revoked again",
+			commands{record("a", "pro"), record("b", "")},
 		},
 		"policy keeps its secret": {commands{set(1, secret), byAda(set(2, secret))}, "", commands{set(1, secret)}},
 		"policy lost its secret":  {commands{set(1, secret), deletePolicy}, "had a secret", nil},
@@ -230,6 +257,36 @@ func TestUndoPlans(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestForgetRemovesAllPartsOfOneChange(t *testing.T) {
+	m, gateway := newMachine(t), NewFollower(nodeID(9))
+	m.must(inBatch(PolicySet{Rule: rule(t, "hunter2", `"limit": 1, "window": "1s"`)}))
+	m.must(inBatch(recordsOf(policy.RecordChange{Name: "hunter2"})))
+	earlier := m.View()
+	syncFollower(t, m, gateway)
+	if !m.must(forget{1}).Existed || !m.must(forget{1}).Existed || m.must(forget{2}).Existed {
+		t.Error("only change 1 exists")
+	}
+	m.must(inBatch(recordsOf(policy.RecordChange{Name: "later"})))
+	syncFollower(t, m, gateway)
+	m = restored(t, m.bytes(), m.index)
+	m.state.saveHistory(func(b []byte) {
+		if bytes.Contains(b, []byte("hunter2")) {
+			t.Errorf("the history has the name: %q", b)
+		}
+	})
+	change, _ := m.View().History().Log.Get(1)
+	if change.Action != "test (forgotten)" || change.Omitted() != (history.Counts{history.Policy: 1, history.Record: 1}) ||
+		!errors.Is(change.Irreversible(), history.ErrForgotten) {
+		t.Errorf("the change is %+v", change)
+	}
+	if got := historyLines(m.View()); !slices.Equal(got, []string{"2 + record later"}) || len(historyLines(earlier)) != 2 {
+		t.Errorf("the history is %q, and that of an earlier view %q", got, historyLines(earlier))
+	}
+	if !bytes.Equal(contents(m.View()), contents(gateway.View())) || m.View().Policies.Records().Len() != 2 {
+		t.Errorf("the state is %q", contents(m.View()))
 	}
 }
 
@@ -306,5 +363,8 @@ func TestOnlyARecordedChangeEndsRollback(t *testing.T) {
 		write(upgraded, false)
 		write(set, false)
 		write(PolicyDelete{Name: "p"}, true)
+		if err := n.ProposeForget(t.Context(), 1); !strings.Contains(fmt.Sprint(err), "too old for rlserver history forget") {
+			t.Errorf("a member of GapLevel would halt at that entry: %v", err)
+		}
 	})
 }

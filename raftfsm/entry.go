@@ -48,6 +48,8 @@ const (
 	typeListChange     Type = 27
 	typePiece          Type = 28 // a part of a large entry
 	typePiecesDrop     Type = 29
+
+	typeForget Type = 30 // removes the values of a change from the history
 )
 
 // kind describes one type of Raft log entry.
@@ -92,6 +94,8 @@ func kinds() map[Type]kind {
 		typeListChange:     {"list-change", GapLevel, readAs(readListChange)},
 		typePiece:          {"piece", GapLevel, readAs(readPiece)},
 		typePiecesDrop:     {"pieces-drop", GapLevel, readAs(readPiecesDrop)},
+
+		typeForget: {"forget", prefetchLevel, readAs(readForget)},
 	}
 }
 

@@ -54,7 +54,7 @@ func forGateways(e indexedEntry, id RequestID, c Command, result Result, used ui
 		e.optional = c.Level == GapLevel
 	case CopiesReturned, SetZone:
 		e.optional = true
-	case resetsNoted, piece, piecesDrop:
+	case resetsNoted, forget, piece, piecesDrop:
 		return indexedEntry{index: e.index}
 	case signed:
 		if result.Refusal != Done {

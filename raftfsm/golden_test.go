@@ -71,6 +71,8 @@ func golden(t *testing.T) map[string]Command {
 		},
 		"piece-1":       piece{requestID(2), 9, 3, []byte("abc")},
 		"pieces-drop-1": piecesDrop{7},
+
+		"forget-1": forget{300},
 	}
 }
 

@@ -31,8 +31,8 @@ const (
 	// GapLevel is the first feature level that supports failure zones and the history of changes, and at which
 	// takeovers open Gaps.
 	GapLevel = 7
-	// prefetchLevel is the first feature level that supports policies with PREFETCH, OVERAGE or PRICE, and domains
-	// with the word descriptor_keys.
+	// prefetchLevel is the first feature level that supports policies with PREFETCH, OVERAGE or PRICE, domains
+	// with the word descriptor_keys, and forgetting a change of the history.
 	prefetchLevel = 8
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
@@ -100,6 +100,8 @@ func Requires(c Command) (level uint64, feature string) {
 		}
 	case undo, resetsNoted:
 		level, feature = GapLevel, historyFeature
+	case forget:
+		level, feature = prefetchLevel, forgetFeature
 	case RecordsChange:
 		level, feature = CallerLevel, recordFeature
 	case GrantSet:

@@ -87,8 +87,10 @@ func commands() []*command { //nolint:funlen // a table
 		rights: "grant needs the ACL category @clients or @admin", json: true,
 	}, {
 		name: "history", args: "[NAME]", summary: "list who changed what, with old and new values",
-		help: historyHelp, exits: readExits, define: listHistory,
-		rights: "history needs the ACL category @read or @clients", json: true,
+		help: historyHelp, exits: writeExits, define: listHistory,
+		rights:    "history needs the ACL category @read or @clients, history forget needs @admin and the key pattern ~*",
+		ifUnknown: "The request was sent and may have taken effect. Send it again, which is safe",
+		json:      true, asks: true,
 	}, {
 		name: "undo", args: "ID", summary: "reverse a change, and keep the counts",
 		help: undoHelp, exits: writeExits, define: undo, check: want(1, "one ID from rlserver history"),

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
 
@@ -29,12 +28,10 @@ func undo(c *call) action {
 	var dryRun bool
 	c.boolFlag(&dryRun, "dry-run", "only show what it would do")
 	c.boolFlag(&q.Force, "force", "overwrite later changes, and leave out what cannot be restored")
-	return func(ctx context.Context) error {
-		id, err := input.Int(c.words[0])
-		if err != nil || id < 1 {
-			return fmt.Errorf("ID must be a number from rlserver history, such as 17, got %q", c.words[0])
+	return func(ctx context.Context) (err error) {
+		if q.ID, err = parseChangeID(c.words[0]); err != nil {
+			return err
 		}
-		q.ID = uint64(id)
 		if !c.isSet("timeout") {
 			c.server.timeout = time.Minute
 		}

@@ -1,6 +1,8 @@
 // Package history describes the changes that operators have made, and how to reverse them.
 package history
 
+import "fmt"
+
 // LargeChange is the size in bytes above which a change travels through the Raft log in pieces and has more time.
 // A program that sends such a change must wait longer for the answer.
 const LargeChange = 256 << 10
@@ -23,6 +25,22 @@ type Origin struct {
 	Action   string // such as "set policy" or "block"
 	// Writes of one user with the same Batch, unless it is empty, are one change, such as the parts of an import.
 	Batch string
+}
+
+// undoAction is the Action of an undo. It is stored on disk.
+const undoAction = "undo %d"
+
+// AsUndoOf returns o as the origin of the undo of a change, which joins no batch.
+func (o Origin) AsUndoOf(id uint64) Origin {
+	o.Action = fmt.Sprintf(undoAction, id)
+	o.Batch = ""
+	return o
+}
+
+// undoes returns the ID of the change that o has undone, or 0.
+func (o Origin) undoes() (id uint64) {
+	_, _ = fmt.Sscanf(o.Action, undoAction, &id) // it fails for any other action
+	return id
 }
 
 // Erased is a bucket that a reset has refilled.

@@ -37,6 +37,11 @@ func hasMask(text string) bool { return strings.Contains(text, maskEdge) }
 
 func (f Field) hasMask() bool { return slices.ContainsFunc(f.Texts, hasMask) }
 
+// Masks reports whether the history has a mask in place of this value of an attribute. A pattern is no secret.
+func Masks(kind Kind, attr, value string) bool {
+	return input.IsSecret(attr) && (kind != Policy || !strings.Contains(value, "*"))
+}
+
 // withheld returns what s has for key, with masks in place of its secrets.
 func (s State) withheld(key Key) Value { return s.replaceSecrets(key, mask) }
 
@@ -46,11 +51,12 @@ func (s State) replaceSecrets(key Key, by func(secret string) string) Value {
 		if key.Kind == Domain {
 			f.Texts[0] = replaceInText(f.Texts[0], s.Domains.Get(key.Name).Secrets(), by)
 		}
-		if name, ok := strings.CutPrefix(f.Word, attrPrefix); !ok || !input.IsSecret(name) {
+		name, isAttr := strings.CutPrefix(f.Word, attrPrefix)
+		if !isAttr || !input.IsSecret(name) { // saves the time of asking for each value of a list
 			continue
 		}
 		for i, text := range f.Texts {
-			if isPattern := key.Kind == Policy && strings.Contains(text, "*"); !isPattern {
+			if Masks(key.Kind, name, text) {
 				f.Texts[i] = by(text)
 			}
 		}

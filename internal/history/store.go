@@ -9,6 +9,8 @@ type Store interface {
 	Latest(done func(*View, error))
 	// Undo applies the edits of the Plan for the change of, all or none. id is that of the new change.
 	Undo(origin Origin, of uint64, edits []Edit, done func(id uint64, err error))
+	// Forget calls Log.Forget on every member.
+	Forget(id uint64, done func(error))
 }
 
 // View is the history with the state that resulted from it.

@@ -4,18 +4,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/rlserver/rlserver/policy"
 )
 
 // The reasons why a change cannot be undone.
 var (
-	ErrReset    = errors.New("a reset cannot be undone")
-	ErrTooLarge = errors.New("the history could not keep all of this change, so it cannot be undone")
+	ErrReset     = errors.New("a reset cannot be undone")
+	ErrTooLarge  = errors.New("the history could not keep all of this change, so it cannot be undone")
+	ErrForgotten = errors.New("the values of this change were removed, so it cannot be undone")
 )
 
-// Irreversible returns ErrReset or ErrTooLarge, or nil if c can be undone.
+// Irreversible returns one of these reasons, or nil if c can be undone.
 func (c Change) Irreversible() error {
+	if c.isForgotten() {
+		return ErrForgotten
+	}
 	for _, p := range c.parts {
 		switch {
 		case p.class >= quotaResets:
@@ -66,6 +68,7 @@ func (s State) Reverse(c Change, now int64) Plan {
 		}
 		plan.dropLostSecrets(s, r)
 	}
+	plan.dropRevokedKeys(s, c, all)
 	for _, r := range all {
 		plan.dropMovedKeys(s, r, byKey)
 		if !r.skipped {
@@ -112,9 +115,9 @@ func (p *Plan) conflict(r *reversal, text string) {
 	p.Conflicts = append(p.Conflicts, r.String()+" "+text)
 }
 
-// overwrite handles a value that has changed again. A record keeps the fields that the change did not touch,
-// so that the return of its billing date does not bring back a revoked API key.
+// overwrite handles a value that has changed again. A record keeps the fields that the change did not touch.
 func (p *Plan) overwrite(r *reversal) {
+	keys := r.reversedKeys()
 	if r.Kind == Record && r.target != nil && r.left != nil && r.current != nil {
 		words := differingWords(r.target, r.left)
 		touched := func(f Field) bool { return slices.Contains(words, f.Word) }
@@ -125,6 +128,9 @@ func (p *Plan) overwrite(r *reversal) {
 			}
 		}
 		r.target = merged
+	}
+	if r.Kind == Record && r.target != nil {
+		r.target = r.target.replace(keyWord, keys)
 	}
 	if !r.current.equal(r.target) {
 		p.conflict(r, "has changed again since; a forced undo overwrites it")
@@ -145,26 +151,6 @@ func (p *Plan) dropLostSecrets(s State, r *reversal) {
 		}
 		p.conflict(r, "had a secret in "+f.Word+", which the history does not keep; a forced undo restores the rest")
 		r.target = r.target.replace(f.Word, r.current.field(f.Word).Texts)
-	}
-}
-
-// dropMovedKeys leaves an API key with the client that has it now, unless the undo takes it from there. That
-// client is not named, because the user may not be allowed to see it.
-func (p *Plan) dropMovedKeys(s State, r *reversal, byKey map[Key]*reversal) {
-	keys := r.target.field(keyWord).Texts
-	var free []string
-	for _, text := range keys {
-		key, _ := policy.ParseKeyHash(text) // State.Apply reports an error
-		owner, owned := s.Policies.Records().Owner(key)
-		other := byKey[Key{Kind: Record, Name: owner}]
-		if !owned || other == r || other != nil && !slices.Contains(other.target.field(keyWord).Texts, text) {
-			free = append(free, text)
-			continue
-		}
-		p.conflict(r, "had the API key with the hash "+text+", which another client has now; a forced undo leaves it there")
-	}
-	if len(free) < len(keys) {
-		r.target = r.target.replace(keyWord, free)
 	}
 }
 

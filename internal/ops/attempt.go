@@ -16,7 +16,7 @@ type attempt struct {
 	action  Action
 	dryRun  bool  // nothing is logged
 	routine bool  // the log may summarize the line if it repeats
-	attrs   []any // pairs as for slog, which must not hold an API key
+	attrs   []any // pairs as for slog; end hides the API keys of records, but no others
 }
 
 func (c *Core) begin(caller Caller, action Action) *attempt {
@@ -103,8 +103,13 @@ func (a *attempt) end(err error) error {
 		}
 		a.add("err", why)
 	}
-	if !a.routine {
+	if !a.routine && (err == nil || a.caller.mayTry(a.action)) {
 		a.add("audit", true) // exempts the message from the limit on repeated messages
+	}
+	for i, attr := range a.attrs {
+		if text, ok := attr.(string); ok && i%2 == 1 {
+			a.attrs[i] = withoutRecordKeys(a.core.View(), text)
+		}
 	}
 	who := []any{"action", string(a.action), "user", display.Readable(a.caller.User), "addr", a.caller.Addr}
 	a.core.Log.Warn(message, append(who, a.attrs...)...)

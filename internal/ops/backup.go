@@ -51,8 +51,8 @@ func (c *Core) Backup(
 
 // checkBackups fails unless the caller and the node can read and write everything.
 func (c *Core) checkBackups(caller Caller) error {
-	if !caller.Sees("") {
-		return errorf(Forbidden, "the key patterns of your user must be ~*")
+	if err := caller.checkSeesAll(); err != nil {
+		return err
 	}
 	if err := c.Backups.Check(); err != nil {
 		return &Error{Conflict, err}

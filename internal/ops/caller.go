@@ -43,10 +43,26 @@ func (c Caller) Check(commands ...string) error {
 	return nil
 }
 
+// mayTry reports whether the caller has the commands with which the action can succeed.
+func (c Caller) mayTry(action Action) bool {
+	if action == Undo {
+		changes := []Action{SetPolicy, DeletePolicy, SetClient, DeleteClient, Grant}
+		return slices.ContainsFunc(changes, c.mayTry)
+	}
+	return c.Check(action.Commands()...) == nil
+}
+
 // CheckName fails unless the caller sees the name of a client.
 func (c Caller) CheckName(name string) error {
 	if !c.Sees(name) {
 		return ErrUnseen
+	}
+	return nil
+}
+
+func (c Caller) checkSeesAll() error {
+	if !c.Sees("") {
+		return errorf(Forbidden, "the key patterns of your user must be ~*")
 	}
 	return nil
 }
@@ -71,7 +87,8 @@ const (
 	Unexempt      Action = "unexempt"
 	Reset         Action = "reset"
 	Restore       Action = "restore"
-	Undo          Action = "undo" // needs only the commands for its edits
+	Undo          Action = "undo"   // needs only the commands for its edits
+	Forget        Action = "forget" // the values of a change in the history
 )
 
 // Commands returns the commands that a caller needs for the action.

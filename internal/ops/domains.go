@@ -29,6 +29,9 @@ func (c *Core) ApplyDomains(ctx context.Context, caller Caller, put Replacement)
 	if err != nil {
 		return result, err
 	}
+	if err := caller.refuseKeysInDomains(c.View(), latest, domains); err != nil {
+		return result, err
+	}
 	// The store checks the size too, but a dry run does not reach it.
 	if err := latest.Replace(domains, put.Keep, 0).CheckSize(); err != nil {
 		return result, &Error{Invalid, err}

@@ -1,6 +1,8 @@
 package ops
 
 import (
+	"cmp"
+
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -18,7 +20,7 @@ func (c *Core) Grant(caller Caller, client, name string, units int64, done func(
 	a := c.beginFor(caller, Grant, client)
 	run(a, caller.CheckName(client), done, func(view *policy.View, done func(Granted, error)) error {
 		grant, err := view.NewGrant(client, name, units, c.Now())
-		if err != nil {
+		if err := cmp.Or(caller.refuseKeysInGrant(view, client, units), err); err != nil {
 			return &Error{Invalid, err}
 		}
 		a.attrs = []any{"client", display.Readable(client), "bucket", display.Readable(grant.Bucket), "units", units}

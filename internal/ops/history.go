@@ -75,6 +75,26 @@ func (c *Core) ListHistory(ctx context.Context, caller Caller, q HistoryQuery) (
 	return page, nil
 }
 
+// Forget removes the names and values of a change from the history. That hides what was done, so the caller
+// needs all rights.
+func (c *Core) Forget(ctx context.Context, caller Caller, id uint64) (err error) {
+	a := c.begin(caller, Forget)
+	a.add("change", id)
+	defer func() { err = a.end(err) }()
+	_, unreadable := c.historyReader(caller)
+	if err := cmp.Or(a.check(), caller.checkSeesAll(), unreadable); err != nil {
+		return err
+	}
+	view, err := Wait(ctx, c.History.Latest)
+	if err != nil {
+		return err
+	}
+	if _, found := view.Log.Get(id); !found {
+		return errNoChange(id)
+	}
+	return finish(ctx, func(done func(error)) { c.History.Forget(id, done) })
+}
+
 // errNoChange is also the error for a change that the caller does not see.
 func errNoChange(id uint64) error {
 	return errorf(NotFound, "the history has no change %d; rlserver history lists those that it still has", id)

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -37,7 +38,8 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 		now := c.Now()
 		rule, err := rule.StartingAt(now)
 		if err == nil {
-			err = view.Check(rule)
+			change := policy.Change{Name: rule.Name, Old: view.Get(rule.Name), New: rule}
+			err = cmp.Or(caller.refuseKeysInPolicies(view, change), view.Check(rule))
 		}
 		if err != nil {
 			return &Error{Invalid, err}
@@ -103,6 +105,9 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 	}
 	set, result.Temporary = view.Applicable(set, c.Now())
 	result.Changes = view.Diff(set, put.Keep)
+	if err := caller.refuseKeysInPolicies(view, result.Changes...); err != nil {
+		return AppliedPolicies{}, err
+	}
 	warnings = append(warnings, view.Conflicts(result.Changes)...)
 	for _, warning := range warnings {
 		result.Warnings = append(result.Warnings, warning.String())

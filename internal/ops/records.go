@@ -35,11 +35,11 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 	if err := change.Check(); refusal == nil && err != nil {
 		refusal = &Error{Invalid, err}
 	}
-	if err := cmp.Or(a.check(), refusal); err != nil {
+	view := c.View()
+	if err := cmp.Or(a.check(), refusal, caller.refuseKeysInRecord(view, &change)); err != nil {
 		done(ChangedRecord{}, a.end(err))
 		return
 	}
-	view := c.View()
 	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
 		if c.Signed != nil { // a program's own store may hold its lock here
 			view = c.View() // the write has brought it up to date
@@ -87,7 +87,7 @@ func (c *Core) ChangeRecords(
 		slice.Check()
 		change := &changes[i]
 		names[change.Delete] = append(names[change.Delete], change.Name)
-		if err := caller.mayChange(change, view.Records()); err != nil {
+		if err := cmp.Or(caller.mayChange(change, view.Records()), caller.refuseKeysInRecord(view, change)); err != nil {
 			if !dryRun {
 				return nil, nil, fmt.Errorf("change %d: %w", i+1, err)
 			}

@@ -49,9 +49,7 @@ func (c *Core) Undo(
 		err = errorf(Conflict, "conflict 1 of %d: %s", len(plan.Conflicts), plan.Conflicts[0])
 	case len(plan.Edits) > 0:
 		a.add("changes", len(plan.Edits))
-		origin := a.origin()
-		origin.Action = fmt.Sprint(Undo, " ", q.ID)
-		origin.Batch = ""
+		origin := a.origin().AsUndoOf(q.ID)
 		result.ID, err = Wait(ctx, func(done func(uint64, error)) { c.History.Undo(origin, q.ID, plan.Edits, done) })
 	}
 	return result, err

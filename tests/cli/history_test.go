@@ -91,6 +91,7 @@ user reader on >password ~a* +@read
 user careful on >password ~* +@all -rl.client.del -rl.policy.del
 user helper on >password ~* +@read +rl.policy.set +rl.policy.del
 user app on >password ~* +@decide
+user narrow on >password ~a* +@all
 `))
 		password := fileWith(t, "password", "password")
 		as := func(user, command string, exit int, patterns ...string) {
@@ -120,5 +121,10 @@ user app on >password ~* +@decide
 		as("helper", "undo 2", 0)
 		as("helper", "undo 4", 1, "needs @admin")
 		as("root", "undo 4", 0, "- domain shop")
+
+		for _, user := range []string{"billing", "helper", "careful", "narrow"} {
+			as(user, "history forget 5", 1, "permission|may not run|must be ~")
+		}
+		as("root", "history forget 5", 0)
 	})
 }

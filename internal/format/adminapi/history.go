@@ -6,6 +6,7 @@ import "fmt"
 const (
 	HistoryPath = "/v1/history"
 	UndoPath    = "/v1/undo"
+	ForgetPath  = "/v1/history/forget"
 )
 
 // History is one page of changes, the latest first.
@@ -68,4 +69,9 @@ func DescribeUndo(of, by uint64) string {
 		return "Nothing was changed."
 	}
 	return fmt.Sprintf("Change %d is undone. The undo is change %d.", of, by)
+}
+
+// Forget is the body of a request to ForgetPath, and of its response.
+type Forget struct {
+	ID uint64 `json:"id"`
 }
