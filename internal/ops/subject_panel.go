@@ -2,12 +2,14 @@ package ops
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // Panel is what the status page shows of a subject.
@@ -16,6 +18,14 @@ type Panel struct {
 
 	Resets ResetOffers
 	Result string // what PanelOptions.Done has done
+
+	WiderBlocks []WiderBlock
+}
+
+// WiderBlock is a range or a list that blocks the subject, and that can be unblocked only as a whole.
+type WiderBlock struct {
+	Name  string // such as "range 192.0.2.0/24"
+	Query string // the encoded subject
 }
 
 // PanelOptions comes from a link, which anyone can write. So it only selects among fixed texts and known names.
@@ -51,11 +61,31 @@ func (c *Core) Panel(
 		}
 	}
 	p := Panel{Explanation: q.explanation(), Result: strings.Join(q.result(options.Done, options.Changed), " ")}
+	if c.ReadOnly() == nil {
+		p.WiderBlocks = q.widerBlocks()
+	}
 	if caller.Check(Reset.Commands()...) == nil && c.ReadOnly() == nil {
 		p.Resets = q.newResetOffers(ctx, options.Confirm)
 		p.Notes = append(p.Notes, p.Resets.caveats...)
 	}
 	return p, nil
+}
+
+func (q *inquiry) widerBlocks() (all []WiderBlock) {
+	own := q.ownBlocks(q.view)
+	for _, row := range q.blocking() {
+		subject := subjectOfBlock(row.rule)
+		block := WiderBlock{kindRange + " " + subject.Range, subject.query()}
+		if subject.List != "" {
+			block.Name = kindList + " " + display.Readable(subject.List)
+		}
+		isOwn := slices.ContainsFunc(own, func(rule *policy.Rule) bool { return rule.Name == row.rule.Name })
+		// A block has two policies, one for the client and one for the address.
+		if subject.Range+subject.List != "" && !isOwn && q.caller.Sees("") && !slices.Contains(all, block) {
+			all = append(all, block)
+		}
+	}
+	return all
 }
 
 func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers ResetOffers) {
