@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -50,11 +51,13 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	if len(args) > 0 {
 		first, rest = args[0], args[1:]
 	}
-	switch first {
-	case "docs":
+	switch {
+	case first == "docs":
 		return cli.Report(stderr, writeDocs(rest))
-	case "check":
+	case first == "check":
 		args = rest
+	case first != "" && first[0] != '-' && !slices.ContainsFunc(rest, cli.IsHelpFlag):
+		return cli.Report(stderr, cli.UnknownCommand(first))
 	}
 	var help strings.Builder
 	cfg, err := config.Parse(args, lookupEnv, &help)

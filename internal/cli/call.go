@@ -77,11 +77,8 @@ func (c *call) missingMember() error {
 	if slices.ContainsFunc(c.words, asksForHelp) {
 		return flag.ErrHelp
 	}
-	var names []string
-	for _, member := range commandsIn(c.command.name + " ") {
-		names = append(names, strings.Fields(member.name)[1])
-	}
-	return c.wrongArguments(oneOf(names))
+	names := wordsIn(c.command.name + " ")
+	return fmt.Errorf("%w%s", c.wrongArguments(oneOf(names)), suggestion(strings.Join(c.words, ""), names))
 }
 
 // oneOf joins two or more words as in "a, b or c".

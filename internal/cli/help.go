@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
 )
 
@@ -54,9 +55,36 @@ func (c *call) printHelp() {
 	fmt.Fprint(w, cmd.exits)
 }
 
-func asksForHelp(word string) bool {
-	return slices.Contains([]string{"help", "-h", "-help", "--help"}, word)
+// UnknownCommand returns the error for a first word that is no command. It does not quote the word, which may be
+// part of a secret.
+func UnknownCommand(word string) error {
+	names := append([]string{"check"}, wordsIn("")...)
+	return fmt.Errorf("unexpected argument: the first word after rlserver must be a flag, %s%s\n"+
+		"rlserver --help lists the commands and the settings", oneOf(names), suggestion(word, names))
 }
+
+// wordsIn returns the last word of each of commandsIn(prefix).
+func wordsIn(prefix string) (words []string) {
+	for _, cmd := range commandsIn(prefix) {
+		words = append(words, strings.TrimPrefix(cmd.name, prefix))
+	}
+	return words
+}
+
+// suggestion returns a line that names the command which word misspells, or "".
+func suggestion(word string, names []string) string {
+	if near := input.Nearest(word, names...); near != "" {
+		return "\nDid you mean " + near + "?"
+	}
+	return ""
+}
+
+// IsHelpFlag reports whether word is --help in any spelling.
+func IsHelpFlag(word string) bool {
+	return slices.Contains([]string{"-h", "--h", "-help", "--help"}, word)
+}
+
+func asksForHelp(word string) bool { return word == "help" || IsHelpFlag(word) }
 
 const readExits = `
 Exit codes:

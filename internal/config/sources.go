@@ -60,12 +60,8 @@ func (s *sourceReader) readArgs(args []string) error {
 			rest = rest[1:]
 		}
 		if err == nil && len(rest) > 0 {
-			err = errors.New("unexpected argument: the first word after rlserver must be a flag, check, health, " +
-				"status, top, explain, block, unblock, reset, grant, policies, clients, envoy, cluster, usage, " +
-				"replay, backup, restore or inspect")
-			if word := len(args) - len(rest) + 1; word > 1 {
-				err = fmt.Errorf("unexpected argument: word %d after rlserver is not a flag; write a boolean value as --flag=false", word)
-			}
+			err = fmt.Errorf("unexpected argument: word %d after rlserver is not a flag; write a boolean value as --flag=false",
+				len(args)-len(rest)+1)
 			rest = rest[1:]
 		}
 		if err == nil {

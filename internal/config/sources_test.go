@@ -51,8 +51,7 @@ func TestEveryMistake(t *testing.T) {
 		t.Fatal("no error")
 	}
 	want := []string{
-		"unexpected argument: the first word after rlserver must be a flag, check, health, " +
-			"status, top, explain, block, unblock, reset, grant, policies, clients, envoy, cluster, usage, replay, backup, restore or inspect",
+		"unexpected argument: word 1 after rlserver is not a flag; write a boolean value as --flag=false",
 		`invalid value "x" for flag -max-log: want a whole number`,
 		"flag provided but not defined: -nosuch",
 		"unexpected argument: word 10 after rlserver is not a flag; write a boolean value as --flag=false",

@@ -34,3 +34,22 @@ func TestHelpAndVersion(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownCommandListsAllAndSuggestsOne(t *testing.T) {
+	run := func(args ...string) servertest.Result { return servertest.Run(t, harness.ServerCommand(t, args...)) }
+	got := run("exmpt", "--from", "list.txt")
+	if got.Exit != 1 || !strings.Contains(got.Stderr, "Did you mean exempt?") || strings.Contains(got.Stderr, "-from") {
+		t.Errorf("got %+v", got)
+	}
+	for _, listed := range regexp.MustCompile(`(?m)^  rlserver (\w+)`).FindAllStringSubmatch(run("exmpt", "-h").Stdout, -1) {
+		if !regexp.MustCompile(`(,|or) ` + listed[1] + `\b`).MatchString(got.Stderr) {
+			t.Errorf("the list lacks %s: %s", listed[1], got.Stderr)
+		}
+	}
+	if got := run("hunter2").Stderr; strings.Contains(got, "hunter2") || strings.Contains(got, "you mean") {
+		t.Errorf("got %s", got)
+	}
+	if got := run("clients", "improt").Stderr; !strings.Contains(got, "Did you mean import?") {
+		t.Errorf("got %s", got)
+	}
+}
