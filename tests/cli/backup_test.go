@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -217,6 +218,36 @@ func TestRestoreDirectoriesOfNodesStoppedInTurn(t *testing.T) {
 		harness.WaitPolicy(t, nodes, "monthly")
 		expectRun(t, nodes[1], command, 0, "buckets 600 0 0 0 0 0")
 		q.check(t, nodes[2])
+	})
+}
+
+// A reset leaves a mark while slots have no copy. It means nothing in another cluster.
+func TestRestoreOfDirectoriesLeavesMarksBehind(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		old := newCluster(t, 3)
+		monthlyQuotas(t, old[0])
+		harness.WaitPolicy(t, old, "monthly")
+		old[2].Kill(t)
+		<-time.After(10 * time.Second)
+		for i := range 30 {
+			old[0].Do(t, fmt.Sprintf("RL.RESET c%d POLICY monthly", i))
+		}
+		<-time.After(2 * time.Second)
+		command := "restore --buckets"
+		var entries string
+		for _, n := range old[:2] {
+			n.Kill(t)
+			command += " " + filepath.Join(n.Dir, "buckets")
+			files, _ := filepath.Glob(filepath.Join(n.Dir, "buckets", "*.journal"))
+			for _, file := range files {
+				text, _ := os.ReadFile(file)
+				entries += string(text)
+			}
+		}
+		if !strings.Contains(entries, "\x80\x80\x00p") {
+			t.Fatal("the directories have no mark")
+		}
+		expectRun(t, standalone(t), command, 0, "buckets 0 0 0 0 0 0")
 	})
 }
 
