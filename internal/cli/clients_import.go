@@ -142,12 +142,10 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 	if err == nil {
 		err = im.checkRights(ctx, &plan)
 	}
-	if err == nil {
-		err = im.checkTiers(ctx, plan.Tiers)
-	}
 	if err != nil {
 		return plan, fmt.Errorf("%s: %w", name, err)
 	}
+	im.checkTiers(ctx, plan.Tiers)
 	im.effects = effectsOfImport(&plan)
 	if plan.LeftOut > 0 {
 		im.warnings = append(im.warnings, "clients that --select leaves out keep their records and tiers: "+
@@ -225,18 +223,17 @@ func (im *importer) checkRights(ctx context.Context, plan *recordfile.Plan) erro
 
 // checkTiers asks the server about each tier alone, so that a warning can count the clients of the whole file,
 // also the unchanged ones. The server knows the policies, which the user may not be allowed to read.
-func (im *importer) checkTiers(ctx context.Context, clients map[string]int) error {
+func (im *importer) checkTiers(ctx context.Context, clients map[string]int) {
 	for _, tier := range mostFrequent(clients, tiersChecked) {
 		body := recordjson.AppendChange([]byte("["), &policy.RecordChange{Name: "any", Tier: &tier})
 		reply, err := im.sendBatch(ctx, append(body, ']'), true)
 		if err != nil {
-			return err
+			return // as for a user who only reads, and may import a file that changes nothing
 		}
 		for _, warning := range reply.Warnings {
 			im.serverWarnings[warning] = clients[tier]
 		}
 	}
-	return nil
 }
 
 func (im *importer) countedWarnings() []string {

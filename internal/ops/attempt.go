@@ -14,13 +14,16 @@ type attempt struct {
 	core    *Core
 	caller  Caller
 	action  Action
-	dryRun  bool  // nothing is logged
-	routine bool  // the log may summarize the line if it repeats
-	attrs   []any // pairs as for slog; end hides the API keys of records, but no others
+	records *policy.Records // from the beginning, because a program's own store may hold its lock at the end
+	dryRun  bool            // nothing is logged
+	routine bool            // the log may summarize the line if it repeats
+	attrs   []any           // pairs as for slog; end hides the API keys of records, but no others
 }
 
 func (c *Core) begin(caller Caller, action Action) *attempt {
-	return &attempt{core: c, caller: caller, action: action}
+	// Every user reaches an undo, because only its edits say which commands it needs.
+	futile := action == Undo && !caller.changesAnything()
+	return &attempt{core: c, caller: caller, action: action, records: c.View().Records(), routine: futile}
 }
 
 // beginFor is begin for the policy or the client with a name. The log has a client's name only if it has a
@@ -29,7 +32,7 @@ func (c *Core) beginFor(caller Caller, action Action, name string) *attempt {
 	a := c.begin(caller, action)
 	if action == SetPolicy || action == DeletePolicy {
 		a.add("policy", display.Readable(name[:min(len(name), policy.MaxName)]))
-	} else if _, exists := c.View().Records().Get(name); exists {
+	} else if _, exists := a.records.Get(name); exists {
 		a.add("client", display.Readable(name))
 	}
 	return a
@@ -103,12 +106,12 @@ func (a *attempt) end(err error) error {
 		}
 		a.add("err", why)
 	}
-	if !a.routine && (err == nil || a.caller.mayTry(a.action)) {
+	if !a.routine {
 		a.add("audit", true) // exempts the message from the limit on repeated messages
 	}
 	for i, attr := range a.attrs {
 		if text, ok := attr.(string); ok && i%2 == 1 {
-			a.attrs[i] = withoutRecordKeys(a.core.View(), text)
+			a.attrs[i] = withoutRecordKeys(a.records, text)
 		}
 	}
 	who := []any{"action", string(a.action), "user", display.Readable(a.caller.User), "addr", a.caller.Addr}

@@ -43,13 +43,10 @@ func (c Caller) Check(commands ...string) error {
 	return nil
 }
 
-// mayTry reports whether the caller has the commands with which the action can succeed.
-func (c Caller) mayTry(action Action) bool {
-	if action == Undo {
-		changes := []Action{SetPolicy, DeletePolicy, SetClient, DeleteClient, Grant}
-		return slices.ContainsFunc(changes, c.mayTry)
-	}
-	return c.Check(action.Commands()...) == nil
+// changesAnything reports whether the caller may change any policy, domain, record or grant.
+func (c Caller) changesAnything() bool {
+	may := func(action Action) bool { return c.Check(action.Commands()...) == nil }
+	return slices.ContainsFunc([]Action{SetPolicy, DeletePolicy, SetClient, DeleteClient, Grant}, may)
 }
 
 // CheckName fails unless the caller sees the name of a client.

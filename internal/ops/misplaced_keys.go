@@ -73,8 +73,8 @@ func (t clearText) keys(records *policy.Records) iter.Seq2[string, string] {
 }
 
 // withoutRecordKeys returns a value for the log, with a hash in place of each API key of a record.
-func withoutRecordKeys(view *policy.View, text string) string {
-	for key := range (clearText{text: text, isName: true}).keys(view.Records()) {
+func withoutRecordKeys(records *policy.Records, text string) string {
+	for key := range (clearText{text: text, isName: true}).keys(records) {
 		text = strings.ReplaceAll(text, key, shownSecret(key))
 	}
 	return text
@@ -94,7 +94,7 @@ func (c Caller) refuseKeys(view *policy.View, texts []clearText, mayStay func(ke
 				holder = fmt.Sprintf("the client %q", client)
 			}
 			return errorf(Invalid, "%s has an API key of %s, which the history would show; name the client instead",
-				withoutRecordKeys(view, t.place), holder)
+				withoutRecordKeys(view.Records(), t.place), holder)
 		}
 	}
 	return nil

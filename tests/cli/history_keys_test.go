@@ -78,7 +78,7 @@ func TestKeyOfARecordIsRefusedAsAName(t *testing.T) {
 		// The history masks these, and a plain word may be both a public key and a tier.
 		expectReply(t, n, "RL.POLICY.SET p LIMIT 0 TIER demo ATTR authorization "+liveKey, ":")
 		expectRun(t, n, "envoy apply "+fileWith(t, "shop.yaml", "domain: shop # demo\ndescriptors: [{key: api_key, value: "+liveKey+"}]"), 0)
-		expectReply(t, n, "RL.GRANT "+liveKey+" 0 POLICY month", "*")
+		expectReply(t, n, "RL.GRANT "+liveKey+" 0 POLICY month", "[:0")
 		expectNoKeys(t, "the history", historyOf(t, n))
 		n.Stop(t)
 		expectNoKeys(t, "the log", n.Log.String())

@@ -42,7 +42,11 @@ func (c *cursor) advance(ctx context.Context, g *grammar) error {
 	case c.batch = <-c.reader.batches:
 	}
 	if c.batch != nil {
-		c.time = slices.MinFunc(c.batch, func(a, b *Entry) int { return cmp.Compare(a.Time, b.Time) }).Time
+		c.time = math.MaxInt64
+		for _, e := range c.batch {
+			// A long stream counts late. Otherwise its file would be open from the stream's start on.
+			c.time = min(c.time, max(e.Time, e.written-sortWindow))
+		}
 		return nil
 	}
 	if errors.Is(c.reader.err, syscall.EMFILE) {

@@ -150,6 +150,16 @@ func (f countedFile) Close() error {
 	return nil
 }
 
+// limitedFile fails to open if only a few more than keptOpen are open.
+func limitedFile(name, text string, open *atomic.Int64) File {
+	return File{Name: name, Regular: true, Open: func() (io.ReadCloser, error) {
+		if open.Add(1) > keptOpen+4 {
+			return nil, syscall.EMFILE
+		}
+		return countedFile{strings.NewReader(text), open}, nil
+	}}
+}
+
 // Each file overlaps the next two, and has several batches.
 func TestClosedFilesMergeAsOpenOnesDo(t *testing.T) {
 	const lines = 3 * batchSize
@@ -158,12 +168,7 @@ func TestClosedFilesMergeAsOpenOnesDo(t *testing.T) {
 	var open atomic.Int64
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(3 * keptOpen) {
 		text := logOf(lines, func(n int) int { return i*lines + 3*n + i%3 })
-		files = append(files, File{Name: "log" + strconv.Itoa(len(texts)), Regular: true, Open: func() (io.ReadCloser, error) {
-			if open.Add(1) > keptOpen+4 {
-				return nil, syscall.EMFILE
-			}
-			return countedFile{strings.NewReader(text), &open}, nil
-		}})
+		files = append(files, limitedFile("log"+strconv.Itoa(len(texts)), text, &open))
 		texts = append(texts, text)
 	}
 	want, _, _ := readAll(t, &Options{}, texts...)
@@ -175,6 +180,20 @@ func TestClosedFilesMergeAsOpenOnesDo(t *testing.T) {
 	_, err = Read(t.Context(), slices.Repeat(files[:1], 3*keptOpen), &Options{}, func(*Entry) {})
 	if !strings.Contains(fmt.Sprint(err), "raise ulimit -n") {
 		t.Errorf("too many files of the same time: got %v", err)
+	}
+}
+
+// Each file has five minutes, and begins with a stream that has lasted since the first file.
+func TestStreamsKeepNoFileOpen(t *testing.T) {
+	var files []File
+	var open atomic.Int64
+	for i := range 3 * keptOpen {
+		line := timedFormats["Envoy"]
+		text := line(time.Unix(start, 0), 300*i) + strings.Repeat("\n"+line(time.Unix(int64(start+300*i), 0), 0), 3*batchSize)
+		files = append(files, limitedFile(strconv.Itoa(i), text, &open))
+	}
+	if _, err := Read(t.Context(), files, &Options{}, func(*Entry) {}); err != nil {
+		t.Error(err)
 	}
 }
 
