@@ -29,22 +29,30 @@ type clearText struct {
 // marks can stand around a key in a pattern or a sentence.
 const marks = "*?\"'`,;:.!#()[]{}<>"
 
-// words yields the parts of t that may be a key. Some repeat.
+// words yields the parts of t that may be a key. Some repeat. A key may have marks within it, as one in base64 has,
+// so the text is split in three ways, from coarse to fine.
 func (t clearText) words(yield func(string) bool) {
+	if !strings.ContainsFunc(t.text, endsPlainWord) { // as most values of an import, which would be hashed four times
+		if t.isName || !isOrdinary(t.text) {
+			yield(t.text)
+		}
+		return
+	}
 	if t.isName && !yield(apikey.WithoutBearer(strings.Trim(t.text, "* "))) {
 		return
 	}
-	for _, ends := range []func(rune) bool{
-		unicode.IsSpace,
-		func(c rune) bool { return unicode.IsSpace(c) || c != '.' && strings.ContainsRune(marks, c) },
-		func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '_' && c != '-' },
-	} {
+	endsAtMark := func(c rune) bool { return unicode.IsSpace(c) || c != '.' && strings.ContainsRune(marks, c) }
+	for _, ends := range []func(rune) bool{unicode.IsSpace, endsAtMark, endsPlainWord} {
 		for word := range strings.FieldsFuncSeq(t.text, ends) {
 			if word = strings.Trim(word, marks); !isOrdinary(word) && !yield(word) {
 				return
 			}
 		}
 	}
+}
+
+func endsPlainWord(c rune) bool {
+	return !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '_' && c != '-'
 }
 
 // isOrdinary reports whether word is a plain word or number. A public key such as "demo" may also be a tier.
