@@ -266,7 +266,8 @@ func TestForgetRemovesAllPartsOfOneChange(t *testing.T) {
 	m.must(inBatch(recordsOf(policy.RecordChange{Name: "hunter2"})))
 	earlier := m.View()
 	syncFollower(t, m, gateway)
-	if !m.must(forget{1}).Existed || !m.must(forget{1}).Existed || m.must(forget{2}).Existed {
+	m.must(forget{1}) // and once more, as after an unknown outcome
+	if !m.must(forget{1}).Existed || m.must(forget{2}).Existed {
 		t.Error("only change 1 exists")
 	}
 	m.must(inBatch(recordsOf(policy.RecordChange{Name: "later"})))

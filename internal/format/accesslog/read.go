@@ -58,7 +58,7 @@ func (c *cursor) advance(ctx context.Context, g *grammar) error {
 // close frees all but the time of the first batch.
 func (c *cursor) close() {
 	c.reader.stop()
-	for range c.reader.batches { //nolint:revive // it waits until the file is closed
+	for range c.reader.batches { // waits until the file is closed
 	}
 	c.reader = nil
 	c.batch = nil
