@@ -18,8 +18,8 @@ the latest first. Each begins with the ID that rlserver undo takes. With the
 NAME of a policy, a domain or a client, it shows only what concerns that.
 
 "history forget ID" removes the names and values of a change, such as a secret
-or a deleted customer's data. It asks on a terminal, and cannot be undone. Nor
-can that change afterwards. Of the flags below, it takes none that selects.
+or a deleted customer's data. It asks on a terminal. The values are gone for
+good, so that change can no longer be undone.
 
 Examples:
   rlserver history

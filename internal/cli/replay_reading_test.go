@@ -57,7 +57,8 @@ func TestReplayFindsOneLayoutForAFile(t *testing.T) {
 		{starts: "192.0.2.1 198.51.100.1;- 192.0.2.2", visitors: "192.0.2.1 192.0.2.2"},
 		{starts: "192.0.2.1 198.51.100.1", flags: "--trusted 198.51.100.1", visitors: "192.0.2.1"},
 
-		// Nothing tells, or only a line that comes too late.
+		// Nothing tells for sure, or only a line that comes too late.
+		{starts: "shop.example 10.0.0.1;203.0.113.10 10.0.0.2;203.0.113.10 10.0.0.3", visitors: "10.0.0.1 10.0.0.2 10.0.0.3", doubt: true},
 		{starts: byAddress, visitors: "203.0.113.10", doubt: true},
 		{starts: strings.Repeat(byAddress, 30_000) + named, visitors: "198.51.100.1 203.0.113.10", doubt: true},
 	} {

@@ -35,3 +35,16 @@ func TestUndoMakesOnlyThePlanThatWasConfirmed(t *testing.T) {
 		has(t, 1, "no longer the one that was shown")
 	o.expectDecision(false, "RL.CHECK", "acme")
 }
+
+func TestForgetAsksOnATerminal(t *testing.T) {
+	o := newOperator(t, "closed LIMIT 0")
+	for _, answer := range []string{"n\n", "y\n"} {
+		terminal := Process{Stdin: strings.NewReader(answer), Interactive: true}
+		got, agreed := runIn(t.Context(), terminal, "history", "forget", "1", "--url", o.url), answer == "y\n"
+		asked := strings.Contains(got.stderr, "+ policy closed  LIMIT 0\nRemove the values of change 1")
+		left := runIn(t.Context(), Process{}, "history", "--url", o.url).stdout
+		if !asked || (got.code == 0) != agreed || strings.Contains(left, "closed") == agreed {
+			t.Errorf("%q: %+v leaves %s", answer, got, left)
+		}
+	}
+}

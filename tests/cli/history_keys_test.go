@@ -79,6 +79,7 @@ func TestKeyOfARecordIsRefusedAsAName(t *testing.T) {
 		expectReply(t, n, "RL.POLICY.SET p LIMIT 0 TIER demo ATTR authorization "+liveKey, ":")
 		expectRun(t, n, "envoy apply "+fileWith(t, "shop.yaml", "domain: shop # demo\ndescriptors: [{key: api_key, value: "+liveKey+"}]"), 0)
 		expectReply(t, n, "RL.GRANT "+liveKey+" 0 POLICY month", "[:0")
+		expectRun(t, n, "block "+liveKey, 0, "CLIENT acme|client acme")
 		expectNoKeys(t, "the history", historyOf(t, n))
 		n.Stop(t)
 		expectNoKeys(t, "the log", n.Log.String())

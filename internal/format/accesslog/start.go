@@ -11,8 +11,9 @@ import (
 // either the host that the visitor asked for, or X-Forwarded-For before the peer. Only the other lines can
 // tell, and they vote, because a visitor chooses both the host and the header of its own line.
 type lineStarts struct {
-	hosts, headers int  // the lines that seem to begin with each
-	pairs          bool // some line begins with two addresses
+	hosts, headers int        // the lines that seem to begin with each
+	pairs          bool       // some line begins with two addresses
+	lastPublic     netip.Addr // the first address of the latest such line that has voted
 
 	decided, hostFirst bool
 }
@@ -22,12 +23,14 @@ func (s *lineStarts) waits() bool { return s.pairs && !s.decided }
 
 func (s *lineStarts) decide() {
 	s.decided = true
-	s.hostFirst = s.hosts > s.headers
+	s.hostFirst = s.favorHost()
 }
+
+func (s *lineStarts) favorHost() bool { return s.hosts > 0 && s.hosts >= s.headers }
 
 // doubtful reports whether the whole file fails to support the decision.
 func (s *lineStarts) doubtful() bool {
-	return s.pairs && (s.hosts == s.headers || s.hostFirst != (s.hosts > s.headers))
+	return s.pairs && (s.hosts == s.headers || s.hostFirst != s.favorHost())
 }
 
 // readStart reads the start of a line: [host] address [peer] - user. The address may be a whole
@@ -63,8 +66,10 @@ func (p *parser) startsWithHost(first, rest string) bool {
 		return false
 	}
 	s.pairs = true
-	if visitor, _ := address.Parse(first); p.seemsProxy(second) && !p.seemsProxy(visitor) {
+	// An address that stays the same may also be a host with visitors from its own network.
+	if public, _ := address.Parse(first); p.seemsProxy(second) && !p.seemsProxy(public) && public != s.lastPublic {
 		s.headers++
+		s.lastPublic = public
 	}
 	return s.hostFirst
 }
