@@ -29,7 +29,7 @@ func (c *Core) ApplyDomains(ctx context.Context, caller Caller, put Replacement)
 	if err != nil {
 		return result, err
 	}
-	if err := caller.refuseKeysInDomains(c.View(), latest, domains); err != nil {
+	if err := caller.refuseKeysInDomains(c.View(), latest, domains, text); err != nil {
 		return result, err
 	}
 	// The store checks the size too, but a dry run does not reach it.

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"maps"
@@ -17,7 +18,7 @@ import (
 )
 
 // This file refuses a change that would write the API key of a record into the history. A key that the old value
-// has already may stay, so that whatever is stored can still be changed and applied again.
+// shows already may stay, so that whatever is stored can still be changed and applied again.
 
 // clearText is a part of a change that the history shows as it is.
 type clearText struct {
@@ -88,34 +89,51 @@ func withoutRecordKeys(records *policy.Records, text string) string {
 	return text
 }
 
-// refuseKeys fails if one of texts has the API key of a record, unless mayStay accepts that key.
-func (c Caller) refuseKeys(view *policy.View, texts []clearText, mayStay func(key string) bool) error {
+// keySet is a set of API keys in clear.
+type keySet map[string]bool
+
+func keysIn(records *policy.Records, texts []clearText) keySet {
+	all := keySet{}
 	var slice yield.Slice
 	for _, t := range texts {
 		slice.Check()
-		for key, client := range t.keys(view.Records()) {
-			if mayStay(key) {
+		for key := range t.keys(records) {
+			all[key] = true
+		}
+	}
+	return all
+}
+
+// findKey returns the first of texts that has the API key of a record, with the error for it. mayStay returns the
+// keys that do not count. It is called at most once, and only if there is a key.
+func (c Caller) findKey(records *policy.Records, texts []clearText, mayStay func() keySet) (clearText, error) {
+	var accepted keySet
+	var slice yield.Slice
+	for _, t := range texts {
+		slice.Check()
+		for key, client := range t.keys(records) {
+			if accepted == nil {
+				accepted = mayStay()
+			}
+			if accepted[key] {
 				continue
 			}
 			holder := "a client"
 			if c.Sees(client) {
 				holder = fmt.Sprintf("the client %q", client)
 			}
-			return errorf(Invalid, "%s has an API key of %s, which the history would show; name the client instead",
-				withoutRecordKeys(view.Records(), t.place), holder)
+			return t, errorf(Invalid, "%s has an API key of %s, which the history would show; name the client instead",
+				withoutRecordKeys(records, t.place), holder)
 		}
 	}
-	return nil
-}
-
-func contain(texts []clearText, key string) bool {
-	return slices.ContainsFunc(texts, func(t clearText) bool { return strings.Contains(t.text, key) })
+	return clearText{}, nil
 }
 
 func (c Caller) refuseKeysInPolicies(view *policy.View, changes ...policy.Change) error {
+	records := view.Records()
 	for _, change := range changes {
-		wasThere := func(key string) bool { return contain(textsOfPolicy(change.Old), key) }
-		if err := c.refuseKeys(view, textsOfPolicy(change.New), wasThere); err != nil {
+		inOld := func() keySet { return keysIn(records, textsOfPolicy(change.Old)) }
+		if _, err := c.findKey(records, textsOfPolicy(change.New), inOld); err != nil {
 			return err
 		}
 	}
@@ -151,41 +169,71 @@ func (c Caller) refuseKeysInRecord(view *policy.View, change *policy.RecordChang
 	if change.Delete {
 		return nil
 	}
-	texts := []clearText{{"the client's name", change.Name, true}}
+	var tier string
 	if change.Tier != nil {
-		texts = append(texts, clearText{place: "TIER", text: *change.Tier})
+		tier = *change.Tier
 	}
-	for _, name := range slices.Sorted(maps.Keys(change.Attrs)) {
-		if value := change.Attrs[name]; !history.Masks(history.Record, name, value) {
-			texts = append(texts, clearText{place: "ATTR " + name, text: value})
-		}
-	}
-	return c.refuseKeys(view, texts, func(key string) bool {
-		old, _ := view.Records().Get(change.Name)
-		return strings.Contains(fmt.Sprintln(old.Name, old.Tier, old.Attrs), key)
+	records := view.Records()
+	_, err := c.findKey(records, textsOfRecord(change.Name, tier, change.Attrs), func() keySet {
+		old, _ := records.Get(change.Name)
+		return keysIn(records, textsOfRecord(old.Name, old.Tier, old.Attrs))
 	})
+	return err
 }
 
-// refuseKeysInGrant lets a grant be removed.
+func textsOfRecord(client, tier string, attrs map[string]string) []clearText {
+	all := []clearText{{"the client's name", client, true}, {place: "TIER", text: tier}}
+	for _, name := range slices.Sorted(maps.Keys(attrs)) {
+		if !history.Masks(history.Record, name, attrs[name]) {
+			all = append(all, clearText{place: "ATTR " + name, text: attrs[name]})
+		}
+	}
+	return all
+}
+
 func (c Caller) refuseKeysInGrant(view *policy.View, client string, units int64) error {
-	return c.refuseKeys(view, []clearText{{"the client's name", client, true}}, func(string) bool { return units == 0 })
+	if units == 0 { // it removes a grant
+		return nil
+	}
+	_, err := c.findKey(view.Records(), textsOfRecord(client, "", nil), func() keySet { return nil })
+	return err
 }
 
 // refuseKeysInDomains accepts a key that is the value of a descriptor such as api_key, because the history masks that.
-func (c Caller) refuseKeysInDomains(view *policy.View, old *envoyconfig.Set, domains []*envoyconfig.Domain) error {
+// The domains are those of file.
+func (c Caller) refuseKeysInDomains(view *policy.View, old *envoyconfig.Set, domains []*envoyconfig.Domain, file []byte) error {
+	records := view.Records()
 	for _, d := range domains {
-		var lines []clearText
-		for line := range strings.Lines(d.Text) {
-			lines = append(lines, clearText{place: fmt.Sprintf("line %d of the domain %s", len(lines)+1, d.Name), text: line})
-		}
-		secrets := d.Secrets()
-		err := c.refuseKeys(view, lines, func(key string) bool {
-			masked := slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(secret, key) })
-			return masked || old.Get(d.Name) != nil && strings.Contains(old.Get(d.Name).Text, key)
+		lines, secrets := textsOfDomain(d)
+		line, err := c.findKey(records, lines, func() keySet {
+			oldLines, oldSecrets := textsOfDomain(old.Get(d.Name))
+			accepted, wasMasked := keysIn(records, oldLines), keysIn(records, oldSecrets)
+			maps.DeleteFunc(accepted, func(key string, _ bool) bool { return wasMasked[key] })
+			maps.Copy(accepted, keysIn(records, secrets))
+			return accepted
 		})
-		if err != nil {
-			return err
+		if err == nil {
+			continue
 		}
+		if at := bytes.Index(file, []byte(strings.TrimSpace(line.text))); at >= 0 { // unless the file has another encoding
+			err = fmt.Errorf("line %d: %w", input.LineAt(file, at), err)
+		}
+		return err
 	}
 	return nil
+}
+
+// textsOfDomain returns nothing for nil. The history masks the secrets wherever the lines have them.
+func textsOfDomain(d *envoyconfig.Domain) (lines, secrets []clearText) {
+	if d == nil {
+		return nil, nil
+	}
+	place := fmt.Sprintf("the domain %q", d.Name)
+	for line := range strings.Lines(d.Text) {
+		lines = append(lines, clearText{place: place, text: line})
+	}
+	for _, secret := range d.Secrets() {
+		secrets = append(secrets, clearText{text: secret})
+	}
+	return lines, secrets
 }

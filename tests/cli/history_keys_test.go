@@ -78,6 +78,13 @@ func TestKeyOfARecordIsRefusedAsAName(t *testing.T) {
 		// The history masks these, and a plain word may be both a public key and a tier.
 		expectReply(t, n, "RL.POLICY.SET p LIMIT 0 TIER demo ATTR authorization "+liveKey, ":")
 		expectRun(t, n, "envoy apply "+fileWith(t, "shop.yaml", "domain: shop # demo\ndescriptors: [{key: api_key, value: "+liveKey+"}]"), 0)
+		expectReply(t, n, "RL.CLIENT.SET acme ATTR token "+liveKey, ":")
+
+		// A key that was masked may not move to a place where it is not.
+		commentedOut := "domain: blog\n---\ndomain: shop\n# descriptors: [{key: api_key, value: " + liveKey + "}]"
+		expectRun(t, n, "envoy apply "+fileWith(t, "shop.yaml", commentedOut), 1, `shop.yaml: line 4: the domain "shop" `+refusal)
+		expectRun(t, n, "clients set acme --attr note="+liveKey, 1, refusal)
+
 		expectReply(t, n, "RL.GRANT "+liveKey+" 0 POLICY month", "[:0")
 		expectRun(t, n, "block "+liveKey, 0, "CLIENT acme|client acme")
 		expectNoKeys(t, "the history", historyOf(t, n))
@@ -157,5 +164,22 @@ user billing on >password ~* +@clients
 		if lines[false] > 11 || lines[false] == 0 || lines[true] != 40 {
 			t.Errorf("the numbers of lines are %v", lines)
 		}
+	})
+}
+
+func TestStoredKeysCanBeAppliedAgain(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := standalone(t)
+		apply := func(limit int) {
+			t.Helper()
+			domain := fmt.Sprintf("domain: shop # %s, %d", liveKey, limit)
+			policies := fmt.Sprintf("policies: [{name: p, client: %s, limit: %d, window: 1s}]", liveKey, limit)
+			expectRun(t, n, "envoy apply "+fileWith(t, "shop.yaml", domain), 0)
+			expectRun(t, n, "policies apply "+fileWith(t, "limits.yaml", policies), 0)
+			expectReply(t, n, fmt.Sprintf("RL.CLIENT.SET globex ATTR note %s ATTR seats %d", liveKey, limit), ":")
+		}
+		apply(1)
+		expectReply(t, n, "RL.CLIENT.SET acme APIKEY "+liveKey, ":")
+		apply(2)
 	})
 }
