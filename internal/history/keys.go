@@ -3,7 +3,6 @@ package history
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -21,23 +20,28 @@ func (r *reversal) reversedKeys() []string {
 	return slices.Compact(keys)
 }
 
-// dropRevokedKeys leaves out the keys that have returned since c has revoked them, and were revoked again.
-func (p *Plan) dropRevokedKeys(s State, c Change, all []*reversal) {
-	revoked := sync.OnceValue(c.revokedLater)
-	for _, r := range all {
-		keys := r.target.keys().Texts
-		kept := slices.DeleteFunc(slices.Clone(keys), func(text string) bool {
-			key, _ := policy.ParseKeyHash(text) // State.Apply reports an error
-			if _, owned := s.Policies.Records().Owner(key); owned || revoked()[text] == 0 {
-				return false
-			}
+// dropKeys leaves out the API keys that must not return. One that has been revoked again stays revoked. One that
+// another client has now stays there, unless the undo takes it from there. That client is not named, because the
+// user may not be allowed to see it. revoked returns the result of revokedLater.
+func (p *Plan) dropKeys(s State, r *reversal, byKey map[Key]*reversal, revoked func() map[string]uint64) {
+	keys := r.target.keys().Texts
+	var kept []string
+	for _, text := range keys {
+		key, _ := policy.ParseKeyHash(text) // State.Apply reports an error
+		owner, owned := s.Policies.Records().Owner(key)
+		other := byKey[Key{Kind: Record, Name: owner}]
+		switch {
+		case !owned && revoked()[text] != 0:
 			p.conflict(r, fmt.Sprintf("had the API key with the hash %s, which change %d has revoked again; "+
 				"a forced undo leaves it revoked", text, revoked()[text]))
-			return true
-		})
-		if len(kept) < len(keys) {
-			r.target = r.target.replace(keyWord, kept)
+		case !owned, other == r, other != nil && !slices.Contains(other.target.keys().Texts, text):
+			kept = append(kept, text)
+		default:
+			p.conflict(r, "had the API key with the hash "+text+", which another client has now; a forced undo leaves it there")
 		}
+	}
+	if len(kept) < len(keys) {
+		r.target = r.target.replace(keyWord, kept)
 	}
 }
 
@@ -63,24 +67,4 @@ func (c Change) revokedLater() map[string]uint64 {
 		}
 	}
 	return revoked
-}
-
-// dropMovedKeys leaves an API key with the client that has it now, unless the undo takes it from there. That
-// client is not named, because the user may not be allowed to see it.
-func (p *Plan) dropMovedKeys(s State, r *reversal, byKey map[Key]*reversal) {
-	keys := r.target.field(keyWord).Texts
-	var free []string
-	for _, text := range keys {
-		key, _ := policy.ParseKeyHash(text) // State.Apply reports an error
-		owner, owned := s.Policies.Records().Owner(key)
-		other := byKey[Key{Kind: Record, Name: owner}]
-		if !owned || other == r || other != nil && !slices.Contains(other.target.field(keyWord).Texts, text) {
-			free = append(free, text)
-			continue
-		}
-		p.conflict(r, "had the API key with the hash "+text+", which another client has now; a forced undo leaves it there")
-	}
-	if len(free) < len(keys) {
-		r.target = r.target.replace(keyWord, free)
-	}
 }

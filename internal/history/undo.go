@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 )
 
 // The reasons why a change cannot be undone.
@@ -68,9 +69,9 @@ func (s State) Reverse(c Change, now int64) Plan {
 		}
 		plan.dropLostSecrets(s, r)
 	}
-	plan.dropRevokedKeys(s, c, all)
+	revoked := sync.OnceValue(c.revokedLater) // it reads all later changes, which few undos need
 	for _, r := range all {
-		plan.dropMovedKeys(s, r, byKey)
+		plan.dropKeys(s, r, byKey, revoked)
 		if !r.skipped {
 			plan.addEdit(s, c, r)
 		}
