@@ -72,8 +72,12 @@ func (c *Core) Panel(
 }
 
 func (q *inquiry) widerBlocks() (all []WiderBlock) {
-	own := q.ownBlocks(q.view)
-	for _, row := range q.blocking() {
+	blocking := q.blocking()
+	if len(blocking) == 0 || !q.caller.Sees("") {
+		return nil
+	}
+	own := q.ownBlocks(q.view) // it reads all policies
+	for _, row := range blocking {
 		subject := subjectOfBlock(row.rule)
 		block := WiderBlock{kindRange + " " + subject.Range, subject.query()}
 		if subject.List != "" {
@@ -81,7 +85,7 @@ func (q *inquiry) widerBlocks() (all []WiderBlock) {
 		}
 		isOwn := slices.ContainsFunc(own, func(rule *policy.Rule) bool { return rule.Name == row.rule.Name })
 		// A block has two policies, one for the client and one for the address.
-		if subject.Range+subject.List != "" && !isOwn && q.caller.Sees("") && !slices.Contains(all, block) {
+		if subject.Range+subject.List != "" && !isOwn && !slices.Contains(all, block) {
 			all = append(all, block)
 		}
 	}
