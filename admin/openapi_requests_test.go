@@ -104,13 +104,16 @@ func edgeValues() map[string][]any {
 
 // The description and the server refuse the same values.
 func TestOpenAPIEdges(t *testing.T) {
-	s, doc := describedServer(t)
+	_, doc := describedServer(t)
 	router, err := legacy.NewRouter(doc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	call(s, "PUT /v1/policies/monthly", `{"limit": 1, "window": "1mo", "algo": "fixed-window"}`)
 	for format, values := range edgeValues() {
+		// Each row has its own server, because what one row stores can make the server refuse another:
+		// a record's API key is no longer allowed in a policy.
+		s, _ := describedServer(t)
+		call(s, "PUT /v1/policies/monthly", `{"limit": 1, "window": "1mo", "algo": "fixed-window"}`)
 		for _, value := range values {
 			var p probe
 			p.request, p.body, _ = strings.Cut(fmt.Sprintf(format, value), " <- ")

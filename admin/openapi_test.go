@@ -29,7 +29,10 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	cfg.Access = nil
 	cfg.Records = cfg.Policies.(policy.RecordStore)
 	cfg.Domains = &fakeDomains{}
-	cfg.Usage = func(context.Context, string, string) (activity.UsagePage, error) {
+	cfg.Usage = func(_ context.Context, _, cursor string) (activity.UsagePage, error) {
+		if cursor == "1" {
+			return activity.UsagePage{}, nil
+		}
 		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}, nil
 	}
 	cfg.Backups = noBuckets{}
