@@ -1,4 +1,4 @@
-# Builds an image that holds only the static binary and the time zones. docs/containers.md shows how to run it.
+# Builds an image that holds only the static binary and the time zones. docs/operating/containers.md shows how to run it.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 # The zones in the binary are as old as Go's release. This compiles Debian's instead of copying them,
 # because its directory lacks aliases such as Canada/Pacific.

@@ -106,7 +106,7 @@ fuzz: ## fuzz each target for longer (FUZZTIME=10m)
 	@scripts/fuzz $(or $(FUZZTIME),10m)
 
 .PHONY: bench
-bench: ## compare with Redis and other peers, and update docs/benchmarks.md (ARGS=--help lists the options)
+bench: ## compare with Redis and other peers, and update docs/reference/benchmarks.md (ARGS=--help lists the options)
 	go run ./scripts/bench $(ARGS)
 
 .PHONY: lint
@@ -162,8 +162,8 @@ fmt: $(TOOLS)/golangci-lint ## format all Go files
 	done
 
 .PHONY: docs
-docs: ## generate the reference pages in docs/
-	go run ./cmd/rlserver docs docs
+docs: ## generate the pages of commands, settings and metrics in docs/reference
+	go run ./cmd/rlserver docs docs/reference
 
 .PHONY: docs-check
 docs-check: ## fail if a generated page is stale

@@ -10,7 +10,7 @@ import (
 // PromQL ranges must span at least four minutes: a range needs several samples, and Prometheus
 // scrapes once a minute by default.
 func TestQueryRangesCoverFourScrapes(t *testing.T) {
-	for _, file := range []string{dashboardFile, rulesFile, "../docs/operations.md"} {
+	for _, file := range []string{dashboardFile, rulesFile, "../docs/operating/monitoring.md"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// MetricsPage writes the Markdown reference of all metrics, docs/metrics.md, to w.
+// MetricsPage writes the Markdown reference of all metrics, docs/reference/metrics.md, to w.
 func MetricsPage(w io.Writer) error {
 	var page strings.Builder
 	page.WriteString(`# Metrics
@@ -16,7 +16,7 @@ func MetricsPage(w io.Writer) error {
 
 ` + "`/metrics`" + ` on the admin port (` + "`--admin-addr`" + `) exports these Prometheus metrics. Labels never
 contain keys, addresses or names chosen by clients, so the number of series is bounded.
-[operations.md](operations.md) explains what to watch.
+[Monitor](../operating/monitoring.md#watch-the-metrics) explains what to watch.
 
 | metric | type | labels | meaning |
 |---|---|---|---|

@@ -25,7 +25,7 @@ const (
 // rate limit key.
 type label struct{ name, values string }
 
-// metric defines one metric for both /metrics and docs/metrics.md.
+// metric defines one metric for both /metrics and docs/reference/metrics.md.
 type metric struct {
 	name   string
 	kind   kind

@@ -15,9 +15,9 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// docs/metrics.md is up to date with the metric definitions.
+// docs/reference/metrics.md is up to date with the metric definitions.
 func TestMetricsPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/metrics.md")
+	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestMetricsPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want.String(), string(page)); diff != "" {
-		t.Errorf("docs/metrics.md is stale; run make docs (-want +got):\n%s", diff)
+		t.Errorf("docs/reference/metrics.md is stale; run make docs (-want +got):\n%s", diff)
 	}
 	for _, m := range metrics() {
 		if !strings.Contains(string(page), "| `"+m.name+"` | "+string(m.kind)) {

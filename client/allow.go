@@ -24,7 +24,7 @@ type Limit struct {
 // Algorithm names a rate limiting algorithm of the server.
 type Algorithm string
 
-// The supported algorithms. See docs/algorithms.md for a comparison.
+// The supported algorithms. See docs/reference/algorithms.md for a comparison.
 const (
 	TokenBucket   Algorithm = "token-bucket"
 	LeakyBucket   Algorithm = "leaky-bucket"

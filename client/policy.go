@@ -14,7 +14,7 @@ import (
 
 // Policy is a named limit stored on the server. Only Name, Limit.Units and Limit.Window (or
 // Months) are required; a block needs only Name and Block, an exemption Name and Exempt, and a price Name and Price.
-// See docs/policy-reference.md for how requests are matched.
+// See docs/reference/policies.md for how requests are matched.
 type Policy struct {
 	Name  string
 	Limit Limit

@@ -9,7 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
-// Record is what the server knows about a client. See docs/clients.md.
+// Record is what the server knows about a client. See docs/reference/records.md.
 type Record struct {
 	Name      string
 	Tier      string

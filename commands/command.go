@@ -2,7 +2,7 @@
 // Package internal/decide makes the decisions.
 //
 // Each command is one record of [Table]. The table drives dispatch, arity errors,
-// COMMAND, access, statistics, RL.HELP and docs/commands.md. A command's file starts
+// COMMAND, access, statistics, RL.HELP and docs/reference/commands.md. A command's file starts
 // with its group: limiter_, policy_, record_, cluster_ or redis_. The package knows
 // neither sockets nor the store; ports.go declares the interfaces that it needs.
 package commands
@@ -26,15 +26,15 @@ type Command struct {
 	Category   Category
 	Args       []Arg    // the arguments, from which arity and syntax are derived
 	Reply      string   // the shape of the reply
-	Help       []string // further lines for RL.HELP and docs/commands.md
+	Help       []string // further lines for RL.HELP and docs/reference/commands.md
 	Sub        []Command
 	Run        func(*Call) error
 }
 
-// Group is the section of docs/commands.md that lists a command.
+// Group is the section of docs/reference/commands.md that lists a command.
 type Group string
 
-// The groups, in the order of docs/commands.md.
+// The groups, in the order of docs/reference/commands.md.
 const (
 	GroupDecision     Group = "decision"
 	GroupPolicies     Group = "policies"

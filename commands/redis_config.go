@@ -21,7 +21,7 @@ func configCommand() Command {
 				Reply: "map of names and values", Run: runConfigGet,
 			},
 			{
-				Name: "set", Since: "0.1.0", Summary: "Changes all given settings or none, until the next restart. configuration.md lists the settings that can change. A lower max-memory takes effect gradually.", Complexity: "O(n) in the settings",
+				Name: "set", Since: "0.1.0", Summary: "Changes all given settings or none, until the next restart. docs/reference/configuration.md lists the settings that can change. A lower max-memory takes effect gradually.", Complexity: "O(n) in the settings",
 				Flags: FlagAdmin | FlagLoading | FlagSecret, Keys: noKeys(), Category: CategoryAdmin,
 				Args: []Arg{
 					{Name: "name", Type: TypeString},

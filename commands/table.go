@@ -2,7 +2,7 @@ package commands
 
 import "slices"
 
-// Table returns all commands. RL.HELP and each section of docs/commands.md use this order.
+// Table returns all commands. RL.HELP and each section of docs/reference/commands.md use this order.
 func Table() []Command {
 	return slices.Concat([]Command{
 		allowCommand(),

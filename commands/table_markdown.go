@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Markdown writes docs/commands.md from the table.
+// Markdown writes docs/reference/commands.md from the table.
 func Markdown(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString(`# Commands
@@ -19,7 +19,7 @@ Command names are case-insensitive. Keys and values are binary-safe. A "map" is 
 RESP2 and a map in RESP3. An invalid argument causes an error that names it, and changes nothing.
 ` + "`RL.HELP command` and `COMMAND DOCS`" + ` also show a command's complexity and first version.
 
-The [category](security.md#users-the-acl-file) determines who may run a command; @connection is for every user.
+The [category](security.md#the-acl-file) determines who may run a command; @connection is for every user.
 For clients that cannot send a name with two dots, the second is optional, as in RL.POLICYSET.
 `)
 	table := Table()
@@ -30,9 +30,9 @@ For clients that cannot send a name with two dots, the second is optional, as in
 	}{
 		{GroupDecision, "Decisions", "These commands decide on requests and manage buckets."},
 		{GroupPolicies, "Policies", "Any node accepts these commands for [policies](policies.md). ACL key patterns do not apply."},
-		{groupRecords, "Client records", "Any node accepts these commands for [records and grants](clients.md); " +
+		{groupRecords, "Client records", "Any node accepts these commands for [records and grants](records.md); " +
 			"a gateway only reads.\nA client's name must match the user's key patterns."},
-		{GroupNodes, "Nodes and slots", "[cluster.md](cluster.md) explains when to use these commands. A server without a cluster lists only itself and refuses cluster changes."},
+		{GroupNodes, "Nodes and slots", "[Clusters and gateways](cluster.md) explains when to use these commands. A server without a cluster lists only itself and refuses cluster changes."},
 		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands by category. " +
 			"`RL.HELP command` explains each one\nand its subcommands, some of which are only stubs. " +
 			"A subcommand has its command's category unless it is listed."},

@@ -11,11 +11,11 @@ func TestCommandsPageIsFresh(t *testing.T) {
 	if err := Markdown(&want); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile("../docs/commands.md")
+	got, err := os.ReadFile("../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if string(got) != want.String() {
-		t.Error("docs/commands.md is stale: run make docs")
+		t.Error("docs/reference/commands.md is stale: run make docs")
 	}
 }

@@ -228,12 +228,12 @@ func startNginx(t *testing.T, folder, addr, limiter string, waits bool) process 
 	return start(t, dir, nil, "nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off;")
 }
 
-// recipeLink matches a Markdown link from docs/recipes to a file in examples/recipes.
-var recipeLink = regexp.MustCompile(`\]\(\.\./\.\./examples/recipes/([^)]+)\)`)
+// recipeLink matches a Markdown link from docs/guides/recipes to a file in examples/recipes.
+var recipeLink = regexp.MustCompile(`\]\(\.\./\.\./\.\./examples/recipes/([^)]+)\)`)
 
-// TestPages checks that docs/recipes links to every recipe, and that the linked files exist.
+// TestPages checks that docs/guides/recipes links to every recipe, and that the linked files exist.
 func TestPages(t *testing.T) {
-	pages, err := filepath.Glob("../docs/recipes/*.md")
+	pages, err := filepath.Glob("../docs/guides/recipes/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -248,7 +248,7 @@ func TestPages(t *testing.T) {
 	}
 	for _, r := range slices.Concat(recipes(), llmGateways()) {
 		if !slices.Contains(linked, r.file) {
-			t.Errorf("no page of docs/recipes links to %s", r.file)
+			t.Errorf("no page of docs/guides/recipes links to %s", r.file)
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// TestDocs runs the traces in docs/algorithms.md. Each trace uses one key. A line `RL.ALLOW key
+// TestDocs runs the traces in docs/reference/algorithms.md. Each trace uses one key. A line `RL.ALLOW key
 // limit window [burst] [ALGO name]` sets the spec, and every other line has a request and its
 // expected reply. Time 0 is the start of a window.
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile("../docs/algorithms.md")
+	page, err := os.ReadFile("../docs/reference/algorithms.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ package limit
 // Algorithm identifies a rate limiting algorithm. The zero value, TokenBucket, is the default.
 type Algorithm uint8
 
-// The supported algorithms. docs/algorithms.md compares them.
+// The supported algorithms. docs/reference/algorithms.md compares them.
 const (
 	TokenBucket Algorithm = iota
 	LeakyBucket

@@ -16,7 +16,7 @@ import (
 )
 
 // writeDocs runs `rlserver docs DIR`, which generates the reference pages. Tests fail if the pages
-// in docs/ are stale.
+// in docs/reference are stale.
 func writeDocs(args []string) error {
 	if len(args) != 1 {
 		return errors.New("usage: rlserver docs DIR")
@@ -36,12 +36,12 @@ func writePage(name string, write func(io.Writer) error) error {
 	return os.WriteFile(name, []byte(page.String()), 0o644)
 }
 
-// configurationIntro is the text of docs/configuration.md before the lists of flags.
+// configurationIntro is the text of docs/reference/configuration.md before the lists of flags.
 //
 //go:embed configuration.md.tmpl
 var configurationIntro string
 
-// configurationPage writes docs/configuration.md, with the same groups of flags as --help.
+// configurationPage writes docs/reference/configuration.md, with the same groups of flags as --help.
 func configurationPage(w io.Writer) error {
 	var page strings.Builder
 	page.WriteString(configurationIntro)

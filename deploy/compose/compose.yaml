@@ -10,7 +10,7 @@ x-node: &node
   build: ../..
   restart: unless-stopped
   stop_grace_period: 30s # longer than RLSERVER_DRAIN_TIMEOUT plus the time for the final snapshot
-  mem_limit: 512m # 1.25 times --max-memory plus 48 MiB, and a reserve (docs/production.md)
+  mem_limit: 512m # 1.25 times --max-memory plus 48 MiB, and a reserve (docs/reference/memory.md)
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -1,4 +1,4 @@
-# Alerts for rlserver; docs/operations.md explains how to respond.
+# Alerts for rlserver; docs/operating/monitoring.md#install-the-alerts explains how to respond.
 # The job name "rlserver" must match job_name in prometheus.yml.
 groups:
   - name: rlserver
@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} evicts keys that are in use"
-          description: Memory is full, and each evicted key restarts with a full bucket. Raise --max-memory, or find the client that creates so many keys (docs/incident.md).
+          description: Memory is full, and each evicted key restarts with a full bucket. Raise --max-memory, or find the client that creates so many keys (docs/operating/incident.md#find-the-client).
 
       - alert: RlserverCustomersEvicted
         expr: increase(rlserver_customer_evictions_total[1h]) > 0
@@ -157,7 +157,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.instance }} denies {{ $value | humanizePercentage }} of all requests"
-          description: Possible causes are an attack, a client that retries without waiting, or a limit that is too low. The status page and RL.TOP show the clients; see docs/incident.md.
+          description: Possible causes are an attack, a client that retries without waiting, or a limit that is too low. The status page and RL.TOP show the clients; see docs/guides/troubleshooting.md#everybody-is-limited.
 
       - alert: RlserverDenialsRise
         expr: |
@@ -168,7 +168,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the cluster's share of denied requests has risen by {{ $value | humanizePercentage }} within an hour"
-          description: A client may be abusive, or a new limit too low. docs/incident.md explains how to find, block and release a client.
+          description: A client may be abusive, or a new limit too low. docs/operating/incident.md explains how to find, block and release a client.
 
       - alert: RlserverConnectionsRefused
         expr: sum by (job, instance) (increase(rlserver_connections_refused_total{reason=~"clients|per_addr"}[5m])) > 0

@@ -58,7 +58,7 @@ func run(ctx context.Context, addr string, limiters []string, timeout time.Durat
 }
 
 // setPolicies creates the limits, to make the example self-contained. In production, operators keep
-// policies in a file and change them without this program (docs/policies.md).
+// policies in a file and change them without this program (docs/guides/set-limits.md).
 func setPolicies(ctx context.Context, limiter *client.Client) error {
 	for _, policy := range []client.Policy{
 		{Name: "free", Limit: client.Limit{Units: 60, Window: time.Minute, Burst: 10}},
@@ -79,7 +79,7 @@ func setPolicies(ctx context.Context, limiter *client.Client) error {
 }
 
 // setRecords tells rlserver the customers' tiers and keys. A real API would do that when a customer
-// signs up or changes plans (docs/clients.md).
+// signs up or changes plans (docs/guides/add-customers.md).
 func setRecords(ctx context.Context, limiter *client.Client) error {
 	for _, change := range []client.RecordChange{
 		{Name: "ada", Tier: new("gold"), AddKeys: []string{"ada-secret"}},

@@ -1,6 +1,6 @@
 # Limits one host with the chart's release "rlserver", in the same namespace. Contour has no health
 # checks for such a service, so it asks a silent pod until Kubernetes sees that it is not ready.
-# See docs/containers.md. The chart needs these values:
+# See docs/operating/containers.md. The chart needs these values:
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: projectcontour}}

@@ -1,5 +1,5 @@
 # Limits all routes of the Gateway "public" with the chart's release "rlserver", in the same namespace.
-# Another namespace needs a ReferenceGrant. See docs/containers.md. The chart needs these values:
+# Another namespace needs a ReferenceGrant. See docs/operating/containers.md. The chart needs these values:
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: envoy-gateway-system}}

@@ -1,5 +1,5 @@
 # Limits all requests to Istio's ingress gateway with the chart's release "rlserver" in the namespace "default".
-# See docs/containers.md. The chart needs these values:
+# See docs/operating/containers.md. The chart needs these values:
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: istio-system}}

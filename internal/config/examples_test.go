@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,24 +15,25 @@ import (
 )
 
 func TestDocumentedACL(t *testing.T) {
-	examples := servertest.SecurityPageBlocks(t, "acl")
-	if len(examples) != 1 {
-		t.Fatalf("%d examples", len(examples))
-	}
-	users, err := commands.ParseACL(strings.NewReader(examples[0]))
+	examples := slices.Concat(
+		servertest.PageBlocks(t, "docs/operating/security.md", "acl"),
+		servertest.PageBlocks(t, "docs/reference/security.md", "acl"),
+	)
+	users, err := commands.ParseACL(strings.NewReader(strings.Join(examples, "")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
 		"user billing on (password) ~customer:* +@clients",
-		"user gateway on (password) ~user:* ~ip:* +@decide",
 		"user grafana on (password) ~* +@read",
 		"user ops on (password) ~* +@decide +@read +@admin",
+		"user proxy on (password) ~* +@decide -cl.throttle -rl.allow -rl.refund",
+		"user shop on (password) ~user:* ~ip:* +@decide",
 	}
 	if diff := cmp.Diff(want, users.List()); diff != "" {
 		t.Error(diff)
 	}
-	for user, password := range map[string]string{"gateway": "battery-staple", "ops": "secret"} {
+	for user, password := range map[string]string{"shop": "battery-staple", "ops": "secret"} {
 		if _, ok := users.Authenticate([]byte(user), []byte(password)); !ok {
 			t.Errorf("%s cannot log in with %s", user, password)
 		}

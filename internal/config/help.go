@@ -11,7 +11,7 @@ import (
 // flagTopic is a heading with the space-separated names of its flags.
 type flagTopic struct{ title, names string }
 
-// flagTopics arranges the flags for --help and docs/configuration.md. Every flag must appear
+// flagTopics arranges the flags for --help and docs/reference/configuration.md. Every flag must appear
 // exactly once.
 func flagTopics() []flagTopic {
 	return []flagTopic{

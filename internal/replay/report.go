@@ -10,7 +10,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Report is the result of a replay. docs/replay.md describes its JSON. Its texts from the log have only
+// Report is the result of a replay. docs/reference/replay.md describes its JSON. Its texts from the log have only
 // printable characters.
 type Report struct {
 	accesslog.Summary

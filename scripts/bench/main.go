@@ -1,4 +1,4 @@
-// Command bench measures rlserver on one Linux machine and updates docs/benchmarks.md.
+// Command bench measures rlserver on one Linux machine and updates docs/reference/benchmarks.md.
 //
 //	go run ./scripts/bench [suite...] [flags]
 //
@@ -28,7 +28,7 @@ func main() {
 	}
 }
 
-// suite is a group of measurements with its own region in docs/benchmarks.md.
+// suite is a group of measurements with its own region in docs/reference/benchmarks.md.
 type suite struct {
 	name, about string
 	standard    bool  // runs if the command line names no suite

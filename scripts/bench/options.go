@@ -25,7 +25,7 @@ type options struct {
 	duration  time.Duration       // of a turn at a fixed rate
 	flags     []string            // additional flags for rlserver, but not for the baseline
 	programs  map[software]string // names or paths
-	out       string              // "-" is standard output, and "" is docs/benchmarks.md
+	out       string              // "-" is standard output, and "" is docs/reference/benchmarks.md
 }
 
 // quickDivisor is the factor by which --quick reduces the keys and the load.
@@ -60,7 +60,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	twemproxyPath := fs.String("twemproxy", "nutcracker", "`program` of twemproxy")
 	ratelimitPath := fs.String("ratelimit", "", "`program` of envoyproxy/ratelimit; without it, its row is left out")
 	baselinePath := fs.String("baseline", "", "another rlserver `program`, which gets a copy of each rlserver row")
-	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/benchmarks.md,\n"+
+	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/reference/benchmarks.md,\n"+
 		"but standard output with --quick, --keys, --rows, --pipelines, --rates, --duration, --rlserver,\n"+
 		"--rlserver-flags or --baseline)")
 
@@ -170,7 +170,7 @@ func (o *options) pipelinesOr(defaults ...int) []int {
 // page returns the destination for the results of a suite.
 func (o *options) page(root, suite string) page {
 	if o.out == "" {
-		return page{filepath.Join(root, "docs", "benchmarks.md"), suite}
+		return page{filepath.Join(root, "docs", "reference", "benchmarks.md"), suite}
 	}
 	return page{o.out, suite}
 }

@@ -138,7 +138,7 @@ func (c *comparison) add(pipeline int) {
 	c.columns = append(c.columns, column{pipelineTitle(pipeline), func(t *target) string { return cells[t] }})
 }
 
-// format returns one table of ratios for docs/benchmarks.md, and the full tables for any other output.
+// format returns one table of ratios for docs/reference/benchmarks.md, and the full tables for any other output.
 func (c *comparison) format(o options) string {
 	if o.out != "" {
 		return c.full

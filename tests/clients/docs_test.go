@@ -12,14 +12,14 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-const page = "../../docs/redis-clients.md"
+const page = "../../docs/reference/redis-libraries.md"
 
-var update = flag.Bool("update", false, "copy the excerpts into docs/redis-clients.md")
+var update = flag.Bool("update", false, "copy the excerpts into docs/reference/redis-libraries.md")
 
 // fence matches a Markdown code block that follows a link to a file in tests/clients.
-var fence = regexp.MustCompile(`(\(\.\./tests/clients/([^)]+)\):\n\n` + "```[a-z]+\n)((?s:.*?))\n```\n")
+var fence = regexp.MustCompile(`(\(\.\./\.\./tests/clients/([^)]+)\):\n\n` + "```[a-z]+\n)((?s:.*?))\n```\n")
 
-// TestDocsSnippets checks that docs/redis-clients.md links to every client program, and that its
+// TestDocsSnippets checks that docs/reference/redis-libraries.md links to every client program, and that its
 // excerpts match the programs.
 func TestDocsSnippets(t *testing.T) {
 	doc := readFile(t, page)
@@ -28,7 +28,7 @@ func TestDocsSnippets(t *testing.T) {
 		return parts[1] + excerpt(t, parts[2]) + "\n```\n"
 	})
 	for _, c := range clients() {
-		if !strings.Contains(doc, "](../tests/clients/"+c.snippet+")") {
+		if !strings.Contains(doc, "](../../tests/clients/"+c.snippet+")") {
 			t.Errorf("%s does not link to %s", page, c.snippet)
 		}
 	}
@@ -56,10 +56,10 @@ func excerpt(t *testing.T, file string) string {
 	return ""
 }
 
-// TestDocsTable checks the compatibility table in docs/redis-clients.md against the tested clients
+// TestDocsTable checks the compatibility table in docs/reference/redis-libraries.md against the tested clients
 // and protocols.
 func TestDocsTable(t *testing.T) {
-	_, doc, _ := strings.Cut(readFile(t, page), "\n## Tested clients\n")
+	_, doc, _ := strings.Cut(readFile(t, page), "\n## Tested libraries\n")
 	protocols := map[string][]string{}
 	for _, c := range clients() {
 		protocols[c.name] = append(protocols[c.name], fmt.Sprint(c.protocol))
@@ -85,7 +85,7 @@ func TestDocsTable(t *testing.T) {
 	}
 }
 
-// TestDocsHandshakes checks that docs/redis-clients.md links to every recorded handshake, and that
+// TestDocsHandshakes checks that docs/reference/redis-libraries.md links to every recorded handshake, and that
 // its links into tests/clients are valid.
 func TestDocsHandshakes(t *testing.T) {
 	doc := readFile(t, page)
@@ -94,11 +94,11 @@ func TestDocsHandshakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		if !strings.Contains(doc, "](../tests/clients/"+filepath.ToSlash(file)+")") {
+		if !strings.Contains(doc, "](../../tests/clients/"+filepath.ToSlash(file)+")") {
 			t.Errorf("%s does not name %s", page, file)
 		}
 	}
-	for _, link := range regexp.MustCompile(`\]\(\.\./tests/clients/([^)]+)\)`).FindAllStringSubmatch(doc, -1) {
+	for _, link := range regexp.MustCompile(`\]\(\.\./\.\./tests/clients/([^)]+)\)`).FindAllStringSubmatch(doc, -1) {
 		if _, err := os.Stat(link[1]); err != nil {
 			t.Errorf("%s: %v", page, err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// TestIncidentInBrowser follows docs/incident.md on the status page of a cluster under load: it
+// TestIncidentInBrowser follows docs/operating/incident.md on the status page of a cluster under load: it
 // finds the abusive client, blocks it, sees the denial on another node, and releases it. The
 // -artifacts flag keeps the screenshots.
 func TestIncidentInBrowser(t *testing.T) {

@@ -34,7 +34,7 @@ func TestStopTimeouts(t *testing.T) {
 	}
 	var defaults string
 	reference := regexp.MustCompile("`--(shutdown-delay|drain-timeout)`:.* Default: `(\\w+)`")
-	for _, match := range reference.FindAllStringSubmatch(read("docs/configuration.md"), -1) {
+	for _, match := range reference.FindAllStringSubmatch(read("docs/reference/configuration.md"), -1) {
 		defaults += match[1] + " " + match[2] + "\n"
 	}
 	check := func(what, settings string, grace time.Duration) {

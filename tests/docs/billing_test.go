@@ -3,7 +3,6 @@ package docs_test
 import (
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,15 +10,36 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+const plansPage = "../../docs/guides/sell-plans.md"
+
+// TestSellPlans runs that guide like TestTutorials. Before the invoice, it restarts the server a month later.
+func TestSellPlans(t *testing.T) {
+	steps := readPage(t, plansPage)
+	if firstWith(steps, "anchor=billing_cycle_anchor") < 0 {
+		t.Error("the example must take the anchor from which Stripe bills, and not the start of a trial")
+	}
+	start, invoice := firstWith(steps, " &"), firstWith(steps, "--previous")
+	if start < 0 || invoice < start {
+		t.Fatal("the guide must start a server, and later list the previous window")
+	}
+	r := newRunner(t)
+	r.env = midMonth(1)
+	for i, s := range steps {
+		if i == invoice {
+			r.kill(t, false, "1")
+			r.env = midMonth(2)
+			r.runStep(t, plansPage, steps[start])
+		}
+		r.runStep(t, plansPage, s)
+	}
+}
+
 func TestBillingDatesOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/reference/records.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := string(page); !strings.Contains(text, "anchor=billing_cycle_anchor") || strings.Contains(text, "Start Date") {
-		t.Error("the example must take the anchor from which Stripe bills, and not the start of a trial")
-	}
-	lastDay := regexp.MustCompile("the last day of each month.*`([-0-9]+)`").FindSubmatch(page)
+	lastDay := regexp.MustCompile("the last day of each month[^`]*`([-0-9]+)`").FindSubmatch(page)
 	if lastDay == nil {
 		t.Fatal("the page does not say how to write the last day of each month")
 	}

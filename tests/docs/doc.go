@@ -1,4 +1,4 @@
-// Package docs runs the examples in docs/ and checks the links in all Markdown files.
+// Package docs runs the examples in docs/ and checks every link to the manual.
 //
 // A new tutorial needs a line in TestTutorials.
 package docs

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"net/url"
@@ -13,7 +14,8 @@ import (
 	"testing/fstest"
 )
 
-// Every relative link in the repository's Markdown files points to an existing file and heading.
+// Every link points to an existing file and heading: the relative links of the Markdown files, and the
+// pages that any file names, as in a help text, an error, an alert, the status page or a comment.
 func TestLinksResolve(t *testing.T) {
 	for _, link := range brokenLinks(t, os.DirFS("../..")) {
 		t.Errorf("broken link in %s", link)
@@ -25,14 +27,56 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		"a.md": {Data: []byte("# `RL.TOP`: keys\n# Twice\n# Twice\n```sh\n# Code\nf[0](x)\n```\n`f[0](x)`\n")},
 		"docs/b.md": {Data: []byte("# B\n[ok](../a.md#rltop-keys) [ok](../a.md#twice-1) [ok](#b) [ok](https://example.com/x)\n" +
 			"[bad](../a.md#code) ![bad](x.png) [bad](#c)\n[bad]: a.md\n")},
+		"rules.yml": {Data: []byte("See docs/b.md#b. See docs/b.md#c. (docs/gone.md) https://example.com/docs/x.md\n")},
 	})
-	want := []string{"docs/b.md: ../a.md#code", "docs/b.md: x.png", "docs/b.md: #c", "docs/b.md: a.md"}
+	want := []string{
+		"docs/b.md: ../a.md#code", "docs/b.md: x.png", "docs/b.md: #c", "docs/b.md: a.md",
+		"rules.yml: docs/b.md#c", "rules.yml: docs/gone.md",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
+// Every page can be reached from the index, or from the index of its own folder.
+func TestIndexHasEveryPage(t *testing.T) {
+	root, listed := os.DirFS("../.."), map[string]bool{"docs/README.md": true}
+	pages := manualPages(t)
+	for _, page := range pages {
+		if path.Base(page) != "README.md" {
+			continue
+		}
+		for _, target := range links(t, root, page) {
+			file, _, _ := strings.Cut(path.Join(path.Dir(page), target), "#")
+			if file != page && strings.HasPrefix(file, path.Dir(page)+"/") {
+				listed[file] = true
+			}
+		}
+	}
+	for _, page := range pages {
+		if !listed[page] {
+			t.Errorf("no index links to %s", page)
+		}
+	}
+}
+
+// manualPages returns the paths of the manual's pages, from the repository's root.
+func manualPages(t *testing.T) (pages []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS("../.."), "docs", func(name string, _ fs.DirEntry, err error) error {
+		if path.Ext(name) == ".md" {
+			pages = append(pages, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pages
+}
+
 var (
+	namedPage   = regexp.MustCompile(`(?:^|[^\w/.-])(?:\.\./)*(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	codeSpan    = regexp.MustCompile("`[^`]*`")
 	linkTarget  = regexp.MustCompile(`(?m)(?:\]\(|^\[[^\]\n]+\]: +)([^)\s]+)`)
@@ -40,23 +84,27 @@ var (
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
-// brokenLinks returns "file: target" for each relative Markdown link that does not resolve.
+// brokenLinks returns "file: target" for each relative Markdown link, and each named page, that does not resolve.
 func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
 	t.Helper()
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if entry.IsDir() && slices.Contains([]string{".git", ".cache", "bin", "node_modules", "vendor"}, entry.Name()) {
+		if entry.IsDir() && slices.Contains([]string{".git", ".cache", "bin", "dist", "node_modules", "vendor"}, entry.Name()) {
 			return fs.SkipDir
 		}
-		if path.Ext(name) != ".md" {
+		if !entry.Type().IsRegular() || name == "tests/docs/links_test.go" { // this file has broken links on purpose
 			return nil
 		}
-		text := codeSpan.ReplaceAllString(readProse(t, root, name), "")
-		for _, match := range linkTarget.FindAllStringSubmatch(text, -1) {
-			if !resolves(t, root, name, match[1]) {
-				broken = append(broken, name+": "+match[1])
+		for _, target := range links(t, root, name) {
+			if !resolves(t, root, name, target) {
+				broken = append(broken, name+": "+target)
+			}
+		}
+		for _, target := range namedPages(t, root, name) {
+			if !resolves(t, root, "README.md", target) {
+				broken = append(broken, name+": "+target)
 			}
 		}
 		return nil
@@ -65,6 +113,40 @@ func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
 		t.Fatal(err)
 	}
 	return broken
+}
+
+// links returns the targets of the links in a file, if it is Markdown.
+func links(t *testing.T, root fs.FS, name string) (targets []string) {
+	t.Helper()
+	if path.Ext(name) != ".md" {
+		return nil
+	}
+	text := codeSpan.ReplaceAllString(readProse(t, root, name), "")
+	for _, match := range linkTarget.FindAllStringSubmatch(text, -1) {
+		targets = append(targets, match[1])
+	}
+	return targets
+}
+
+// namedPages returns the paths of the manual's pages that any kind of file has, with their anchors.
+func namedPages(t *testing.T, root fs.FS, name string) (targets []string) {
+	t.Helper()
+	text, err := fs.ReadFile(root, name)
+	if errors.Is(err, fs.ErrNotExist) { // another package's test has removed its file
+		return nil
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if !strings.Contains(line, "docs/") { // the expression alone would take seconds for all files
+			continue
+		}
+		for _, match := range namedPage.FindAllStringSubmatch(line, -1) {
+			targets = append(targets, match[1])
+		}
+	}
+	return targets
 }
 
 // resolves reports whether the target of a link on page exists. External links are not checked.

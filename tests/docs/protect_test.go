@@ -13,7 +13,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-const protectPage = "../../docs/protect-an-api.md"
+const protectPage = "../../docs/start/protect-an-api.md"
 
 // TestProtectAnAPI runs that guide like TestTutorials: as it is written, and with three nodes and a
 // gateway in place of its server.
@@ -22,7 +22,7 @@ func TestProtectAnAPI(t *testing.T) {
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
 		r := newRunner(t)
-		r.env = midMonth()
+		r.env = midMonth(1)
 		for _, s := range steps {
 			r.runStep(t, protectPage, s)
 		}
@@ -47,11 +47,11 @@ func TestProtectAnAPI(t *testing.T) {
 // customer is the client whose used units must outlast its upgrade.
 const customer = "acme"
 
-// midMonth returns the environment that sets a server's clock to the 15th of the next month, far from
+// midMonth returns the environment that sets a server's clock to the 15th of a later month, far from
 // the end of a quota. A clock in the past would make the deadlines of connections expire.
-func midMonth() []string {
+func midMonth(monthsAhead time.Month) []string {
 	year, month, _ := time.Now().UTC().Date()
-	ahead := time.Until(time.Date(year, month+1, 15, 12, 0, 0, 0, time.UTC))
+	ahead := time.Until(time.Date(year, month+monthsAhead, 15, 12, 0, 0, 0, time.UTC))
 	return []string{faultinject.WallSteps + "=" + ahead.String()}
 }
 
@@ -66,7 +66,7 @@ type guideCluster struct {
 func startGuideCluster(t *testing.T) *guideCluster {
 	t.Helper()
 	c := &guideCluster{runner: newRunner(t)}
-	env := midMonth()
+	env := midMonth(1)
 	secret := servertest.WriteFile(t, "gateway-secret", "the secret of the guide's gateway\n")
 	flags := []string{"--gateway-secret-file", secret, "--raft-multiplier", "3"}
 	for _, name := range []string{"n1", "n2", "n3"} {

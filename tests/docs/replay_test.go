@@ -1,36 +1,24 @@
 package docs_test
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// TestReplayExamples runs the commands that use the files in examples/replay.
-func TestReplayExamples(t *testing.T) {
-	servertest.Need(t, "redis-cli", "--version") // for the runner
-	const files = "examples/replay"
-	for _, page := range []string{"../../README.md", "../../docs/replay.md"} {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
+// TestReplayOfTheReadme runs the README's commands that use replayFiles.
+func TestReplayOfTheReadme(t *testing.T) {
+	const page = "../../README.md"
+	steps := readPage(t, page)
+	r := newRunner(t)
+	ran := 0
+	for _, s := range steps {
+		if strings.Contains(s.command, replayFiles) {
+			s.command = strings.TrimPrefix(s.command, "bin/")
+			r.runStep(t, page, s)
+			ran++
 		}
-		r := newRunner(t)
-		if err := os.CopyFS(filepath.Join(r.folder, files), os.DirFS("../../"+files)); err != nil {
-			t.Fatal(err)
-		}
-		ran := 0
-		for _, s := range readTutorial(strings.ReplaceAll(string(text), "$ bin/", "$ ")) {
-			if strings.Contains(s.command, files) {
-				r.runStep(t, page, s)
-				ran++
-			}
-		}
-		if ran < 2 {
-			t.Errorf("found only %d commands in %s", ran, page)
-		}
+	}
+	if ran < 2 {
+		t.Errorf("found only %d commands in %s", ran, page)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// TestDocumentedSteps runs the commands of docs/security.md, on free ports.
+// TestDocumentedSteps runs the commands of docs/operating/security.md, on free ports.
 func TestDocumentedSteps(t *testing.T) {
 	for _, tool := range []string{"openssl version", "redis-cli --version", "curl --version"} {
 		servertest.Need(t, strings.Fields(tool)...)
@@ -24,7 +24,7 @@ func TestDocumentedSteps(t *testing.T) {
 	dir := t.TempDir()
 	var server *harness.Server
 	ran := 0
-	for line := range strings.Lines(strings.Join(servertest.SecurityPageBlocks(t, "sh"), "")) {
+	for line := range strings.Lines(strings.Join(servertest.PageBlocks(t, "docs/operating/security.md", "sh"), "")) {
 		ran++
 		line = strings.TrimSpace(line)
 		switch words := strings.Fields(line); words[0] {

@@ -20,7 +20,8 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// TestTutorials runs each tutorial from its first block to its last. In a ```console
+// TestTutorials runs every page of the manual that has a ```console block, from its first
+// block to its last, except for two pages with their own tests. In such a
 // block, $ starts a command, > continues it, and other lines are its output. A fence
 // with a file name, such as ```yaml limits.yaml, creates that file. In the output:
 //
@@ -28,8 +29,15 @@ import (
 //	~    starts a comment too, and lets the line's numbers vary
 //	...  matches any text within a line, or any number of lines
 func TestTutorials(t *testing.T) {
-	for _, page := range []string{"getting-started.md", "policies.md", "incident.md", "reservations.md", "http-api.md", "command-line.md", "cluster.md", "gateways.md", "persistence.md", "forward-auth.md", "envoy.md", "recipes/redis-cell.md", "recipes/lua.md", "recipes/logins.md"} {
-		t.Run(page, func(t *testing.T) { runPage(t, filepath.Join("..", "..", "docs", page)) })
+	for _, page := range manualPages(t) {
+		file := filepath.Join("..", "..", page)
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Contains(text, []byte("```console\n")) && file != protectPage && file != plansPage {
+			t.Run(strings.TrimPrefix(page, "docs/"), func(t *testing.T) { runPage(t, file) })
+		}
 	}
 }
 
@@ -59,14 +67,17 @@ func readPage(t *testing.T, page string) []step {
 		t.Fatal(err)
 	}
 	steps := readTutorial(string(text))
-	if len(steps) < 3 {
-		t.Fatalf("found only %d steps in %s, want at least 3", len(steps), page)
+	if len(steps) == 0 {
+		t.Fatalf("found no steps in %s", page)
 	}
 	if filepath.Base(page) == "cluster.md" {
 		servertest.Long(t)
 	}
 	if firstWith(steps, "curl ") >= 0 {
 		servertest.Need(t, "curl", "--version")
+	}
+	if bytes.Contains(text, []byte("\njq ")) {
+		servertest.Need(t, "jq", "--version")
 	}
 	if firstWith(steps, "caddy ") >= 0 {
 		servertest.Need(t, "caddy", "version")
@@ -134,7 +145,10 @@ func (s *step) pattern() *regexp.Regexp {
 	return regexp.MustCompile(`^` + b.String() + `$`)
 }
 
-// runner runs the steps of a page in a temporary folder.
+// replayFiles is the folder of the checkout that pages may read.
+const replayFiles = "examples/replay"
+
+// runner runs the steps of a page in a temporary folder, which has a copy of replayFiles.
 type runner struct {
 	folder   string
 	address  string // replaces 127.0.0.1, so that the page's ports are free
@@ -150,6 +164,9 @@ func newRunner(t *testing.T) *runner {
 	r := &runner{folder: t.TempDir(), address: "127.0.0.1", jobs: map[int]*harness.Server{}}
 	if runtime.GOOS == "linux" { // Linux routes all of 127/8 to loopback
 		r.address = fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
+	}
+	if err := os.CopyFS(filepath.Join(r.folder, replayFiles), os.DirFS("../../"+replayFiles)); err != nil {
+		t.Fatal(err)
 	}
 	bin := t.TempDir()
 	r.path = bin + string(os.PathListSeparator) + os.Getenv("PATH")

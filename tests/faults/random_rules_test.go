@@ -11,7 +11,7 @@ import (
 )
 
 // rule is a reason for which a count may differ from the replies that its client got. Nothing else widens
-// the ledger's bounds. docs/consistency.md explains each one.
+// the ledger's bounds. docs/reference/guarantees.md explains each one.
 type rule string
 
 const (
@@ -44,7 +44,7 @@ func allRules() []rule {
 }
 
 func TestRulesAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/consistency.md")
+	page, err := os.ReadFile("../../docs/reference/guarantees.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -169,7 +169,11 @@ func (p *project) runManual(t *testing.T, language string, command ...string) {
 	waits := map[string]string{"python": ", timeout=30", "js": ", { timeoutMs: 30000 }"}[language]
 	var program strings.Builder
 	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, "docs/python-and-node.md")
+	guide := "docs/guides/python-and-node.md"
+	if _, err := os.Stat(filepath.Join(p.source, guide)); err != nil {
+		guide = filepath.Join("docs", filepath.Base(guide)) // the manual of release 0.4.0 has no folders
+	}
+	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, guide)
 	for _, block := range example.FindAllStringSubmatch(manual, -1) {
 		program.WriteString(strings.ReplaceAll(block[1], `"127.0.0.1:7379"`, strconv.Quote(server.Addr())+waits))
 	}

@@ -23,7 +23,7 @@ const (
 	recovery = 3 * time.Second
 	// faultLength leaves time after the recovery, in which nginx tries a silent node again.
 	faultLength = recovery + 2500*time.Millisecond
-	// lastMoments is how long before a crash a charge may be lost, as docs/consistency.md says.
+	// lastMoments is how long before a crash a charge may be lost, as docs/reference/guarantees.md says.
 	lastMoments = 1050 * time.Millisecond
 	// customers is the number of clients of each kind, which is enough for every node to own some.
 	customers = 12
@@ -218,7 +218,7 @@ func (c *cluster) disturb(t *testing.T, kind string, n *harness.Node) {
 	c.events = append(c.events, event{"return", returned, time.Now()})
 }
 
-// unknownUnits returns the units of a process's fallback that docs/consistency.md does not promise to charge.
+// unknownUnits returns the units of a process's fallback that docs/reference/guarantees.md does not promise to charge.
 func unknownUnits(t *testing.T, n *harness.Node) int {
 	t.Helper()
 	_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")

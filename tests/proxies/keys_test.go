@@ -11,7 +11,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// bearerEdits returns the changes that docs/forward-auth.md lists for keys in Authorization.
+// bearerEdits returns the changes that the configurations' comments describe for keys in Authorization.
 func bearerEdits() []string {
 	const nginxLine = "instead.\n            proxy_set_header X-Api-Key "
 	return []string{

@@ -106,10 +106,10 @@ func TestAdminServer(t *testing.T) {
 	}
 }
 
-// TestMetricsAreExported checks that the server exports every metric in docs/metrics.md, except
+// TestMetricsAreExported checks that the server exports every metric in docs/reference/metrics.md, except
 // those that need a second node.
 func TestMetricsAreExported(t *testing.T) {
-	page, err := os.ReadFile("../../docs/metrics.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ forceRevision: 0
 # 1.25 times this, plus 48 MiB, plus memoryReserveMiB.
 maxMemoryMiB: 256
 # A tenth of maxMemoryMiB, and at least 64, plus the memory for policies, client records and
-# connections (docs/production.md).
+# connections (docs/reference/memory.md).
 memoryReserveMiB: 128
 # The memory request defaults to that limit.
 resources:

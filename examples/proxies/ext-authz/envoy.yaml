@@ -1,5 +1,5 @@
 # Envoy listens on port 8080, asks rlserver about each request through its ext_authz filter, and forwards
-# allowed requests to an application on port 9000. See docs/forward-auth.md.
+# allowed requests to an application on port 9000. See docs/guides/envoy.md.
 #
 #   make cluster                            # three nodes, with gRPC on the ports 10379 to 10381
 #   rlserver policies apply policies.yaml   # your own

@@ -1,4 +1,4 @@
-# A proxy on port 8080. Its routes are in dynamic.yml. See docs/forward-auth.md.
+# A proxy on port 8080. Its routes are in dynamic.yml. See docs/guides/forward-auth.md.
 global:
   checkNewVersion: false
   sendAnonymousUsage: false

@@ -36,15 +36,16 @@ func SavedForms(text string) map[string]string {
 	}
 }
 
-// SecurityPageBlocks returns the code blocks of docs/security.md whose language tag is kind, so that
-// tests can check the examples. The calling package must be two folders below the repository root.
-func SecurityPageBlocks(t *testing.T, kind string) (found []string) {
+// PageBlocks returns the code blocks of a page of the manual whose language tag is kind, so that tests
+// can check the examples. page is a path from the repository's root, and the calling package must be two
+// folders below that.
+func PageBlocks(t *testing.T, page, kind string) (found []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/security.md")
+	text, err := os.ReadFile(filepath.Join("..", "..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range regexp.MustCompile("(?s)```"+kind+"\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	for _, m := range regexp.MustCompile("(?s)```"+kind+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		found = append(found, m[1])
 	}
 	return found
