@@ -95,7 +95,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has evicted the counts of clients with a record"
-          description: Their quotas alone do not fit in memory, and each evicted one starts again at 0. Raise --max-memory, and then restore the latest backup.
+          description: Their quotas alone do not fit in memory, and each evicted one starts again at 0. Raise --max-memory, and then load the latest backup with rlserver restore --only buckets.
 
       - alert: RlserverNoRoom
         expr: increase(rlserver_no_room_total[5m]) > 0
@@ -251,7 +251,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the counts of some slots were given up"
-          description: The last node with a copy was removed, or had lost its buckets. Load the latest backup with rlserver restore.
+          description: The last node with a copy was removed, or had lost its buckets. Load the latest backup with rlserver restore --only buckets.
 
       - alert: RlserverZoneCrowded
         expr: max by (job, zone) (rlserver_zone_slots_with_both_copies + rlserver_zone_holds_majority) > 0
