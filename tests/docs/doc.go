@@ -1,4 +1,4 @@
 // Package docs runs the examples in docs/ and checks every link to the manual.
 //
-// A new tutorial needs a line in TestTutorials.
+// TestTutorials finds a new page by itself, and its comment describes the format of the examples.
 package docs

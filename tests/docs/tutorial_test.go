@@ -67,8 +67,8 @@ func readPage(t *testing.T, page string) []step {
 		t.Fatal(err)
 	}
 	steps := readTutorial(string(text))
-	if len(steps) == 0 {
-		t.Fatalf("found no steps in %s", page)
+	if len(steps) < 3 {
+		t.Fatalf("found only %d steps in %s, want at least 3", len(steps), page)
 	}
 	if filepath.Base(page) == "cluster.md" {
 		servertest.Long(t)
