@@ -23,7 +23,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	servertest.Long(t)
 	current := t.TempDir()
 	must(t, servertest.Build("../..", "./cmd/rlserver", current))
-	levels := map[string]int{"0.1.0": 3, "0.2.0": 5, "0.3.0": 6, "0.4.0": 7}
+	levels := map[string]int{"0.1.0": 3, "0.2.0": 5, "0.3.0": 6, "0.4.0": 7, "0.5.0": 8}
 	built := map[string]string{}
 	// add runs a case, whose name begins with its release. A release is built only if -run selects one of its cases.
 	add := func(name string, test func(*testing.T, binaries)) {
@@ -58,14 +58,17 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.4.0/lists", testPackedLists)
 	add("0.4.0/rollback", testRollbackKeepsQuotas)
 	add("0.4.0/backup", backup)
+	add("0.5.0/backup", backup)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
 		add(version+"/standalone/stop", directories(1, false))
 		add(version+"/cluster/kill", directories(3, true))
 	}
-	// These read no other formats than the cases above, so one release is enough.
-	add("0.4.0/standalone/kill", directories(1, true))
-	add("0.4.0/cluster/stop", directories(3, false))
+	// These read no other formats than the cases above, so the releases with previous windows are enough.
+	for _, version := range []string{"0.4.0", "0.5.0"} {
+		add(version+"/standalone/kill", directories(1, true))
+		add(version+"/cluster/stop", directories(3, false))
+	}
 }
 
 // buildRelease builds a released version, and returns the directory of its binary.

@@ -26,6 +26,8 @@ const (
 
 const quotaClients = 3 * kinds // of each quota
 
+const anchorLayout = "2006-01-02T15:04:05"
+
 // count has the units of the current and the previous window.
 type count struct{ used, previous int64 }
 
@@ -60,9 +62,11 @@ type quotas struct {
 	history  string   // as the release prints it
 	more     int64    // the units from useMore
 	undone   bool
+	bills    *bills
 }
 
-// makeMistakes stores the quotas of quotaTable on members, which may be of any release. All names start with prefix.
+// makeMistakes stores the quotas of quotaTable and the plans of planTable on members, which may be of any release.
+// All names start with prefix.
 func makeMistakes(t *testing.T, bin binaries, members []*node, prefix string) *quotas {
 	t.Helper()
 	if bin.level < 7 {
@@ -75,8 +79,10 @@ func makeMistakes(t *testing.T, bin binaries, members []*node, prefix string) *q
 	for lead := 4 * time.Second; !time.Now().Before(date); lead *= 2 {
 		q, date = &quotas{prefix: fmt.Sprint(prefix, "-", lead)}, time.Now().Add(lead).Truncate(time.Second)
 		q.begin(t, bin, members, date)
+		q.bills = beginBills(t, bin, members, q.prefix, date)
 	}
 	<-time.After(time.Until(date))
+	q.bills.finish(t, members)
 	q.use(t, members, 10, busy, reset)
 	owner := owners(t, members)
 	q.each(func(row quota, client string, i int) {
@@ -102,8 +108,7 @@ func makeMistakes(t *testing.T, bin binaries, members []*node, prefix string) *q
 // begin does all that precedes the billing date.
 func (q *quotas) begin(t *testing.T, bin binaries, members []*node, date time.Time) {
 	t.Helper()
-	const layout = "2006-01-02T15:04:05"
-	n, soon, far := members[0], date.UTC().Format(layout), date.UTC().AddDate(0, -6, 0).Format(layout)
+	n, soon, far := members[0], date.UTC().Format(anchorLayout), date.UTC().AddDate(0, -6, 0).Format(anchorLayout)
 	set := func(row quota, words string) {
 		anchor := far
 		if row.billed {
@@ -185,6 +190,7 @@ func (q *quotas) check(t *testing.T, n *node) {
 	if q == nil {
 		return
 	}
+	q.bills.check(t, n)
 	q.each(func(row quota, client string, i int) {
 		counts, dateHasPassed := row.mistaken, row.billed || row.wrongAnchor()
 		if q.undone {
@@ -234,6 +240,7 @@ func (q *quotas) checkAndUndo(t *testing.T, bin binaries, members []*node) {
 	for _, n := range members {
 		q.check(t, n)
 	}
+	q.bills.checkNextReport(t, members)
 }
 
 // printHistory returns the change with the ID last, and all before it.

@@ -13,7 +13,7 @@ import (
 
 // testRolling upgrades three nodes and two gateways from a release to the current code, one at a time
 // and under load. No charge, ID, penalty, domain, list, or confirmed policy, record or grant may be lost,
-// nor the history, a kept count or a previous window.
+// nor the history, a kept count, a previous window, a price, an overage or the bucket of an API key.
 func testRolling(t *testing.T, bin binaries) {
 	t.Helper()
 	t.Parallel()
