@@ -69,7 +69,7 @@ func TestNode(t *testing.T) {
 	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
 	old := p.release(t, "client/node/test", "client/node/src")
 	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--lib", "esnext",
-		"app.mts", "metered-app.mts", old.dir+"/app.mts")
+		"app.mts", "metered-app.mts", old.dir+"/app.mts", old.dir+"/metered-app.mts")
 
 	t.Run("ioredis", func(t *testing.T) {
 		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")
@@ -169,11 +169,7 @@ func (p *project) runManual(t *testing.T, language string, command ...string) {
 	waits := map[string]string{"python": ", timeout=30", "js": ", { timeoutMs: 30000 }"}[language]
 	var program strings.Builder
 	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	guide := "docs/guides/python-and-node.md"
-	if _, err := os.Stat(filepath.Join(p.source, guide)); err != nil {
-		guide = filepath.Join("docs", filepath.Base(guide)) // the manual of release 0.4.0 has no folders
-	}
-	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, guide)
+	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, "docs/guides/python-and-node.md")
 	for _, block := range example.FindAllStringSubmatch(manual, -1) {
 		program.WriteString(strings.ReplaceAll(block[1], `"127.0.0.1:7379"`, strconv.Quote(server.Addr())+waits))
 	}

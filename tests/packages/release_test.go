@@ -32,6 +32,10 @@ func testPythonRelease(t *testing.T, p *project, python string) {
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
 	inParallel(t, "FastAPI", func(t *testing.T) { testMiddleware(t, p.serve(serveFastAPI)) })
 	inParallel(t, "Flask", func(t *testing.T) { testMiddleware(t, p.serve(serveFlask)) })
+	for name, script := range map[string]string{"FastAPI": serveFastAPI, "Flask": serveFlask} {
+		script = strings.Replace(script, "app:with", "metered_app:with", 1)
+		inParallel(t, name+" settles", func(t *testing.T) { testSettling(t, p.serve(script)) })
+	}
 }
 
 func testNodeRelease(t *testing.T, p *project) {
@@ -47,6 +51,8 @@ func testNodeRelease(t *testing.T, p *project) {
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	inParallel(t, "Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
 	inParallel(t, "Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
+	inParallel(t, "Express settles", func(t *testing.T) { testSettling(t, p.serve("node metered-app.mjs express")) })
+	inParallel(t, "Fastify settles", func(t *testing.T) { testSettling(t, p.serve("node metered-app.mjs fastify")) })
 }
 
 func inParallel(t *testing.T, name string, test func(*testing.T)) {
