@@ -19,6 +19,9 @@ func TotalsOf(node Node, now int64) activity.Report {
 	for _, c := range s.Fallbacks {
 		totals.Fallbacks += c.N
 	}
+	for _, c := range s.Proxies.Abandoned {
+		totals.Abandoned += c.N
+	}
 	for _, c := range s.Refused {
 		switch c.Name {
 		case "clients":

@@ -15,6 +15,13 @@ import (
 // RlserverMemoryFillsUp.
 const fullMemory = 0.9
 
+// Abandoned requests need attention from this number in a minute, if they are also this share of the decisions, as
+// in the alert RlserverCallersGiveUp.
+const (
+	manyAbandoned  = 10
+	abandonedShare = 0.01
+)
+
 // findings collects what is wrong with a cluster. No other code judges its health.
 type findings []adminapi.Finding
 
@@ -136,5 +143,9 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Find the address in its log, or raise --max-clients-per-addr.")
 	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
 		"Read its log, and raise the limit of file descriptors.")
+	if n := h.Recent.Abandoned; n >= manyAbandoned && float64(n) >= abandonedShare*float64(h.Recent.Allowed+h.Recent.Denied) {
+		recent(adminapi.TopicServer, n, "had callers that gave up before the answer, so requests may pass unchecked",
+			"Look for a flood with rlserver top. Give the node and the proxy more CPU, or raise the proxy's timeout as in the examples.")
+	}
 	f.judgeRefusals(h)
 }

@@ -55,6 +55,7 @@ func newFakeNode() *fakeNode {
 	n.snapshot.Proxies = Proxies{
 		Replies:      []ReplyCount{{"envoy-grpc", 200, 1200}, {"envoy-grpc", 429, 30}, {"forward-auth", 500, 2}},
 		AuthFailures: []Count{{"grpc-addr", 4}},
+		Abandoned:    []Count{{"http-addr", 0}},
 		Envoy:        []EnvoyCount{{"edge", "", "unmatched", 5}, {"edge", "login", "allowed", 1195}, {"edge", "login", "denied", 30}},
 	}
 	n.snapshot.Disk = Disk{Stopped: true, WrittenBuckets: 30, WrittenBytes: 900, Syncs: 20, Saves: 2, Failures: 1, Damaged: 3}

@@ -231,6 +231,16 @@ func metrics() []metric {
 			},
 		},
 		{
+			name: "rlserver_abandoned_requests_total", kind: counter,
+			help:   "Requests whose callers gave up before the answer. A proxy usually lets such a request pass unchecked.",
+			labels: []label{{"door", "`http-addr`, `grpc-addr`"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, c := range r.Proxies.Abandoned {
+					yield(float64(c.N), c.Name)
+				}
+			},
+		},
+		{
 			name: "rlserver_envoy_answers_total", kind: counter,
 			help: "Answers to Envoy, one per descriptor, and one per call that policies decide.",
 			labels: []label{

@@ -84,6 +84,7 @@ type Snapshot struct {
 type Proxies struct {
 	Replies      []ReplyCount
 	AuthFailures []Count      // failed logins by listener
+	Abandoned    []Count      // requests whose callers gave up before the answer, by listener
 	Envoy        []EnvoyCount // sorted by domain and rule
 }
 

@@ -71,6 +71,14 @@ func TestClusterFindings(t *testing.T) {
 			func(_ *Cluster, r *activity.Report) { r.Health[1].NoLease, r.Health[1].NoLeader = true, true },
 			[]string{"fallbacks: Decisions for 4,096", "members: b has no lease", "leader: b knows no leader"},
 		},
+		"callers give up": {
+			func(_ *Cluster, r *activity.Report) {
+				r.Health[0].Recent = activity.Counters{Abandoned: 9}
+				r.Health[1].Recent = activity.Counters{Abandoned: 10, Allowed: 500, Denied: 500}
+				r.Health[2].Recent = activity.Counters{Abandoned: 10, Allowed: 500, Denied: 501}
+			},
+			[]string{"server: b had callers that gave up before the answer"},
+		},
 		"silent": {
 			func(_ *Cluster, r *activity.Report) { r.Health, r.Missing = r.Health[:2], []string{"c"} },
 			[]string{"members: c did not report"},

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -130,12 +129,8 @@ func TestCleanedPathIsNotExempt(t *testing.T) {
 func TestServerWithoutURI(t *testing.T) {
 	servertest.Long(t)
 	t.Parallel()
-	source, err := exec.CommandContext(t.Context(), "../scripts/last-release", "0.2.0").Output()
-	if err != nil {
-		servertest.Missing(t, "the source of release 0.2.0: %v", err)
-	}
 	old := t.TempDir()
-	if err := servertest.Build(strings.TrimSpace(string(source)), "./cmd/rlserver", old); err != nil {
+	if err := servertest.Build(servertest.Release(t, "..", "0.2.0"), "./cmd/rlserver", old); err != nil {
 		t.Fatal(err)
 	}
 	s := &server{bin: old, dir: t.TempDir(), addr: "127.0.0.1:0"}

@@ -315,6 +315,16 @@ groups:
           summary: "logins fail on the {{ $labels.door }} listener of {{ $labels.instance }}"
           description: A client uses an old password, or an attacker is guessing. The server log has user names and addresses.
 
+      - alert: RlserverCallersGiveUp
+        expr: >-
+          sum by (job, instance) (increase(rlserver_abandoned_requests_total[5m])) >= 50
+          unless sum by (job, instance) (rate(rlserver_abandoned_requests_total[5m]))
+          < 0.01 * sum by (job, instance) (rate(rlserver_decisions_total[5m]))
+        labels: { severity: warning }
+        annotations:
+          summary: "callers of {{ $labels.instance }} give up before the answer, so requests may pass unchecked"
+          description: The node or the proxy is overloaded, or has stalled. Look for a flood with rlserver top. Give both more CPU, or raise the proxy's timeout as in the examples.
+
       - alert: RlserverRequestsFail
         # In forward-auth and ext-authz, 403 is a denial (deny=403) and no error.
         expr: >-

@@ -38,6 +38,7 @@ tests:
       - { series: 'rlserver_tls_handshake_failures_total{job="rlserver",instance="a",door="redis"}', values: "0+5x60" }
       - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="a",shown_to="clients"}', values: "2000000x60" }
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="a",door="http"}', values: "0+5x60" }
+      - { series: 'rlserver_abandoned_requests_total{job="rlserver",instance="a",door="http-addr"}', values: "0+5x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="200"}', values: "0+500x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="403"}', values: "0+200x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="400"}', values: "0+5x60" }
@@ -96,6 +97,7 @@ tests:
       - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="b",shown_to="clients"}', values: "500000x60" }
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="b",door="http"}', values: "0+7x60" }
       - { series: 'rlserver_conversions_total{job="rlserver",instance="b"}', values: "0+600x60" }
+      - { series: 'rlserver_abandoned_requests_total{job="rlserver",instance="b",door="grpc-addr"}', values: "0+50x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="200"}', values: "0+500x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="403"}', values: "0+100x60" }
       - { series: 'process_open_fds{job="rlserver",instance="b"}', values: "90x60" }
@@ -143,6 +145,7 @@ tests:
           - { labels: '{alertname="RlserverHandshakesFail"}', value: 1 }
           - { labels: '{alertname="RlserverCertificateEnds"}', value: 1 }
           - { labels: '{alertname="RlserverAuthFails"}', value: 1 }
+          - { labels: '{alertname="RlserverCallersGiveUp"}', value: 1 }
           - { labels: '{alertname="RlserverRequestsFail"}', value: 1 }
           - { labels: '{alertname="RlserverRulesDisagree"}', value: 1 }
 

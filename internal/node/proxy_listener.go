@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/entrance/intake"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
@@ -18,6 +19,7 @@ const httpRefusal = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: applicati
 type limitedListener struct {
 	net.Listener
 
+	intake    *intake.Intake
 	admit     func(net.Conn) *server.Guest // returns nil if it has refused the connection
 	protected func() bool                  // reports whether clients need a password
 	failed    func(error)                  // is called when Accept fails
@@ -31,6 +33,7 @@ type limitedListener struct {
 // Accept implements net.Listener. It returns only connections within the limits.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
+		l.intake.AwaitAccept()
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			if !errors.Is(err, net.ErrClosed) {
@@ -42,6 +45,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		if guest == nil {
 			continue
 		}
+		guest.Conn = l.intake.Wrap(conn)
 		if !l.protected() {
 			guest.Authenticated()
 			return guest, nil

@@ -11,6 +11,7 @@ func (ns *nodeStats) addProxyStats(s *admin.Snapshot) {
 	proxies := &ns.node.proxies
 	for _, port := range proxies.ports() {
 		s.Proxies.AuthFailures = append(s.Proxies.AuthFailures, admin.Count{Name: port.flag(), N: port.authFailures.Load()})
+		s.Proxies.Abandoned = append(s.Proxies.Abandoned, admin.Count{Name: port.flag(), N: port.intake.Abandoned()})
 		s.HandshakeFailures = append(s.HandshakeFailures, admin.Count{Name: port.flag(), N: port.handshakeFailures.Load()})
 	}
 	s.Proxies.Replies = ns.replies.counts()

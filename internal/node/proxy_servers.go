@@ -12,9 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/entrance/httpapi"
+	"github.com/rlserver/rlserver/internal/entrance/intake"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/resp/server"
 )
@@ -58,6 +60,7 @@ type proxyPort struct {
 	protocol string         // "http" or "grpc", as in the names of the flags
 	listener net.Listener   // nil if the address is not set
 	server   protocolServer // may be nil
+	intake   *intake.Intake
 
 	authFailures, handshakeFailures atomic.Uint64
 }
@@ -74,6 +77,7 @@ func (p *proxyServers) ports() []*proxyPort { return []*proxyPort{&p.http, &p.gr
 func (n *Node) listenForProxies(ctx context.Context) (err error) {
 	p := &n.proxies
 	p.http.protocol, p.grpc.protocol = "http", "grpc"
+	p.http.intake, p.grpc.intake = intake.New(false, yield.ToSockets), intake.New(true, yield.ToSockets)
 	if p.http.listener, err = n.listen(ctx, "http-addr", n.cfg.HTTPAddr); err != nil {
 		return err
 	}
@@ -121,6 +125,7 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 	flag := port.flag()
 	limited := &limitedListener{
 		Listener:  port.listener,
+		intake:    port.intake,
 		admit:     func(conn net.Conn) *server.Guest { return n.sockets.Admit(conn, server.Reason(port.protocol), refusal) },
 		protected: func() bool { return n.users.Current().Protected() },
 		failed: func(err error) {

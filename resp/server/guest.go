@@ -57,7 +57,7 @@ func (g *Guest) Write(b []byte) (int, error) {
 // CloseWrite shuts down the sending side of a TCP connection. Package net/http uses it so that a
 // client receives the reply to a request that was not read to its end.
 func (g *Guest) CloseWrite() error {
-	if tcp, ok := g.Conn.(*net.TCPConn); ok {
+	if tcp, ok := g.Conn.(interface{ CloseWrite() error }); ok {
 		return tcp.CloseWrite()
 	}
 	return errors.ErrUnsupported

@@ -1,7 +1,6 @@
 package upgrade_test
 
 import (
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -74,14 +73,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 // buildRelease builds a released version, and returns the directory of its binary.
 func buildRelease(t *testing.T, version string) string {
 	t.Helper()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), "../../scripts/last-release", version)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		servertest.Missing(t, "the source of release %s: %v\n%s", version, err, &stderr)
-	}
-	source := strings.TrimSpace(string(out))
+	source := servertest.Release(t, "../..", version)
 	bin := filepath.Join(source, "bin")
 	must(t, servertest.Build(source, "./cmd/rlserver", bin))
 	return bin

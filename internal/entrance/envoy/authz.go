@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"time"
 
 	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 	"google.golang.org/grpc"
@@ -37,35 +38,45 @@ func (s *Server) authzService() *grpc.ServiceDesc {
 //nolint:revive // gRPC defines the order of the parameters
 func (s *Server) handleAuthz(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 	e, reply := &envelope{s: s, call: ctx}, &authzReply{header: http.Header{}}
-	status, err := s.answerAuthz(ctx, e, reply)
+	var status int
+	var wait time.Duration
+	var err error
+	if !connOf(ctx).caller.Call(ctx, func() { status, wait, err = s.answerAuthz(ctx, e, reply) }) {
+		return nil, context.Canceled
+	}
+	if !background.Sleep(ctx, wait) {
+		err = ctx.Err()
+	}
 	if err != nil {
 		status = httpresult.WriteError(reply, err)
 	}
 	s.cfg.OnReply(authzRoute, status)
+	var response *auth.CheckResponse
 	switch status {
 	case http.StatusOK:
-		return reply.allow(e), nil
+		response = reply.allow(e)
 	case http.StatusServiceUnavailable:
 		return nil, grpcError(err)
+	default:
+		response = reply.deny(status)
 	}
-	return reply.deny(status), nil
+	if wantsMetadata(ctx) {
+		response.DynamicMetadata = newMetadata(status == http.StatusOK, reply.header.Get(forwardauth.DeniedBy))
+	}
+	return response, nil
 }
 
-func (s *Server) answerAuthz(ctx context.Context, e *envelope, reply *authzReply) (status int, err error) {
+func (s *Server) answerAuthz(ctx context.Context, e *envelope, reply *authzReply) (status int, wait time.Duration, err error) {
 	defer s.recoverInto(&err)
 	request := new(auth.CheckRequest)
 	switch err := s.receiveSmall(ctx, request); {
 	case errors.Is(err, errTooLarge):
-		return 0, httpresult.Errorf(http.StatusRequestHeaderFieldsTooLarge, "%v", err)
+		return 0, 0, httpresult.Errorf(http.StatusRequestHeaderFieldsTooLarge, "%v", err)
 	case err != nil:
-		return 0, err
+		return 0, 0, err
 	}
 	e.attributes = request.GetAttributes()
-	status, wait, err := s.authz.Answer(ctx, reply, e)
-	if !background.Sleep(ctx, wait) {
-		return 0, ctx.Err()
-	}
-	return status, err
+	return s.authz.Answer(ctx, reply, e)
 }
 
 // envelope is a call of ext_authz. It implements forwardauth.Envelope.

@@ -86,7 +86,11 @@ func (s *Server) answer(ctx context.Context, route string, user access.User, req
 		return nil, err
 	}
 	response := c.response(s.now)
-	s.count(c, response.GetOverallCode() == codeOK)
+	allowed := response.GetOverallCode() == codeOK
+	if wantsMetadata(ctx) {
+		response.DynamicMetadata = c.metadata(allowed)
+	}
+	s.count(c, allowed)
 	return response, nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/entrance/intake"
 )
 
 // listener wraps each connection that it accepts in a conn.
@@ -20,7 +22,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: accepted, s: l.s}
+	c := &conn{Conn: accepted, s: l.s, caller: intake.Of(accepted), unread: newUnreadAnswers()}
 	if !l.s.conns.add(c) {
 		accepted.Close()
 	}
@@ -31,8 +33,10 @@ func (l listener) Accept() (net.Conn, error) {
 type conn struct {
 	net.Conn
 
-	s    *Server
-	used atomic.Bool // the client has sent data
+	s      *Server
+	caller *intake.Conn
+	unread *unreadAnswers
+	used   atomic.Bool // the client has sent data
 }
 
 // connAddr is a remote address that leads to its connection. gRPC shows a handler only the address.
@@ -50,6 +54,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.used.Store(true)
+		c.unread.received(b[:n], c.s.now(), c.caller.Unread)
 	}
 	return n, err
 }
@@ -58,6 +63,7 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) Write(b []byte) (n int, err error) {
 	err = c.SetWriteDeadline(time.Now().Add(c.s.cfg.WriteTimeout())) //nolint:forbidigo // a socket's deadline needs the real time
 	if err == nil {
+		c.unread.sent(b, c.s.now())
 		n, err = c.Conn.Write(b)
 	}
 	if err != nil {

@@ -35,7 +35,11 @@ func (s *Server) rateLimitService() *grpc.ServiceDesc {
 
 //nolint:revive // gRPC defines the order of the parameters
 func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-	response, err := denyExcessive(s.answerGRPC(ctx))
+	var response *rls.RateLimitResponse
+	var err error
+	if !connOf(ctx).caller.Call(ctx, func() { response, err = denyExcessive(s.answerGRPC(ctx)) }) {
+		return nil, context.Canceled
+	}
 	s.cfg.OnReply(grpcRoute, httpStatus(response, err))
 	if err != nil {
 		if p, ok := peer.FromContext(ctx); ok {

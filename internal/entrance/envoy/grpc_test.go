@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -238,7 +240,7 @@ func TestShutdownEndsWithItsContext(t *testing.T) {
 func TestPanicEndsOnlyOneCall(t *testing.T) {
 	n := newTestNode(t, shop)
 	n.cfg.Access = func(string, func() string) (access.User, error) { panic("a bug") }
-	_, err := n.handleShouldRateLimit(nil, t.Context(), nil, nil)
+	_, err := n.handleShouldRateLimit(nil, peer.NewContext(t.Context(), &peer.Peer{Addr: connAddr{new(net.TCPAddr), new(conn)}}), nil, nil)
 	if err == nil || n.replies[http.StatusInternalServerError] != 1 || !strings.Contains(n.log.String(), "a bug") {
 		t.Errorf("got %v, the replies %v and the log %q", err, n.replies, n.log.String())
 	}

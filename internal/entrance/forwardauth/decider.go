@@ -24,6 +24,10 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
+// DeniedBy is the response header that names the policy of a denial, for the proxy's access log. No other
+// header names a block.
+const DeniedBy = "X-Ratelimit-Denied-By"
+
 // Envelope is a proxy's question in the form of its protocol.
 type Envelope interface {
 	// Login returns the proxy's user.
@@ -83,6 +87,7 @@ func (d *Decider) Answer(ctx context.Context, w http.ResponseWriter, e Envelope)
 	httprate.WriteFields(w.Header(), &decision, from)
 	switch {
 	case !decision.Allowed:
+		w.Header().Set(DeniedBy, decision.Policy)
 		problem := httprate.Denied(decision.Policy, decision.Units, decision.Wait)
 		problem.Status = c.params.deny
 		problem.Write(w)

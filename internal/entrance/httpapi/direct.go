@@ -104,7 +104,8 @@ func (d *direct) parse(text string) bool {
 	line, text, _ := strings.Cut(text, "\r\n")
 	line, isHTTP11 := strings.CutSuffix(line, " HTTP/1.1")
 	method, target, _ := strings.Cut(line, " ")
-	if !isHTTP11 || method != http.MethodGet && method != http.MethodPost || !targetBytes.hasAll(target) {
+	isUsual := method == http.MethodGet || method == http.MethodHead || method == http.MethodPost
+	if !isHTTP11 || !isUsual || !targetBytes.hasAll(target) {
 		return false
 	}
 	r.Method, r.Host = method, ""
@@ -181,7 +182,10 @@ func (d *direct) finish() []byte {
 			b = append(append(b, ": "...), value...)
 		}
 	}
-	d.out = append(append(b, "\r\n\r\n"...), d.reply...)
+	d.out = append(b, "\r\n\r\n"...)
+	if d.request.Method != http.MethodHead {
+		d.out = append(d.out, d.reply...)
+	}
 	d.reply = d.reply[:0]
 	clear(d.header)
 	return d.out

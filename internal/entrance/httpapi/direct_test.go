@@ -58,17 +58,20 @@ func TestDirectReplies(t *testing.T) {
 		replies := func(conn net.Conn, text string, n int) (all string) {
 			go func() { _, _ = io.WriteString(conn, text) }()
 			for in := bufio.NewReader(conn); n > 0; n-- {
-				reply, err := http.ReadResponse(in, nil)
+				reply, err := http.ReadResponse(in, &http.Request{Method: strings.Fields(text)[0]})
 				if err != nil {
 					t.Fatal(err)
 				}
 				body, err := io.ReadAll(reply.Body)
+				if n == 1 && in.Buffered() > 0 {
+					t.Errorf("%q: bytes follow the reply", text)
+				}
 				all += fmt.Sprintln(reply.Status, reply.Header, reply.Close, string(body), err)
 			}
 			return all
 		}
 		login := strings.Replace(rawForwardAuth("1.1", "/login"), "Method: GET", "Method: POST", 1) + "\r\n"
-		for _, text := range []string{rawCheck, login, login, login, strings.Replace(rawCheck, "client", "cliemt", 1), "GET /x HTTP/1.1\r\nHost: a\r\n\r\n", rawCheck + login} {
+		for _, text := range []string{rawCheck, login, login, login, strings.Replace(login, "GET", "HEAD", 1), strings.Replace(rawCheck, "client", "cliemt", 1), "GET /x HTTP/1.1\r\nHost: a\r\n\r\n", rawCheck + login} {
 			n := strings.Count(text, "HTTP/1.1")
 			if got, want := replies(direct, text, n), replies(takenOver, text, n); got != want {
 				t.Errorf("%q:\n got %s\nwant %s", text, got, want)

@@ -38,6 +38,9 @@ func (s *Server) jsonRoute(
 		if err := c.req.ApplyVisitor(); err != nil {
 			return 0, httpresult.WithFieldNames(err)
 		}
+		if kind != decide.InRefund && !c.req.Charge.End { // these matter even if nobody reads the reply
+			admit(r)
+		}
 		b, err := run(c, append(c.reply[:0], '{'))
 		if err != nil {
 			return 0, httpresult.WithFieldNames(err)

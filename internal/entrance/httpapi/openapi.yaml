@@ -304,6 +304,7 @@ components:
     Denied:
       description: Denied. Retry-After is absent if the cost exceeds the bucket's capacity.
       headers:
+        X-RateLimit-Denied-By: {description: The name of the policy that denies., schema: {type: string}}
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
         X-RateLimit-Limit: {$ref: "#/components/headers/Limit"}
         X-RateLimit-Remaining: {$ref: "#/components/headers/Remaining"}

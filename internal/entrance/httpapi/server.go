@@ -208,6 +208,7 @@ func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, er
 	if err != nil {
 		return 0, err
 	}
+	admit(r)
 	status, reply, err := s.cfg.Envoy(s.ctx, user, r.Body, r.ContentLength)
 	if status == http.StatusRequestTimeout || status == http.StatusRequestEntityTooLarge {
 		return 0, httpresult.Errorf(status, "%v", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/entrance/intake"
 )
 
 // Only a read shows that a caller has left. A direct connection does not read while it serves a
@@ -23,6 +24,15 @@ type connKey struct{}
 
 func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// admit waits until the node has time for a decision. If the caller has left by then, it ends the request and
+// closes the connection.
+func admit(r *http.Request) {
+	c, ok := r.Context().Value(connKey{}).(*timedConn)
+	if ok && !intake.Of(c).Admit() {
+		panic(http.ErrAbortHandler)
+	}
 }
 
 // awaitTurn waits for delay. It returns false as soon as the caller has closed its sending side, or

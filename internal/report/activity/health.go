@@ -40,6 +40,7 @@ type Counters struct {
 	NoRoom, Evicted, Damaged              uint64
 	Panics, Refused, Strangers, NoAccepts uint64 // Strangers were refused by --max-clients-per-addr
 	EvictedCustomers                      uint64 // release 0.4.0 neither sends nor relays it
+	Abandoned                             uint64 // by their callers; release 0.5.0 neither sends nor relays it
 }
 
 func (c Counters) since(old Counters) Counters {
@@ -48,6 +49,7 @@ func (c Counters) since(old Counters) Counters {
 		NoRoom: c.NoRoom - old.NoRoom, Evicted: c.Evicted - old.Evicted, Damaged: c.Damaged - old.Damaged,
 		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused, Strangers: c.Strangers - old.Strangers,
 		NoAccepts: c.NoAccepts - old.NoAccepts, EvictedCustomers: c.EvictedCustomers - old.EvictedCustomers,
+		Abandoned: c.Abandoned - old.Abandoned,
 	}
 }
 

@@ -16,7 +16,7 @@ const (
 
 	refusalOverhead = 36
 	mistakeOverhead = 32
-	healthOverhead  = 200 + 2*5*(HistorySteps+2)
+	healthOverhead  = 210 + 2*5*(HistorySteps+2)
 )
 
 // Encode returns a merged report in at most size bytes, which must be at least 32 KB. It omits the
