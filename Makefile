@@ -79,6 +79,10 @@ test-faults: ## test pauses, packet loss and disk faults of real processes, and 
 test-failover: test-deps ## kill, pause and stop each of three nodes behind every proxy and package; needs an idle machine
 	RLSERVER_TEST_FAILOVER=1 go test ./tests/proxies -count=1 -timeout 10m -v -run TestFailover
 
+.PHONY: test-flood
+test-flood: test-deps ## flood every proxy in front of three nodes, and count what passes; needs an idle machine
+	RLSERVER_TEST_FLOOD=1 go test ./tests/proxies -count=1 -timeout 40m -v -run TestFlood $(ARGS)
+
 .PHONY: test-deploy
 test-deploy: ## run the image, the Compose file and the Helm chart without a container engine (needs root and micromamba)
 	@CI=true scripts/install-test-deps --deploy
@@ -90,7 +94,7 @@ soak: ## run SEEDS=2000 random schedules of faults in simulated time (RLSERVER_T
 
 .PHONY: release-check
 release-check: export TEST_RELEASE_CHECK = 1
-release-check: test-all test-failover fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
+release-check: test-all test-failover test-flood fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)

@@ -26,7 +26,9 @@ spec:
     authorization:
       extensionRef: {name: rlserver}
       failOpen: true
-      responseTimeout: 200ms
+      # A flood would outlast a short timeout, and then pass. The price is that a request to a
+      # silent pod waits this long. Contour cannot limit only the requests that pass unchecked.
+      responseTimeout: 10s
       authPolicy:
         # Any parameters of forward-auth. Behind a load balancer that appends to X-Forwarded-For, write "2".
         context: {hops: "1"}

@@ -12,7 +12,9 @@ spec:
     - {group: gateway.networking.k8s.io, kind: Gateway, name: public}
   extAuth:
     failOpen: true
-    timeout: 200ms
+    # A flood would outlast a short timeout, and then pass. The price is that a request to a silent pod waits
+    # this long, until its health check has failed. Only a patch could limit the requests that pass unchecked.
+    timeout: 10s
     # Any parameters of forward-auth. Behind a load balancer that appends to X-Forwarded-For, write "2".
     contextExtensions:
       - {name: hops, type: Value, value: "1"}
@@ -20,8 +22,14 @@ spec:
       backendRefs:
         - {name: rlserver, port: 10379}
       backendSettings:
-        # By default, requests pass unchecked while 1,024 others wait for an answer.
-        circuitBreaker: {maxParallelRequests: 1000000, maxPendingRequests: 1000000}
+        # By default, requests pass unchecked while 1,024 others wait for an answer, or for a retry.
+        circuitBreaker: {maxParallelRequests: 1000000, maxPendingRequests: 1000000, maxParallelRetries: 1000000}
+        # If a pod refuses the call unread, ask again. Envoy also takes maxInterval for the timeout of each attempt.
+        retry:
+          numRetries: 8
+          retryOn: {triggers: [connect-failure, refused-stream]}
+          perRetry:
+            backOff: {baseInterval: 2ms, maxInterval: 10s}
         healthCheck:
-          panicThreshold: 1
-          active: {type: GRPC, interval: 500ms, timeout: 500ms, unhealthyThreshold: 2}
+          panicThreshold: 0
+          active: {type: GRPC, interval: 250ms, timeout: 1s, unhealthyThreshold: 2}

@@ -11,7 +11,9 @@ spec:
   meshConfig:
     extensionProviders:
       - name: rlserver
-        envoyExtAuthzGrpc: {service: rlserver.default.svc.cluster.local, port: 10379, timeout: 0.2s, failOpen: true}
+        # A flood would outlast a short timeout, and then pass. The price is that a request to a
+        # silent pod waits this long. Only an EnvoyFilter could limit the requests that pass unchecked.
+        envoyExtAuthzGrpc: {service: rlserver.default.svc.cluster.local, port: 10379, timeout: 10s, failOpen: true}
 ---
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy

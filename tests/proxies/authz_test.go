@@ -25,12 +25,15 @@ func TestExtAuthz(t *testing.T) {
 	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, extAuthz().start(t, node.GRPCAddr, "change-me", "wrong")) })
 
 	hasty := extAuthz().withTimeouts().start(t, node.GRPCAddr)
-	t.Run("a late turn", func(t *testing.T) { checkLateTurn(t, hasty) })
+	t.Run("a late turn", func(t *testing.T) {
+		checkLateTurn(t, extAuthz().start(t, node.GRPCAddr, " timeout: 60s", " timeout: 0.2s"))
+	})
 	t.Run("rlserver hangs", func(t *testing.T) {
 		node.Signal(t, syscall.SIGSTOP)
 		defer node.Signal(t, syscall.SIGCONT)
 		expectNoLimits(t, hasty, expectStatus(t, hasty, login(), http.StatusOK))
 	})
+	awaitAbandoned(t, node, "grpc-addr", 1)
 	node.Stop(t)
 	t.Run("rlserver is down", func(t *testing.T) {
 		expectNoLimits(t, s, expectStatus(t, s, login(), http.StatusOK))

@@ -40,11 +40,6 @@ func enable(t *testing.T, first string, edits ...string) []string {
 
 func failClosed() []string { return []string{"failure_mode_deny: false", "failure_mode_deny: true"} }
 
-// onlyHealthy returns the edit that makes a failed health check visible. Otherwise Envoy calls its nodes anyway.
-func onlyHealthy() []string {
-	return []string{"panic_threshold: {value: 1}", "panic_threshold: {value: 0}"}
-}
-
 func applyExampleDomain(t *testing.T, node *harness.Server, flags ...string) {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(envoyExample, "domains"))
@@ -118,8 +113,7 @@ func TestEnvoyWithWrongPassword(t *testing.T) {
 
 	// The health checks have no password.
 	right := strings.TrimPrefix(basic("proxy:another-password"), "Authorization: Basic ")
-	edits := slices.Concat(onlyHealthy(), []string{"cHJveHk6Y2hhbmdlLW1l", right})
-	s := envoy().start(t, node.GRPCAddr, edits...)
+	s := envoy().start(t, node.GRPCAddr, "cHJveHk6Y2hhbmdlLW1l", right)
 	expectStatus(t, s, login(), http.StatusTooManyRequests)
 }
 
@@ -138,7 +132,7 @@ func TestEnvoyWithTLS(t *testing.T) {
 		"another name":      {[]string{authority, files.CA, "localhost", "other"}, http.StatusInternalServerError},
 	} {
 		t.Run(name, func(t *testing.T) {
-			edits := slices.Concat(failClosed(), onlyHealthy(), enable(t, "transport_socket", c.edits...))
+			edits := slices.Concat(failClosed(), enable(t, "transport_socket", c.edits...))
 			expectStatus(t, envoy().start(t, node.GRPCAddr, edits...), login(), c.want)
 		})
 	}

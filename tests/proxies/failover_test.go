@@ -29,7 +29,7 @@ const (
 	customers = 12
 	// pace is the pause of a visitor after two requests.
 	pace = 80 * time.Millisecond
-	// timeout is that of the examples and the applications.
+	// timeout is that of the applications.
 	timeout = 200 * time.Millisecond
 )
 
@@ -129,22 +129,31 @@ func (c *cluster) addresses(of func(*harness.Node) string) string {
 func (c *cluster) startSites(t *testing.T) map[string]*site {
 	t.Helper()
 	resp := strings.Split(c.addresses(func(n *harness.Node) string { return n.Addr }), ",")
-	web := c.addresses(func(n *harness.Node) string { return n.HTTPAddr })
-	grpc := c.addresses(func(n *harness.Node) string { return n.GRPCAddr })
-	start := func(p proxy, limiters string) *site {
-		servertest.Need(t, p.probe...)
-		return p.withTimeouts().start(t, limiters)
-	}
 	python := func(kind string) *site {
 		const program = "../../.cache/python/bin/python"
 		servertest.Need(t, program, "--version")
 		return startApplication(t, resp, "env", "PYTHONPATH=../../client/python", program, "-B", "testdata/app.py", kind)
 	}
-	return map[string]*site{
-		"nginx": start(nginx(), web), "caddy": start(caddy(), web), "recent-caddy": start(recentCaddy(), web),
-		"traefik": start(traefik(), c.gateway.HTTPAddr), "envoy": start(envoy(), grpc), "ext-authz": start(extAuthz(), grpc),
+	sites := map[string]*site{
 		"python": python("wsgi"), "python-asyncio": python("asgi"), "node": startApplication(t, resp, "node", installNode(t)),
 	}
+	for name, p := range allProxies() {
+		sites[name] = c.startProxy(t, p, "fail_timeout=10s", "fail_timeout=2s") // see faultLength
+	}
+	return sites
+}
+
+// startProxy starts a proxy as its example says: with its timeouts, and with the nodes or the gateway.
+func (c *cluster) startProxy(t *testing.T, p proxy, edits ...string) *site {
+	t.Helper()
+	servertest.Need(t, p.probe...)
+	limiters := c.gateway.HTTPAddr
+	if p.speaksGRPC() {
+		limiters = c.addresses(func(n *harness.Node) string { return n.GRPCAddr })
+	} else if p.name == "nginx" {
+		limiters = c.addresses(func(n *harness.Node) string { return n.HTTPAddr })
+	}
+	return p.withTimeouts().start(t, limiters, edits...)
 }
 
 // installNode installs the package as the manual says, and returns the path of an application that uses it.
@@ -239,9 +248,9 @@ func (c *cluster) checkBills(t *testing.T, traffic map[string]*ledger) {
 		}
 		decided, undecided, beforeCrash := l.count(c.events)
 		t.Logf("%-14s %4d decided, %4d billed, %2d passed without a decision", l.site, decided, billed, undecided)
-		// nginx and Caddy repeat a request if its connection breaks, which can happen once for each node that ends.
+		// nginx repeats a request if its connection breaks, which can happen once for each node that ends.
 		repeated := 0
-		if l.site == "nginx" || strings.HasSuffix(l.site, "caddy") {
+		if l.site == "nginx" {
 			repeated = 2 * len(c.nodes)
 		}
 		if billed > decided+undecided+repeated {

@@ -10,6 +10,24 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
+// checkLateAnswers shortens the timeouts. After them, nginx lets a request pass, and Caddy must not.
+func checkLateAnswers(t *testing.T, p proxy, node *harness.Server) {
+	t.Helper()
+	s := p.withTimeouts().start(t, node.HTTPAddr, "1200ms", "200ms", "response_header_timeout 30s", "response_header_timeout 200ms")
+	if p.name == "nginx" {
+		checkLateTurn(t, s)
+	}
+	node.Signal(t, syscall.SIGSTOP)
+	defer node.Signal(t, syscall.SIGCONT)
+	if p.name == "nginx" {
+		checkOpen(t, s)
+	} else {
+		s.expect(t, login(), http.StatusGatewayTimeout)
+	}
+	node.Signal(t, syscall.SIGCONT)
+	servertest.Eventually(t, "the proxy asks rlserver again", func() bool { return s.send(t, login()).status == http.StatusTooManyRequests })
+}
+
 // checkLateTurn checks that an answer which a leaky bucket delays beyond the proxy's timeout does
 // not switch off the limits of other requests.
 func checkLateTurn(t *testing.T, s *site) {
@@ -92,10 +110,8 @@ func TestStoppingNodeIsAvoided(t *testing.T) {
 	stopping := &harness.Node{Name: "stopping", Dir: t.TempDir(), Flags: harness.ProxyFlags("--shutdown-delay", "1m")}
 	stopping.Start(t).ExpectReady(t)
 	defer stopping.Kill(t)
-	web, grpc := node.HTTPAddr+","+stopping.HTTPAddr, node.GRPCAddr+","+stopping.GRPCAddr
-	servertest.Need(t, caddy().probe...)
-	servertest.Need(t, recentCaddy().probe...)
-	sites := []*site{caddy().start(t, web), recentCaddy().start(t, web), envoy().start(t, grpc), extAuthz().start(t, grpc)}
+	grpc := node.GRPCAddr + "," + stopping.GRPCAddr
+	sites := []*site{envoy().start(t, grpc), extAuthz().start(t, grpc)}
 	for _, s := range sites {
 		servertest.Eventually(t, s.name+" asks the other node", func() bool { return s.send(t, login()).passed() })
 	}
@@ -105,19 +121,28 @@ func TestStoppingNodeIsAvoided(t *testing.T) {
 	}
 }
 
-// TestNginxPeeksAfterTimeout checks that a silent node neither lets a request pass nor has it charged by another.
-func TestNginxPeeksAfterTimeout(t *testing.T) {
+// TestNginxAsksAgainAfterTimeout checks that a silent node neither lets a request pass, nor charges it when it resumes.
+func TestNginxAsksAgainAfterTimeout(t *testing.T) {
 	t.Parallel()
 	servertest.Need(t, nginx().probe...)
-	node := startNode(t, servertest.FreeAddr(t), examplePassword)
-	silent := servertest.Listen(t)
-	defer silent.Close()
-	// In a round robin of two, each request goes to the silent node first.
-	s := nginx().withTimeouts().start(t, silent.Addr().String()+","+node.HTTPAddr, "200ms", "2s",
-		"server 127.0.0.1:9381", "#", "fail_timeout=2s", "max_fails=0")
+	silent, node := startNode(t, servertest.FreeAddr(t), examplePassword), startNode(t, servertest.FreeAddr(t), examplePassword)
+	// Each request goes to the silent node first.
+	s := nginx().start(t, silent.HTTPAddr+","+node.HTTPAddr, "1200ms", "2s", "fail_timeout=10s", "max_fails=0",
+		"server 127.0.0.1:9380 max_conns=2048", "server "+node.HTTPAddr+" backup", "server 127.0.0.1:9381", "#")
+	silent.Signal(t, syscall.SIGSTOP)
+	defer silent.Signal(t, syscall.SIGCONT)
 	expectLimits(t, s, s.expect(t, login(), http.StatusTooManyRequests), "login", "1")
 	expectLimits(t, s, expectStatus(t, s, request{line: "GET /pages/1"}, http.StatusOK), "pages", "1000")
-	c := harness.Dial(t, node.Addr, nil)
-	c.Expect(t, "AUTH ops ops-secret", "+OK")
-	c.Expect(t, "RL.CHECK 127.0.0.1 ENDPOINT /pages/1 COST 0", "[:1 :1000 :1000")
+	silent.Signal(t, syscall.SIGCONT)
+	awaitAbandoned(t, silent, "http-addr", 2)
+	operator(t, node).Expect(t, "RL.CHECK 127.0.0.1 ENDPOINT /pages/1 COST 0", "[:1 :1000 :999")
+	operator(t, silent).Expect(t, "RL.CHECK 127.0.0.1 ENDPOINT /pages/1 COST 0", "[:1 :1000 :1000")
+}
+
+func awaitAbandoned(t *testing.T, node *harness.Server, door string, want int64) {
+	t.Helper()
+	servertest.Eventually(t, "the node counts the abandoned requests", func() bool {
+		_, metrics := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/metrics", "ops", "ops-secret")
+		return harness.NumberAfter(metrics, `rlserver_abandoned_requests_total{door="`+door+`"}`) >= want
+	})
 }

@@ -66,7 +66,8 @@ func TestKubernetesExamples(t *testing.T) {
 			if product != "contour" { // it relies on Kubernetes to notice a silent pod
 				silent := servertest.Listen(t)
 				defer silent.Close()
-				hasty := p.withTimeouts().start(t, node.GRPCAddr+","+silent.Addr().String(), "#- endpoint", "- endpoint")
+				hasty := p.withTimeouts().start(t, node.GRPCAddr+","+silent.Addr().String(),
+					"#- endpoint", "- endpoint", "timeout: 10s", "timeout: 0.2s")
 				awaitOnlyDenials(t, hasty)
 			}
 

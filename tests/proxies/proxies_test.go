@@ -24,18 +24,8 @@ func TestNginxAndCaddy(t *testing.T) {
 			node := startNode(t, servertest.FreeAddr(t), examplePassword)
 			s := p.start(t, node.HTTPAddr)
 			checkDecisions(t, s)
-			hasty := p.withTimeouts().start(t, node.HTTPAddr)
-			t.Run("a late turn", func(t *testing.T) { checkLateTurn(t, hasty) })
 			t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, s) })
-
-			t.Run("rlserver hangs", func(t *testing.T) {
-				node.Signal(t, syscall.SIGSTOP)
-				defer node.Signal(t, syscall.SIGCONT)
-				checkOpen(t, hasty)
-			})
-			servertest.Eventually(t, "the proxy asks rlserver again", func() bool {
-				return hasty.send(t, request{line: "GET /login"}).status == http.StatusTooManyRequests
-			})
+			t.Run("late answers", func(t *testing.T) { checkLateAnswers(t, p, node) })
 
 			node.Stop(t)
 			t.Run("rlserver is down", func(t *testing.T) { checkOpen(t, s) })
@@ -92,21 +82,14 @@ func TestFailClosed(t *testing.T) {
 		edit  []string
 		want  int
 	}{
-		{nginx(), []string{"unavailable.\n            return 204;", "\nreturn 500;"}, http.StatusInternalServerError},
-		{caddy(), []string{"reverse_proxy @unavailable 127.0.0.1:9000", ""}, http.StatusServiceUnavailable},
-		{recentCaddy(), []string{"reverse_proxy @unavailable 127.0.0.1:9000", ""}, http.StatusServiceUnavailable},
+		{nginx(), []string{"=204;", "=500;"}, http.StatusInternalServerError},
+		{caddy(), []string{"header @unavailable", "#", "reverse_proxy @unavailable", "#"}, http.StatusBadGateway},
+		{recentCaddy(), []string{"header @unavailable", "#", "reverse_proxy @unavailable", "#"}, http.StatusBadGateway},
 	} {
 		t.Run(c.proxy.name, func(t *testing.T) {
 			servertest.Need(t, c.proxy.probe...)
 			s := c.proxy.start(t, servertest.FreeAddr(t), c.edit...)
-			// Caddy answers 502 until its health checks have failed.
-			servertest.Eventually(t, "the status "+strconv.Itoa(c.want), func() bool {
-				got := s.send(t, request{line: "GET /pages/1"})
-				if got.passed() {
-					t.Fatal("the request has reached the application")
-				}
-				return got.status == c.want
-			})
+			s.expect(t, request{line: "GET /pages/1"}, c.want)
 		})
 	}
 }
@@ -115,7 +98,7 @@ func TestFailClosed(t *testing.T) {
 func TestSingleNode(t *testing.T) {
 	t.Parallel()
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
-	edits := []string{" 127.0.0.1:9380 127.0.0.1:9381 {", " {", " fail_timeout=2s", "", "server 127.0.0.1:9379 backup", "#"}
+	var edits []string
 	for _, i := range []string{"0", "1"} {
 		edits = append(edits, "server 127.0.0.1:938"+i, "#",
 			"- endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 1038"+i, "#")

@@ -39,34 +39,26 @@ type loggingProxy struct {
 
 func loggingProxies() map[string]loggingProxy {
 	nginxJSON := func(escape string) []string {
-		return []string{"access_log /var/log/nginx/access.log;", `log_format json escape=` + escape +
+		return []string{"access_log /var/log/nginx/access.log rlserver;", `log_format json escape=` + escape +
 			` '{"time":"$time_iso8601","remote_addr":"$remote_addr","request":"$request","key":"$http_x_api_key"}';
 			access_log access.log json;`}
 	}
-	caddyLog := []string{"bind 127.0.0.1", "bind 127.0.0.1\nlog {\noutput file access.log\n}"}
-	traefikLog := func(options string) []string {
-		return []string{"providers:", "accessLog: {filePath: access.log" + options + "}\nproviders:"}
-	}
-	const traefikJSON = ", format: json, fields: {headers: {names: {X-Api-Key: keep}}}"
-	flushing := envoy()
-	flushing.args = append(flushing.args, "--file-flush-interval-msec", "10")
-	envoyLog := func(options string) []string {
-		return []string{"stat_prefix: public", `stat_prefix: public
-                access_log: [{typed_config: {path: access.log` + options +
-			`, "@type": type.googleapis.com/envoy.extensions.access_loggers.file.v3.FileAccessLog}}]`}
-	}
-	const envoyJSON = `, log_format: {json_format: {start_time: "%START_TIME%", method: "%REQ(:METHOD)%", ` +
-		`path: "%REQ(:PATH)%", downstream_remote_address: "%DOWNSTREAM_REMOTE_ADDRESS%", key: "%REQ(x-api-key)%"}}`
+	caddyLog := []string{"request>headers>X-Api-Key delete", ""}
+	// The example's own log goes to another file.
+	envoyDefault := []string{"/dev/stdout", "/dev/null", "access_log:", `access_log:
+                  - typed_config: {path: access.log, "@type": type.googleapis.com/envoy.extensions.access_loggers.file.v3.FileAccessLog}`}
+	envoyKey := []string{"json_format:", `json_format:
+                          key: "%REQ(x-api-key)%"`}
 	return map[string]loggingProxy{
 		"nginx combined":       {nginx(), nil, ""},
 		"nginx JSON":           {nginx(), nginxJSON("json"), "key"},
 		"nginx unescaped JSON": {nginx(), nginxJSON("default"), "key"},
 		"caddy":                {caddy(), caddyLog, "request.headers.X-Api-Key"},
 		"recent caddy":         {recentCaddy(), caddyLog, "request.headers.X-Api-Key"},
-		"traefik common":       {traefik(), traefikLog(""), ""},
-		"traefik JSON":         {traefik(), traefikLog(traefikJSON), "request_X-Api-Key"},
-		"envoy default":        {flushing, envoyLog(""), ""},
-		"envoy JSON":           {flushing, envoyLog(envoyJSON), "key"},
+		"traefik common":       {traefik(), []string{"format: json", "format: common"}, ""},
+		"traefik JSON":         {traefik(), []string{"X-Ratelimit-Denied-By: keep", "X-Api-Key: keep"}, "request_X-Api-Key"},
+		"envoy default":        {envoy(), envoyDefault, ""},
+		"envoy JSON":           {envoy(), envoyKey, "key"},
 	}
 }
 

@@ -59,7 +59,7 @@ func traefik() proxy {
 func envoy() proxy {
 	return proxy{
 		name: "envoy", probe: []string{"../../.cache/envoy/envoy/_bin/envoy", "--version"},
-		args: []string{"-c", "envoy.yaml", "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"},
+		args: []string{"-c", "envoy.yaml", "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn", "--file-flush-interval-msec", "10"},
 	}
 }
 
@@ -68,6 +68,14 @@ func extAuthz() proxy {
 	p.name = "ext-authz"
 	return p
 }
+
+func allProxies() map[string]proxy {
+	return map[string]proxy{
+		"nginx": nginx(), "caddy": caddy(), "recent-caddy": recentCaddy(), "traefik": traefik(), "envoy": envoy(), "ext-authz": extAuthz(),
+	}
+}
+
+func (p proxy) speaksGRPC() bool { return p.name == "envoy" || p.name == "ext-authz" }
 
 // withTimeouts keeps the example's short timeouts, for a test of a late answer. In other tests the proxy
 // waits for rlserver, so that each request is sent once and must get the right answer.
@@ -83,6 +91,7 @@ type site struct {
 	addr    string
 	dir     string       // has the configuration, and is the working directory
 	crashes atomic.Int64 // the requests for /pages/crash that the application has received
+	flooded atomic.Int64 // those below /flood
 	waiting atomic.Int64 // the requests for /pages/slow that it is working on
 }
 
@@ -99,9 +108,12 @@ func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 	port := func(addr string) string { return strings.TrimPrefix(addr, "127.0.0.1") }
 	portValue := func(addr string) string { return "port_value: " + strings.TrimPrefix(port(addr), ":") }
 	edits = slices.Clone(edits)
+	for i := 1; i < len(edits); i += 2 { // new text may name the proxy's port too
+		edits[i] = strings.ReplaceAll(edits[i], ":8080", port(s.addr))
+	}
 	if !p.timesOut {
-		edits = append(edits, "200ms", "30s", "timeout: 0.2s", "timeout: 30s", "timeout: 1s", "timeout: 30s")
-		edits = append(edits, "health_timeout 500ms", "health_timeout 30s", "timeout: 0.5s", "timeout: 30s")
+		edits = append(edits, "1200ms", "30s", "200ms", "30s", "upstream_timeout 2s", "upstream_timeout 0")
+		edits = append(edits, "timeout: 1s", "timeout: 30s", "timeout: 4s", "timeout: 30s", "timeout: 10s", "timeout: 30s")
 	}
 	nodes := append(strings.Split(limiters, ","), servertest.FreeAddr(t), servertest.FreeAddr(t))
 	for i, addr := range nodes[:3] {
@@ -111,7 +123,7 @@ func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()),
 		portValue(":8080"), portValue(s.addr),
 		portValue(":9000"), portValue(app.Listener.Addr().String()),
-		"/var/log/nginx", dir, "/etc/traefik", dir,
+		"/var/log/nginx", dir, "/var/log/caddy", dir, "/var/log/traefik", dir, "/etc/traefik", dir, "/dev/stdout", "access.log",
 	)...))
 
 	program, err := exec.LookPath(p.probe[0])
@@ -124,7 +136,7 @@ func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 	var log bytes.Buffer
 	t.Cleanup(func() { // runs after the process has exited
 		if t.Failed() {
-			t.Logf("the log of %s:\n%s", p.name, &log)
+			t.Logf("the log of %s:\n%.20000s", p.name, &log)
 		}
 	})
 	cmd := exec.Command(program, p.args...)
@@ -176,6 +188,8 @@ func (s *site) application(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header()["X-Tokens-Used"] = r.URL.Query()["tokens"]
 	switch protocol := r.Header.Get("Upgrade"); {
+	case strings.HasPrefix(r.URL.Path, "/flood/"):
+		s.flooded.Add(1)
 	case r.URL.Path == "/private":
 		w.WriteHeader(http.StatusForbidden)
 	case r.URL.Path == "/pages/crash":

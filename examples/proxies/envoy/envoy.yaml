@@ -27,6 +27,24 @@ static_resources:
                 common_http_protocol_options:
                   # Many applications take X_Api_Key for X-Api-Key, and gunicorn takes its path from SCRIPT_NAME.
                   headers_with_underscores_action: DROP_HEADER
+                # The decision is allowed, denied or unchecked. An unchecked request with the
+                # status 429 and the flag RL was above the ceiling.
+                access_log:
+                  - name: envoy.access_loggers.file
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.access_loggers.file.v3.FileAccessLog
+                      path: /dev/stdout
+                      log_format:
+                        json_format:
+                          start_time: "%START_TIME%"
+                          downstream_remote_address: "%DOWNSTREAM_REMOTE_ADDRESS%"
+                          method: "%REQ(:METHOD)%"
+                          authority: "%REQ(:AUTHORITY)%"
+                          path: "%REQ(:PATH)%"
+                          response_code: "%RESPONSE_CODE%"
+                          response_flags: "%RESPONSE_FLAGS%"
+                          decision: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:decision)%"
+                          policy: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:policy)%"
                 route_config:
                   # With these headers, a visitor could make the application serve another path than rlserver got.
                   request_headers_to_remove:
@@ -48,11 +66,18 @@ static_resources:
                         - match: {prefix: /}
                           route: {cluster: application}
                 http_filters:
+                  # rlserver's answer overwrites this mark.
+                  - name: envoy.filters.http.set_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.set_metadata.v3.Config
+                      metadata:
+                        - {metadata_namespace: envoy.filters.http.ratelimit, value: {decision: unchecked}}
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: shop
-                      timeout: 0.2s
+                      # A flood could outlast a short timeout, and would then pass.
+                      timeout: 60s
                       # Requests pass while rlserver is unavailable or refuses the password. With true, they get 500.
                       failure_mode_deny: false
                       # Each list of actions is a descriptor, which Envoy drops if one of its values is missing.
@@ -85,27 +110,59 @@ static_resources:
                         grpc_service:
                           envoy_grpc: {cluster_name: rlserver}
                           # If a node refuses the call unread, ask the next.
-                          retry_policy: {retry_on: "connect-failure,refused-stream", num_retries: 2}
+                          retry_policy:
+                            retry_on: connect-failure,refused-stream
+                            num_retries: 2
+                            # Envoy also takes max_interval for the timeout of each attempt.
+                            retry_back_off: {base_interval: 0.01s, max_interval: 60s}
+                            host_selection_retry_max_attempts: 5
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                           initial_metadata:
+                            # The log and the ceiling need this line. Without it, all requests count as unchecked.
+                            - {key: rlserver-metadata, value: decision}
                             # In rlserver's ACL file: user proxy on >change-me ~* +@decide -rl.refund -rl.allow -cl.throttle
                             # printf %s proxy:change-me | base64
                             - {key: authorization, value: Basic cHJveHk6Y2hhbmdlLW1l}
+                  # The ceiling: each address may send 10 unchecked requests a second, in bursts of 100.
+                  - name: envoy.filters.http.local_ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit
+                      stat_prefix: ceiling
+                      filter_enabled: {default_value: {numerator: 100}}
+                      filter_enforced: {default_value: {numerator: 100}}
+                      rate_limits:
+                        - actions:
+                            - metadata:
+                                descriptor_key: decision
+                                metadata_key: {key: envoy.filters.http.ratelimit, path: [{key: decision}]}
+                            - masked_remote_address: {v6_prefix_mask_len: 64}
+                      descriptors:
+                        - entries: [{key: decision, value: unchecked}, {key: masked_remote_address}]
+                          token_bucket: {max_tokens: 100, tokens_per_fill: 10, fill_interval: 1s}
+                      max_dynamic_descriptors: 100000
+                      # The filter needs a bucket for all other requests. This one never runs out.
+                      token_bucket: {max_tokens: 1000000000, tokens_per_fill: 1000000000, fill_interval: 1s}
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
 
   clusters:
     - name: rlserver
-      connect_timeout: 1s
-      # By default, requests pass unchecked while 1,024 others wait for an answer.
+      connect_timeout: 60s
+      # By default, requests pass unchecked while 1,024 others wait for an answer, or three for a retry.
       circuit_breakers:
         thresholds:
-          - {max_requests: 1000000, max_pending_requests: 1000000}
+          - {max_requests: 1000000, max_pending_requests: 1000000, max_retries: 1000000}
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
           explicit_http_config:
-            http2_protocol_options: {}
+            http2_protocol_options:
+              # This ends the calls to a node that hangs. A busy node still sends something.
+              connection_keepalive: {interval: 1s, timeout: 4s}
       # For rlserver --grpc-tls. Replace localhost with the name in its certificate.
       #transport_socket:
       #  name: envoy.transport_sockets.tls
@@ -117,13 +174,13 @@ static_resources:
       #        trusted_ca: {filename: /etc/envoy/rlserver-ca.crt}
       #        match_typed_subject_alt_names:
       #          - {san_type: DNS, matcher: {exact: localhost}}
-      # Ask only the nodes that are ready, unless none is.
-      common_lb_config: {healthy_panic_threshold: {value: 1}}
+      # Envoy asks no node that fails its health checks. They wait in no queue, so a flood does not fail them.
+      common_lb_config: {healthy_panic_threshold: {value: 0}}
       health_checks:
         - grpc_health_check: {service_name: ratelimit}
-          timeout: 0.5s
-          interval: 0.5s
-          no_traffic_interval: 0.5s
+          timeout: 1s
+          interval: 0.25s
+          no_traffic_interval: 0.25s
           unhealthy_threshold: 2
           healthy_threshold: 1
       load_assignment:
@@ -135,7 +192,11 @@ static_resources:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10381}}}
 
     - name: application
-      connect_timeout: 1s
+      connect_timeout: 10s
+      # By default, Envoy refuses allowed requests while 1,024 others are under way.
+      circuit_breakers:
+        thresholds:
+          - {max_requests: 1000000, max_pending_requests: 1000000}
       load_assignment:
         cluster_name: application
         endpoints:

@@ -22,6 +22,13 @@ http:
           - X-RateLimit-Limit
           - X-RateLimit-Remaining
           - X-RateLimit-Reset
+    # Each check under way takes one of the gateway's --max-clients, by default 10,000. Over HTTP/2, one
+    # address could take them all. Behind a load balancer, add its network to ipStrategy as excludedIPs.
+    leave-room:
+      inFlightReq:
+        amount: 6000
+        sourceCriterion:
+          ipStrategy: {ipv6Subnet: 64}
     # With these headers, a visitor could make the application serve another path than
     # rlserver got, or read another key. Many applications take an underscore for a hyphen.
     no-overrides:
@@ -60,6 +67,7 @@ http:
       rule: PathPrefix(`/`)
       middlewares:
         - no-overrides
+        - leave-room
         - rlserver
       service: application
     # After an upgrade to HTTP/2, Traefik would not see the visitor's requests.
@@ -68,6 +76,7 @@ http:
       middlewares:
         - no-upgrade
         - no-overrides
+        - leave-room
         - rlserver
       service: application
 

@@ -7,6 +7,15 @@ entryPoints:
   web:
     address: 127.0.0.1:8080
 
+# downstream_X-Ratelimit-Denied-By names the policy of a denial. No request passes unchecked.
+accessLog:
+  filePath: /var/log/traefik/access.log
+  format: json
+  fields:
+    headers:
+      names:
+        X-Ratelimit-Denied-By: keep
+
 providers:
   file:
     filename: /etc/traefik/dynamic.yml
