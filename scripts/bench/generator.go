@@ -18,6 +18,7 @@ type order struct {
 	Addrs         []string // the connections are spread over them
 	Rate          int      // requests per second
 	GRPC          bool     // send Envoy's calls, and not Command
+	Front         front    // if set, send its HTTP requests in place of either
 	Command, Want []string // as in row
 	MayDeny       bool     // a denial is counted, and is no error
 	Keys          []int

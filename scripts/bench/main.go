@@ -51,7 +51,7 @@ func suites() []suite {
 		{"cluster", "three nodes, with and without forwarding", true, million, 1, newRows, (*bench).cluster},
 		{"rates", "single requests at fixed rates, beside twemproxy and ratelimit", true, 10_000, 1, rateRows(), (*bench).rates},
 		{"gateways", "like rates, with 8 nodes and 50 gateways", true, 10_000, 1, gatewayRows(), (*bench).gateways},
-		{"nginx", "forward-auth beside limit_req and no limit", true, million, 1, nil, (*bench).nginx},
+		{"setup", "nginx and Envoy in front of three nodes, also in a flood", true, 10_000, 1, setupRows(), (*bench).setup},
 		{"latency", "the slowest replies at a fixed rate, during other work", false, million, 1, latencyRows(), (*bench).latency},
 		{"large", "like new, with ten million keys", false, 10 * million, 1, newRows, (*bench).newKeys},
 		{"full-large", "like full, at 1 GiB", false, 8 * million, 1, fullRows("1gb"), (*bench).full},
@@ -121,7 +121,7 @@ func (b *bench) prepare(ctx context.Context) error {
 			return fmt.Errorf("--rows %q matches no row of the suite %s", b.only, s.name)
 		}
 		for _, r := range rows {
-			if err := b.find(ctx, r.software); err != nil {
+			if err := errors.Join(b.findFront(ctx, r.stack), b.find(ctx, r.software)); err != nil {
 				return err
 			}
 		}

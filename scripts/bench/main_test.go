@@ -45,9 +45,24 @@ func TestUnsuitableRedisIsRefused(t *testing.T) {
 	}
 }
 
-func TestNginxConfigFitsTheExample(t *testing.T) {
-	text, err := nginxConfig("../..", nginxAddrs{forwardAuth: "127.0.0.1:1"})
-	if err != nil || !strings.Contains(text, "listen 127.0.0.1:1;") || strings.Contains(text, ":938") || !strings.Contains(text, "\nreturn 500;") {
-		t.Errorf("%v\n%s", err, text)
+func TestFrontsFitTheExamples(t *testing.T) {
+	for _, f := range []front{nginxFront, filterFront, authzFront} {
+		text, err := f.config("../..", "127.0.0.1:1", "127.0.0.1:2", []string{"127.0.0.1:3", "127.0.0.1:4", "127.0.0.1:5"})
+		if err != nil || strings.Contains(text, ":938") || strings.Contains(text, "port_value: 1038") {
+			t.Errorf("%v\n%s", err, text)
+		}
+	}
+	if _, err := filterFront.config("../..", "127.0.0.1:1", "127.0.0.1:2", []string{"127.0.0.1:3"}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestReadWrk(t *testing.T) {
+	const total, denials = "  900 requests in 8.01s, 1MB read\n", "  Non-2xx or 3xx responses: 800\n"
+	if got, err := readWrk(total + denials); err != nil || got != (latency{Requests: 900, Denied: 800}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if _, err := readWrk(total + "  Socket errors: connect 2979, read 0, write 0, timeout 0\n" + denials); err == nil {
+		t.Error("a flood that lacks connections is accepted")
 	}
 }

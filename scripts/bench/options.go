@@ -39,7 +39,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
 	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, of records in clients, and of lines in replay\n"+
-		"(default: one million, two million for new, ten million for large, 10,000 for rates and gateways;\n"+
+		"(default: one million, two million for new, ten million for large, 10,000 for rates, gateways and setup;\n"+
 		"in each turn, two million for full and eight million for full-large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)
@@ -50,15 +50,16 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		numbers(&o.pipelines, 1, 1000))
 	o.perSecond = []int{3000, 10_000}
 	fs.Func("rates", "`list` of requests per second for rates and gateways (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
-	fs.DurationVar(&o.duration, "duration", 6*time.Second, "`time` for which rates and gateways measure a row in each round")
+	fs.DurationVar(&o.duration, "duration", 6*time.Second, "`time` for which rates, gateways and setup measure a row in each round")
 	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")
-	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later; rates accepts any version")
+	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later; rates and setup accept any version")
 	valkeyPath := fs.String("valkey", "valkey-server", "`program` of Valkey")
 	goaccessPath := fs.String("goaccess", "goaccess", "`program` of GoAccess")
 	twemproxyPath := fs.String("twemproxy", "nutcracker", "`program` of twemproxy")
-	ratelimitPath := fs.String("ratelimit", "", "`program` of envoyproxy/ratelimit; without it, its row is left out")
+	ratelimitPath := fs.String("ratelimit", "", "`program` of envoyproxy/ratelimit; without it, its rows are left out")
+	envoyPath := fs.String("envoy", ".cache/envoy/envoy/_bin/envoy", "`program` of Envoy")
 	baselinePath := fs.String("baseline", "", "another rlserver `program`, which gets a copy of each rlserver row")
 	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/reference/benchmarks.md,\n"+
 		"but standard output with --quick, --keys, --rows, --pipelines, --rates, --duration, --rlserver,\n"+
@@ -76,7 +77,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	}
 	o.flags = strings.Fields(*flags)
 	o.programs = map[software]string{
-		rlserver: *rlserverPath, baseline: *baselinePath,
+		rlserver: *rlserverPath, baseline: *baselinePath, nginx: "nginx", envoy: *envoyPath,
 		redis: *redisPath, valkey: *valkeyPath, goaccess: *goaccessPath, twemproxy: *twemproxyPath, ratelimit: *ratelimitPath,
 	}
 	given := map[string]bool{}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/http"
 	"slices"
+	"strings"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"golang.org/x/net/http2"
@@ -35,6 +37,9 @@ const (
 
 // speak returns the protocol for a new connection.
 func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
+	if o.Front != "" {
+		return &httpConn{order: o, in: in, out: out}, nil
+	}
 	if o.GRPC {
 		return newGRPCConn(o.Keys, in, out)
 	}
@@ -79,6 +84,41 @@ func (c *respConn) receive() (outcome, error) {
 		}
 	}
 	return allowed, expectReply(c.in, c.Want)
+}
+
+// request returns a client's GET request. The client's address is only text in a header.
+func (f front) request(client int) (path string, headers []string) {
+	const page = "/orders?page=2"
+	headers = []string{fmt.Sprintf("X-Forwarded-For: 10.%d.%d.%d", byte(client>>16), byte(client>>8), byte(client))}
+	if f != noProxy {
+		return page, headers
+	}
+	return "/v1/forward-auth?client=address&api_key=header:X-Api-Key",
+		append(headers, "X-Forwarded-Method: GET", "X-Forwarded-Uri: "+page, "X-Forwarded-Host: bench")
+}
+
+type httpConn struct {
+	order
+	in  *bufio.Reader
+	out io.Writer
+}
+
+func (c *httpConn) send() error {
+	path, headers := c.Front.request(c.Keys[rand.IntN(len(c.Keys))])
+	_, err := fmt.Fprintf(c.out, "GET %s HTTP/1.1\r\nHost: bench\r\n%s\r\n\r\n", path, strings.Join(headers, "\r\n"))
+	return err
+}
+
+func (c *httpConn) receive() (outcome, error) {
+	reply, err := http.ReadResponse(c.in, nil)
+	if err != nil {
+		return incomplete, err
+	}
+	missing := func(name string) bool { return reply.Header.Get(name) == "" }
+	if reply.StatusCode != http.StatusOK || slices.ContainsFunc(c.Want, missing) {
+		err = fmt.Errorf("no limit allowed a request: the response is %s with %v", reply.Status, reply.Header)
+	}
+	return allowed, errors.Join(err, reply.Body.Close())
 }
 
 // grpcConn sends Envoy's call ShouldRateLimit. It writes the frames of HTTP/2 itself, because the goroutines

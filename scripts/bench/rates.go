@@ -157,7 +157,7 @@ func (r *rateRun) passTime() time.Duration { return time.Duration(r.scaled(int(r
 // order returns the load of t for the current deployment.
 func (r *rateRun) order(t *target) order {
 	return order{
-		Addrs: r.current.addrs, Rate: t.load.rate, GRPC: t.stack.grpc,
+		Addrs: r.current.addrs, Rate: t.load.rate, GRPC: t.stack.grpc, Front: t.stack.front,
 		Command: t.command, Want: t.want, Keys: rand.Perm(r.keys),
 	}
 }
@@ -205,8 +205,7 @@ func (d *deployment) measure(ctx context.Context, o order, duration time.Duratio
 	}
 	s.requests = float64(s.latency.Requests)
 	s.seconds = s.requests / float64(o.Rate)
-	s.cost = cost{gatewayCPU: after.gateways - before.gateways, switches: after.switches.since(before.switches)}
-	s.cpu = after.nodes - before.nodes + s.cost.gatewayCPU
+	s.setEffort(before, after)
 	fallbacks, err := d.fallbacks(ctx)
 	s.counted = fallbacks - fallbacksBefore
 	return s, err
@@ -216,6 +215,11 @@ func (d *deployment) measure(ctx context.Context, o order, duration time.Duratio
 type effort struct {
 	nodes, gateways float64 // CPU seconds
 	switches        tally
+}
+
+func (s *sample) setEffort(before, after effort) {
+	s.cost = cost{gatewayCPU: after.gateways - before.gateways, switches: after.switches.since(before.switches)}
+	s.cpu = after.nodes - before.nodes + s.cost.gatewayCPU
 }
 
 func (d *deployment) effort() (e effort, err error) {

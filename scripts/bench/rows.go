@@ -15,11 +15,11 @@ type row struct {
 	flags    []string      // for the server
 	setup    []string      // a command to send once after the start
 	command  []string      // contains anyKey
-	want     []string      // how each line of a reply that allows the request begins
+	want     []string      // how each line of a reply that allows the request begins; with a front, its headers
 	counter  string        // an INFO field whose growth each sample records
 	extra    extraPolicies // in the suite conditions
 
-	// Only in the suites rates and gateways:
+	// Only in the suites rates, gateways and setup:
 	stack       stack
 	policies    []string // the arguments of each RL.POLICY.SET, separated by spaces
 	sharedLimit int      // per second, if the only policy has one bucket for everybody

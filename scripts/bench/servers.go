@@ -21,6 +21,7 @@ const (
 	redis     software = "Redis"
 	valkey    software = "Valkey"
 	nginx     software = "nginx"
+	envoy     software = "Envoy"
 	goaccess  software = "GoAccess"
 	twemproxy software = "twemproxy"
 	ratelimit software = "envoyproxy/ratelimit"
@@ -54,7 +55,7 @@ func (b *bench) build(ctx context.Context) error {
 
 // find locates the program of s and checks that it is suitable.
 func (b *bench) find(ctx context.Context, s software) error {
-	if s == rlserver || b.versions[s] != "" {
+	if s == rlserver || s == nginx || b.versions[s] != "" {
 		return nil
 	}
 	if s == twemproxy || s == ratelimit {

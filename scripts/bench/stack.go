@@ -11,10 +11,11 @@ import (
 
 // stack describes the processes of a row with a fixed rate.
 type stack struct {
-	nodes    int  // of rlserver, or the servers of Redis behind a proxy
-	gateways int  // or 1 for the proxy; they get the load if there are any
-	grpc     bool // the load is Envoy's calls
-	crowded  bool // the processes may need more than all cores, so they get longer timeouts and a low priority
+	nodes    int   // of rlserver, or the servers of Redis behind a proxy
+	gateways int   // or 1 for the proxy; they get the load if there are any
+	grpc     bool  // the limiter gets Envoy's calls
+	front    front // "" unless the load is HTTP
+	crowded  bool  // the processes may need more than all cores, so they get longer timeouts and a low priority
 }
 
 // deployment is a running stack.
@@ -38,10 +39,21 @@ func (b *bench) deploy(ctx context.Context, d *deployment, r row) error {
 	if d.software == r.software && d.stack == r.stack && !replacesQuota {
 		return d.setPolicies(ctx, r.policies)
 	}
+	if err := b.startLimiter(ctx, d, r); err != nil {
+		return err
+	}
+	return b.startFront(ctx, d)
+}
+
+// startLimiter replaces all running servers by those of r, without its front.
+func (b *bench) startLimiter(ctx context.Context, d *deployment, r row) error {
 	if err := b.discardAll(); err != nil {
 		return err
 	}
 	*d = deployment{software: r.software, stack: r.stack}
+	if d.stack.nodes == 0 {
+		return nil
+	}
 	if !d.ours() {
 		return b.startProxied(ctx, d)
 	}
@@ -63,6 +75,8 @@ func (b *bench) startOurs(ctx context.Context, d *deployment) (err error) {
 	var flags []string
 	if d.stack.grpc {
 		flags = []string{"--grpc-addr", anyAddr}
+	} else if d.stack.front != "" {
+		flags = []string{"--http-addr", anyAddr}
 	}
 	if d.nodes, d.gateways, err = b.startWithGateways(ctx, d.software, d.stack, flags...); err != nil {
 		return err
@@ -72,16 +86,21 @@ func (b *bench) startOurs(ctx context.Context, d *deployment) (err error) {
 			return err
 		}
 	}
-	if !d.stack.grpc {
-		for _, p := range d.gateways {
-			d.addrs = append(d.addrs, p.addr)
-		}
-		return nil
+	asked := d.gateways
+	if len(asked) == 0 {
+		asked = d.nodes
 	}
-	for _, p := range d.nodes {
-		d.addrs = append(d.addrs, p.flag("--grpc-addr"))
+	for _, p := range asked {
+		addr := p.addr
+		if flags != nil {
+			addr = p.flag(flags[0])
+		}
+		d.addrs = append(d.addrs, addr)
+		if !d.stack.grpc {
+			continue
+		}
 		// A node knows a domain once it has confirmed it.
-		if err := b.applyDomains(ctx, d.software, p, ruleDomain); err != nil {
+		if err := b.applyDomains(ctx, d.software, p, ruleDomain+"\n---\n"+policyDomain); err != nil {
 			return err
 		}
 	}
@@ -169,6 +188,9 @@ func (d *deployment) setPolicies(ctx context.Context, policies []string) error {
 func (d *deployment) fallbacks(ctx context.Context) (float64, error) {
 	if !d.ours() {
 		return 0, nil
+	}
+	if d.stack.front != "" {
+		return infoSum(ctx, d.nodes, "fallbacks")
 	}
 	return infoSum(ctx, d.all(), "fallbacks")
 }

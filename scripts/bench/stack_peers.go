@@ -93,8 +93,10 @@ func (b *bench) startRatelimit(ctx context.Context, addr string, servers []*proc
 	if err := os.MkdirAll(filepath.Join(root, "config"), 0o700); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(root, "config", "bench.yaml"), []byte(ruleDomain), 0o600); err != nil {
-		return nil, err
+	for name, domain := range map[string]string{"bench.yaml": ruleDomain, "shop.yaml": visitorDomain} {
+		if err := os.WriteFile(filepath.Join(root, "config", name), []byte(domain), 0o600); err != nil {
+			return nil, err
+		}
 	}
 	_, grpcPort, _ := net.SplitHostPort(addr)
 	p, err := launch(ctx, b.dir, "env", func(_, host, _ string) []string {
