@@ -18,7 +18,7 @@ func ToSockets() {
 	}
 	file := os.NewFile(uintptr(fd), "eventfd")
 	defer func() { _ = file.Close() }() // it has no data to lose
-	raw, _ := file.SyscallConn() // fails only for a nil file
+	raw, _ := file.SyscallConn()        // fails only for a nil file
 	written := false
 	_ = raw.Read(func(uintptr) (done bool) { // an error only ends the wait early
 		if written {

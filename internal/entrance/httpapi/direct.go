@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/entrance/intake"
 )
 
 // net/http needs more CPU time for a request than the decision does. So a connection serves simple
@@ -48,6 +50,7 @@ func (c *timedConn) Read(p []byte) (int, error) {
 		if _, err := c.Write(d.finish()); err != nil || last {
 			break
 		}
+		intake.Of(c).AwaitNext()
 	}
 	return 0, io.EOF
 }

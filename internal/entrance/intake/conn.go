@@ -34,10 +34,11 @@ type Conn struct {
 	peer   func() system.Peer
 	local  net.Addr
 
-	lastTurn time.Time   // of Admit
-	unpaced  int         // bytes that were read since the last turn
-	asked    atomic.Bool // it has asked for a decision, and not only for the health
-	admitted atomic.Bool // the latest result of Admit
+	lastTurn  time.Time   // of Admit
+	turnUntil time.Time   // the end of a turn that AwaitNext has taken
+	unpaced   int         // bytes that were read since the last turn
+	asked     atomic.Bool // it has asked for a decision, and not only for the health
+	admitted  atomic.Bool // the latest result of Admit
 }
 
 // Wrap returns an accepted connection as a Conn.
@@ -84,13 +85,25 @@ func (c *Conn) Admit() bool {
 		return true
 	}
 	c.asked.Store(true)
-	c.intake.decisions.wait(context.Background())
+	if now().After(c.turnUntil) {
+		c.intake.decisions.wait(context.Background())
+	}
+	c.turnUntil = time.Time{}
 	// A request has arrived after the previous one's turn, so a busy connection needs no system call.
 	previous := c.lastTurn
 	c.lastTurn = now()
 	admitted := c.lastTurn.Sub(previous) < late || !c.gaveUp(false, never)
 	c.admitted.Store(admitted)
 	return admitted
+}
+
+// AwaitNext may follow the reply to an HTTP request. While others wait, it takes the next request's turn before that
+// is read. Waiting between reading and deciding costs more, because the connection leaves the CPU's cache twice.
+func (c *Conn) AwaitNext() {
+	if c != nil && c.asked.Load() && c.intake.decisions.busy() {
+		c.intake.decisions.wait(context.Background())
+		c.turnUntil = now().Add(time.Millisecond)
+	}
 }
 
 // Call runs decide in the turn of the gRPC call with the context ctx. It returns false if the caller has left

@@ -87,6 +87,29 @@ func TestBusyConnectionIsStillWatched(t *testing.T) {
 	})
 }
 
+func TestTurnBeforeTheRequest(t *testing.T) {
+	for arrival, want := range map[time.Duration]time.Duration{0: 0, time.Minute: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := connTo(new(system.Peer))
+			c.intake.decisions = newQueue(1, func() { <-time.After(time.Second) })
+			expectWait := func(what string, want time.Duration, step func()) {
+				began := time.Now()
+				if step(); time.Since(began) != want {
+					t.Errorf("%s has waited %v, want %v", what, time.Since(began), want)
+				}
+			}
+			c.Admit()
+			expectWait("a connection of an idle node", 0, c.AwaitNext)
+			go c.intake.decisions.wait(t.Context())
+			synctest.Wait()
+			expectWait("a connection behind another", 2*time.Second, c.AwaitNext)
+			<-time.After(arrival)
+			expectWait("its request", want, func() { c.Admit() })
+			expectWait("a further request", time.Second, func() { c.Admit() })
+		})
+	}
+}
+
 func TestGRPCCallers(t *testing.T) {
 	const ms = time.Millisecond
 	for name, tc := range map[string]struct {

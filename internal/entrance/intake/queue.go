@@ -43,3 +43,15 @@ func (q *queue) wait(ctx context.Context) {
 	case <-ctx.Done():
 	}
 }
+
+// busy reports whether goroutines are waiting.
+func (q *queue) busy() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	select {
+	case <-q.last:
+		return false
+	default:
+		return true
+	}
+}
