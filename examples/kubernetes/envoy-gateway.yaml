@@ -12,8 +12,8 @@ spec:
     - {group: gateway.networking.k8s.io, kind: Gateway, name: public}
   extAuth:
     failOpen: true
-    # A flood would outlast a short timeout, and then pass. The price is that a request to a silent pod waits
-    # this long, until its health check has failed. Only a patch could limit the requests that pass unchecked.
+    # A flood would outlast a short timeout, and then pass. The price is that a request to a
+    # silent pod waits this long. Only a patch could limit the requests that pass unchecked.
     timeout: 10s
     # Any parameters of forward-auth. Behind a load balancer that appends to X-Forwarded-For, write "2".
     contextExtensions:
@@ -31,5 +31,5 @@ spec:
           perRetry:
             backOff: {baseInterval: 2ms, maxInterval: 10s}
         healthCheck:
-          panicThreshold: 0
+          panicThreshold: 1
           active: {type: GRPC, interval: 250ms, timeout: 1s, unhealthyThreshold: 2}

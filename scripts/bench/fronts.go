@@ -160,7 +160,8 @@ func (b *bench) findFront(ctx context.Context, of stack) error {
 			return fmt.Errorf("%w\nmake test-deps installs %s", err, s)
 		}
 		text, err := command(ctx, b.programs[s], flag).CombinedOutput()
-		parts := strings.Split(strings.TrimSpace(string(text)), "/")
+		_, version, _ := strings.Cut(string(text), "version:")
+		parts := strings.Split(strings.TrimSpace(version), "/")
 		if err != nil || len(parts) < 2 {
 			return fmt.Errorf("%s is not %s: its version is %q", b.programs[s], s, text)
 		}

@@ -84,16 +84,19 @@ func TestAccessLogShowsTheDecision(t *testing.T) {
 	}
 }
 
-// TestCeiling slows the refill of the ceiling down, so that exactly its burst passes.
+// slowCeiling returns the edits that slow the refill of the ceiling down, so that exactly its burst passes.
+func slowCeiling() []string {
+	return []string{"rate=10r/s", "rate=1r/m", "tokens_per_fill: 10, fill_interval: 1s", "tokens_per_fill: 1, fill_interval: 3600s"}
+}
+
 func TestCeiling(t *testing.T) {
 	t.Parallel()
-	slow := []string{"rate=10r/s", "rate=1r/m", "tokens_per_fill: 10, fill_interval: 1s", "tokens_per_fill: 1, fill_interval: 3600s"}
 	for name, burst := range map[string]int{"nginx": 101, "envoy": 100, "ext-authz": 100} {
 		t.Run(name, func(t *testing.T) {
 			p := allProxies()[name]
 			servertest.Need(t, p.probe...)
 			node := startOpenNode(t)
-			s := p.startFor(t, node, slow...)
+			s := p.startFor(t, node, slowCeiling()...)
 			twoVisitors := flood{conns: 20, streams: 1, rounds: 30, addresses: 2}
 			if got := twoVisitors.send(t.Context(), s, 1); got["200"] != 600 {
 				t.Errorf("within their limits, two visitors got %v, want all 600 to pass", got)
@@ -106,6 +109,24 @@ func TestCeiling(t *testing.T) {
 				t.Errorf("the log does not show the ceiling: %s", line)
 			}
 		})
+	}
+}
+
+// TestCeilingBehindABalancer makes the changes that the guides describe.
+func TestCeilingBehindABalancer(t *testing.T) {
+	t.Parallel()
+	edits := append(slowCeiling(), "#xff_num", "xff_num", "http {", "http { set_real_ip_from "+balancer+"; real_ip_header X-Forwarded-For;")
+	for _, p := range []proxy{nginx(), envoy(), extAuthz()} {
+		servertest.Need(t, p.probe...)
+		s := p.start(t, servertest.FreeAddr(t), edits...)
+		visitor := func(address string) request {
+			return request{line: "GET /", from: balancer, headers: []string{"X-Forwarded-For: " + address}}
+		}
+		for range 101 {
+			s.send(t, visitor("192.0.2.1"))
+		}
+		expectStatus(t, s, visitor("192.0.2.1"), http.StatusTooManyRequests)
+		expectStatus(t, s, visitor("192.0.2.2"), http.StatusOK)
 	}
 }
 

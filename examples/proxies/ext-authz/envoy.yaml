@@ -19,6 +19,8 @@ static_resources:
                 stat_prefix: public
                 # Take the visitor's address from the connection, because visitors can forge X-Forwarded-For.
                 use_remote_address: true
+                # Behind a load balancer that appends to that header, the ceiling needs this line.
+                #xff_num_trusted_hops: 1
                 # Do not add normalize_path or merge_slashes: an exemption of /health would then match
                 # /a/../health. rlserver normalizes the path itself.
                 # The decision is allowed, denied or unchecked. An unchecked request with the
