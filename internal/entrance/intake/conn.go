@@ -39,6 +39,8 @@ type Conn struct {
 	unpaced   int         // bytes that were read since the last turn
 	asked     atomic.Bool // it has asked for a decision, and not only for the health
 	admitted  atomic.Bool // the latest result of Admit
+
+	closedWith atomic.Pointer[system.Peer] // the other end when Close was first called
 }
 
 // Wrap returns an accepted connection as a Conn.
@@ -136,6 +138,9 @@ func (c *Conn) Call(ctx context.Context, decide func()) (decided bool) {
 // is at least as old as its connection's latest input.
 func (c *Conn) gaveUp(canceled bool, timeout time.Duration) bool {
 	peer := c.peer()
+	if last := c.closedWith.Load(); last != nil { // gRPC can close a connection before its calls begin
+		peer = *last
+	}
 	gaveUp := peer.Silent >= late && (canceled || peer.Closed || peer.Silent > timeout)
 	if gaveUp {
 		c.intake.abandoned.Add(1)
@@ -161,10 +166,9 @@ func (c *Conn) CloseWrite() error {
 
 // Close implements net.Conn. It counts the last HTTP request if its caller has not read the answer.
 func (c *Conn) Close() error {
-	if c.admitted.Swap(false) {
-		if peer := c.peer(); peer.Unread && peer.Silent < idle {
-			c.Unread(peer.Silent)
-		}
+	peer := c.peer()
+	if c.closedWith.CompareAndSwap(nil, &peer) && c.admitted.Load() && peer.Unread && peer.Silent < idle {
+		c.Unread(peer.Silent)
 	}
 	return c.Conn.Close()
 }

@@ -151,3 +151,13 @@ func TestHealthChecksAreNeverAbandoned(t *testing.T) {
 		t.Error("a connection that has asked for no decision is counted")
 	}
 }
+
+func TestCallAfterItsConnectionWasClosed(t *testing.T) {
+	peer := system.Peer{Closed: true, Silent: time.Second}
+	c := connTo(&peer)
+	c.Close()
+	peer = system.Peer{} // a closed socket tells nothing
+	if decided := c.Call(t.Context(), func() {}); decided || c.intake.Abandoned() != 1 {
+		t.Errorf("decided %t, and %d abandoned", decided, c.intake.Abandoned())
+	}
+}
