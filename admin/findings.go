@@ -39,6 +39,7 @@ func judgeCluster(
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
 		f.judgeFallbacks(status, slots)
+		f.judgeSlow(status, report.Health)
 		f.judgeMembers(status, report)
 		f.judgeCounts(risks)
 	}
@@ -119,7 +120,9 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 			f.add(topic, name, problem+" ("+display.Count(n)+" in the last minute)", action)
 		}
 	}
-	state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
+	if h.Slowness.Drained != h.Node {
+		state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
+	}
 	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")
 	if h.NoLeader && hasLeader && h.NotReady == "" {
 		f.add(adminapi.TopicLeader, name, "knows no leader", "Check its network to the other members.")

@@ -519,6 +519,18 @@ func metrics() []metric {
 			read: scalar(func(r *reading) uint64 { return r.Handovers.Failed }),
 		},
 		{
+			name: "rlserver_member_late", kind: gauge,
+			help:   "1 if the member keeps answering this node late or not at all, so that its clients get the fallback here.",
+			labels: []label{{"node", "member"}},
+			read:   eachMember(func(c *Cluster, name string) bool { return slices.Contains(c.Slowness.Late, name) }),
+		},
+		{
+			name: "rlserver_member_auto_drained", kind: gauge,
+			help:   "1 if the leader has drained the member for being slow.",
+			labels: []label{{"node", "member"}},
+			read:   eachMember(func(c *Cluster, name string) bool { return c.Slowness.Drained == name }),
+		},
+		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
 			help:   "Maximum age of unreplicated changes, which are lost if this node fails. Usually below 0.1.",
 			labels: []label{{"node", "replica node"}},
@@ -638,5 +650,18 @@ func metrics() []metric {
 			help: "Requests to the admin port refused by the `host`, `origin` or `auth` check.",
 			read: byName(func(r *reading) []Count { return r.refused }),
 		},
+	}
+}
+
+// eachMember reads a gauge that is 1 or 0 for each member.
+func eachMember(is func(c *Cluster, name string) bool) func(*reading, func(float64, ...string)) {
+	return func(r *reading, yield func(float64, ...string)) {
+		for _, m := range r.Cluster.Members {
+			if is(&r.Cluster, m.Name) {
+				yield(1, m.Name)
+			} else {
+				yield(0, m.Name)
+			}
+		}
 	}
 }

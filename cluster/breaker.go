@@ -14,6 +14,7 @@ import (
 type breaker struct {
 	failures atomic.Int32
 	probing  atomic.Bool
+	late     lateness
 }
 
 const (
@@ -34,6 +35,7 @@ func (b *breaker) record(err error) {
 		}
 	case !errors.Is(err, bus.ErrNotDone):
 		b.failures.Add(1)
+		b.late.note()
 	}
 }
 

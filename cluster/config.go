@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/polled"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -29,6 +30,9 @@ type Config struct {
 	// AutoRemove is the time after which the leader removes a member that is down and has neither
 	// slots nor a vote. 0 means never.
 	AutoRemove time.Duration
+	// AutoDrain returns what this node uses. If it is nil on any member, the leader drains no member for being slow.
+	// Its type is internal and may change.
+	AutoDrain func() activity.Resources
 
 	// Shared distributes the slots among the members. If it is false, slots have no owners and each
 	// node limits independently.

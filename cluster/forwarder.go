@@ -38,6 +38,8 @@ type forwarder struct {
 	callPool sync.Pool // unused *ownerCall values
 
 	lastAwaited atomic.Pointer[awaitedAt] // see Risks
+	verdict     atomic.Pointer[verdict]   // of the last round; nil on a gateway
+	drainedSlow atomic.Bool               // the leader or an operator has drained this node for being slow
 
 	mu     sync.Mutex
 	peers  map[string]*peer // by node ID
@@ -63,5 +65,13 @@ func (n *forwarder) spawn(task func()) {
 // scaled multiplies a timeout or interval by --raft-multiplier.
 func (n *forwarder) scaled(d time.Duration) time.Duration { return d * time.Duration(n.multiplier) }
 
-// forwardTimeout returns how long a forwarded request waits for the owner's reply.
-func (n *forwarder) forwardTimeout() time.Duration { return cmp.Or(n.timeout, n.scaled(decideTimeout)) }
+// forwardTimeout returns how long a forwarded request waits for the owner's reply. A node that is drained for being
+// slow waits longer, or every caller that ignores its health check would get the fallback.
+func (n *forwarder) forwardTimeout() time.Duration {
+	if n.drainedSlow.Load() {
+		return max(n.usualTimeout(), n.scaled(handoverWait))
+	}
+	return n.usualTimeout()
+}
+
+func (n *forwarder) usualTimeout() time.Duration { return cmp.Or(n.timeout, n.scaled(decideTimeout)) }

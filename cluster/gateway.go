@@ -85,6 +85,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	}
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.loops.Go(g.run)
+	g.loops.Go(g.watchOwners)
 	return g, nil
 }
 

@@ -37,6 +37,7 @@ type leaseLoop struct {
 	stopped      atomic.Bool   // set by Cease: the node gives up its lease
 	margins      *margins
 	notifier     servingNotifier
+	watch        *slowWatch // shares the lease lane
 }
 
 // slotMarks records whether one slot is ready to be served here, and how far its handover has
@@ -81,7 +82,7 @@ const maxTakeOvers = 16
 func newLeaseLoop(n *Node) *leaseLoop {
 	l := &leaseLoop{n: n, cfg: n.leaseConfig(), inbox: make(chan leaseMessage, inboxSize), slotsChanged: make(chan struct{}, 1), margins: newMargins()}
 	l.notifier.observer, l.waiters.bySlot = n.cfg.Serving, map[uint16]chan struct{}{}
-	l.moving = make(chan struct{}, 1)
+	l.moving, l.watch = make(chan struct{}, 1), newSlowWatch(n)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
 	l.current.Store(&leaseState{view: newLeaseView(n.raft.View())})
@@ -96,6 +97,7 @@ func (n *Node) leaseConfig() lease.Config {
 }
 
 func (l *leaseLoop) run() {
+	l.n.loops.Go(l.watch.run)
 	clock := l.n.cfg.Boottime
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -350,12 +352,18 @@ func (l *leaseLoop) enqueue(m leaseMessage) bool {
 	}
 }
 
-// handle queues a lease request from another node.
+// handle queues a lease request from another node, or answers its ping.
 func (l *leaseLoop) handle(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
+	if kind == callPing {
+		l.watch.handlePing(from, payload, reply)
+		return
+	}
 	m, err := lease.Decode(payload)
 	switch {
 	case kind != callLease || err != nil:
 		reply.Refuse("not a valid lease request")
+	case l.n.cannotDrain(from.Peer().Node):
+		reply.Refuse("the caller is drained, and cannot be reached")
 	case !l.enqueue(leaseMessage{lease.NodeID(from.Peer().Node), m, &reply}):
 		reply.Refuse("too many lease requests are queued")
 	}

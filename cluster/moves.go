@@ -66,7 +66,7 @@ func (n *Node) moveLoop(l *leaseLoop) {
 // records the size of slots that were too big to send. They are skipped until they shrink, because
 // each attempt blocks requests.
 func (n *Node) moveAll(l *leaseLoop, large map[uint16]int64) bool {
-	refused := map[string]bool{}
+	refused := n.unreachableHeirs()
 	for n.ctx.Err() == nil {
 		to, slots := n.nextMove(n.raft.View(), refused, large)
 		if len(slots) == 0 {
@@ -90,6 +90,20 @@ func (n *Node) moveAll(l *leaseLoop, large map[uint16]int64) bool {
 		}
 	}
 	return len(refused) == 0
+}
+
+// unreachableHeirs returns the members that a draining node cannot give slots to. The others then get all of its
+// slots, and pass some on.
+func (n *Node) unreachableHeirs() map[string]bool {
+	view, ids := n.raft.View(), map[string]bool{}
+	if self, _ := view.Member(n.raft.ID()); self.Draining() {
+		for _, id := range acceptingMembers(view) {
+			if p := n.knownPeer(id); p != nil && !n.alive(p) && p.breaker.late.lasts() {
+				ids[id] = true
+			}
+		}
+	}
+	return ids
 }
 
 // acceptingMembers returns the sorted IDs of the members that accept slots.
@@ -324,6 +338,11 @@ func (n *Node) SetDrain(name string, drains bool, done func(error)) {
 		m, ok := n.raft.View().Named(name)
 		if !ok {
 			return noSuchMember(name)
+		}
+		if m.Slow && !drains {
+			if err := n.propose(ctx, raftfsm.SetSlow{ID: m.ID}); err != nil {
+				return err
+			}
 		}
 		return n.propose(ctx, raftfsm.NodeDrain{ID: m.ID, Drains: drains, Leaves: m.Leaves})
 	})

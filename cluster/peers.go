@@ -24,9 +24,11 @@ type peer struct {
 	lastReply atomic.Int64  // time of the peer's last reply, by forwarder.now; 0 before the first
 	nonce     atomic.Uint64 // identifies the peer's current run; changes at each start
 	drift     drift
+	pings     lateness
 
 	gateways  atomic.Pointer[[]string]  // IDs of gateways that recently subscribed to the peer
 	leaseInfo atomic.Pointer[LeaseInfo] // the lease health that the peer last reported
+	condition atomic.Pointer[condition]
 }
 
 // Alive reports whether a member is connected and has responded recently. It is always true for

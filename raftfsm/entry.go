@@ -50,6 +50,8 @@ const (
 	typePiecesDrop     Type = 29
 
 	typeForget Type = 30 // removes the values of a change from the history
+
+	typeSetSlow Type = 31
 )
 
 // kind describes one type of Raft log entry.
@@ -96,6 +98,8 @@ func kinds() map[Type]kind {
 		typePiecesDrop:     {"pieces-drop", GapLevel, readAs(readPiecesDrop)},
 
 		typeForget: {"forget", prefetchLevel, readAs(readForget)},
+
+		typeSetSlow: {"set-slow", slowLevel, readAs(readSetSlow)},
 	}
 }
 

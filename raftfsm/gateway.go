@@ -46,13 +46,13 @@ type indexedEntry struct {
 }
 
 // forGateways returns what gateways get of the entry e, which has the command c. They hold no history. An old one
-// can do without the entries of a takeover, during which it must not be busy with reading the full state.
+// can do without the entries of a takeover or drain, during which it must not be busy with reading the full state.
 // used is the highest feature level that the cluster has used.
 func forGateways(e indexedEntry, id RequestID, c Command, result Result, used uint64) indexedEntry {
 	switch c := c.(type) {
 	case UseLevel:
-		e.optional = c.Level == GapLevel
-	case CopiesReturned, SetZone:
+		e.optional = c.Level == GapLevel || c.Level == slowLevel
+	case CopiesReturned, SetZone, SetSlow:
 		e.optional = true
 	case resetsNoted, forget, piece, piecesDrop:
 		return indexedEntry{index: e.index}

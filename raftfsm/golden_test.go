@@ -73,6 +73,8 @@ func golden(t *testing.T) map[string]Command {
 		"pieces-drop-1": piecesDrop{7},
 
 		"forget-1": forget{300},
+
+		"set-slow-1": SetSlow{nodeID(1), true},
 	}
 }
 

@@ -34,10 +34,12 @@ const (
 	// prefetchLevel is the first feature level that supports policies with PREFETCH, OVERAGE or PRICE, domains
 	// with the word descriptor_keys, and forgetting a change of the history.
 	prefetchLevel = 8
+	// slowLevel is the first feature level that supports the automatic drain of a slow member.
+	slowLevel = 9
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
-	BuildLevel = prefetchLevel
+	BuildLevel = slowLevel
 )
 
 // The names of features in error messages.

@@ -23,10 +23,16 @@ type Member struct {
 
 	Drains bool // an operator is draining the node: it hands over its slots and accepts none
 	Leaves bool // the node is shutting down: it hands over its slots and accepts none
+
+	Slow      bool   // the leader is draining the node; see SetSlow
+	TimesSlow uint64 // how often that has begun in this run
 }
 
 // Takes reports whether the member accepts slots: it is up, not draining and not shutting down.
-func (m *Member) Takes() bool { return m.Epoch != 0 && !m.Drains && !m.Leaves }
+func (m *Member) Takes() bool { return m.Epoch != 0 && !m.Draining() }
+
+// Draining reports whether the member must hand over its slots, for any reason.
+func (m *Member) Draining() bool { return m.Drains || m.Leaves || m.Slow }
 
 // isID reports whether id is a valid node or cluster id: 40 lowercase hex digits.
 func isID(id string) bool {
@@ -74,7 +80,7 @@ func (c Found) apply(s *state, index uint64) Result {
 // Register is the command that records a started node and its addresses. The entry's Raft
 // log index becomes the member's epoch, which tells this registration from earlier ones.
 type Register struct {
-	Member // Epoch, Drains and Leaves are ignored
+	Member // Epoch and the fields after it are ignored
 }
 
 func (Register) kind() Type               { return TypeRegister }
@@ -97,8 +103,11 @@ func (c Register) apply(s *state, index uint64) Result {
 			return refuse("the name %s belongs to node %s: use another --node-name, or RL.NODE.REMOVE %s if that node is permanently gone", c.Name, id, c.Name)
 		}
 	}
-	m := c.Member
-	m.Epoch, m.Drains, m.Leaves = index, s.members[c.ID].Drains, false
+	m, before := c.Member, s.members[c.ID]
+	m.Epoch, m.Drains, m.Leaves = index, before.Drains, false
+	if m.Nonce == before.Nonce {
+		m.Slow, m.TimesSlow = before.Slow, before.TimesSlow
+	}
 	s.mutableMembers()[m.ID] = m
 	return Result{Version: index}
 }

@@ -42,6 +42,7 @@ func sections() []section {
 	return []section{
 		{1, (*state).saveHead, (*state).restoreHead},
 		{2, (*state).saveMembers, (*state).restoreMembers},
+		{17, (*state).saveSlow, (*state).restoreSlow},
 		{3, (*state).saveRemoved, (*state).restoreRemoved},
 		{6, (*state).saveOwners, (*state).restoreOwners},
 		{7, (*state).saveReplicas, (*state).restoreReplicas},

@@ -57,7 +57,7 @@ func (n *Node) describeServers(servers []raft.Server, view *View) []votes.Node {
 		m, _ := view.Member(string(s.ID))
 		node := votes.Node{
 			ID: string(s.ID), Epoch: m.Epoch, Votes: view.Votes(string(s.ID)), Leads: string(s.ID) == n.id,
-			Stopping: m.Leaves, Draining: m.Drains, Zone: view.Zone(m.ID),
+			Stopping: m.Leaves, Draining: m.Drains || m.Slow, Zone: view.Zone(m.ID),
 		}
 		if node.Leads {
 			// After a restart, the Raft log still shows the stop of the previous run.

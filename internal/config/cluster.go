@@ -25,6 +25,7 @@ type Cluster struct {
 	Voters          int
 	FailureZone     string
 	AutoReplace     bool
+	AutoDrain       bool
 	AutoRemove      time.Duration // 0 means never
 	secretFile      string
 	RaftMultiplier  int

@@ -121,6 +121,9 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"once it is down; also lets a node outside --peers wait for the cluster")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+
 		"and has no slots, no vote and no slot's only copy; 0 means never")
+	c.AutoDrain = true
+	fs.Var((*Bool)(&c.AutoDrain), "auto-drain", "let the leader drain a member that stays slow for the others; false on "+
+		"any member turns that off")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "", "`file` whose first line is the members' secret (at "+
 		"least 16 bytes); without this or --bus-cert, the node is standalone")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1, "`factor` for Raft and cluster timeouts, for slow networks")

@@ -106,6 +106,7 @@ func (c *Cluster) validateGateway() []error {
 		{"failure-zone", c.FailureZone != ""},
 		{"auto-replace", c.AutoReplace},
 		{"auto-remove", c.AutoRemove != 0},
+		{"auto-drain", !c.AutoDrain},
 	} {
 		if f.set {
 			errs = append(errs, fmt.Errorf("--%s cannot be combined with --role gateway: it applies only to members", f.name))

@@ -48,7 +48,7 @@ func stateOf(m cluster.Member) string {
 	switch {
 	case !m.Alive:
 		return activity.StateUnreachable
-	case m.Drains || m.Leaves:
+	case m.Draining():
 		return activity.StateDraining
 	}
 	return activity.StateAlive

@@ -14,7 +14,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	s := n.Standing()
 	c := admin.Cluster{
 		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
-		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove),
+		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Slowness: n.Slowness(),
 	}
 	for _, m := range n.Members() {
 		this := m.ID == n.ID()
@@ -25,7 +25,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 		}
 		c.Members = append(c.Members, admin.Member{
 			Name: name, Addr: m.Addr, This: this, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
-			Drains: m.Drains || m.Leaves, Slots: int64(n.Owned(m.ID)), Lease: leaseInfo(n.LeaseOf(m.ID), this || m.Alive),
+			Drains: m.Draining(), Slots: int64(n.Owned(m.ID)), Lease: leaseInfo(n.LeaseOf(m.ID), this || m.Alive),
 		})
 	}
 	if n.BusAddr() != "" {
@@ -49,14 +49,14 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 // gatewaySnapshot describes a gateway's cluster for the admin server.
 func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	view := g.View()
-	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index}
+	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Slowness: g.Slowness()}
 	for _, m := range g.Members() {
 		if m.Leads {
 			c.Leader = m.Name
 		}
 		c.Members = append(c.Members, admin.Member{
 			Name: m.Name, Addr: m.Addr, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
-			Drains: m.Drains || m.Leaves, Slots: int64(g.Owned(m.ID)),
+			Drains: m.Draining(), Slots: int64(g.Owned(m.ID)),
 		})
 	}
 	c.Slots = adminSlotRanges(g.Slots())

@@ -17,6 +17,7 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/node/commandstore"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/slotstore"
 	"github.com/rlserver/rlserver/state"
 )
@@ -100,6 +101,12 @@ func (n *Node) openCluster(
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
 		Fatal: n.Fail,
+	}
+	if cfg.Cluster.AutoDrain {
+		c.AutoDrain = func() activity.Resources {
+			buckets := n.buckets.Stats()
+			return activity.Resources{Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU()}
+		}
 	}
 	if c.Shared {
 		if c.Bus, err = n.openBus(ctx); err != nil {

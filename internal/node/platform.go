@@ -12,10 +12,11 @@ import (
 // Platform provides clocks, files and sockets, so that tests can replace them. A nil field
 // gets its value from SystemPlatform.
 type Platform struct {
-	Now      func() time.Time // must include a monotonic reading, as time.Now does
-	Boottime func() int64     // the clock for leases, in nanoseconds
-	Serving  *cluster.Serving // lets tests observe when the node may serve each slot
-	Storing  func()           // called before each write to the Raft log
+	Now      func() time.Time     // must include a monotonic reading, as time.Now does
+	Boottime func() int64         // the clock for leases, in nanoseconds
+	CPU      func() time.Duration // see activity.Resources
+	Serving  *cluster.Serving     // lets tests observe when the node may serve each slot
+	Storing  func()               // called before each write to the Raft log
 	Files    func(dir string) snapshot.FS
 	Listen   func(ctx context.Context, network, addr string) (net.Listener, error)
 	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -34,6 +35,9 @@ func (p Platform) withDefaults() Platform {
 	}
 	if p.Boottime == nil {
 		p.Boottime = newBoottime()
+	}
+	if p.CPU == nil {
+		p.CPU = cpuPerCore
 	}
 	if p.Files == nil {
 		p.Files = func(dir string) snapshot.FS { return snapshot.Dir(dir) }

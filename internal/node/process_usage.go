@@ -2,10 +2,22 @@ package node
 
 import (
 	"os"
+	"runtime"
 	"runtime/metrics"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/base/system"
 )
+
+// cores is the number of cores that the process may use.
+var cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU()) //nolint:gochecknoglobals // main raises GOMAXPROCS for the event loops
+
+func cpuPerCore() time.Duration {
+	user, kernel := system.CPUSeconds()
+	return time.Duration((user + kernel) / float64(cores) * float64(time.Second))
+}
 
 func heapBytes() int64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}

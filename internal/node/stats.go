@@ -154,13 +154,16 @@ func (ns *nodeStats) PolicyCounts() []admin.PolicyCount {
 
 var errNotServing = errors.New("the node is starting or shutting down")
 
-// Ready implements admin.Node. It returns nil if the node is serving and has loaded its buckets,
-// and otherwise the reason why not.
+// Ready implements admin.Node. It returns nil if the node is serving, has loaded its buckets and is not drained
+// for being slow, and otherwise the reason why not.
 func (ns *nodeStats) Ready() error {
 	if !ns.serving.Load() {
 		return errNotServing
 	}
-	return ns.node.loading()
+	if err := ns.node.loading(); err != nil || ns.node.member == nil {
+		return err
+	}
+	return ns.node.member.Fit()
 }
 
 // stuckAfter is how long the sweep (the periodic deletion of full, idle buckets) may stall before

@@ -43,6 +43,9 @@ func (r *randomRun) faults() []eventKind {
 		fault("isolate a node", 1, r.isolateNode),
 		fault("partition", 1, r.partition),
 		fault("delay the links", 1, r.delayLinks),
+		fault("slow a node down", 1, r.sicken("is slow", delayed(slowLink))),
+		fault("stall a node", 1, r.sicken("keeps stalling", stalling(300*time.Millisecond, time.Second))),
+		fault("close a bus port", 1, r.sicken("has its bus port closed", firewalled)),
 		fault("heal the links", 6, r.healLinks),
 		fault("crash a node", 2, r.crashNode),
 		fault("crash and restart a node", 2, r.bounceNode),
@@ -104,6 +107,7 @@ func (r *randomRun) delayLinks() {
 
 func (r *randomRun) healLinks() {
 	r.note("heal all links")
+	r.cure()
 	r.heal(r.t)
 	r.history.record(func() {
 		for i, bad := range r.history.badLinks {

@@ -67,6 +67,7 @@ type randomRun struct {
 	events  []string
 	results *results
 	healed  bool
+	cure    func() // ends the last ailment
 
 	gatewayStart time.Time // of its present process
 
@@ -78,7 +79,7 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 	t.Helper()
 	r := &randomRun{
 		t: t, random: rand.New(rand.NewPCG(seed, 1)), results: results, history: history{flooded: never()},
-		down: map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{},
+		down: map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{}, cure: func() {},
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -50,6 +50,7 @@ func (l launch) simulate(t *testing.T) *Server {
 	log, stopLog := node.LimitRepeats(slog.NewJSONHandler(s.Log, &slog.HandlerOptions{Level: &cfg.LogLevel}))
 	p := node.Platform{
 		Now: time.Now, Boottime: Clock(t), Listen: sim.host.Listen, Dial: sim.host.Dial,
+		CPU:   func() time.Duration { return 0 }, // work takes no simulated time
 		Files: func(dir string) snapshot.FS { return mortalFS{snapshot.Dir(dir), &sim.killed} },
 	}
 	ended := faultinject.Install(faultinject.Hooks{

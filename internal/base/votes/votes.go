@@ -15,7 +15,7 @@ type Node struct {
 	Leads    bool
 	Current  bool // the node answers the leader and has nearly all of the Raft log
 	Stopping bool // the node has announced that it stops
-	Draining bool // an operator is draining the node, so it may be removed soon
+	Draining bool // the node is being drained, so it is slow or may be removed soon
 	Lost     bool // the node has been down for so long that its vote should move
 }
 

@@ -32,6 +32,7 @@ type Health struct {
 
 	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
+	Slowness Slowness  // release 0.5.0 neither sends nor relays it
 }
 
 // Counters holds the events that a node's health depends on.

@@ -60,7 +60,7 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 // fitHealth returns as many nodes as fit into size bytes. Their refusals share the bytes that are left.
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
-		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + h.Slowness.size() + healthOverhead
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}

@@ -1,0 +1,30 @@
+package activity
+
+import "time"
+
+// Slowness is what one member or gateway knows about slow members. It has their names.
+type Slowness struct {
+	Late    []string // those that keep answering this node late or not at all, sorted
+	Drained string   // the one that the leader has drained for being slow
+
+	Suspect  string // the one that is slow for its peers, even apart from its requests; a gateway does not know it
+	Obstacle string // why the leader does not drain Suspect, or "" if it is about to
+}
+
+// size is an upper bound for the encoded size.
+func (s *Slowness) size() int {
+	size := len(s.Drained) + len(s.Suspect) + len(s.Obstacle) + 5*nameOverhead
+	for _, name := range s.Late {
+		size += len(name) + nameOverhead
+	}
+	return size
+}
+
+// MostPeers reports whether so many of a member's peers find it slow that it is the cause, and not a single link.
+func MostPeers(complaining, peers int) bool { return complaining > 1 && 2*complaining > peers }
+
+// Resources is what a member uses of its machine.
+type Resources struct {
+	Memory, MaxMemory int64         // for buckets, in bytes
+	CPU               time.Duration // since the start, divided by the number of cores that the process may use
+}
