@@ -520,15 +520,23 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_member_late", kind: gauge,
-			help:   "1 if the member keeps answering this node late or not at all, so that its clients get the fallback here.",
+			help:   "1 for each member that keeps answering this node late or not at all, so that its clients get the fallback here.",
 			labels: []label{{"node", "member"}},
-			read:   eachMember(func(c *Cluster, name string) bool { return slices.Contains(c.Slowness.Late, name) }),
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, name := range r.Cluster.Slowness.Late {
+					yield(1, name)
+				}
+			},
 		},
 		{
 			name: "rlserver_member_auto_drained", kind: gauge,
-			help:   "1 if the leader has drained the member for being slow.",
+			help:   "1 for the member that the leader has drained for being slow, if there is one.",
 			labels: []label{{"node", "member"}},
-			read:   eachMember(func(c *Cluster, name string) bool { return c.Slowness.Drained == name }),
+			read: func(r *reading, yield func(float64, ...string)) {
+				if name := r.Cluster.Slowness.Drained; name != "" {
+					yield(1, name)
+				}
+			},
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
@@ -650,18 +658,5 @@ func metrics() []metric {
 			help: "Requests to the admin port refused by the `host`, `origin` or `auth` check.",
 			read: byName(func(r *reading) []Count { return r.refused }),
 		},
-	}
-}
-
-// eachMember reads a gauge that is 1 or 0 for each member.
-func eachMember(is func(c *Cluster, name string) bool) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) {
-		for _, m := range r.Cluster.Members {
-			if is(&r.Cluster, m.Name) {
-				yield(1, m.Name)
-			} else {
-				yield(0, m.Name)
-			}
-		}
 	}
 }

@@ -3,15 +3,31 @@ package cluster
 import "time"
 
 const (
-	cpuRounds    = 5                     // the rounds that a cpuMeter looks back on
-	punctual     = 10 * time.Millisecond // a timer that is later found the process unable to run
-	busyShare    = 0.4                   // two of three nodes that busy need 0.6 after a drain
-	starvedShare = 0.5
+	cpuRounds = 5                     // the rounds that a cpuMeter looks back on
+	punctual  = 10 * time.Millisecond // a timer that is later found the process unable to run
 )
 
-// cpuMeter tells a node that is slow from its work from one that is slow anyway. A quota, a hypervisor or a
-// neighbor can leave a process far less than its cores. So its CPU time is compared with the time in which it could
-// run, for which the share of punctual timers is a sample.
+// cpuUse tells a node that is slow from its work from one that is slow anyway. A quota, a hypervisor or a neighbor can
+// leave a process far less than its cores, so Used alone does not show that.
+type cpuUse struct {
+	Cores  int     `json:"cores"`
+	Used   float64 `json:"used"`    // in cores
+	CanRun float64 `json:"can_run"` // the share of the time, for which punctual timers are a sample
+}
+
+// busy reports whether the process uses much of what it can get. Two of three nodes get half as much again in a drain.
+func (u cpuUse) busy() bool { return u.Used > 0.4*u.CanRun*float64(u.Cores) }
+
+// strained reports whether the process has real work, and often has to wait for a core.
+func (u cpuUse) strained() bool { return u.Used >= 0.1 && u.CanRun < 0.8 }
+
+// hasReserve reports whether the process can take on another one's work.
+func (u cpuUse) hasReserve() bool { return !u.busy() && !u.strained() && u.CanRun >= 0.5 }
+
+// overworked reports whether the process may be slow from work that its peers, which use at most most cores, do not have.
+func (u cpuUse) overworked(most float64) bool { return u.busy() || u.strained() && u.Used > 1.5*most }
+
+// cpuMeter measures a cpuUse.
 type cpuMeter struct {
 	current cpuReading
 	earlier []cpuReading // the oldest first
@@ -31,15 +47,17 @@ func (m *cpuMeter) woke(delay time.Duration) {
 	}
 }
 
-// endRound takes activity.Resources.CPU. A busy process uses busyShare of what it can get, and a starved one can
-// run for less than starvedShare of the time.
-func (m *cpuMeter) endRound(now time.Time, used time.Duration) (busy, starved bool) {
+// endRound takes the CPU time since the start, and returns the use in the last rounds.
+func (m *cpuMeter) endRound(now time.Time, used time.Duration, cores int) cpuUse {
 	m.current.at, m.current.used = now, used
 	m.earlier = append(m.earlier[max(len(m.earlier)-cpuRounds, 0):], m.current)
 	first := m.earlier[0]
-	if first.timers == m.current.timers {
-		return false, false
+	if !now.After(first.at) {
+		return cpuUse{Cores: cores, CanRun: 1}
 	}
-	canRun := float64(m.current.punctual-first.punctual) / float64(m.current.timers-first.timers)
-	return float64(used-first.used) > busyShare*canRun*float64(now.Sub(first.at)), canRun < starvedShare
+	return cpuUse{
+		Cores:  cores,
+		Used:   float64(used-first.used) / float64(now.Sub(first.at)),
+		CanRun: float64(m.current.punctual-first.punctual) / float64(m.current.timers-first.timers),
+	}
 }

@@ -65,8 +65,6 @@ func drainObstacle(suspect raftfsm.Member, members []raftfsm.Member, conditions 
 			return m.Name + " does not report its load"
 		case !c.AutoDrain:
 			return m.Name + " has --auto-drain=false"
-		case c.Busy, other && c.Starved:
-			return m.Name + " is short of CPU"
 		case other && m.Takes():
 			heirs = append(heirs, m)
 		}
@@ -74,9 +72,19 @@ func drainObstacle(suspect raftfsm.Member, members []raftfsm.Member, conditions 
 	if len(heirs) < 2 {
 		return "fewer than two other members accept slots"
 	}
-	share := conditions[suspect.ID].Memory / int64(len(heirs)) // with its replicas, which move too
+	return loadObstacle(conditions[suspect.ID], heirs, conditions)
+}
+
+// loadObstacle returns why the heirs might fare no better with the work of the slow member, or "".
+func loadObstacle(slow *condition, heirs []raftfsm.Member, conditions map[string]*condition) string {
+	share := slow.Memory / int64(len(heirs)) // with its replicas, which move too
+	mostCPU := 0.0
 	for _, m := range heirs {
 		c := conditions[m.ID]
+		mostCPU = max(mostCPU, c.CPU.Used)
+		if !c.CPU.hasReserve() {
+			return m.Name + " is short of CPU"
+		}
 		if c.MaxMemory > 0 && float64(c.Memory+share) > memoryShare*float64(c.MaxMemory) {
 			return m.Name + " lacks the memory"
 		}
@@ -85,6 +93,9 @@ func drainObstacle(suspect raftfsm.Member, members []raftfsm.Member, conditions 
 				return other.Name + " answers late too"
 			}
 		}
+	}
+	if slow.CPU.overworked(mostCPU) {
+		return "its load may slow the next owner too"
 	}
 	return ""
 }

@@ -24,11 +24,10 @@ type condition struct {
 	Slow   []string `json:"slow,omitempty"`   // IDs of the members that run, but keep answering pings late or not at all
 	Silent []string `json:"silent,omitempty"` // IDs of the members from which it hears nothing
 
-	AutoDrain bool  `json:"auto_drain"`
-	Busy      bool  `json:"busy,omitempty"`    // see cpuMeter
-	Starved   bool  `json:"starved,omitempty"` // see cpuMeter
-	Memory    int64 `json:"memory"`
-	MaxMemory int64 `json:"max_memory"`
+	AutoDrain bool   `json:"auto_drain"`
+	CPU       cpuUse `json:"cpu"`
+	Memory    int64  `json:"memory"`
+	MaxMemory int64  `json:"max_memory"`
 
 	// A member that nobody can call gets no Raft log, and learns of its drain from these fields.
 	Applied uint64 `json:"applied"`
@@ -152,9 +151,7 @@ func (w *slowWatch) measure() *condition {
 		return &condition{}
 	}
 	use := cfg.AutoDrain()
-	c := &condition{AutoDrain: true, Memory: use.Memory, MaxMemory: use.MaxMemory}
-	c.Busy, c.Starved = w.cpu.endRound(w.n.now(), use.CPU)
-	return c
+	return &condition{AutoDrain: true, Memory: use.Memory, MaxMemory: use.MaxMemory, CPU: w.cpu.endRound(w.n.now(), use.CPU, use.Cores)}
 }
 
 var errDrainedSlow = errors.New("this node is drained, because it was slow for the other members")

@@ -315,6 +315,21 @@ groups:
           summary: "logins fail on the {{ $labels.door }} listener of {{ $labels.instance }}"
           description: A client uses an old password, or an attacker is guessing. The server log has user names and addresses.
 
+      - alert: RlserverMemberIsLate
+        expr: rlserver_member_late == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} answers {{ $labels.instance }} late or not at all"
+          description: One of the two, or the link between them, is slow. rlserver status says which, and what to do.
+
+      - alert: RlserverSlowMemberDrained
+        expr: max by (job, node) (rlserver_member_auto_drained) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "the leader has drained {{ $labels.node }}, because it was slow"
+          description: The other members have its slots. Repair its machine, network or firewall. It gets slots again when it has been well for some minutes.
+
       - alert: RlserverCallersGiveUp
         expr: >-
           sum by (job, instance) (increase(rlserver_abandoned_requests_total[5m])) >= 50

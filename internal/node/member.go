@@ -105,7 +105,7 @@ func (n *Node) openCluster(
 	if cfg.Cluster.AutoDrain {
 		c.AutoDrain = func() activity.Resources {
 			buckets := n.buckets.Stats()
-			return activity.Resources{Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU()}
+			return activity.Resources{Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU(), Cores: cores}
 		}
 	}
 	if c.Shared {

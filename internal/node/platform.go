@@ -14,7 +14,7 @@ import (
 type Platform struct {
 	Now      func() time.Time     // must include a monotonic reading, as time.Now does
 	Boottime func() int64         // the clock for leases, in nanoseconds
-	CPU      func() time.Duration // see activity.Resources
+	CPU      func() time.Duration // the CPU time that the process has used
 	Serving  *cluster.Serving     // lets tests observe when the node may serve each slot
 	Storing  func()               // called before each write to the Raft log
 	Files    func(dir string) snapshot.FS
@@ -37,7 +37,7 @@ func (p Platform) withDefaults() Platform {
 		p.Boottime = newBoottime()
 	}
 	if p.CPU == nil {
-		p.CPU = cpuPerCore
+		p.CPU = cpuTime
 	}
 	if p.Files == nil {
 		p.Files = func(dir string) snapshot.FS { return snapshot.Dir(dir) }

@@ -14,9 +14,9 @@ import (
 // cores is the number of cores that the process may use.
 var cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU()) //nolint:gochecknoglobals // main raises GOMAXPROCS for the event loops
 
-func cpuPerCore() time.Duration {
+func cpuTime() time.Duration {
 	user, kernel := system.CPUSeconds()
-	return time.Duration((user + kernel) / float64(cores) * float64(time.Second))
+	return time.Duration((user + kernel) * float64(time.Second))
 }
 
 func heapBytes() int64 {

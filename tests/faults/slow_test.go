@@ -137,7 +137,7 @@ func TestSlowNodeIsNamedAndDrained(t *testing.T) {
 
 func (s *slowCluster) expectNamed() {
 	s.t.Helper()
-	s.expectShown(s.other, "/metrics", `rlserver_member_late{node="`+s.sick.Name+`"} 1`, `rlserver_member_late{node="`+s.first.Name+`"} 0`)
+	s.expectShown(s.other, "/metrics", `rlserver_member_late{node="`+s.sick.Name+`"} 1`)
 	s.expectShown(s.other, "/", s.sick.Name+" answers ")
 	for _, n := range []*harness.Node{s.other, s.sick} {
 		status := s.expectShown(n, "/v1/status", s.sick.Name+" answers ", "the leader drains it")
@@ -181,7 +181,7 @@ func TestSlowNodeKeepsTheOperatorsDrain(t *testing.T) {
 		s.other.Do(t, "RL.NODE.DRAIN "+s.sick.Name)
 		cure()
 		s.expectDrainedAfter(probation+20*time.Second, true)
-		s.expectShown(s.other, "/metrics", `rlserver_member_auto_drained{node="`+s.sick.Name+`"} 0`)
+		s.expectShown(s.other, "/v1/status", `"needs_attention":false`)
 	})
 }
 

@@ -74,8 +74,8 @@ func TestFlood(t *testing.T) {
 				})
 			}
 			for _, n := range c.nodes {
-				if strings.Contains(n.Log.String(), "took over slots") {
-					t.Errorf("%s has taken over the slots of a busy node", n.Name)
+				if log := n.Log.String(); strings.Contains(log, "took over slots") || strings.Contains(log, "is slow for the other") {
+					t.Errorf("%s has taken a busy node for dead or slow", n.Name)
 				}
 			}
 		})

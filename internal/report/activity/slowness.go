@@ -26,5 +26,6 @@ func MostPeers(complaining, peers int) bool { return complaining > 1 && 2*compla
 // Resources is what a member uses of its machine.
 type Resources struct {
 	Memory, MaxMemory int64         // for buckets, in bytes
-	CPU               time.Duration // since the start, divided by the number of cores that the process may use
+	CPU               time.Duration // since the start
+	Cores             int           // that the process may use
 }
