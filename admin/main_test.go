@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -51,6 +52,7 @@ func newFakeNode() *fakeNode {
 		Members: []Member{{Name: "node-1", Addr: "127.0.0.1:7379", This: true, Leads: true, Votes: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.8}}},
 
 		Followers: []Follower{{"node-2", 0.05}}, Unfollowed: 3, TakenOver: 20, LostUnits: 70, Forgotten: 1, Copies: 8,
+		Slowness: activity.Slowness{Late: []string{"gone"}, Drained: "gone"},
 	}
 	n.snapshot.Proxies = Proxies{
 		Replies:      []ReplyCount{{"envoy-grpc", 200, 1200}, {"envoy-grpc", 429, 30}, {"forward-auth", 500, 2}},

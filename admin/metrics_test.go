@@ -85,7 +85,7 @@ func TestScrape(t *testing.T) {
 		n.snapshot.EvictedFull, n.snapshot.EvictedNotFull, n.snapshot.EvictedCopies = 8, 9, 10
 		n.snapshot.Cluster = Cluster{Leader: "b", Applied: 12345, Members: []Member{
 			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true},
-		}, Followers: []Follower{{"c", 0.05}}}
+		}, Followers: []Follower{{"c", 0.05}}, Slowness: activity.Slowness{Late: []string{"c"}, Drained: "c"}}
 		n.snapshot.Cluster.Risks = someRisks()
 	})
 	url := serve(t, withPolicies(node, PolicyCount{Name: "login"}))

@@ -40,8 +40,8 @@ func (l *lateness) among(n int) int { return bits.OnesCount32(l.rounds.Load() % 
 
 func (l *lateness) lasts() bool { return l.among(keptRounds) >= lateRounds && l.among(freshRounds) > 0 }
 
-// endCallRound ends a round in the lateness of the requests that this node forwards. A member that the cluster
-// has declared down is not late.
+// endCallRound ends a round in the lateness of the requests that this node forwards. A member that is stopping or
+// was declared down is not late.
 func (n *forwarder) endCallRound() {
 	for _, m := range n.log.View().Members() {
 		p := n.knownPeer(m.ID)
@@ -51,7 +51,7 @@ func (n *forwarder) endCallRound() {
 		if _, connected := p.decide.Peer(); !connected || !p.breaker.closed() {
 			p.breaker.late.note()
 		}
-		if p.breaker.late.endRound(); m.Epoch == 0 {
+		if p.breaker.late.endRound(); m.Epoch == 0 || m.Leaves {
 			p.breaker.late.forget()
 		}
 	}
@@ -71,7 +71,7 @@ func (n *forwarder) Slowness() (s activity.Slowness) {
 		s.Suspect, s.Obstacle = v.suspect.Name, v.obstacle
 	}
 	for _, m := range n.log.View().Members() {
-		if p := n.knownPeer(m.ID); p != nil && (p.breaker.late.lasts() || p.pings.lasts()) {
+		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && (p.breaker.late.lasts() || p.pings.lasts()) {
 			s.Late = append(s.Late, m.Name)
 		}
 		if m.Slow {

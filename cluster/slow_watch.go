@@ -121,12 +121,14 @@ func (w *slowWatch) endRound() {
 		if p == nil {
 			continue
 		}
-		p.pings.endRound()
+		if p.pings.endRound(); m.Leaves {
+			p.pings.forget()
+		}
 		if c := p.condition.Load(); c != nil && n.now().Sub(c.heard) < n.scaled(aliveFor) {
 			if conditions[m.ID] = c; c.Applied > newest.Applied {
 				newest = c
 			}
-		} else if !n.alive(p) {
+		} else if m.Epoch == 0 || !n.alive(p) { // a member before 0.6.0 never sends a condition
 			own.Silent = append(own.Silent, m.ID)
 			p.breaker.late.note()
 			p.pings.forget() // or it would be slow when it returns

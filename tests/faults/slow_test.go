@@ -185,6 +185,14 @@ func TestSlowNodeKeepsTheOperatorsDrain(t *testing.T) {
 	})
 }
 
+func TestSlowNodeThatKeepsLosingItsLease(t *testing.T) {
+	withSlowCluster(t, func(_ *testing.T, s *slowCluster) {
+		s.sicken(stalling(1500*time.Millisecond, 4*time.Second))
+		s.expectDrainedAfter(drainedWithin, true)
+		s.expectSetAside()
+	})
+}
+
 func TestSlowNodeIsBetterThanNone(t *testing.T) {
 	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 		s.sicken(delayed(slowLink))
@@ -220,6 +228,17 @@ func TestSlowNodeKeepsItsSlots(t *testing.T) {
 				s.heal(t)
 				s.expectDrainedAfter(20*time.Second, false)
 			}
+		})
+	})
+	t.Run("after a restart", func(t *testing.T) {
+		withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+			s.sick.Signal(t, syscall.SIGTERM)
+			<-time.After(3 * time.Second)
+			s.sick.Start(t).ExpectReady(t)
+			servertest.Always(t, time.Second, "no late member", func() bool {
+				return !strings.Contains(s.expectShown(s.other, "/metrics"), "rlserver_member_late{")
+			})
+			s.expectDrainedAfter(drainedWithin, false)
 		})
 	})
 	t.Run("if all links are slow", func(t *testing.T) {
