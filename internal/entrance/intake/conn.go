@@ -40,6 +40,10 @@ type Conn struct {
 	asked     atomic.Bool // it has asked for a decision, and not only for the health
 	admitted  atomic.Bool // the latest result of Admit
 
+	// patience is a quarter of the latest gRPC call's timeout, or 0. A proxy cancels a call earlier than that only
+	// because its visitor has left.
+	patience atomic.Int64
+
 	closedWith atomic.Pointer[system.Peer] // the other end when Close was first called
 }
 
@@ -117,9 +121,12 @@ func (c *Conn) Call(ctx context.Context, decide func()) (decided bool) {
 	}
 	c.asked.Store(true)
 	began, timeout := now(), never
+	var patience time.Duration
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = deadline.Sub(began)
+		patience = timeout / 4
 	}
+	c.patience.Store(int64(patience))
 	c.intake.decisions.wait(ctx)
 	if c.gaveUp(ctx.Err() != nil, timeout) {
 		return false
@@ -129,7 +136,7 @@ func (c *Conn) Call(ctx context.Context, decide func()) (decided bool) {
 	}
 	// The caller's timer began earlier, so its cancellation comes before the deadline.
 	if ctx.Err() != nil && now().Sub(began) >= min(late, timeout/2) {
-		c.intake.abandoned.Add(1)
+		c.abandon(now().Sub(began))
 	}
 	return decided
 }
@@ -137,22 +144,34 @@ func (c *Conn) Call(ctx context.Context, decide func()) (decided bool) {
 // gaveUp reports whether the socket shows that the caller has given up a request, and then counts it. A request
 // is at least as old as its connection's latest input.
 func (c *Conn) gaveUp(canceled bool, timeout time.Duration) bool {
-	peer := c.peer()
-	if last := c.closedWith.Load(); last != nil { // gRPC can close a connection before its calls begin
-		peer = *last
-	}
+	peer := c.lastPeer()
 	gaveUp := peer.Silent >= late && (canceled || peer.Closed || peer.Silent > timeout)
 	if gaveUp {
-		c.intake.abandoned.Add(1)
+		c.abandon(peer.Silent)
 	}
 	return gaveUp
+}
+
+func (c *Conn) lastPeer() system.Peer {
+	peer := c.peer()
+	if last := c.closedWith.Load(); last != nil { // gRPC can close a connection before its calls begin
+		return *last
+	}
+	return peer
+}
+
+// abandon counts a request that its caller has left after the given time, unless only a visitor has left.
+func (c *Conn) abandon(waited time.Duration) {
+	if int64(waited) >= c.patience.Load() || c.lastPeer().Closed {
+		c.intake.abandoned.Add(1)
+	}
 }
 
 // Unread counts a request whose caller has left after the given time, without reading the answer. A busy proxy
 // does that when it misses its own timeout.
 func (c *Conn) Unread(waited time.Duration) {
 	if c != nil && c.asked.Load() && waited >= late {
-		c.intake.abandoned.Add(1)
+		c.abandon(waited)
 	}
 }
 

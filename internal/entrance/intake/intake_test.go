@@ -120,7 +120,9 @@ func TestGRPCCallers(t *testing.T) {
 	}{
 		"patient":                {system.Peer{Silent: time.Second}, time.Minute, time.Hour, time.Second, true, 0},
 		"visitor left at once":   {system.Peer{}, time.Minute, ms, 2 * ms, false, 0},
-		"canceled in the queue":  {system.Peer{}, time.Minute, 200 * ms, time.Second, false, 1},
+		"canceled in the queue":  {system.Peer{}, 250 * ms, 200 * ms, time.Second, false, 1},
+		"visitor left the queue": {system.Peer{}, time.Minute, 200 * ms, time.Second, false, 0},
+		"visitor left a stall":   {system.Peer{Silent: time.Second}, time.Minute, ms, 2 * ms, false, 0},
 		"expired while deciding": {system.Peer{}, 20 * ms, time.Hour, 10 * ms, true, 1},
 		"expired in the socket":  {system.Peer{Silent: time.Second}, 200 * ms, time.Hour, 0, false, 1},
 		"connection closed":      {system.Peer{Closed: true, Silent: time.Second}, time.Minute, time.Hour, 0, false, 1},
@@ -159,5 +161,16 @@ func TestCallAfterItsConnectionWasClosed(t *testing.T) {
 	peer = system.Peer{} // a closed socket tells nothing
 	if decided := c.Call(t.Context(), func() {}); decided || c.intake.Abandoned() != 1 {
 		t.Errorf("decided %t, and %d abandoned", decided, c.intake.Abandoned())
+	}
+}
+
+func TestVisitorLeavesAnAnswerUnread(t *testing.T) {
+	c := connTo(new(system.Peer))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	c.Call(ctx, func() {})
+	c.Unread(time.Second)
+	if c.Unread(time.Hour); c.intake.Abandoned() != 1 {
+		t.Errorf("%d abandoned, want only the one that has timed out", c.intake.Abandoned())
 	}
 }
