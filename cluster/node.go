@@ -55,6 +55,7 @@ type Node struct {
 	calledBy        atomic.Pointer[memberCall] // the last call from a member while this node had no cluster
 	peersEmptySince time.Time                  // since when all of --peers report no cluster; used only by run
 	downSince       map[downRun]time.Time      // since when each member is down; used only by run
+	replaceAsked    sync.Map                   // by a member's ID, since when its successor has waited for replicas
 
 	manualMoves atomic.Int64 // slots that running calls of Move still have to move
 	stops       atomic.Bool  // Drain has been called

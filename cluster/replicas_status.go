@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/rlserver/rlserver/raftfsm"
 )
 
 // Follower describes a node that holds replicas of this node's slots. It is unrelated to Raft
@@ -43,9 +45,10 @@ func (n *Node) SentToReplicas() uint64 {
 }
 
 // Unfollowed returns the number of this node's slots whose replica is missing or down.
-func (n *Node) Unfollowed() (count int) {
-	view := n.raft.View()
-	for replica, slots := range view.Followers(n.raft.ID()) {
+func (n *Node) Unfollowed() (count int) { return unfollowed(n.raft.View(), n.raft.ID()) }
+
+func unfollowed(view *raftfsm.View, owner string) (count int) {
+	for replica, slots := range view.Followers(owner) {
 		if m, _ := view.Member(replica); m.Epoch == 0 {
 			count += slots
 		}
