@@ -58,11 +58,35 @@ func (n *Node) replace(ctx context.Context, old raftfsm.Member, newID string) (w
 		return "the cluster has no leader"
 	case old.Epoch != 0:
 		return "it has not been declared down"
+	case n.awaitsReplicas(old):
+		return "the other nodes are still making a second copy of each slot"
 	}
 	if err := n.raft.Replace(ctx, old.Name, newID); err != nil {
 		return err.Error()
 	}
 	return ""
+}
+
+// replicaWait is the longest time that a replacement waits for replicas. The others may lack the memory for them.
+const replicaWait = time.Minute
+
+// awaitsReplicas reports whether the successor of old should wait, because a slot has only one copy. As soon as
+// the successor is ready, whoever replaces the nodes in turn may destroy that copy.
+func (n *Node) awaitsReplicas(old raftfsm.Member) bool {
+	view := n.raft.View()
+	up, single := 0, 0
+	for _, m := range view.Members() {
+		if m.Epoch != 0 {
+			up++
+			single += unfollowed(view, m.ID)
+		}
+	}
+	if n.cfg.Counts == nil || up < 2 || single == 0 {
+		n.replaceAsked.Delete(old.ID)
+		return false
+	}
+	since, _ := n.replaceAsked.LoadOrStore(old.ID, n.now())
+	return n.now().Sub(since.(time.Time)) < n.scaled(replicaWait)
 }
 
 // dropped reports whether the caller belongs to this cluster but receives no Raft log. That happens
