@@ -23,11 +23,8 @@ func TotalsOf(node Node, now int64) activity.Report {
 		totals.Abandoned += c.N
 	}
 	for _, c := range s.Refused {
-		switch c.Name {
-		case "clients":
+		if c.Name == "clients" {
 			totals.Refused = c.N
-		case "per_addr":
-			totals.Strangers = c.N
 		}
 	}
 	self := s.Cluster.self()

@@ -41,13 +41,15 @@ func judgeCluster(
 		f.judgeFallbacks(status, slots)
 		f.judgeSlow(status, report.Health)
 		f.judgeMembers(status, report)
-		f.judgeCounts(risks)
+		f.judgeCounts(risks, report)
 	}
 	for i := range report.Health {
 		f.judgeNode(&report.Health[i], status.Leader != "")
 	}
 	f.judgeMistakes(report.Health)
+	f.judgePasswords(report.Health)
 	f.judgeLoad(status, report, policies)
+	f.judgeSettings(report.Health)
 	var unknown []string
 	for _, n := range status.Nodes {
 		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {
@@ -142,8 +144,6 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
 	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
 		"Look for leaks with CLIENT LIST, or raise --max-clients.")
-	recent(adminapi.TopicServer, h.Recent.Strangers, "refused unauthenticated connections from one address",
-		"Find the address in its log, or raise --max-clients-per-addr.")
 	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
 		"Read its log, and raise the limit of file descriptors.")
 	if n := h.Recent.Abandoned; n >= manyAbandoned && float64(n) >= abandonedShare*float64(h.Recent.Allowed+h.Recent.Denied) {

@@ -9,7 +9,7 @@ import (
 )
 
 // judgeCounts reports the counts that are missing, and those that one zone could take with it.
-func (f *findings) judgeCounts(r *activity.Risks) {
+func (f *findings) judgeCounts(r *activity.Risks, report *activity.Report) {
 	for _, a := range r.Awaited {
 		const action = "Start it with its directory, and its counts are added. If it runs, read its log. RL.NODE.REMOVE gives them up."
 		if a.All > 0 {
@@ -20,9 +20,9 @@ func (f *findings) judgeCounts(r *activity.Risks) {
 				", which go on from another copy", action)
 		}
 	}
-	if r.GivenUpLately > 0 {
+	if past := report.GivenUpPast(); r.GivenUp > past {
 		f.add(adminapi.TopicMembers, "", fmt.Sprintf("The counts of %s were given up, because %s was removed or had lost them",
-			display.Plural(int(r.GivenUpLately), "slot"), display.Readable(r.GivenUpFrom)),
+			display.Plural(int(r.GivenUp-past), "slot"), display.Readable(r.GivenUpFrom)),
 			"Their clients can use their units again. Load the latest backup with rlserver restore. This finding ends after an hour.")
 	}
 	for _, z := range r.Zones {

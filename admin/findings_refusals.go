@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -25,8 +26,9 @@ func (f *findings) judgeRefusals(h *activity.Health) {
 		groups[caller] = append(groups[caller], r)
 	}
 	for _, caller := range order {
+		cure := cmp.Or(display.Readable(caller.Cure), "Correct the caller's login or its rights.")
 		f.add(adminapi.TopicServer, display.Readable(h.Node), describeRefusals(groups[caller], h.Now),
-			"Correct the caller's login or its rights. Until then, its requests may pass without a limit.")
+			cure+" Until then, its requests may pass without a limit.")
 	}
 }
 

@@ -141,7 +141,7 @@ func TestFindingsEnd(t *testing.T) {
 	expectFindings(t, status(), true, slices.Concat(states, []string{
 		"disk: node-1 found damaged", "memory: node-1 failed decisions because its memory is full (2,000 in",
 		"memory: node-1 evicted", "server: node-1 failed commands", "server: node-1 refused connections at --max-clients (5",
-		"server: node-1 refused unauthenticated connections from one address (6", "server: node-1 could not accept",
+		"server: node-1 could not accept",
 	})...)
 
 	now += 70e9

@@ -141,7 +141,9 @@ func (d *Dispatcher) Command(s *resp.Session, w *resp.Writer, args [][]byte, now
 // rejection inside MULTI makes the transaction fail, and a rejected EXEC discards it.
 func (c *Call) reject(e *entry, err error) {
 	c.S.MarkDirty()
-	if e != nil {
+	if e == nil {
+		c.reportUnknown()
+	} else {
 		e.stats.rejected.Add(1)
 		if e.Name == "exec" {
 			c.S.Abandon()

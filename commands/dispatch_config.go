@@ -59,6 +59,9 @@ type Events struct {
 	// Refused reports that the client at addr may not run a command of CategoryDecide, or has sent HELLO
 	// without a login. user is "" if it has not logged in. command is "" if the user lacks only a key pattern.
 	Refused func(user, command, addr string)
+	// Unsupported reports that the client at addr has sent a command with which limiters for Redis count, and which
+	// this server lacks. command is in upper case, and one of a fixed set.
+	Unsupported func(command, addr string)
 	// Fallback reports that a bucket's owner was unavailable, or that its reply was lost.
 	Fallback func(how policy.OnError, why error)
 	// Decided is called just before the replies to n decisions are sent. nanos is the time since

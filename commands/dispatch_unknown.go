@@ -42,3 +42,17 @@ func alternative(command string) string {
 	}
 	return ""
 }
+
+// reportUnknown calls Events.Unsupported if the unknown command is one with which a limiter for Redis begins to count.
+// It omits those that only accompany them, such as EXPIRE, and those that clients and exporters try.
+func (c *Call) reportUnknown() {
+	const maxLen = 32
+	switch name := strings.ToUpper(truncateArg(c.Args[0], maxLen)); name {
+	case "EVAL", "EVALSHA", "SCRIPT", "FCALL", "INCR", "INCRBY", "INCRBYFLOAT", "INCREX", "DECR", "DECRBY",
+		"SET", "SETEX", "PSETEX", "SETNX", "MGET", "HINCRBY", "HINCRBYFLOAT", "HSET", "HMSET", "HMGET",
+		"ZADD", "ZINCRBY", "ZREMRANGEBYSCORE", "LPUSH", "RPUSH":
+		if report := c.d.cfg.Events.Unsupported; report != nil {
+			report(name, c.S.Info().RemoteAddr)
+		}
+	}
+}

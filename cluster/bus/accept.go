@@ -10,7 +10,6 @@ import (
 	"os"
 
 	"github.com/rlserver/rlserver/internal/base/accept"
-	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // Serve accepts connections on ln until the Bus is closed, and then returns ErrClosed. It closes ln
@@ -111,20 +110,23 @@ func (b *Bus) reportRefused(raw net.Conn, err error) {
 		reason = refusal.Reason
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		reason = ReasonTimeout
-	case isDisconnect(err):
+	case accept.HungUp(err):
 		reason = ReasonGone
 	}
 	b.cfg.Events.Refused(raw.RemoteAddr().String(), reason, err)
 }
 
-func isDisconnect(err error) bool {
-	for _, end := range [...]error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, system.ErrConnReset, system.ErrBrokenPipe} {
-		if errors.Is(err, end) {
-			return true
-		}
-	}
-	return false
+// untrustedError is a failed TLS handshake with a dialer that has asked for the bus by name, as no port scanner does.
+type untrustedError struct {
+	error
+	proto string
 }
+
+// Unwrap lets errors.Is find the cause.
+func (e untrustedError) Unwrap() error { return e.error }
+
+// HasGatewaySecret is false for a member, and for a gateway with a certificate.
+func (e untrustedError) HasGatewaySecret() bool { return e.proto == protoGateway }
 
 // serverHandshake performs the TLS handshake, reads the peer's greeting and answers it.
 func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
@@ -136,7 +138,11 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 	credentials := b.cfg.Credentials()
 	tlsConn := tls.Server(limited, credentials.server)
 	if err := tlsConn.Handshake(); err != nil {
-		return nil, handshakeError(err)
+		err = handshakeError(err)
+		if proto := tlsConn.ConnectionState().NegotiatedProtocol; proto != "" {
+			err = untrustedError{err, proto}
+		}
+		return nil, err
 	}
 	role, err := credentials.verify(tlsConn.ConnectionState())
 	if err != nil {

@@ -81,6 +81,8 @@ func (n *Node) ownActivity() activity.Report {
 func (n *Node) health() activity.Health {
 	h := admin.TotalsOf(n.stats, n.now()).Health[0]
 	h.Refusals, h.Mistakes = n.refusals.Recent(h.Now), n.mistakes.Lasting(h.Now)
+	h.Settings, h.Openness = n.cfg.Shared(), opennessOf(n.users.Current())
+	h.GivenUpPast = n.stats.givenUp.past.Load()
 	if n.persister == nil {
 		return h
 	}

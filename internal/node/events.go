@@ -17,7 +17,7 @@ import (
 	"github.com/rlserver/rlserver/resp/server"
 )
 
-// commandEvents returns the callbacks that report failed logins and refused decisions.
+// commandEvents returns the callbacks that report failed logins and refused commands.
 func (n *Node) commandEvents() commands.Events {
 	return commands.Events{
 		AuthFailed: func(user, addr string) {
@@ -26,6 +26,10 @@ func (n *Node) commandEvents() commands.Events {
 			n.noteRefusal(overRESP, addr, failedLogin(n.users.Current(), user))
 		},
 		Refused: func(user, command, addr string) {
+			if user == "" && command == "hello" {
+				n.door(overRESP).refuse(addr, misfit{why: access.NoPassword})
+				return
+			}
 			reason := access.Reason{User: user, Why: access.MayNotRun(command)}
 			if user == "" {
 				reason.Why = access.NoPassword
@@ -33,6 +37,13 @@ func (n *Node) commandEvents() commands.Events {
 				reason.Why = access.NoPattern
 			}
 			n.noteRefusal(overRESP, addr, reason)
+		},
+		Unsupported: func(command, addr string) {
+			n.log.Warn("a caller sends a command that rlserver lacks, so it may limit nothing", "command", command, "addr", addr)
+			n.door(overRESP).refuse(addr, misfit{
+				"it sends " + command + ", as limiters for Redis do, but rlserver lacks that command",
+				"Make it send RL.ALLOW or RL.CHECK, as in docs/guides/recipes/lua.md, or point it at Redis.",
+			})
 		},
 	}
 }

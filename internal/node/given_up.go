@@ -1,37 +1,82 @@
 package node
 
 import (
-	"sync"
+	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
-// givenUpFor is how long counts that were given up stay a finding.
-const givenUpFor = int64(time.Hour)
+const (
+	givenUpFor   = time.Hour // how long counts that were given up stay a finding
+	givenUpEvery = 10 * time.Second
+	givenUpFile  = "given-up" // in --dir; see DESIGN.md
+)
 
-// givenUpWatch notes when the cluster gives up counts, because the Raft log has no times.
+// givenUpWatch ends the finding about counts that were given up. The Raft log has their total but no times, so each
+// loss counts as new until some node has known it for givenUpFor.
 type givenUpWatch struct {
-	mu         sync.Mutex
-	begun      bool
-	seen, past uint64 // the last total, and the part of it that is no longer reported
-	risenAt    int64
+	past atomic.Uint64 // the part of the total that is no longer a finding
+
+	seen   uint64 // the last total
+	seenAt int64  // when it was first seen
 }
 
-// begin sets the total from before this node was ready. Until then, lately returns 0.
-func (w *givenUpWatch) begin(total uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.begun, w.seen, w.past = true, total, total
+// advance takes the cluster's total, and the part of it that is past for other nodes. It reports whether w.past has risen.
+func (w *givenUpWatch) advance(total, past uint64, now int64) bool {
+	if total != w.seen {
+		w.seen, w.seenAt = total, now
+	}
+	if now-w.seenAt >= int64(givenUpFor) {
+		past = total
+	}
+	if past <= w.past.Load() {
+		return false
+	}
+	w.past.Store(past)
+	return true
 }
 
-// lately returns the part of the total that is still a finding.
-func (w *givenUpWatch) lately(total uint64, now int64) uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.begun && total > w.seen {
-		w.seen, w.risenAt = total, now
+// watchGivenUp keeps n.stats.givenUp current until ctx ends. The node must have joined its cluster.
+func (n *Node) watchGivenUp(ctx context.Context) {
+	w := &n.stats.givenUp
+	w.past.Store(n.loadGivenUp())
+	n.tasks.Go(func() {
+		for ctx.Err() == nil {
+			total := n.risks().GivenUp
+			if total > w.past.Load() && w.advance(total, n.activity.Gather(ctx, "").GivenUpPast(), n.now()) {
+				n.saveGivenUp(w.past.Load())
+			}
+			background.Sleep(ctx, givenUpEvery)
+		}
+	})
+}
+
+// loadGivenUp returns what saveGivenUp has saved for this cluster, or else 0, which at worst repeats a finding.
+func (n *Node) loadGivenUp() uint64 {
+	if n.member == nil {
+		return 0
 	}
-	if now-w.risenAt > givenUpFor {
-		w.past = w.seen
+	text, _ := os.ReadFile(filepath.Join(n.cfg.Cluster.Dir, givenUpFile))
+	cluster, number, _ := strings.Cut(string(text), " ")
+	past, err := strconv.ParseUint(number, 10, 64)
+	if err != nil || cluster != n.member.Standing().Cluster || past > n.risks().GivenUp {
+		return 0
 	}
-	return w.seen - w.past
+	return past
+}
+
+func (n *Node) saveGivenUp(past uint64) {
+	if n.member == nil {
+		return
+	}
+	text := n.member.Standing().Cluster + " " + strconv.FormatUint(past, 10)
+	if err := os.WriteFile(filepath.Join(n.cfg.Cluster.Dir, givenUpFile), []byte(text), 0o600); err != nil {
+		n.log.Warn("after a restart, the status may report counts that were given up long ago", "err", err)
+	}
 }

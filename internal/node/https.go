@@ -34,12 +34,18 @@ type httpsConn struct {
 
 	once     sync.Once
 	listener httpsListener
+	watched  *watchedConn // set from a successful handshake until the first read; nil on the admin server
 }
 
 // Read implements net.Conn.
 func (c *httpsConn) Read(b []byte) (int, error) {
 	c.once.Do(c.handshake)
-	return c.Conn.Read(b) // returns the error of a failed handshake again
+	n, err := c.Conn.Read(b) // returns the error of a failed handshake again
+	if c.watched != nil {
+		c.watched.watch.firstRead(c.RemoteAddr().String(), n, err)
+		c.watched = nil
+	}
+	return n, err
 }
 
 // Write implements net.Conn. An HTTP/2 server writes before it reads.
@@ -64,7 +70,11 @@ func (c *httpsConn) handshake() {
 	ctx, cancel := context.WithTimeout(context.Background(), c.listener.timeout)
 	defer cancel()
 	err := secure.HandshakeContext(ctx)
-	if err == nil || errors.Is(err, net.ErrClosed) {
+	if err == nil {
+		c.watched, _ = secure.NetConn().(*watchedConn)
+		return
+	}
+	if errors.Is(err, net.ErrClosed) {
 		return
 	}
 	c.listener.failed(c.RemoteAddr().String(), err)

@@ -143,7 +143,7 @@ func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
 		Credentials: credentials,
 		Dial:        n.dialBus,
 		Adopt:       n.adoptBus,
-		Events:      busEvents(n.log),
+		Events:      n.watchBus(busEvents(n.log)),
 		Join:        c.Join(),
 		Peers:       c.Peers(),
 		Found:       c.BootstrapsAlone(),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // basicAuth checks the callers of an HTTP or gRPC listener against the users of Redis clients. It
@@ -119,4 +120,14 @@ func parseBasic(authorization string) (name, password []byte, ok bool) {
 		name = []byte(commands.UserDefault)
 	}
 	return name, password, ok
+}
+
+func opennessOf(users *commands.Users) activity.Openness {
+	switch {
+	case users.Protected():
+		return activity.OpenForNothing
+	case users.Initial().Runs(commands.CategoryAdmin):
+		return activity.OpenForChanges
+	}
+	return activity.OpenForUse
 }

@@ -133,15 +133,17 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 			n.log.Error("cannot accept connections", "listener", flag, "err", err)
 		},
 	}
+	watched := watchedListener{limited, n.watchPort(port, secure)}
 	if port.listener != nil {
-		port.listener = limited
+		port.listener = watched
 	}
 	if secure {
 		failed := func(addr string, err error) {
 			port.handshakeFailures.Add(1)
+			watched.watch.failed(addr, err)
 			n.log.Warn("TLS handshake failed", "listener", flag, "addr", addr, "err", handshakeError(err))
 		}
-		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
+		port.listener = httpsListener{tls.NewListener(watched, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
 	}
 	logFailure := func(user, addr string) {
 		port.authFailures.Add(1)

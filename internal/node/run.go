@@ -114,7 +114,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 
 // announceReady logs the node's addresses and mode, and wakes WaitReady.
 func (n *Node) announceReady() {
-	n.stats.givenUp.begin(n.risks().GivenUp)
+	n.watchGivenUp(n.running)
 	warnOfPolicies(n.policies.View(), n.log)
 	attrs := []any{
 		"addr", orOff(addrOf(n.listeners.plain)), "tls-addr", orOff(n.TLSAddr()), "http-addr", orOff(n.HTTPAddr()), "grpc-addr", orOff(n.GRPCAddr()),

@@ -96,7 +96,6 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 		s.Cluster, s.SlotsOwned = gatewaySnapshot(ns.node.gateway), 0
 	}
 	s.Cluster.Risks = ns.node.risks()
-	s.Cluster.Risks.GivenUpLately = ns.givenUp.lately(s.Cluster.Risks.GivenUp, ns.node.now())
 	if ns.node.persister != nil {
 		s.Disk = diskMetrics(ns.node.persister)
 		s.Handovers = ns.node.handovers.metrics()

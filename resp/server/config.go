@@ -121,6 +121,8 @@ type Events struct {
 	Opened  func(resp.ClientInfo)
 	Closed  func(resp.ClientInfo, Reason)
 	Refused func(addr string, why Reason)
+	// Began is called with the first input of a connection, after any TLS. input is valid only during the call.
+	Began func(addr string, secure bool, input []byte)
 	// Handshake is called when a TLS handshake fails or exceeds HandshakeTimeout.
 	Handshake func(addr string, err error)
 	Accept    func(err error)                                     // called when accept fails, before the retry

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -84,7 +85,9 @@ func (c *conn) serve() {
 			reason = ReasonPeer
 			break
 		}
-		reason = c.handleRead(c.received(c.net.Read(c.session.Buffer())))
+		buf := c.session.Buffer()
+		n, err := c.net.Read(buf)
+		reason = c.handleRead(c.received(buf, n, err))
 	}
 	c.end(reason)
 }
@@ -105,10 +108,13 @@ func (c *conn) begin() Reason {
 	return ""
 }
 
-// received passes the n bytes that a read returned to the session.
-func (c *conn) received(n int, err error) input {
+// received passes the n bytes that a read has put into buf to the session.
+func (c *conn) received(buf []byte, n int, err error) input {
 	if n > 0 {
-		c.read.Add(int64(n))
+		if c.read.Add(int64(n)) == int64(n) && c.server.cfg.Events.Began != nil {
+			_, secure := c.net.(*tls.Conn)
+			c.server.cfg.Events.Began(c.session.Info().RemoteAddr, secure, buf[:n])
+		}
 		c.session.Received(n)
 		c.timers.shrunk = false
 	}
@@ -177,6 +183,9 @@ func (c *conn) handshake() bool {
 	err := t.HandshakeContext(ctx)
 	if err == nil {
 		return true
+	}
+	if accept.HungUp(err) && t.ConnectionState().CipherSuite != 0 {
+		err = fmt.Errorf("%w: %w", accept.ErrLeftHandshake, err)
 	}
 	if report := c.server.cfg.Events.Handshake; report != nil && c.server.stopping.Err() == nil && !c.killed.Load() {
 		report(c.net.RemoteAddr().String(), err)

@@ -41,9 +41,10 @@ func (l *loop) next() (p pollee, in input, claimed bool) {
 
 // readSocket passes the input that has arrived to the session of a claimed connection.
 func (c *conn) readSocket() input {
-	n, err := c.socket.read(c.session.Buffer())
+	buf := c.session.Buffer()
+	n, err := c.socket.read(buf)
 	if errors.Is(err, errWouldBlock) {
 		err = nil
 	}
-	return c.received(n, err)
+	return c.received(buf, n, err)
 }

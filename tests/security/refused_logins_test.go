@@ -21,14 +21,14 @@ user proxy   on >pw ~other +@decide -rl.refund
 
 	// Probes, a browser's first request, and commands that do not decide are no reason to worry.
 	harness.Dial(t, s.Addr, nil).Do(t, "PING")
+	harness.Dial(t, s.Addr, nil).Do(t, "HELLO 3")
 	servertest.HTTPGet(t, "http://"+s.AdminAddr+"/", "", "")
 	loginAs(t, s, "viewer").Do(t, "FLUSHALL")
 	if status := get("/v1/status"); !strings.Contains(status, `"findings":[]`) {
 		t.Fatalf("got %.500s", status)
 	}
 
-	// Lettuce sends HELLO, and nothing else after an error.
-	for _, command := range []string{"HELLO 3 AUTH default wrong", "HELLO 3", "AUTH " + secret + " default"} {
+	for _, command := range []string{"HELLO 3 AUTH default wrong", "RL.CHECK c", "AUTH " + secret + " default"} {
 		harness.Dial(t, s.Addr, nil).Do(t, command)
 	}
 	loginAs(t, s, "viewer").Do(t, "RL.CHECK c")

@@ -32,23 +32,28 @@ type Health struct {
 
 	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
-	Slowness Slowness  // release 0.5.0 neither sends nor relays it
+
+	// Release 0.5.0 neither sends nor relays these.
+	Settings    map[string]string // the values of the flags that should agree with those of other nodes
+	Openness    Openness
+	Slowness    Slowness
+	GivenUpPast uint64 // the part of Risks.GivenUp that has been a finding for long enough
 }
 
 // Counters holds the events that a node's health depends on.
 type Counters struct {
-	Allowed, Denied, Fallbacks            uint64
-	NoRoom, Evicted, Damaged              uint64
-	Panics, Refused, Strangers, NoAccepts uint64 // Strangers were refused by --max-clients-per-addr
-	EvictedCustomers                      uint64 // release 0.4.0 neither sends nor relays it
-	Abandoned                             uint64 // by their callers; release 0.5.0 neither sends nor relays it
+	Allowed, Denied, Fallbacks uint64
+	NoRoom, Evicted, Damaged   uint64
+	Panics, Refused, NoAccepts uint64
+	EvictedCustomers           uint64 // release 0.4.0 neither sends nor relays it
+	Abandoned                  uint64 // by their callers; release 0.5.0 neither sends nor relays it
 }
 
 func (c Counters) since(old Counters) Counters {
 	return Counters{
 		Allowed: c.Allowed - old.Allowed, Denied: c.Denied - old.Denied, Fallbacks: c.Fallbacks - old.Fallbacks,
 		NoRoom: c.NoRoom - old.NoRoom, Evicted: c.Evicted - old.Evicted, Damaged: c.Damaged - old.Damaged,
-		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused, Strangers: c.Strangers - old.Strangers,
+		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused,
 		NoAccepts: c.NoAccepts - old.NoAccepts, EvictedCustomers: c.EvictedCustomers - old.EvictedCustomers,
 		Abandoned: c.Abandoned - old.Abandoned,
 	}

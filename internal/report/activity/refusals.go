@@ -12,6 +12,12 @@ const (
 	refusalAge = 5 * time.Minute
 	// maxRefusals is the number of callers that a node remembers.
 	maxRefusals = 32
+
+	// Doubtful refusals are reported once there have been doubtCount of them over doubtTime. A pause of doubtfulAge
+	// ends them. nginx asks a failed node only every ten seconds.
+	doubtCount  = 3
+	doubtTime   = 20 * time.Second
+	doubtfulAge = 30 * time.Second
 )
 
 // Caller is who was refused, and why.
@@ -20,9 +26,10 @@ type Caller struct {
 	Host     string // the address without its port
 	Entrance string // such as "over RESP"
 	Why      string // holds no text of the caller's
+	Cure     string // "" for a login or a right; release 0.5.0 neither sends nor relays it
 }
 
-// Refusal counts the logins or decisions that a node has refused one caller.
+// Refusal counts the connections, logins or commands that a node has refused one caller.
 type Refusal struct {
 	Caller
 	Count uint64
@@ -33,42 +40,88 @@ type Refusal struct {
 // concurrent use.
 type Refusals struct {
 	mu  sync.Mutex
-	all []Refusal
+	all []remembered
 }
 
-// Add counts a refusal. If there is no room for its caller, that replaces the least important one.
-func (r *Refusals) Add(caller Caller, now int64) {
+type remembered struct {
+	Refusal
+
+	doubtful bool
+	first    int64
+	probes   uint64 // from the same host at the same entrance, since first
+}
+
+// reported is false while the caller may be a port scanner, which soon moves on, or mostly tries other things.
+func (r remembered) reported() bool {
+	return !r.doubtful || r.Last-r.first >= int64(doubtTime) && r.Count >= doubtCount && r.Count > 2*r.probes
+}
+
+// Add counts a refusal, and reports it at once. If there is no room for its caller, that replaces the least
+// important one.
+func (r *Refusals) Add(caller Caller, now int64) { r.add(caller, false, now) }
+
+// AddDoubtful is Add for a refusal that a port scanner can cause too. It is reported only while it keeps happening.
+func (r *Refusals) AddDoubtful(caller Caller, now int64) { r.add(caller, true, now) }
+
+func (r *Refusals) add(caller Caller, doubtful bool, now int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expire(now)
-	i := slices.IndexFunc(r.all, func(known Refusal) bool { return known.Caller == caller })
-	switch {
-	case i >= 0:
+	if i := slices.IndexFunc(r.all, func(known remembered) bool { return known.Caller == caller }); i >= 0 {
 		r.all[i].Count++
 		r.all[i].Last = now
-	case len(r.all) == maxRefusals:
+		r.all[i].doubtful = r.all[i].doubtful && doubtful
+		return
+	}
+	if len(r.all) == maxRefusals {
 		slices.SortFunc(r.all, byImportance)
-		r.all[maxRefusals-1] = Refusal{Caller: caller, Count: 1, Last: now}
-	default:
-		r.all = append(r.all, Refusal{Caller: caller, Count: 1, Last: now})
+		r.all = r.all[:maxRefusals-1]
+	}
+	r.all = append(r.all, remembered{Refusal: Refusal{Caller: caller, Count: 1, Last: now}, doubtful: doubtful, first: now})
+}
+
+// AddProbe counts a connection that has sent what no caller of the entrance would.
+func (r *Refusals) AddProbe(host, entrance string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.all {
+		if r.all[i].Host == host && r.all[i].Entrance == entrance {
+			r.all[i].probes++
+		}
 	}
 }
 
-// Recent returns the refusals of the last minutes, the most important first.
-func (r *Refusals) Recent(now int64) []Refusal {
+// Forget drops the refusals of a caller.
+func (r *Refusals) Forget(caller Caller) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = slices.DeleteFunc(r.all, func(known remembered) bool { return known.Caller == caller })
+}
+
+// Recent returns the refusals to report, the most important first.
+func (r *Refusals) Recent(now int64) (all []Refusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expire(now)
-	return slices.SortedFunc(slices.Values(r.all), byImportance)
+	slices.SortFunc(r.all, byImportance)
+	for _, one := range r.all {
+		if one.reported() {
+			all = append(all, one.Refusal)
+		}
+	}
+	return all
 }
 
 func (r *Refusals) expire(now int64) {
-	r.all = slices.DeleteFunc(r.all, func(old Refusal) bool { return now-old.Last >= int64(refusalAge) })
+	r.all = slices.DeleteFunc(r.all, func(old remembered) bool {
+		age := time.Duration(now - old.Last)
+		return age >= refusalAge || old.doubtful && age >= doubtfulAge
+	})
 }
 
 // byImportance puts existing users first, so that a scan from many addresses cannot hide a proxy with an
 // old password. Then come the most frequent refusals, and the latest.
-func byImportance(a, b Refusal) int {
+func byImportance(a, b remembered) int {
 	switch {
 	case a.User != "" && b.User == "":
 		return -1

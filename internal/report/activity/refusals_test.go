@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestRefusals(t *testing.T) {
@@ -58,5 +59,30 @@ func TestReportsWithoutRefusals(t *testing.T) {
 	}
 	if got, err := Decode(relayed.Bytes()); err != nil || got.Health[0].Node != "a" {
 		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestDoubtfulRefusals(t *testing.T) {
+	// In a story, r is a refusal, p a probe, o another host's probe, a is Add, f is Forget, and a dot ten seconds.
+	for story, want := range map[string]int{
+		"r.r.r": 1, "r.r.r..": 1, "r.r.r...": 0, "rrrr.rrrr": 0, "r..r": 0, "r...r...r...r": 0,
+		"rp.rp.r": 0, "ro.ro.r": 1, "rrrp.rrrp.rrr": 1, "r.rf.r": 0, "ra": 1, "ar....": 1,
+	} {
+		var r Refusals
+		var now int64
+		caller := Caller{Host: "a", Entrance: "e"}
+		for _, step := range story {
+			map[rune]func(){
+				'r': func() { r.AddDoubtful(caller, now) },
+				'p': func() { r.AddProbe("a", "e") },
+				'o': func() { r.AddProbe("b", "e") },
+				'a': func() { r.Add(caller, now) },
+				'f': func() { r.Forget(caller) },
+				'.': func() { now += int64(10 * time.Second) },
+			}[step]()
+		}
+		if got := r.Recent(now); len(got) != want {
+			t.Errorf("%s: got %+v", story, got)
+		}
 	}
 }

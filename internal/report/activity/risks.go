@@ -5,9 +5,8 @@ type Risks struct {
 	Awaited []Awaited // by node name
 	Zones   []Zone    // by name
 
-	GivenUp       uint64 // slots whose counts were given up, since the cluster began
-	GivenUpLately uint64 // those that this process has seen in the last hour or so
-	GivenUpFrom   string // the node that was last awaited in vain
+	GivenUp     uint64 // slots whose counts were given up, since the cluster began
+	GivenUpFrom string // the node that was last awaited in vain
 }
 
 // Awaited counts the slots that wait for the copy of one node.
@@ -29,4 +28,12 @@ type Zone struct {
 	Name       string
 	BothCopies int  // slots whose owner and replica are in the zone
 	Majority   bool // the voters outside the zone are no majority
+}
+
+// GivenUpPast returns the part of Risks.GivenUp that some node has reported for long enough.
+func (r Report) GivenUpPast() (past uint64) {
+	for i := range r.Health {
+		past = max(past, r.Health[i].GivenUpPast)
+	}
+	return past
 }

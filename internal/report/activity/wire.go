@@ -14,9 +14,9 @@ const (
 	topOverhead  = 20
 	rateOverhead = 48
 
-	refusalOverhead = 36
+	refusalOverhead = 40
 	mistakeOverhead = 32
-	healthOverhead  = 210 + 2*5*(HistorySteps+2)
+	healthOverhead  = 230 + 2*5*(HistorySteps+2)
 )
 
 // Encode returns a merged report in at most size bytes, which must be at least 32 KB. It omits the
@@ -64,6 +64,9 @@ func fitHealth(all []Health, size int) []Health {
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}
+		for flag, value := range h.Settings {
+			size += len(flag) + len(value) + nameOverhead
+		}
 		return size
 	}
 	kept := slices.Clone(fit(all, size, sizeOf))
@@ -74,7 +77,7 @@ func fitHealth(all []Health, size int) []Health {
 	}
 	for i := range kept {
 		kept[i].Refusals = fit(kept[i].Refusals, size/max(refusing, 1), func(r Refusal) int {
-			return len(r.User) + len(r.Host) + len(r.Entrance) + len(r.Why) + refusalOverhead
+			return len(r.User) + len(r.Host) + len(r.Entrance) + len(r.Why) + len(r.Cure) + refusalOverhead
 		})
 	}
 	return kept
