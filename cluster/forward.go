@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/base/late"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -196,7 +197,7 @@ func (p *ownerCall) send(view *raftfsm.View) {
 	}
 	member, _ := view.Member(id)
 	to, err := n.peer(id)
-	if err == nil && !to.breaker.closed() {
+	if err == nil && !to.breaker.closed() && !a.returnsUnits() {
 		err = errors.New("it has not answered recently")
 	}
 	if err == nil {
@@ -221,16 +222,26 @@ func (p *ownerCall) handleReply(answer []byte, err error) {
 	if p.peer.breaker.record(err); !p.peer.breaker.closed() {
 		p.batch.forwarder.probe(p.peer)
 	}
+	p.finish(answer, err)
+	p.sendRemaining()
+	p.release()
+}
+
+// finish completes the call's requests, except those that the receiver has returned.
+func (p *ownerCall) finish(answer []byte, err error) {
 	switch {
 	case err == nil:
 		p.read(answer)
 	case errors.Is(err, bus.ErrNotDone):
 		p.batch.fail(p.requests, notExecuted(p.node, err))
 	default:
-		p.batch.fail(p.requests, fmt.Errorf("node %s did not answer: %w", p.node, err))
+		err = fmt.Errorf("node %s did not answer: %w", p.node, err)
+		if reply := late.Of(err); reply != nil {
+			p.failUntil(reply, err)
+		} else {
+			p.batch.fail(p.requests, err)
+		}
 	}
-	p.sendRemaining()
-	p.release()
 }
 
 // markUnserved queues a request for a retry. version is the slot version that the receiver

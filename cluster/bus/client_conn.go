@@ -4,7 +4,12 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/late"
 )
+
+// lateReplyWait is how long after its timeout a call can still get its reply, as a late.Reply.
+const lateReplyWait = 5 * time.Second
 
 // clientConn is one connection of a Client. It matches replies to the calls in flight.
 type clientConn struct {
@@ -16,6 +21,7 @@ type clientConn struct {
 
 	mu          sync.Mutex // guards the fields below; lock it before out.mu
 	pending     map[uint32]*call
+	overdue     int       // how many of the pending calls have timed out; at most MaxCalls
 	lastID      uint32    // most recently assigned call id
 	silentSince time.Time // time of the first timeout since the last reply; zero if none
 }
@@ -28,6 +34,8 @@ type call struct {
 	offset uint64 // byte offset of the request in the outgoing stream
 	timer  *time.Timer
 	done   func([]byte, error)
+
+	overdue bool // it stands in for a call that has timed out, and done delivers the late reply
 }
 
 func newClientConn(conn *Conn, cfg *ClientConfig) *clientConn {
@@ -85,7 +93,7 @@ func (l *clientConn) start(f frame, timeout time.Duration, done func([]byte, err
 func (l *clientConn) queueCall(f frame, timeout time.Duration, done func([]byte, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.pending) >= l.cfg.Limits.MaxCalls {
+	if len(l.pending)-l.overdue >= l.cfg.Limits.MaxCalls {
 		return notExecuted(errTooManyCalls)
 	}
 	f.id = l.freeID()
@@ -118,7 +126,7 @@ func (l *clientConn) freeID() uint32 {
 }
 
 // handleReply completes the call that f answers, or extends its timeout. It ignores unknown call
-// ids, because a reply can arrive after its call has timed out.
+// ids, because a reply can arrive after lateReplyWait.
 func (l *clientConn) handleReply(f frame) {
 	l.mu.Lock()
 	l.silentSince = time.Time{}
@@ -132,13 +140,13 @@ func (l *clientConn) handleReply(f frame) {
 		l.mu.Unlock()
 		return
 	}
-	delete(l.pending, f.id)
+	l.remove(c)
 	l.mu.Unlock()
 
 	done := c.done
 	c.done = nil
 	// Reuse the call only if its timeout timer has not fired; otherwise expire may still read it.
-	if c.timer.Stop() {
+	if c.timer.Stop() && !c.overdue {
 		l.calls.Put(c)
 	}
 	switch f.kind {
@@ -157,7 +165,7 @@ func (l *clientConn) handleReply(f frame) {
 // milliseconds in payload, capped by MaxHold. It does nothing if payload is malformed or the call
 // has timed out already.
 func (l *clientConn) hold(c *call, payload []byte) {
-	if len(payload) != 4 {
+	if len(payload) != 4 || c.overdue {
 		return
 	}
 	more := time.Duration(binary.BigEndian.Uint32(payload)) * time.Millisecond
@@ -175,7 +183,12 @@ func (c *call) expire() {
 		l.mu.Unlock()
 		return
 	}
-	delete(l.pending, c.id)
+	if l.remove(c); c.overdue {
+		l.mu.Unlock()
+		c.done(nil, outcomeUnknown(errTimeout))
+		return
+	}
+	err := l.awaitLateReply(c)
 	now := l.conn.bus.cfg.Now()
 	if l.silentSince.IsZero() {
 		l.silentSince = now
@@ -185,7 +198,30 @@ func (c *call) expire() {
 	if dead {
 		l.out.end(errSilent)
 	}
-	c.done(nil, outcomeUnknown(errTimeout))
+	c.done(nil, err)
+}
+
+// remove deletes a pending call. The caller must hold l.mu.
+func (l *clientConn) remove(c *call) {
+	delete(l.pending, c.id)
+	if c.overdue {
+		l.overdue--
+	}
+}
+
+// awaitLateReply returns the error of a call that has timed out. That is a late.Reply, unless too many are awaited.
+// The caller must hold l.mu.
+func (l *clientConn) awaitLateReply(c *call) error {
+	err := outcomeUnknown(errTimeout)
+	if l.overdue >= l.cfg.Limits.MaxCalls {
+		return err
+	}
+	reply := late.New(err)
+	standIn := &call{conn: l, id: c.id, offset: c.offset, done: reply.Deliver, overdue: true}
+	standIn.timer = time.AfterFunc(lateReplyWait, standIn.expire)
+	l.pending[c.id] = standIn
+	l.overdue++
+	return reply
 }
 
 // fail fails all pending calls: with ErrNotDone if the request was still queued, and otherwise with
