@@ -49,9 +49,11 @@ type blockingCall struct {
 	hits      arena[hitStep]
 	rule      policy.Rule // holds the fallback mode of hits
 
-	woken   chan struct{}
-	wake    func() // sends to woken
-	waiting bool   // asynchronous work (a Pending) may still use this call's Pipeline
+	woken chan struct{}
+	wake  func() // wakeOrCorrect, bound once to save an allocation
+
+	abandoned   Pending  // what the call has stopped waiting for; it may still use the Pipeline
+	corrections []func() // these run when it is complete
 }
 
 func (e *Engine) beginCall() *blockingCall {
@@ -59,14 +61,16 @@ func (e *Engine) beginCall() *blockingCall {
 		return c
 	}
 	c := &blockingCall{id: e.lastCaller.Add(1), woken: make(chan struct{}, 1)}
-	c.p, c.wake = e.NewPipeline(c), func() { c.woken <- struct{}{} }
+	c.p, c.wake = e.NewPipeline(c), c.wakeOrCorrect
 	return c
 }
 
 // end returns c to the pool, unless the call was canceled while it waited. The outstanding reply of
 // such a call would reach the next request that used c.
 func (c *blockingCall) end() {
-	if c.waiting {
+	if c.abandoned != nil {
+		c.p.e.correcting.Add(correctionBytes) // so that a stopping node waits
+		c.wakeOrCorrect()
 		return
 	}
 	ResetRequest(&c.about)
@@ -112,14 +116,14 @@ func (c *blockingCall) runAdmitted(
 
 // wait starts pending, and reports whether it has woken before ctx ended.
 func (c *blockingCall) wait(ctx context.Context, pending Pending) bool {
-	c.waiting = true
+	c.abandoned = pending
 	pending.Start(c.wake)
 	select {
 	case <-ctx.Done():
 	case <-c.woken:
-		c.waiting = false
+		c.abandoned = nil
 	}
-	return !c.waiting
+	return c.abandoned == nil
 }
 
 // admit returns an error if the node cannot decide yet, or if ctx has ended.

@@ -63,7 +63,7 @@ func (e *Engine) CheckCall(
 		// The request in flight has a copy of the check.
 		k, now := &p.check.check, e.cfg.Clock()
 		k.client.name = slices.Clone(about.Client)
-		err = e.replaceOwner(k, now, err)
+		err = c.replaceLateOwner(k, now, err)
 		result = *p.finishCheck(k, SourceFallback, now)
 	}
 	if err != nil {

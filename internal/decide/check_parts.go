@@ -2,15 +2,11 @@ package decide
 
 import (
 	"cmp"
-	"encoding/binary"
-	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
-	"github.com/rlserver/rlserver/state"
 )
 
 // rounds is the state of a remoteCheck that is divided into parts, one for each owner.
@@ -22,7 +18,7 @@ import (
 // another request came in between.
 //
 // After a denial, the owners that may have charged are told to undo that (a give-back), even if their
-// reply was lost. If a give-back is lost or late, the units stay charged. There is no commit message,
+// reply was lost. If a give-back is lost, the units stay charged. There is no commit message,
 // so a lost message never undoes an allowed request.
 //
 // No owner can deny an END, which ends a reservation, so all owners execute it in the first round.
@@ -51,6 +47,7 @@ type ownerPart struct {
 	placement
 	indexes   []int         // the positions of the buckets in m
 	usedSlots usedSlots     // the slot versions used, if this node is the owner
+	confirmed bool          // this node still owned them right after its decision
 	alone     ownerRequests // memory for a request outside the batch
 }
 
@@ -115,9 +112,10 @@ func (m *remoteCheck) prepareFirstRound() []*ownerPart {
 	m.charging = false
 	m.unanswered.Store(int32(len(parts)))
 	if m.parts.used == 1 || m.req.End {
+		parts[0].nameReservation()
 		return parts
 	}
-	m.id = state.TakeID{By: m.e.id, N: m.e.lastCharge.Add(1)}
+	m.id = m.e.newTakeID()
 	early := m.charges && m.attempts == 0 && m.e.caution.allowsEarly(&m.check, m.sent)
 	for _, part := range parts {
 		part.req.Peek, part.charges = true, early && part.mayChargeEarly()
@@ -165,12 +163,13 @@ func (part *ownerPart) execute() {
 	// If this node no longer serves one of the slots, use the Forwarder, which waits for any
 	// handover to end.
 	part.remote = part.remote || !part.useLocalSlots()
-	if part.remote {
+	if part.local = !part.remote; part.remote {
 		part.encode()
 		part.alone.sendAlone(&part.ownerRequest)
 		return
 	}
 	err := part.e.execute(opDecide, part.message(), part.sent, part.decisions)
+	part.confirmed = part.e.readLease().stillOwnsAll(part.usedSlots)
 	part.complete(classify(err, false)) // the store changes nothing if it fails
 }
 
@@ -184,6 +183,19 @@ func (part *ownerPart) useLocalSlots() bool {
 		}
 	}
 	return true
+}
+
+// leaveToCaller makes the check's Caller confirm the slots of a local part. But if a slot was handed over while the
+// check waited for other owners, the charge has moved with it, and the decision stands like that of any other owner.
+func (part *ownerPart) leaveToCaller() {
+	ownership := part.e.cfg.Ownership
+	for _, used := range part.usedSlots {
+		if part.confirmed && !ownership.Holds(used.slot, used.version) && ownership.MayAnswer() {
+			part.e.WaitDurable()
+		} else {
+			part.m.p.caller.Decided(used.slot, used.version)
+		}
+	}
 }
 
 // advance copies the part's outcome into the check, and continues that once no reply is outstanding.
@@ -267,47 +279,4 @@ func (m *remoteCheck) capLateWaits() {
 			d.WaitMS = min(d.WaitMS, maxLateWaitMS)
 		}
 	}
-}
-
-// giveBack undoes the part's charge, if any, so that a check that fails halfway charges nothing. It does not
-// wait for the owner's reply. Buckets that may stay charged are counted in lostGiveBacks.
-func (part *ownerPart) giveBack() {
-	if !part.mayHaveCharged() {
-		return
-	}
-	e, charge := part.e, part.message()
-	charge.req.Peek = false // it is still set if the reply to an early charge was lost
-	if part.remote {
-		e.forwardGiveBack(charge)
-	} else {
-		e.counters.lostGiveBacks.Add(e.giveBack(charge, part.sent))
-	}
-}
-
-// mayHaveCharged reports whether the owner may have a charge of the part that can be given back.
-func (part *ownerPart) mayHaveCharged() bool {
-	switch {
-	case part.id.By == 0:
-		return false
-	case part.err == nil:
-		return !part.req.Peek && !slices.ContainsFunc(part.decisions, isDenial)
-	}
-	return !errors.Is(part.err, ErrNotExecuted) && !errors.Is(part.err, limit.ErrTooManyIDs)
-}
-
-// forwardGiveBack does not retain charge, which the next batch may reuse before the reply arrives.
-func (e *Engine) forwardGiveBack(charge *wireRequest) {
-	buckets := uint64(len(charge.buckets))
-	r := &ownerRequest{
-		exchange: exchange{e: e, op: opGiveBack, slot: charge.buckets[0].Slot},
-		data:     charge.append(nil, opGiveBack),
-	}
-	r.next = continueWith(func() {
-		lost, size := binary.Uvarint(r.reply)
-		if size <= 0 {
-			lost = buckets
-		}
-		e.counters.lostGiveBacks.Add(lost)
-	})
-	new(ownerRequests).sendAlone(r)
 }

@@ -35,6 +35,7 @@ func (p *Pipeline) checkRemote(k *check, arrived, now int64) (*Result, Pending) 
 	}
 	if k.inOneSlot() {
 		m.parts.used = 0
+		m.nameReservation()
 		m.encode()
 		p.queue.add(&m.ownerRequest)
 	} else {
@@ -138,9 +139,12 @@ type remoteCheck struct {
 func (m *remoteCheck) advance() {
 	if m.slotMoved {
 		m.retry()
-	} else {
-		m.p.queue.advance()
+		return
 	}
+	if m.fellBack && m.granted(m.clientErr) == 0 {
+		m.giveBack()
+	}
+	m.p.queue.advance()
 }
 
 // Finish implements Pending. It combines the decisions for all buckets, including fallbacks for
@@ -157,17 +161,15 @@ func (m *remoteCheck) Finish(now int64) (*Result, Pending, error) {
 		m.e.putBack(&m.check, now)
 		return nil, nil, m.clientErr
 	}
-	if source == SourceFallback && !slices.ContainsFunc(m.decisions, isDenial) {
-		m.noteUnpaid(now)
+	if source == SourceFallback && !m.req.Peek && !slices.ContainsFunc(m.decisions, isDenial) {
+		m.chargeFallback(now)
 		for _, part := range m.parts.inUse() {
-			part.noteUnpaid(now)
+			part.chargeFallback(now)
 		}
 	}
 	for _, part := range m.parts.inUse() {
 		if !part.remote && !part.fellBack {
-			for _, used := range part.usedSlots {
-				m.p.caller.Decided(used.slot, used.version)
-			}
+			part.leaveToCaller()
 		}
 	}
 	return m.p.finishCheck(&m.check, source, now), nil, nil

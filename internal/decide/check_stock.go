@@ -61,6 +61,7 @@ func (e *Engine) settleStocks(k *check, source Source, now int64) {
 // countUse tells the stocks of an allowed request. A fallback says nothing about its bucket.
 func (e *Engine) countUse(k *check, source Source, now int64) {
 	for i := range k.stocked {
+		e.counters.stocks.used.Add(uint64(k.stocked[i].units))
 		e.stocks.use(&k.stocked[i].stockOrigin, k.stocked[i].units, nil, now)
 	}
 	for i, rule := range k.rules {

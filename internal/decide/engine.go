@@ -55,6 +55,7 @@ type Engine struct {
 	policyCounts    policyCounts
 	tops            policyTops
 	lastCharge      atomic.Uint64 // the last TakeID.N that was assigned
+	correcting      atomic.Int64  // bytes; see beginCorrection
 	shadowsInFlight atomic.Int64
 
 	blockingCalls sync.Pool // idle *blockingCall values

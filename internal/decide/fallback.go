@@ -3,7 +3,6 @@ package decide
 import (
 	"cmp"
 	"errors"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -24,12 +23,22 @@ func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
 }
 
 // replaceOwner is fallBack for a check that no ownerRequest completes: this node has lost a slot before
-// its reply, or the caller waits no longer. It also updates the statistics.
+// its reply, or the caller has given up before it was sent. It also updates the statistics.
 func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 	e.countFallbacks(k, cause)
 	err := e.fallBack(k, now, cause)
-	if err == nil && !slices.ContainsFunc(k.decisions, isDenial) {
-		e.noteUnpaid(k, cause, now)
+	granted := k.granted(err)
+	for i := range k.buckets {
+		req := k.buckets[i].Request(k.req)
+		switch units := allowedUnits(req, limit.Decision{Allowed: granted}); {
+		case !req.Charges() || req.End:
+		case errors.Is(cause, ErrNotExecuted):
+			e.noteUnpaid(k, i, units, now)
+		case granted == 0:
+			e.counters.countGiveBack(GiveBackUnknown, req.Cost)
+		default:
+			e.counters.fallbackUnits[UnitsUnknown].Add(uint64(units))
+		}
 	}
 	return err
 }
@@ -126,10 +135,10 @@ func (r *ownerRequest) countFallback() Source {
 	return SourceFallback
 }
 
-// noteUnpaid is Engine.noteUnpaid if the fallback has decided r.
-func (r *ownerRequest) noteUnpaid(now int64) {
+// chargeFallback sees to it that r counts once if the fallback has decided it. The whole check must be allowed.
+func (r *ownerRequest) chargeFallback(now int64) {
 	if r.fellBack {
-		r.e.noteUnpaid(&r.check, r.err, now)
+		r.correct(r.granted(nil), now)
 	}
 }
 

@@ -22,9 +22,9 @@ type charge struct {
 	units *unpaid
 }
 
-// ChargeFallbacks sends the unpaid units to those owners that answer, and reports whether none are left. Call
-// it several times per second, and after the last decision. It waits for a call of it that is still running,
-// and sends nothing after ctx has ended.
+// ChargeFallbacks sends the unpaid units to those owners that answer, and reports whether none are left, and no
+// late reply or give-back is awaited. Call it several times per second, and after the last decision. It waits for a
+// call of it that is still running, and sends nothing after ctx has ended.
 func (e *Engine) ChargeFallbacks(ctx context.Context) (paid bool) {
 	if e.cfg.Forwarding == nil {
 		return true
@@ -53,7 +53,7 @@ func (e *Engine) ChargeFallbacks(ctx context.Context) (paid bool) {
 			answers = answers && ctx.Err() == nil && e.sendCharges(e.takeUnpaid(batch))
 		}
 	}
-	return e.unpaid.rows.Load() == 0
+	return e.correcting.Load() == 0 && e.unpaid.rows.Load() == 0
 }
 
 func (e *Engine) takeUnpaid(ids []bucketID) (charges []charge) {
@@ -90,7 +90,7 @@ func (e *Engine) sendCharges(charges []charge) (all bool) {
 	answered.Wait()
 	for i, c := range charges {
 		if c.units != nil {
-			e.finishCharge(c, sent, requests[i].err)
+			requests[i].afterLateReply(func(final *ownerRequest) { e.finishCharge(c, sent, final.err) })
 		}
 	}
 	return !slices.ContainsFunc(requests, func(r *ownerRequest) bool { return r.err != nil && !hasNoRoom(r.err) })

@@ -17,8 +17,7 @@ func TestUnpaidUnitsPreferLongWindows(t *testing.T) {
 		for i := range keys {
 			k := check{checkOptions: checkOptions{req: limit.Request{Cost: 2}}}
 			k.add(noPolicy, &policy.Ask{Key: fmt.Append(nil, i, window), Spec: limit.Spec{Limit: 5, Burst: 5, Window: window}}, 1)
-			k.decisions[0].Allowed = 1
-			e.noteUnpaid(&k, ErrNotExecuted, 0)
+			e.noteUnpaid(&k, 0, 2, 0)
 		}
 	}
 	const quotas, flood = 20_000, 60_000

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -70,21 +69,15 @@ func (u *unpaid) add(other unpaid, now int64) {
 	}
 }
 
-// noteUnpaid records the units that the fallback has allowed for k, after the owner failed with cause. The
-// whole request must have been allowed.
-func (e *Engine) noteUnpaid(k *check, cause error, now int64) {
-	for i := range k.buckets {
-		bucket := &k.buckets[i]
-		req := bucket.Request(k.req)
-		switch units := allowedUnits(req, k.decisions[i]); {
-		case req.Peek || units == 0:
-		case !errors.Is(cause, ErrNotExecuted):
-			e.counters.fallbackUnits[UnitsUnknown].Add(uint64(units))
-		case req.ID != 0: // the owner does not know the ID, so its next call charges the whole cost
-			e.counters.fallbackUnits[UnitsReserved].Add(uint64(units))
-		default:
-			e.addUnpaid(bucket.Slot, bucket.Key, newUnpaid(k.rules[i], bucket, !k.keyed, units, now), now)
-		}
+// noteUnpaid records units that the fallback has allowed for k's bucket i at the given time, and that the owner
+// has certainly not charged.
+func (e *Engine) noteUnpaid(k *check, i int, units, allowedAt int64) {
+	switch bucket := &k.buckets[i]; {
+	case units == 0:
+	case k.req.ID != 0: // the ID's next call charges the whole cost
+		e.counters.fallbackUnits[UnitsReserved].Add(uint64(units))
+	default:
+		e.addUnpaid(bucket.Slot, bucket.Key, newUnpaid(k.rules[i], bucket, !k.keyed, units, allowedAt), e.cfg.Clock())
 	}
 }
 

@@ -119,7 +119,7 @@ func (e *Engine) executeHits(ctx context.Context, hits []Hit, onError policy.OnE
 		h := &hits[s.index]
 		if cause := s.failure(owned); cause == nil {
 			h.setOutcome(s.decisions[0], SourceOwner, now)
-		} else if err := c.hitFallback(h, s.req, onError, now, cause); err != nil {
+		} else if err := c.hitFallback(h, s, onError, now, cause); err != nil {
 			return errorf(ErrOutcomeUnknown, "outcome unknown: a descriptor's owner is unavailable; the call may have been charged (%v)", cause)
 		}
 	}
@@ -163,7 +163,7 @@ func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, n
 	}
 	s := c.hits.next()
 	s.index, s.queue = index, nil
-	s.exchange = exchange{e: p.e, next: s, op: op, slot: bucket.Slot}
+	s.exchange = exchange{e: p.e, next: s, op: op, slot: bucket.Slot, sent: now}
 	s.reset(checkOptions{req: req, charges: true, uncached: true}) // a refund writes too
 	s.add(noPolicy, &bucket, 0)
 	if local {
@@ -171,6 +171,7 @@ func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, n
 	}
 	s.queue = &p.queue
 	s.answered.Store(false)
+	s.ownKey(&s.buckets[0]) // the request can outlast the call
 	s.encode()
 	p.queue.beginTask()
 	p.queue.add(&s.ownerRequest)
@@ -178,8 +179,8 @@ func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, n
 }
 
 // hitFallback sets the outcome of a hit whose owner failed with cause.
-func (c *blockingCall) hitFallback(h *Hit, req limit.Request, onError policy.OnError, now int64, cause error) error {
-	e, bucket := c.p.e, h.bucket()
+func (c *blockingCall) hitFallback(h *Hit, s *hitStep, onError policy.OnError, now int64, cause error) (err error) {
+	e, bucket, req := c.p.e, h.bucket(), s.req
 	if h.Subtract {
 		req.Cost = 0
 	}
@@ -189,7 +190,11 @@ func (c *blockingCall) hitFallback(h *Hit, req limit.Request, onError policy.OnE
 		c.rule.OnError = policy.OnErrorOpen // a shadow rule must not fail the call
 	}
 	k.add(&c.rule, &bucket, 0)
-	err := e.replaceOwner(&k.check, now, cause)
+	if s.queue == nil || h.Subtract {
+		err = e.replaceOwner(&k.check, now, cause)
+	} else {
+		err = c.fallBackAndCorrect(&k.check, now, cause, s.correct)
+	}
 	h.setOutcome(k.decisions[0], SourceFallback, now)
 	return err
 }

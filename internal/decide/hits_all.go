@@ -96,7 +96,7 @@ func (e *Engine) chargeEnforced(ctx context.Context, hits []Hit, blocked bool, o
 
 	now := e.cfg.Clock()
 	if e.cfg.Forwarding != nil && (errors.Is(err, ErrSlotLost) || ctx.Err() != nil && errors.Is(err, ctx.Err())) {
-		result.Source, err = SourceFallback, e.replaceOwner(k, now, err)
+		result.Source, err = SourceFallback, c.replaceLateOwner(k, now, err)
 	}
 	if err != nil {
 		return err

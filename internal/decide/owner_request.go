@@ -29,6 +29,8 @@ type exchange struct {
 	id   state.TakeID
 
 	resets    bool // the command makes its bucket full
+	returns   bool // it gives units back, and no client waits for it
+	local     bool // this node has executed it
 	fallsBack bool // the fallback decides if the owner does not
 	retries   bool // if a slot has moved, next repeats the request, so the fallback is not needed
 
@@ -44,6 +46,9 @@ type exchange struct {
 	err       error  // why there is no reply
 	clientErr error  // the error for the client, if the fallback makes no decision
 	reply     []byte // the reply to an operation that has no decisions
+
+	sentAsPeek bool // for reading a late reply, because the next round clears req.Peek
+	givenBack  bool // set by giveBack
 }
 
 // continuation is what follows a completed request. It runs on any goroutine, and must not block.
@@ -68,11 +73,15 @@ func (q *ownerRequests) Question(i int) (slot uint16, request []byte) {
 // Answered implements Questions.
 func (q *ownerRequests) Answered(i int, reply []byte, err error) {
 	r := (*q)[i]
+	r.sentAsPeek = r.req.Peek
 	if err == nil {
 		err = r.readReply(reply)
 	}
 	r.complete(err)
 }
+
+// ReturnsUnits tells the Forwarder to send the request even to an owner that has not answered recently.
+func (q *ownerRequests) ReturnsUnits() bool { return len(*q) == 1 && (*q)[0].returns }
 
 // add appends r, whose data must be encoded.
 func (q *ownerRequests) add(r *ownerRequest) {

@@ -54,6 +54,26 @@ func (f UnitFate) String() string {
 	return [unitFates]string{"charged", "dropped", "reserved", "unknown", "waived"}[f]
 }
 
+// GiveBackFate says what became of units that an owner has charged, or may have, although their client did not get them.
+type GiveBackFate int
+
+// The values of GiveBackFate.
+const (
+	GiveBackExpired  GiveBackFate = iota // they were about to refill, or their window to end
+	GiveBackLost                         // they could not be returned
+	GiveBackReturned                     // the owner has taken them back
+	GiveBackUnknown                      // the charge or the give-back got no reply
+	giveBackFates
+)
+
+// String returns the label of the fate in the metrics.
+func (f GiveBackFate) String() string {
+	return [giveBackFates]string{"expired", "lost", "returned", "unknown"}[f]
+}
+
+// StockUnits counts the units of stocks. Those that are neither used nor returned are in a stock, or stay charged.
+type StockUnits struct{ Prefetched, Used, Returned uint64 }
+
 // Stats holds the counts since the start of an Engine.
 type Stats struct {
 	// Allowed and Denied count decisions by algorithm, without peeks and cost 0. Blocks and
@@ -63,10 +83,12 @@ type Stats struct {
 	CachedDenials   uint64
 	Fallbacks       [policy.OnErrorError + 1]uint64 // by mode
 	FallbackUnits   [unitFates]uint64               // by UnitFate
-	UnknownOutcomes uint64                          // requests that may have been charged
-	LostGiveBacks   uint64                          // buckets that stay charged for a denied request
-	KeysTooLong     uint64                          // requests over Config.MaxKey
-	LogsTooLarge    uint64                          // requests over Config.Bounds.MaxLog
+	GiveBackUnits   [giveBackFates]uint64           // by GiveBackFate
+	Stocks          StockUnits
+	UnknownOutcomes uint64 // requests that may have been charged
+	LostGiveBacks   uint64 // buckets that may stay charged for a denied request
+	KeysTooLong     uint64 // requests over Config.MaxKey
+	LogsTooLarge    uint64 // requests over Config.Bounds.MaxLog
 }
 
 // Decisions returns the sums of Allowed and Denied over all algorithms.
@@ -85,6 +107,8 @@ type counters struct {
 	}
 	cachedDenials Counter
 	fallbackUnits [unitFates]atomic.Uint64
+	giveBackUnits [giveBackFates]atomic.Uint64
+	stocks        struct{ prefetched, used, returned atomic.Uint64 }
 	fallbacks     [policy.OnErrorError + 1]atomic.Uint64
 
 	unknownOutcomes, lostGiveBacks, keysTooLong, logsTooLarge atomic.Uint64
@@ -95,6 +119,13 @@ func (c *counters) countDecision(lane uint64, algorithm limit.Algorithm, allowed
 		l.allowed[algorithm].Add(1)
 	} else {
 		l.denied[algorithm].Add(1)
+	}
+}
+
+func (c *counters) countGiveBack(fate GiveBackFate, units int64) {
+	c.giveBackUnits[fate].Add(uint64(units))
+	if fate != GiveBackReturned {
+		c.lostGiveBacks.Add(1)
 	}
 }
 
@@ -115,6 +146,7 @@ func (e *Engine) Stats() Stats {
 	s := Stats{
 		CachedDenials: c.cachedDenials.Load(), UnknownOutcomes: c.unknownOutcomes.Load(), LostGiveBacks: c.lostGiveBacks.Load(),
 		KeysTooLong: c.keysTooLong.Load(), LogsTooLarge: c.logsTooLarge.Load(),
+		Stocks: StockUnits{Prefetched: c.stocks.prefetched.Load(), Used: c.stocks.used.Load(), Returned: c.stocks.returned.Load()},
 	}
 	for lane := range c.decisions {
 		for a := range limit.MaxAlgorithm + 1 {
@@ -124,6 +156,9 @@ func (e *Engine) Stats() Stats {
 	}
 	for fate := range s.FallbackUnits {
 		s.FallbackUnits[fate] = c.fallbackUnits[fate].Load()
+	}
+	for fate := range s.GiveBackUnits {
+		s.GiveBackUnits[fate] = c.giveBackUnits[fate].Load()
 	}
 	for mode := range s.Fallbacks {
 		s.Fallbacks[mode] = c.fallbacks[mode].Load()

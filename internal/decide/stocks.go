@@ -170,19 +170,34 @@ func (t *stocks) isCurrent(o *stockOrigin) bool {
 	return version == o.slotVersion && t.e.cfg.Policies.View().Get(o.rule.Name) == o.rule
 }
 
-// send sends a request to the owner of o's bucket without waiting, and calls done after its reply or error.
+// send sends a request to the owner of o's bucket without waiting, and calls done after its reply, even a
+// late one, or its error.
 func (t *stocks) send(op byte, o *stockOrigin, units int64, done func(*ownerRequest)) {
 	r := &ownerRequest{exchange: exchange{e: t.e, op: op, slot: o.bucket.Slot, sent: t.e.cfg.Clock()}}
 	r.reset(checkOptions{req: limit.Request{Cost: units}, newestPolicy: o.rule.Version, charges: true, uncached: true})
 	r.add(o.rule, &o.bucket, o.slotVersion)
-	r.next = continueWith(func() {
-		done(r)
+	r.returns = op == opSubtract
+	finish := func(final *ownerRequest) {
+		t.count(final)
+		done(final)
 		t.inFlight.Add(-1)
 		t.answered.Notify()
-	})
+	}
+	r.next = continueWith(func() { r.afterLateReply(finish) })
 	r.encode()
 	t.inFlight.Add(1)
 	new(ownerRequests).sendAlone(r)
+}
+
+// count adds a completed prefetch or return to the statistics.
+func (t *stocks) count(r *ownerRequest) {
+	switch counts := &t.e.counters.stocks; {
+	case r.err != nil:
+	case r.returns:
+		counts.returned.Add(uint64(r.req.Cost))
+	default:
+		counts.prefetched.Add(uint64(r.chargedUnits(0)))
+	}
 }
 
 // ReturnStocks gives back all prefetched units, including those that are on their way, and waits for the owners'

@@ -1,0 +1,187 @@
+package decide
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
+)
+
+const (
+	// A give-back that was not executed is repeated for about ten seconds.
+	giveBackRetries = 40
+	giveBackPause   = 250 * millisecond
+
+	// refundMargin is how long a refund may take to reach its owner.
+	refundMargin = second
+)
+
+// giveBack is the return of one bucket's charge. It undoes the charge by its TakeID, which is exact and needs no reply
+// to the charge. If there is none, or the owner no longer knows it, it refunds what that reply shows as charged.
+type giveBack struct {
+	charge  *ownerRequest // a clone
+	index   int           // of the bucket
+	units   int64
+	retries int
+	end     func() // see beginCorrection
+}
+
+// newTakeID returns an ID under which an owner records a charge.
+func (e *Engine) newTakeID() state.TakeID { return state.TakeID{By: e.id, N: e.lastCharge.Add(1)} }
+
+// nameReservation gives a TakeID to the only request of a check with a request ID. A refund cannot replace that,
+// because only the owner knows whether this is the ID's first and only call.
+func (r *ownerRequest) nameReservation() {
+	if r.req.ID != 0 && r.charges && !r.req.End && !r.keyed {
+		r.id = r.e.newTakeID()
+	}
+}
+
+// giveBack returns what the completed request may have charged, because its client was not allowed. It does not wait.
+func (r *ownerRequest) giveBack() {
+	if !r.mayHaveCharged() {
+		return
+	}
+	for i := range r.buckets {
+		bucket, units := &r.buckets[i], r.chargedUnits(i)
+		if units == 0 && r.req.ID == 0 {
+			continue
+		}
+		if r.local && r.id.By != 0 && r.e.Serves(bucket.Slot) && r.e.cfg.PolicyBuckets.GiveBack(r.id, bucket.Slot, bucket.Key, r.sent) {
+			r.e.counters.countGiveBack(GiveBackReturned, units)
+		} else if g := r.newGiveBack(i, units); g != nil {
+			g.undo()
+		}
+	}
+	r.givenBack = true
+}
+
+// refundExcess returns some of the units that the owner's reply shows as charged to bucket i.
+func (r *ownerRequest) refundExcess(i int, units int64) {
+	if g := r.newGiveBack(i, units); g != nil {
+		g.refund()
+	}
+}
+
+// newGiveBack counts the units as lost and returns nil if there is no memory.
+func (r *ownerRequest) newGiveBack(i int, units int64) *giveBack {
+	end := r.beginCorrection()
+	if end == nil {
+		r.e.counters.countGiveBack(GiveBackLost, units)
+		return nil
+	}
+	return &giveBack{charge: r.clone(), index: i, units: units, end: end}
+}
+
+func (g *giveBack) finish(fate GiveBackFate) {
+	g.charge.e.counters.countGiveBack(fate, g.units)
+	g.end()
+}
+
+func (g *giveBack) undo() {
+	if g.charge.id.By == 0 {
+		g.ifCharged(g.refund)
+		return
+	}
+	message := g.charge.message()
+	message.buckets = message.buckets[g.index : g.index+1]
+	message.req.Peek = false // it is still set if an early charge got no reply
+	g.send(message.append(nil, opGiveBack), func(r *ownerRequest) {
+		switch {
+		case r.err != nil:
+			g.ifCharged(func() { g.retry(r.err, g.undo) })
+		case bytes.Equal(r.reply, []byte{0}): // no bucket stays charged
+			g.finish(GiveBackReturned)
+		default:
+			g.ifCharged(g.refund)
+		}
+	})
+}
+
+// ifCharged waits for the reply to the charge. It calls next, unless that shows that there is nothing to return.
+func (g *giveBack) ifCharged(next func()) {
+	g.charge.afterLateReply(func(final *ownerRequest) {
+		if !final.mayHaveCharged() {
+			g.end()
+			return
+		}
+		g.charge, g.units = final, final.chargedUnits(g.index)
+		next()
+	})
+}
+
+func (g *giveBack) refund() {
+	charge, bucket := g.charge, &g.charge.buckets[g.index]
+	ending := charge.e.cfg.Clock()+refundMargin >= g.refundableUntil()
+	switch {
+	case charge.inDoubt():
+		g.finish(GiveBackUnknown)
+	case ending && !policy.KeepsPrevious(bucket.Spec):
+		g.finish(GiveBackExpired)
+	case ending || charge.req.ID != 0 || !mayRefund(bucket):
+		g.finish(GiveBackLost)
+	default:
+		g.send(g.refundCommand().append(nil), func(r *ownerRequest) {
+			if _, err := (*CommandReply)(r).Refunded(); err != nil {
+				g.retry(err, g.refund)
+			} else {
+				g.finish(GiveBackReturned)
+			}
+		})
+	}
+}
+
+// mayRefund reports whether a refund can stand in for undoing a charge. Except in a fixed window, it can free a
+// unit slightly too early, which a strict bucket must never do.
+func mayRefund(bucket *policy.Ask) bool {
+	return bucket.Spec.Algorithm == limit.FixedWindow || bucket.Spec.Algorithm.Refunds() && !bucket.Strict
+}
+
+// refundableUntil returns the earliest time at which the charge has refilled, or its window has ended. From then on,
+// a refund would return the units of other requests.
+func (g *giveBack) refundableUntil() int64 {
+	left := min(g.charge.decisions[g.index].ResetMS, 2*limit.MaxWindow/millisecond) * millisecond
+	if spec := &g.charge.buckets[g.index].Spec; spec.Algorithm == limit.SlidingWindow {
+		left -= spec.Window // the bucket is full when the next window ends
+	}
+	return g.charge.sent + left
+}
+
+// refundCommand returns an RL.REFUND, which the owners of all releases execute.
+func (g *giveBack) refundCommand() *Command {
+	ref := g.charge.buckets[g.index]
+	bucket := NamedBucket{Name: ref.Key, Ref: ref}
+	if !g.charge.keyed { // the owner goes by the command's Target, and needs no names
+		bucket.Name = []byte("any")
+		bucket.Rule = &policy.Rule{Policy: policy.Policy{Name: "any"}}
+	}
+	return bucket.command("decide", []byte("RL.REFUND"), bucket.Name, strconv.AppendInt(nil, g.units, 10))
+}
+
+// retry repeats a step that has failed with err, but only if it certainly had no effect.
+func (g *giveBack) retry(err error, step func()) {
+	switch {
+	case !errors.Is(err, ErrNotExecuted) && !errors.Is(err, ErrStarting):
+		g.finish(GiveBackUnknown)
+	case g.retries == giveBackRetries:
+		g.finish(GiveBackLost)
+	default:
+		g.retries++
+		g.charge.e.cfg.After(giveBackPause, step)
+	}
+}
+
+// send sends a request to the bucket's present owner, and calls done with its reply, even if that is late.
+func (g *giveBack) send(request []byte, done func(*ownerRequest)) {
+	e, bucket := g.charge.e, &g.charge.buckets[g.index]
+	r := &ownerRequest{exchange: exchange{e: e, op: request[0], slot: bucket.Slot, returns: true}, data: request}
+	r.charges = true
+	if r.op == opCommand {
+		r.add(noPolicy, bucket, 0) // a refund ends the bucket's cached denials
+	}
+	r.next = continueWith(func() { r.afterLateReply(done) })
+	new(ownerRequests).sendAlone(r)
+}

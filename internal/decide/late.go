@@ -1,0 +1,163 @@
+package decide
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/late"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// This file makes an owner's count agree with the answer that the client got without that owner.
+
+const (
+	maxCorrectionBytes = 32 << 20 // for all corrections that wait for an owner
+	correctionBytes    = 1 << 10  // for each bucket, without its key
+)
+
+// beginCorrection reserves the memory for correcting r, and returns the function that frees it, or nil if there is none.
+func (r *ownerRequest) beginCorrection() (end func()) {
+	used, size := &r.e.correcting, int64(max(len(r.buckets), 1)*correctionBytes+2*len(r.data)+len(r.keys))
+	if used.Add(size) > maxCorrectionBytes {
+		used.Add(-size)
+		return nil
+	}
+	return func() { used.Add(-size) }
+}
+
+// clone returns a copy of a completed request that outlasts its batch.
+func (r *ownerRequest) clone() *ownerRequest {
+	c := &ownerRequest{exchange: r.exchange}
+	c.next, c.gate = nil, nil
+	c.copyFrom(&r.check)
+	copy(c.decisions, r.decisions)
+	return c
+}
+
+// inDoubt reports whether the owner may or may not have executed the completed request.
+func (r *ownerRequest) inDoubt() bool {
+	return r.err != nil && !errors.Is(r.err, ErrNotExecuted) && !errors.Is(r.err, limit.ErrTooManyIDs)
+}
+
+// afterLateReply calls use with a copy of the completed request that has the owner's late reply, or its final error.
+// If no such reply can come, it calls use with r at once. use must not block.
+func (r *ownerRequest) afterLateReply(use func(final *ownerRequest)) {
+	var end func()
+	reply := late.Of(r.err)
+	if reply != nil && r.inDoubt() {
+		end = r.beginCorrection()
+	}
+	if end == nil {
+		use(r)
+		return
+	}
+	final := r.clone()
+	final.req.Peek = r.sentAsPeek
+	reply.Then(func(data []byte, err error) {
+		defer end()
+		if final.err = err; err == nil {
+			final.err = final.readReply(data)
+		}
+		use(final)
+	})
+}
+
+// mayHaveCharged reports whether the owner may have a charge of the completed request that is not being given back.
+func (r *ownerRequest) mayHaveCharged() bool {
+	switch {
+	case !r.charges || r.req.End || r.givenBack:
+		return false
+	case r.err != nil:
+		return r.inDoubt()
+	}
+	return !r.req.Peek && (r.op == opOverdraw || !slices.ContainsFunc(r.decisions, isDenial))
+}
+
+// chargedUnits returns the most that the owner has charged to bucket i. That is exact unless r is in doubt.
+func (r *ownerRequest) chargedUnits(i int) int64 {
+	switch {
+	case !r.mayHaveCharged():
+		return 0
+	case r.req.AtMost && r.err == nil:
+		return r.decisions[i].Allowed
+	}
+	return r.buckets[i].Request(r.req).Cost
+}
+
+// granted returns the Decision.Allowed of the whole check, or 0 if its client gets the error err.
+func (k *check) granted(err error) int64 {
+	if err != nil || len(k.decisions) == 0 || slices.ContainsFunc(k.decisions, isDenial) {
+		return 0
+	}
+	return k.decisions[0].Allowed // ATMOST has only one bucket
+}
+
+// correct brings the owner's charge for the completed request to what the fallback has granted at now. The client
+// must have asked for more than a peek.
+func (r *ownerRequest) correct(granted, now int64) {
+	if granted == 0 {
+		r.giveBack()
+		return
+	}
+	r.afterLateReply(func(final *ownerRequest) {
+		counts := &final.e.counters.fallbackUnits
+		for i := range final.buckets {
+			allowed := allowedUnits(final.buckets[i].Request(final.req), limit.Decision{Allowed: granted})
+			if final.inDoubt() {
+				counts[UnitsUnknown].Add(uint64(allowed))
+				continue
+			}
+			charged := final.chargedUnits(i)
+			counts[UnitsCharged].Add(uint64(min(allowed, charged)))
+			if charged > allowed {
+				final.refundExcess(i, charged-allowed)
+			} else {
+				final.e.noteUnpaid(&final.check, i, allowed-charged, now)
+			}
+		}
+	})
+}
+
+// replaceLateOwner is replaceOwner for the check of a blocking call, which may have left its request in flight.
+func (c *blockingCall) replaceLateOwner(k *check, now int64, cause error) error {
+	m, inFlight := c.abandoned.(*remoteCheck)
+	if !inFlight {
+		return c.p.e.replaceOwner(k, now, cause)
+	}
+	return c.fallBackAndCorrect(k, now, cause, func(granted, now int64) {
+		if m.parts.used == 0 {
+			m.correct(granted, now)
+		}
+		for _, part := range m.parts.inUse() {
+			part.correct(granted, now)
+		}
+	})
+}
+
+// fallBackAndCorrect decides k with the fallback, and calls correct when the call's requests are complete.
+func (c *blockingCall) fallBackAndCorrect(k *check, now int64, cause error, correct func(granted, now int64)) error {
+	c.p.e.countFallbacks(k, cause)
+	err := c.p.e.fallBack(k, now, cause)
+	switch granted := k.granted(err); {
+	case k.req.Peek:
+	case c.abandoned == nil:
+		correct(granted, now)
+	default:
+		c.corrections = append(c.corrections, func() { correct(granted, now) })
+	}
+	return err
+}
+
+// wakeOrCorrect is called when the call's requests are complete, and when a call ends that has abandoned them. The
+// later of the two finds woken full, and makes the corrections.
+func (c *blockingCall) wakeOrCorrect() {
+	select {
+	case c.woken <- struct{}{}:
+	default:
+		<-c.woken // makes the other caller's writes visible
+		for _, correct := range c.corrections {
+			correct()
+		}
+		c.p.e.correcting.Add(-correctionBytes)
+	}
+}
