@@ -43,6 +43,7 @@ func newFakeNode() *fakeNode {
 		Replaced: 1, KeysTooLong: 2, LogsTooLarge: 3, AuthFailures: 7, HandshakeFailures: []Count{{"http", 0}, {"redis", 2}},
 		CertificatesEnd: []Count{{"clients", 1_800_000_000}},
 		Remembered:      9, Fallbacks: []Count{{"closed", 0}, {"local", 6}}, FallbackUnits: []Count{{"charged", 6}},
+		GiveBackUnits: []Count{{"returned", 4}}, StockUnits: []Count{{"used", 7}},
 		Slots: 16384, SlotsOwned: 16384,
 		Keys: 12, Specs: 2, MemoryBuckets: 1 << 20, MemoryLimit: 1 << 30, MemoryHeap: 5 << 20, MemoryRSS: 20 << 20,
 	}

@@ -187,6 +187,25 @@ func metrics() []metric {
 			read:   byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
+			name: "rlserver_give_back_units_total", kind: counter,
+			help: "Units that an owner has charged, or may have, for requests that this node denied: left because they were about to " +
+				"expire, lost because they could not be returned, returned, or unknown for lack of a reply.",
+			labels: []label{{"outcome", "`expired`, `lost`, `returned`, `unknown`"}},
+			read:   byName(func(r *reading) []Count { return r.GiveBackUnits }),
+		},
+		{
+			name: "rlserver_lost_give_backs_total", kind: counter,
+			help: "Charges of denied requests that were not returned for certain, one for each bucket.",
+			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
+		},
+		{
+			name: "rlserver_stock_units_total", kind: counter,
+			help: "Units that this node has charged in advance for PREFETCH, has sent back, and has used for requests. " +
+				"The rest is in stock, or stays charged.",
+			labels: []label{{"event", "`prefetched`, `returned`, `used`"}},
+			read:   byName(func(r *reading) []Count { return r.StockUnits }),
+		},
+		{
 			name: "rlserver_keys_too_long_total", kind: counter,
 			help: "Requests refused for exceeding --max-key.",
 			read: scalar(func(r *reading) uint64 { return r.KeysTooLong }),

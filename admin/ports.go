@@ -48,6 +48,9 @@ type Snapshot struct {
 	Remembered                uint64         // requests denied from a cached denial, without asking the key's owner
 	Fallbacks                 []Count        // decisions made while the key's owner was unavailable, by ONERROR mode
 	FallbackUnits             []Count        // units that those decisions allowed, by what became of them
+	GiveBackUnits             []Count        // units that were charged for denied requests, by what became of them
+	LostGiveBacks             uint64         // buckets that may stay charged for a denied request
+	StockUnits                []Count        // units of policies with PREFETCH, by event
 	Commands                  []CommandCount // at most one entry per known command
 	Errors                    []Count        // error replies by code; the Node must limit the number of codes
 

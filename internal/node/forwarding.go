@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/decide"
@@ -80,6 +81,19 @@ func (n *Node) clusterStops() bool {
 		}
 	}
 	return 2*stopping >= voters
+}
+
+// addGiveBacks copies the counts of give-backs and stocks to s.
+func addGiveBacks(s *admin.Snapshot, engine *decide.Stats) {
+	for fate, n := range engine.GiveBackUnits {
+		s.GiveBackUnits = append(s.GiveBackUnits, admin.Count{Name: decide.GiveBackFate(fate).String(), N: n})
+	}
+	s.LostGiveBacks = engine.LostGiveBacks
+	s.StockUnits = []admin.Count{
+		{Name: "prefetched", N: engine.Stocks.Prefetched},
+		{Name: "returned", N: engine.Stocks.Returned},
+		{Name: "used", N: engine.Stocks.Used},
+	}
 }
 
 // forwarder adapts the cluster to decide.Forwarder.

@@ -85,6 +85,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	for fate, n := range engine.FallbackUnits {
 		s.FallbackUnits = append(s.FallbackUnits, admin.Count{Name: decide.UnitFate(fate).String(), N: n})
 	}
+	addGiveBacks(&s, &engine)
 	if ns.node.member != nil {
 		s.Cluster = clusterSnapshot(ns.node.member, ns.node.cfg.Cluster.Mode())
 		s.Cluster.Copies = buckets.Copies
