@@ -34,8 +34,24 @@ func (r *randomRun) expectNoDebt(n *harness.Node) {
 	}
 }
 
+// noteGiveBacks marks the requests of a process that has lost no give-back since start.
+func (r *randomRun) noteGiveBacks(n *harness.Node, start time.Time) {
+	metrics := adminGet(r.t, n, "/metrics")
+	for _, outcome := range []string{"lost", "unknown"} {
+		if !strings.Contains(metrics, fmt.Sprintf("rlserver_give_back_units_total{outcome=%q} 0\n", outcome)) {
+			return
+		}
+	}
+	for _, a := range r.ledger.accounts {
+		for _, e := range a.entries {
+			e.returned = e.returned || e.via == n.Name && e.from.After(start)
+		}
+	}
+}
+
 // expectOutcomes checks that each unit which the gateway's fallback has allowed since its start has one outcome.
 func (r *randomRun) expectOutcomes() {
+	r.noteGiveBacks(r.gateway, r.gatewayStart)
 	var allowed, counted int
 	for _, a := range r.ledger.accounts {
 		for _, e := range a.entries {

@@ -67,6 +67,7 @@ type entry struct {
 	units  int
 
 	atDoor      bool     // of a charge: the request has a second limit, which may deny it
+	returned    bool     // of a charge: its node reports that all its give-backs have arrived
 	refunded    int      // of a refund: the units that its reply names
 	reservation *entry   // of a settlement
 	source      *reading // of a restore: what the backup has

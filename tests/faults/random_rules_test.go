@@ -17,6 +17,7 @@ type rule string
 const (
 	noReply         rule = "no reply"
 	giveBack        rule = "give-back"
+	strayRefund     rule = "stray refund"
 	lastMoments     rule = "last moments"
 	awaitedUnits    rule = "awaited units"
 	outdatedCopy    rule = "outdated copy"
@@ -37,7 +38,7 @@ const (
 
 func allRules() []rule {
 	return []rule{
-		noReply, giveBack, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
+		noReply, giveBack, strayRefund, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
 		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, interruptedUndo,
 		movedUnits, grantStays,
 	}
@@ -89,6 +90,7 @@ func (h *history) judge(a *account) *judge {
 func (j *judge) steps() (all []step) {
 	for _, e := range j.entries {
 		all = append(all, j.stepsOf(e)...)
+		all = append(all, j.strayRefunds(e)...)
 	}
 	if j.stranger {
 		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})
@@ -116,7 +118,10 @@ func (j *judge) mayLoseReturnedCopy(p period) bool {
 func (j *judge) stepsOf(e *entry) (all []step) {
 	s := step{period: e.period, expected: e.outcome == executed || e.outcome == fellBack}
 	arrived := e.to
-	if j.isUncertain(e) {
+	if j.isCertainlyReturned(e) {
+		s.to, s.passes = j.paidAfter(e.to), true
+		s = s.only(giveBack)
+	} else if j.isUncertain(e) {
 		arrived = j.linksGoodFrom(e.to)
 		s.doubts, s.delays = []rule{noReply}, []delay{{noReply, arrived}}
 	} else if !s.expected && e.atDoor {
@@ -156,6 +161,40 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 		for _, s := range j.effectsOf(e, s) {
 			all = append(all, j.withLosses(e, s))
 		}
+	}
+	return all
+}
+
+// mayNeedRefund reports whether e is a denied charge whose owner was late, or may have forgotten its TakeID.
+func (j *judge) mayNeedRefund(e *entry) bool {
+	denied := e.action == charge && e.outcome != executed && e.outcome != fellBack
+	return denied && (j.isUncertain(e) || e.atDoor && !j.untilGivenBack(step{period: e.period}).passes)
+}
+
+// mayChangeBeforeRefund reports whether something can have come between the charge e and its refund, or undone that.
+func (j *judge) mayChangeBeforeRefund(e *entry) bool {
+	p := period{e.from, j.paidAfter(e.to)}
+	lowers := func(other *entry) bool {
+		inEffect := period{other.from, j.linksGoodFrom(other.to)}
+		return (other.action == reset || other.action == refund || other.action == restore) && inEffect.overlaps(p)
+	}
+	return j.ownerCrashed(period{p.from, p.to.Add(unsaved)}) || j.mayBeOnOneCopy(p) || j.oldCopyMayReturn(p) ||
+		j.windowAt(p.from) != j.windowAt(p.to) || j.mayMissDate() || j.mistakeDuring(p) != nil || slices.ContainsFunc(j.entries, lowers)
+}
+
+// isCertainlyReturned reports whether a denied charge must cost nothing in the end, despite a bad link or a handover.
+func (j *judge) isCertainlyReturned(e *entry) bool {
+	return e.returned && e.outcome != unanswered && j.mayNeedRefund(e) && !j.mayChangeBeforeRefund(e)
+}
+
+// strayRefunds returns what the refund of a denied charge may take from a count that lacks the charge.
+func (j *judge) strayRefunds(e *entry) (all []step) {
+	if !j.mayNeedRefund(e) || !j.mayChangeBeforeRefund(e) {
+		return nil
+	}
+	s := step{period: period{e.from, j.paidAfter(e.to)}}.doing(subtract, e.units).only(strayRefund)
+	for s.window = j.windowAt(s.from); s.window <= j.windowAt(s.to); s.window++ {
+		all = append(all, s)
 	}
 	return all
 }
