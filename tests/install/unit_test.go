@@ -27,6 +27,12 @@ func TestUnitHasASandbox(t *testing.T) {
 	}
 }
 
+func TestUnitWaitsForTheClock(t *testing.T) {
+	if after := unitSetting(t, "After"); !slices.Contains(after, "time-sync.target") {
+		t.Errorf("the unit starts after %q", after)
+	}
+}
+
 // unitSetting returns the words of a setting that the unit has once.
 func unitSetting(t *testing.T, name string) []string {
 	t.Helper()
