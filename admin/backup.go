@@ -30,7 +30,7 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	if warning := write(streamWriter{w, s.cfg.Now}); warning != "" {
+	if warning := write(streamWriter{w}); warning != "" {
 		w.Header().Set(http.TrailerPrefix+adminapi.WarningTrailer, warning)
 	}
 	return nil
@@ -52,14 +52,18 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request) error {
 
 // streamWriter sends a response that may take longer than writeTimeout, as long as the client reads.
 type streamWriter struct {
-	w   http.ResponseWriter
-	now func() int64
+	w http.ResponseWriter
+}
+
+// longDeadline returns the end of setTimeout for a socket, which does not follow the node's date.
+func longDeadline() time.Time {
+	return time.Now().Add(setTimeout) //nolint:forbidigo // a socket's deadline needs the real time
 }
 
 // Write implements io.Writer.
 func (s streamWriter) Write(b []byte) (int, error) {
 	control := http.NewResponseController(s.w)
-	_ = control.SetWriteDeadline(time.Unix(0, s.now()).Add(setTimeout)) // otherwise writeTimeout applies
+	_ = control.SetWriteDeadline(longDeadline()) // otherwise writeTimeout applies
 	n, err := s.w.Write(b)
 	if err != nil {
 		return n, fmt.Errorf("the client stopped reading: %w", err)

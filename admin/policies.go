@@ -185,7 +185,7 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 
 // allowSlowResponse gives the response setTimeout. If that fails, the shorter writeTimeout applies.
 func (s *Server) allowSlowResponse(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(0, s.cfg.Now()).Add(setTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(longDeadline())
 }
 
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
