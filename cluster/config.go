@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
@@ -62,6 +63,9 @@ type Config struct {
 	// times Multiplier.
 	ForwardTimeout time.Duration
 
+	// Clock is the date of the buckets. If it is nil, the date is read from Now. Its type is internal and may change.
+	Clock *date.Clock
+
 	Bounds     limit.Bounds // applied to policies that are set through this node
 	Multiplier int          // factor for Raft and cluster timeouts; at least 1
 	Now        func() time.Time
@@ -92,6 +96,9 @@ func (c *Config) validate() error {
 	var errs []error
 	if c.Bounds.MaxLog < 1 {
 		errs = append(errs, errors.New("cluster: Config.Bounds is required"))
+	}
+	if c.Now == nil {
+		errs = append(errs, errors.New("cluster: Config.Now is required"))
 	}
 	if c.Boottime == nil {
 		errs = append(errs, errors.New("cluster: Config.Boottime is required"))

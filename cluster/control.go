@@ -47,6 +47,7 @@ type statusReply struct {
 	Final     bool              `json:"final"`           // the refusal is permanent
 	Gateways  []string          `json:"gateways"`        // IDs of gateways that recently subscribed to the replying node
 	Lease     LeaseInfo         `json:"lease"`
+	Date      *dateReply        `json:"date,omitempty"`
 
 	// NameTaken means that the caller was a member, and that another node has its name now.
 	NameTaken bool `json:"name_taken,omitempty"`
@@ -188,6 +189,7 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 		return nil, fmt.Errorf("cannot decode the request: %w", err)
 	}
 	g := statusReply{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Clock: n.cfg.Boottime(), InCluster: n.raft.InCluster(), BusAddrs: n.busAddrs(), Gateways: n.subscribers.ids(n.now()), Lease: n.Lease()}
+	g.Date = n.ownDate()
 	g.OldGateways = n.oldGateways()
 	g.OldGateway = g.OldGateways[raftfsm.Level]
 	if name, removed := n.raft.View().Removed(from.Node); removed {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -22,6 +23,9 @@ type peerStatus struct {
 	from string // address or name of the called node
 	id   string // ID of the node that replied
 	err  error  // set if there was no valid reply
+
+	name   string        // of the node that replied
+	offset time.Duration // how far its date is ahead, if it has sent one
 }
 
 // pollPeers sends a status call to all known members in parallel, and to the addresses of seeds.
@@ -93,7 +97,7 @@ func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.C
 		m.err = err
 		return m
 	}
-	asked := n.cfg.Boottime()
+	asked, askedDate := n.cfg.Boottime(), n.cfg.Clock.Now()
 	answer, err := c.Call(ctx, callStatus, text)
 	arrived := n.cfg.Boottime()
 	if err != nil {
@@ -109,7 +113,10 @@ func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.C
 		m.err = fmt.Errorf("the connection closed after the reply")
 		return m
 	}
-	m.id = hello.Node
+	m.id, m.name = hello.Node, hello.Name
+	if m.Date != nil {
+		m.offset = date.Offset(askedDate, m.Date.Now, n.cfg.Clock.Now())
+	}
 	if p != nil {
 		p.gateways.Store(&m.Gateways)
 		p.leaseInfo.Store(&m.Lease)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -34,6 +35,7 @@ type GatewayConfig struct {
 	Events      bus.Events
 
 	ForwardTimeout time.Duration // see Config.ForwardTimeout
+	Clock          *date.Clock   // see Config.Clock
 
 	Multiplier int // factor for timeouts; at least 1
 	Now        func() time.Time
@@ -56,6 +58,8 @@ type Gateway struct {
 	readyOnce sync.Once              // closes ready
 	warnings  repeatFilter
 	loops     sync.WaitGroup
+
+	dateOffset atomic.Int64 // see activity.WrongDate.Peers
 }
 
 // connectWait is how long a starting gateway waits for connections to all slot owners. The wait is
@@ -79,6 +83,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.cfg.Clock = cmp.Or(cfg.Clock, date.NewClock(cfg.Now, nil))
 	g.forwarder = forwarder{
 		log: g.follower, bus: gatewayBus, gateway: true, peers: map[string]*peer{}, multiplier: cfg.Multiplier,
 		now: func() time.Time { return time.Unix(0, cfg.Boottime()) }, timeout: cfg.ForwardTimeout,
@@ -168,6 +173,7 @@ func (g *Gateway) subscribe(addr string) error {
 		if err := json.Unmarshal(text, &update); err != nil {
 			return fmt.Errorf("cannot decode the member's update: %w", err)
 		}
+		g.checkDate(update.Date)
 		g.update.Store(&update)
 		g.connectMembers()
 		if g.source.Swap(&name) == nil {

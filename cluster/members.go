@@ -194,6 +194,10 @@ func (n *Node) write(do func(context.Context), refuse func(error)) {
 	}
 	go func() {
 		defer func() { <-n.writes }()
+		if err := n.vouchForDate(); err != nil {
+			refuse(fmt.Errorf("%w: %w", err, policy.ErrNotWritten))
+			return
+		}
 		do(n.ctx)
 	}()
 }
@@ -225,7 +229,7 @@ func (p Policies) Bounds() limit.Bounds { return p.n.cfg.Bounds }
 func (p Policies) Set(set *policy.Policy, ifVersion *uint64, done func(version uint64, err error)) {
 	rule, err := policy.Compile(*set, p.n.cfg.Bounds)
 	if err == nil {
-		rule, err = rule.StartingAt(p.n.cfg.Now().UnixNano())
+		rule, err = rule.StartingAt(p.n.cfg.Clock.Now())
 	}
 	if err != nil {
 		done(0, err)

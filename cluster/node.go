@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -41,6 +43,7 @@ type Node struct {
 	bufferPool sync.Pool                                    // unused *callBuffers values
 	leases     atomic.Pointer[leaseLoop]                    // nil until the node has registered
 	losses     lossTracker
+	dates      dateWatch
 	replicas   atomic.Pointer[replicator] // nil until the node has registered, and without Config.Counts
 
 	writes         chan struct{} // semaphore for Raft writes of clients
@@ -72,6 +75,7 @@ func Open(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	cfg.Clock = cmp.Or(cfg.Clock, date.NewClock(cfg.Now, nil))
 	n := &Node{
 		cfg:        cfg,
 		opened:     make(chan struct{}),
@@ -87,6 +91,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.resets = newResetQueue(n.writeResets)
+	n.dates.last.Store(&dateState{})
 	var err error
 	if n.raft, err = raftfsm.Open(n.raftConfig()); err != nil {
 		n.Disconnect()
@@ -111,7 +116,7 @@ func Open(cfg Config) (*Node, error) {
 func (n *Node) raftConfig() raftfsm.Config {
 	c := raftfsm.Config{
 		Dir: n.cfg.Dir, Name: n.cfg.Name, Addr: n.cfg.Addr, Voters: n.cfg.Voters, Multiplier: n.cfg.Multiplier,
-		Now: n.cfg.Now, Rand: n.cfg.Rand, Log: n.cfg.Log, Fatal: n.fail, StoreDelay: n.cfg.Storing,
+		Now: n.cfg.Now, Past: n.pastDate, Rand: n.cfg.Rand, Log: n.cfg.Log, Fatal: n.fail, StoreDelay: n.cfg.Storing,
 	}
 	if n.cfg.Bus != nil {
 		c.BusAddr = n.cfg.Bus.Addr
@@ -146,6 +151,7 @@ func (n *Node) step() bool {
 		n.fail(err)
 		return true
 	}
+	n.checkDate(statuses)
 	if n.raft.Epoch() == 0 || n.bus != nil && n.leases.Load() == nil {
 		n.start(statuses)
 	}
@@ -224,6 +230,9 @@ func (n *Node) start(statuses []peerStatus) {
 	n.refusal.Store(nil)
 	if n.bus != nil && n.raft.Leader() == "" {
 		n.warnUnreachable(statuses)
+		return
+	}
+	if !n.dates.compared {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(serveTimeout))
@@ -308,6 +317,9 @@ func (n *Node) Registered() <-chan struct{} { return n.registered }
 func (n *Node) Ready() error {
 	if n.ready.Load() {
 		return nil
+	}
+	if err := n.outvotedError(); err != nil {
+		return err
 	}
 	if refusal := n.refusal.Load(); refusal != nil {
 		return errors.New(*refusal)

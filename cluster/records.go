@@ -20,7 +20,7 @@ func (m memberRecords) ChangeRecords(changes []policy.RecordChange, done func(po
 		done(policy.RecordResult{}, err)
 		return
 	}
-	c := raftfsm.RecordsChange{Changes: changes, Now: m.policies.n.cfg.Now().UnixNano()}
+	c := raftfsm.RecordsChange{Changes: changes, Now: m.policies.n.cfg.Clock.Now()}
 	m.policies.propose(c, func(r raftfsm.Result, err error) {
 		if wrong, ok := errors.AsType[*policy.VersionError](err); ok {
 			wrong.Record = true

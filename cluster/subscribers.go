@@ -40,6 +40,7 @@ const (
 type gatewayUpdate struct {
 	Sharers int    `json:"sharers"`
 	Leader  string `json:"leader"` // node ID of the Raft leader
+	Date    int64  `json:"date"`   // see majorityDate; members before 0.6.0 omit it
 }
 
 func (s *subscribers) record(id string, now time.Time) {
@@ -141,7 +142,7 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 		if level := c.Peer().Level; level < raftfsm.BuildLevel {
 			n.subscribers.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
 		}
-		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader()})
+		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader(), Date: n.majorityDate()})
 		if err := errors.Join(err, raftfsm.TellNews(w, text), w.Flush()); err != nil {
 			return err
 		}

@@ -49,6 +49,9 @@ type Config struct {
 	// StoreDelay, if not nil, is called before each write to the Raft log. Tests use it to simulate
 	// a slow or hung disk.
 	StoreDelay func()
+	// Past returns a date, in Unix nanoseconds, that has certainly passed. The leader deletes the policies and grants that
+	// have ended by then. If Past is nil, the leader believes Now.
+	Past func() int64
 }
 
 func (c *Config) validate() error {

@@ -11,12 +11,19 @@ import (
 // maxExpiredPerRound limits how many policies one round of maintenance deletes.
 const maxExpiredPerRound = 256
 
+func (n *Node) past() int64 {
+	if n.cfg.Past == nil {
+		return n.cfg.Now().UnixNano()
+	}
+	return n.cfg.Past()
+}
+
 // deleteExpired deletes temporary policies whose time is over. They already match no request, so
 // this only frees their names and memory. Each deletion requires the version that has expired, so a
 // policy that is renewed in the meantime stays.
 func (n *Node) deleteExpired(ctx context.Context) error {
 	var expired []*policy.Rule
-	now := n.cfg.Now().UnixNano()
+	now := n.past()
 	for r := range n.View().Policies.Temporary() {
 		if !r.Expired(now) || len(expired) == maxExpiredPerRound {
 			break
@@ -43,7 +50,7 @@ func (n *Node) deleteExpired(ctx context.Context) error {
 
 // deleteEndedGrants deletes grants that no longer count. That frees their memory, and admits older gateways.
 func (n *Node) deleteEndedGrants(ctx context.Context) (err error) {
-	now := n.cfg.Now().UnixNano()
+	now := n.past()
 	for first := range n.View().Policies.Records().AllGrants() {
 		if first.End <= now && n.store.room.check(0) == nil {
 			_, err = n.Propose(ctx, grantsExpire{now})

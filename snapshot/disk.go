@@ -150,6 +150,7 @@ type Found struct {
 	// call state.Store.Lose for each slot that it serves from the loaded data.
 	CleanStop bool
 	Slots     []SlotState // indexed by slot number
+	Written   int64       // when buckets were last written, in Unix nanoseconds; 0 if there are none
 }
 
 // Stats returns the current counters.

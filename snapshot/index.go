@@ -226,6 +226,7 @@ func (s *sectionIndex) add(found *Found, all ...sectionInfo) {
 	for _, info := range all {
 		info.pos.file = int32(len(s.files) - 1)
 		found.Slots[info.slot] = info.state
+		found.Written = info.written
 		s.slots[info.slot] = append(s.slots[info.slot], info.pos)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // withFaults adds the faults that a test has set in the environment.
 func withFaults(p node.Platform) node.Platform {
 	faultinject.Install(faultinject.Hooks{
-		Now: &p.Now, Boottime: &p.Boottime, Serving: &p.Serving, Storing: &p.Storing, Files: &p.Files,
+		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, Storing: &p.Storing, Files: &p.Files,
 		ForwardTimeout: &p.ForwardTimeout,
 	}, os.Getenv)
 	return p

@@ -24,6 +24,7 @@ type Cluster struct {
 	bootstrapExpect int
 	Voters          int
 	FailureZone     string
+	TrustClock      bool
 	AutoReplace     bool
 	AutoDrain       bool
 	AutoRemove      time.Duration // 0 means never

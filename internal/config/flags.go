@@ -117,6 +117,8 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; other nodes take over the votes of those that stop or die")
 	fs.StringVar(&c.FailureZone, "failure-zone", "", "`name` shared by nodes that may fail together; a slot's owner and "+
 		"replica, and the voters, are kept in different zones")
+	fs.Var((*Bool)(&c.TrustClock), "trust-clock", "use the system's date even if the files in --dir or the other nodes contradict it; "+
+		"set it for one start only, because a wrong date loses counts")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "if --dir is empty, replace the member with this node's name "+
 		"once it is down; also lets a node outside --peers wait for the cluster")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+

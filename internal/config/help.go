@@ -19,7 +19,7 @@ func flagTopics() []flagTopic {
 		{"Listeners", "addr http-addr grpc-addr admin-addr admin-host"},
 		{"Authentication", "password-file password admin-password-file admin-password acl-file anonymous-proxies"},
 		{"TLS", "tls-addr http-tls grpc-tls admin-tls tls-cert tls-key tls-ca handshake-timeout"},
-		{"Memory and disk", "max-memory sweep-idle huge-pages dir sync disk-reserve"},
+		{"Memory and disk", "max-memory sweep-idle huge-pages dir sync disk-reserve trust-clock"},
 		{"Cluster", "role join peers bootstrap-expect voters failure-zone auto-replace auto-remove auto-drain bus-addr announce-addr announce-bus-addr on-error redirect raft-multiplier"},
 		{"Cluster credentials", "cluster-secret-file gateway-secret-file bus-cert bus-key bus-ca"},
 		{"Connections", "max-clients max-clients-per-addr idle-timeout command-timeout write-timeout grpc-max-connection-age loops"},

@@ -24,7 +24,7 @@ const (
 
 // openActivity sets n.activity, and lets other nodes ask a member for its report.
 func (n *Node) openActivity() {
-	n.meter = activity.NewMeter(n.activityTotals, n.now())
+	n.meter = activity.NewMeter(n.activityTotals, n.clock.Elapsed())
 	if n.gateway != nil {
 		n.activity = activity.NewBatcher(n.gatherOnGateway, n.timers.after)
 		return
@@ -74,7 +74,7 @@ func (n *Node) ownActivity() activity.Report {
 			*list = append(*list, activity.Top{Bucket: k.Key, Count: k.Count})
 		}
 	}
-	return activity.Merge(keys, n.meter.Rates(now), n.engine.TopBuckets(now))
+	return activity.Merge(keys, n.meter.Rates(n.clock.Elapsed()), n.engine.TopBuckets(now))
 }
 
 // health reads the node's state and counters.
@@ -83,6 +83,7 @@ func (n *Node) health() activity.Health {
 	h.Refusals, h.Mistakes = n.refusals.Recent(h.Now), n.mistakes.Lasting(h.Now)
 	h.Settings, h.Openness = n.cfg.Shared(), opennessOf(n.users.Current())
 	h.GivenUpPast = n.stats.givenUp.past.Load()
+	h.WrongDates = n.wrongDates()
 	if n.persister == nil {
 		return h
 	}
@@ -138,7 +139,7 @@ func (n *Node) trackActivity(ctx context.Context) {
 	for {
 		select {
 		case <-marks.C:
-			n.meter.Mark(n.now())
+			n.meter.Mark(n.clock.Elapsed())
 		case <-reports.C:
 			if n.gateway != nil {
 				n.gateway.SendActivity(n.ownActivity())

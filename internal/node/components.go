@@ -182,10 +182,10 @@ func (c *components) starting() error {
 	if c.gateway != nil {
 		return c.gateway.Ready()
 	}
-	if err := c.persister.Starting(); err != nil {
+	if err := c.member.Ready(); err != nil { // first, because the files wait for the cluster's date
 		return err
 	}
-	return c.member.Ready()
+	return c.persister.Starting()
 }
 
 // loading returns why the node does not have all its buckets yet, or nil.

@@ -25,7 +25,7 @@ func (n *Node) openGateway() (r role, err error) {
 	gateway, err := cluster.OpenGateway(cluster.GatewayConfig{
 		Name: cfg.NodeName, Join: cfg.Cluster.Join(), Credentials: credentials, Dial: n.dialBus, Adopt: n.adoptBus,
 		Events: busEvents(n.log), Multiplier: cfg.Cluster.RaftMultiplier, ForwardTimeout: n.opts.Platform.ForwardTimeout,
-		Now: n.opts.Platform.Now, Boottime: n.opts.Platform.Boottime, Rand: rand.Reader, Log: n.log,
+		Now: n.opts.Platform.Now, Boottime: n.opts.Platform.Boottime, Rand: rand.Reader, Log: n.log, Clock: n.clock,
 	})
 	if err != nil {
 		return r, err

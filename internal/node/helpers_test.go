@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -61,7 +62,7 @@ func startNode(t *testing.T, opts Options, args ...string) *Node {
 func idleNode(t *testing.T, now func() int64, args ...string) *Node {
 	t.Helper()
 	opts := Options{}.withDefaults()
-	n := &Node{cfg: testConfig(t, args...), opts: opts, log: opts.Logger, now: now}
+	n := &Node{cfg: testConfig(t, args...), opts: opts, log: opts.Logger, now: now, clock: date.NewClock(time.Now, now)}
 	t.Cleanup(n.release)
 	noError(t, n.open(t.Context()))
 	<-n.member.Registered()

@@ -37,6 +37,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	dir := filepath.Join(cfg.Cluster.Dir, "buckets")
 	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
 		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
+		MayOpen: n.clock.Compared(), BeforeLoad: n.fitDateToFiles,
 	})
 	copies := slotstore.NewCopies(persister)
 	member, err := n.openCluster(ctx, slots, persister, copies)
@@ -100,7 +101,7 @@ func (n *Node) openCluster(
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
-		Fatal: n.Fail,
+		Clock: n.clock, Fatal: n.Fail,
 	}
 	if cfg.Cluster.AutoDrain {
 		c.AutoDrain = func() activity.Resources {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -29,6 +30,8 @@ type Node struct {
 	opts Options
 	log  *slog.Logger
 	now  func() int64
+
+	clock *date.Clock // behind now; it may be shifted until the buckets begin to load
 
 	stopRequested <-chan struct{}
 	requestStop   context.CancelFunc
@@ -56,8 +59,10 @@ type Node struct {
 func Start(ctx context.Context, cfg *config.Config, opts Options) (*Node, error) {
 	opts = opts.withDefaults()
 	stopping, stop := context.WithCancel(context.Background())
+	clock := date.NewClock(opts.Platform.Now, opts.Platform.Date)
+	clock.Trusted = cfg.Cluster.TrustClock
 	n := &Node{
-		cfg: cfg, opts: opts, log: opts.Logger, now: newClock(opts.Platform.Now),
+		cfg: cfg, opts: opts, log: opts.Logger, now: clock.Now, clock: clock,
 		stopRequested: stopping.Done(), requestStop: stop,
 		fatal: make(chan error, 1), assembled: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}

@@ -13,6 +13,7 @@ import (
 // gets its value from SystemPlatform.
 type Platform struct {
 	Now      func() time.Time     // must include a monotonic reading, as time.Now does
+	Date     func() int64         // the system's date in Unix nanoseconds; nil means that of Now
 	Boottime func() int64         // the clock for leases, in nanoseconds
 	CPU      func() time.Duration // the CPU time that the process has used
 	Serving  *cluster.Serving     // lets tests observe when the node may serve each slot
@@ -49,13 +50,4 @@ func (p Platform) withDefaults() Platform {
 		p.Dial = new(net.Dialer).DialContext
 	}
 	return p
-}
-
-// newClock returns a clock of Unix nanoseconds that never runs backwards. It reads the
-// wall clock once and then follows the monotonic clock, so that setting the system
-// time affects no bucket.
-func newClock(now func() time.Time) func() int64 {
-	anchor := now()
-	unix := anchor.UnixNano()
-	return func() int64 { return unix + int64(now().Sub(anchor)) }
 }

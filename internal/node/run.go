@@ -46,12 +46,14 @@ func (n *Node) run() error {
 			if err != nil {
 				return n.abort(err)
 			}
+			n.startSweeps(n.running)
 			opened, registered = nil, n.member.Registered()
 		case <-registered:
 			registered = nil
 			n.followSchedules()
 			accept()
 			if n.gateway != nil {
+				n.startSweeps(n.running)
 				n.announceReady()
 			} else {
 				loaded = n.persister.Loaded()
@@ -83,9 +85,9 @@ func (n *Node) run() error {
 	}
 }
 
-// startMaintenance starts the goroutines that delete full, idle buckets and reload changed
-// certificates. They run until ctx ends.
-func (n *Node) startMaintenance(ctx context.Context) {
+// startSweeps starts the goroutines that delete full, idle buckets until ctx ends. The date must be final.
+func (n *Node) startSweeps(ctx context.Context) {
+	n.stats.sweptAt.Store(n.now())
 	n.tasks.Go(func() {
 		evictions := evictionLog{log: n.log}
 		losses := lossLog{log: n.log, buckets: n.buckets, serves: n.engine.Serves}
@@ -100,11 +102,16 @@ func (n *Node) startMaintenance(ctx context.Context) {
 			}
 		})
 	})
-	n.tasks.Go(func() { n.trackActivity(ctx) })
-	n.tasks.Go(func() { n.chargeFallbacks(ctx) })
 	if n.fallback != nil {
 		n.tasks.Go(func() { sweep(ctx, n.fallback, n.now, func(int64, int64) {}) })
 	}
+}
+
+// startMaintenance starts the periodic tasks other than the sweeps. They run until ctx ends.
+func (n *Node) startMaintenance(ctx context.Context) {
+	n.tasks.Go(func() { n.trackActivity(ctx) })
+	n.tasks.Go(func() { n.chargeFallbacks(ctx) })
+	n.tasks.Go(func() { n.logWrongDates(ctx) })
 	n.tasks.Go(func() {
 		tick := time.NewTicker(certInterval)
 		defer tick.Stop()

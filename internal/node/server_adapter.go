@@ -17,9 +17,8 @@ import (
 
 // serverAdapter adapts a Node to commands.Server and config.Tuner.
 type serverAdapter struct {
-	node    *Node
-	runID   string
-	started int64 // when the node started, in Unix nanoseconds
+	node  *Node
+	runID string
 
 	mu sync.Mutex // guards the settings that CONFIG SET changes
 
@@ -29,7 +28,7 @@ type serverAdapter struct {
 func newServerAdapter(n *Node) *serverAdapter {
 	id := make([]byte, 20)
 	_, _ = rand.Read(id) // rand.Read never fails
-	s := &serverAdapter{node: n, runID: hex.EncodeToString(id), started: n.now()}
+	s := &serverAdapter{node: n, runID: hex.EncodeToString(id)}
 	tuning := n.cfg.Tuning()
 	s.tuning.Store(&tuning)
 	return s
@@ -47,7 +46,7 @@ func (s *serverAdapter) Describe() commands.ServerInfo {
 		Addr:      s.node.Addr(),
 		OS:        runtime.GOOS + " " + runtime.GOARCH,
 		PID:       os.Getpid(),
-		StartedAt: s.started,
+		StartedAt: s.node.clock.Started(),
 
 		Clients: sockets.Clients, MaxClients: int64(s.tuning.Load().MaxClients),
 		Accepted: sockets.Accepted, Refused: sockets.Refused,

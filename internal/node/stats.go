@@ -36,7 +36,7 @@ type nodeStats struct {
 
 	serving atomic.Bool  // the node accepts clients and is not stopping
 	diskLow atomic.Bool  // the data directory has less free space than --disk-reserve
-	sweptAt atomic.Int64 // start of the last sweep, in Unix nanoseconds
+	sweptAt atomic.Int64 // start of the last sweep, in Unix nanoseconds; 0 until the sweeps begin
 	evicted atomic.Int64 // buckets evicted up to the last sweep
 }
 
@@ -44,7 +44,6 @@ var _ admin.Node = (*nodeStats)(nil)
 
 func newNodeStats(n *Node) *nodeStats {
 	ns := &nodeStats{node: n}
-	ns.sweptAt.Store(n.now())
 	ns.refused.init(server.ReasonClients, server.ReasonPerAddr, server.ReasonShutdown)
 	ns.closed.init(server.ReasonPeer, server.ReasonQuit, server.ReasonProtocol, server.ReasonStranger, server.ReasonPanic, server.ReasonIdle,
 		server.ReasonCommand, server.ReasonWrite, server.ReasonHandshake, server.ReasonKilled, server.ReasonShutdown)
@@ -174,7 +173,8 @@ const stuckAfter = 15 * time.Second
 // Live implements admin.Node. It fails if the sweeper, the loop that deletes idle buckets, has not
 // run for longer than stuckAfter.
 func (ns *nodeStats) Live() error {
-	if since := time.Duration(ns.node.now() - ns.sweptAt.Load()); since > stuckAfter {
+	sweptAt := ns.sweptAt.Load()
+	if since := time.Duration(ns.node.now() - sweptAt); sweptAt != 0 && since > stuckAfter {
 		return fmt.Errorf("the sweeper has not run for %s", since.Round(time.Second))
 	}
 	return nil

@@ -23,6 +23,7 @@ func TestHealthOfANode(t *testing.T) {
 	if err := errors.Join(stats.Ready(), stats.Live()); err != nil {
 		t.Error(err)
 	}
+	stats.sweptAt.Store(now)
 	now += int64(stuckAfter)
 	if err := stats.Live(); err != nil {
 		t.Error(err)

@@ -21,6 +21,11 @@ type DiskConfig struct {
 	Sync    snapshot.SyncPolicy
 	Reserve int64 // bytes that must stay free on the disk
 	Log     *slog.Logger
+
+	// MayOpen, if not nil, keeps the files untouched until it is closed.
+	MayOpen <-chan struct{}
+	// BeforeLoad, if not nil, learns when buckets were last written, if there are any. It may correct the clock.
+	BeforeLoad func(written int64)
 }
 
 // Persister keeps the buckets of a Store on disk. One goroutine opens the files, appends changed
@@ -32,6 +37,9 @@ type Persister struct {
 	now   func() int64
 	log   *slog.Logger
 	disk  atomic.Pointer[snapshot.Disk] // nil until the files are indexed
+
+	mayOpen    <-chan struct{}
+	beforeLoad func(written int64)
 
 	opened   chan error
 	loaded   chan struct{}
@@ -57,7 +65,7 @@ const diskInterval = 50 * time.Millisecond
 // NewPersister returns a Persister for slots. It touches no file before Start.
 func NewPersister(slots *Store, cfg DiskConfig) *Persister {
 	p := &Persister{
-		dir: cfg.Dir, slots: slots, now: slots.now, log: cfg.Log,
+		dir: cfg.Dir, slots: slots, now: slots.now, log: cfg.Log, mayOpen: cfg.MayOpen, beforeLoad: cfg.BeforeLoad,
 		opened: make(chan error, 1), loaded: make(chan struct{}),
 		saves: make(chan func(error)), flushes: make(chan chan struct{}),
 		stop: make(chan bool), done: make(chan struct{}),
@@ -76,6 +84,14 @@ func (p *Persister) Start(restarted bool) { p.tasks.Go(func() { p.run(restarted)
 
 func (p *Persister) run(restarted bool) {
 	defer close(p.done)
+	if p.mayOpen != nil {
+		select {
+		case <-p.mayOpen:
+		case <-p.stop:
+			p.slots.open(nil, snapshot.Found{})
+			return
+		}
+	}
 	disk, err := p.open(restarted)
 	if err != nil {
 		p.opened <- err
@@ -145,6 +161,11 @@ func (p *Persister) open(restarted bool) (*snapshot.Disk, error) {
 		err = fmt.Errorf("cannot create the bucket directory: %w", err)
 	} else if disk, found, err = snapshot.Open(p.cfg, begun); err != nil {
 		err = fmt.Errorf("the buckets in %s cannot be loaded: %w", p.dir, err)
+	}
+	if err == nil && found.Written != 0 && p.beforeLoad != nil {
+		took := p.now() - begun
+		p.beforeLoad(found.Written)
+		begun = p.now() - took
 	}
 	restored := found.Any && !restarted
 	if restored {

@@ -54,7 +54,7 @@ func (l launch) simulate(t *testing.T) *Server {
 		Files: func(dir string) snapshot.FS { return mortalFS{snapshot.Dir(dir), &sim.killed} },
 	}
 	ended := faultinject.Install(faultinject.Hooks{
-		Now: &p.Now, Boottime: &p.Boottime, Serving: &p.Serving, Simulated: true,
+		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, Simulated: true,
 	}, func(name string) string {
 		value, _ := l.lookupEnv(name)
 		return value

@@ -30,6 +30,8 @@ type Health struct {
 	Recent          Counters // of about the last minute
 	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
 
+	WrongDates []WrongDate // release 0.5.0 neither sends nor relays them
+
 	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
 
@@ -73,7 +75,7 @@ func (r *Recorder) Record(read func() Health) Health {
 	defer r.mu.Unlock() // held during read, so that no counter goes backwards
 	h := read()
 	totals, step := h.Recent, h.Now/int64(Step)
-	if r.starts == nil {
+	if r.starts == nil || step < r.step-recentSteps { // a starting node may correct its date
 		r.step, r.starts = step, []Counters{{}}
 	}
 	const kept = HistorySteps + 2 // with the current step, and one that has not settled

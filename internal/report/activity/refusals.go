@@ -114,7 +114,7 @@ func (r *Refusals) Recent(now int64) (all []Refusal) {
 
 func (r *Refusals) expire(now int64) {
 	r.all = slices.DeleteFunc(r.all, func(old remembered) bool {
-		age := time.Duration(now - old.Last)
+		age := time.Duration(now - old.Last).Abs() // a starting node may correct its date
 		return age >= refusalAge || old.doubtful && age >= doubtfulAge
 	})
 }

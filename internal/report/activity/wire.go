@@ -16,6 +16,7 @@ const (
 
 	refusalOverhead = 40
 	mistakeOverhead = 32
+	dateOverhead    = 32
 	healthOverhead  = 230 + 2*5*(HistorySteps+2)
 )
 
@@ -61,6 +62,9 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
 		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + h.Slowness.size() + healthOverhead
+		for _, w := range h.WrongDates {
+			size += len(w.Node) + dateOverhead
+		}
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}

@@ -22,6 +22,7 @@ const (
 	KillFile   = "TEST_KILL_FILE"   // file that names the point at which the server kills itself
 	ClockRate  = "TEST_CLOCK_RATE"  // how much faster the clocks run, in parts per million
 	WallSteps  = "TEST_WALL_STEPS"  // comma-separated offsets through which the wall clock cycles
+	DateFile   = "TEST_DATE_FILE"   // file with the offset of the system's date, such as 744h
 	PauseFile  = "TEST_PAUSE_FILE"  // while this file exists, the clock for leases stands still
 	Impatient  = "TEST_IMPATIENT"   // if set, a forwarded request times out as in a release
 )
@@ -37,6 +38,7 @@ const forwardTimeout = 30 * time.Second
 // Hooks points to the clocks, callbacks and file system of a node, so that Install can replace them.
 type Hooks struct {
 	Now      *func() time.Time
+	Date     *func() int64
 	Boottime *func() int64
 	Serving  **cluster.Serving
 	Storing  *func()
@@ -67,6 +69,10 @@ func Install(h Hooks, getenv func(string) string) (ended func() error) {
 	}
 	if text := getenv(WallSteps); text != "" {
 		*h.Now = stepping(*h.Now, text)
+	}
+	if name := getenv(DateFile); name != "" {
+		now := *h.Now
+		*h.Date = func() int64 { return now().Add(must(time.ParseDuration(string(must(os.ReadFile(name)))))).UnixNano() }
 	}
 	kill := killer(getenv(KillFile))
 	if kill != "" {
