@@ -49,6 +49,7 @@ func (r *randomRun) faults() []eventKind {
 		fault("heal the links", 6, r.healLinks),
 		fault("crash a node", 2, r.crashNode),
 		fault("crash and restart a node", 2, r.bounceNode),
+		fault("start a node with a wrong date", 1, r.startWithWrongDate),
 		fault("crash two nodes", 4, r.crashTwo),
 		fault("crash all nodes", 1, r.crashAll),
 		fault("stop a node", 2, r.stopNode),
