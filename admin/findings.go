@@ -36,6 +36,7 @@ func judgeCluster(
 	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, policies *policy.View,
 ) []adminapi.Finding {
 	f := findings{}
+	f.judgeSeparate(report.Health)
 	f.judgeDates(report.Health)
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {

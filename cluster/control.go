@@ -74,6 +74,7 @@ func (n *Node) openBus(id string) (raftfsm.Stream, error) {
 	b := n.cfg.Bus
 	cfg.Credentials, cfg.Dial, cfg.Events, cfg.Announce, cfg.Now = b.Credentials, b.Dial, b.Events, b.Addr, n.cfg.Now
 	cfg.Adopt = b.Adopt
+	cfg.Events.Refused = n.busRefused
 	var err error
 	if n.bus, err = bus.New(cfg); err != nil {
 		return nil, err

@@ -44,6 +44,7 @@ type Node struct {
 	leases     atomic.Pointer[leaseLoop]                    // nil until the node has registered
 	losses     lossTracker
 	dates      dateWatch
+	separate   separateNodes
 	replicas   atomic.Pointer[replicator] // nil until the node has registered, and without Config.Counts
 
 	writes         chan struct{} // semaphore for Raft writes of clients
@@ -84,6 +85,7 @@ func Open(cfg Config) (*Node, error) {
 		registered: make(chan struct{}),
 		leaving:    make(chan struct{}),
 		levelNoted: make(chan struct{}, 1),
+		separate:   separateNodes{dialed: map[string]time.Time{}, callers: map[string]time.Time{}},
 	}
 	n.forwarder = forwarder{
 		now: n.monotonicNow, multiplier: cfg.Multiplier, timeout: cfg.ForwardTimeout,
@@ -106,6 +108,7 @@ func Open(cfg Config) (*Node, error) {
 	close(n.opened)
 	if n.bus != nil {
 		n.serveBus()
+		n.loops.Go(n.probeSeeds)
 	}
 	n.loops.Go(n.run)
 	n.loops.Go(n.recordLevels)

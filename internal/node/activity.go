@@ -87,6 +87,7 @@ func (n *Node) health() activity.Health {
 	if n.persister == nil {
 		return h
 	}
+	h.Separate = n.member.Separate()
 	disk := n.persister.Stats()
 	if err := cmp.Or(disk.JournalErr, disk.SaveErr); err != nil {
 		h.Disk = err.Error()

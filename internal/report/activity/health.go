@@ -31,6 +31,7 @@ type Health struct {
 	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
 
 	WrongDates []WrongDate // release 0.5.0 neither sends nor relays them
+	Separate   []string    // where the node meets other clusters; release 0.5.0 neither sends nor relays them
 
 	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
