@@ -97,7 +97,6 @@ func (n *Node) leaseConfig() lease.Config {
 }
 
 func (l *leaseLoop) run() {
-	l.n.loops.Go(l.watch.run)
 	clock := l.n.cfg.Boottime
 	timer := time.NewTimer(0)
 	defer timer.Stop()

@@ -62,7 +62,7 @@ type Node struct {
 	replaceAsked    sync.Map                   // by a member's ID, since when its successor has waited for replicas
 
 	manualMoves atomic.Int64 // slots that running calls of Move still have to move
-	stops       atomic.Bool  // Drain has been called
+	stops       atomic.Bool  // Drain has been called, or the node gives up its slots because of its date
 	leave       sync.Once
 	leaving     chan struct{} // closed when Drain has recorded the stop in the Raft log
 
@@ -262,6 +262,7 @@ func (n *Node) startLeases() {
 	n.leases.Store(l)
 	n.loops.Go(l.run)
 	n.loops.Go(l.prepare)
+	n.loops.Go(l.watch.run)
 	n.loops.Go(func() { n.moveLoop(l) })
 	if n.cfg.Counts != nil {
 		r := newReplicator(n)

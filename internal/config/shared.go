@@ -14,6 +14,7 @@ func sharedFlags() []sharedFlag {
 		{name: "max-key", gateways: true},
 		{name: "max-log", gateways: true},
 		{name: "raft-multiplier", gateways: true},
+		{name: "trust-clock", gateways: true},
 		{name: "voters"},
 		{name: "auto-replace"},
 		{name: "auto-remove"},

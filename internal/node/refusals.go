@@ -65,11 +65,6 @@ func (n *Node) watchBus(events bus.Events) bus.Events {
 				"it is a gateway with a secret, but this node has none for gateways",
 				"Restart the node with --gateway-secret-file, or the gateway with --bus-cert if the nodes have one.",
 			})
-		case why == bus.ReasonCluster:
-			d.refuse(addr, misfit{
-				"it is a member or gateway of another cluster",
-				"Check its --join or --peers. To join this cluster, a gateway needs a restart, and a member an empty --dir.",
-			})
 		case !known || why != bus.ReasonTLS:
 		case peer.HasGatewaySecret():
 			d.refuse(addr, misfit{"it is a gateway with another secret", "Restart the gateway with this node's --gateway-secret-file."})

@@ -218,7 +218,7 @@ func TestStatusReportsAGatewayOfAnotherCluster(t *testing.T) {
 		member.Dir = t.TempDir()
 		member.Start(t, append(withGateways(t), "--bootstrap-expect", "1", "--bus-addr", member.BusAddr)...).ExpectReady(t)
 		<-time.After(25 * time.Second) // in simulated time
-		expectProblems(t, member, "gateway of another cluster")
+		expectProblems(t, member, "are in separate clusters")
 	})
 }
 

@@ -30,9 +30,6 @@ type Health struct {
 	Recent          Counters // of about the last minute
 	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
 
-	WrongDates []WrongDate // release 0.5.0 neither sends nor relays them
-	Separate   []string    // where the node meets other clusters; release 0.5.0 neither sends nor relays them
-
 	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
 	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
 
@@ -40,7 +37,9 @@ type Health struct {
 	Settings    map[string]string // the values of the flags that should agree with those of other nodes
 	Openness    Openness
 	Slowness    Slowness
-	GivenUpPast uint64 // the part of Risks.GivenUp that has been a finding for long enough
+	WrongDates  []WrongDate
+	Separate    []string // where the node meets other clusters
+	GivenUpPast uint64   // the part of Risks.GivenUp that has been a finding for long enough
 }
 
 // Counters holds the events that a node's health depends on.
