@@ -318,6 +318,7 @@ func (a *agreement) compareCounts() {
 		addCounts(reflect.ValueOf(&gotPolicies).Elem(), reflect.ValueOf(n.PolicyTotals()))
 	}
 	want, wantPolicies := a.single.Stats(), a.single.PolicyTotals()
+	got.GiveBackUnits[decide.GiveBackReturned] = 0 // only a check with several owners gives units back
 	if a.cached {
 		if got.CachedDenials == 0 {
 			a.t.Error("no cache has denied a request")

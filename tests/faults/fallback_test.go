@@ -117,7 +117,7 @@ func TestFallbackIsChargedAfterTakeover(t *testing.T) {
 	})
 }
 
-// The owner charges the requests, but its replies come too late.
+// The owner charges the requests, but its replies do not even come late.
 func TestUnknownOutcomeIsNotChargedAgain(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		s, gateway := newClusterWithGateway(t, 3)
@@ -125,9 +125,10 @@ func TestUnknownOutcomeIsNotChargedAgain(t *testing.T) {
 		harness.WaitPolicy(t, []*harness.Node{gateway}, "quota")
 		q.useAll(gateway, 7)
 		for _, n := range s.Nodes {
-			servertest.Network(t).Delay(n.IP, gateway.IP, 200*time.Millisecond)
+			servertest.Network(t).Cut(n.IP, gateway.IP)
 		}
 		q.useAll(gateway, 5)
+		<-time.After(6 * time.Second)
 		s.heal(t)
 		harness.ExpectMetrics(t, adminGet(t, gateway, "/metrics"), `rlserver_fallback_units_total{outcome="unknown"} 5`)
 		gateway.Stop(t) // it sends what it has

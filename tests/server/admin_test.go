@@ -123,7 +123,7 @@ func TestMetricsAreExported(t *testing.T) {
 	names := regexp.MustCompile("(?m)^\\| `(rlserver_[a-z_]+)`").FindAllStringSubmatch(string(page), -1)
 	others := []string{ // exported only in a cluster of several nodes
 		"rlserver_replica_lag_seconds", "rlserver_lease_margin_seconds", "rlserver_slots_awaiting_counts",
-		"rlserver_zone_slots_with_both_copies", "rlserver_zone_holds_majority",
+		"rlserver_zone_slots_with_both_copies", "rlserver_zone_holds_majority", "rlserver_member_late", "rlserver_member_auto_drained",
 	}
 	for _, name := range names {
 		if !slices.Contains(others, name[1]) && !strings.Contains(body, "# TYPE "+name[1]+" ") {
