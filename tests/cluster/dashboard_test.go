@@ -100,7 +100,7 @@ func TestDashboardInBrowser(t *testing.T) {
 	for _, n := range all[1:] {
 		n.Start(t, append(withGateways(t), "--join", all[0].BusAddr)...)
 	}
-	servertest.Eventually(t, "the cluster has recovered", func() bool { return len(statusOf(t, all[0]).Findings) == 0 })
+	servertest.Eventually(t, "the cluster has recovered", func() bool { return !statusOf(t, all[0]).NeedsAttention })
 	d.shows("#health.good", "Healthy")
 	d.ExpectCleanConsole()
 }

@@ -32,6 +32,7 @@ type slowCluster struct {
 
 func withSlowCluster(t *testing.T, test func(*testing.T, *slowCluster), flags ...string) {
 	t.Helper()
+	servertest.Long(t)
 	t.Parallel()
 	servertest.Simulate(t, func(t *testing.T) {
 		s := &slowCluster{testCluster: newTestCluster(t, nil, flags...), t: t}
