@@ -145,8 +145,8 @@ func (n *Node) mayServeSoon(q requestHeader) bool {
 	return n.Moves(q.slot) || q.version > version
 }
 
-// prefetchBatch is the maximum number of requests per call of Answerer.Foresee.
-const prefetchBatch = 16
+// foreseeBatch is the maximum number of requests per call of Answerer.Foresee.
+const foreseeBatch = 16
 
 // executeCall executes the requests and sends the replies. A request for a slot that this node does
 // not serve gets decideNotOwner, or decideInHandover if waiting may help and has not timed out.
@@ -156,8 +156,8 @@ func (n *Node) executeCall(member bool, buf *callBuffers, timedOut bool, reply b
 	a := n.handler.Load().begin(member, len(buf.headers))
 	out, unserved := buf.out[:0], buf.unserved[:0]
 	for i, q := range buf.headers {
-		if i%prefetchBatch == 0 {
-			a.Foresee(buf.bodies[i:min(i+prefetchBatch, len(buf.bodies))])
+		if i%foreseeBatch == 0 {
+			a.Foresee(buf.bodies[i:min(i+foreseeBatch, len(buf.bodies))])
 		}
 		var text []byte
 		var err error

@@ -27,8 +27,8 @@ func (d *Dispatcher) Answering(member bool, requests int, now int64) *Answered {
 	return a
 }
 
-// Foresee prefetches the buckets of the next requests.
-func (a *Answered) Foresee(requests [][]byte) { a.call.Prefetch(requests) }
+// Foresee preloades the buckets of the next requests.
+func (a *Answered) Foresee(requests [][]byte) { a.call.Preload(requests) }
 
 // Answer executes one request and appends its reply to b. After an error, nothing was
 // executed.

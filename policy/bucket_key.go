@@ -27,7 +27,7 @@ type Ask struct {
 	Penalty int64
 	Trial   bool
 
-	// Guess tells a prefetch that another policy may well decide, so that a missing bucket will probably
+	// Guess tells a preload that another policy may well decide, so that a missing bucket will probably
 	// not be created. Decisions ignore it.
 	Guess bool
 

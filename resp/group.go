@@ -13,7 +13,7 @@ type Group struct {
 // not be used until Foresee returns.
 func (g *Group) Add(s *Session) (more bool) {
 	input := s.in.unread()
-	if s.prefetcher == nil || !s.Authenticated || s.partial || len(input) > initialInput {
+	if s.foreseer == nil || !s.Authenticated || s.partial || len(input) > initialInput {
 		return false
 	}
 	words, n := parseArray(input, g.words[:0], s.lim)
@@ -40,6 +40,6 @@ func (g *Group) Foresee() {
 		}
 	}()
 	if len(keys) > 1 {
-		s.prefetcher.Foresee(s, keys)
+		s.foreseer.Foresee(s, keys)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rlserver/rlserver/resp"
 )
 
-// A group prefetches only for single, complete commands, and changes no reply.
+// A group preloades only for single, complete commands, and changes no reply.
 func TestGroup(t *testing.T) {
 	for input, want := range map[string]string{
 		echo("b"):                    "a,b",
@@ -23,7 +23,7 @@ func TestGroup(t *testing.T) {
 		h := &handler{foresee: func(words [][]byte) { got = string(bytes.Join(words, []byte(","))) }}
 		c := inGroup(t, h, input)
 		if got != want {
-			t.Errorf("%q: prefetched %q, want %q", input, got, want)
+			t.Errorf("%q: preloaded %q, want %q", input, got, want)
 		}
 		var reply strings.Builder
 		c.process(&reply)

@@ -55,7 +55,7 @@ func (s *Session) takeParsed() *parsed {
 }
 
 // lookAhead parses buffered commands until it reaches a limit or a command that parseArray rejects.
-// If at least two have an argument, it lets the handler prefetch their keys.
+// If at least two have an argument, it lets the handler preload their keys.
 func (s *Session) lookAhead() {
 	a := &s.ahead
 	a.reset()
@@ -74,8 +74,8 @@ func (s *Session) lookAhead() {
 			a.keys = append(a.keys, words[first+1])
 		}
 	}
-	if s.prefetcher != nil && len(a.keys) > 1 {
-		s.prefetcher.Foresee(s, a.keys)
+	if s.foreseer != nil && len(a.keys) > 1 {
+		s.foreseer.Foresee(s, a.keys)
 	}
 }
 

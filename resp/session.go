@@ -69,11 +69,11 @@ type Session struct {
 	Authenticated bool      // if false, stricter input and output limits apply
 	Reply         ReplyMode // mode set by CLIENT REPLY
 
-	client     client
-	handler    Handler
-	prefetcher Foreseer // the handler if it implements Foreseer, otherwise nil
-	lim        *Limits
-	events     *Events
+	client   client
+	handler  Handler
+	foreseer Foreseer // the handler if it implements Foreseer, otherwise nil
+	lim      *Limits
+	events   *Events
 
 	in           input
 	ahead        parsedAhead
@@ -107,7 +107,7 @@ type Session struct {
 func NewSession(peer ClientInfo, h Handler, lim *Limits, events *Events) *Session {
 	s := &Session{handler: h, lim: lim, events: events}
 	s.client.info = peer
-	s.prefetcher, _ = h.(Foreseer)
+	s.foreseer, _ = h.(Foreseer)
 	s.open()
 	return s
 }

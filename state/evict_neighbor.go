@@ -8,7 +8,7 @@ import (
 
 // The keys of a flood mostly cost about the same, so that comparing hundreds of them gains nothing. For
 // a moment after a search, a new key may therefore replace a neighbor in its slot's lookup cache that is
-// nearly as cheap as the buckets that the search evicted. That neighbor can be prefetched, and its hole is
+// nearly as cheap as the buckets that the search evicted. That neighbor can be preloaded, and its hole is
 // filled at once.
 const (
 	maxNeighbors  = 4

@@ -3,7 +3,7 @@ package state
 import "slices"
 
 // lookupCache is a small hash table in front of a slot's tree. It finds most entries with one CPU
-// cache miss that can be prefetched, where a search of the tree takes four in sequence.
+// cache miss that can be preloaded, where a search of the tree takes four in sequence.
 //
 // The cache may lack any entry, so the caller searches the tree after a miss. But it never holds the
 // number of a deleted entry.

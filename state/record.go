@@ -131,8 +131,8 @@ type batch struct {
 	slice   yield.Slice // makes the scan that fills the batch yield the CPU
 
 	// gatherDirty keeps these here, because zeroing them for each slot takes as long as copying a record.
-	dirty      [batchWork + 1]*entry
-	prefetcher prefetcher
+	dirty     [batchWork + 1]*entry
+	preloader preloader
 }
 
 // getBatch returns a batch from the pool, which saves allocations for each of the many small slots.
@@ -177,11 +177,11 @@ func (sl *slot) gather(pos uint64, b *batch, visit func(*entry)) (next uint64, m
 // until b holds the work for one locking of the slot. It returns the number at which to continue, and
 // whether entries remain.
 func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64, b *batch, now int64) (next uint64, more bool) {
-	f := &b.prefetcher
+	f := &b.preloader
 	entries := sl.dirtyEntries(f, w, chunks, from, b.dirty[:0])
 	defer clear(entries)
 	f.start()
-	prefetchExtras(f, sl.hadExtras, len(entries), func(i int) **extra { return sl.extraOf(entries[i]) })
+	preloadExtras(f, sl.hadExtras, len(entries), func(i int) **extra { return sl.extraOf(entries[i]) })
 	for _, e := range entries {
 		if b.work >= batchWork {
 			return sl.numberOf(e), true

@@ -265,7 +265,7 @@ func (s *slab) clean(e *entry, collectors Collector) {
 
 // dirtyEntries fills buf with the entries that are dirty for w, in the order of their numbers, and
 // queues them in f. It starts at the number from, and skips the chunks that are not in the set.
-func (s *slab) dirtyEntries(f *prefetcher, w Collector, set chunkSet, from uint64, buf []*entry) []*entry {
+func (s *slab) dirtyEntries(f *preloader, w Collector, set chunkSet, from uint64, buf []*entry) []*entry {
 	skipped := from % (1 << placeBits)
 	for i := from >> placeBits; i < uint64(len(s.chunks)); i, skipped = i+1, 0 {
 		if set&chunkSetOf(uint32(i)) == 0 {
@@ -277,7 +277,7 @@ func (s *slab) dirtyEntries(f *prefetcher, w Collector, set chunkSet, from uint6
 				return buf
 			}
 			e := c.at(uint32(bits.TrailingZeros64(left)) * placeBytes)
-			prefetchEnds(f, e, shortEntry)
+			preloadEnds(f, e, shortEntry)
 			f.startIfFull()
 			buf = append(buf, e)
 		}

@@ -136,23 +136,23 @@ func (sl *slot) shrinkTree() {
 }
 
 // items appends about n items to buf in hash order, starting at position pos. It never stops within a
-// position. It also returns the position at which to continue, and whether items remain. It prefetches
+// position. It also returns the position at which to continue, and whether items remain. It preloades
 // the entries, which is several times faster than loading them one by one.
 func (sl *slot) items(pos uint64, n int, buf []item) (found []item, next uint64, more bool) {
-	var f prefetcher
+	var f preloader
 	sl.tree.Ascend(item(pos<<posShift), func(it item, _ struct{}) bool {
 		if len(buf) >= n && it.pos() != pos {
 			next, more = it.pos(), true
 			return false
 		}
 		pos = it.pos()
-		prefetch(&f, sl.at(it.number()))
+		preload(&f, sl.at(it.number()))
 		f.startIfFull()
 		buf = append(buf, it)
 		return true
 	})
 	f.start()
-	prefetchExtras(&f, sl.hadExtras, len(buf), func(i int) **extra { return sl.extraOf(sl.at(buf[i].number())) })
+	preloadExtras(&f, sl.hadExtras, len(buf), func(i int) **extra { return sl.extraOf(sl.at(buf[i].number())) })
 	return buf, next, more
 }
 

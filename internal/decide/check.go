@@ -51,12 +51,12 @@ var noPolicy = &policy.Rule{} //nolint:gochecknoglobals // read-only
 type matcher struct {
 	check
 
-	prefetched prefetched
-	picks      []policy.Pick
-	loose      looseRequest
-	answers    []policy.Answer
-	one        [1]limit.Decision
-	skipped    *policy.Rule // see CallResult
+	preloaded preloaded
+	picks     []policy.Pick
+	loose     looseRequest
+	answers   []policy.Answer
+	one       [1]limit.Decision
+	skipped   *policy.Rule // see CallResult
 }
 
 // Check decides req with the policies that match the request attributes in about. It charges the
@@ -222,7 +222,7 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 	if rule.Prefetch {
 		k.usesStocks = k.req == limit.Request{Cost: k.req.Cost} // only the owner can answer the others
 	}
-	if found := k.prefetched.take(rule, about.Client); found != nil {
+	if found := k.preloaded.take(rule, about.Client); found != nil {
 		fillBucket(bucket, rule, found.Slot, found.Key)
 	} else if err := e.setBucket(bucket, &k.keys, rule, about); err != nil {
 		if !k.envoy.on {

@@ -30,8 +30,8 @@ func (e *Engine) BeginForwarded(f *ForwardedCall, n int, now int64) {
 	f.e, f.now, f.usedSlots = e, now, slices.Grow(f.usedSlots[:0], n)
 }
 
-// Prefetch loads the buckets of the next Allow requests into the CPU cache.
-func (f *ForwardedCall) Prefetch(requests [][]byte) {
+// Preload loads the buckets of the next Allow requests into the CPU cache.
+func (f *ForwardedCall) Preload(requests [][]byte) {
 	f.keys = f.keys[:0]
 	for _, request := range requests {
 		if key := allowKey(request); key != nil {

@@ -26,7 +26,7 @@ func newBuckets(memory config.Bytes, sweepIdle time.Duration, maxIDs int64, coll
 	})
 }
 
-// memberBuckets adapts a cluster member's store to commands.Buckets. It does not prefetch
+// memberBuckets adapts a cluster member's store to commands.Buckets. It does not preload
 // the buckets of keys that other nodes own.
 type memberBuckets struct {
 	commandstore.Store

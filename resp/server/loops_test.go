@@ -126,7 +126,7 @@ func TestHandOffKeepsInputThatWasReadAhead(t *testing.T) {
 		peers[2].expect("$2\r\nxx\r\n")
 		peers[3].expect("$3\r\nxxx\r\n")
 		if got := f.handler.foreseen.Load(); got != 3 {
-			t.Errorf("%d keys were prefetched together", got)
+			t.Errorf("%d keys were preloaded together", got)
 		}
 		for _, p := range peers[:2] {
 			f.handler.unblock <- struct{}{}

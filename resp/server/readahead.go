@@ -9,7 +9,7 @@ type input struct {
 }
 
 // readAhead reads from the first ready connections before any of them is served, so that the handler
-// can prefetch their keys together. It stops before a connection that is not parked, and after one that
+// can preload their keys together. It stops before a connection that is not parked, and after one that
 // pipelines. It never blocks, and the connections stay claimed until the loop serves them.
 func (l *loop) readAhead() {
 	l.inputs, l.served = l.inputs[:0], 0

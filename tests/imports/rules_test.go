@@ -110,7 +110,7 @@ func restrictions() []restriction {
 				"resp/server/reschedule.go":                   "runtime.Gosched moves an event loop between threads, which delays replies beside a busy process",
 				"scripts/bench/sockets_linux.go":              "the scheduler's timers and threads would add to the measured latency",
 				"state/slab.go":                               "entries and keys in memory without pointers need fewer bytes, and the garbage collector skips them",
-				"state/prefetch.go":                           "prefetching 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
+				"state/preload.go":                            "preloading 16 buckets halves the time of pipelined decisions; the addresses are never dereferenced",
 			},
 			why: "the compiler cannot check unsafe code; list the file here with the benefit",
 		},

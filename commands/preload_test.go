@@ -20,7 +20,7 @@ func checkPipeline(clients ...string) (in string) {
 	return in
 }
 
-// watchedBuckets records which buckets of a store are asked and prefetched.
+// watchedBuckets records which buckets of a store are asked and preloaded.
 type watchedBuckets struct {
 	commands.PolicyBuckets
 	seen map[string][]string
@@ -42,9 +42,9 @@ func (b watchedBuckets) ExpectPolicies(asks []policy.Ask) {
 	b.PolicyBuckets.ExpectPolicies(asks)
 }
 
-// A pipeline of RL.CHECK prefetches the next clients' buckets, for the policies that matched the
+// A pipeline of RL.CHECK preloades the next clients' buckets, for the policies that matched the
 // session's last request and have one bucket per client.
-func TestPrefetchChecks(t *testing.T) {
+func TestPreloadChecks(t *testing.T) {
 	w := newTestNode(t)
 	cfg, seen := w.config(), map[string][]string{}
 	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
@@ -60,9 +60,9 @@ func TestPrefetchChecks(t *testing.T) {
 	}
 }
 
-// If policies share the traffic, the buckets of each are prefetched, and the replies are those that
+// If policies share the traffic, the buckets of each are preloaded, and the replies are those that
 // single commands get.
-func TestPrefetchForSeveralPolicies(t *testing.T) {
+func TestPreloadForSeveralPolicies(t *testing.T) {
 	policies := []string{
 		"RL.POLICY.SET all LIMIT 3 WINDOW 1h", "RL.POLICY.SET some LIMIT 2 WINDOW 1h CLIENT a CLIENT c",
 		"RL.POLICY.SET free EXEMPT CLIENT e", "RL.POLICY.SET net LIMIT 4 WINDOW 1h CLIENT 10.0.0.0/8 PREFIX4 24",
@@ -92,7 +92,7 @@ func TestPrefetchForSeveralPolicies(t *testing.T) {
 	}
 }
 
-func TestPrefetchDoesNotAllocate(t *testing.T) {
+func TestPreloadDoesNotAllocate(t *testing.T) {
 	w := newTestNode(t)
 	w.mustSet(t, scopes()...)
 	pipeline := checkPipeline("a", "b", "c", "d")
@@ -101,11 +101,11 @@ func TestPrefetchDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// A check reuses a prefetched bucket only if it is that of its own client and policy.
-func TestPrefetchMisses(t *testing.T) {
+// A check reuses a preloaded bucket only if it is that of its own client and policy.
+func TestPreloadMisses(t *testing.T) {
 	w := newTestNode(t)
 	w.mustSet(t, "RL.POLICY.SET all LIMIT 9 WINDOW 1h", "RL.POLICY.SET vip LIMIT 5 WINDOW 1h CLIENT vip")
-	const echo = "*2\r\n$4\r\nECHO\r\n$2\r\nba\r\n" // prefetched as the client "ba", which ends like "a"
+	const echo = "*2\r\n$4\r\nECHO\r\n$2\r\nba\r\n" // preloaded as the client "ba", which ends like "a"
 	w.send([]byte(checkPipeline("a")))
 	for _, step := range []struct{ in, want string }{
 		{echo + checkPipeline("a", "ba", "a"), "[1 9 7 ,[1 9 8 ,[1 9 6 "},

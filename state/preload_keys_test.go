@@ -8,7 +8,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Prefetching neither allocates nor changes buckets, for any kind and number of keys.
+// Preloading neither allocates nor changes buckets, for any kind and number of keys.
 func TestExpect(t *testing.T) {
 	s := newStore(t)
 	keys := [][]byte{nil, {}, []byte("known"), []byte("{tag}"), []byte("{"), []byte(strings.Repeat("x", 1000))}

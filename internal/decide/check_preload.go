@@ -7,18 +7,18 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// maxPrefetched is the most policies for which a pipeline prefetches buckets.
-const maxPrefetched = 8
+// maxPreloaded is the most policies for which a pipeline preloades buckets.
+const maxPreloaded = 8
 
-// prefetched holds the policies that recent checks have used, and the buckets that PrefetchClients
+// preloaded holds the policies that recent checks have used, and the buckets that PreloadClients
 // found for them, so that Check need not compute their slots and keys again.
-type prefetched struct {
-	policies []prefetchedPolicy // nil until the first call of PrefetchClients
+type preloaded struct {
+	policies []preloadedPolicy // nil until the first call of PreloadClients
 }
 
-type prefetchedPolicy struct {
+type preloadedPolicy struct {
 	rule    *policy.Rule
-	uses    int          // checks since the last call of PrefetchClients
+	uses    int          // checks since the last call of PreloadClients
 	buckets []policy.Ask // one for each client, in order
 	next    int          // index of the first bucket that take has not passed
 	fixed   []int        // for each bucket, the length of its key without the client
@@ -28,16 +28,16 @@ type prefetchedPolicy struct {
 // minUses is how many checks of a batch must have used a policy for it to be expected in the next.
 const minUses = 2
 
-// PrefetchClients loads the likely buckets of the next calls of Check into the CPU cache. It assumes
+// PreloadClients loads the likely buckets of the next calls of Check into the CPU cache. It assumes
 // that the policies match again which several checks have used since its last call. At first, it takes
 // those of the last check.
-func (p *Pipeline) PrefetchClients(clients [][]byte) {
+func (p *Pipeline) PreloadClients(clients [][]byte) {
 	if p.check == nil {
 		return
 	}
-	f := &p.check.prefetched
+	f := &p.check.preloaded
 	if f.policies == nil {
-		f.policies = []prefetchedPolicy{}
+		f.policies = []preloadedPolicy{}
 		for _, rule := range p.check.rules {
 			f.add(rule, minUses)
 		}
@@ -58,9 +58,9 @@ func (p *Pipeline) PrefetchClients(clients [][]byte) {
 }
 
 // add starts to count the uses of rule, unless its buckets depend on more than the client's name.
-func (f *prefetched) add(rule *policy.Rule, uses int) {
+func (f *preloaded) add(rule *policy.Rule, uses int) {
 	n := len(f.policies)
-	if n == maxPrefetched || rule.Per != nil || rule.Groups() || rule.Blocks() {
+	if n == maxPreloaded || rule.Per != nil || rule.Groups() || rule.Blocks() {
 		return
 	}
 	f.policies = slices.Grow(f.policies, 1)[:n+1]
@@ -69,7 +69,7 @@ func (f *prefetched) add(rule *policy.Rule, uses int) {
 	added.buckets, added.next = added.buckets[:0], 0
 }
 
-func (f *prefetchedPolicy) fill(e *Engine, clients [][]byte) {
+func (f *preloadedPolicy) fill(e *Engine, clients [][]byte) {
 	guess := 4*f.uses < 3*len(f.buckets) // other policies have decided for over a quarter of the last batch
 	f.uses, f.next = 0, 0
 	f.buckets = resize(f.buckets, len(clients))
@@ -85,9 +85,9 @@ func (f *prefetchedPolicy) fill(e *Engine, clients [][]byte) {
 	e.cfg.PolicyBuckets.ExpectPolicies(f.buckets)
 }
 
-// take counts a use of rule, and returns the client's bucket if it was prefetched, and otherwise nil.
-// The bucket is valid until the next call of PrefetchClients.
-func (f *prefetched) take(rule *policy.Rule, client []byte) *policy.Ask {
+// take counts a use of rule, and returns the client's bucket if it was preloaded, and otherwise nil.
+// The bucket is valid until the next call of PreloadClients.
+func (f *preloaded) take(rule *policy.Rule, client []byte) *policy.Ask {
 	for i := range f.policies {
 		if f.policies[i].rule == rule {
 			return f.policies[i].take(client)
@@ -100,7 +100,7 @@ func (f *prefetched) take(rule *policy.Rule, client []byte) *policy.Ask {
 }
 
 // take passes over the clients for which other policies have decided.
-func (f *prefetchedPolicy) take(client []byte) *policy.Ask {
+func (f *preloadedPolicy) take(client []byte) *policy.Ask {
 	f.uses++
 	for i := f.next; i < len(f.buckets); i++ {
 		if bytes.Equal(f.buckets[i].Key[f.fixed[i]:], client) {

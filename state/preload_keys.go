@@ -4,12 +4,12 @@ import "math/bits"
 
 // With a million keys, a decision spends much of its time on CPU cache misses. It reads the slot, its
 // lookup cache, the description of a chunk and the entry, and each address depends on the previous
-// one. Prefetching several keys of a pipeline lets their misses overlap.
+// one. Preloading several keys of a pipeline lets their misses overlap.
 
-// MaxExpected is the maximum number of keys or slots that one Expect call prefetches.
+// MaxExpected is the maximum number of keys or slots that one Expect call preloades.
 const MaxExpected = 16
 
-// Expect prefetches the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
+// Expect preloades the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
 // speeds up the following decisions. It waits for no lock and changes no state.
 func (s *Store) Expect(keys [][]byte) {
 	var all [MaxExpected]expected
@@ -17,10 +17,10 @@ func (s *Store) Expect(keys [][]byte) {
 	for i, key := range keys {
 		all[i].address = s.locate(key)
 	}
-	s.prefetchAll(all[:len(keys)], true)
+	s.preloadAll(all[:len(keys)], true)
 }
 
-// ExpectPolicies prefetches the first MaxExpected policy buckets into the CPU cache. The Guess of the
+// ExpectPolicies preloades the first MaxExpected policy buckets into the CPU cache. The Guess of the
 // first counts for all.
 func (s *Store) ExpectPolicies(asks []Ask) {
 	var all [MaxExpected]expected
@@ -28,10 +28,10 @@ func (s *Store) ExpectPolicies(asks []Ask) {
 	for i := range asks {
 		all[i].address = s.locatePolicy(asks[i].Slot, asks[i].Key)
 	}
-	s.prefetchAll(all[:len(asks)], len(asks) > 0 && !asks[0].Guess)
+	s.preloadAll(all[:len(asks)], len(asks) > 0 && !asks[0].Guess)
 }
 
-// expected is a bucket that is being prefetched.
+// expected is a bucket that is being preloaded.
 type expected struct {
 	address
 	cell   lookupCell // the cell that probably has the bucket's entry, or 0 if the bucket is probably new
@@ -40,33 +40,33 @@ type expected struct {
 	locked bool       // the slot was locked for this bucket
 }
 
-// prefetchAll prefetches buckets, one step for all of them at a time. It keeps their slots locked
+// preloadAll preloades buckets, one step for all of them at a time. It keeps their slots locked
 // meanwhile, and skips those that it would have to wait for. With create, it also loads what is needed to
 // insert those that are missing.
-func (s *Store) prefetchAll(all []expected, create bool) {
-	var f prefetcher
+func (s *Store) preloadAll(all []expected, create bool) {
+	var f preloader
 	for i := range all {
-		prefetchEnds(&f, all[i].slot, slotHead)
+		preloadEnds(&f, all[i].slot, slotHead)
 	}
 	f.start()
 	all = tryLockAll(all)
 	for i := range all {
 		if cells := all[i].slot.cache.cells(all[i].hash); cells != nil {
-			prefetchEnds(&f, &cells[0], cellsSize)
+			preloadEnds(&f, &cells[0], cellsSize)
 		}
 		if all[i].slot.replica {
-			prefetchTail(&f, all[i].slot)
+			preloadTail(&f, all[i].slot)
 		}
 	}
 	f.start()
 	missing, extras := false, false
 	evicting := s.memory.excess() > -chunkBytes
 	for i := range all {
-		missing = !all[i].prefetchChunk(&f, evicting) || missing
+		missing = !all[i].preloadChunk(&f, evicting) || missing
 	}
 	f.start()
 	for i := range all {
-		extras = all[i].prefetchEntry(&f) || extras
+		extras = all[i].preloadEntry(&f) || extras
 	}
 	f.start()
 	for step := 1; create && missing && step <= treeSteps; step++ {
@@ -74,7 +74,7 @@ func (s *Store) prefetchAll(all []expected, create bool) {
 			all[i].loadTree(step)
 		}
 	}
-	prefetchExtras(&f, extras, len(all), func(i int) **extra { return all[i].extra })
+	preloadExtras(&f, extras, len(all), func(i int) **extra { return all[i].extra })
 	for i := range all {
 		if all[i].locked {
 			all[i].slot.mu.Unlock()
@@ -98,9 +98,9 @@ func tryLockAll(all []expected) []expected {
 	return all[:n]
 }
 
-// prefetchChunk reads the lookup cache, and reports whether it has the bucket. It prefetches the
+// preloadChunk reads the lookup cache, and reports whether it has the bucket. It preloades the
 // description of the chunk that has the entry or will receive it.
-func (x *expected) prefetchChunk(f *prefetcher, evicting bool) (cached bool) {
+func (x *expected) preloadChunk(f *preloader, evicting bool) (cached bool) {
 	sl, tag := x.slot, tagOf(x.hash)
 	i := uint64(sl.open)
 	for _, cell := range sl.cache.cells(x.hash) {
@@ -115,26 +115,26 @@ func (x *expected) prefetchChunk(f *prefetcher, evicting bool) (cached bool) {
 		}
 	}
 	if i < uint64(len(sl.chunks)) {
-		prefetchEnds(f, &sl.chunks[i], descriptionSize)
+		preloadEnds(f, &sl.chunks[i], descriptionSize)
 	}
 	if x.cell == 0 {
-		prefetchEnds(f, &sl.keys, cacheLine)
+		preloadEnds(f, &sl.keys, cacheLine)
 	}
 	return x.cell != 0
 }
 
-// prefetchEntry prefetches the bucket's entry or the memory for a new one. It reports whether the
+// preloadEntry preloades the bucket's entry or the memory for a new one. It reports whether the
 // entry may have an extra.
-func (x *expected) prefetchEntry(f *prefetcher) bool {
+func (x *expected) preloadEntry(f *preloader) bool {
 	sl, size := x.slot, entryBytes+min(len(x.key), cacheLine)
 	switch {
 	case x.cell != 0:
-		prefetchEnds(f, sl.at(x.cell.number()), size)
+		preloadEnds(f, sl.at(x.cell.number()), size)
 		if sl.hadExtras { // extraOf reads the entry, and so waits for the miss that was just started
 			x.extra = sl.extraOf(sl.at(x.cell.number()))
 		}
 	case x.victim != 0:
-		prefetchEnds(f, sl.at(x.victim.number()), size)
+		preloadEnds(f, sl.at(x.victim.number()), size)
 	case int(sl.open) < len(sl.chunks):
 		c := &sl.chunks[sl.open]
 		offset := bits.TrailingZeros64(c.vacant) * placeBytes
@@ -149,24 +149,24 @@ const treeSteps = 4
 
 // loadTree reads the item that a binary search for a new bucket will probably read in the given step,
 // counted from 1. Hashes are uniform, so the hash's leading bits predict that item. The tree's memory
-// cannot be prefetched, but the CPU overlaps these reads for several slots.
+// cannot be preloaded, but the CPU overlaps these reads for several slots.
 func (x *expected) loadTree(step int) {
 	if x.cell == 0 {
 		x.slot.tree.GetAt(int((x.hash>>(64-step) | 1) * uint64(x.slot.keys) >> step))
 	}
 }
 
-// ExpectChanged prefetches the changed entries of the first MaxExpected slots into the CPU cache,
+// ExpectChanged preloades the changed entries of the first MaxExpected slots into the CPU cache,
 // which speeds up the following calls of Changed.
 func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 	if !s.Collects(w) {
 		return
 	}
 	slots = slots[:min(len(slots), MaxExpected)]
-	var f prefetcher
+	var f preloader
 	for _, slot := range slots {
-		prefetchEnds(&f, &s.slots[slot%Slots], slotHead)
-		prefetchTail(&f, &s.slots[slot%Slots])
+		preloadEnds(&f, &s.slots[slot%Slots], slotHead)
+		preloadTail(&f, &s.slots[slot%Slots])
 	}
 	f.start()
 	for _, slot := range slots {
@@ -174,14 +174,14 @@ func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 		sl.mu.Lock()
 		for left := uint64(sl.dirtyChunks[w.index()]); left != 0; left &= left - 1 {
 			if i := bits.TrailingZeros64(left); i < len(sl.chunks) {
-				prefetchEnds(&f, &sl.chunks[i], descriptionSize)
+				preloadEnds(&f, &sl.chunks[i], descriptionSize)
 				f.startIfFull()
 			}
 		}
 		sl.mu.Unlock()
 	}
 	f.start()
-	var buf [8]*entry // Changed prefetches the other entries of a slot while it reads these
+	var buf [8]*entry // Changed preloades the other entries of a slot while it reads these
 	for _, slot := range slots {
 		sl := &s.slots[slot%Slots]
 		sl.mu.Lock()

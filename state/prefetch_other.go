@@ -1,6 +1,0 @@
-//go:build !amd64 && !arm64
-
-package state
-
-// fetch is a no-op on this architecture. Prefetching is only an optimization.
-func fetch([]uintptr) {}
