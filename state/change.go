@@ -1,12 +1,12 @@
 package state
 
 import (
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Every change of a bucket's units goes through apply. Install does not, because it only copies a change that
-// another store has made. The functions in this file need the slot locked.
+// Decisions and refunds change an entry in place, through apply. The functions in this file need the slot locked.
 
 // change describes one change of a bucket.
 type change struct {
@@ -61,21 +61,11 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 		return 0
 	}
 	stored := s.specs.at(e.bits)
-	mayHaveEnded := policy.KeepsPrevious(*stored) && (c.now-e.a >= stored.Window || stored.Calendar != c.spec.Calendar)
-	if mayHaveEnded && e.b&countMask == 0 { // a copy that has not seen it empty would close it; see keepBeforeInstall
-		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
-	}
-	if c.adjusts {
-		s.putClosed(sl, s.ended(sl, e, c.now), c.now)
-	} else if mayHaveEnded {
-		s.putClosed(sl, s.endedUnder(sl, e, &c.spec, c.now), c.now)
+	if account.MayHaveEnded(stored, &c.spec, e.a, c.now) || c.adjusts && policy.KeepsPrevious(*stored) {
+		s.closeEnded(c, e)
 	}
 	if *stored != c.spec {
-		s.counters.conversions.Add(1)
-		if !limit.SameWindows(*stored, c.spec) || stored.Algorithm <= limit.LeakyBucket {
-			sl.revokeTakes(e, 0) // the new spec may refill their units
-		}
-		grown = s.setSpec(e, &c.spec)
+		grown = s.convert(sl, e, &c.spec)
 	}
 	if c.adjusts {
 		sl.put(e, &c.bucket)
@@ -92,15 +82,36 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 // initialBucket returns the bucket for a key without an entry. It is full, except that a strict
 // bucket (of a policy with ONLOSS empty) counts as emptied at the slot's last data loss.
 func (c *change) initialBucket() limit.Bucket {
-	if c.strict && c.slot.lossAt != 0 {
-		return limit.Spent(c.spec, c.slot.lossAt)
-	}
-	return limit.Bucket{}
+	return account.Initial(&c.spec, c.strict, c.slot.lossAt)
 }
 
-// startsSpent reports whether a strict bucket with spec would lack units if it had no entry.
-func (sl *slot) startsSpent(spec *limit.Spec, now int64) bool {
-	return sl.lossAt != 0 && limit.FullIn(*spec, new(limit.Spent(*spec, sl.lossAt)), now) > 0
+// closeEnded keeps a window that has ended in e, before c replaces it.
+func (s *Store) closeEnded(c *change, e *entry) {
+	sl := c.slot
+	f, old := s.facts(sl, c.kind, c.key, c.now), s.countOf(sl, e, c.now)
+	if old.Restarts(&c.spec, c.now) {
+		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
+	}
+	ended := f.EndedUnder(c.key, &old, c.spec)
+	if c.adjusts {
+		ended = f.Ended(c.key, &old)
+	}
+	if ended != nil {
+		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
+	}
+}
+
+// convert is setSpec for a change that this store makes.
+func (s *Store) convert(sl *slot, e *entry, spec *limit.Spec) (grown int64) {
+	stored := s.specs.at(e.bits)
+	if *stored == *spec {
+		return 0
+	}
+	s.counters.conversions.Add(1)
+	if !limit.SameWindows(*stored, *spec) || stored.Algorithm <= limit.LeakyBucket {
+		sl.revokeTakes(e, 0) // the new spec may refill their units
+	}
+	return s.setSpec(e, spec)
 }
 
 // insertEntry creates the entry for c's bucket, and marks it as changed for the given collectors (journal,
@@ -134,58 +145,4 @@ func (s *Store) setSpec(e *entry, spec *limit.Spec) (grown int64) {
 		e.bits = e.bits&^(maxSpecs-1) | id
 	}
 	return grown
-}
-
-// put replaces the bucket at an address and its bases with those of r, as if r had just arrived.
-func (s *Store) put(at *address, r *Record, now int64) {
-	sl := at.slot
-	c := change{address: *at, now: now, spec: r.Spec, strict: r.Strict, adjusts: true}
-	s.memory.adjust(s.apply(&c, sl.find(at), func() bool {
-		c.bucket = r.Bucket
-		return true
-	}))
-	if e := sl.find(at); e != nil {
-		e.setCharged(now)
-		e.bits |= installedFlag
-		s.setBases(sl, e, r.Bases)
-		sl.revokeTakes(e, 0)
-	}
-}
-
-// count applies limit.Count to the bucket at an address, if it has an entry.
-func (s *Store) count(at *address, units, now int64) {
-	if e := at.slot.find(at); e != nil {
-		c := s.adjustment(at, e, now)
-		s.memory.adjust(s.apply(&c, e, func() bool {
-			limit.Count(c.spec, &c.bucket, now, units)
-			return true
-		}))
-		e.setCharged(now)
-	}
-}
-
-// fill makes c's bucket full, and reports whether it was not. It deletes the entry, unless a missing bucket would
-// count as emptied by a data loss. The previous window stays.
-func (s *Store) fill(c change) (used bool) {
-	e, spent := c.slot.find(&c.address), c.strict && c.slot.startsSpent(&c.spec, c.now)
-	used = e == nil && spent || s.fullIn(c.slot, e, c.now) > 0
-	if spent {
-		s.put(&c.address, &Record{Spec: c.spec, Strict: true}, c.now)
-	} else {
-		s.retire(&c.address, c.now)
-		s.take(&c.address)
-	}
-	return used
-}
-
-// take deletes an entry, and returns what it had apart from request IDs. It keeps nothing of it elsewhere.
-func (s *Store) take(at *address) (r Record, found bool) {
-	e := at.slot.find(at)
-	if e == nil {
-		return r, false
-	}
-	r = s.recordOf(at.slot, e)
-	r.Key, r.Bucket.Reservations = nil, nil
-	s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
-	return r, true
 }

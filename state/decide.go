@@ -124,7 +124,7 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 		}
 		return 0, nil
 	}
-	since := s.since(e, stored, &q.spec, q.now)
+	since := s.since(q.slot, e, stored, &q.spec, q.now)
 	return s.apply(&q.change, e, func() (taken bool) {
 		taken = d.Make(stored, &q.spec, &q.bucket, since, q.now, &q.req)
 		q.fullIn = fullInAtLeast(d)
@@ -142,7 +142,7 @@ func (s *Store) peek(e *entry, q *decideArgs, req limit.Request) (d limit.Decisi
 	var b limit.Bucket
 	q.slot.load(e, &b)
 	stored := s.specs.at(e.bits)
-	d.Make(stored, &q.spec, &b, s.since(e, stored, &q.spec, q.now), q.now, &req)
+	d.Make(stored, &q.spec, &b, s.since(q.slot, e, stored, &q.spec, q.now), q.now, &req)
 	return d
 }
 

@@ -214,12 +214,12 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			s.setUnits(p, d)
 		}
 		if p.penaltyEnded {
-			s.take(s.related(&p.address, penaltyKind))
+			s.remove(new(s.locateKind(p.slot, penaltyKind, p.key)))
 		}
 		stored, since := &p.spec, p.now
 		if p.entry != nil {
 			stored = s.specs.at(p.entry.bits)
-			since = s.since(p.entry, stored, &p.spec, p.now)
+			since = s.since(p.slot, p.entry, stored, &p.spec, p.now)
 		}
 		grown += s.apply(&p.change, p.entry, func() bool {
 			d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)

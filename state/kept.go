@@ -1,41 +1,30 @@
 package state
 
 import (
-	"bytes"
 	"encoding/binary"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// While a quota is on a detour, the store goes on counting it the old way in a kept count, which decides
-// nothing; see DESIGN.md. This file maintains kept counts, and undo.go brings them back. Unexported functions need
-// the slot locked.
+// This file finds the kept counts of a bucket, and repeats its charges in them. Unexported functions need the slot locked.
 
 func (s *Store) hasKept(slot uint16) bool { return s.kept[slot].Load() > 0 }
 
-// locateKept returns the address of an entry of d.
-func (s *Store) locateKept(sl *slot, k kind, d *policy.Detour) *address {
-	name := new(wire.NewReader(d.From)).Bytes()
-	key := make([]byte, 0, len(kinds[k].prefix)+2*binary.MaxVarintLen64+len(name)+len(d.To))
-	key = binary.AppendUvarint(append(key, kinds[k].prefix...), d.Edit)
-	key = append(wire.AppendBytes(key, name), d.To...)
-	return new(s.locatePolicy(sl.number, key))
+// locateKept returns the address of an entry of a kept count.
+func (s *Store) locateKept(sl *slot, k kind, id account.KeptID) address {
+	key := make([]byte, 0, len(kinds[k].prefix)+2*binary.MaxVarintLen64+len(id.FromName)+len(id.To))
+	key = binary.AppendUvarint(append(key, kinds[k].prefix...), id.Edit)
+	return s.locatePolicy(sl.number, append(wire.AppendBytes(key, id.FromName), id.To...))
 }
 
-// isKeptOf reports whether an address is that of an entry of d.
-func (s *Store) isKeptOf(at *address, d *policy.Detour) bool {
-	return at.kind.isKept() && bytes.Equal(at.key, s.locateKept(at.slot, at.kind, d).key)
-}
-
-// parseKept returns Edit and To of the detour in the key of a kept count.
-func parseKept(key []byte) (changeID uint64, bucket []byte) {
+// parseKept is the reverse of locateKept.
+func parseKept(key []byte) account.KeptID {
 	r := wire.NewReader(key)
 	r.Take(len(kinds[keptKind].prefix))
-	changeID = r.Uvarint()
-	r.Bytes()
-	return changeID, r.Rest()
+	return account.KeptID{Edit: r.Uvarint(), FromName: r.Bytes(), To: r.Rest()}
 }
 
 // KeepCounts makes the store follow the detours in the policies that current returns; see policy.Detour.
@@ -71,7 +60,7 @@ func (s *Store) followDetours(t *multiDecide) *policy.View {
 	for i := range t.parts {
 		p := &t.parts[i]
 		if p.detours = view.Detours(p.key, p.spec.Limit, p.now); p.detours != nil {
-			s.bringBack(p.slot, p.detours, p.now)
+			s.bringBack(&p.address, p.detours, p.now)
 		}
 	}
 	return view
@@ -97,85 +86,25 @@ func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
 	q.spec = own
 }
 
-// countInKept repeats a charge in the kept counts of a bucket's detours, or a refund if units is negative.
+// countInKept is Account.CountInKept for a bucket of sl. Every decision during a detour comes here, so it
+// loads the account only to start a kept count.
 func (s *Store) countInKept(sl *slot, detours []policy.Detour, units, now int64) {
 	for i := range detours {
-		if kept := s.keptCount(sl, &detours[i], now); kept != nil && units != 0 {
-			s.count(kept, units, now)
+		d := &detours[i]
+		if !d.Counts || d.UndoneBy != 0 && !s.hasKept(sl.number) {
+			continue
+		}
+		at := s.locateKept(sl, keptKind, account.KeptIDOf(d))
+		switch e := sl.find(&at); {
+		case e == nil && d.UndoneBy == 0:
+			s.edit(&at, now, func(a *loaded) { a.CountInKept(detours[i:i+1], units) })
+		case e != nil && units != 0:
+			c := s.adjustment(&at, e, now)
+			s.memory.adjust(s.apply(&c, e, func() bool {
+				limit.Count(c.spec, &c.bucket, now, units)
+				return true
+			}))
+			e.setCharged(now)
 		}
 	}
-}
-
-// keptCount returns the address of the kept count that repeats the changes of d's bucket, or nil. It starts a
-// missing one from what the bucket has, so call it before the bucket changes.
-func (s *Store) keptCount(sl *slot, d *policy.Detour, now int64) *address {
-	if !d.Counts || d.UndoneBy != 0 && !s.hasKept(sl.number) {
-		return nil
-	}
-	at := s.locateKept(sl, keptKind, d)
-	if sl.find(at) != nil {
-		return at
-	}
-	if d.UndoneBy != 0 {
-		return nil
-	}
-	r := Record{Spec: d.Spec}
-	if !d.Moves() {
-		r = s.beforeDetour(sl, d, now)
-	}
-	if r.Key, r.Policy = at.key, true; !s.hasRoomFor(&r, r.mostBytes()) {
-		return nil
-	}
-	s.keepClosed(at, d, now)
-	s.put(at, &r, now)
-	return at
-}
-
-// resetKept repeats the reset of a bucket for one of its detours, and reports whether that erases any units. The kept
-// count stays, so that an undo still replaces a window that only the mistake has ended.
-func (s *Store) resetKept(at *address, d *policy.Detour, now int64) (used bool) {
-	sl := at.slot
-	if !bytes.Equal(d.To, at.key) { // the quota has left this bucket
-		return false
-	}
-	s.keptCount(sl, d, now)
-	kept := s.locateKept(sl, keptKind, d)
-	if e := sl.find(kept); e != nil {
-		used = s.fullIn(sl, e, now) > 0
-		s.put(kept, &Record{Spec: d.Spec, Strict: e.strict()}, now)
-	}
-	noted := s.locateKept(sl, keptResetKind, d)
-	if d.UndoneBy != 0 || !d.Moves() || sl.find(noted) != nil {
-		return used
-	}
-	s.put(noted, new(Record).withUnits(d.Spec, 1, now), now)
-	return used || s.fullIn(sl, sl.find(new(s.locatePolicy(sl.number, d.From))), now) > 0
-}
-
-// beforeDetour returns a copy of d's bucket, in the windows that it had before d, and without request IDs.
-func (s *Store) beforeDetour(sl *slot, d *policy.Detour, now int64) Record {
-	r := s.recordAt(new(s.locatePolicy(sl.number, d.From)), &Record{Spec: d.Spec, Strict: s.view().Strict(d.From)}, now)
-	r.Bucket.Reservations = nil
-	before := s.asBefore(&r, d, now)
-	if before == nil {
-		return *r.withUnits(d.Spec, limit.Used(r.Spec, &r.Bucket, now), now)
-	}
-	if limit.Reschedules(r.Spec, d.Spec) {
-		before.Spec, before.Bucket = d.Spec, limit.Rescheduled(r.Spec, d.Spec, r.Bucket, s.view().SinceBefore(d, now))
-	}
-	return *before
-}
-
-// asBefore returns r, a copy of d's bucket or of its closed window, in the schedule from before d. It returns nil if r
-// has later windows. r may have earlier ones, because a bucket follows a new anchor only at its next use.
-func (s *Store) asBefore(r *Record, d *policy.Detour, now int64) *Record {
-	since := s.view().SinceBefore(d, now)
-	earlier := limit.Reschedules(r.Spec, d.Spec) && !r.follows(*s.scheduleOf(d.From, now)) && since > limit.WindowStart(r.Spec, r.Bucket)
-	switch closed := r.kind().isClosed(); {
-	case closed && (r.follows(d.Spec) || r.window().End <= d.At):
-		return r
-	case closed || !earlier && !r.follows(d.Spec):
-		return nil
-	}
-	return r.following(d.Spec, since)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -16,11 +17,11 @@ const (
 	keyKind        kind = iota // the bucket of an RL.ALLOW key
 	bucketKind                 // the bucket of a policy or of an Envoy domain
 	penaltyKind                // see penalty.go
-	closedKind                 // the previous window of a quota; see closed.go
+	closedKind                 // the previous window of a quota
 	keptKind                   // a kept count; see kept.go
 	keptClosedKind             // the previous window of a kept count
 	keptResetKind              // the reset of the bucket to which a quota has moved; it has one unit in the window of that reset
-	bucketMarkKind             // the reset of a policy's bucket in a slot with gaps; see marks.go
+	bucketMarkKind             // the reset of a policy's bucket in a slot with gaps
 	keyMarkKind                // the same for an RL.ALLOW key
 	flushMarkKind              // the same for all RL.ALLOW keys of the slot
 	kindCount
@@ -32,19 +33,19 @@ var kinds = [kindCount]struct { //nolint:gochecknoglobals // a read-only table
 	prefix string
 	evict  eviction
 	sweep  lifetime
-	merge  combination // with a copy that returns after a takeover
-	backup combination // with the copy in a backup, when it is restored; backups lack what is ignored
+	role   account.Role
+	backup bool // backups have it
 }{
-	keyKind:        {"", byUse, untilFull, addUnits, lessLeft},
-	bucketKind:     {"", byUse, untilFull, addUnits, lessLeft},
-	penaltyKind:    {"\x80\x00", last, untilFull, longerPenalty, longerPenalty},
-	closedKind:     {"\x80\x80\x80\x00", byUse, untilFull, laterWindow, laterWindow},
-	keptKind:       {"\x81\x00u", first, withDetour, addUnits, ignored},
-	keptClosedKind: {"\x81\x00c", first, withDetour, laterWindow, ignored},
-	keptResetKind:  {"\x81\x00r", first, withDetour, earlierReset, ignored},
-	bucketMarkKind: {"\x80\x80\x00p", last, withGaps, repeatReset, ignored},
-	keyMarkKind:    {"\x80\x80\x00k", last, withGaps, repeatReset, ignored},
-	flushMarkKind:  {"\x80\x80\x00f", last, withGaps, repeatReset, ignored},
+	keyKind:        {"", byUse, untilFull, account.Plain, true},
+	bucketKind:     {"", byUse, untilFull, account.OfPolicy, true},
+	penaltyKind:    {"\x80\x00", last, untilFull, account.Penalty, true},
+	closedKind:     {"\x80\x80\x80\x00", byUse, untilFull, account.Closed, true},
+	keptKind:       {"\x81\x00u", first, withDetour, account.OfDetour, false},
+	keptClosedKind: {"\x81\x00c", first, withDetour, account.Closed, false},
+	keptResetKind:  {"\x81\x00r", first, withDetour, account.Plain, false},
+	bucketMarkKind: {"\x80\x80\x00p", last, withGaps, account.Plain, false},
+	keyMarkKind:    {"\x80\x80\x00k", last, withGaps, account.Plain, false},
+	flushMarkKind:  {"\x80\x80\x00f", last, withGaps, account.Plain, false},
 }
 
 // eviction is when an entry is evicted, among those of its rank.
@@ -63,19 +64,6 @@ const (
 	untilFull  lifetime = iota
 	withDetour          // see TidyKept
 	withGaps            // see SetGaps
-)
-
-// combination is how two copies of an entry become one.
-type combination uint8
-
-const (
-	ignored       combination = iota
-	addUnits                  // the higher count of each period between two gaps
-	lessLeft                  // the copy with less left
-	laterWindow               // the later window; two copies of one window are combined as buckets are
-	longerPenalty             // the penalty that ends later
-	repeatReset               // the reset is repeated on the units from before it
-	earlierReset              // the copy from the earlier window
 )
 
 // kindOf returns the kind of the entry with a key in the namespace of policies.
@@ -98,15 +86,10 @@ func (r *Record) kind() kind {
 }
 
 func (k kind) isKept() bool   { return kinds[k].sweep == withDetour }
-func (k kind) isClosed() bool { return kinds[k].merge == laterWindow }
+func (k kind) isClosed() bool { return kinds[k].role == account.Closed }
 
 // isQuota reports whether an entry with spec belongs to a quota. A closed window may be shorter than a day.
 func (k kind) isQuota(spec *limit.Spec) bool { return policy.IsQuota(*spec) || k.isClosed() }
-
-// rekey returns the key of kind to that has the same rest after its prefix as key, which is of kind k.
-func (k kind) rekey(key []byte, to kind) []byte {
-	return slices.Concat([]byte(kinds[to].prefix), key[len(kinds[k].prefix):])
-}
 
 // bucketKey returns the key of the policy's bucket to which the entry with a key belongs, or nil if there is none.
 func (k kind) bucketKey(key []byte) []byte {
@@ -114,24 +97,20 @@ func (k kind) bucketKey(key []byte) []byte {
 	case k == keyKind, k == keyMarkKind, k == flushMarkKind:
 		return nil
 	case k.isKept():
-		_, bucket := parseKept(key)
-		return bucket
+		return parseKept(key).To
 	}
 	return key[len(kinds[k].prefix):]
 }
 
-// related returns the address of the entry of kind k that belongs to the bucket or kept count at, or the reverse.
-func (s *Store) related(at *address, k kind) *address {
-	return new(s.locatePolicy(at.slot.number, at.kind.rekey(at.key, k)))
+// role returns the role of the entry with a key. The keys of an Envoy domain begin with an empty name.
+func (k kind) role(key []byte) account.Role {
+	if k == bucketKind && len(key) > 0 && key[0] == 0 {
+		return account.Plain
+	}
+	return kinds[k].role
 }
 
-// countOf returns the bucket or the kept count whose closed window or reset is at an address, or else that address.
-func (s *Store) countOf(at *address) *address {
-	switch {
-	case at.kind.isKept():
-		return s.related(at, keptKind)
-	case at.kind == closedKind:
-		return s.related(at, bucketKind)
-	}
-	return at
+// locateKind returns the address of the entry of kind k that belongs to the bucket with a key.
+func (s *Store) locateKind(sl *slot, k kind, bucket []byte) address {
+	return s.locatePolicy(sl.number, slices.Concat([]byte(kinds[k].prefix), bucket))
 }

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -188,7 +189,7 @@ func TestMergeKeepsLongLogsAndIDs(t *testing.T) {
 	mustDecide(t, g.Store, "k", spec, limit.Request{Cost: 20, ID: 1, End: true}, g.now)
 	g.merge(old)
 	g.expectUsed(spec, 1020)
-	if size := g.copy().records[0].Bases[0].Bucket.Log.Bytes(); size > 17*maxBaseLog {
+	if size := g.copy().records[0].Bases[0].Bucket.Log.Bytes(); size > 17*account.MaxBaseLog {
 		t.Errorf("the base has %d bytes", size)
 	}
 }

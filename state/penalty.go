@@ -3,6 +3,7 @@ package state
 import (
 	"math/bits"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -12,13 +13,6 @@ import (
 // The penalty runs until the first unit has refilled. If the denied request must wait longer for its
 // own bucket, the penalty's bucket has enough units to cover that wait. No new penalty starts until
 // they have refilled or a request is allowed. Otherwise retries would extend the reported wait.
-
-// penaltyLeft returns the nanoseconds until the penalty b ends, or 0 if it has ended. length is the
-// policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of b.
-func penaltyLeft(spec limit.Spec, b *limit.Bucket, length, now int64) int64 {
-	elapsed := spec.Burst*spec.Window - limit.FullIn(spec, b, now)
-	return max(min(spec.Window, length)-elapsed, 0)
-}
 
 // applyPenalty turns d, the result of a peek at p's bucket, into a denial if a penalty is running.
 // If d denies a real request, it starts the penalty first. The slot must be locked.
@@ -36,13 +30,13 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	q := s.locatePolicy(p.slot.number, *buf)
 	e := q.slot.find(&q)
 	if d.Allowed == 0 && p.startsPenalty() && (e == nil || s.fullIn(q.slot, e, p.now) == 0) {
-		s.put(&q, newPenalty(p.penalty, d.WaitMS, p.now), p.now)
+		s.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
 		e, t.penalized = q.slot.find(&q), true
 	}
 	if e == nil {
 		return
 	}
-	left := penaltyLeft(*s.specs.at(e.bits), new(q.slot.bucket(e)), p.penalty, p.now)
+	left := account.PenaltyLeft(*s.specs.at(e.bits), new(q.slot.bucket(e)), p.penalty, p.now)
 	if left == 0 {
 		p.penaltyEnded = true
 		return
@@ -61,13 +55,13 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 // startsPenalty reports whether a denial by p's bucket starts its penalty. It does not while a strict
 // bucket refills after a data loss, because every client is denied then.
 func (p *part) startsPenalty() bool {
-	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && (!p.strict || !p.slot.startsSpent(&p.spec, p.now))
+	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && (!p.strict || !account.StartsSpent(&p.spec, p.slot.lossAt, p.now))
 }
 
 // newPenalty returns a penalty that starts at now. waitMS is the wait of the exceeded bucket.
-func newPenalty(length, waitMS, now int64) *Record {
+func newPenalty(length, waitMS, now int64) *account.Count {
 	wait := min(max(waitMS, 1), limit.MaxWindow/1e6) * 1e6
 	// Round the units up to a power of two, so that a policy's penalties need only a few specs.
 	spec := limit.Spec{Limit: 1, Window: length, Burst: 1 << bits.Len64(uint64((wait-1)/length))}
-	return &Record{Spec: spec, Bucket: limit.Spent(spec, now)}
+	return &account.Count{Spec: spec, Bucket: limit.Spent(spec, now), Written: now}
 }

@@ -74,14 +74,7 @@ func (by *caller) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded,
 
 // ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
 func (by *caller) ResetPolicy(ask Ask, now int64) bool {
-	s := by.store
-	c := change{address: s.locatePolicy(ask.Slot, ask.Key), now: now, spec: ask.Spec, strict: ask.Strict}
-	c.slot.lockFor(by.holder)
-	defer c.slot.mu.Unlock()
-	defer s.compact(c.slot)
-	s.followUndo(&c.address, 0, now)
-	penalty, found := s.take(s.related(&c.address, penaltyKind))
-	return s.resetLocked(c) || found && penaltyLeft(penalty.Spec, &penalty.Bucket, ask.Penalty, now) > 0
+	return by.store.reset(by.holder, by.store.locatePolicy(ask.Slot, ask.Key), &ask, now)
 }
 
 // InspectPolicy is like Inspect, for a policy bucket.
@@ -120,7 +113,7 @@ func (s *Store) Lose(slot uint16, at int64) {
 func (s *Store) exhaust(sl *slot, e *entry, at int64) {
 	c := s.adjustment(new(s.locateEntry(sl, e)), e, at)
 	if s.ended(sl, e, at) != nil && s.isRedundant(sl, e, at) {
-		s.fill(change{address: c.address, now: at})
+		s.edit(&c.address, at, func(a *loaded) { a.Drop(&a.Own().Tally) })
 		return
 	}
 	s.memory.adjust(s.apply(&c, e, func() bool {

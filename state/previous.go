@@ -3,12 +3,17 @@ package state
 import (
 	"bytes"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 )
 
-// A quota's ended fixed window stays in its bucket until that changes. It is then copied to a closed window;
-// see DESIGN.md. Unexported methods need the slot locked.
+// Window is a fixed window that has ended.
+type Window struct {
+	Start, End int64 // Unix nanoseconds
+	Limit      int64 // at the last charge, with any grant
+	Overage    int64 // at the last charge; see limit.Spec.Overage
+	Used       int64 // it can exceed Limit
+}
 
 // Previous returns the previous window of a policy's bucket. Its Used is 0 if there is none.
 func (s *Store) Previous(slot uint16, key []byte, now int64) Window {
@@ -16,7 +21,7 @@ func (s *Store) Previous(slot uint16, key []byte, now int64) Window {
 	at.slot.mu.Lock()
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
-	return s.previous(&at, s.scheduleOf(key, now), now).window()
+	return windowOf(s.previous(&at, now))
 }
 
 // ScanPrevious is like ScanPolicies, for the buckets that have a previous window.
@@ -31,7 +36,7 @@ func (s *Store) ScanPrevious(
 		}
 		at := s.locatePolicy(slot, key)
 		listedAsBucket := closed && sl.find(&at) != nil
-		return key, !listedAsBucket && s.previous(&at, s.scheduleOf(key, now), now) != nil
+		return key, !listedAsBucket && s.previous(&at, now) != nil
 	}, visit)
 }
 
@@ -54,85 +59,16 @@ func (s *Store) SetIncluded(slot uint16, key []byte, now int64, choose func(stor
 	}
 }
 
-// scheduleOf returns the windows that a bucket should follow now, or a zero Spec.
-func (s *Store) scheduleOf(key []byte, now int64) *limit.Spec {
-	spec, _ := s.view().ScheduleSince(key, now)
-	return &spec
+// previous returns the previous window of the bucket at an address, or nil. The slot must be locked.
+func (s *Store) previous(at *address, now int64) *account.Count {
+	a := s.load(at, now)
+	return a.Previous(&a.Own().Tally)
 }
 
-// previous returns the previous window of a bucket that follows schedule, wherever it is stored, or nil.
-func (s *Store) previous(at *address, schedule *limit.Spec, now int64) *Record {
-	stored := s.closedAt(s.locateClosed(at), now)
-	if e := at.slot.find(at); e != nil {
-		if ended := s.endedUnder(at.slot, e, schedule, now); ended.window().compare(stored.window()) > 0 {
-			return ended
-		}
+// windowOf returns what a closed window stands for, or a zero Window for nil.
+func windowOf(c *account.Count) Window {
+	if c == nil {
+		return Window{}
 	}
-	return stored
-}
-
-// locateClosed returns the address of the closed window of a bucket or a kept count.
-func (s *Store) locateClosed(at *address) *address {
-	return new(s.locatePolicy(at.slot.number, closedKey(at.key)))
-}
-
-// closedAt returns the closed window at an address, or nil if it is missing or has expired.
-func (s *Store) closedAt(at *address, now int64) *Record {
-	e := at.slot.find(at)
-	if s.fullIn(at.slot, e, now) == 0 {
-		return nil
-	}
-	r := s.recordOf(at.slot, e)
-	r.Key = at.key
-	return &r
-}
-
-// ended returns the previous window that e itself still holds, as a closed window, or nil. e may be nil.
-func (s *Store) ended(sl *slot, e *entry, now int64) *Record {
-	if e == nil || !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) {
-		return nil
-	}
-	return s.endedUnder(sl, e, s.scheduleOf(e.key(), now), now)
-}
-
-// endedUnder is ended for a given schedule. If that is new to e, it may have ended e's window early.
-func (s *Store) endedUnder(sl *slot, e *entry, schedule *limit.Spec, now int64) *Record {
-	r := s.recordOf(sl, e)
-	if limit.Reschedules(r.Spec, *schedule) && policy.KeepsPrevious(*schedule) {
-		endEarlier(&r.Spec, &r.Bucket, schedule, s.rescheduledAt(e, &r.Spec, schedule, now))
-	}
-	return r.closed(now)
-}
-
-// keepBeforeInstall closes a bucket's window if r, which replaces it, is of a later one. The owner sends the
-// closed window too, but a crash may come between the two records.
-func (s *Store) keepBeforeInstall(sl *slot, e *entry, r *Record, now int64) {
-	if !policy.KeepsPrevious(r.Spec) || r.Bucket.A-e.a < maxDrift || r.Bucket.B == 0 {
-		return
-	}
-	ended := s.ended(sl, e, now)
-	if ended != nil && ended.window().End <= limit.WindowStart(r.Spec, r.Bucket)+maxDrift &&
-		ended.window().End > s.closedAt(new(s.locatePolicy(sl.number, ended.Key)), now).window().End {
-		s.putClosed(sl, ended, now)
-	}
-}
-
-// retire moves an ended window from a bucket or a kept count to its closed window, which can then be lowered.
-func (s *Store) retire(at *address, now int64) {
-	if e := at.slot.find(at); s.ended(at.slot, e, now) != nil {
-		r := s.recordOf(at.slot, e)
-		r.Bucket = limit.Bucket{Reservations: r.Bucket.Reservations}
-		s.put(at, &r, now)
-	}
-}
-
-// putClosed stores the closed window r, even if memory is full, unless a later or higher one is stored. It
-// deletes no entry, so a walk may call it. r may be nil.
-func (s *Store) putClosed(sl *slot, r *Record, now int64) {
-	if r == nil {
-		return
-	}
-	if at := s.locatePolicy(sl.number, r.Key); r.window().compare(s.closedAt(&at, now).window()) > 0 {
-		s.put(&at, r, now)
-	}
+	return Window{Start: c.Start(), End: c.End(), Limit: c.Spec.Limit, Overage: c.Spec.Overage(), Used: c.Bucket.B}
 }

@@ -59,13 +59,17 @@ func (s *Store) hasStrangersReplicas() bool {
 // lacksRecords reports whether the node is still starting, so that any client may turn out to have a record.
 func (s *Store) lacksRecords() bool { return s.currentView.Load() != nil && s.seen.Load() == nil }
 
+func (s *Store) ofCustomer(bucket []byte) bool {
+	return s.lacksRecords() || s.view().OfCustomer(bucket)
+}
+
 // rankOf returns the rank of an entry. All kinds have that of the quota to which they belong.
 func (s *Store) rankOf(k kind, key []byte, spec *limit.Spec) rank {
 	if !k.isQuota(spec) {
 		return strangerRank
 	}
 	switch bucket := k.bucketKey(key); {
-	case bucket == nil || !s.lacksRecords() && !s.view().OfCustomer(bucket):
+	case bucket == nil || !s.ofCustomer(bucket):
 		return strangerRank
 	case policy.OnlyPerClient(bucket):
 		return customerRank

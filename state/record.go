@@ -1,6 +1,7 @@
 package state
 
 import (
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -57,10 +58,10 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 	b.reset(sl)
 	next, more = sl.gather(pos, b, func(e *entry) {
 		if forBackup {
-			if kinds[e.kind()].backup == ignored {
+			if !kinds[e.kind()].backup {
 				return
 			}
-			s.reschedule(sl, e, seenPolicies{view: s.view()}, now) // the records of a backup do not say when their anchors changed
+			s.reschedule(sl, e, account.Seen{View: s.view()}, now) // the records of a backup do not say when their anchors changed
 		}
 		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)
@@ -198,8 +199,12 @@ func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64,
 func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	b.records = append(b.records, Record{})
 	r := &b.records[len(b.records)-1]
-	s.loadRecord(sl, e, r)
-	r.Key = b.copyKey(r.Key)
+	r.Key = b.copyKey(e.key()) // filled in place, which saves the journal two copies of each record
+	r.Policy = e.policy()
+	r.Strict = e.strict()
+	r.Spec = *s.specs.at(e.bits)
+	r.Bases = convertBases[Base](s.basesOf(sl, e))
+	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
 		b.work += int(log.Bytes() / (16 * logPerWork))
@@ -231,7 +236,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		case r.All:
 			s.deleteIf(&s.slots[slot%Slots], new(yield.Slice), func(*entry) bool { return true })
 			s.markResync(&s.slots[slot%Slots], collectors)
-		case r.Gone || r.unused(now) && r.closed(now) == nil:
+		case r.Gone || r.unused(now):
 			s.uninstall(s.locateRecord(slot, r), collectors)
 		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
 			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong
@@ -250,14 +255,13 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 	return dropped, units
 }
 
-// isIdle reports whether r has neither used units nor request IDs.
-func (r *Record) isIdle(now int64) bool {
-	return limit.FullIn(r.Spec, &r.Bucket, now) == 0 && r.Bucket.Reservations.Expired(r.Spec, now)
-}
-
 // unused reports whether r is a full bucket that need not be stored.
 func (r *Record) unused(now int64) bool {
-	return !r.Strict && r.isIdle(now) && !basesInUse(r.Bases, now) && kinds[r.kind()].sweep == untilFull
+	if r.Strict || limit.FullIn(r.Spec, &r.Bucket, now) > 0 || kinds[r.kind()].sweep != untilFull {
+		return false
+	}
+	c := r.count()
+	return c.Redundant(0, now) && c.AsClosed(now) == nil
 }
 
 // locateRecord returns the address of a record's bucket. For an RL.ALLOW key it computes the slot
@@ -303,7 +307,9 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		}
 		e, grown = s.insertEntry(&q.change, collectors)
 	} else {
-		s.keepBeforeInstall(sl, e, r, now)
+		if account.MayFollow(&r.Spec, &r.Bucket, e.a) && !at.kind.isClosed() {
+			s.edit(&at, now, func(a *loaded) { a.CloseBefore(a.tally(&at), r.count()) })
+		}
 		remained = s.peek(e, &q, limit.Request{}).Remaining
 		grown = s.overwrite(e, &q.change)
 		s.markDirty(sl, e, collectors)
@@ -312,7 +318,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		return 0, false
 	}
 	e.bits |= installedFlag
-	s.setBases(sl, e, r.Bases)
+	s.setBases(sl, e, convertBases[account.Base](r.Bases))
 	if kinds[at.kind].sweep == withGaps {
 		s.ensureGaps(sl) // so that SetGaps looks for it
 	}
@@ -338,12 +344,7 @@ func (s *Store) overwrite(e *entry, c *change) (grown int64) {
 // clone returns r with copies of its log and its request IDs, which the store may keep.
 func (r *Record) clone(now int64) *Record {
 	own := *r
-	if log := r.Bucket.Log; log != nil {
-		own.Bucket.Log = log.After(now - r.Spec.Window)
-	}
-	if ids := r.Bucket.Reservations; ids != nil {
-		own.Bucket.Reservations, _ = ids.Copy(r.Spec, now, 0)
-	}
+	own.Bucket = account.CloneBucket(r.Spec, r.Bucket, now)
 	return &own
 }
 

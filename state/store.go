@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -106,7 +107,7 @@ type Store struct {
 	lastLoss     atomic.Int64 // the latest time that Lose has recorded for any slot
 	counters     counters
 	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
-	seen         atomic.Pointer[seenPolicies]             // set by FollowSchedules
+	seen         atomic.Pointer[account.Seen]             // set by FollowSchedules
 	penaltyKeys  sync.Pool                                // *[]byte buffers for the keys of penalties
 	kept         [Slots]atomic.Int32                      // the number of kept counts in each slot
 	noPolicies   policy.View                              // the view without KeepCounts
@@ -183,12 +184,7 @@ func (s *Store) fullIn(sl *slot, e *entry, now int64) int64 {
 // without request IDs. The exception is a strict bucket (of a policy with ONLOSS empty) after a
 // recent data loss: without its entry, it would count as emptied. Kept counts and marks are never redundant.
 func (s *Store) isRedundant(sl *slot, e *entry, now int64) bool {
-	if s.fullIn(sl, e, now) > 0 {
-		return false
-	}
-	spec, ids := s.specs.at(e.bits), sl.extra(e).reservations()
-	inUse := !ids.Expired(*spec, now) || basesInUse(s.basesOf(sl, e), now)
-	return !inUse && kinds[e.kind()].sweep == untilFull && (!e.strict() || !sl.startsSpent(spec, now))
+	return kinds[e.kind()].sweep == untilFull && new(s.countOf(sl, e, now)).Redundant(sl.lossAt, now)
 }
 
 // Refund returns up to n units, n >= 0, to key's bucket. It reports how many were refunded and how
@@ -221,21 +217,16 @@ func (s *Store) refund(holder *Held, at address, n, now int64) (refunded, remain
 
 // Reset deletes key's bucket, which makes all units available. It reports whether any were used.
 func (by *caller) Reset(key []byte, now int64) bool {
-	s, at := by.store, by.store.locate(key)
-	at.slot.lockFor(by.holder)
-	defer at.slot.mu.Unlock()
-	defer s.compact(at.slot)
-	return s.resetLocked(change{address: at, now: now})
+	return by.store.reset(by.holder, by.store.locate(key), &Ask{}, now)
 }
 
-// resetLocked fills c's bucket so that neither a returning copy nor an undo brings its units back. It reports whether
-// the bucket or one of its kept counts had any.
-func (s *Store) resetLocked(c change) (used bool) {
-	s.mark(s.locateMark(&c.address), c.now)
-	for _, d := range s.detoursOf(&c.address, 0, c.now) {
-		used = s.resetKept(&c.address, &d, c.now) || used
-	}
-	return s.fill(c) || used
+func (s *Store) reset(holder *Held, at address, ask *Ask, now int64) (used bool) {
+	at.slot.lockFor(holder)
+	defer at.slot.mu.Unlock()
+	defer s.compact(at.slot)
+	s.followUndo(&at, 0, now)
+	s.edit(&at, now, func(a *loaded) { used = a.Reset(ask) })
+	return used
 }
 
 // Info describes one bucket.

@@ -125,8 +125,8 @@ func (s *Store) Flush() (n int64) {
 func (s *Store) beginFlush(sl *slot) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if !sl.replica && sl.gaps.latest() != 0 {
-		s.mark(s.locateFlushMark(sl), sl.gaps.since)
+	if !sl.replica && sl.gaps != nil {
+		s.edit(new(s.locateKind(sl, flushMarkKind, nil)), sl.gaps.Since, (*loaded).MarkFlush)
 	}
 	return !sl.replica
 }

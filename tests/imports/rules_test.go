@@ -53,7 +53,7 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{"time", "sync", "os", "net", "io", "syscall", "log", "context", "runtime", "math/rand", "crypto"},
-			not:     []string{"limit"},
+			not:     []string{"limit", "internal/account"},
 			why:     "a decision is a pure function: its time is an argument, its caller holds the lock, and it does no I/O",
 		},
 		{

@@ -1,0 +1,105 @@
+package account
+
+import (
+	"cmp"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// A closed window is a fixed window with the units and the limit of an ended one. It begins when that ended, and
+// lasts until the next boundary. So it expires, travels and merges like any bucket, and every release can read it.
+
+// maxDrift is the most nanoseconds by which transfers between nodes are taken to have moved a window without a
+// calendar. It is less than any difference between time zones.
+const maxDrift = 600 * 1_000_000_000
+
+// keepsPrevious reports whether c is the bucket or the kept count of a quota with fixed windows.
+func (c *Count) keepsPrevious() bool {
+	return policy.KeepsPrevious(c.Spec) && (c.Role == OfPolicy || c.Role == OfDetour)
+}
+
+// AsClosed returns c as a closed window. It returns nil unless c's window has ended, and the next one has not.
+func (c *Count) AsClosed(now int64) *Count {
+	if c.Bucket.B == 0 || now-c.Bucket.A < c.Spec.Window || !c.keepsPrevious() {
+		return nil
+	}
+	spec, end := c.Spec, boundary(c.Spec, c.Bucket.A+c.Spec.Window)
+	if spec.Calendar != nil {
+		_, next := spec.Calendar.Window(end)
+		spec.Window = min(next-end, limit.MaxWindow)
+	}
+	if now-end >= spec.Window {
+		return nil
+	}
+	closed := &Count{Role: Closed, Spec: spec, Bucket: limit.Bucket{A: end, B: c.Bucket.B}}
+	for _, base := range c.Bases {
+		units := limit.Used(base.Spec, &base.Bucket, closed.Start()+maxDrift) // 0 for an earlier window
+		closed.Bases = append(closed.Bases, Base{base.Version, spec, limit.Bucket{A: end, B: units}})
+	}
+	return closed
+}
+
+// End returns when the window ended for which the closed window c stands, or 0 if c is nil.
+func (c *Count) End() int64 {
+	if c == nil {
+		return 0
+	}
+	return boundary(c.Spec, c.Bucket.A)
+}
+
+// Start returns when the window began for which the closed window c stands.
+func (c *Count) Start() int64 {
+	return limit.WindowStart(c.Spec, limit.Bucket{A: c.End() - c.Spec.Window})
+}
+
+// compareClosed orders closed windows by their ends, and copies of one window by their units. nil comes first.
+func compareClosed(a, b *Count) int {
+	if order := cmp.Compare(a.End(), b.End()); order != 0 || a == nil || b == nil {
+		return order
+	}
+	return cmp.Compare(a.Bucket.B, b.Bucket.B)
+}
+
+// boundary returns the end of a window of spec without its drift, in whole milliseconds.
+func boundary(spec limit.Spec, end int64) int64 {
+	if drift := (end+maxDrift)%spec.Window - maxDrift; spec.Calendar == nil && drift < maxDrift {
+		return end - drift
+	}
+	return end - end%limit.MinWindow
+}
+
+// Ended returns the previous window that c, the count with a key, still holds itself, as a closed window. c and the
+// result may be nil.
+func (f *Facts) Ended(key []byte, c *Count) *Count {
+	if c == nil || !c.keepsPrevious() {
+		return nil
+	}
+	return f.EndedUnder(key, c, f.schedule(key))
+}
+
+// EndedUnder is Ended for a given schedule. If that is new to c, it may have ended c's window early.
+func (f *Facts) EndedUnder(key []byte, c *Count, schedule limit.Spec) *Count {
+	if c == nil {
+		return nil
+	}
+	own := *c
+	if limit.Reschedules(c.Spec, schedule) && policy.KeepsPrevious(schedule) {
+		endEarlier(&own.Spec, &own.Bucket, schedule, f.RescheduledAt(key, c, schedule))
+	}
+	return own.AsClosed(f.Now)
+}
+
+// MayFollow is a fast test that is true if CloseBefore can have work for a bucket whose Bucket.A is start.
+func MayFollow(spec *limit.Spec, next *limit.Bucket, start int64) bool {
+	return policy.KeepsPrevious(*spec) && next.A-start >= maxDrift && next.B > 0
+}
+
+// CloseBefore closes t's window if next, the owner's count that replaces it, is of a later one. The owner sends the
+// closed window too, but a crash may come between the two.
+func (f *Facts) CloseBefore(t *Tally, next *Count) {
+	ended := f.Ended(t.Key, t.Current)
+	if ended.End() > f.closed(t).End() && ended.End() <= limit.WindowStart(next.Spec, next.Bucket)+maxDrift {
+		f.Close(t, ended)
+	}
+}

@@ -1,0 +1,138 @@
+package account
+
+import (
+	"cmp"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// This file combines an account with units that were counted elsewhere.
+
+// Add charges the account's bucket with the units of c, which a fallback has allowed. Only a fixed window is charged
+// beyond its limit. The units of a quota's ended window go to its previous window.
+func (a *Account) Add(c *Count) {
+	b, units := a.Own(), c.used(a.Now)
+	if c.Spec.Algorithm == limit.FixedWindow {
+		units = c.Bucket.B // a mistake may have ended their window
+	}
+	for _, d := range a.detoursFor(b, c.Spec) {
+		if kept := a.counting(&d); kept != nil {
+			a.add(kept, cmp.Or(a.asBefore(c, &d), c.withUnits(d.Spec, units, a.Now)), true)
+		}
+	}
+	if a.isMistaken(c) {
+		c = c.withUnits(a.schedule(b.Key), units, a.Now)
+	}
+	a.add(&b.Tally, c, true)
+}
+
+// add charges t, or its previous window, with the units of c. Unless they are from after the slot's last gap, a
+// returning copy may have them too, so they stay a part of what it is compared with.
+func (f *Facts) add(t *Tally, c *Count, afterGap bool) {
+	f.combine(t, c, func(own, other *Count) bool {
+		if afterGap {
+			f.AddBases(own)
+		}
+		own.add(other, limit.MaxUnits, f.Now)
+		return !other.isIdle(f.Now)
+	})
+}
+
+// Merge adds what the account lacks of c, its bucket or closed window in a copy with the given slot version. Copies may
+// come in any order and any number of times: no unit is added twice.
+func (a *Account) Merge(c *Count, version uint64) {
+	mistaken := a.isMistaken(c) // then the copy also has a kept count
+	for _, d := range a.detoursFor(a.Own(), c.Spec) {
+		kept, before := a.counting(&d), a.asBefore(c, &d)
+		if !d.Moves() && kept != nil && before != nil && (!mistaken || c.follows(d.Spec)) {
+			a.merge(kept, before, version)
+		}
+	}
+	if mistaken {
+		c = a.ifIdle(c)
+	}
+	if c != nil {
+		a.merge(&a.Own().Tally, c, version)
+	}
+}
+
+// MergeKept is Merge for a copy of a kept count or of its closed window. After an undo, it belongs in the bucket.
+func (a *Account) MergeKept(k *Kept, c *Count, version uint64) {
+	detours, undo := a.detoursFor(a.Own(), c.Spec), uint64(0)
+	for _, d := range detours {
+		if d.UndoneBy != 0 && a.kept(&d) == k {
+			if d.Moves() {
+				return // nothing tells which of its units have moved back
+			}
+			undo = d.UndoneBy
+		}
+	}
+	a.CountInKept(detours, 0)
+	if undo == 0 {
+		a.merge(&k.Tally, c, version)
+		return
+	}
+	for _, d := range detours {
+		if kept, before := a.counting(&d), a.asBefore(c, &d); d.Edit > undo && !d.Moves() && kept != nil && before != nil {
+			a.merge(kept, before, version)
+		}
+	}
+	a.merge(&a.Own().Tally, c, version)
+}
+
+// MergeKeptReset takes Kept.Reset from a copy, unless k has an earlier one, or an undo or a restore has followed it since.
+func (a *Account) MergeKeptReset(k *Kept, reset *Count, version uint64) {
+	for _, d := range a.Own().detours {
+		followed := d.UndoneBy != 0 || a.resetSince(a.bucket(d.From), reset) > version
+		if a.kept(&d) == k && !followed && (k.Reset == nil || reset.Bucket.A < k.Reset.Bucket.A) {
+			k.Reset = a.arrived(reset, Plain)
+		}
+	}
+}
+
+// MergePenalty takes the penalty of a copy if it ends later than the account's, and no reset has ended it.
+func (a *Account) MergePenalty(c *Count, version uint64) {
+	b := a.Own()
+	if a.resetSince(b, c) <= version && c.compareLeft(cmp.Or(b.Penalty, &Count{Spec: c.Spec}), a.Now) < 0 {
+		b.Penalty = a.arrived(c, Penalty)
+	}
+}
+
+func (a *Account) merge(t *Tally, c *Count, version uint64) {
+	a.combine(t, c, func(own, other *Count) bool {
+		return other.merges() && own.merge(other, a.Gaps.Versions, version, a.resetSince(a.Own(), other), a.Now)
+	})
+}
+
+// merges reports whether a copy can add to the bucket. A strict one was emptied at the takeover, which
+// covers all that it had used. For a concurrency limit, see limit.Add.
+func (c *Count) merges() bool { return !c.Strict && c.Spec.Algorithm != limit.Concurrency }
+
+// merge gives c, for each period between two gaps, the higher of its own units and those of other. It skips
+// the periods that began after other's slot version, and those that ended by the slot version reset.
+func (c *Count) merge(other *Count, versions []uint64, version, reset uint64, now int64) (changed bool) {
+	own, theirs := c.stages(versions), other.stages(versions)
+	wasUnused := !c.Strict && c.Redundant(0, now)
+	bases := 0 // later stages are the bucket itself, and need not be stored
+	for i, end := range versions {
+		if c.baseAt(end) >= 0 {
+			bases = i + 1
+		}
+		lacking := theirs.gained(i, now) - own.gained(i, now)
+		if lacking <= 0 || end <= reset || i > 0 && versions[i-1] > version {
+			continue
+		}
+		for k := i; k < len(own); k++ {
+			stage := (&Count{Spec: own[k].Spec, Bucket: own[k].Bucket}).clone(now)
+			stage.add(&Count{Spec: theirs[i].Spec, Bucket: theirs[i].Bucket}, lacking, now)
+			own[k].Bucket = stage.Bucket
+		}
+		bases, changed = max(bases, i), true
+	}
+	ids := c.Bucket.Reservations
+	c.Bases, c.Bucket = frozen(own[:bases], now), own[len(versions)].Bucket
+	if c.Bucket.Reservations = ids; wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
+		c.Bucket.Reservations = other.clone(now).Bucket.Reservations
+	}
+	return changed
+}

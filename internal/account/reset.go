@@ -1,0 +1,161 @@
+package account
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// A mark records a reset or a flush in a slot with gaps, so that a returning copy does not undo it. Its count is
+// the slot version of the last gap before the reset, and its window begins at the first reset since that gap.
+
+// Reset fills the account's bucket so that neither a returning copy nor an undo brings its units back, and ends its
+// penalty. The previous window stays. It reports whether the bucket or a kept count had units, or a penalty was running.
+func (a *Account) Reset(ask *policy.Ask) (used bool) {
+	b := a.Own()
+	penalized := b.Penalty != nil && PenaltyLeft(b.Penalty.Spec, &b.Penalty.Bucket, ask.Penalty, a.Now) > 0
+	b.Penalty = nil
+	return a.reset(b, ask.Spec, ask.Strict) || penalized
+}
+
+func (a *Account) reset(b *Bucket, spec limit.Spec, strict bool) (used bool) {
+	b.Mark = a.marked(b.Mark, a.Now)
+	for _, d := range b.detours {
+		if bytes.Equal(d.To, b.Key) { // or else the quota has left this bucket
+			used = a.resetKept(&d) || used
+		}
+	}
+	spent := strict && StartsSpent(&spec, a.LossAt, a.Now)
+	used = used || b.Current == nil && spent || b.Current.inUse(a.Now)
+	if spent { // a missing bucket would count as emptied
+		a.put(&b.Tally, &Count{Spec: spec, Strict: true})
+	} else {
+		a.Drop(&b.Tally)
+	}
+	return used
+}
+
+// Drop removes t's count. Its previous window stays.
+func (f *Facts) Drop(t *Tally) {
+	f.retire(t)
+	t.take()
+}
+
+// resetKept repeats the reset of a bucket for one of its detours, and reports whether that erases any units. The kept
+// count stays, so that an undo still replaces a window that only the mistake has ended.
+func (a *Account) resetKept(d *policy.Detour) (used bool) {
+	a.counting(d)
+	kept := a.kept(d)
+	if old := kept.Current; old != nil {
+		used = old.inUse(a.Now)
+		a.put(&kept.Tally, &Count{Spec: d.Spec, Strict: old.Strict})
+	}
+	if d.UndoneBy != 0 || !d.Moves() || kept.Reset != nil {
+		return used
+	}
+	kept.Reset = a.arrived(new(Count).withUnits(d.Spec, 1, a.Now), Plain)
+	return used || a.bucket(d.From).Current.inUse(a.Now)
+}
+
+// MarkFlush notes that all RL.ALLOW keys of the slot are being deleted.
+func (a *Account) MarkFlush() { a.Flush = a.marked(a.Flush, a.Now) }
+
+// marked returns what a reset at the given time makes of a mark, which may be nil.
+func (f *Facts) marked(mark *Count, at int64) *Count {
+	version := f.Gaps.Latest()
+	if version == 0 || versionOf(mark, math.MaxInt64) == version {
+		return mark
+	}
+	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: limit.MaxUnits, Burst: limit.MaxUnits, Window: limit.MaxWindow}
+	return f.arrived(&Count{Spec: spec, Bucket: limit.Bucket{A: at, B: int64(version)}}, Plain)
+}
+
+// versionOf returns the slot version in a mark, or 0 unless it has a reset from before the time end.
+func versionOf(mark *Count, end int64) uint64 {
+	if mark == nil || mark.Bucket.A >= end {
+		return 0
+	}
+	return uint64(mark.Bucket.B)
+}
+
+// resetSince returns the last gap after which a reset or a flush of b has erased the units of the copy c, or 0.
+// A previous window is not changed by later resets.
+func (a *Account) resetSince(b *Bucket, c *Count) uint64 {
+	end := int64(math.MaxInt64)
+	if c.Role == Closed {
+		end = c.End()
+	}
+	return max(versionOf(b.Mark, end), versionOf(a.Flush, end))
+}
+
+// MergeMark repeats a reset that only a returning copy knows of, on the units that came back before it.
+func (a *Account) MergeMark(mark *Count) {
+	if b := a.Own(); isNewer(mark, b.Mark) {
+		a.RepeatReset(mark)
+		b.Mark = a.arrived(mark, Plain)
+	}
+}
+
+// MergeFlush takes the mark of a flush from a returning copy. If it reports that the flush is new, the caller must call
+// RepeatReset for each RL.ALLOW key of the slot.
+func (a *Account) MergeFlush(mark *Count) (isNew bool) {
+	if isNew = isNewer(mark, a.Flush); isNew {
+		a.Flush = a.arrived(mark, Plain)
+	}
+	return isNew
+}
+
+func isNewer(mark, other *Count) bool {
+	return versionOf(mark, math.MaxInt64) > versionOf(other, math.MaxInt64)
+}
+
+// RepeatReset removes the units from before a mark from the account's bucket and its kept counts.
+func (a *Account) RepeatReset(mark *Count) {
+	b := a.Own()
+	if a.forgetBefore(&b.Tally, mark) {
+		b.Penalty = nil
+	}
+	for _, d := range b.detours {
+		a.forgetBefore(&a.kept(&d).Tally, mark)
+	}
+}
+
+// forgetBefore is RepeatReset for one tally. It reports whether the current window has lost units.
+func (f *Facts) forgetBefore(t *Tally, mark *Count) bool {
+	version := versionOf(mark, math.MaxInt64)
+	if previous := f.Previous(t); previous.End() > mark.Bucket.A {
+		if previous = previous.clone(f.Now); previous.forget(f.Gaps.Versions, version, f.Now) {
+			f.retire(t)
+			t.Closed = f.arrived(previous, Closed)
+		}
+	}
+	if t.Current == nil {
+		return false
+	}
+	own, _ := f.current(t, &Count{Spec: t.Current.Spec})
+	if !own.forget(f.Gaps.Versions, version, f.Now) {
+		return false
+	}
+	f.put(t, own)
+	return true
+}
+
+// forget removes the units that were charged before the slot version reset, and reports whether there were any.
+func (c *Count) forget(versions []uint64, reset uint64, now int64) bool {
+	all := c.stages(versions)
+	before, _ := slices.BinarySearch(versions, reset+1)
+	units := all.used(before-1, now)
+	if units == 0 || !c.merges() {
+		return false
+	}
+	for i, old := range all {
+		keep := all.used(i, now) - units
+		all[i].Bucket = limit.Bucket{}
+		limit.Add(old.Spec, &all[i].Bucket, old.Spec, &old.Bucket, now, keep)
+	}
+	c.Bases, c.Bucket = frozen(all[:len(versions)], now), all[len(versions)].Bucket
+	return true
+}

@@ -1,0 +1,130 @@
+package account
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Outcome is what Restore did with a count. The values are those of state.RestoreOutcome.
+type Outcome uint8
+
+// The values of Outcome.
+const (
+	Added    Outcome = iota // the account had no used count
+	Replaced                // the backup's count replaced the account's
+	Same                    // both have the same left
+	Stayed                  // the account's count has less left
+	Refilled                // the backup's count is full by now, and is ignored
+)
+
+// Taken reports whether the account has got the backup's count.
+func (o Outcome) Taken() bool { return o <= Replaced }
+
+// Restore merges c, the account's bucket, closed window or penalty in a backup: of two copies, the one with less left
+// stays, unless force is set. A strict bucket is emptied first, because it may have been charged since the backup.
+//
+// The bucket's kept counts are restored in the same way, so an undo keeps the restore.
+func (a *Account) Restore(c *Count, force bool) Outcome {
+	b := a.Own()
+	if c.Role == Penalty {
+		t := Tally{Current: b.Penalty, role: Penalty}
+		outcome := a.restore(&t, c, force)
+		b.Penalty = t.Current
+		return outcome
+	}
+	if c.Strict && c.AsClosed(a.Now) == nil {
+		c = c.clone(a.Now)
+		limit.Exhaust(c.Spec, &c.Bucket, a.Now)
+	}
+	if a.isMistaken(c) && !force && b.Current != nil {
+		return Stayed
+	}
+	for _, d := range b.detours {
+		if d.Moves() && !bytes.Equal(d.From, b.Key) {
+			break // the quota has come back to this bucket since the earlier detours
+		}
+		a.followReset(&d) // or else the undo would erase what is restored now
+	}
+	a.CountInKept(b.detours, 0)
+	outcome := a.restore(&b.Tally, c, force)
+	for _, d := range b.detours {
+		before := a.asBefore(c, &d)
+		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
+		if before == nil && c.Role != Closed && outcome.Taken() {
+			before = c.withUnits(d.Spec, c.used(a.Now), a.Now)
+		}
+		if kept := a.counting(&d); kept != nil && before != nil && !d.Moves() {
+			a.restore(kept, before, force)
+		}
+	}
+	return outcome
+}
+
+func (f *Facts) restore(t *Tally, c *Count, force bool) Outcome {
+	outcome := Refilled
+	f.combine(t, c, func(own, other *Count) bool {
+		if outcome = other.restoreOver(own, force, f.Now); outcome.Taken() {
+			f.AddBases(own)
+			own.restoreFrom(other, f.Now)
+		}
+		return outcome.Taken()
+	})
+	return outcome
+}
+
+// restoreOver returns what a restore of c does with own, the account's copy.
+func (c *Count) restoreOver(own *Count, force bool, now int64) Outcome {
+	if c.isIdle(now) {
+		return Refilled
+	}
+	if own.isIdle(now) {
+		return Added
+	}
+	switch order := c.compareLeft(own, now); {
+	case order == 0:
+		return Same
+	case order > 0 && !force:
+		return Stayed
+	}
+	return Replaced
+}
+
+// restoreFrom gives c the bucket of a backup. What that has beyond all stages of c counts as from before every gap,
+// so a returning copy does not add it again. Bases in other windows say nothing about its units.
+func (c *Count) restoreFrom(backup *Count, now int64) {
+	bases, sameWindows := frozen(c.Bases, now), c.follows(backup.Spec)
+	restored, had := limit.Used(backup.Spec, &backup.Bucket, now), limit.Used(c.Spec, &c.Bucket, now)
+	if had > restored { // the restore is forced, so only the bases count
+		had = 0
+	}
+	for i := range bases {
+		had = max(had, stages(bases).used(i, now))
+	}
+	for i := range bases {
+		limit.Count(bases[i].Spec, &bases[i].Bucket, now, max(restored-had, 0))
+	}
+	if *c = *backup.clone(now); sameWindows {
+		c.Bases = bases
+	}
+}
+
+// compareLeft returns a negative number if c has less left than own, and a positive one if it has more. With
+// as many whole units, the bucket that takes longer to fill has less left.
+func (c *Count) compareLeft(own *Count, now int64) int {
+	if c.Role == Closed {
+		return compareClosed(own, c)
+	}
+	if c.Role == Penalty {
+		return cmp.Compare(PenaltyLeft(own.Spec, &own.Bucket, limit.MaxWindow, now), PenaltyLeft(c.Spec, &c.Bucket, limit.MaxWindow, now))
+	}
+	// The limit may have changed since the backup, so c is read as the next request would read it.
+	backup, _ := limit.DecideSince(c.Spec, own.Spec, &c.Bucket, now, now, limit.Request{})
+	stored, _ := limit.Decide(own.Spec, own.Spec, &own.Bucket, now, limit.Request{})
+	order := cmp.Compare(backup.Remaining, stored.Remaining)
+	if order == 0 && stored.Remaining == 0 { // Remaining hides a debt, and the units of a grant
+		order = cmp.Compare(limit.Used(own.Spec, &own.Bucket, now), limit.Used(c.Spec, &c.Bucket, now))
+	}
+	return cmp.Or(order, cmp.Compare(stored.ResetMS, backup.ResetMS))
+}

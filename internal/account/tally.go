@@ -1,0 +1,141 @@
+package account
+
+import (
+	"github.com/rlserver/rlserver/limit"
+)
+
+// Tally is a count with its previous window. An ended window stays in Current until that changes.
+type Tally struct {
+	Key     []byte // of the bucket; nil for a kept count, which follows no policy
+	Current *Count
+	Closed  *Count
+
+	// Restarted says that Current does not go on from the count that was loaded. A journal or a replica must then
+	// forget its copy first, because it would close that by itself; see CloseBefore.
+	Restarted bool
+
+	role Role // of Current
+}
+
+// closed returns t's closed window, or nil if it is missing or has expired.
+func (f *Facts) closed(t *Tally) *Count {
+	if t.Closed.inUse(f.Now) {
+		return t.Closed
+	}
+	return nil
+}
+
+// Previous returns t's previous window, wherever it is stored, or nil.
+func (f *Facts) Previous(t *Tally) *Count { return f.previousUnder(t, f.schedule(t.Key)) }
+
+func (f *Facts) previousUnder(t *Tally, schedule limit.Spec) *Count {
+	if ended := f.EndedUnder(t.Key, t.Current, schedule); compareClosed(ended, f.closed(t)) > 0 {
+		return ended
+	}
+	return f.closed(t)
+}
+
+// Close gives t the closed window c, which may be nil, unless it has a later or higher one.
+func (f *Facts) Close(t *Tally, c *Count) {
+	if compareClosed(c, f.closed(t)) > 0 {
+		t.Closed = f.arrived(c, Closed)
+	}
+}
+
+// set replaces t's count. It first closes a window that has ended in it.
+func (f *Facts) set(t *Tally, next *Count) {
+	if t.Current != nil {
+		old := *t.Current
+		f.AddBases(&old)
+		f.Close(t, f.Ended(t.Key, &old))
+		t.Restarted = t.Restarted || old.Restarts(&next.Spec, f.Now)
+	}
+	t.Current = next
+}
+
+// Restarts reports whether c's window was emptied, and has ended under the spec next; see Tally.Restarted.
+func (c *Count) Restarts(next *limit.Spec, now int64) bool {
+	return c.Bucket.B == 0 && MayHaveEnded(&c.Spec, next, c.Bucket.A, now)
+}
+
+// put is set for a count from elsewhere.
+func (f *Facts) put(t *Tally, c *Count) { f.set(t, f.arrived(c, t.role)) }
+
+// take removes t's count, and returns it. A window that has ended in it is not closed.
+func (t *Tally) take() *Count {
+	c := t.Current
+	t.Current, t.Restarted = nil, true
+	return c
+}
+
+// retire moves an ended window from t's count to its closed window, which can then be lowered.
+func (f *Facts) retire(t *Tally) {
+	if f.Ended(t.Key, t.Current) != nil {
+		empty := *t.Current
+		empty.Bucket = limit.Bucket{Reservations: empty.Bucket.Reservations}
+		f.put(t, &empty)
+	}
+}
+
+// plus returns c after limit.Count.
+func (f *Facts) plus(c *Count, units int64) *Count {
+	next := c.clone(f.Now)
+	f.AddBases(next)
+	limit.Count(next.Spec, &next.Bucket, f.Now, units)
+	next.Written = f.Now
+	return next
+}
+
+// count charges t with units, or refunds them if they are negative. It does nothing if t has no count.
+func (f *Facts) count(t *Tally, units int64) {
+	if t.Current != nil {
+		f.set(t, f.plus(t.Current, units))
+	}
+}
+
+// copyOf returns a copy of t's count. One that is missing or unused gets the spec of like.
+func (f *Facts) copyOf(t *Tally, like *Count) *Count {
+	if t.Current == nil || t.Current.Redundant(f.LossAt, f.Now) {
+		return &Count{Role: t.role, Strict: like.Strict, Spec: like.Spec, Bucket: Initial(&like.Spec, like.Strict, f.LossAt)}
+	}
+	return t.Current.clone(f.Now)
+}
+
+// current is copyOf, in the schedule that t should follow now. It also returns like in that schedule.
+func (f *Facts) current(t *Tally, like *Count) (own, other *Count) {
+	schedule, since := f.View.ScheduleSince(t.Key, f.Now)
+	other = like.following(schedule, since)
+	other.Role = t.role
+	own = f.copyOf(t, other).following(schedule, since)
+	if limit.Reschedules(own.Spec, other.Spec) && own.used(f.Now) == 0 {
+		own.Spec, own.Bucket = other.Spec, limit.Bucket{Reservations: own.Bucket.Reservations}
+	}
+	return own, other
+}
+
+// combine calls modify with a copy of t's count and with c, and keeps the copy if modify returns true.
+// If c is or holds an ended window, it does the same with t's previous window, unless that is a later one.
+func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool) {
+	closed := c
+	if c.Role != Closed {
+		own, other := f.current(t, c)
+		if modify(own, other) {
+			f.put(t, own)
+		}
+		closed = other.AsClosed(f.Now)
+	}
+	if closed == nil || closed.Bucket.B == 0 { // only its bases have kept an empty one stored
+		return
+	}
+	own := &Count{Role: Closed, Spec: closed.Spec}
+	switch previous := f.Previous(t); {
+	case previous.End() > closed.End():
+		return
+	case previous != nil && previous.End() == closed.End():
+		own = previous.clone(f.Now)
+	}
+	if modify(own, closed) {
+		f.retire(t)
+		t.Closed = f.arrived(own, Closed)
+	}
+}

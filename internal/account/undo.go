@@ -1,0 +1,146 @@
+package account
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Undo brings back the kept counts of the detours that have been undone. It must precede any other use of the bucket.
+func (a *Account) Undo(detours []policy.Detour) {
+	if a.Replica {
+		return
+	}
+	undone := slices.DeleteFunc(slices.Clone(detours), func(d policy.Detour) bool { return d.UndoneBy == 0 })
+	slices.SortFunc(undone, func(x, y policy.Detour) int { return cmp.Compare(x.UndoneBy, y.UndoneBy) })
+	for _, d := range undone {
+		if d.Moves() {
+			a.moveBack(&d)
+		} else {
+			a.convertBack(&d, detours)
+		}
+	}
+}
+
+// takeKept removes the kept count of d and its previous window, and returns them. Either may be nil.
+func (a *Account) takeKept(d *policy.Detour) (count, previous *Count) {
+	kept := a.kept(d)
+	previous, kept.Closed = a.previousUnder(&kept.Tally, d.Spec), nil
+	if count = kept.take(); count != nil {
+		count = count.clone(a.Now)
+		count.Bucket.Reservations = nil
+	}
+	return count, previous
+}
+
+// convertBack replaces a bucket with the kept count of d, which is one of its detours.
+func (a *Account) convertBack(d *policy.Detour, detours []policy.Detour) {
+	bucket := &a.bucket(d.From).Tally
+	kept, previous := a.takeKept(d)
+	if kept == nil {
+		if previous != nil { // it may outlast its kept count
+			a.replaceClosed(bucket, previous, d)
+		}
+		return
+	}
+	replace := func(t *Tally, c *Count) {
+		t.take() // a window that only the mistake has ended must not be closed
+		a.put(t, c)
+		a.replaceClosed(t, previous, d)
+	}
+	for _, other := range detours {
+		switch {
+		case other.Moves() || other.Edit <= d.Edit:
+		case other.Edit == d.UndoneBy: // the undo can be undone too
+			a.counting(&other)
+		case other.Edit < d.UndoneBy: // its count began with what the mistake had left
+			replace(&a.kept(&other).Tally, kept.clone(a.Now))
+		}
+	}
+	if old := bucket.Current; old != nil && old.Spec.Algorithm != limit.Concurrency {
+		kept.Bucket.Reservations = old.Bucket.Reservations // so that requests in flight can be settled
+	}
+	replace(bucket, kept)
+}
+
+// moveBack takes the units that were charged during d from the bucket d.To, and adds them to d.From.
+func (a *Account) moveBack(d *policy.Detour) {
+	from, to := a.bucket(d.From), a.bucket(d.To)
+	a.Undo(slices.DeleteFunc(slices.Clone(to.detours), func(other policy.Detour) bool { return other.Moves() }))
+	kept, previous := a.takeKept(d)
+	a.followReset(d)
+	if previous != nil {
+		a.moveClosedBack(from, to, previous, d)
+	}
+	if kept == nil {
+		return
+	}
+	units, afterGap := kept.used(a.Now), kept.changedSince(a.Gaps)
+	a.CountInKept(a.detoursFor(to, cmp.Or(to.Current, &Count{}).Spec), -units)
+	a.count(&to.Tally, -units)
+	for _, other := range a.detoursFor(from, kept.Spec) {
+		if t := a.counting(&other); t != nil && units > 0 {
+			a.add(t, kept.withUnits(other.Spec, units, a.Now), afterGap)
+		}
+	}
+	if kept.Strict = a.View.Strict(d.From); units > 0 { // an ended window has moved already
+		a.add(&from.Tally, kept, afterGap)
+	}
+}
+
+// moveClosedBack is moveBack for the units of a window that has ended during d.
+func (a *Account) moveClosedBack(from, to *Bucket, moved *Count, d *policy.Detour) {
+	for _, t := range a.withKept(to) {
+		if a.retire(t); a.closed(t).End() > d.At {
+			t.Closed = a.plus(t.Closed, -moved.Bucket.B)
+		} else {
+			a.count(t, -moved.Bucket.B)
+		}
+	}
+	for _, t := range a.withKept(from) {
+		a.replaceClosed(t, nil, d)
+		a.add(t, moved, moved.changedSince(a.Gaps))
+	}
+}
+
+// followReset resets the bucket that a quota has left on the detour d, if the one to which it has moved was reset.
+// If the window of that reset has ended, it deletes that window instead.
+func (a *Account) followReset(d *policy.Detour) {
+	kept, from := a.kept(d), a.bucket(d.From)
+	if kept.Reset == nil {
+		return
+	}
+	ended := a.arrived(kept.Reset, OfPolicy).AsClosed(a.Now)
+	kept.Reset = nil
+	if ended == nil {
+		a.reset(from, d.Spec, a.View.Strict(d.From))
+		return
+	}
+	from.Mark = a.marked(from.Mark, ended.End()-1)
+	for _, t := range a.withKept(from) {
+		if a.retire(t); a.closed(t).End() == ended.End() {
+			t.Closed = nil
+		}
+	}
+}
+
+// isMistaken reports whether c, a copy of the account's bucket or of its closed window, has the windows of a
+// change that was undone.
+func (a *Account) isMistaken(c *Count) bool {
+	return a.Own().detours != nil && a.View.Undid(a.Own().Key, c.isQuota(), c.follows, a.Now)
+}
+
+// ifIdle returns the units that c, a bucket in the windows of a mistake, has in its true window if it has those windows
+// by chance: it may have been idle since before its anchor, and then has no kept count. It returns nil otherwise.
+func (a *Account) ifIdle(c *Count) *Count {
+	schedule, since := a.View.ScheduleSince(a.Own().Key, a.Now)
+	if !c.keepsPrevious() || !limit.Reschedules(c.Spec, schedule) || since <= limit.WindowStart(c.Spec, c.Bucket) {
+		return nil
+	}
+	current := c.following(schedule, since)
+	idle := c.withUnits(schedule, current.used(a.Now), a.Now)
+	idle.Bases = current.Bases // they tell between which gaps the units were charged
+	return idle
+}

@@ -1,0 +1,180 @@
+package state
+
+import (
+	"bytes"
+
+	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Package account has the rules for all that changes a bucket other than a decision or a refund. This file loads an
+// account from its entries, and writes it back. The slot must stay locked from load to save.
+
+// loaded is an account, and where its counts are stored.
+type loaded struct {
+	*account.Account
+	places []place
+}
+
+// place connects an entry with its count in an account.
+type place struct {
+	at        address
+	count     **account.Count
+	stored    *account.Count // nil if the entry is missing
+	restarted *bool          // see account.Tally; nil unless the entry is a bucket or a kept count
+}
+
+// facts returns what the rules need to know about the entry of kind k with a key.
+func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
+	f := account.Facts{Now: now, View: &s.noPolicies, LossAt: sl.lossAt, Replica: sl.replica}
+	f.MemoryFull = s.memory.excess()+baseListBytes+baseBytes > 0
+	if g := s.gapsOf(sl); g != nil {
+		f.Gaps = g.Gaps
+	}
+	if bucket := k.bucketKey(key); bucket != nil {
+		f.View, f.Customer = s.view(), f.MemoryFull && s.ofCustomer(bucket)
+		if seen := s.seen.Load(); seen != nil {
+			f.Seen = *seen
+		}
+	}
+	return f
+}
+
+// load returns the account to which the entry at an address belongs.
+func (s *Store) load(at *address, now int64) *loaded {
+	sl, key := at.slot, bytes.Clone(at.key)
+	facts := s.facts(sl, at.kind, key, now)
+	a := &loaded{places: make([]place, 0, 4)}
+	add := func(at address, count **account.Count, restarted *bool) {
+		if e := sl.find(&at); e != nil {
+			*count = new(s.countOf(sl, e, now))
+		}
+		a.places = append(a.places, place{at: at, count: count, stored: *count, restarted: restarted})
+	}
+	hasGaps := facts.Gaps.Latest() != 0
+	bucket := at.kind.bucketKey(key)
+	if bucket == nil {
+		key = key[len(kinds[at.kind].prefix):]
+		a.Account = account.New(facts, key, account.Plain)
+		add(address{slot: sl, hash: s.hash(key), key: key}, &a.Own().Current, &a.Own().Restarted)
+		if hasGaps {
+			add(s.locateKind(sl, keyMarkKind, key), &a.Own().Mark, nil)
+			add(s.locateKind(sl, flushMarkKind, nil), &a.Flush, nil)
+		}
+		return a
+	}
+	if a.Account = account.New(facts, bucket, bucketKind.role(bucket)); at.kind.isKept() {
+		a.KeptAt(parseKept(key))
+	}
+	for _, k := range a.Kept {
+		add(s.locateKept(sl, keptClosedKind, k.ID), &k.Closed, nil)
+		add(s.locateKept(sl, keptKind, k.ID), &k.Current, &k.Restarted)
+		add(s.locateKept(sl, keptResetKind, k.ID), &k.Reset, nil)
+	}
+	for _, b := range a.Buckets {
+		if hasGaps {
+			add(s.locateKind(sl, bucketMarkKind, b.Key), &b.Mark, nil)
+		}
+		add(s.locateKind(sl, closedKind, b.Key), &b.Closed, nil)
+		add(s.locatePolicy(sl.number, b.Key), &b.Current, &b.Restarted)
+		add(s.locateKind(sl, penaltyKind, b.Key), &b.Penalty, nil)
+	}
+	return a
+}
+
+// tally returns the bucket or the kept count to which the entry at an address belongs.
+func (a *loaded) tally(at *address) *account.Tally {
+	if at.kind.isKept() {
+		return &a.KeptAt(parseKept(at.key)).Tally
+	}
+	return &a.Own().Tally
+}
+
+// edit loads the account of the entry at an address, calls change, and saves the result.
+func (s *Store) edit(at *address, now int64, change func(a *loaded)) {
+	a := s.load(at, now)
+	change(a)
+	s.save(a)
+}
+
+// save writes the counts that have changed. It ignores the memory limit.
+func (s *Store) save(a *loaded) {
+	for i := range a.places {
+		switch p := &a.places[i]; {
+		case *p.count == p.stored:
+		case *p.count == nil:
+			s.remove(&p.at)
+		default:
+			if p.stored != nil && p.restarted != nil && *p.restarted {
+				s.restart(&p.at)
+			}
+			s.write(&p.at, *p.count)
+		}
+	}
+}
+
+// restart makes the journal and the replica forget the entry at an address, before they read it again in full.
+func (s *Store) restart(at *address) {
+	sl, e := at.slot, at.slot.find(at)
+	s.recordDeletion(sl, e, s.collect, mustRecord)
+	sl.redirectTakes(e, nil)
+	if x := sl.extra(e); x.reservations() != nil {
+		clear(x.rare.copied[:])
+	}
+}
+
+// write stores a count at an address.
+func (s *Store) write(at *address, count *account.Count) {
+	sl, e := at.slot, at.slot.find(at)
+	c := change{address: *at, now: count.Written, spec: count.Spec, strict: count.Strict, bucket: count.Bucket}
+	var grown int64
+	if e == nil {
+		if e, grown = s.insertEntry(&c, s.collect); e == nil {
+			return
+		}
+	} else {
+		if count.Arrived {
+			sl.revokeTakes(e, 0)
+		}
+		grown = s.convert(sl, e, &c.spec) + stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
+		sl.putCharged(e, &c.bucket, c.now, 0)
+		e.setStrict(c.strict)
+		s.markDirty(sl, e, s.collect)
+	}
+	s.memory.adjust(grown)
+	if e.bits &^= installedFlag; count.Arrived {
+		e.bits |= installedFlag
+	}
+	s.setBases(sl, e, count.Bases)
+}
+
+// remove deletes the entry at an address, if there is one. It keeps nothing of it elsewhere.
+func (s *Store) remove(at *address) {
+	if e := at.slot.find(at); e != nil {
+		s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
+	}
+}
+
+// countOf returns e as a count, which shares its log and its request IDs.
+func (s *Store) countOf(sl *slot, e *entry, now int64) account.Count {
+	return account.Count{
+		Role: e.kind().role(e.key()), Spec: *s.specs.at(e.bits), Bucket: sl.bucket(e), Bases: s.basesOf(sl, e), Strict: e.strict(),
+		Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
+	}
+}
+
+// count returns r as a count, which shares its log and its request IDs.
+func (r *Record) count() *account.Count {
+	return &account.Count{
+		Role: r.kind().role(r.Key), Spec: r.Spec, Bucket: r.Bucket, Bases: convertBases[account.Base](r.Bases), Strict: r.Strict,
+	}
+}
+
+// ended returns the previous window that e itself still holds, as a closed window, or nil.
+func (s *Store) ended(sl *slot, e *entry, now int64) *account.Count {
+	if !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) {
+		return nil
+	}
+	f := s.facts(sl, e.kind(), e.key(), now)
+	return f.Ended(e.key(), new(s.countOf(sl, e, now)))
+}
