@@ -49,13 +49,15 @@ func (o *owner) must(err error) {
 	}
 }
 
+var policyWords = policy.Words()
+
 // rules compiles policies, which are separated by semicolons and have the syntax of RL.POLICY.SET.
 func (o *owner) rules(text string) (all []*policy.Rule) {
 	for line := range strings.SplitSeq(text, ";") {
 		fields := strings.Fields(line)
 		p := policy.Policy{Name: fields[0], Limit: 1000, Algorithm: limit.FixedWindow, Force: true}
 		for i := 1; i < len(fields); i += 2 {
-			for _, word := range policy.Words() {
+			for _, word := range policyWords {
 				if word.Name == fields[i] {
 					o.must(word.Set(&p, [][]byte{[]byte(fields[i+1])}))
 				}

@@ -92,9 +92,9 @@ func (c *Count) add(other *Count, units, now int64) {
 	limit.Add(c.Spec, &c.Bucket, other.Spec, &other.Bucket, now, units)
 }
 
-// withUnits returns a count like c, which has spec and the given used units.
-func (c *Count) withUnits(spec limit.Spec, units, now int64) *Count {
-	converted := Count{Role: c.Role, Strict: c.Strict, Spec: spec}
+// withUnits returns a count with the given used units.
+func withUnits(spec limit.Spec, strict bool, units, now int64) *Count {
+	converted := Count{Strict: strict, Spec: spec}
 	limit.Count(spec, &converted.Bucket, now, units)
 	return &converted
 }

@@ -1,16 +1,14 @@
 package account
 
-import (
-	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
-)
+import "github.com/rlserver/rlserver/policy"
 
 // Kept goes on counting a quota the old way while it is on a detour. It decides nothing, and undo.go brings it back.
 type Kept struct {
 	Tally
 	ID KeptID
 
-	// Reset notes a reset of the bucket to which the quota has moved. It has one unit in the window of that reset.
+	// Reset notes a reset of the bucket to which the quota has moved. It has one unit in the window of that reset,
+	// or two if the next window was reset too.
 	Reset *Count
 }
 
@@ -40,47 +38,25 @@ func (a *Account) counting(d *policy.Detour) *Tally {
 	return kept
 }
 
+// startKept starts the kept count of d as a copy of its bucket without request IDs, or empty if d leads to another bucket.
 func (a *Account) startKept(kept *Tally, d *policy.Detour) {
-	c := &Count{Spec: d.Spec}
-	if !a.hasRoomFor(c) {
+	start := &Count{Spec: d.Spec}
+	if !a.hasRoomFor(start) {
 		return
 	}
 	if !d.Moves() {
 		bucket := &a.bucket(d.From).Tally
-		c = a.beforeDetour(bucket, d)
-		if previous := a.previousUnder(bucket, d.Spec); previous != nil && a.asBefore(previous, d) != nil {
+		if previous := a.previousUnder(bucket, d.Spec); previous != nil && !a.hasFollowed(previous, d) {
 			a.replaceClosed(kept, previous, d)
 		}
+		start.Strict = a.View.Strict(d.From)
+		if c := a.before(a.copyOf(bucket, start), d); c.Role == Closed {
+			a.Close(kept, c)
+		} else {
+			start, c.Bucket.Reservations = c, nil
+		}
 	}
-	a.put(kept, c)
-}
-
-// beforeDetour returns a copy of d's bucket, in the windows that it had before d, and without request IDs.
-func (a *Account) beforeDetour(bucket *Tally, d *policy.Detour) *Count {
-	c := a.copyOf(bucket, &Count{Spec: d.Spec, Strict: a.View.Strict(d.From)})
-	c.Bucket.Reservations = nil
-	before := a.asBefore(c, d)
-	if before == nil {
-		return c.withUnits(d.Spec, c.used(a.Now), a.Now)
-	}
-	if limit.Reschedules(c.Spec, d.Spec) {
-		before.Spec, before.Bucket = d.Spec, limit.Rescheduled(c.Spec, d.Spec, c.Bucket, a.View.SinceBefore(d, a.Now))
-	}
-	return before
-}
-
-// asBefore returns c, a copy of d's bucket or of its closed window, in the schedule from before d. It returns nil if c
-// has later windows. c may have earlier ones, because a bucket follows a new anchor only at its next use.
-func (a *Account) asBefore(c *Count, d *policy.Detour) *Count {
-	since := a.View.SinceBefore(d, a.Now)
-	earlier := limit.Reschedules(c.Spec, d.Spec) && !c.follows(a.schedule(d.From)) && since > limit.WindowStart(c.Spec, c.Bucket)
-	switch closed := c.Role == Closed; {
-	case closed && (c.follows(d.Spec) || c.End() <= d.At):
-		return c
-	case closed || !earlier && !c.follows(d.Spec):
-		return nil
-	}
-	return c.following(d.Spec, since)
+	a.put(kept, start)
 }
 
 // replaceClosed gives t the closed window c, which may be nil. It first deletes one that is not of the

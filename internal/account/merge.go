@@ -2,28 +2,33 @@ package account
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // This file combines an account with units that were counted elsewhere.
 
 // Add charges the account's bucket with the units of c, which a fallback has allowed. Only a fixed window is charged
 // beyond its limit. The units of a quota's ended window go to its previous window.
-func (a *Account) Add(c *Count) {
-	b, units := a.Own(), c.used(a.Now)
-	if c.Spec.Algorithm == limit.FixedWindow {
-		units = c.Bucket.B // a mistake may have ended their window
-	}
+func (a *Account) Add(c *Count) { a.addTo(a.Own(), c, true) }
+
+// addTo is add for a bucket and its kept counts.
+func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 	for _, d := range a.detoursFor(b, c.Spec) {
-		if kept := a.counting(&d); kept != nil {
-			a.add(kept, cmp.Or(a.asBefore(c, &d), c.withUnits(d.Spec, units, a.Now)), true)
+		switch kept := a.counting(&d); {
+		case kept == nil:
+		case a.hasFollowed(c, &d):
+			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
+		default:
+			a.add(kept, a.before(c, &d), afterGap)
 		}
 	}
-	if a.isMistaken(c) {
-		c = c.withUnits(a.schedule(b.Key), units, a.Now)
+	if a.isMistaken(b, c) {
+		c = c.reopened(a.schedule(b.Key), a.Now)
 	}
-	a.add(&b.Tally, c, true)
+	a.add(&b.Tally, c, afterGap)
 }
 
 // add charges t, or its previous window, with the units of c. Unless they are from after the slot's last gap, a
@@ -40,52 +45,47 @@ func (f *Facts) add(t *Tally, c *Count, afterGap bool) {
 
 // Merge adds what the account lacks of c, its bucket or closed window in a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice.
-func (a *Account) Merge(c *Count, version uint64) {
-	mistaken := a.isMistaken(c) // then the copy also has a kept count
-	for _, d := range a.detoursFor(a.Own(), c.Spec) {
-		kept, before := a.counting(&d), a.asBefore(c, &d)
-		if !d.Moves() && kept != nil && before != nil && (!mistaken || c.follows(d.Spec)) {
-			a.merge(kept, before, version)
+func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(c, version, 0) }
+
+// mergeBucket merges c into the account's bucket, and into its kept counts for the changes after the one with the ID from.
+// A copy that has followed a change has a kept count of its own.
+func (a *Account) mergeBucket(c *Count, version, from uint64) {
+	b := a.Own()
+	mistaken := a.isMistaken(b, c)
+	for _, d := range a.detoursFor(b, c.Spec) {
+		switch kept := a.counting(&d); {
+		case kept == nil || d.Moves() || d.Edit <= from:
+		case a.hasFollowed(c, &d) || mistaken && !c.follows(d.Spec):
+			a.merge(kept, a.ifIdle(c, d.Spec, a.View.SinceBefore(&d, a.Now)), version)
+		default:
+			a.merge(kept, a.before(c, &d), version)
 		}
 	}
 	if mistaken {
-		c = a.ifIdle(c)
+		schedule, since := a.View.ScheduleSince(b.Key, a.Now)
+		c = a.ifIdle(c, schedule, since)
 	}
-	if c != nil {
-		a.merge(&a.Own().Tally, c, version)
-	}
+	a.merge(&b.Tally, c, version)
 }
 
 // MergeKept is Merge for a copy of a kept count or of its closed window. After an undo, it belongs in the bucket.
 func (a *Account) MergeKept(k *Kept, c *Count, version uint64) {
-	detours, undo := a.detoursFor(a.Own(), c.Spec), uint64(0)
-	for _, d := range detours {
-		if d.UndoneBy != 0 && a.kept(&d) == k {
-			if d.Moves() {
-				return // nothing tells which of its units have moved back
-			}
-			undo = d.UndoneBy
-		}
-	}
-	a.CountInKept(detours, 0)
-	if undo == 0 {
+	detours := a.detoursFor(a.Own(), c.Spec)
+	switch i := slices.IndexFunc(detours, func(d policy.Detour) bool { return d.UndoneBy != 0 && a.kept(&d) == k }); {
+	case i < 0:
+		a.CountInKept(detours, 0)
 		a.merge(&k.Tally, c, version)
-		return
+	case !detours[i].Moves(): // or else nothing tells which of its units have moved back
+		a.mergeBucket(c, version, detours[i].UndoneBy)
 	}
-	for _, d := range detours {
-		if kept, before := a.counting(&d), a.asBefore(c, &d); d.Edit > undo && !d.Moves() && kept != nil && before != nil {
-			a.merge(kept, before, version)
-		}
-	}
-	a.merge(&a.Own().Tally, c, version)
 }
 
-// MergeKeptReset takes Kept.Reset from a copy, unless k has an earlier one, or an undo or a restore has followed it since.
+// MergeKeptReset takes Kept.Reset from a copy, unless an undo or a restore has followed it since.
 func (a *Account) MergeKeptReset(k *Kept, reset *Count, version uint64) {
 	for _, d := range a.Own().detours {
 		followed := d.UndoneBy != 0 || a.resetSince(a.bucket(d.From), reset) > version
-		if a.kept(&d) == k && !followed && (k.Reset == nil || reset.Bucket.A < k.Reset.Bucket.A) {
-			k.Reset = a.arrived(reset, Plain)
+		if a.kept(&d) == k && !followed {
+			k.Reset = a.joinResets(cmp.Or(k.Reset, reset), reset)
 		}
 	}
 }

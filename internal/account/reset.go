@@ -2,6 +2,7 @@ package account
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 
@@ -53,11 +54,25 @@ func (a *Account) resetKept(d *policy.Detour) (used bool) {
 		used = old.inUse(a.Now)
 		a.put(&kept.Tally, &Count{Spec: d.Spec, Strict: old.Strict})
 	}
-	if d.UndoneBy != 0 || !d.Moves() || kept.Reset != nil {
+	if d.UndoneBy != 0 || !d.Moves() {
 		return used
 	}
-	kept.Reset = a.arrived(new(Count).withUnits(d.Spec, 1, a.Now), Plain)
-	return used || a.bucket(d.From).Current.inUse(a.Now)
+	used = used || kept.Reset == nil && a.bucket(d.From).Current.inUse(a.Now)
+	note := withUnits(d.Spec, false, 1, a.Now)
+	kept.Reset = a.joinResets(cmp.Or(kept.Reset, note), note)
+	return used
+}
+
+// joinResets returns the value of Kept.Reset that stands for two.
+func (f *Facts) joinResets(first, last *Count) *Count {
+	if last.Bucket.A < first.Bucket.A {
+		first, last = last, first
+	}
+	both := f.arrived(first, OfDetour)
+	if both.AsClosed(f.Now) != nil && (last.inUse(f.Now) || last.Bucket.B > 1) {
+		both.Bucket.B = 2
+	}
+	return both
 }
 
 // MarkFlush notes that all RL.ALLOW keys of the slot are being deleted.

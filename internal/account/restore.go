@@ -38,7 +38,7 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 		c = c.clone(a.Now)
 		limit.Exhaust(c.Spec, &c.Bucket, a.Now)
 	}
-	if a.isMistaken(c) && !force && b.Current != nil {
+	if a.isMistaken(b, c) && !force && b.Current != nil {
 		return Stayed
 	}
 	for _, d := range b.detours {
@@ -50,24 +50,20 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 	a.CountInKept(b.detours, 0)
 	outcome := a.restore(&b.Tally, c, force)
 	for _, d := range b.detours {
-		before := a.asBefore(c, &d)
 		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
-		if before == nil && c.Role != Closed && outcome.Taken() {
-			before = c.withUnits(d.Spec, c.used(a.Now), a.Now)
-		}
-		if kept := a.counting(&d); kept != nil && before != nil && !d.Moves() {
-			a.restore(kept, before, force)
+		if kept := a.counting(&d); kept != nil && !d.Moves() && (outcome.Taken() || !a.hasFollowed(c, &d)) {
+			a.restore(kept, a.before(c, &d), force)
 		}
 	}
 	return outcome
 }
 
-func (f *Facts) restore(t *Tally, c *Count, force bool) Outcome {
+func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 	outcome := Refilled
-	f.combine(t, c, func(own, other *Count) bool {
-		if outcome = other.restoreOver(own, force, f.Now); outcome.Taken() {
-			f.AddBases(own)
-			own.restoreFrom(other, f.Now)
+	a.combine(t, c, func(own, other *Count) bool {
+		if outcome = other.restoreOver(own, force, a.Now); outcome.Taken() {
+			a.AddBases(own)
+			own.restoreFrom(other, a.resetSince(a.Own(), other), a.Now)
 		}
 		return outcome.Taken()
 	})
@@ -92,9 +88,9 @@ func (c *Count) restoreOver(own *Count, force bool, now int64) Outcome {
 }
 
 // restoreFrom gives c the bucket of a backup. What that has beyond all stages of c counts as from before every gap,
-// so a returning copy does not add it again. Bases in other windows say nothing about its units.
-func (c *Count) restoreFrom(backup *Count, now int64) {
-	bases, sameWindows := frozen(c.Bases, now), c.follows(backup.Spec)
+// so a returning copy does not add it again.
+func (c *Count) restoreFrom(backup *Count, reset uint64, now int64) {
+	bases := frozen(c.carried(backup.Spec, 0, now).Bases, now)
 	restored, had := limit.Used(backup.Spec, &backup.Bucket, now), limit.Used(c.Spec, &c.Bucket, now)
 	if had > restored { // the restore is forced, so only the bases count
 		had = 0
@@ -103,11 +99,12 @@ func (c *Count) restoreFrom(backup *Count, now int64) {
 		had = max(had, stages(bases).used(i, now))
 	}
 	for i := range bases {
-		limit.Count(bases[i].Spec, &bases[i].Bucket, now, max(restored-had, 0))
+		if bases[i].Version > reset { // Merge skips the periods before a reset
+			limit.Count(bases[i].Spec, &bases[i].Bucket, now, max(restored-had, 0))
+		}
 	}
-	if *c = *backup.clone(now); sameWindows {
-		c.Bases = bases
-	}
+	*c = *backup.clone(now)
+	c.Bases = bases
 }
 
 // compareLeft returns a negative number if c has less left than own, and a positive one if it has more. With

@@ -34,7 +34,7 @@ func endEarlier(spec *limit.Spec, b *limit.Bucket, schedule limit.Spec, changed 
 // following returns a copy of c whose window and bases end as a schedule ends them that began at since, or 0 if unknown.
 func (c *Count) following(schedule limit.Spec, since int64) *Count {
 	return c.mapStages(func(spec *limit.Spec, b *limit.Bucket) {
-		if limit.Reschedules(*spec, schedule) && since > limit.WindowStart(*spec, *b) {
+		if reschedules(*spec, *b, schedule, since) {
 			endEarlier(spec, b, schedule, since)
 		}
 	})

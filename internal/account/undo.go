@@ -53,6 +53,7 @@ func (a *Account) convertBack(d *policy.Detour, detours []policy.Detour) {
 	for _, other := range detours {
 		switch {
 		case other.Moves() || other.Edit <= d.Edit:
+		case other.UndoneBy != 0 && other.UndoneBy < d.UndoneBy: // its count has returned, and must not do so again
 		case other.Edit == d.UndoneBy: // the undo can be undone too
 			a.counting(&other)
 		case other.Edit < d.UndoneBy: // its count began with what the mistake had left
@@ -70,9 +71,11 @@ func (a *Account) moveBack(d *policy.Detour) {
 	from, to := a.bucket(d.From), a.bucket(d.To)
 	a.Undo(slices.DeleteFunc(slices.Clone(to.detours), func(other policy.Detour) bool { return other.Moves() }))
 	kept, previous := a.takeKept(d)
-	a.followReset(d)
+	resetLater := a.followReset(d)
 	if previous != nil {
-		a.moveClosedBack(from, to, previous, d)
+		if a.moveClosedBack(from, to, previous, d); resetLater {
+			a.resetOngoing(from, previous)
+		}
 	}
 	if kept == nil {
 		return
@@ -80,13 +83,8 @@ func (a *Account) moveBack(d *policy.Detour) {
 	units, afterGap := kept.used(a.Now), kept.changedSince(a.Gaps)
 	a.CountInKept(a.detoursFor(to, cmp.Or(to.Current, &Count{}).Spec), -units)
 	a.count(&to.Tally, -units)
-	for _, other := range a.detoursFor(from, kept.Spec) {
-		if t := a.counting(&other); t != nil && units > 0 {
-			a.add(t, kept.withUnits(other.Spec, units, a.Now), afterGap)
-		}
-	}
 	if kept.Strict = a.View.Strict(d.From); units > 0 { // an ended window has moved already
-		a.add(&from.Tally, kept, afterGap)
+		a.addTo(from, kept, afterGap)
 	}
 }
 
@@ -101,46 +99,47 @@ func (a *Account) moveClosedBack(from, to *Bucket, moved *Count, d *policy.Detou
 	}
 	for _, t := range a.withKept(from) {
 		a.replaceClosed(t, nil, d)
-		a.add(t, moved, moved.changedSince(a.Gaps))
 	}
+	a.addTo(from, moved, moved.changedSince(a.Gaps))
 }
 
 // followReset resets the bucket that a quota has left on the detour d, if the one to which it has moved was reset.
-// If the window of that reset has ended, it deletes that window instead.
-func (a *Account) followReset(d *policy.Detour) {
+// If the window of that reset has ended, it deletes that window instead. It reports whether the current window was reset.
+func (a *Account) followReset(d *policy.Detour) (current bool) {
 	kept, from := a.kept(d), a.bucket(d.From)
 	if kept.Reset == nil {
-		return
+		return false
 	}
-	ended := a.arrived(kept.Reset, OfPolicy).AsClosed(a.Now)
+	ended := a.arrived(kept.Reset, OfDetour).AsClosed(a.Now)
 	kept.Reset = nil
 	if ended == nil {
 		a.reset(from, d.Spec, a.View.Strict(d.From))
-		return
+		return true
 	}
+	a.resetOngoing(from, ended)
 	from.Mark = a.marked(from.Mark, ended.End()-1)
 	for _, t := range a.withKept(from) {
 		if a.retire(t); a.closed(t).End() == ended.End() {
 			t.Closed = nil
 		}
 	}
+	return ended.Bucket.B > 1
 }
 
-// isMistaken reports whether c, a copy of the account's bucket or of its closed window, has the windows of a
-// change that was undone.
-func (a *Account) isMistaken(c *Count) bool {
-	return a.Own().detours != nil && a.View.Undid(a.Own().Key, c.isQuota(), c.follows, a.Now)
-}
-
-// ifIdle returns the units that c, a bucket in the windows of a mistake, has in its true window if it has those windows
-// by chance: it may have been idle since before its anchor, and then has no kept count. It returns nil otherwise.
-func (a *Account) ifIdle(c *Count) *Count {
-	schedule, since := a.View.ScheduleSince(a.Own().Key, a.Now)
-	if !c.keepsPrevious() || !limit.Reschedules(c.Spec, schedule) || since <= limit.WindowStart(c.Spec, c.Bucket) {
-		return nil
+// resetOngoing empties the counts of b in which the window goes on that only a change has ended.
+func (a *Account) resetOngoing(b *Bucket, ended *Count) {
+	for _, d := range b.detours {
+		if !d.Moves() && a.hasFollowed(ended, &d) {
+			a.resetKept(&d)
+		}
 	}
-	current := c.following(schedule, since)
-	idle := c.withUnits(schedule, current.used(a.Now), a.Now)
-	idle.Bases = current.Bases // they tell between which gaps the units were charged
-	return idle
+	if a.isMistaken(b, ended) {
+		a.Drop(&b.Tally)
+	}
+}
+
+// isMistaken reports whether c, a copy of b or of its closed window, has the windows of a
+// change that was undone.
+func (a *Account) isMistaken(b *Bucket, c *Count) bool {
+	return b.detours != nil && a.View.Undid(b.Key, c.isQuota(), c.follows, a.Now)
 }

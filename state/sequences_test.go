@@ -1,0 +1,323 @@
+package state
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// These tests run sequences of events on one account, and compare its windows with a ledger that knows nothing of
+// copies, bases or kept counts. They need no cluster, and repeat exactly.
+
+// world is a quota, and the two changes of schedule that it can get.
+type world struct {
+	policies string
+	date     int64 // the billing date, five minutes after the start
+	dated    bool  // the quota's own window ends then
+	changes  [2]scheduleChange
+}
+
+type scheduleChange struct {
+	policies, anchor string // one of them is set
+
+	dates   bool // it makes the window end at the billing date
+	mistake bool // its windows lose units, so the counts are only right after its undo
+	moves   bool // it selects another bucket
+}
+
+func worlds() map[string]world {
+	date, commonEnd := january(10)+5*minute, 100*210*day // 210 days are whole windows of 7 and of 30 days
+	hour := scheduleChange{policies: "p WINDOW 1h", mistake: true}
+	longer := scheduleChange{policies: "p WINDOW 30d"}
+	longerMistake := scheduleChange{policies: "p WINDOW 30d", mistake: true}
+	newDate := scheduleChange{anchor: soon, dates: true}
+	zone := scheduleChange{policies: month + " ZONE Asia/Tokyo", mistake: true}
+	bucket := scheduleChange{policies: month + " BUCKET b", mistake: true, moves: true}
+	return map[string]world{
+		"other lengths":             {"p WINDOW 7d", commonEnd, true, [2]scheduleChange{longer, hour}},
+		"only the hour ends":        {"p WINDOW 7d", commonEnd + day, false, [2]scheduleChange{longer, hour}},
+		"only the true window ends": {"p WINDOW 7d", commonEnd + 7*day, true, [2]scheduleChange{longerMistake, hour}},
+		"two anchors":               {month, date, false, [2]scheduleChange{{anchor: "2026-01-15T12:00"}, newDate}},
+		"an anchor and a zone":      {month, date, false, [2]scheduleChange{newDate, zone}},
+		"an anchor and a bucket":    {month, date, false, [2]scheduleChange{newDate, bucket}},
+	}
+}
+
+const firstUnits = 100 // every history begins with these, and with a backup of them
+
+// history is a run of events in a world.
+type history struct {
+	world
+	*owner
+
+	ledger []ledgerLine
+	backup []Record
+
+	gaps     []uint64
+	copies   [][]Record // of the owner that failed at each gap
+	returned [2]bool
+
+	made      int   // the number of changes so far
+	inForce   []int // the changes that are not undone
+	ids       [2]uint64
+	madeEarly int // the number of changes before the billing date
+}
+
+type ledgerLine struct {
+	event string
+	units int64
+	gaps  int
+}
+
+func (w world) begin(o *owner) *history {
+	o.SetGaps(0, nil, o.now)
+	o.load(nil)
+	o.now, o.view, o.before = w.date-5*minute, new(policy.View), nil
+	o.apply(w.policies)
+	o.record("pro", "2026-01-20T12:00")
+	h := &history{world: w, owner: o}
+	h.tick()
+	h.use(firstUnits)
+	h.backup = o.backUp()
+	return h
+}
+
+// tick is owner.wait for one slot. It is too short for any rate to refill a unit.
+func (h *history) tick() {
+	h.now += 1000
+	seen := account.Seen{View: h.view, At: h.now}
+	if h.seen.Load().View.LastReschedule() != h.view.LastReschedule() {
+		h.rescheduleSlot(&h.slots[0], seen, nil)
+	}
+	h.seen.Store(&seen)
+	h.now += 1000
+}
+
+func (h *history) note(event string, units int64) {
+	h.ledger = append(h.ledger, ledgerLine{event, units, len(h.gaps)})
+}
+
+func (h *history) use(units int64) {
+	h.charge(units)
+	h.note("charge", units)
+}
+
+func (h *history) awaitsCopy() bool { return slices.Contains(h.returned[:len(h.gaps)], false) }
+
+func (h *history) hasMoved() bool {
+	return slices.ContainsFunc(h.inForce, func(i int) bool { return h.world.changes[i].moves })
+}
+
+var events = []string{
+	"charge", "takeover", "takeover-with-copy", "first-returns", "second-returns", "change", "undo", "reset", "restore", "date",
+}
+
+// allows reports whether an event can come next. It leaves out what "When a count can differ" in guarantees.md excepts.
+func (h *history) allows(event string) bool {
+	switch event {
+	case "takeover", "takeover-with-copy":
+		return len(h.gaps) < 2
+	case "first-returns":
+		return len(h.gaps) > 0
+	case "second-returns":
+		return len(h.gaps) > 1
+	case "change":
+		return h.made < 2
+	case "undo": // "interrupted undo"
+		return len(h.inForce) > 0 && (!h.hasMoved() || !h.awaitsCopy())
+	case "reset": // "earlier reset"
+		return h.now < h.date || len(h.gaps) < 2 || !slices.Contains(h.ledger, ledgerLine{"reset", 0, 1})
+	case "restore": // "awaited units" and "moved units"
+		return !h.awaitsCopy() && !h.hasMoved()
+	case "date":
+		return h.now < h.date
+	}
+	return true
+}
+
+func (h *history) do(event string) {
+	switch event {
+	case "charge":
+		h.use(int64(len(h.ledger)%7 + 1))
+	case "takeover", "takeover-with-copy":
+		h.takeOver(event == "takeover-with-copy")
+	case "first-returns":
+		h.giveBack(0)
+	case "second-returns":
+		h.giveBack(1)
+	case "change":
+		if c := h.world.changes[h.made]; c.anchor != "" {
+			h.ids[h.made] = h.record("pro", c.anchor)
+		} else {
+			h.ids[h.made] = h.apply(c.policies)
+		}
+		h.inForce = append(h.inForce, h.made)
+		h.made++
+	case "undo":
+		last := len(h.inForce) - 1
+		h.undo(h.ids[h.inForce[last]])
+		if h.hasMoved() { // "interrupted undo"
+			h.tidySlot(&h.slots[0], h.now, true, nil)
+		}
+		h.inForce = h.inForce[:last]
+	case "reset":
+		h.ResetPolicy(h.ask(), h.now)
+		h.note(event, 0)
+	case "restore":
+		h.restoreAll(h.backup, RestoreOptions{})
+		h.note(event, firstUnits)
+	case "date":
+		h.now, h.madeEarly = h.date+5*minute, h.made
+		h.note(event, 0)
+	}
+	h.tick()
+}
+
+func (h *history) takeOver(withCopy bool) {
+	h.copies = append(h.copies, h.copy())
+	if withCopy {
+		h.load(h.copy())
+	} else {
+		h.load(nil)
+	}
+	h.gaps = []uint64{2, 4}[:len(h.copies)]
+	h.SetGaps(0, h.gaps, h.now)
+}
+
+// giveBack merges a copy. The order of its records depends on a hash, so it varies here too.
+func (h *history) giveBack(i int) {
+	if len(h.ledger)%2 == 0 {
+		slices.Reverse(h.copies[i])
+	}
+	for _, r := range h.copies[i] {
+		h.must(h.Merge(0, h.gaps[i]-1, &r, h.now))
+	}
+	h.returned[i] = true
+}
+
+// want returns the units of the current and the previous window by the ledger.
+func (h *history) want() (current, previous int64) {
+	ends := h.dated || slices.ContainsFunc(h.inForce, func(i int) bool { return i < h.madeEarly && h.world.changes[i].dates })
+	backedUp := &current
+	for _, line := range h.ledger {
+		switch {
+		case line.event == "charge":
+			current += line.units
+		case line.event == "reset":
+			current = 0
+		case line.event == "restore":
+			*backedUp = max(*backedUp, line.units)
+		case ends:
+			current, previous, backedUp = 0, current, &previous
+		}
+	}
+	return current, previous
+}
+
+// finish lets all copies return, and undoes the changes one by one. It checks the counts whenever no mistake is left.
+func (h *history) finish() error {
+	for i := range h.gaps {
+		if !h.returned[i] {
+			h.giveBack(i)
+		}
+	}
+	for ; ; h.do("undo") {
+		if !slices.ContainsFunc(h.inForce, func(i int) bool { return h.world.changes[i].mistake }) {
+			d, previous := h.charge(0), h.lastWindow().Used
+			if wantCurrent, wantPrevious := h.want(); d.Limit-d.Remaining != wantCurrent || previous != wantPrevious {
+				return fmt.Errorf("with the changes %v, the windows have %d and %d units, want %d and %d",
+					h.inForce, d.Limit-d.Remaining, previous, wantCurrent, wantPrevious)
+			}
+		}
+		if len(h.inForce) == 0 {
+			return nil
+		}
+	}
+}
+
+// run checks a sequence, and returns the events that can follow it. A busy client is charged after each event.
+func (w world) run(o *owner, sequence []string, busy bool) (next []string) {
+	h := w.begin(o)
+	for _, event := range sequence {
+		if h.do(event); busy {
+			h.do("charge")
+		}
+	}
+	next = slices.DeleteFunc(slices.Clone(events), func(event string) bool { return !h.allows(event) || busy && event == "charge" })
+	if err := h.finish(); err != nil {
+		o.t.Errorf("%s (busy: %t): %v", strings.Join(sequence, " "), busy, err)
+		return nil
+	}
+	return next
+}
+
+func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
+	length := 5
+	if testing.Short() || quick() {
+		length = 3
+	}
+	for name, w := range worlds() {
+		t.Run(name, func(t *testing.T) {
+			o, runs := newOwner(t, month), 0
+			var extend func(sequence []string, busy bool)
+			extend = func(sequence []string, busy bool) {
+				runs++
+				for _, event := range w.run(o, sequence, busy) {
+					if len(sequence) < length {
+						extend(append(sequence, event), busy)
+					}
+				}
+			}
+			extend(nil, false)
+			extend(nil, true)
+			t.Log(runs, "sequences")
+		})
+	}
+}
+
+func TestLongSequencesAgreeWithTheLedger(t *testing.T) {
+	runs := 2000
+	if testing.Short() || quick() {
+		runs = 200
+	}
+	for name, w := range worlds() {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			for seed := range uint64(runs) {
+				random := rand.New(rand.NewPCG(seed, 0))
+				var sequence []string
+				h := w.begin(o)
+				for length := 6 + random.IntN(25); len(sequence) < length; {
+					// Resets would soon hide what came before them.
+					if event := events[random.IntN(len(events))]; h.allows(event) && (event != "reset" || random.IntN(4) == 0) {
+						sequence = append(sequence, event)
+						h.do(event)
+					}
+				}
+				if err := h.finish(); err != nil {
+					t.Errorf("%s fails; in the whole sequence, %v", strings.Join(w.shortened(o, sequence), " "), err)
+				}
+			}
+		})
+	}
+}
+
+// shortened returns a failing sequence without the events that the failure does not need.
+func (w world) shortened(o *owner, sequence []string) []string {
+	for i := range sequence {
+		shorter, h := slices.Concat(sequence[:i], sequence[i+1:]), w.begin(o)
+		done := 0
+		for ; done < len(shorter) && h.allows(shorter[done]); done++ {
+			h.do(shorter[done])
+		}
+		if done == len(shorter) && h.finish() != nil {
+			return w.shortened(o, shorter)
+		}
+	}
+	return sequence
+}
