@@ -16,9 +16,10 @@ const maxQuotaEndpoints = 16
 
 // Edit describes a change of policies or records that can be undone as a whole.
 type Edit struct {
-	ID     uint64 // higher than that of earlier changes; the batches of an import have the same
-	At     int64  // Unix nanoseconds
-	Undoes uint64 // the ID of the change that it reverses, or 0
+	ID       uint64 // higher than that of earlier changes; the batches of an import have the same
+	At       int64  // Unix nanoseconds
+	Undoes   uint64 // the ID of the change that it reverses, or 0
+	UndoesAt int64  // the time of that change
 
 	Policies, Clients []string // the names of the policies and the records that it sets or deletes
 }
@@ -26,6 +27,7 @@ type Edit struct {
 // Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
 // change that it reverses count as undone, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
+	v = v.withPlanEdit(before, e)
 	notes := v.notes(before, e)
 	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {
 		return v

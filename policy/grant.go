@@ -3,7 +3,9 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"hash/maphash"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/limit"
@@ -17,9 +19,6 @@ type Grant struct {
 	From   int64  // when it was set, in Unix nanoseconds
 	End    int64  // the end of the client's window at From
 }
-
-// grantKey sorts grants by client. Names are printable, so they do not contain the separator.
-func grantKey(client, bucket string) string { return client + "\x00" + bucket }
 
 func lessByEnd(a, b Grant) bool {
 	return cmp.Or(cmp.Compare(a.End, b.End), strings.Compare(a.Client, b.Client), strings.Compare(a.Bucket, b.Bucket)) < 0
@@ -92,20 +91,26 @@ func (r *Records) GrantCount() int {
 	if r == nil {
 		return 0
 	}
-	return r.grants.Len()
+	return r.grantsByEnd.Len()
 }
 
 // Grants returns the grants of a client, sorted by bucket. Some may have ended.
 func (r *Records) Grants(client string) (all []Grant) {
-	if r != nil {
-		r.grants.Ascend(grantKey(client, ""), func(_ string, g Grant) bool {
-			if g.Client == client {
-				all = append(all, g)
-			}
-			return g.Client == client
-		})
+	if r == nil {
+		return nil
 	}
+	for _, g := range r.grants.at(r.grantList([]byte(client))) {
+		if g.Client == client {
+			all = append(all, g)
+		}
+	}
+	slices.SortFunc(all, func(a, b Grant) int { return strings.Compare(a.Bucket, b.Bucket) })
 	return all
+}
+
+func (r *Records) grantList(client []byte) uint32 {
+	list, _ := splitHash(maphash.Bytes(r.seed, client))
+	return list
 }
 
 // AllGrants iterates over the grants in the order in which they end.
@@ -122,22 +127,41 @@ func (r *Records) grant(rule *Rule, client []byte) (_ Grant, ok bool) {
 	if r.GrantCount() == 0 || !rule.takesGrants() {
 		return Grant{}, false
 	}
-	return r.grants.Get(grantKey(string(client), rule.BucketName()))
+	return r.findGrant(client, rule.BucketName())
+}
+
+func (r *Records) findGrant(client []byte, bucket string) (_ Grant, ok bool) {
+	list := r.grants.at(r.grantList(client))
+	for i := range list {
+		if g := &list[i]; g.Client == string(client) && g.Bucket == bucket {
+			return *g, true
+		}
+	}
+	return Grant{}, false
+}
+
+func (r *Records) deleteGrant(g Grant) {
+	list := r.grantList([]byte(g.Client))
+	r.grants.set(list, slices.DeleteFunc(slices.Clone(r.grants.at(list)), func(other Grant) bool { return other == g }))
+	r.grantsByEnd.Delete(g)
 }
 
 // SetGrant stores g in place of the client's grant for the same bucket. previous is the amount of that
 // grant, unless it had ended by g.From.
 func (r *Records) SetGrant(g Grant) (previous int64, err error) {
-	key := grantKey(g.Client, g.Bucket)
-	old, existed := r.grants.Delete(key)
-	if !existed && g.Units > 0 && r.grants.Len() >= MaxRecords {
+	old, existed := r.findGrant([]byte(g.Client), g.Bucket)
+	if !existed && g.Units > 0 && r.GrantCount() >= MaxRecords {
 		return 0, invalidf("client", "%s cannot get a grant: at most %d are allowed", quote(g.Client), MaxRecords)
 	}
-	r.grantsByEnd.Delete(old)
+	if existed {
+		r.deleteGrant(old)
+	}
 	if g.Units > 0 {
-		r.grants.Set(key, g)
+		list := r.grantList([]byte(g.Client))
+		r.grants.set(list, slices.Concat(r.grants.at(list), []Grant{g}))
 		r.grantsByEnd.Set(g)
 	}
+	r.changedAt = max(r.changedAt, g.From)
 	if old.End <= g.From {
 		return 0, nil
 	}
@@ -146,12 +170,12 @@ func (r *Records) SetGrant(g Grant) (previous int64, err error) {
 
 // ExpireGrants deletes at most n grants that have ended at now.
 func (r *Records) ExpireGrants(now int64, n int) {
+	r.grantsExpired = now
 	for range n {
 		g, ok := r.grantsByEnd.Min()
 		if !ok || g.End > now {
 			return
 		}
-		r.grantsByEnd.Delete(g)
-		r.grants.Delete(grantKey(g.Client, g.Bucket))
+		r.deleteGrant(g)
 	}
 }

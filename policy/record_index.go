@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // Requests find a record in two steps: from a hash to the record's number, and from there to the record.
 // Both use arrays, which take a third of a B-tree's cache misses. The index has no pointers to records,
@@ -35,6 +38,22 @@ func (a *pagedArray[T]) set(i uint32, item T) {
 		a.pages[n], a.own[n] = page, true
 	}
 	a.pages[n][i%pageItems] = item
+}
+
+// unshared iterates over the items of a in the pages that other does not share, each with the item that other has there.
+func (a *pagedArray[T]) unshared(other *pagedArray[T]) iter.Seq2[T, T] {
+	return func(yield func(T, T) bool) {
+		for n, page := range a.pages {
+			if page == nil || n < len(other.pages) && other.pages[n] == page {
+				continue
+			}
+			for i := range page {
+				if !yield(page[i], other.at(uint32(n*pageItems+i))) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (a *pagedArray[T]) copy() pagedArray[T] {

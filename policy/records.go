@@ -25,8 +25,12 @@ type Records struct {
 	anchored      int    // number of records with an anchor
 	anchorDeleted uint64 // the version of the last deletion of a record that has ever had an anchor
 
-	grants      *btree.Map[string, Grant] // by grantKey
+	grants      pagedArray[[]Grant] // immutable lists, by the hash of the client
 	grantsByEnd *btree.BTreeG[Grant]
+
+	// These times are not saved.
+	changedAt     int64 // of the last call of Apply or SetGrant
+	grantsExpired int64 // of the last call of ExpireGrants
 }
 
 // freeNumber is an immutable list.
@@ -42,7 +46,6 @@ func (r *Records) Copy() *Records {
 	if r == nil {
 		return &Records{
 			names: btree.NewBTreeGOptions(lessByName, btree.Options{NoLocks: true}), seed: maphash.MakeSeed(),
-			grants:      &btree.Map[string, Grant]{},
 			grantsByEnd: btree.NewBTreeGOptions(lessByEnd, btree.Options{NoLocks: true}),
 		}
 	}
@@ -51,7 +54,7 @@ func (r *Records) Copy() *Records {
 	return &Records{
 		names: r.names.Copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
 		seed: r.seed, anchored: r.anchored, anchorDeleted: r.anchorDeleted,
-		grants: r.grants.Copy(), grantsByEnd: r.grantsByEnd.Copy(),
+		grants: r.grants.copy(), grantsByEnd: r.grantsByEnd.Copy(), changedAt: r.changedAt, grantsExpired: r.grantsExpired,
 	}
 }
 
@@ -122,6 +125,7 @@ func (r *Records) Apply(c *RecordChange, version uint64, now int64) (RecordResul
 	if err := c.Check(); err != nil {
 		return RecordResult{}, err
 	}
+	r.changedAt = max(r.changedAt, now)
 	old := r.named([]byte(c.Name))
 	before, existed := old.unpack(), old != nil
 	switch {

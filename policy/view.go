@@ -39,6 +39,10 @@ type View struct {
 	lastReschedule uint64
 	quotaEndpoints *btree.Map[string, int] // how many quotas with PER client have each first ENDPOINT, or ""
 	detours        *detourTable            // nil if there are none
+
+	billed billedQuotas
+	undos  *undoList
+	plans  sync.Map // the results of plansOfKey
 }
 
 // Pick holds the policies that apply to a request in one scope.
@@ -208,7 +212,7 @@ func (v *View) copy() *View {
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), prices: v.prices.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
 		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
-		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges,
+		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges, billed: v.billed, undos: v.undos,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
 }
@@ -260,6 +264,7 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.longRanges += sign * r.longRanges()
 	v.countTiers(r, sign)
 	v.countQuota(r, sign)
+	v.billed.note(r, sign)
 	if r.hasFolded() {
 		v.folded += sign
 	}

@@ -14,6 +14,9 @@ func (s *state) noteDetours(before *policy.View, c signed, id uint64, edits []hi
 	noted := policy.Edit{ID: id, At: c.origin.Time}
 	if u, ok := c.change.(undo); ok {
 		noted.Undoes = u.of
+		if undone, ok := s.history.Get(u.of); ok {
+			noted.UndoesAt = undone.Time
+		}
 	}
 	if change, ok := s.history.Get(id); ok && change.Irreversible() == nil {
 		noted.Policies, noted.Clients = history.Subjects(edits)

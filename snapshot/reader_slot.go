@@ -106,6 +106,10 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		r.readPart(d, &record, flags, now)
 	case flags&(flagMore|flagContinued) != 0:
 		d.Fail(errors.New("only a sliding log or request IDs can span several records"))
+	case isTerms(&record):
+		r.counts.Records--
+		d.bucket(record.Spec, flags, now)
+		r.readTerms(d, record.Key, now)
 	default:
 		record.Bucket = d.bucket(record.Spec, flags, now)
 		r.add(d, &record)

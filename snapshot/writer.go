@@ -108,6 +108,9 @@ func (w *Writer) record(s *Slot, r *state.Record) {
 	for i := range r.Bases {
 		w.base(&r.Bases[i], s.Written)
 	}
+	if r.Terms != nil {
+		w.terms(r, s.Written)
+	}
 }
 
 // parts encodes a bucket with a sliding log or request IDs into the current section. It splits a

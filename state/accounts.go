@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/policy"
@@ -35,6 +36,9 @@ func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
 		f.View, f.Customer = s.view(), f.MemoryFull && s.ofCustomer(bucket)
 		if seen := s.seen.Load(); seen != nil {
 			f.Seen = *seen
+		}
+		if plans := s.plans.Load(); plans != nil {
+			f.Plans = *plans
 		}
 	}
 	return f
@@ -75,6 +79,7 @@ func (s *Store) load(at *address, now int64) *loaded {
 		if hasGaps {
 			add(s.locateKind(sl, bucketMarkKind, b.Key), &b.Mark, nil)
 		}
+		add(s.locateKind(sl, earlierKind, b.Key), &b.Earlier, nil)
 		add(s.locateKind(sl, closedKind, b.Key), &b.Closed, nil)
 		add(s.locatePolicy(sl.number, b.Key), &b.Current, &b.Restarted)
 		add(s.locateKind(sl, penaltyKind, b.Key), &b.Penalty, nil)
@@ -100,12 +105,13 @@ func (s *Store) edit(at *address, now int64, change func(a *loaded)) {
 // save writes the counts that have changed. It ignores the memory limit.
 func (s *Store) save(a *loaded) {
 	for i := range a.places {
-		switch p := &a.places[i]; {
-		case *p.count == p.stored:
+		p := &a.places[i]
+		switch restarted := p.stored != nil && p.restarted != nil && *p.restarted; {
+		case *p.count == p.stored && !restarted:
 		case *p.count == nil:
 			s.remove(&p.at)
 		default:
-			if p.stored != nil && p.restarted != nil && *p.restarted {
+			if restarted {
 				s.restart(&p.at)
 			}
 			s.write(&p.at, *p.count)
@@ -136,12 +142,13 @@ func (s *Store) write(at *address, count *account.Count) {
 		if count.Arrived {
 			sl.revokeTakes(e, 0)
 		}
-		grown = s.convert(sl, e, &c.spec) + stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
+		grown = stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
 		sl.putCharged(e, &c.bucket, c.now, 0)
 		e.setStrict(c.strict)
 		s.markDirty(sl, e, s.collect)
 	}
-	s.memory.adjust(grown)
+	s.memory.adjust(grown + s.convert(sl, e, specKey{c.spec, internTerms(&count.Terms)}))
+	s.noteInFlight(at, &c.bucket)
 	if e.bits &^= installedFlag; count.Arrived {
 		e.bits |= installedFlag
 	}
@@ -159,7 +166,7 @@ func (s *Store) remove(at *address) {
 func (s *Store) countOf(sl *slot, e *entry, now int64) account.Count {
 	return account.Count{
 		Role: e.kind().role(e.key()), Spec: *s.specs.at(e.bits), Bucket: sl.bucket(e), Bases: s.basesOf(sl, e), Strict: e.strict(),
-		Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
+		Terms: s.specs.terms(e.bits), Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
 	}
 }
 
@@ -167,6 +174,7 @@ func (s *Store) countOf(sl *slot, e *entry, now int64) account.Count {
 func (r *Record) count() *account.Count {
 	return &account.Count{
 		Role: r.kind().role(r.Key), Spec: r.Spec, Bucket: r.Bucket, Bases: convertBases[account.Base](r.Bases), Strict: r.Strict,
+		Terms: *cmp.Or(r.Terms, &account.Terms{}),
 	}
 }
 

@@ -57,15 +57,23 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	if s.gapsOf(sl) != nil { // before modify, which changes a sliding log in place
 		s.keepBase(sl, e, &c.bucket, c.now)
 	}
+	stored := s.specs.at(e.bits)
+	var ended *account.Count
+	mayHaveEnded := account.MayHaveEnded(stored, &c.spec, e.a, c.now)
+	if mayHaveEnded || c.adjusts {
+		ended = s.endedBefore(c, e)
+	}
 	if !modify() {
 		return 0
 	}
-	stored := s.specs.at(e.bits)
-	if account.MayHaveEnded(stored, &c.spec, e.a, c.now) || c.adjusts && policy.KeepsPrevious(*stored) {
-		s.closeEnded(c, e)
+	if mayHaveEnded && e.b&countMask == 0 { // see account.Tally.Restarted
+		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
 	}
-	if *stored != c.spec {
-		grown = s.convert(sl, e, &c.spec)
+	if ended != nil {
+		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
+		grown = s.convert(sl, e, specKey{spec: c.spec})
+	} else if e.bits&termsFlag != 0 || *stored != c.spec {
+		grown = s.convert(sl, e, s.specAfter(c, e))
 	}
 	if c.adjusts {
 		sl.put(e, &c.bucket)
@@ -85,39 +93,35 @@ func (c *change) initialBucket() limit.Bucket {
 	return account.Initial(&c.spec, c.strict, c.slot.lossAt)
 }
 
-// closeEnded keeps a window that has ended in e, before c replaces it.
-func (s *Store) closeEnded(c *change, e *entry) {
-	sl := c.slot
-	f, old := s.facts(sl, c.kind, c.key, c.now), s.countOf(sl, e, c.now)
-	if old.Restarts(&c.spec, c.now) {
-		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
-	}
-	ended := f.EndedUnder(c.key, &old, c.spec)
+// endedBefore returns the window that has ended in e before c, or nil. It has a copy of the request IDs, which c changes in place.
+func (s *Store) endedBefore(c *change, e *entry) (ended *account.Count) {
 	if c.adjusts {
-		ended = f.Ended(c.key, &old)
+		ended = s.ended(c.slot, e, c.now)
+	} else {
+		f := s.facts(c.slot, c.kind, c.key, c.now)
+		ended = f.EndedUnder(c.key, new(s.countOf(c.slot, e, c.now)), c.spec)
 	}
 	if ended != nil {
-		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
+		ended.Bucket = account.CloneBucket(ended.Spec, ended.Bucket, c.now)
 	}
+	return ended
 }
 
 // convert is setSpec for a change that this store makes.
-func (s *Store) convert(sl *slot, e *entry, spec *limit.Spec) (grown int64) {
-	stored := s.specs.at(e.bits)
-	if *stored == *spec {
-		return 0
+func (s *Store) convert(sl *slot, e *entry, next specKey) (grown int64) {
+	if stored := s.specs.at(e.bits); *stored != next.spec {
+		s.counters.conversions.Add(1)
+		if !limit.SameWindows(*stored, next.spec) || stored.Algorithm <= limit.LeakyBucket {
+			sl.revokeTakes(e, 0) // the new spec may refill their units
+		}
 	}
-	s.counters.conversions.Add(1)
-	if !limit.SameWindows(*stored, *spec) || stored.Algorithm <= limit.LeakyBucket {
-		sl.revokeTakes(e, 0) // the new spec may refill their units
-	}
-	return s.setSpec(e, spec)
+	return s.setSpec(e, next)
 }
 
 // insertEntry creates the entry for c's bucket, and marks it as changed for the given collectors (journal,
 // replica). It returns nil if the spec table is full. The caller must add bytes to the memory account.
 func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes int64) {
-	id, bytes, ok := s.specs.acquire(c.spec)
+	id, bytes, ok := s.specs.acquire(specKey{spec: c.spec})
 	if !ok {
 		return nil, 0
 	}
@@ -138,11 +142,14 @@ func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes in
 }
 
 // setSpec gives e another spec, unless the spec table is full. The caller must add grown to the memory account.
-func (s *Store) setSpec(e *entry, spec *limit.Spec) (grown int64) {
-	id, grown, ok := s.specs.acquire(*spec)
+func (s *Store) setSpec(e *entry, next specKey) (grown int64) {
+	if s.specs.record(e.bits).specKey == next {
+		return 0
+	}
+	id, grown, ok := s.specs.acquire(next)
 	if ok {
 		grown -= s.specs.release(e.bits)
-		e.bits = e.bits&^(maxSpecs-1) | id
+		e.bits = e.bits&^(maxSpecs-1)&^termsFlag | id | next.flag()
 	}
 	return grown
 }

@@ -226,13 +226,15 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			p.fullIn = fullInAtLeast(d)
 			return true
 		})
-		t.recordTake(p)
+		if t.recordTake(p); p.req.ID != 0 {
+			s.settle(&p.address, &p.req, p.now)
+		}
 	}
 	return grown
 }
 
 // setUnits sets what the charge of p's bucket, for which a peek has returned d, repeats in its kept counts. A request
-// that lowers its cost returns nothing to a fixed window that began after its reservation.
+// that lowers its cost returns the units to the window of its reservation.
 func (s *Store) setUnits(p *part, d *limit.Decision) {
 	if p.units = p.req.Cost; p.req.AtMost {
 		p.units = d.Allowed
@@ -245,13 +247,15 @@ func (s *Store) setUnits(p *part, d *limit.Decision) {
 		return
 	}
 	s.countInKept(p.slot, p.detours, 0, p.now)
-	for _, charge := range b.Reservations.InFlight() {
-		if charge.ID == p.req.ID {
-			p.detours = slices.DeleteFunc(p.detours, func(d policy.Detour) bool {
-				return d.Spec.Algorithm == limit.FixedWindow && charge.At < limit.WindowStart(d.Spec, limit.Spent(d.Spec, p.now))
-			})
+	charges := b.Reservations.InFlight()
+	reservedAt := charges[slices.IndexFunc(charges, func(c limit.IDEntry[limit.Charge]) bool { return c.ID == p.req.ID })].At
+	p.detours = slices.DeleteFunc(p.detours, func(d policy.Detour) bool {
+		ended := d.Spec.Algorithm == limit.FixedWindow && reservedAt < limit.WindowStart(d.Spec, limit.Spent(d.Spec, p.now))
+		if ended {
+			s.edit(&p.address, p.now, func(a *loaded) { a.SettleKept(&d, -p.units) })
 		}
-	}
+		return ended
+	})
 }
 
 // outOfMemory returns the result if new buckets or request IDs do not fit in memory, normally

@@ -38,6 +38,7 @@ const (
 	strictFlag = 1 << 30 // the bucket must not be evicted while it has used units
 	// installedFlag is set until the first charge of a bucket from the disk or from another node.
 	installedFlag = 1 << 29
+	termsFlag     = 1 << 28 // the spec comes with the terms of a bill
 )
 
 func (e *entry) kind() kind { return kind(e.bits & kindMask >> kindShift) }
@@ -117,6 +118,7 @@ const (
 	extraBytes = 40  // the extra struct and a share of its chunk's extras, if the entry has one
 	rareBytes  = 24  // the rare struct, if the entry has request IDs
 	specBytes  = 128 // each distinct spec in the spec table
+	termsBytes = 192 // in addition, if it has terms
 )
 
 // keyBytes returns the memory used by a key of n bytes. The result is approximate if the key needs a

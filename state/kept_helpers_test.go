@@ -73,7 +73,7 @@ func (o *owner) rules(text string) (all []*policy.Rule) {
 // change replaces the policies or sets the record, and returns the ID of the change.
 func (o *owner) change(rules []*policy.Rule, record *policy.RecordChange, undoes uint64) uint64 {
 	o.before = append(o.before, o.view)
-	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes}
+	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes, UndoesAt: o.now}
 	changes := o.view.Diff(rules, record != nil)
 	for _, c := range changes {
 		e.Policies = append(e.Policies, c.Name)
@@ -123,6 +123,7 @@ func (o *owner) wait(ns int64) {
 		o.now += step
 		o.TidyKept(o.now, func(uint16) bool { return true })
 		o.FollowSchedules(o.view, o.now)
+		o.FollowPlans(func() int64 { return o.now })
 		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(yield.Slice))
 	}
 }

@@ -18,6 +18,7 @@ const (
 	bucketKind                 // the bucket of a policy or of an Envoy domain
 	penaltyKind                // see penalty.go
 	closedKind                 // the previous window of a quota
+	earlierKind                // the window before that, while it is held
 	keptKind                   // a kept count; see kept.go
 	keptClosedKind             // the previous window of a kept count
 	keptResetKind              // the reset of the bucket to which a quota has moved; it has one unit in the window of that reset
@@ -40,6 +41,7 @@ var kinds = [kindCount]struct { //nolint:gochecknoglobals // a read-only table
 	bucketKind:     {"", byUse, untilFull, account.OfPolicy, true},
 	penaltyKind:    {"\x80\x00", last, untilFull, account.Penalty, true},
 	closedKind:     {"\x80\x80\x80\x00", byUse, untilFull, account.Closed, true},
+	earlierKind:    {"\x80\x80\x80\x80\x00", byUse, untilFull, account.Closed, true},
 	keptKind:       {"\x81\x00u", first, withDetour, account.OfDetour, false},
 	keptClosedKind: {"\x81\x00c", first, withDetour, account.Closed, false},
 	keptResetKind:  {"\x81\x00r", first, withDetour, account.Plain, false},

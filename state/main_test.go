@@ -81,7 +81,7 @@ func mustDecide(tb rapid.TB, s *Store, key string, spec limit.Spec, req limit.Re
 func checkStore(tb rapid.TB, s *Store) {
 	tb.Helper()
 	var keys, policies, copies, memory int64
-	refs := map[limit.Spec]int64{}
+	refs := map[specKey]int64{}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		var inSlot, policiesInSlot, kept int32
@@ -91,7 +91,7 @@ func checkStore(tb rapid.TB, s *Store) {
 				kept++
 			}
 			memory += sl.bytes(e)
-			refs[*s.specs.at(e.bits)]++
+			refs[s.specs.record(e.bits).specKey]++
 			at := s.locate(e.key())
 			if e.policy() {
 				policiesInSlot++
@@ -132,11 +132,11 @@ func checkStore(tb rapid.TB, s *Store) {
 		tb.Errorf("%d specs are interned, want %d", len(s.specs.ids), len(refs))
 	}
 	for spec, id := range s.specs.ids {
-		if got := s.specs.record(id).refs.Load(); got != refs[spec] || *s.specs.at(id) != spec {
+		memory += spec.bytes()
+		if got := s.specs.record(id).refs.Load(); got != refs[spec] || *s.specs.at(id) != spec.spec {
 			tb.Errorf("spec %+v: %d references, want %d", spec, got, refs[spec])
 		}
 	}
-	memory += int64(len(refs)) * specBytes
 	if got := s.Stats().MemoryBytes; got != memory {
 		tb.Errorf("MemoryBytes = %d, want %d", got, memory)
 	}

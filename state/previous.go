@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
@@ -10,18 +11,33 @@ import (
 // Window is a fixed window that has ended.
 type Window struct {
 	Start, End int64 // Unix nanoseconds
-	Limit      int64 // at the last charge, with any grant
-	Overage    int64 // at the last charge; see limit.Spec.Overage
+	Limit      int64 // the included units, with any grant
+	Overage    int64 // see limit.Spec.Overage
 	Used       int64 // it can exceed Limit
 }
 
 // Previous returns the previous window of a policy's bucket. Its Used is 0 if there is none.
 func (s *Store) Previous(slot uint16, key []byte, now int64) Window {
+	ended := s.Bill(slot, key, now).Ended
+	if len(ended) == 0 {
+		return Window{}
+	}
+	w := ended[0]
+	included := min(w.Terms.Included(), limit.MaxUnits)
+	return Window{Start: w.Start, End: w.End, Limit: included, Overage: min(w.Terms.Overage(), limit.MaxUnits-included), Used: w.Used}
+}
+
+// Bill returns what is billed of a policy's bucket. It first stores the current plan, so that the window ends as it was shown.
+func (s *Store) Bill(slot uint16, key []byte, now int64) (bill account.Bill) {
 	at := s.locatePolicy(slot, key)
 	at.slot.mu.Lock()
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
-	return windowOf(s.previous(&at, now))
+	s.edit(&at, now, func(a *loaded) {
+		a.FollowPlan()
+		bill = a.Bill()
+	})
+	return bill
 }
 
 // ScanPrevious is like ScanPolicies, for the buckets that have a previous window.
@@ -30,45 +46,51 @@ func (s *Store) ScanPrevious(
 ) (next uint64, more bool, examined int) {
 	sl := s.listedSlot(slot, pos, now)
 	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
-		key, closed := e.kind().bucketKey(e.key()), e.kind() == closedKind
-		if !closed && e.kind() != bucketKind || !bytes.HasPrefix(key, prefix) {
+		order := []kind{bucketKind, closedKind, earlierKind} // the first of these that is stored stands for the bucket
+		key, i := e.kind().bucketKey(e.key()), slices.Index(order, e.kind())
+		isStored := func(k kind) bool { return sl.find(new(s.locateKind(sl, k, key))) != nil }
+		if i < 0 || !bytes.HasPrefix(key, prefix) || slices.ContainsFunc(order[:i], isStored) {
 			return nil, false
 		}
-		at := s.locatePolicy(slot, key)
-		listedAsBucket := closed && sl.find(&at) != nil
-		return key, !listedAsBucket && s.previous(&at, now) != nil
+		a := s.load(new(s.locatePolicy(slot, key)), now)
+		return key, len(a.EndedWindows(&a.Own().Tally)) > 0
 	}, visit)
 }
 
 // SetIncluded gives a policy's bucket the limit and the overage of the spec that choose returns, so that its window
 // is billed by these. It does nothing unless the window is in use, and both specs have an overage. choose runs with
-// the slot locked.
+// the slot locked. A store that has policies needs only FollowPlans.
 func (s *Store) SetIncluded(slot uint16, key []byte, now int64, choose func(stored limit.Spec) limit.Spec) {
 	at := s.locatePolicy(slot, key)
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
 	e := at.slot.find(&at)
-	c := s.adjustment(&at, e, now)
-	if c.spec.Overage() == 0 || s.fullIn(at.slot, e, now) == 0 || s.ended(at.slot, e, now) != nil {
+	if s.fullIn(at.slot, e, now) == 0 || s.specs.at(e.bits).Overage() == 0 || s.ended(at.slot, e, now) != nil {
 		return
 	}
-	if chosen := choose(c.spec); chosen.Overage() > 0 {
-		c.spec.Limit, c.spec.Burst = chosen.Limit, chosen.Burst
-		s.memory.adjust(s.apply(&c, e, func() bool { return true }))
+	c := s.countOf(at.slot, e, now)
+	if chosen := choose(c.Spec); chosen.Overage() > 0 {
+		c.Spec.Limit, c.Spec.Burst, c.Terms = chosen.Limit, chosen.Burst, account.Terms{}
+		s.write(&at, &c)
 	}
 }
 
-// previous returns the previous window of the bucket at an address, or nil. The slot must be locked.
-func (s *Store) previous(at *address, now int64) *account.Count {
-	a := s.load(at, now)
-	return a.Previous(&a.Own().Tally)
+// noteInFlight lets settle find the requests of b, if that is a previous window. The slot must be locked.
+func (s *Store) noteInFlight(at *address, b *limit.Bucket) {
+	if at.kind == closedKind {
+		for _, charge := range b.Reservations.InFlight() {
+			s.settling[at.slot.number] = max(s.settling[at.slot.number], charge.At+limit.InFlightTTL)
+		}
+	}
 }
 
-// windowOf returns what a closed window stands for, or a zero Window for nil.
-func windowOf(c *account.Count) Window {
-	if c == nil {
-		return Window{}
+// settle passes a request with an ID, which the bucket at an address has charged, on to its previous window.
+func (s *Store) settle(at *address, req *limit.Request, now int64) {
+	if at.kind != bucketKind || now > s.settling[at.slot.number] {
+		return
 	}
-	return Window{Start: c.Start(), End: c.End(), Limit: c.Spec.Limit, Overage: c.Spec.Overage(), Used: c.Bucket.B}
+	if e := at.slot.find(new(s.locateKind(at.slot, closedKind, at.key))); e != nil && at.slot.extra(e).reservations() != nil {
+		s.edit(at, now, func(a *loaded) { a.Settle(*req) })
+	}
 }

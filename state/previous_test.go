@@ -40,7 +40,7 @@ func TestPreviousWindowOutlasts(t *testing.T) {
 		"loss":     func(o *owner) { o.Lose(0, o.now) },
 		"move":     func(o *owner) { o.load(o.copy()) },
 		"refund":   func(o *owner) { _, _, _, _ = o.RefundPolicy(0, o.ask().Key, 5, o.now) },
-		"settling": func(o *owner) { o.decideBy(o.view, limit.Request{ID: 1, Cost: 1, End: true}) },
+		"settling": func(o *owner) { o.decideBy(o.view, limit.Request{ID: 1, Cost: 101, End: true}) },
 		"new date": func(o *owner) { o.record("pro", "2026-01-19T12:00") },
 		"take": func(o *owner) {
 			_, _ = o.Take(TakeID{By: 1}, []Ask{o.ask()}, take(9), o.now, make([]limit.Decision, 1))

@@ -4,6 +4,7 @@ import (
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // Record is a bucket or a deletion in the form that is passed to files, replicas and a slot's next
@@ -13,8 +14,9 @@ type Record struct {
 	Policy bool // the bucket belongs to a policy, not to an RL.ALLOW key
 	Strict bool // the bucket is protected from eviction and emptied after a data loss
 	Spec   limit.Spec
-	Bucket limit.Bucket // may omit ended request IDs that earlier records had; Install merges them
-	Bases  []Base       // by ascending version; only while the slot has gaps
+	Bucket limit.Bucket   // may omit ended request IDs that earlier records had; Install merges them
+	Bases  []Base         // by ascending version; only while the slot has gaps
+	Terms  *account.Terms // of a quota's bill; nil if Spec says it all
 
 	// Gone means that the key was deleted. Spec and Bucket are unset.
 	Gone bool
@@ -204,6 +206,9 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	r.Strict = e.strict()
 	r.Spec = *s.specs.at(e.bits)
 	r.Bases = convertBases[Base](s.basesOf(sl, e))
+	if e.bits&termsFlag != 0 {
+		r.Terms = new(s.specs.terms(e.bits))
+	}
 	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
@@ -317,7 +322,12 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	if s.memory.adjust(grown - reserved); e == nil {
 		return 0, false
 	}
+	s.memory.adjust(s.setSpec(e, specKey{r.Spec, internTerms(r.Terms)}))
 	e.bits |= installedFlag
+	s.noteInFlight(&at, &r.Bucket)
+	if !sl.replica && r.Policy && policy.KeepsPrevious(r.Spec) {
+		s.arrived.add(sl.number)
+	}
 	s.setBases(sl, e, convertBases[account.Base](r.Bases))
 	if kinds[at.kind].sweep == withGaps {
 		s.ensureGaps(sl) // so that SetGaps looks for it
@@ -329,9 +339,6 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 // the memory account.
 func (s *Store) overwrite(e *entry, c *change) (grown int64) {
 	grown = -c.slot.bytes(e)
-	if *s.specs.at(e.bits) != c.spec {
-		grown += s.setSpec(e, &c.spec)
-	}
 	if old := c.slot.extra(e).reservations(); old != nil && c.bucket.Reservations != nil {
 		old.Merge(c.bucket.Reservations, c.now)
 		c.bucket.Reservations = old

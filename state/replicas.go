@@ -19,6 +19,9 @@ func (s *Store) SetCopy(slot uint16, replica bool) {
 	s.keyCounter(sl, true).Add(-policies)
 	sl.replica = replica
 	s.relist(sl)
+	if !replica {
+		s.arrived.add(sl.number)
+	}
 	s.keyCounter(sl, false).Add(keys)
 	s.keyCounter(sl, true).Add(policies)
 }

@@ -10,6 +10,9 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 	e := q.slot.find(&q.address)
 	if reserved, ok := s.reserveID(e, q); ok {
 		grown, err := s.charge(e, &q.spec, q, d)
+		if !q.req.Peek {
+			s.settle(&q.address, &q.req, q.now)
+		}
 		q.slot.mu.Unlock()
 		s.memory.adjust(grown - reserved)
 		return err

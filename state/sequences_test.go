@@ -228,7 +228,10 @@ func (h *history) finish() error {
 	}
 	for ; ; h.do("undo") {
 		if !slices.ContainsFunc(h.inForce, func(i int) bool { return h.world.changes[i].mistake }) {
-			d, previous := h.charge(0), h.lastWindow().Used
+			d, previous := h.charge(0), int64(0)
+			for _, w := range h.bill().Ended {
+				previous += w.Used
+			}
 			if wantCurrent, wantPrevious := h.want(); d.Limit-d.Remaining != wantCurrent || previous != wantPrevious {
 				return fmt.Errorf("with the changes %v, the windows have %d and %d units, want %d and %d",
 					h.inForce, d.Limit-d.Remaining, previous, wantCurrent, wantPrevious)
@@ -256,11 +259,14 @@ func (w world) run(o *owner, sequence []string, busy bool) (next []string) {
 	return next
 }
 
-func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
-	length := 5
+func sequenceLength() int {
 	if testing.Short() || quick() {
-		length = 3
+		return 3
 	}
+	return 5
+}
+
+func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
 	for name, w := range worlds() {
 		t.Run(name, func(t *testing.T) {
 			o, runs := newOwner(t, month), 0
@@ -268,7 +274,7 @@ func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
 			extend = func(sequence []string, busy bool) {
 				runs++
 				for _, event := range w.run(o, sequence, busy) {
-					if len(sequence) < length {
+					if len(sequence) < sequenceLength() {
 						extend(append(sequence, event), busy)
 					}
 				}

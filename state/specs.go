@@ -4,7 +4,9 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"unique"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -25,21 +27,58 @@ type specTable struct {
 	count  atomic.Int32 // of the distinct specs in use
 
 	mu   sync.RWMutex // write-locked to add or remove a spec, read-locked to reference an existing one
-	ids  map[limit.Spec]uint32
+	ids  map[specKey]uint32
 	free []uint32 // released IDs, available for reuse
 	peak int      // largest size of the ids map since it was last rebuilt
 }
 
+// specKey is a spec with the terms of a bill. The buckets of one plan share both.
+type specKey struct {
+	spec  limit.Spec
+	terms unique.Handle[account.Terms] // zero without terms
+}
+
+// internTerms returns the value of specKey.terms. t may be nil.
+func internTerms(t *account.Terms) (h unique.Handle[account.Terms]) {
+	if t != nil && *t != (account.Terms{}) {
+		h = unique.Make(*t)
+	}
+	return h
+}
+
+// flag returns termsFlag if k has terms.
+func (k *specKey) flag() uint32 {
+	if k.terms == (unique.Handle[account.Terms]{}) {
+		return 0
+	}
+	return termsFlag
+}
+
+func (k *specKey) bytes() int64 {
+	if k.flag() == 0 {
+		return specBytes
+	}
+	return specBytes + termsBytes
+}
+
 type specRecord struct {
-	spec limit.Spec
+	specKey
 	refs atomic.Int64
 }
 
-func newSpecTable() *specTable { return &specTable{ids: map[limit.Spec]uint32{}} }
+func newSpecTable() *specTable { return &specTable{ids: map[specKey]uint32{}} }
 
 // at returns the spec with the given ID, ignoring any flags in the high bits. The caller must hold
 // a reference to the spec, or the slot lock of an entry that does.
 func (t *specTable) at(id uint32) *limit.Spec { return &t.record(id).spec }
+
+// terms is like at, for the terms.
+func (t *specTable) terms(id uint32) account.Terms {
+	if id&termsFlag == 0 {
+		return account.Terms{}
+	}
+	return t.record(id).terms.Value()
+}
 
 func (t *specTable) record(id uint32) *specRecord {
 	return t.chunks[id/specChunk%specChunks][id%specChunk]
@@ -47,7 +86,7 @@ func (t *specTable) record(id uint32) *specRecord {
 
 // acquire takes a reference to spec and returns its ID, and the bytes that it adds if it is new in
 // the table. ok is false if the table is full.
-func (t *specTable) acquire(spec limit.Spec) (id uint32, added int64, ok bool) {
+func (t *specTable) acquire(spec specKey) (id uint32, added int64, ok bool) {
 	t.mu.RLock()
 	if id, ok = t.ids[spec]; ok {
 		t.record(id).refs.Add(1)
@@ -63,7 +102,7 @@ func (t *specTable) acquire(spec limit.Spec) (id uint32, added int64, ok bool) {
 // this test, so that none fails after it has charged a part of its buckets.
 func (t *specTable) nearlyFull() bool { return t.count.Load() > maxSpecs-maxSpecs/16 }
 
-func (t *specTable) add(spec limit.Spec) (id uint32, added int64, ok bool) {
+func (t *specTable) add(spec specKey) (id uint32, added int64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if id, ok = t.ids[spec]; ok { // another goroutine added the spec first
@@ -82,13 +121,13 @@ func (t *specTable) add(spec limit.Spec) (id uint32, added int64, ok bool) {
 	if *chunk == nil {
 		*chunk = new([specChunk]*specRecord)
 	}
-	r := &specRecord{spec: spec}
+	r := &specRecord{specKey: spec}
 	r.refs.Store(1)
 	(*chunk)[id%specChunk] = r
 	t.ids[spec] = id
 	t.count.Add(1)
 	t.peak = max(t.peak, len(t.ids))
-	return id, specBytes, true
+	return id, spec.bytes(), true
 }
 
 // release drops a reference to a spec, and returns the bytes that are freed if it was the last.
@@ -107,10 +146,10 @@ func (t *specTable) release(id uint32) (freed int64) {
 		return 0
 	}
 	t.chunks[id/specChunk][id%specChunk] = nil
-	delete(t.ids, r.spec)
+	delete(t.ids, r.specKey)
 	t.count.Add(-1)
 	t.free = append(t.free, id)
-	return specBytes
+	return r.bytes()
 }
 
 // compact rebuilds the ids map once it is down to a quarter of its peak, because Go maps never
@@ -121,7 +160,7 @@ func (t *specTable) compact() {
 	if t.peak < specChunk || len(t.ids) > t.peak/4 {
 		return
 	}
-	ids := make(map[limit.Spec]uint32, len(t.ids))
+	ids := make(map[specKey]uint32, len(t.ids))
 	maps.Copy(ids, t.ids)
 	t.ids, t.peak = ids, len(ids)
 }

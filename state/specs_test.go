@@ -24,7 +24,7 @@ func TestSpecTable(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"acquire": func(t *rapid.T) {
 				spec := numberedSpec(rapid.IntRange(0, 9).Draw(t, "spec"))
-				id, added, ok := table.acquire(spec)
+				id, added, ok := table.acquire(specKey{spec: spec})
 				if !ok || added > 0 != (refs[spec] == 0) {
 					t.Fatalf("acquire: added %v, ok %v with %d references", added, ok, refs[spec])
 				}
@@ -68,14 +68,14 @@ func TestSpecTable(t *testing.T) {
 func TestSpecTableReusesIDs(t *testing.T) {
 	table := newSpecTable()
 	for i := range 10_000 {
-		id, _, _ := table.acquire(numberedSpec(i))
+		id, _, _ := table.acquire(specKey{spec: numberedSpec(i)})
 		if id != 0 {
 			t.Fatalf("spec %d has id %d", i, id)
 		}
 		table.release(id)
 	}
 	for i := range 5000 {
-		if id, _, _ := table.acquire(numberedSpec(i)); id != uint32(i) {
+		if id, _, _ := table.acquire(specKey{spec: numberedSpec(i)}); id != uint32(i) {
 			t.Fatalf("spec %d has id %d", i, id)
 		}
 	}
@@ -103,7 +103,7 @@ func TestSpecTableConcurrently(t *testing.T) {
 		wg.Go(func() {
 			for i := range 3000 {
 				spec := numberedSpec((g*31 + i*7) % 3)
-				id, bytes, ok := table.acquire(spec)
+				id, bytes, ok := table.acquire(specKey{spec: spec})
 				if !ok {
 					t.Error("the table is full")
 					return
@@ -155,12 +155,12 @@ func TestSpecBytes(t *testing.T) {
 	table := newSpecTable()
 	base := heap() - before
 	for i := range n {
-		table.acquire(numberedSpec(i))
+		table.acquire(specKey{spec: numberedSpec(i)})
 	}
 	perSpec := float64(heap()-before-base) / n
 	t.Logf("%.1f bytes a spec", perSpec)
 	if perSpec > specBytes*1.25 || perSpec < specBytes*0.75 {
 		t.Errorf("a spec takes %.1f bytes, %d are accounted", perSpec, specBytes)
 	}
-	table.acquire(numberedSpec(0))
+	table.acquire(specKey{spec: numberedSpec(0)})
 }

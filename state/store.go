@@ -108,6 +108,9 @@ type Store struct {
 	counters     counters
 	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
 	seen         atomic.Pointer[account.Seen]             // set by FollowSchedules
+	plans        atomic.Pointer[[]account.Followed]       // set by FollowPlans
+	arrived      slotSet                                  // the owned slots with quotas that FollowPlans has not seen
+	settling     [Slots]int64                             // until when each slot's previous windows may have requests in flight
 	penaltyKeys  sync.Pool                                // *[]byte buffers for the keys of penalties
 	kept         [Slots]atomic.Int32                      // the number of kept counts in each slot
 	noPolicies   policy.View                              // the view without KeepCounts
@@ -158,7 +161,7 @@ func (s *Store) locate(key []byte) address {
 // the slot. A closed window has the hash of its bucket, so that a scan meets both in one step.
 func (s *Store) locatePolicy(slot uint16, key []byte) address {
 	k, hashed := kindOf(key), key
-	if k == closedKind {
+	if k == closedKind || k == earlierKind {
 		hashed = k.bucketKey(key)
 	}
 	return address{slot: &s.slots[slot%Slots], hash: ^s.hash(hashed), key: key, kind: k}

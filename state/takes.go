@@ -86,6 +86,9 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 			}
 			return undone
 		}))
+		if t.request != 0 {
+			s.settle(&at, &limit.Request{ID: t.request, End: true}, now)
+		}
 		if !undone {
 			return t.early && hasExpired(t.at, c.spec, now)
 		}

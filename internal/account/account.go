@@ -17,7 +17,10 @@ import (
 type Facts struct {
 	Now  int64
 	View *policy.View // the node's policies; empty for an RL.ALLOW key
-	Seen Seen         // the policies that all buckets have followed
+	Seen Seen         // the policies whose schedules all buckets have followed
+
+	// Plans ends with the policies whose plans all buckets have followed. Earlier ones precede them while a slot has gaps.
+	Plans []Followed
 
 	Gaps    Gaps
 	LossAt  int64 // the slot's last possible loss of data, or 0
@@ -31,6 +34,13 @@ type Facts struct {
 type Seen struct {
 	View *policy.View
 	At   int64
+}
+
+// Followed is a set of policies whose plans the buckets have followed.
+type Followed struct {
+	View    *policy.View
+	At      int64               // when the node first saw it
+	Changes *policy.PlanChanges // since the set before
 }
 
 // Account is all that is counted for one bucket. A missing count is nil.
@@ -54,7 +64,7 @@ type Bucket struct {
 
 // New returns the account of the bucket with a key, with a place for each count that it can have.
 func New(f Facts, key []byte, role Role) *Account {
-	a := &Account{Facts: f, Buckets: []*Bucket{{Tally: Tally{Key: key, role: role}}}}
+	a := &Account{Facts: f, Buckets: []*Bucket{{Tally: Tally{Key: key, role: role, billedAs: key}}}}
 	for i := 0; i < len(a.Buckets); i++ { // the list grows meanwhile
 		b := a.Buckets[i]
 		b.detours = f.View.Detours(b.Key, 0, f.Now)
@@ -77,7 +87,7 @@ func (a *Account) bucket(key []byte) *Bucket {
 			return b
 		}
 	}
-	b := &Bucket{Tally: Tally{Key: key, role: OfPolicy}}
+	b := &Bucket{Tally: Tally{Key: key, role: OfPolicy, billedAs: key}}
 	a.Buckets = append(a.Buckets, b)
 	return b
 }
@@ -102,6 +112,9 @@ func (a *Account) KeptAt(id KeptID) *Kept {
 		}
 	}
 	k := &Kept{ID: id, Tally: Tally{role: OfDetour}}
+	if bytes.Equal(id.FromName, new(wire.NewReader(id.To)).Bytes()) {
+		k.billedAs = id.To
+	}
 	a.Kept = append(a.Kept, k)
 	return k
 }

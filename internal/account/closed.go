@@ -8,7 +8,11 @@ import (
 )
 
 // A closed window is a fixed window with the units and the limit of an ended one. It begins when that ended, and
-// lasts until the next boundary. So it expires, travels and merges like any bucket, and every release can read it.
+// lasts until the next boundary, or for as long as it is held. So it expires, travels and merges like any bucket, and every
+// release can read it.
+
+// heldFor is the nanoseconds for which a window of at least that length stays readable, whatever follows it: a week.
+const heldFor = 7 * policy.QuotaWindow
 
 // maxDrift is the most nanoseconds by which transfers between nodes are taken to have moved a window without a
 // calendar. It is less than any difference between time zones.
@@ -19,7 +23,7 @@ func (c *Count) keepsPrevious() bool {
 	return policy.KeepsPrevious(c.Spec) && (c.Role == OfPolicy || c.Role == OfDetour)
 }
 
-// AsClosed returns c as a closed window. It returns nil unless c's window has ended, and the next one has not.
+// AsClosed returns c as a closed window. It returns nil unless c's window has ended, and is still kept.
 func (c *Count) AsClosed(now int64) *Count {
 	if c.Bucket.B == 0 || now-c.Bucket.A < c.Spec.Window || !c.keepsPrevious() {
 		return nil
@@ -29,10 +33,16 @@ func (c *Count) AsClosed(now int64) *Count {
 		_, next := spec.Calendar.Window(end)
 		spec.Window = min(next-end, limit.MaxWindow)
 	}
+	if c.Spec.Window >= heldFor || c.Terms.Start != 0 {
+		spec.Window = max(spec.Window, heldFor)
+	}
 	if now-end >= spec.Window {
 		return nil
 	}
-	closed := &Count{Role: Closed, Spec: spec, Bucket: limit.Bucket{A: end, B: c.Bucket.B}}
+	closed := &Count{Role: Closed, Spec: spec, Bucket: limit.Bucket{A: end, B: c.Bucket.B}, Terms: c.Terms}
+	if len(c.Bucket.Reservations.InFlight()) > 0 { // see Settle
+		closed.Bucket.Reservations = c.Bucket.Reservations
+	}
 	for _, base := range c.Bases {
 		units := limit.Used(base.Spec, &base.Bucket, closed.Start()+maxDrift) // 0 for an earlier window
 		closed.Bases = append(closed.Bases, Base{base.Version, spec, limit.Bucket{A: end, B: units}})
@@ -50,7 +60,23 @@ func (c *Count) End() int64 {
 
 // Start returns when the window began for which the closed window c stands.
 func (c *Count) Start() int64 {
+	if c.Terms.Start != 0 {
+		return c.Terms.Start
+	}
 	return limit.WindowStart(c.Spec, limit.Bucket{A: c.End() - c.Spec.Window})
+}
+
+// isHeld reports whether c, which may be nil, is a long window that has ended within heldFor.
+func (c *Count) isHeld(now int64) bool {
+	return c.inUse(now) && c.Spec.Window >= heldFor && now-c.End() < heldFor
+}
+
+// startUnder returns Terms.Start for c after its window has moved to a schedule.
+func (c *Count) startUnder(schedule limit.Spec) int64 {
+	if c.Terms.Start == 0 && c.Spec.Window >= heldFor && schedule.Window < heldFor && policy.KeepsPrevious(schedule) {
+		return max(limit.WindowStart(c.Spec, c.Bucket), 1)
+	}
+	return c.Terms.Start
 }
 
 // compareClosed orders closed windows by their ends, and copies of one window by their units. nil comes first.
@@ -86,6 +112,7 @@ func (f *Facts) EndedUnder(key []byte, c *Count, schedule limit.Spec) *Count {
 	own := *c
 	if limit.Reschedules(c.Spec, schedule) && policy.KeepsPrevious(schedule) {
 		endEarlier(&own.Spec, &own.Bucket, schedule, f.RescheduledAt(key, c, schedule))
+		own.Terms.Start = c.startUnder(own.Spec)
 	}
 	return own.AsClosed(f.Now)
 }

@@ -71,6 +71,7 @@ func (a *Account) hasFollowed(c *Count, d *policy.Detour) bool {
 func (a *Account) ifIdle(c *Count, spec limit.Spec, since int64) *Count {
 	if c.keepsPrevious() && reschedules(c.Spec, c.Bucket, spec, since) {
 		if idle := c.following(spec, since); idle.inUse(a.Now) {
+			idle.Terms = Terms{} // they may be those of a mistake
 			return idle.in(spec, 0, a.Now)
 		}
 	}

@@ -23,6 +23,7 @@ type Count struct {
 	Spec   limit.Spec
 	Bucket limit.Bucket
 	Bases  []Base
+	Terms  Terms
 	Strict bool // of a policy with ONLOSS empty
 
 	Written int64 // the time of the last charge, or else of the count's arrival

@@ -65,6 +65,9 @@ func (a *Account) replaceClosed(t *Tally, c *Count, d *policy.Detour) {
 	if old := a.closed(t); old != nil && !old.follows(d.Spec) {
 		t.Closed = nil
 	}
+	if t.Earlier.End() > d.At && !t.Earlier.follows(d.Spec) {
+		t.Earlier = nil
+	}
 	a.Close(t, c)
 }
 

@@ -12,7 +12,7 @@ import (
 
 // Add charges the account's bucket with the units of c, which a fallback has allowed. Only a fixed window is charged
 // beyond its limit. The units of a quota's ended window go to its previous window.
-func (a *Account) Add(c *Count) { a.addTo(a.Own(), c, true) }
+func (a *Account) Add(c *Count) { a.addTo(a.Own(), a.withTerms(c), true) }
 
 // addTo is add for a bucket and its kept counts.
 func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
@@ -45,7 +45,7 @@ func (f *Facts) add(t *Tally, c *Count, afterGap bool) {
 
 // Merge adds what the account lacks of c, its bucket or closed window in a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice.
-func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(c, version, 0) }
+func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(a.returned(c), version, 0) }
 
 // mergeBucket merges c into the account's bucket, and into its kept counts for the changes after the one with the ID from.
 // A copy that has followed a change has a kept count of its own.

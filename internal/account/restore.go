@@ -34,7 +34,7 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 		b.Penalty = t.Current
 		return outcome
 	}
-	if c.Strict && c.AsClosed(a.Now) == nil {
+	if c = a.withTerms(c); c.Strict && c.AsClosed(a.Now) == nil {
 		c = c.clone(a.Now)
 		limit.Exhaust(c.Spec, &c.Bucket, a.Now)
 	}

@@ -48,6 +48,7 @@ func (c *Count) mapStages(change func(*limit.Spec, *limit.Bucket)) *Count {
 	for i := range next.Bases {
 		change(&next.Bases[i].Spec, &next.Bases[i].Bucket)
 	}
+	next.Terms.Start = c.startUnder(next.Spec)
 	return &next
 }
 
@@ -83,6 +84,7 @@ func (a *Account) Reschedule(schedule limit.Spec) {
 	a.CountInKept(b.detours, 0)
 	next := *b.Current
 	a.AddBases(&next)
+	next.Terms.Start = next.startUnder(schedule)
 	next.Bucket = limit.Rescheduled(next.Spec, schedule, next.Bucket, a.RescheduledAt(b.Key, b.Current, schedule))
 	next.Spec.Window, next.Spec.Calendar = schedule.Window, schedule.Calendar // a shared or granted bucket has a limit of its own
 	a.set(&b.Tally, &next)

@@ -9,12 +9,14 @@ type Tally struct {
 	Key     []byte // of the bucket; nil for a kept count, which follows no policy
 	Current *Count
 	Closed  *Count
+	Earlier *Count // a closed window that is held, although a short one has ended since
 
 	// Restarted says that Current does not go on from the count that was loaded. A journal or a replica must then
 	// forget its copy first, because it would close that by itself; see CloseBefore.
 	Restarted bool
 
-	role Role // of Current
+	role     Role   // of Current
+	billedAs []byte // the key of the bucket whose plan applies; nil for units that are charged in another bucket
 }
 
 // closed returns t's closed window, or nil if it is missing or has expired.
@@ -35,11 +37,42 @@ func (f *Facts) previousUnder(t *Tally, schedule limit.Spec) *Count {
 	return f.closed(t)
 }
 
+// EndedWindows returns t's previous window, and then an earlier one that is still held.
+func (f *Facts) EndedWindows(t *Tally) (all []*Count) {
+	closed := *t
+	if f.Close(&closed, f.Ended(t.Key, t.Current)); f.closed(&closed) != nil {
+		all = append(all, closed.Closed)
+	}
+	if closed.Earlier.isHeld(f.Now) {
+		all = append(all, closed.Earlier)
+	}
+	return all
+}
+
 // Close gives t the closed window c, which may be nil, unless it has a later or higher one.
 func (f *Facts) Close(t *Tally, c *Count) {
 	if compareClosed(c, f.closed(t)) > 0 {
-		t.Closed = f.arrived(c, Closed)
+		f.putClosed(t, c.clone(f.Now))
 	}
+}
+
+// putClosed stores the closed window c in place of any other copy. t keeps its latest window, and the first one that is held.
+func (f *Facts) putClosed(t *Tally, c *Count) {
+	c = f.arrived(c, Closed)
+	if t.Earlier.End() == c.End() {
+		t.Earlier = nil
+	}
+	if old := f.closed(t); old.End() <= c.End() {
+		t.Closed, c = c, old
+	}
+	if c.End() < t.Closed.End() && f.mayHold(t, c) {
+		t.Earlier = c.clone(f.Now)
+	}
+}
+
+// mayHold reports whether t keeps the closed window c, which may be nil, beside a later one.
+func (f *Facts) mayHold(t *Tally, c *Count) bool {
+	return t.role == OfPolicy && c.isHeld(f.Now) && (!t.Earlier.isHeld(f.Now) || c.End() <= t.Earlier.End())
 }
 
 // set replaces t's count. It first closes a window that has ended in it.
@@ -48,14 +81,10 @@ func (f *Facts) set(t *Tally, next *Count) {
 		old := *t.Current
 		f.AddBases(&old)
 		f.Close(t, f.Ended(t.Key, &old))
-		t.Restarted = t.Restarted || old.Restarts(&next.Spec, f.Now)
+		t.Restarted = t.Restarted || old.Bucket.B == 0 && MayHaveEnded(&old.Spec, &next.Spec, old.Bucket.A, f.Now)
 	}
+	next.Terms = next.Terms.Within(next.Bucket.B)
 	t.Current = next
-}
-
-// Restarts reports whether c's window was emptied, and has ended under the spec next; see Tally.Restarted.
-func (c *Count) Restarts(next *limit.Spec, now int64) bool {
-	return c.Bucket.B == 0 && MayHaveEnded(&c.Spec, next, c.Bucket.A, now)
 }
 
 // put is set for a count from elsewhere.
@@ -72,7 +101,7 @@ func (t *Tally) take() *Count {
 func (f *Facts) retire(t *Tally) {
 	if f.Ended(t.Key, t.Current) != nil {
 		empty := *t.Current
-		empty.Bucket = limit.Bucket{Reservations: empty.Bucket.Reservations}
+		empty.Bucket, empty.Terms = limit.Bucket{Reservations: empty.Bucket.Reservations}, Terms{}
 		f.put(t, &empty)
 	}
 }
@@ -80,7 +109,9 @@ func (f *Facts) retire(t *Tally) {
 // plus returns c after limit.Count.
 func (f *Facts) plus(c *Count, units int64) *Count {
 	next := c.clone(f.Now)
-	f.AddBases(next)
+	if f.AddBases(next); !c.inUse(f.Now) {
+		next.Terms = Terms{}
+	}
 	limit.Count(next.Spec, &next.Bucket, f.Now, units)
 	next.Written = f.Now
 	return next
@@ -114,12 +145,12 @@ func (f *Facts) current(t *Tally, like *Count) (own, other *Count) {
 }
 
 // combine calls modify with a copy of t's count and with c, and keeps the copy if modify returns true.
-// If c is or holds an ended window, it does the same with t's previous window, unless that is a later one.
+// If c is or holds an ended window, it does the same with t's copy of that window, if t keeps it.
 func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool) {
 	closed := c
 	if c.Role != Closed {
 		own, other := f.current(t, c)
-		if modify(own, other) {
+		if f.withUnitsOf(t.billedAs, own, other, modify) {
 			f.put(t, own)
 		}
 		closed = other.AsClosed(f.Now)
@@ -127,15 +158,17 @@ func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool)
 	if closed == nil || closed.Bucket.B == 0 { // only its bases have kept an empty one stored
 		return
 	}
-	own := &Count{Role: Closed, Spec: closed.Spec}
-	switch previous := f.Previous(t); {
-	case previous.End() > closed.End():
+	if f.Previous(t).End() > closed.End() && !f.mayHold(t, closed) {
 		return
-	case previous != nil && previous.End() == closed.End():
-		own = previous.clone(f.Now)
 	}
-	if modify(own, closed) {
+	own := &Count{Role: Closed, Spec: closed.Spec}
+	for _, window := range f.EndedWindows(t) {
+		if window.End() == closed.End() {
+			own = window.clone(f.Now)
+		}
+	}
+	if f.withUnitsOf(t.billedAs, own, closed, modify) {
 		f.retire(t)
-		t.Closed = f.arrived(own, Closed)
+		f.putClosed(t, own)
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -50,7 +51,7 @@ func (t *usageTable) begin() {
 
 func (t *usageTable) add(u *activity.Usage) {
 	used, limit := u.Listed()
-	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%s\n", input.Visible(u.Bucket), input.Visible(u.Policy),
+	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%s\n", input.Visible(u.Bucket), input.Visible(cmp.Or(u.Policy, "-")),
 		limit, used, used*100/max(limit, 1), t.columns.tableCells(u))
 	if t.rows++; t.rows%alignedRows == 0 {
 		_ = t.w.Flush()

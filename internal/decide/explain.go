@@ -34,7 +34,7 @@ type Explained struct {
 }
 
 // Billed holds the units of a quota with an overage, which a Decision does not tell apart.
-type Billed struct{ Included, Used int64 }
+type Billed struct{ Included, Used, Over int64 }
 
 // Explain returns what the policies that apply to about would do with a request of one unit, for
 // each scope the deciding policy and then the shadow policy, and last the exemptions. It charges
@@ -87,9 +87,9 @@ func (e *Engine) Explain(ctx context.Context, about *policy.Request) ([]Explaine
 func otherRules(view *policy.View, other policy.ClientRule) []*policy.Rule {
 	rules, about := []*policy.Rule{other.Rule}, other.Request
 	if !other.Rule.Blocks() {
-		if shared := newPlans(view, other.Rule.BucketName(), about.Now); shared.count > 1 {
-			if rules = shared.selected(about, other.Rule.Bucket(nil, about)); rules == nil {
-				rules = shared.general
+		if shared := view.Plans(other.Rule.BucketName(), about.Now); shared.Count > 1 {
+			if rules = shared.Selected(about, other.Rule.Bucket(nil, about)); rules == nil {
+				rules = shared.General
 			}
 		}
 	}
@@ -125,12 +125,13 @@ type policyPeek struct {
 	price   *policy.Rule
 	bucket  policy.Ask
 	local   bool
-	granted int64 // the units of a grant in the bucket's limit; only for a UsageQuery
+	scanned bool  // the bucket was found by a scan, not by a request
+	granted int64 // the units of a grant in the bucket's limit
 	// The first decision is for the request. The second, if needed, is for a cost of 0, which only a
 	// penalty denies. The third, for a strict bucket, is that of lossProbe, and with an overage that of widest.
 	decisions [3]limit.Decision
 	forwarded []*ownerRequest // one for each decision, if another node owns the bucket
-	previous  previousPeek
+	bill      billPeek
 }
 
 // NewExplanation returns an Explanation for req, without any policies.
@@ -147,6 +148,7 @@ func (x *Explanation) AddPick(view *policy.View, pick *policy.Pick, rule *policy
 		if peek.bucket, err = x.p.e.Bucket(rule, new(looseRequest).of(pick, rule, about)); err != nil {
 			return err
 		}
+		peek.granted = peek.bucket.Spec.Limit - rule.Spec.Limit
 		if peek.price, err = applyRule(&peek.bucket, view, rule, about, x.req); err != nil {
 			return err
 		}
@@ -168,7 +170,7 @@ func (x *Explanation) Start(now int64) (queued bool, err error) {
 	for i := range x.peeks {
 		x.background.Check()
 		peek := &x.peeks[i]
-		peek.previous = x.startPrevious(peek)
+		peek.bill = x.startBill(peek)
 		if !peek.local {
 			for _, bucket := range x.requests(peek) {
 				r := x.p.newRequest(opDecide, &bucket.ref, checkOptions{req: bucket.req})
@@ -259,7 +261,8 @@ func (x *Explanation) Results() []Explained {
 		if r.Unknown = peek.readReplies() != nil; r.Unknown {
 			continue
 		}
-		r.Previous, _ = peek.previous.result() // an older owner still explains the rest
+		bill, _ := peek.bill.result() // an older owner still explains the rest
+		r.Previous = lastWindow(bill.Ended)
 		state := peek.rule.CapWait(peek.decisions[1], x.now)
 		if r.Decision = peek.rule.CapWait(peek.decisions[0], x.now); x.readState {
 			r.Decision.Remaining, r.Decision.ResetMS = state.Remaining, state.ResetMS
@@ -269,6 +272,7 @@ func (x *Explanation) Results() []Explained {
 		}
 		if wide := peek.decisions[2]; x.readState && peek.rule.Overage != 0 {
 			r.Billed = Billed{Included: peek.bucket.Spec.Limit, Used: wide.Limit - wide.Remaining}
+			r.Billed.Over = peek.terms(bill, r.Billed.Included, r.Billed.Used).Over(r.Billed.Used)
 		} else if isDenial(r.Decision) && r.Decision.WaitMS >= 0 && !r.Penalized {
 			r.LossMS = peek.decisions[2].ResetMS
 		}

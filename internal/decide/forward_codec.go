@@ -29,6 +29,8 @@ const (
 	// Owners before 0.4.0 refuse these two.
 	opScanPrevious byte = 9  // like opScan, for the buckets that have a previous window
 	opPrevious     byte = 10 // a slot and a key; the reply has the start, end, limit and units of its previous window
+
+	opBill byte = 11 // a slot and a key; the reply is an account.Bill; owners before 0.6.0 refuse it
 )
 
 // hasDecisions reports whether the reply to op has one decision for each bucket.

@@ -74,8 +74,8 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 		return b, f.charge(body)
 	case opScan, opScanPrevious:
 		return f.scan(b, op, body)
-	case opPrevious:
-		return f.previous(b, body)
+	case opPrevious, opBill:
+		return f.bill(b, op, body)
 	}
 	if err := r.read(body); err != nil {
 		return b, err

@@ -1,15 +1,16 @@
 package decide
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
-	"github.com/rlserver/rlserver/state"
 )
 
 // ErrUsageLost replaces ErrSlotLost for a reading of usage, which cannot have charged anything.
@@ -29,6 +30,9 @@ type Usage struct {
 	Per      string
 	Period   *activity.Period // nil unless the policy has fixed windows
 	Previous *activity.Window // nil unless it was asked for, and the bucket has one
+
+	plan  string           // the policy by which the owner bills a scanned bucket, if it knows
+	ended []account.Window // Previous, and any earlier window
 }
 
 // UsageOptions selects what a reading of usage lists.
@@ -142,7 +146,7 @@ func (q UsageQuery) Results() ([]Usage, error) {
 	firstOwn := len(q.x.peeks) - len(q.own)
 	for i := range q.x.peeks {
 		peek := &q.x.peeks[i]
-		u, err := peek.usage(q.x.now)
+		u, err := peek.usage(q.x.now, q.x.readPrevious)
 		if err != nil {
 			return nil, err
 		}
@@ -170,11 +174,11 @@ func valuesBesideClient(key []byte) string {
 }
 
 // usage returns the result of the peeks from appendUsageRequests, which were made at now.
-func (peek *policyPeek) usage(now int64) (Usage, error) {
+func (peek *policyPeek) usage(now int64, withPrevious bool) (Usage, error) {
 	if err := peek.readReplies(); err != nil {
 		return Usage{}, forwardError(err)
 	}
-	previous, err := peek.previous.result()
+	bill, err := peek.bill.result()
 	if err != nil {
 		return Usage{}, err
 	}
@@ -184,25 +188,42 @@ func (peek *policyPeek) usage(now int64) (Usage, error) {
 		// Only the first peek sees a strict bucket that a data loss has emptied, and that is not stored.
 		used = max(used, found.Limit-found.Remaining)
 	}
+	terms := peek.terms(bill, included, used)
+	if peek.scanned && bill.Current.Plan.Name != "" { // no request says which plan is meant, so the owner's counts
+		if terms, included = bill.Current, bill.Current.Plan.Total(); !isDenial(found) {
+			found.Remaining = included
+		}
+	}
 	u := Usage{
+		plan:      terms.Plan.Name,
 		Rule:      peek.rule,
 		Limit:     included,
 		Used:      used,
 		Remaining: min(found.Remaining, max(included-used, 0)), // a charge may come between the peeks
 		ResetMS:   found.ResetMS,
-		Granted:   peek.granted,
-		Previous:  previous,
+		Granted:   terms.Plan.Granted,
+	}
+	if withPrevious {
+		u.Previous, u.ended = lastWindow(bill.Ended), bill.Ended
 	}
 	if spec.Algorithm != limit.FixedWindow {
 		return u, nil
 	}
-	w := state.Window{Limit: included, Overage: spec.Overage(), Used: used}
+	w := account.Window{Used: used, Terms: terms}
 	w.Start, w.End = currentWindow(spec, now, wide.ResetMS)
+	w.Start = cmp.Or(w.Terms.Start, w.Start)
 	u.Period = new(periodOf(w))
 	if u.ResetMS == 0 { // a customer's billing date does not depend on whether it has used anything
 		u.ResetMS = (w.End - now + millisecond - 1) / millisecond
 	}
 	return u, nil
+}
+
+// terms returns those of the current window under the policy of peek, which gives the limit total with any grant.
+func (peek *policyPeek) terms(bill account.Bill, total, used int64) account.Terms {
+	plan := policy.PlanOf(peek.bucket.Spec, peek.granted)
+	plan.Limit = total - peek.granted // the owner may know a newer policy
+	return bill.Current.Under(plan, used)
 }
 
 // currentWindow returns the start and the end of a bucket's fixed window, in Unix nanoseconds. resetMS is its
@@ -217,13 +238,4 @@ func currentWindow(spec limit.Spec, now, resetMS int64) (start, end int64) {
 		end = int64(time.Duration(reported).Round(time.Second))
 	}
 	return start, end
-}
-
-func periodOf(w state.Window) activity.Period {
-	if w.Overage > 0 && w.Limit+w.Overage == limit.MaxUnits {
-		w.Overage = limit.UnlimitedOverage
-	}
-	return activity.Period{
-		StartMS: w.Start / millisecond, EndMS: w.End / millisecond, Over: max(w.Used-w.Limit, 0), Overage: w.Overage,
-	}
 }

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -32,6 +33,7 @@ func (e *Engine) ListUsage(ctx context.Context, name, cursor string) (activity.U
 }
 
 // ListPrevious is like ListUsage, for the buckets that were used in their previous window. Each has Previous.
+// A bucket has a second row for an earlier window that is still held.
 func (e *Engine) ListPrevious(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
 	return e.list(ctx, opScanPrevious, name, cursor)
 }
@@ -46,7 +48,7 @@ func (e *Engine) list(ctx context.Context, op byte, name, cursor string) (page a
 		return page, err
 	}
 	previous := op == opScanPrevious
-	if previous && !policy.KeepsPrevious(plans.first.Spec) {
+	if previous && !policy.KeepsPrevious(plans.First.Spec) {
 		return page, errorf(activity.ErrNoBuckets,
 			"%s keeps no previous window: that needs ALGO fixed-window and a WINDOW of 1d or more", Quote([]byte(name)))
 	}
@@ -57,7 +59,7 @@ func (e *Engine) list(ctx context.Context, op byte, name, cursor string) (page a
 	defer e.listings.Put(l)
 	l.buckets = l.buckets[:0]
 	for scans := 0; scans < scansPerPage && len(l.buckets) < usagePage && !at.done(); scans++ {
-		if l.buckets, at, err = e.scanOwner(ctx, op, at, plans.first.KeyPrefix(), l.buckets); err != nil {
+		if l.buckets, at, err = e.scanOwner(ctx, op, at, plans.First.KeyPrefix(), l.buckets); err != nil {
 			return page, err
 		}
 	}
@@ -144,11 +146,18 @@ func (e *Engine) usageOf(ctx context.Context, plans *plans, l *listing, previous
 			continue
 		}
 		described := describeBucket(topk.Key{Key: string(l.buckets[i].Key)})
-		rows = append(rows, activity.Usage{
-			Bucket: described.Bucket, Client: described.Client, Policy: u.Rule.Name,
+		row := activity.Usage{
+			Bucket: described.Bucket, Client: described.Client, Policy: cmp.Or(u.plan, u.Rule.Name),
 			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
-			Period: u.Period, Previous: u.Previous,
-		})
+			Period: u.Period,
+		}
+		if !previous {
+			rows = append(rows, row)
+		}
+		for _, w := range u.ended {
+			row.Policy, row.Previous = plans.nameOf(&w), windowOf(w)
+			rows = append(rows, row)
+		}
 	}
 	return rows, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -21,6 +22,7 @@ type PolicyScanner interface {
 		slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 	) (next uint64, more bool, examined int)
 	Previous(slot uint16, key []byte, now int64) state.Window
+	Bill(slot uint16, key []byte, now int64) account.Bill
 }
 
 // Other forwarded requests wait behind a scan, so it ends after scanWork steps. A step is a slot, an

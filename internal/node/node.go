@@ -14,7 +14,6 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -46,8 +45,8 @@ type Node struct {
 	runner          sync.WaitGroup // the goroutine of run
 	tasks           sync.WaitGroup // all other goroutines of this package
 	timers          timerSet
-	schedulesMu     sync.Mutex   // serializes followSchedules
-	followed        *policy.View // the policies at its last run
+	schedulesMu     sync.Mutex // serializes followSchedules
+	plansMu         sync.Mutex // serializes Store.FollowPlans
 	drainHookCalled atomic.Bool
 	releaseOnce     sync.Once
 	closeErr        error // why the final snapshot or closing the cluster failed; valid after release

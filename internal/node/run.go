@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/config"
 )
 
@@ -102,6 +103,7 @@ func (n *Node) startSweeps(ctx context.Context) {
 			}
 		})
 	})
+	n.tasks.Go(func() { background.Every(ctx, sweepInterval, n.followPlans) })
 	if n.fallback != nil {
 		n.tasks.Go(func() { sweep(ctx, n.fallback, n.now, func(int64, int64) {}) })
 	}

@@ -115,6 +115,7 @@ func (n *Node) saveAndLeave() {
 		return
 	}
 	n.followSchedules()
+	n.followPlans()
 	n.member.Cease()
 	n.closeErr = n.persister.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -45,24 +44,39 @@ func sweepSome(store *state.Store, now int64) (slots int) {
 	return slots
 }
 
-// followSchedules moves the buckets of policies whose schedule has changed, stores new grants in them, and brings counts
-// back after an undo. It runs after each sweep, and before buckets leave the process. It does nothing until the node has
-// registered, because the policies are outdated while the Raft log is replayed.
+// followSchedules moves the buckets of policies whose schedule has changed, and brings counts back after an undo.
+// It runs after each sweep, and before buckets leave the process.
 func (n *Node) followSchedules() {
-	if n.member == nil {
+	if !n.knowsPolicies() {
 		return
+	}
+	n.schedulesMu.Lock()
+	defer n.schedulesMu.Unlock()
+	now := n.now() // read first, so that the policies are at least as recent
+	n.buckets.TidyKept(now, n.engine.Serves)
+	n.buckets.FollowSchedules(n.policies.View(), now)
+}
+
+// followPlans stores new plans and grants in the buckets of quotas. A new limit for millions of buckets takes seconds, so it
+// runs beside the sweeps.
+func (n *Node) followPlans() {
+	if n.knowsPolicies() {
+		n.plansMu.Lock()
+		defer n.plansMu.Unlock()
+		n.buckets.FollowPlans(n.now)
+	}
+}
+
+// knowsPolicies reports whether the node has registered as a member. Its policies are outdated while the Raft log is replayed.
+func (n *Node) knowsPolicies() bool {
+	if n.member == nil {
+		return false
 	}
 	select {
 	case <-n.member.Registered():
-		n.schedulesMu.Lock()
-		defer n.schedulesMu.Unlock()
-		now := n.now() // read first, so that the policies are at least as recent
-		n.buckets.TidyKept(now, n.engine.Serves)
-		view := n.policies.View()
-		n.buckets.FollowSchedules(view, now)
-		n.engine.FollowGrants(cmp.Or(n.followed, view), view, now, n.buckets.SetIncluded)
-		n.followed = view
+		return true
 	default:
+		return false
 	}
 }
 

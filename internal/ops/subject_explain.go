@@ -180,7 +180,7 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 	}
 	if b := r.billed; b.Included > 0 {
 		row.Left = display.Count(max(b.Included-b.Used, 0)) + " of " + display.Count(b.Included)
-		row.Used = DescribeUsed(b.Used, b.Included)
+		row.Used = DescribeUsed(b.Used, b.Included, b.Over)
 	}
 	if d.Limit == 0 {
 		row.Left = "–"

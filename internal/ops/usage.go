@@ -51,14 +51,14 @@ func DescribePrevious(w *activity.Window) string {
 		return ""
 	}
 	return fmt.Sprintf("previous window: %s, %s to %s",
-		DescribeUsed(w.Used, w.Limit), display.Time(w.StartMS*1e6), display.Time(w.EndMS*1e6))
+		DescribeUsed(w.Used, w.Limit, w.Over), display.Time(w.StartMS*1e6), display.Time(w.EndMS*1e6))
 }
 
 // DescribeUsed returns used and included units in words, such as "1,200 of 1,000 used, 200 over".
-func DescribeUsed(used, included int64) string {
+func DescribeUsed(used, included, over int64) string {
 	text := fmt.Sprintf("%s of %s used", display.Count(used), display.Count(included))
-	if used > included {
-		text += fmt.Sprintf(", %s over", display.Count(used-included))
+	if over > 0 {
+		text += fmt.Sprintf(", %s over", display.Count(over))
 	}
 	return text
 }

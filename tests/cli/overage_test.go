@@ -71,7 +71,7 @@ func TestOverageIsBilled(t *testing.T) {
 		}
 		s.at(70)
 		want := []string{
-			"down 100 1100 1000 0", "granted 1200 1700 500 500", "late 1250 1300 50 500", "pro 1000 1200 200 500",
+			"down 100 1100 100 500", "granted 1200 1700 500 500", "late 1250 1300 50 500", "pro 1000 1200 200 500",
 			"revoked 5000 5500 500 unlimited", "scale 5000 7000000 6995000 unlimited", "settled 1000 1600 600 500",
 			"up 1000 1050 50 500", "upper 5000 1401 0 unlimited",
 		}
@@ -82,7 +82,6 @@ func TestOverageIsBilled(t *testing.T) {
 		}
 
 		s.at(101)
-		want[0] = "down 1000 1100 100 500" // the plan of its last charge
 		s.run("policies", "apply", servertest.WriteFile(t, "policies.yaml", strings.NewReplacer(
 			"limit: 1000, overage: 500", "limit: 7", "overage: unlimited", "overage: 1").Replace(file)))
 		s.at(102)

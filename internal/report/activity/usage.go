@@ -36,8 +36,16 @@ type Usage struct {
 type Period struct {
 	StartMS int64 `json:"start_ms"`
 	EndMS   int64 `json:"end_ms"`
-	Over    int64 `json:"over"`    // the used units beyond the limit
+	Over    int64 `json:"over"`    // the used units that are not included
 	Overage int64 `json:"overage"` // the policy's OVERAGE, or limit.UnlimitedOverage
+}
+
+// UnitsOver is Period.Over, also for a bucket without fixed windows.
+func (u *Usage) UnitsOver() int64 {
+	if u.Period != nil {
+		return u.Over
+	}
+	return max(u.Used-u.Limit, 0)
 }
 
 // Listed returns the numbers of the window that a list is about: the previous one, if u has it.
@@ -50,7 +58,7 @@ func (u *Usage) Listed() (used, limit int64) {
 
 // Window is the previous window of a bucket.
 type Window struct {
-	Limit int64 `json:"limit"` // at the window's last charge, with any grant
+	Limit int64 `json:"limit"` // at the window's end, with any grant
 	Used  int64 `json:"used"`
 	Period
 }

@@ -1,0 +1,256 @@
+package account
+
+import (
+	"math"
+	"slices"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file keeps the terms of a count up to date with the policies, and with the units that it gets.
+
+// Bill is what is billed of a quota.
+type Bill struct {
+	Current Terms    // zero if the current window is unused
+	Ended   []Window // the previous window, and then any earlier one that is still kept
+}
+
+// Window is a quota's fixed window.
+type Window struct {
+	Start, End int64 // Unix nanoseconds
+	Used       int64
+	Terms      Terms
+}
+
+// Bill returns the bill of the account's bucket.
+func (a *Account) Bill() (bill Bill) {
+	b := a.Own()
+	if c := b.Current; c.isBilled() && c.inUse(a.Now) && a.Ended(b.Key, c) == nil {
+		bill.Current = a.TermsOf(b.Key, c)
+	}
+	for _, c := range a.EndedWindows(&b.Tally) {
+		terms := a.TermsOf(b.Key, c).Within(c.Bucket.B)
+		bill.Ended = append(bill.Ended, Window{Start: c.Start(), End: c.End(), Used: c.Bucket.B, Terms: terms})
+	}
+	return bill
+}
+
+// isBilled reports whether c, which may be nil, is a window of a quota.
+func (c *Count) isBilled() bool { return c != nil && (c.keepsPrevious() || c.Role == Closed) }
+
+// windowEnd returns the end of the window whose units c has.
+func (c *Count) windowEnd() int64 {
+	switch {
+	case c.Role == Closed:
+		return c.End()
+	case c.Bucket.B == 0:
+		return math.MaxInt64
+	}
+	return boundary(c.Spec, c.Bucket.A+c.Spec.Window)
+}
+
+// followed returns the policies that all buckets have followed. They are the current ones while a node starts.
+func (f *Facts) followed() *policy.View {
+	if len(f.Plans) == 0 {
+		return f.View
+	}
+	return f.Plans[len(f.Plans)-1].View
+}
+
+// TermsOf returns the terms of c, a window of the bucket with a key. If it has none, they are those of its last charge.
+func (f *Facts) TermsOf(key []byte, c *Count) Terms {
+	t := c.Terms
+	if t.known() {
+		return t
+	}
+	views := []*policy.View{f.followed(), f.View}
+	if len(f.Plans) > 1 { // c may be from before a gap
+		views = append(views, f.Plans[0].View)
+	}
+	for _, view := range slices.Compact(views) {
+		if t.Plan = view.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now); t.Plan.Name != "" {
+			break
+		}
+	}
+	return t
+}
+
+// withTerms returns c, a window of the account's bucket from elsewhere, with the terms that a conversion would hide.
+func (a *Account) withTerms(c *Count) *Count {
+	next := *c
+	if c.isBilled() {
+		next.Terms = a.TermsOf(a.Own().Key, c)
+	}
+	return &next
+}
+
+// returned is withTerms for a copy from before a gap. It gets the plans that it has missed, until the end of its window.
+func (a *Account) returned(c *Count) *Count {
+	if c = a.withTerms(c); !c.isBilled() {
+		return c
+	}
+	key, end := a.Own().Key, c.windowEnd()
+	follow := func(before, view *policy.View) {
+		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(before, key, c.Terms.Plan, next) {
+			c.Terms.Plan = next
+		} else {
+			c.Terms = c.Terms.Under(next, c.Bucket.B)
+		}
+	}
+	if view := a.viewAt(a.Gaps.Since + 1); view != nil && a.Gaps.Since < end {
+		follow(view, view)
+	}
+	for i, p := range a.Plans {
+		if a.Gaps.Since < p.At && p.At < end && (i == 0 || p.Changes.Has(key)) {
+			follow(a.Plans[max(i-1, 0)].View, p.View)
+		}
+	}
+	return c
+}
+
+// planIn returns what has become of last, the plan of c, in view. A limit for windows of another length does not apply to c.
+func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan) policy.Plan {
+	if spec, _, _ := view.Schedule(key); !policy.KeepsPrevious(spec) || !c.follows(spec) && c.Spec.Window != spec.Window {
+		return last
+	}
+	return view.CurrentPlan(key, last, c.windowEnd(), f.Now)
+}
+
+// under is Terms.Under. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
+func (f *Facts) under(key []byte, t Terms, next policy.Plan, used int64) Terms {
+	complete := f.Gaps.Latest() == 0
+	if used == 0 || complete && used <= next.Limit || f.View.UndonePlan(f.followed(), key, t.Plan, next) {
+		t.Plan = next
+		return t
+	}
+	return t.Under(next, used)
+}
+
+// currentTerms returns the terms that c has by the node's policies.
+func (f *Facts) currentTerms(key []byte, c *Count) Terms {
+	t := f.TermsOf(key, c)
+	return f.under(key, t, f.planIn(f.View, key, c, t.Plan), c.used(f.Now))
+}
+
+// viewAt returns the policies that held just before the given time, or nil if the node does not know them.
+func (f *Facts) viewAt(end int64) *policy.View {
+	for _, seen := range slices.Backward(f.Plans) {
+		if seen.At < end {
+			return seen.View
+		}
+	}
+	return nil
+}
+
+// Charged returns the terms of a bucket after a decision has made next of old, in one window. The owner's policies decide the
+// plan wherever they can, because the sender's may lag.
+func (f *Facts) Charged(key []byte, old, next *Count) Terms {
+	if !old.isBilled() || !old.inUse(f.Now) {
+		return Terms{}
+	}
+	t := f.TermsOf(key, old)
+	charged := f.View.ChargedPlan(key, next.Spec, next.windowEnd(), f.Now)
+	if charged.Name == "" && t.Plan.Name != "" && !t.Plan.Sent {
+		charged = t.Plan
+	}
+	t = f.under(key, t, f.planIn(f.View, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
+	if t.Start = old.startUnder(next.Spec); t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
+		return Terms{}
+	}
+	return t
+}
+
+// FollowPlan stores the plan of the node's policies in the account's current windows. An ended one gets the name of its
+// plan, before the policies no longer tell that.
+func (a *Account) FollowPlan() {
+	b := a.Own()
+	for _, t := range a.withKept(b) {
+		if ended := a.Ended(t.Key, t.Current); ended != nil {
+			t.Current = a.billedBy(t.Current, a.endedTerms(ended))
+		} else if t.Current.isBilled() && t.Current.inUse(a.Now) {
+			t.Current = a.billedBy(t.Current, a.currentTerms(b.Key, t.Current))
+		}
+		for _, closed := range []**Count{&t.Closed, &t.Earlier} {
+			if (*closed).inUse(a.Now) {
+				*closed = a.billedBy(*closed, a.endedTerms(*closed))
+			}
+		}
+	}
+}
+
+// endedTerms returns the terms of the closed window c, with a change that came before its end and is followed only now.
+func (a *Account) endedTerms(c *Count) Terms {
+	if a.View.ChangedPlansBefore(a.followed(), c.End()) {
+		return a.currentTerms(a.Own().Key, c)
+	}
+	return a.TermsOf(a.Own().Key, c)
+}
+
+// billedBy returns c with the terms t, or c itself if it has them or the node's policies imply them.
+func (a *Account) billedBy(c *Count, t Terms) *Count {
+	if t == c.Terms || !c.Terms.known() && t == (Terms{Plan: a.View.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}) {
+		return c
+	}
+	next := *c
+	if next.Terms = t; t.Plan.Overage > 0 && t.Former == (Former{}) { // releases before 0.6.0 bill by the spec
+		next.Spec.Limit = t.Plan.Total()
+		next.Spec = next.Spec.WithOverage(t.Plan.Overage)
+	}
+	return &next
+}
+
+// withUnitsOf calls modify, which gives own units of other, and then brings the terms of own up to date. The units keep what
+// a higher plan had included, unless other has no terms.
+func (f *Facts) withUnitsOf(key []byte, own, other *Count, modify func(own, other *Count) bool) bool {
+	if !own.isBilled() || key == nil {
+		return modify(own, other)
+	}
+	before := *own
+	if !modify(own, other) {
+		return false
+	}
+	had, has, theirs := before.used(f.Now), own.used(f.Now), other.used(f.Now)
+	if had == 0 {
+		before = *own
+		before.Terms = Terms{Plan: other.Terms.Plan, Start: other.Terms.Start}
+	}
+	t := f.TermsOf(key, &before)
+	if own.Role != Closed {
+		t = f.under(key, t, f.planIn(f.View, key, own, t.Plan), had)
+	}
+	if former := other.Terms.Under(t.Plan, theirs).Former; former != (Former{}) {
+		if t.Former == (Former{}) && f.Gaps.Latest() == 0 {
+			t.Former.Used = had // under has not noted them
+		}
+		t.Former = t.Former.joined(former, max(has-had-(theirs-former.Used), 0))
+	}
+	own.Terms = t.Within(has)
+	return true
+}
+
+// Settle lowers the cost of a request in the previous window, if it was in flight when that ended. The bucket has decided req.
+func (a *Account) Settle(req limit.Request) {
+	t := &a.Own().Tally
+	if a.closed(t) == nil {
+		return
+	}
+	reserved := limit.Reserved(t.Closed.Spec, &t.Closed.Bucket, a.Now, req.ID)
+	if reserved == 0 {
+		return
+	}
+	next := t.Closed.clone(a.Now)
+	a.AddBases(next)
+	limit.Decide(next.Spec, next.Spec, &next.Bucket, a.Now, limit.Request{ID: req.ID, Cost: min(req.Cost, reserved), End: req.End})
+	a.retire(t)
+	t.Closed, t.Restarted = next, t.Restarted || next.Bucket.B == 0
+}
+
+// SettleKept is Settle for the kept count of d, which has no request IDs. It takes units from its previous window.
+func (a *Account) SettleKept(d *policy.Detour, units int64) {
+	if t := a.counting(d); t != nil {
+		if a.retire(t); a.closed(t) != nil {
+			t.Closed = a.plus(t.Closed, -units)
+		}
+	}
+}

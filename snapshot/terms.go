@@ -1,0 +1,45 @@
+package snapshot
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state"
+)
+
+// The terms of a bill follow their bucket in the form of an unused bucket, whose key is termsPrefix and the terms.
+// So releases before 0.6.0 skip them, and neither a rolling upgrade nor a rollback meets data that it cannot read.
+const termsPrefix = "\x82\x00"
+
+// terms appends the terms of r, the last record.
+func (w *Writer) terms(r *state.Record, now int64) {
+	key := r.Terms.Append(append(make([]byte, 0, 128), termsPrefix...))
+	if r.Terms.Start != 0 { // the window is longer than its spec says, so a reader would shorten or drop the record's own state
+		key = binary.AppendUvarint(key, uint64(max(r.Bucket.A, 0)))
+		key = binary.AppendUvarint(key, uint64(r.Bucket.B))
+	}
+	w.records = wire.AppendBytes(append(w.records, flagPolicy), key)
+	w.records = binary.AppendUvarint(w.records, w.spec(&r.Spec))
+	w.records = appendBucket(w.records, &r.Spec, &limit.Bucket{}, now)
+}
+
+func isTerms(r *state.Record) bool {
+	return r.Policy && bytes.HasPrefix(r.Key, []byte(termsPrefix))
+}
+
+// readTerms adds the terms in key to the section's last record. There is none if the first part of that record was lost.
+func (r *Reader) readTerms(d *decoder, key []byte, now int64) {
+	if len(r.slot.Records) == 0 {
+		return
+	}
+	last, k := &r.slot.Records[len(r.slot.Records)-1], wire.NewReader(key[len(termsPrefix):])
+	if last.Terms = new(account.ReadTerms(&k)); last.Terms.Start != 0 {
+		if start, used := k.AtMost(maxInstant), k.AtMost(limit.MaxUnits); start <= now { // a later one is from a wrong clock
+			last.Bucket.A, last.Bucket.B = start, used
+		}
+	}
+	d.Require(k.End() == nil && last.Spec.Algorithm == limit.FixedWindow)
+}
