@@ -59,7 +59,7 @@ func (c *caution) allowsEarly(k *check, now int64) bool {
 // noteDenials records the buckets of the part that were denied, or whose owner has failed.
 func (part *ownerPart) noteDenials() {
 	for i := range part.buckets {
-		if part.err != nil || isDenial(part.decisions[i]) {
+		if part.outcome != outcomeAnswered || isDenial(part.decisions[i]) {
 			part.e.caution.noteDenial(part.buckets[i].Key, part.e.cfg.Clock())
 		}
 	}

@@ -42,6 +42,7 @@ const maxLateWaitMS = 100
 
 // ownerPart is the request for those buckets of a remoteCheck that one node owns, which can be this
 // node. Parts run concurrently, so each one touches only its own elements of the check's slices.
+// Its states are a stage and an outcome; see owner_states.go.
 type ownerPart struct {
 	ownerRequest
 	placement
@@ -118,8 +119,9 @@ func (m *remoteCheck) prepareFirstRound() []*ownerPart {
 	m.id = m.e.newTakeID()
 	early := m.charges && m.attempts == 0 && m.e.caution.allowsEarly(&m.check, m.sent)
 	for _, part := range parts {
-		part.req.Peek, part.charges = true, early && part.mayChargeEarly()
-		if part.charges {
+		part.stage = stagePeek
+		if early && part.mayChargeEarly() {
+			part.stage = stageEarly
 			part.id = m.id
 		}
 	}
@@ -152,14 +154,21 @@ func (m *remoteCheck) partFor(i, kept int) *ownerPart {
 	return part
 }
 
-// execute decides the part outside the batch, either locally or by forwarding it to the owner.
-func (part *ownerPart) execute() {
-	// If this owner already failed in the first round, do not send it the charge. The fallback
-	// decides for its buckets again.
+// charge begins the second round of a part that has only peeked. An owner that has failed in the first is not asked again.
+func (part *ownerPart) charge() {
+	part.id = part.m.id
 	if part.fellBack {
+		part.stage = stageFallback
 		part.complete(part.err)
 		return
 	}
+	part.stage = stageCharge
+	part.uncached = true // after an allowed peek, the request that took the units may give them back
+	part.execute()
+}
+
+// execute decides the part outside the batch, either locally or by forwarding it to the owner.
+func (part *ownerPart) execute() {
 	// If this node no longer serves one of the slots, use the Forwarder, which waits for any
 	// handover to end.
 	part.remote = part.remote || !part.useLocalSlots()
@@ -224,7 +233,7 @@ func (m *remoteCheck) nextRound() {
 	var next *ownerPart
 	for _, part := range parts {
 		m.clientErr = cmp.Or(m.clientErr, part.clientErr)
-		if m.charges && part.req.Peek && (next == nil || part.chargedBefore(next)) {
+		if m.charges && part.stage.peeks() && (next == nil || part.chargedBefore(next)) {
 			next = part
 		}
 	}
@@ -239,9 +248,7 @@ func (m *remoteCheck) nextRound() {
 		m.p.queue.advance()
 	default:
 		m.charging = true
-		next.checkOptions, next.id = m.checkOptions, m.id
-		next.uncached = true // after an allowed peek, the request that took the units may give them back
-		next.execute()
+		next.charge()
 	}
 }
 

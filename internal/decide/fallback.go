@@ -12,11 +12,11 @@ import (
 // a bucket, as policy.OnErrorClosed does.
 const closedWaitMS = 100
 
-// fallBack decides all buckets of k without their owner, which failed with cause. Each bucket uses the
+// fallBack decides req for all buckets of k without their owner, which failed with cause. Each bucket uses the
 // fallback mode (ONERROR) of its policy, or otherwise the server's. The first error is the client's.
-func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
+func (e *Engine) fallBack(k *check, req limit.Request, now int64, cause error) (first error) {
 	for i := range k.rules {
-		d, err := e.fallback(k, i, now, cause)
+		d, err := e.fallback(k, i, k.buckets[i].Request(req), now, cause)
 		k.decisions[i], first = d, cmp.Or(first, err)
 	}
 	return first
@@ -26,7 +26,7 @@ func (e *Engine) fallBack(k *check, now int64, cause error) (first error) {
 // its reply, or the caller has given up before it was sent. It also updates the statistics.
 func (e *Engine) replaceOwner(k *check, now int64, cause error) error {
 	e.countFallbacks(k, cause)
-	err := e.fallBack(k, now, cause)
+	err := e.fallBack(k, k.req, now, cause)
 	granted := k.granted(err)
 	for i := range k.buckets {
 		req := k.buckets[i].Request(k.req)
@@ -63,9 +63,8 @@ func (e *Engine) WithoutError(mode policy.OnError) policy.OnError {
 
 // fallback decides k's bucket i, whose owner gave no decision. Depending on its mode, it
 // allows, denies, returns an error, or uses a local bucket with this node's share of the limit.
-func (e *Engine) fallback(k *check, i int, now int64, cause error) (limit.Decision, error) {
+func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause error) (limit.Decision, error) {
 	mode, bucket := e.fallbackMode(k, k.rules[i]), &k.buckets[i]
-	req := bucket.Request(k.req)
 	if err := noFallback(req, cause); err != nil {
 		if req.End && (mode == policy.OnErrorDefault || mode == policy.OnErrorLocal) {
 			// An earlier fallback may have made the reservation in the local bucket, so end it
@@ -89,7 +88,7 @@ func (e *Engine) fallback(k *check, i int, now int64, cause error) (limit.Decisi
 		denied.WaitMS = -1
 		return denied, nil
 	}
-	known, remaining := e.known(k, i, now)
+	known, remaining := e.known(k, i, req, now)
 	if known != nil {
 		return *known, nil
 	}

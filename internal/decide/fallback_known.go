@@ -12,9 +12,8 @@ import (
 
 // known returns the denial of k's bucket i if this node knows that the owner would deny. Otherwise it
 // returns at most how many units remain, which is the capacity if nothing is known.
-func (e *Engine) known(k *check, i int, now int64) (denied *limit.Decision, remaining int64) {
+func (e *Engine) known(k *check, i int, req limit.Request, now int64) (denied *limit.Decision, remaining int64) {
 	bucket := &k.buckets[i]
-	req := bucket.Request(k.req)
 	remaining = bucket.Spec.Capacity()
 	if f := e.cfg.Forwarding; f.hasCopy(bucket.Slot) {
 		d := f.Copies.PeekCopy(bucket, !k.keyed, req, now)

@@ -50,7 +50,7 @@ func (r *ownerRequest) giveBack() {
 		if units == 0 && r.req.ID == 0 {
 			continue
 		}
-		if r.local && r.id.By != 0 && r.e.Serves(bucket.Slot) && r.e.cfg.PolicyBuckets.GiveBack(r.id, bucket.Slot, bucket.Key, r.sent) {
+		if r.local && r.hasTakeID() && r.e.Serves(bucket.Slot) && r.e.cfg.PolicyBuckets.GiveBack(r.id, bucket.Slot, bucket.Key, r.sent) {
 			r.e.counters.countGiveBack(GiveBackReturned, units)
 		} else if g := r.newGiveBack(i, units); g != nil {
 			g.undo()
@@ -82,13 +82,13 @@ func (g *giveBack) finish(fate GiveBackFate) {
 }
 
 func (g *giveBack) undo() {
-	if g.charge.id.By == 0 {
+	if !g.charge.hasTakeID() {
 		g.ifCharged(g.refund)
 		return
 	}
 	message := g.charge.message()
 	message.buckets = message.buckets[g.index : g.index+1]
-	message.req.Peek = false // it is still set if an early charge got no reply
+	message.req.Peek = false // an early charge without a reply is still at stageEarly
 	g.send(message.append(nil, opGiveBack), func(r *ownerRequest) {
 		switch {
 		case r.err != nil:
@@ -117,7 +117,7 @@ func (g *giveBack) refund() {
 	charge, bucket := g.charge, &g.charge.buckets[g.index]
 	ending := charge.e.cfg.Clock()+refundMargin >= g.refundableUntil()
 	switch {
-	case charge.inDoubt():
+	case charge.outcome == outcomeUnknown:
 		g.finish(GiveBackUnknown)
 	case ending && !policy.KeepsPrevious(bucket.Spec):
 		g.finish(GiveBackExpired)

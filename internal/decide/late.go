@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/base/late"
@@ -34,17 +33,12 @@ func (r *ownerRequest) clone() *ownerRequest {
 	return c
 }
 
-// inDoubt reports whether the owner may or may not have executed the completed request.
-func (r *ownerRequest) inDoubt() bool {
-	return r.err != nil && !errors.Is(r.err, ErrNotExecuted) && !errors.Is(r.err, limit.ErrTooManyIDs)
-}
-
 // afterLateReply calls use with a copy of the completed request that has the owner's late reply, or its final error.
 // If no such reply can come, it calls use with r at once. use must not block.
 func (r *ownerRequest) afterLateReply(use func(final *ownerRequest)) {
 	var end func()
 	reply := late.Of(r.err)
-	if reply != nil && r.inDoubt() {
+	if reply != nil && r.outcome == outcomeUnknown {
 		end = r.beginCorrection()
 	}
 	if end == nil {
@@ -52,25 +46,17 @@ func (r *ownerRequest) afterLateReply(use func(final *ownerRequest)) {
 		return
 	}
 	final := r.clone()
-	final.req.Peek = r.sentAsPeek
+	if final.stage == stageFallback {
+		final.stage = stageEarly // the reply is that of the first round, where a plain peek leaves no doubt
+	}
 	reply.Then(func(data []byte, err error) {
 		defer end()
-		if final.err = err; err == nil {
-			final.err = final.readReply(data)
+		if err == nil {
+			err = final.readReply(data)
 		}
+		final.setOutcome(err)
 		use(final)
 	})
-}
-
-// mayHaveCharged reports whether the owner may have a charge of the completed request that is not being given back.
-func (r *ownerRequest) mayHaveCharged() bool {
-	switch {
-	case !r.charges || r.req.End || r.givenBack:
-		return false
-	case r.err != nil:
-		return r.inDoubt()
-	}
-	return !r.req.Peek && (r.op == opOverdraw || !slices.ContainsFunc(r.decisions, isDenial))
 }
 
 // chargedUnits returns the most that the owner has charged to bucket i. That is exact unless r is in doubt.
@@ -78,7 +64,7 @@ func (r *ownerRequest) chargedUnits(i int) int64 {
 	switch {
 	case !r.mayHaveCharged():
 		return 0
-	case r.req.AtMost && r.err == nil:
+	case r.req.AtMost && r.outcome == outcomeAnswered:
 		return r.decisions[i].Allowed
 	}
 	return r.buckets[i].Request(r.req).Cost
@@ -103,7 +89,7 @@ func (r *ownerRequest) correct(granted, now int64) {
 		counts := &final.e.counters.fallbackUnits
 		for i := range final.buckets {
 			allowed := allowedUnits(final.buckets[i].Request(final.req), limit.Decision{Allowed: granted})
-			if final.inDoubt() {
+			if final.outcome == outcomeUnknown {
 				counts[UnitsUnknown].Add(uint64(allowed))
 				continue
 			}
@@ -137,7 +123,7 @@ func (c *blockingCall) replaceLateOwner(k *check, now int64, cause error) error 
 // fallBackAndCorrect decides k with the fallback, and calls correct when the call's requests are complete.
 func (c *blockingCall) fallBackAndCorrect(k *check, now int64, cause error, correct func(granted, now int64)) error {
 	c.p.e.countFallbacks(k, cause)
-	err := c.p.e.fallBack(k, now, cause)
+	err := c.p.e.fallBack(k, k.req, now, cause)
 	switch granted := k.granted(err); {
 	case k.req.Peek:
 	case c.abandoned == nil:

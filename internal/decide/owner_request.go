@@ -28,6 +28,9 @@ type exchange struct {
 	sent int64
 	id   state.TakeID
 
+	stage     stage
+	givenBack bool // giveBack is returning the charge, whatever the outcome turns out to be
+
 	resets    bool // the command makes its bucket full
 	returns   bool // it gives units back, and no client waits for it
 	local     bool // this node has executed it
@@ -41,14 +44,12 @@ type exchange struct {
 
 	// complete sets the remaining fields.
 
+	outcome   outcome
 	slotMoved bool   // nothing was executed, and next must repeat the request
 	fellBack  bool   // the fallback has replaced the owner
 	err       error  // why there is no reply
 	clientErr error  // the error for the client, if the fallback makes no decision
 	reply     []byte // the reply to an operation that has no decisions
-
-	sentAsPeek bool // for reading a late reply, because the next round clears req.Peek
-	givenBack  bool // set by giveBack
 }
 
 // continuation is what follows a completed request. It runs on any goroutine, and must not block.
@@ -73,7 +74,6 @@ func (q *ownerRequests) Question(i int) (slot uint16, request []byte) {
 // Answered implements Questions.
 func (q *ownerRequests) Answered(i int, reply []byte, err error) {
 	r := (*q)[i]
-	r.sentAsPeek = r.req.Peek
 	if err == nil {
 		err = r.readReply(reply)
 	}
@@ -98,7 +98,7 @@ func (q *ownerRequests) sendAlone(r *ownerRequest) {
 
 // message returns the request for the owner of r.buckets.
 func (r *ownerRequest) message() *wireRequest {
-	return &wireRequest{policies: !r.keyed, buckets: r.buckets, req: r.req, id: r.id, newestPolicy: r.newestPolicy}
+	return &wireRequest{policies: !r.keyed, buckets: r.buckets, req: r.asked(), id: r.id, newestPolicy: r.newestPolicy}
 }
 
 func (r *ownerRequest) encode() { r.data = r.message().append(r.data[:0], r.op) }
@@ -111,8 +111,9 @@ func (r *ownerRequest) readReply(reply []byte) error {
 		return nil
 	}
 	rest, err := readDecisions(reply, r.decisions)
-	if len(rest) > 0 && rest[0] == chargedEarly && r.message().isEarly() {
-		r.req.Peek, rest = false, rest[1:]
+	if len(rest) > 0 && rest[0] == chargedEarly && r.stage == stageEarly {
+		r.stage = stageCharge
+		rest = rest[1:]
 	}
 	if len(rest) > 0 {
 		return r.readNewerPolicies(rest)
@@ -146,10 +147,11 @@ func (r *ownerRequest) complete(err error) {
 	r.deleteDenialsIfUnitsReturn() // even after an error, because the owner may have executed the request
 	r.forgetIfUnitsReturned(err)
 	if err == nil {
+		r.outcome = outcomeAnswered
 		r.cacheDenials()
 		r.rememberDenials()
 	} else {
-		r.err = classify(err, r.charges)
+		r.setOutcome(classify(err, r.charges && r.stage != stagePeek))
 		// An owner's error arrives as text, so errors.Is cannot find ErrNotOwner.
 		r.slotMoved = r.retries && errors.Is(r.err, ErrNotExecuted) && strings.Contains(err.Error(), ErrNotOwner.Error())
 		r.fellBack = r.fallsBack && !r.slotMoved
@@ -158,7 +160,7 @@ func (r *ownerRequest) complete(err error) {
 		r.gate.reopen(r.buckets[r.gated].Request(r.req), r.decisions[r.gated], err)
 	}
 	if r.fellBack {
-		r.clientErr = r.e.fallBack(&r.check, r.e.cfg.Clock(), r.err)
+		r.clientErr = r.e.fallBack(&r.check, r.asked(), r.e.cfg.Clock(), r.err)
 	}
 	r.next.advance()
 }
