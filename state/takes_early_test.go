@@ -44,6 +44,20 @@ func TestEarlyChargeEvictsNothing(t *testing.T) {
 	checkStore(t, s)
 }
 
+// While counts from before a takeover can still return, the bucket may have less room than it shows.
+func TestNoEarlyChargeDuringAGap(t *testing.T) {
+	s := newStore(t)
+	a := ask("a", perYear)
+	s.SetGaps(a.Slot, []uint64{2}, start)
+	if takeEarly(t, s, 1, start, a) || remaining(s, a, start) != 1000 {
+		t.Errorf("%d units remain during the gap, want only a peek", remaining(s, a, start))
+	}
+	s.SetGaps(a.Slot, nil, start)
+	if !takeEarly(t, s, 2, start, a) || remaining(s, a, start) != 999 {
+		t.Errorf("%d units remain after the gap, want an early charge", remaining(s, a, start))
+	}
+}
+
 // A busy slot keeps the record of an early charge for all of takeTTL.
 func TestEarlyChargeOutlastsMaxTakes(t *testing.T) {
 	s := newStore(t)
