@@ -132,6 +132,22 @@ func TestStocksAtTwiceTheLimit(t *testing.T) {
 	}
 }
 
+// A check goes to the owner if an earlier request of its pipeline is queued for the bucket, and so sees that charge.
+func TestStockDoesNotOvertakeAQueuedRequest(t *testing.T) {
+	c := newStockCluster(t, memcluster.Options{}, slowBucket)
+	n := c.gateways[0]
+	stocked := c.fillStock(n, "alice")
+	atOwner := slowBurst - c.passed - stocked
+	c.Link = (*memcluster.Message).Deliver
+	first, second, _ := strings.Cut(n.Send(fmt.Sprint("RL.CHECK alice COST ", atOwner), "RL.CHECK alice"), "\n")
+	if !strings.HasPrefix(first, "[1 ") || !strings.HasPrefix(second, "[0 ") {
+		t.Errorf("got %s and %s, want the owner's last units and then its denial", first, second)
+	}
+	if !c.check(n, "alice") {
+		t.Error("the next pipeline did not use the stock")
+	}
+}
+
 // The manual states both bounds.
 func TestBurstWithStocks(t *testing.T) {
 	const burst = 5000
