@@ -361,6 +361,32 @@ func TestMovedSlotKeepsEarlyCharges(t *testing.T) {
 	}
 }
 
+// An early charge without a reply is undone by its own ID, although a moved slot has given the check a new one.
+func TestMovedSlotKeepsTheIDOfALostCharge(t *testing.T) {
+	c := newTeams(t)
+	c.restart(t, "LIMIT 1000 "+perMonth, "LIMIT 5 "+perMonth)
+	s := c.start(firstGateway, c.check("client"))
+	toClient, toTeam := c.inFlight[0], c.inFlight[1]
+	c.inFlight = nil
+	_, _ = toClient.Execute(c.Now())
+	toClient.Answer(nil, memcluster.ErrTimedOut)
+	toTeam.Answer(nil, fmt.Errorf("%w: %w", decide.ErrNotExecuted, decide.ErrNotOwner))
+	c.Advance(20 * millisecond)
+
+	// Another client takes the team's units between the peek and the charge.
+	c.inFlight[0].Deliver()
+	charge := c.inFlight[1]
+	c.inFlight = nil
+	c.ask(0, c.check("other")+" COST 5", "[1 ")
+	charge.Deliver()
+	c.deliverGiveBacks()
+
+	left := numberAfter(c.Nodes[0], "RL.INSPECT "+nameOn(0, "client")+" POLICY own", "remaining", 1000)
+	if got := c.replies(s); !strings.HasPrefix(got, "[0 ") || left != 1000 {
+		t.Errorf("%s leaves the client %d units, want a denial that costs nothing", got, left)
+	}
+}
+
 // An early request is a peek with a charge ID, so an older owner only peeks, and is then charged in a second round.
 func TestEarlyBytes(t *testing.T) {
 	c := newTeams(t)

@@ -156,13 +156,13 @@ func (m *remoteCheck) partFor(i, kept int) *ownerPart {
 
 // charge begins the second round of a part that has only peeked. An owner that has failed in the first is not asked again.
 func (part *ownerPart) charge() {
-	part.id = part.m.id
 	if part.fellBack {
 		part.stage = stageFallback
 		part.complete(part.err)
 		return
 	}
 	part.stage = stageCharge
+	part.id = part.m.id
 	part.uncached = true // after an allowed peek, the request that took the units may give them back
 	part.execute()
 }
