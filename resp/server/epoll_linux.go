@@ -83,12 +83,12 @@ func (e *epoll) add(nc net.Conn, p pollee) (descriptor, error) {
 
 // wait returns reported connections without a system call, but not twice in a row, so that they cannot
 // keep the sockets waiting.
-func (e *epoll) wait(rest bool) []pollee {
+func (e *epoll) wait() []pollee {
 	for {
 		var events []unix.EpollEvent
 		timeout := e.beginWait()
 		if e.polled = timeout != 0 || !e.polled; e.polled {
-			n, err := e.poll(timeout, rest)
+			n, err := unix.EpollWait(e.fd, e.events[:], timeout)
 			if err != nil { // a signal interrupted EpollWait, so retry
 				continue
 			}
@@ -104,13 +104,6 @@ func (e *epoll) wait(rest bool) []pollee {
 			return e.ready
 		}
 	}
-}
-
-func (e *epoll) poll(timeout int, rest bool) (int, error) {
-	if rest && timeout != 0 {
-		return restingEpollWait(e.fd, e.events[:])
-	}
-	return unix.EpollWait(e.fd, e.events[:], timeout)
 }
 
 // beginWait returns the timeout for EpollWait: 0 if there are reported connections, and otherwise

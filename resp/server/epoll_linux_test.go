@@ -26,7 +26,7 @@ func TestEpollReportsOnlyWatchedSockets(t *testing.T) {
 	e := p.(*epoll)
 	defer func() {
 		e.stop()
-		e.wait(false)
+		e.wait()
 	}()
 	c := &conn{net: nc}
 	d, err := e.add(nc, c)

@@ -62,11 +62,11 @@ type poller interface {
 	// add takes ownership of the socket of nc, and closes nc. wait returns p for its events.
 	add(nc net.Conn, p pollee) (descriptor, error)
 	// wait blocks until it can return at least one connection that may be ready. After stop it
-	// returns no connections. rest says that it will probably block for long.
-	wait(rest bool) []pollee
+	// returns no connections.
+	wait() []pollee
 	// reportIfAwake makes the next wait return p, unless a wait is blocked now.
 	reportIfAwake(p pollee) bool
-	// setAlarm makes awaitAlarm return true after d, or never for 0. It replaces the previous setting.
+	// setAlarm makes awaitAlarm return true after d. It replaces the previous setting.
 	setAlarm(d time.Duration)
 	awaitAlarm() bool // returns false after stop
 	stop()

@@ -8,21 +8,14 @@ import (
 // pacing is the state with which an event loop notices a slow command, and wakes few threads. Its times are
 // nanoseconds since loops.started.
 type pacing struct {
-	alarmAt     atomic.Int64 // when the poller's alarm rings, or 0 if it is off
-	wokeAt      int64        // when the last poll returned
-	steadySince int64        // the end of the last longPause
-	yieldAt     int64        // from then on, reschedule is due
+	alarmAt atomic.Int64 // when the poller's alarm rings
+	wokeAt  int64        // when the last poll returned
+	yieldAt int64        // from then on, reschedule is due
 }
 
-const (
-	// slowAfter is the time for which one connection may always occupy its loop. A command that is slow, or
-	// waits for a lock or the disk, delays the loop's other connections for at most twice as long.
-	slowAfter = 2 * time.Millisecond
-
-	// A loop's work is steady once it has had no longPause for steadyAfter.
-	longPause   = 15 * time.Millisecond
-	steadyAfter = 100 * time.Millisecond
-)
+// slowAfter is the time for which one connection may always occupy its loop. A command that is slow, or
+// waits for a lock or the disk, delays the loop's other connections for at most twice as long.
+const slowAfter = 2 * time.Millisecond
 
 // postponeAlarm precedes the serving of each connection. It keeps the alarm between one and two slowAfter
 // ahead, so the alarm rings only if a connection is slow, or once when the loop becomes idle. A ticker would
@@ -42,25 +35,13 @@ func (l *loop) postponeAlarm() {
 // goroutines on this processor, and during the poll only another thread could run them. It also does so every
 // few milliseconds, because the Go runtime takes the processor from a goroutine that was not rescheduled for
 // 10 ms, and then checks again some 60 times in quick succession.
-//
-// A poll that lasts that long has the same effect. So unless its work is steady, the loop rests: it gives the
-// processor back first. That costs more than keeping it for a short wait.
 func (l *loop) wait() []pollee {
 	if l.wokeAt >= l.yieldAt {
 		l.yieldAt = l.wokeAt + int64(slowAfter)
 		reschedule()
 	}
-	rest := l.wokeAt-l.steadySince < int64(steadyAfter)
-	if rest {
-		l.alarmAt.Store(0)
-		l.poller.setAlarm(0)
-	}
-	ready := l.poller.wait(rest)
-	now := l.elapsed()
-	if now-l.wokeAt > int64(longPause) {
-		l.steadySince = now
-	}
-	l.wokeAt = now
+	ready := l.poller.wait()
+	l.wokeAt = l.elapsed()
 	return ready
 }
 

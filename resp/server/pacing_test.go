@@ -11,24 +11,18 @@ type pacingSpy struct {
 	poller
 
 	gap     time.Duration // how long wait blocks
-	ringsAt time.Time     // zero if the alarm is off
-	rested  bool
+	ringsAt time.Time
 }
 
-func (p *pacingSpy) setAlarm(d time.Duration) {
-	if p.ringsAt = (time.Time{}); d > 0 {
-		p.ringsAt = time.Now().Add(d)
-	}
-}
+func (p *pacingSpy) setAlarm(d time.Duration) { p.ringsAt = time.Now().Add(d) }
 
-func (p *pacingSpy) wait(rest bool) []pollee {
-	p.rested = rest
+func (p *pacingSpy) wait() []pollee {
 	<-time.After(p.gap)
 	return nil
 }
 
 // At any rate, a command has between one and two slowAfter before the alarm. The alarm wakes no thread at a
-// low or a high rate, and the loop rests only at a low one.
+// high rate.
 func TestPacing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spy := new(pacingSpy)
@@ -42,12 +36,12 @@ func TestPacing(t *testing.T) {
 					t.Fatalf("a request every %s: the alarm rings after %s", gap, left)
 				}
 				l.wait()
-				if !spy.ringsAt.IsZero() && time.Now().After(spy.ringsAt) {
+				if time.Now().After(spy.ringsAt) {
 					rings++
 				}
 			}
-			if rings > 1 || spy.rested != (gap > longPause) {
-				t.Errorf("a request every %s: the alarm rang %d times; the loop rests: %t", gap, rings, spy.rested)
+			if rings > 0 && gap <= slowAfter {
+				t.Errorf("a request every %s: the alarm rang %d times", gap, rings)
 			}
 		}
 	})

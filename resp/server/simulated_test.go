@@ -55,7 +55,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-func (p *simulated) wait(bool) (ready []pollee) {
+func (p *simulated) wait() (ready []pollee) {
 	for {
 		p.mu.Lock()
 		for _, s := range p.sockets {
@@ -80,11 +80,7 @@ func (p *simulated) wait(bool) (ready []pollee) {
 
 func (*simulated) reportIfAwake(pollee) bool { return false }
 
-func (p *simulated) setAlarm(d time.Duration) {
-	if p.alarm.Stop(); d > 0 {
-		p.alarm.Reset(d)
-	}
-}
+func (p *simulated) setAlarm(d time.Duration) { p.alarm.Reset(d) }
 
 func (p *simulated) awaitAlarm() bool {
 	select {
