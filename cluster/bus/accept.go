@@ -168,7 +168,7 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 		b.removeConn(c)
 		return nil, err
 	}
-	limited.open(g.hello.Lane)
+	limited.unlimited = true
 	return c, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/rlserver/rlserver/internal/base/polled"
-	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // Conn is a connection that has completed the TLS handshake and the greetings. The caller of Dial
@@ -124,15 +123,6 @@ type limitedConn struct {
 
 	left      int
 	unlimited bool
-}
-
-// open lifts the limit after the handshake. The lanes for leases and Raft carry most of an idle cluster's
-// messages, so they get the cheaper system calls.
-func (b *limitedConn) open(lane Lane) {
-	b.unlimited = true
-	if lane == LaneLease || lane == LaneRaft {
-		b.Conn = system.Direct(b.Conn)
-	}
 }
 
 // Read implements net.Conn. It returns errHandshakeTooLarge once the byte limit is used up.

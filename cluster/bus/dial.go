@@ -108,7 +108,7 @@ func (b *Bus) clientHandshake(raw net.Conn, to Target, lane Lane) (*Conn, error)
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	limited.open(lane)
+	limited.unlimited = true
 	accept.KeepAlive(raw, b.cfg.KeepAlive)
 	if err := b.addConn(c); err != nil {
 		return nil, err

@@ -1,11 +1,7 @@
 package system
 
 import (
-	"cmp"
-	"errors"
 	"io"
-	"net"
-	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -48,43 +44,4 @@ func Boottime() (int64, error) {
 		return 0, errno
 	}
 	return t.Nano(), nil
-}
-
-// Direct returns a connection that uses ReadNow and WriteNow, or nc itself unless that is TCP. It is for small
-// messages that are quickly handled: while the monitor thread sleeps, it interrupts no goroutine.
-func Direct(nc net.Conn) net.Conn {
-	if tcp, ok := nc.(*net.TCPConn); ok {
-		if raw, err := tcp.SyscallConn(); err == nil {
-			return directConn{Conn: nc, raw: raw}
-		}
-	}
-	return nc
-}
-
-type directConn struct {
-	net.Conn
-
-	raw syscall.RawConn // waits for the socket, within the deadlines of Conn
-}
-
-// Read implements net.Conn.
-func (c directConn) Read(b []byte) (n int, err error) {
-	waitErr := c.raw.Read(func(fd uintptr) (done bool) {
-		n, err = ReadNow(int(fd), b)
-		return !errors.Is(err, syscall.EAGAIN)
-	})
-	return n, cmp.Or(waitErr, err)
-}
-
-// Write implements net.Conn.
-func (c directConn) Write(b []byte) (written int, err error) {
-	waitErr := c.raw.Write(func(fd uintptr) (done bool) {
-		for err = nil; err == nil && written < len(b); {
-			var n int
-			n, err = WriteNow(int(fd), b[written:])
-			written += n
-		}
-		return !errors.Is(err, syscall.EAGAIN)
-	})
-	return written, cmp.Or(waitErr, err)
 }
