@@ -34,16 +34,19 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	for _, c := range v.limits.matching(p) {
 		add(c.rule, req, true)
 	}
-	examined, done := 0, map[*Rule]bool{}
+	examined, done := 0, map[bucketChoice]bool{}
 	for c := range v.combinationsFor(p) {
 		if examined >= maxClientRules {
 			break
 		}
-		r := c.rule
-		if done[r] {
+		r, choice := c.rule, c.bucketChoice()
+		if !r.limitsOneClient(req) {
+			choice.number = 0 // none of its combinations adds a bucket
+		}
+		if done[choice] {
 			continue
 		}
-		done[r] = r.Per == nil || !r.limitsOneClient(req) // its other combinations add no bucket
+		done[choice] = true
 		completions := v.withEachKey(r, c.complete(req))
 		examined += max(len(completions), 1)
 		for _, completed := range completions {

@@ -54,6 +54,24 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 	}
 }
 
+// bucketChoice is the same for the combinations of a rule that differ only outside its PER, and so select the
+// same buckets.
+type bucketChoice struct {
+	rule   *Rule
+	number int
+}
+
+func (c *combination) bucketChoice() bucketChoice {
+	choice, rest := bucketChoice{rule: c.rule}, int(c.number)
+	for _, list := range c.rule.lists {
+		if slices.ContainsFunc(c.rule.Per, func(name string) bool { return strings.EqualFold(name, list[0].field) }) {
+			choice.number = choice.number*len(list) + rest%len(list)
+		}
+		rest /= len(list)
+	}
+	return choice
+}
+
 // on returns the condition on field, or nil.
 func (c *combination) on(field string) *condition {
 	if i := slices.IndexFunc(c.conditions, func(x *condition) bool { return x.field == field }); i >= 0 {

@@ -2,11 +2,12 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
 	"slices"
 )
 
-// maxOwnBuckets is the most requests that OwnBuckets tries.
+// maxOwnBuckets is the most requests that OwnBuckets tries, and the most buckets that it finds with them.
 const maxOwnBuckets = 5000
 
 // OwnBucket is a bucket that only one client uses.
@@ -23,7 +24,7 @@ type OwnBucket struct {
 // ClientRules, req or a policy's conditions must have the values of its PER, and each API key of the record counts.
 //
 // A shared bucket comes once, with the policy that decides req if there is one. If there are more than 5,000
-// requests to try, the error has type *Error.
+// buckets or requests to try, the error has type *Error.
 func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 	if v.Len() == 0 {
 		return nil, nil
@@ -39,18 +40,21 @@ func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 			all = append(all, OwnBucket{Rule: r, Request: known})
 		}
 	}
-	tries := 0
-	for own := range v.possibleBuckets(known) {
+	deciding, tries := len(all), 0
+	settled := map[bucketChoice]bool{}
+	for choice, own := range v.possibleBuckets(known, settled) {
 		key := string(own.Rule.Bucket(nil, own.Request))
 		place, listed := places[key]
 		if listed && (own.AnyTier || !all[place].AnyTier) {
+			settled[choice] = true
 			continue
 		}
 		if tries++; tries > maxOwnBuckets {
-			return nil, invalidf("ALL", "lists at most %d buckets, and the policies give this client more", maxOwnBuckets)
+			return nil, errTooManyBuckets()
 		}
+		settled[choice] = slices.ContainsFunc(v.Resolve(own.Request, nil), func(p Pick) bool { return p.Rule == own.Rule })
 		switch {
-		case !slices.ContainsFunc(v.Resolve(own.Request, nil), func(p Pick) bool { return p.Rule == own.Rule }):
+		case !settled[choice]:
 		case listed:
 			all[place] = own
 		default:
@@ -58,25 +62,61 @@ func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 			all = append(all, own)
 		}
 	}
+	return v.forEachKey(all, deciding)
+}
+
+func errTooManyBuckets() error {
+	return invalidf("ALL", "lists at most %d buckets, and the policies give this client more", maxOwnBuckets)
+}
+
+// forEachKey repeats the buckets of one API key for the client's other keys, because no condition tells them apart.
+// The first buckets, whose number is deciding, stay in front.
+func (v *View) forEachKey(found []OwnBucket, deciding int) ([]OwnBucket, error) {
+	all := slices.Clone(found[:deciding])
+	for i, own := range found {
+		for _, keyed := range v.withEachKey(own.Rule, own.Request) {
+			if i >= deciding || keyed != own.Request && *keyed.KeyHash != *own.Request.KeyHash {
+				all = append(all, OwnBucket{own.Rule, keyed, own.AnyTier})
+			}
+		}
+		if len(all)-deciding > maxOwnBuckets {
+			return nil, errTooManyBuckets()
+		}
+	}
 	return all, nil
 }
 
 // possibleBuckets yields each way in which the client of req can match an enforced policy that gives it a bucket
-// of its own. Another policy may win over that one.
-func (v *View) possibleBuckets(req *Request) iter.Seq[OwnBucket] {
-	return func(yield func(OwnBucket) bool) {
-		for c := range v.combinationsFor(v.lookup(req)) {
-			r := c.rule
+// of its own, with one of its API keys. Another policy may win over that one. It skips the choices in settled, and
+// adds those that select no bucket.
+func (v *View) possibleBuckets(req *Request, settled map[bucketChoice]bool) iter.Seq2[bucketChoice, OwnBucket] {
+	p, withKey := v.lookup(req), *req
+	withKey.KeyHash = cmp.Or(req.KeyHash, v.records.named(req.Client).firstKey())
+	rulesOut := func(x *condition) bool {
+		_, has := req.attr(x.field)
+		return has && x.field != attrEndpoint && !x.matches(p)
+	}
+	return func(yield func(bucketChoice, OwnBucket) bool) {
+		for c := range v.combinationsFor(p) {
+			r, choice := c.rule, c.bucketChoice()
+			if settled[choice] || slices.ContainsFunc(c.conditions, rulesOut) {
+				continue
+			}
 			if r.Mode != Enforce || r.Blocks() || !r.limitsOneClient(req) {
 				continue
 			}
-			for _, keyed := range v.withEachKey(r, req) {
-				sample, named := c.sample(keyed), c.complete(keyed)
-				// The text of a pattern matches it, but is no value that selects a bucket.
-				isReal := r.Lacks(named) == "" && bytes.Equal(r.Bucket(nil, sample), r.Bucket(nil, named))
-				if isReal && c.matches(v.lookup(sample)) && !yield(OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
-					return
+			keyed := req
+			if r.needsKey(req) {
+				if keyed = &withKey; keyed.KeyHash == nil {
+					continue
 				}
+			}
+			sample, named := c.sample(keyed), c.complete(keyed)
+			// The text of a pattern matches it, but is no value that selects a bucket.
+			if r.Lacks(named) != "" || !bytes.Equal(r.Bucket(nil, sample), r.Bucket(nil, named)) {
+				settled[choice] = true
+			} else if c.matches(v.lookup(sample)) && !yield(choice, OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
+				return
 			}
 		}
 	}

@@ -94,3 +94,11 @@ func (p packedRecord) findKey(key *KeyHash) *KeyHash {
 	}
 	return nil
 }
+
+// firstKey returns the hash of one of the record's API keys, or nil.
+func (p packedRecord) firstKey() *KeyHash {
+	if keys := p.fields().keys; len(keys) > 0 {
+		return (*KeyHash)(keys)
+	}
+	return nil
+}
