@@ -13,6 +13,30 @@ import (
 // the subcommands' default --timeout.
 const countTimeout = 5 * time.Second
 
+// recordsTimeout limits how long a change of policies reads the records, to find the clients that lose a quota.
+const recordsTimeout = 2 * time.Second
+
+// lostQuotas says which clients the named policies leave without a quota, as in "policy pro: leaves 30 clients
+// without this quota".
+func (c *Core) lostQuotas(ctx context.Context, before, after *policy.View, names ...string) (all []string) {
+	ctx, cancel := context.WithTimeout(ctx, recordsTimeout)
+	defer cancel()
+	for _, warning := range after.LostQuotas(ctx, before, names, c.Now()) {
+		all = append(all, warning.String())
+	}
+	return all
+}
+
+// afterWrite passes done the result of lostQuotas for a policy that was just written. It does not hold up the
+// store, whose callback calls it. A program's own store gets no result, because it may expect the reply at once.
+func (c *Core) afterWrite(before *policy.View, name string, done func(lost []string)) {
+	if before.Records().Len() == 0 || c.Signed == nil {
+		done(nil)
+		return
+	}
+	go func() { done(c.lostQuotas(context.Background(), before, c.View(), name)) }()
+}
+
 // effects says what changes do to the quotas that are in use, as in "policy month: ends the month of 997
 // clients". next has the changes.
 func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.Change) (all []string) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -47,11 +48,15 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 		covered := c.blocklistWarnings(caller, view, policy.Change{Name: rule.Name, New: rule})
 		a.stores().Policies.Set(&rule.Policy, ref.IfVersion, func(version uint64, err error) {
 			stored := StoredPolicy{Rule: rule.WithVersion(version), Created: view.Active(ref.Name, now) == nil}
-			if err == nil {
-				stored.Warnings = append(view.Warnings(rule), covered...)
-				WarnOfPolicy(c.Log, ref.Name, stored.Warnings...)
+			if err != nil {
+				done(stored, err)
+				return
 			}
-			done(stored, err)
+			c.afterWrite(view, ref.Name, func(lost []string) {
+				stored.Warnings = slices.Concat(view.Warnings(rule), covered, lost)
+				WarnOfPolicy(c.Log, ref.Name, stored.Warnings...)
+				done(stored, nil)
+			})
 		})
 		return nil
 	})
@@ -64,11 +69,19 @@ func (c *Core) DeletePolicy(caller Caller, ref PolicyRef, done func(existed bool
 		done(false, a.end(err))
 		return
 	}
+	view := c.View()
 	a.stores().Policies.Delete(ref.Name, ref.IfVersion, func(existed bool, err error) {
 		if err == nil && !existed {
 			err = ref.Missing()
 		}
-		done(existed, a.end(err))
+		if err != nil {
+			done(existed, a.end(err))
+			return
+		}
+		c.afterWrite(view, ref.Name, func(lost []string) {
+			WarnOfPolicy(c.Log, ref.Name, lost...)
+			done(true, a.end(nil))
+		})
 	})
 }
 
@@ -119,7 +132,8 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 		if err != nil {
 			return result, &Error{Invalid, err}
 		}
-		result.Effects = c.effects(ctx, next, result.Changes)
+		lost := c.lostQuotas(ctx, view, next, slices.Concat(namesByChange(result.Changes))...)
+		result.Effects = append(c.effects(ctx, next, result.Changes), lost...)
 		return result, nil
 	}
 	for _, note := range result.Temporary {

@@ -44,7 +44,13 @@ func (c *Core) Undo(
 	}
 	switch {
 	case dryRun:
-		_, err = c.History.View().Apply(plan.Edits, 0, c.Now())
+		current := c.History.View()
+		next, err := current.Apply(plan.Edits, 0, c.Now())
+		if err != nil {
+			return result, err
+		}
+		policies, _ := history.Subjects(plan.Edits)
+		result.Notes = firstLines(append(c.lostQuotas(ctx, current.Policies, next.Policies, policies...), plan.Notes...))
 	case len(plan.Conflicts) > 0 && !q.Force:
 		err = errorf(Conflict, "conflict 1 of %d: %s", len(plan.Conflicts), plan.Conflicts[0])
 	case len(plan.Edits) > 0:

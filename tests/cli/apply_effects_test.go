@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
@@ -19,5 +21,25 @@ func TestApplyNamesTheCountsThatEnd(t *testing.T) {
 		expectRun(t, nodes[1], apply+" --dry-run", 0, effect, "1 to change")
 		q.check(t, nodes[1])
 		expectRun(t, nodes[2], apply, 0, effect, "1 changed")
+	})
+}
+
+func TestChangesNameTheClientsThatLoseTheirQuota(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := standalone(t)
+		const set = "RL.POLICY.SET pro-month TIER pro LIMIT 1000 WINDOW 1mo ALGO fixed-window BUCKET monthly"
+		const effect = "policy pro-month: leaves 30 clients without this quota"
+		n.Do(t, set)
+		for i := range 30 {
+			n.Do(t, fmt.Sprintf("RL.CLIENT.SET c%d TIER pro", i))
+		}
+		text := "policies: [{name: free-month, limit: 100, window: 1mo, algo: fixed-window, tier: free, bucket: monthly}]"
+		expectRun(t, n, "policies apply --dry-run "+servertest.WriteFile(t, "plans.yaml", text), 0, "warning: .*"+effect)
+		expectRun(t, n, "undo 1 --dry-run", 0, "Note: "+effect)
+		for i, command := range []string{set + " MODE off", "RL.POLICY.DEL pro-month"} {
+			n.Do(t, command)
+			n.Do(t, set)
+			servertest.Eventually(t, "one warning for "+command, func() bool { return strings.Count(n.Log.String(), effect) == i+1 })
+		}
 	})
 }

@@ -1,0 +1,202 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/yield"
+)
+
+// LostQuotas returns a warning for each quota of before that clients with records no longer have in v, unless another
+// quota or a block takes its place. The named policies differ between the views. It may read all records, and
+// reports what it has counted so far when ctx ends.
+func (v *View) LostQuotas(ctx context.Context, before *View, names []string, now int64) (all []Warning) {
+	if v.records.Len() == 0 {
+		return nil
+	}
+	risks := v.quotasAtRisk(ctx, before, names)
+	var slice yield.Slice
+	for _, name := range slices.Sorted(maps.Keys(risks)) {
+		quota, records := before.Get(name), v.records.among(ctx, risks[name], &slice)
+		sent, lost := quota.sentFields(records), 0
+		for record := range records {
+			if v.takesQuota(before, quota, customer{record, sent, now}) {
+				lost++
+			}
+		}
+		whom := fmt.Sprint(lost, " clients")
+		if lost == 1 {
+			whom = "1 client"
+		}
+		switch {
+		case ctx.Err() != nil && lost == 0:
+			return append(all, quota.warning("", "may leave clients without this quota; there are too many records to check"))
+		case ctx.Err() != nil:
+			all = append(all, quota.warning("", "leaves at least "+whom+" without this quota"))
+		case lost > 0:
+			all = append(all, quota.warning("", "leaves "+whom+" without this quota"))
+		}
+	}
+	return all
+}
+
+// quotasAtRisk returns the quotas of before that the named policies change or may hide, each with the clients that
+// this can affect. nil stands for all clients.
+func (v *View) quotasAtRisk(ctx context.Context, before *View, names []string) map[string][]string {
+	risks := map[string][]string{}
+	var changed, general []*Rule
+	for _, name := range names {
+		old, next := before.Get(name), v.Get(name)
+		if old != nil && next != nil && old.sameRequests(&next.Policy) && IsQuota(old.Spec) == IsQuota(next.Spec) {
+			continue
+		}
+		if old.enforcesQuota() {
+			changed = append(changed, old)
+		}
+		if next == nil || next.Mode != Enforce || next.Block || next.HasPrice || IsQuota(next.Spec) {
+			continue
+		}
+		clients := next.namedClients()
+		if clients == nil {
+			general = append(general, next)
+		}
+		for _, client := range clients {
+			if ctx.Err() == nil && v.records.named([]byte(client)) != nil {
+				for quota := range before.quotasHiddenBy(next, client) {
+					risks[quota] = append(risks[quota], client)
+				}
+			}
+		}
+	}
+	for _, quota := range slices.Concat(changed, before.quotasHiddenByAny(general)) {
+		risks[quota.Name] = quota.namedClients()
+	}
+	return risks
+}
+
+// quotasHiddenBy returns the names of the quotas that r may hide from a client.
+func (v *View) quotasHiddenBy(r *Rule, client string) map[string]bool {
+	names := map[string]bool{}
+	for c := range v.combinationsFor(v.lookup(&Request{Client: []byte(client)})) {
+		if c.rule.enforcesQuota() && c.rule.mayLoseTo(r) {
+			names[c.rule.Name] = true
+		}
+	}
+	return names
+}
+
+// quotasHiddenByAny returns the quotas that one of the rules may hide from any client.
+func (v *View) quotasHiddenByAny(rules []*Rule) (quotas []*Rule) {
+	if len(rules) == 0 {
+		return nil
+	}
+	var slice yield.Slice
+	for r := range v.From("") {
+		slice.Check()
+		if r.enforcesQuota() && slices.ContainsFunc(rules, r.mayLoseTo) {
+			quotas = append(quotas, r)
+		}
+	}
+	return quotas
+}
+
+func (r *Rule) enforcesQuota() bool { return r != nil && r.Mode == Enforce && IsQuota(r.Spec) }
+
+func (r *Rule) mayLoseTo(other *Rule) bool { return other.Scope == r.Scope || other.Lifts(r) }
+
+// namedClients returns the values of the rule's CLIENT, or nil if other names can match too.
+func (r *Rule) namedClients() (names []string) {
+	for _, x := range r.list(attrClient) {
+		if x.isWide() {
+			return nil
+		}
+		names = append(names, x.text)
+	}
+	return names
+}
+
+// among yields the records with one of the names, or all if names is nil, until ctx ends.
+func (r *Records) among(ctx context.Context, names []string, slice *yield.Slice) iter.Seq[packedRecord] {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return func(use func(packedRecord) bool) {
+		visit := func(record packedRecord) bool {
+			slice.Check()
+			return ctx.Err() == nil && (record == nil || use(record))
+		}
+		if names == nil {
+			r.names.Scan(visit)
+		}
+		for _, name := range names {
+			if !visit(r.named([]byte(name))) {
+				return
+			}
+		}
+	}
+}
+
+// sentFields returns the attributes that r needs and none of the records has, so that requests must bring them.
+func (r *Rule) sentFields(records iter.Seq[packedRecord]) []string {
+	fields := slices.DeleteFunc(slices.Clone(r.Per), func(name string) bool { return name == PerAPIKey })
+	for _, list := range r.lists {
+		fields = append(fields, list[0].field)
+	}
+	fields = slices.DeleteFunc(fields, func(name string) bool { return builtinName(name) != "" })
+	for record := range records {
+		if len(fields) == 0 {
+			break
+		}
+		var req Request
+		record.applyTo(&req)
+		fields = slices.DeleteFunc(fields, func(name string) bool {
+			_, has := req.attr(name)
+			return has
+		})
+	}
+	return fields
+}
+
+// customer is a client with a record, whose requests choose their endpoint and the attributes in sent.
+type customer struct {
+	record packedRecord
+	sent   []string
+	now    int64
+}
+
+// picks returns the policies of v for a request that the customer aims at r. A pattern matches its own text.
+func (c customer) picks(v *View, r *Rule) []Pick {
+	value := func(field string) []byte {
+		if list := r.list(field); list != nil {
+			return []byte(list[0].text)
+		}
+		return []byte("any")
+	}
+	req := Request{Endpoint: value(attrEndpoint), KeyHash: c.record.firstKey(), Now: c.now}
+	for _, field := range c.sent {
+		req.Attrs = append(req.Attrs, RequestAttr{[]byte(field), value(field)})
+	}
+	c.record.applyTo(&req)
+	return v.Resolve(&req, nil)
+}
+
+// takesQuota reports whether a customer has a quota in before, and in v neither that nor one in its place.
+func (v *View) takesQuota(before *View, quota *Rule, c customer) bool {
+	former := c.picks(before, quota)
+	had := func(r *Rule) bool {
+		return slices.ContainsFunc(former, func(p Pick) bool { return p.Rule != nil && p.Rule.Name == r.Name })
+	}
+	isHeir := func(p Pick) bool {
+		if !p.Rule.enforcesQuota() {
+			return p.Rule != nil && p.Rule.Block && p.Rule.Scope == quota.Scope
+		}
+		return p.Rule.Name == quota.Name || !had(p.Rule)
+	}
+	if !had(quota) || slices.ContainsFunc(c.picks(v, quota), isHeir) {
+		return false
+	}
+	next := v.Get(quota.Name) // it may have other endpoints
+	return next == nil || !slices.ContainsFunc(c.picks(v, next), isHeir)
+}
