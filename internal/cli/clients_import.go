@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -163,6 +164,9 @@ func effectsOfImport(plan *recordfile.Plan) (effects []string) {
 	add("deletes", plan.Deleted, "record")
 	add("revokes", plan.Harm.RevokedKeys, "API key")
 	add("moves", plan.Harm.MovedDates, "billing date")
+	if plan.Harm.MovedDates > 0 {
+		effects[len(effects)-1] += display.ShortWindow
+	}
 	add("removes the tier of", plan.Harm.LostTiers, "client")
 	return effects
 }
@@ -212,7 +216,9 @@ func (im *importer) checkRights(ctx context.Context, plan *recordfile.Plan) erro
 			return err
 		}
 		for _, warning := range reply.Warnings {
-			im.serverWarnings[warning] = 0
+			if !strings.HasSuffix(warning, display.ShortWindow) { // the effects have that, with a number
+				im.serverWarnings[warning] = 0
+			}
 		}
 		for _, r := range reply.Refused {
 			problems.Add(lines[min(r.Index, uint(len(lines)-1))], errors.New(input.Visible(r.Detail)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -67,9 +68,32 @@ func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.
 		if !effect.EndsCounts() {
 			does = "moves the end of"
 		}
-		all = append(all, fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom))
+		text := fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom)
+		if movesDates(old, next.RuleOf([]byte(old.KeyPrefix()))) {
+			text += display.ShortWindow
+		}
+		all = append(all, text)
 	}
 	return all
+}
+
+// movesDates reports whether next gives the buckets of the quota old another schedule, whose windows are no shorter.
+// Either may be nil.
+func movesDates(old, next *policy.Rule) bool {
+	if old == nil || next == nil || old.KeyPrefix() != next.KeyPrefix() {
+		return false
+	}
+	return policy.IsQuota(old.Spec) && next.Window >= old.Window && limit.Reschedules(old.Spec, next.Spec)
+}
+
+// dateWarnings returns one warning if any of the changes moves a billing date of view.
+func dateWarnings(view *policy.View, changes []policy.RecordChange) []string {
+	for i := range changes {
+		if view.MovesDate(&changes[i]) {
+			return []string{"moves a billing date" + display.ShortWindow}
+		}
+	}
+	return nil
 }
 
 // countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends. The

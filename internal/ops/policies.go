@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -54,6 +55,9 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 			}
 			c.afterWrite(view, ref.Name, func(lost []string) {
 				stored.Warnings = slices.Concat(view.Warnings(rule), covered, lost)
+				if old := view.Get(ref.Name); movesDates(old, rule) {
+					stored.Warnings = append(stored.Warnings, "moves the end of the "+periodOf(old)+display.ShortWindow)
+				}
 				WarnOfPolicy(c.Log, ref.Name, stored.Warnings...)
 				done(stored, nil)
 			})

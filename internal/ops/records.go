@@ -40,6 +40,7 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 		done(ChangedRecord{}, a.end(err))
 		return
 	}
+	moved := dateWarnings(view, changes)
 	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
 		if c.Signed != nil { // a program's own store may hold its lock here
 			view = c.View() // the write has brought it up to date
@@ -52,7 +53,7 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 			a.attrs = []any{"client", display.Readable(change.Name)}
 		}
 		if err == nil {
-			result.Warnings = view.RecordWarnings(changes)
+			result.Warnings = append(view.RecordWarnings(changes), moved...)
 			c.warnOfRecords(result.Warnings)
 		}
 		done(result, a.end(err))
@@ -95,6 +96,9 @@ func (c *Core) ChangeRecords(
 		}
 	}
 	warnings = view.RecordWarnings(changes)
+	if len(refused) == 0 { // or the warning would tell of a record that the caller may not see
+		warnings = append(warnings, dateWarnings(view, changes)...)
+	}
 	if dryRun || len(changes) == 0 {
 		return refused, warnings, nil
 	}

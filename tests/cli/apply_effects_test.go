@@ -43,3 +43,30 @@ func TestChangesNameTheClientsThatLoseTheirQuota(t *testing.T) {
 		}
 	})
 }
+
+func TestMovedDatesWarnOfAShortWindow(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := standalone(t)
+		const set = "RL.POLICY.SET month LIMIT 1000 WINDOW 1mo ALGO fixed-window"
+		const warning = "; a short window can then give all included units again"
+		n.Do(t, set)
+		for _, step := range []struct {
+			command  string
+			warnings int
+		}{
+			{"clients set acme --anchor 2026-01-05", 0},
+			{"clients set acme --anchor 2026-02-05", 0},
+			{"clients set acme --tier pro", 0},
+			{"clients set acme --anchor 2026-02-20", 1},
+			{"clients import " + servertest.WriteFile(t, "dates.csv", "client,anchor\nacme,2026-02-25\n"), 1},
+			{"clients set acme --anchor=", 1},
+		} {
+			r := harness.Run(t, append(strings.Fields(step.command), "--url", "http://"+n.AdminAddr)...)
+			if r.Exit != 0 || strings.Count(r.Stderr, warning) != step.warnings {
+				t.Errorf("%s: %+v, want %d warnings", step.command, r, step.warnings)
+			}
+		}
+		n.Do(t, set+" ZONE Asia/Tokyo")
+		servertest.Eventually(t, "the warning", func() bool { return strings.Contains(n.Log.String(), "of the month"+warning) })
+	})
+}

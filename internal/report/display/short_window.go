@@ -1,0 +1,4 @@
+package display
+
+// ShortWindow ends every warning about a change that moves the dates on which the windows of a quota begin.
+const ShortWindow = "; a short window can then give all included units again"
