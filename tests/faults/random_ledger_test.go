@@ -169,8 +169,32 @@ type attempt struct {
 	rivals   []*attempt // those that may come before or after it, if their order matters
 }
 
-// boundsOf returns what a reading during at may show of a figure, if the rule without did not exist.
-func boundsOf(steps []step, f figure, at period, without rule) bounds {
+// stepsFor returns the steps that a reading of a figure during at may show.
+func stepsFor(all []step, f figure, at period) (steps []*step) {
+	for i := range all {
+		if s := &all[i]; s.figure == f && !s.from.After(at.to) && (!s.passes || !s.to.Before(at.from)) {
+			steps = append(steps, s)
+		}
+	}
+	return steps
+}
+
+// rulesOf returns the rules that apply to one of the steps.
+func rulesOf(steps []*step) map[rule]bool {
+	rules := map[rule]bool{}
+	for _, s := range steps {
+		for _, r := range s.doubts {
+			rules[r] = true
+		}
+		for _, d := range s.delays {
+			rules[d.rule] = true
+		}
+	}
+	return rules
+}
+
+// boundsOf returns what a reading during at may show after its steps, if the rule without did not exist.
+func boundsOf(steps []*step, at period, without rule) bounds {
 	type moment struct {
 		time.Time
 
@@ -178,7 +202,7 @@ func boundsOf(steps []step, f figure, at period, without rule) bounds {
 		ends    bool
 	}
 	var begins, ends []moment
-	for _, a := range attemptsOf(steps, f, at, without) {
+	for _, a := range attemptsOf(steps, without) {
 		begins = append(begins, moment{a.from, a, false})
 		if a.certain && a.to.Before(at.from) {
 			ends = append(ends, moment{a.to, a, true})
@@ -197,10 +221,10 @@ func boundsOf(steps []step, f figure, at period, without rule) bounds {
 	return bounds{max(b.least, 0), b.most}
 }
 
-func attemptsOf(steps []step, f figure, at period, without rule) (all []*attempt) {
+func attemptsOf(steps []*step, without rule) (all []*attempt) {
 	for _, s := range steps {
 		doubtful := slices.ContainsFunc(s.doubts, func(r rule) bool { return r != without })
-		if s.figure != f || s.from.After(at.to) || !s.expected && !doubtful || s.passes && s.to.Before(at.from) {
+		if !s.expected && !doubtful {
 			continue
 		}
 		a := &attempt{period: s.period, operator: s.operator, units: s.units, certain: !doubtful}
@@ -293,20 +317,21 @@ func (a *account) figureOf(r *reading) (_ figure, ok bool) {
 func (l *quotaLedger) audit(h *history, results *results) (wrong []string) {
 	for _, a := range l.accounts {
 		j := h.judge(a)
-		steps := j.steps()
+		all := j.steps()
 		for _, r := range a.readings {
 			f, ok := a.figureOf(r)
 			if !ok || j.mistakeDuring(r.period) != nil {
 				continue
 			}
-			b := boundsOf(steps, f, r.period, "")
+			steps := stepsFor(all, f, r.period)
+			b := boundsOf(steps, r.period, "")
 			results.countReading(b.least == b.most)
 			if !b.contain(r.units) {
 				wrong = append(wrong, j.describe(r, b))
 				break
 			}
-			for _, rule := range allRules() {
-				if b.least < b.most && !boundsOf(steps, f, r.period, rule).contain(r.units) {
+			for rule := range rulesOf(steps) {
+				if b.least < b.most && !boundsOf(steps, r.period, rule).contain(r.units) {
 					results.countRule(rule)
 				}
 			}

@@ -182,7 +182,7 @@ func (o *office) expectResetsRecorded(changes []adminapi.Change, listed time.Tim
 				continue
 			}
 			before := instant(e.from.Add(-time.Nanosecond))
-			if boundsOf(j.steps(), figure{window: a.windowAt(e.to)}, before, "").least > 0 {
+			if boundsOf(stepsFor(j.steps(), figure{window: a.windowAt(e.to)}, before), before, "").least > 0 {
 				due = append(due, e.period)
 			}
 		}
