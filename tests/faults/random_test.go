@@ -56,6 +56,7 @@ type randomRun struct {
 	*testCluster
 
 	t       *testing.T
+	seed    uint64
 	random  *rand.Rand
 	flags   []string // of every node and the gateway
 	gateway *harness.Node
@@ -78,7 +79,7 @@ type randomRun struct {
 func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 	t.Helper()
 	r := &randomRun{
-		t: t, random: rand.New(rand.NewPCG(seed, 1)), results: results, history: history{flooded: never()},
+		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 1)), results: results, history: history{flooded: never()},
 		down: map[*harness.Node]bool{}, unwanted: map[*harness.Node]bool{}, cure: func() {},
 	}
 	t.Cleanup(func() {
@@ -112,8 +113,13 @@ func (r *randomRun) run(withTour bool) {
 	if !r.office.backup() {
 		r.t.Fatal("the first backup has failed")
 	}
+	draws := eventsPerRun
+	if beginsWithReturn(r.seed) {
+		r.loseAndReturnCounts()
+		draws -= eventsOfReturn
+	}
 	r.office.work()
-	for _, event := range deck(r.random, append(r.faults(), r.commands()...))[:eventsPerRun] {
+	for _, event := range deck(r.random, append(r.faults(), r.commands()...))[:draws] {
 		r.pause()
 		r.do(event)
 	}
