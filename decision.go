@@ -186,7 +186,7 @@ type Usage struct {
 
 	// These are zero unless the policy has fixed windows.
 	Start, End time.Time
-	Over       int64 // the used units beyond Limit
+	Over       int64 // the used units that are not included
 
 	// Per has the values other than the client that select the bucket, such as "model=small". Only AllUsage sets it.
 	Per string

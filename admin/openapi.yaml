@@ -1078,7 +1078,7 @@ components:
         granted: {type: integer, format: int64, description: The part of the limit that comes from a grant.}
         start_ms: {type: integer, format: int64, description: "Only for a fixed window, like the next three fields. Unix milliseconds."}
         end_ms: {type: integer, format: int64, description: Unix milliseconds.}
-        over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+        over: {type: integer, format: int64, minimum: 0, description: The used units that are not included.}
         overage: {type: integer, format: int64, minimum: -1, description: "The policy's OVERAGE, or -1 if that is unlimited."}
         previous:
           type: object
@@ -1086,9 +1086,9 @@ components:
           additionalProperties: false
           required: [limit, used, start_ms, end_ms, over, overage]
           properties:
-            limit: {type: integer, format: int64, description: "At the window's last charge, with any grant."}
+            limit: {type: integer, format: int64, description: "At the end of the window, with any grant."}
             used: {type: integer, format: int64, description: It can exceed limit.}
             start_ms: {type: integer, format: int64, description: Unix milliseconds.}
             end_ms: {type: integer, format: int64, description: Unix milliseconds.}
-            over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+            over: {type: integer, format: int64, minimum: 0, description: The used units that are not included.}
             overage: {type: integer, format: int64, minimum: -1, description: "The OVERAGE that applied with limit, or -1 if that was unlimited."}

@@ -16,7 +16,7 @@ type PolicyUsage struct {
 
 	// These are zero unless the policy has fixed windows and the server has 0.5.0 or later.
 	Start, End time.Time
-	Over       int64 // the used units beyond Limit
+	Over       int64 // the used units that are not included
 	Overage    int64 // as in Policy
 
 	// Per has the values other than the client that select the bucket, such as "model=small". Only AllUsage sets it.

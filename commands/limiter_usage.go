@@ -24,7 +24,7 @@ func usageCommand() Command {
 			"reset_ms: the time until the bucket is full; for a fixed window, until it ends, even if it is unused. " +
 				"For a block, the time until it expires, or -1.",
 			"start_ms, end_ms, over, overage: four more fields for a fixed window. They are its start and end in Unix time, " +
-				"the used units beyond limit, and the policy's OVERAGE, which is -1 if unlimited.",
+				"the used units that are not included, and the policy's OVERAGE, which is -1 if unlimited.",
 			"ALL lists the request's blocks and each of the client's own buckets, whatever the endpoint. " +
 				"Buckets that other clients use too are left out.",
 			"per: one more field with ALL if more than the client selects the bucket, such as model=small.",

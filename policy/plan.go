@@ -57,17 +57,22 @@ func (v *View) ChargedPlan(bucket []byte, spec limit.Spec, end, now int64) Plan 
 			return p
 		}
 	}
-	var found []Plan
+	found, possible := PlanOf(spec, 0), 0
 	for _, r := range plans.General {
-		if p := v.planBy(r, &about, end); p.Gives(&spec) && v.UnmetCondition(r, string(about.Client)) == "" {
-			p.Sent = true
-			found = append(found, p)
+		switch p := v.planBy(r, &about, end); {
+		case !p.Gives(&spec):
+		case v.UnmetCondition(r, string(about.Client)) == "":
+			found = p
+			found.Sent = true
+			possible++
+		case possible == 0: // the client may have had this plan before
+			found = p
 		}
 	}
-	if len(found) != 1 {
-		return PlanOf(spec, 0)
+	if possible != 1 {
+		return PlanOf(spec, found.Granted)
 	}
-	return found[0]
+	return found
 }
 
 // CurrentPlan returns the plan that a bucket has in v, in the window that ends at end. last is the one that it had before,

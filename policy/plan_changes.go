@@ -114,7 +114,7 @@ func (v *View) plansChangedAt() int64 {
 // undoList has the subjects of recent undos, newest first. It is immutable, and is not saved.
 type undoList struct {
 	policies, clients []string // sorted
-	at                int64
+	at, undoesAt      int64    // as in Edit
 	earlier           *undoList
 }
 
@@ -129,7 +129,8 @@ func (v *View) withPlanEdit(before *View, e Edit) *View {
 	}
 	if e.Undoes != 0 && e.At-e.UndoesAt <= CountsKeptFor {
 		undos = &undoList{
-			policies: slices.Sorted(slices.Values(e.Policies)), clients: slices.Sorted(slices.Values(e.Clients)), at: e.At, earlier: undos,
+			policies: slices.Sorted(slices.Values(e.Policies)), clients: slices.Sorted(slices.Values(e.Clients)),
+			at: e.At, undoesAt: e.UndoesAt, earlier: undos,
 		}
 	}
 	if undos == v.undos && v.billed == before.billed {
@@ -141,12 +142,16 @@ func (v *View) withPlanEdit(before *View, e Edit) *View {
 }
 
 // UndonePlan reports whether an undo since the view before has taken the plan last from a bucket, in favor of next.
-func (v *View) UndonePlan(before *View, bucket []byte, last, next Plan) bool {
+// The undone change must be from before the time end.
+func (v *View) UndonePlan(before *View, bucket []byte, last, next Plan, end int64) bool {
 	has := func(sorted []string, name string) bool {
 		_, found := slices.BinarySearch(sorted, name)
 		return found
 	}
 	for u := v.undos; u != nil && u != before.undos; u = u.earlier {
+		if u.undoesAt >= end {
+			continue
+		}
 		if has(u.policies, last.Name) || has(u.policies, next.Name) || has(u.clients, string(v.clientOf(bucket))) {
 			return true
 		}

@@ -239,6 +239,30 @@ func TestEveryShortSequenceIsBilledByTheRules(t *testing.T) {
 	extend(nil)
 }
 
+// Once a grant has ended, nothing but the limit of a late copy tells of it.
+func TestEndedGrantCountsOnce(t *testing.T) {
+	o := newOwner(t, threePlans)
+	o.charge(1200)
+	o.grant(50)
+	late := o.unpaid(7)
+	o.passDate()
+	o.must(o.Add(0, late, o.now))
+	if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
+		t.Errorf("got %+v, want 157 units over", w)
+	}
+}
+
+func TestUndoCorrectsAWindowThatEndedDuringTheMistake(t *testing.T) {
+	o := newOwner(t, threePlans)
+	o.charge(1200)
+	o.now = january(20) - minute
+	id := o.plan("scale")
+	o.passDate()
+	o.undo(id)
+	o.follow()
+	o.expectPrevious(meteredUntilJanuary(1200))
+}
+
 func TestSettlementAfterTheBillingDate(t *testing.T) {
 	for name, test := range map[string]struct {
 		after             func(o *owner)

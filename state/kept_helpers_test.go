@@ -18,6 +18,8 @@ type owner struct {
 	now    int64
 	view   *policy.View
 	before []*policy.View // the view before each change
+
+	changedAt []int64
 }
 
 func newOwner(tb testing.TB, policies string) *owner {
@@ -73,7 +75,10 @@ func (o *owner) rules(text string) (all []*policy.Rule) {
 // change replaces the policies or sets the record, and returns the ID of the change.
 func (o *owner) change(rules []*policy.Rule, record *policy.RecordChange, undoes uint64) uint64 {
 	o.before = append(o.before, o.view)
-	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes, UndoesAt: o.now}
+	e := policy.Edit{ID: uint64(len(o.before)), At: o.now, Undoes: undoes}
+	if o.changedAt = append(o.changedAt[:e.ID-1], o.now); undoes != 0 {
+		e.UndoesAt = o.changedAt[undoes-1]
+	}
 	changes := o.view.Diff(rules, record != nil)
 	for _, c := range changes {
 		e.Policies = append(e.Policies, c.Name)

@@ -85,25 +85,25 @@ func (a *Account) withTerms(c *Count) *Count {
 	return &next
 }
 
-// returned is withTerms for a copy from before a gap. It gets the plans that it has missed, until the end of its window.
+// returned is withTerms for a copy from before a gap. It gets the plans that it has missed, as FollowPlan would have given them.
 func (a *Account) returned(c *Count) *Count {
 	if c = a.withTerms(c); !c.isBilled() {
 		return c
 	}
 	key, end := a.Own().Key, c.windowEnd()
-	follow := func(before, view *policy.View) {
-		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(before, key, c.Terms.Plan, next) {
+	follow := func(before, view *policy.View, at int64) {
+		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(before, key, c.Terms.Plan, next, end) {
 			c.Terms.Plan = next
-		} else {
+		} else if at < end {
 			c.Terms = c.Terms.Under(next, c.Bucket.B)
 		}
 	}
-	if view := a.viewAt(a.Gaps.Since + 1); view != nil && a.Gaps.Since < end {
-		follow(view, view)
+	if view := a.viewAt(a.Gaps.Since + 1); view != nil {
+		follow(view, view, a.Gaps.Since)
 	}
 	for i, p := range a.Plans {
-		if a.Gaps.Since < p.At && p.At < end && (i == 0 || p.Changes.Has(key)) {
-			follow(a.Plans[max(i-1, 0)].View, p.View)
+		if a.Gaps.Since < p.At && (i == 0 || p.Changes.Has(key)) {
+			follow(a.Plans[max(i-1, 0)].View, p.View, p.At)
 		}
 	}
 	return c
@@ -120,7 +120,7 @@ func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan
 // under is Terms.Under. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
 func (f *Facts) under(key []byte, t Terms, next policy.Plan, used int64) Terms {
 	complete := f.Gaps.Latest() == 0
-	if used == 0 || complete && used <= next.Limit || f.View.UndonePlan(f.followed(), key, t.Plan, next) {
+	if used == 0 || complete && used <= next.Limit || f.View.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
 		t.Plan = next
 		return t
 	}
@@ -179,12 +179,18 @@ func (a *Account) FollowPlan() {
 	}
 }
 
-// endedTerms returns the terms of the closed window c, with a change that came before its end and is followed only now.
+// endedTerms returns the terms of the closed window c. It follows only a change from before its end, or the undo of one.
 func (a *Account) endedTerms(c *Count) Terms {
-	if a.View.ChangedPlansBefore(a.followed(), c.End()) {
-		return a.currentTerms(a.Own().Key, c)
+	key := a.Own().Key
+	t := a.TermsOf(key, c)
+	if a.View == a.followed() {
+		return t
 	}
-	return a.TermsOf(a.Own().Key, c)
+	next := a.currentTerms(key, c)
+	if a.View.ChangedPlansBefore(a.followed(), c.End()) || a.View.UndonePlan(a.followed(), key, t.Plan, next.Plan, c.End()) {
+		return next
+	}
+	return t
 }
 
 // billedBy returns c with the terms t, or c itself if it has them or the node's policies imply them.
@@ -218,6 +224,8 @@ func (f *Facts) withUnitsOf(key []byte, own, other *Count, modify func(own, othe
 	t := f.TermsOf(key, &before)
 	if own.Role != Closed {
 		t = f.under(key, t, f.planIn(f.View, key, own, t.Plan), had)
+	} else if mayHideGrant(other.Terms.Plan, t.Plan) && t.Plan.Granted == 0 {
+		t.Plan.Granted = other.Terms.Plan.Limit - t.Plan.Limit
 	}
 	if former := other.Terms.Under(t.Plan, theirs).Former; former != (Former{}) {
 		if t.Former == (Former{}) && f.Gaps.Latest() == 0 {

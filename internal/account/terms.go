@@ -42,11 +42,17 @@ func (t Terms) Overage() int64 {
 // Under returns the terms of a window with the given used units after a change of its plan.
 func (t Terms) Under(next policy.Plan, used int64) Terms {
 	lower := next.Limit < t.Plan.Limit || next.Overage < t.Plan.Overage
-	if lower && (used > t.Former.Used || t.Plan.Limit > t.Former.Limit) {
+	otherGrant := next.Granted > 0 && mayHideGrant(t.Plan, next)
+	if lower && !otherGrant && (used > t.Former.Used || t.Plan.Limit > t.Former.Limit) {
 		t.Former = Former{Limit: t.Included() - t.Plan.Granted, Overage: t.Overage(), Used: used}
 	}
 	t.Plan = next
 	return t
+}
+
+// mayHideGrant reports whether p may be the plan other with a grant that the policies no longer have, or not yet.
+func mayHideGrant(p, other policy.Plan) bool {
+	return p.Name == "" && p.Granted == 0 && p.Overage == other.Overage && p.Limit > other.Limit
 }
 
 // Fit is a fast test that is true if a charge with spec leaves t as it is. used are the units afterwards.

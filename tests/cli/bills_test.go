@@ -42,10 +42,10 @@ func TestBillsFollowChangesWithoutARequest(t *testing.T) {
 			"RL.GRANT granted 150 POLICY monthly", "RL.CHECK granted USE 1200",
 			"RL.CHECK undone USE 1200", "RL.CLIENT.SET undone TIER scale")
 		s.at(70)
-		s.run("undo")
+		s.run("undo", "9")
 		s.run("policies", "apply", servertest.WriteFile(t, "policies.yaml", strings.Replace(file, "900", "1100", 1)))
 		send(101, "RL.CHECK stream USE 50 ID a END", "RL.CLIENT.SET late TIER free", "RL.CLIENT.SET twin TIER twin", "RL.CHECK short USE 7")
-		send(125, "RL.CHECK short USE 1")
+		send(125, "RL.CHECK short USE 1", "RL.CHECK down USE 1")
 		want := []string{
 			"down pro 1000 3000 0 500", "free free 100 1200 200 500", "granted pro 1150 1200 50 500", "late pro 1000 1200 200 500",
 			"short pro 1000 1200 200 500", "short pro 1000 7 0 500", "stranger team 1100 1200 100 500",

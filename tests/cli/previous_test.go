@@ -22,9 +22,6 @@ func invoices(step int) (rows []string) {
 			continue // idle throughout
 		}
 		plan, charges := []string{"free,1000", "pro,5000", "team,9000"}[i%3], 1
-		if i == 6 {
-			plan = "pro,1000" // upgraded after its billing date
-		}
 		if i%2 == 1 {
 			charges++
 		}

@@ -152,6 +152,10 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 		case inWrongWindows && first < j.windowAt(j.paidAfter(e.to)):
 			s.expected = s.expected && window == first
 			s = s.doubted(unpaidInMistake)
+		case window < first && e.action == settlement && e.units < e.reservation.units && j.windowAt(e.reservation.from) == window:
+			if j.windowAt(e.reservation.to) != window {
+				s = s.doubted(noReply)
+			}
 		case window < first || window > last:
 			continue
 		case first != last:
@@ -267,7 +271,7 @@ func (j *judge) isResetAgainElsewhere(e *entry) bool {
 	})
 }
 
-// settled returns the difference between the true cost and the estimate. A window that has ended gets nothing back.
+// settled returns the difference between the true cost and the estimate. Only the window of the reservation gets units back.
 func (j *judge) settled(e *entry, s step) (all []step) {
 	estimate := e.reservation.units
 	if s.window > j.windowAt(e.reservation.from) && !j.mayMissDate() {

@@ -32,7 +32,7 @@ export interface Usage {
   /** In Unix time. Only a fixed window has startMs, endMs, over and overage. */
   startMs?: number;
   endMs?: number;
-  /** The used units beyond limit. */
+  /** The used units that are not included. */
   over?: number;
   /** The policy's OVERAGE, or -1 for unlimited. */
   overage?: number;

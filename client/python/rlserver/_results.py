@@ -58,7 +58,7 @@ class Usage:
     # Only a fixed window has these four.
     start_ms: int | None = None  # in Unix time
     end_ms: int | None = None
-    over: int | None = None  # the used units beyond limit
+    over: int | None = None  # the used units that are not included
     overage: int | None = None  # the policy's OVERAGE, or -1 for unlimited
     per: str | None = None  # with all: what selects the bucket besides the client, such as model=small
 

@@ -492,7 +492,7 @@ components:
         granted: {type: integer, format: int64, description: The units that RL.GRANT has added to the limit of this window.}
         start_ms: {type: integer, format: int64, description: "Only for a fixed window, like the next three fields. Unix milliseconds."}
         end_ms: {type: integer, format: int64, description: Unix milliseconds.}
-        over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+        over: {type: integer, format: int64, minimum: 0, description: The used units that are not included.}
         overage: {type: integer, format: int64, minimum: -1, description: "The policy's OVERAGE, or -1 if that is unlimited."}
         per: {type: string, description: "Only with all, if more than the client selects the bucket. The other values, such as model=small."}
         previous:
@@ -501,11 +501,11 @@ components:
           description: Only on request. It is null unless the window before this one was a used fixed window of a day or more.
           required: [limit, used, start_ms, end_ms, over, overage]
           properties:
-            limit: {type: integer, format: int64, description: "At the window's last charge, with any grant."}
+            limit: {type: integer, format: int64, description: "At the end of the window, with any grant."}
             used: {type: integer, format: int64, description: It can exceed limit.}
             start_ms: {type: integer, format: int64, description: Unix milliseconds.}
             end_ms: {type: integer, format: int64, description: Unix milliseconds.}
-            over: {type: integer, format: int64, minimum: 0, description: The used units beyond limit.}
+            over: {type: integer, format: int64, minimum: 0, description: The used units that are not included.}
             overage: {type: integer, format: int64, minimum: -1, description: "The OVERAGE that applied with limit, or -1 if that was unlimited."}
     Granted: {type: integer, format: int64, minimum: 0, description: "The units that pass: the cost, possibly less with at_most, or 0 if denied."}
     Capacity: {type: integer, format: int64, description: The bucket's capacity.}
