@@ -100,7 +100,7 @@ func (d *Dispatcher) Replace(s *resp.Session, w *resp.Writer, args [][]byte, now
 	}
 }
 
-// Foresee implements resp.Foreseer. It preloades the buckets of a pipeline's next commands, given
+// Foresee implements resp.Foreseer. It preloads the buckets of a pipeline's next commands, given
 // their first arguments. It treats these arguments as clients if policies selected the last
 // command's buckets, as in RL.CHECK, and otherwise as keys.
 func (d *Dispatcher) Foresee(s *resp.Session, words [][]byte) {

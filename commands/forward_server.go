@@ -27,7 +27,7 @@ func (d *Dispatcher) Answering(member bool, requests int, now int64) *Answered {
 	return a
 }
 
-// Foresee preloades the buckets of the next requests.
+// Foresee preloads the buckets of the next requests.
 func (a *Answered) Foresee(requests [][]byte) { a.call.Preload(requests) }
 
 // Answer executes one request and appends its reply to b. After an error, nothing was

@@ -41,7 +41,7 @@ type PolicyKeyed interface {
 // transaction's slot locks cover both.
 type PolicyBuckets interface {
 	PolicyKeyed
-	// ExpectPolicies preloades buckets into the CPU cache. asks is a hint and is not retained.
+	// ExpectPolicies preloads buckets into the CPU cache. asks is a hint and is not retained.
 	ExpectPolicies(asks []policy.Ask)
 	// Take is like DecideAll, but records the charge under id for two seconds, so that GiveBack can
 	// undo it.

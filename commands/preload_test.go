@@ -42,7 +42,7 @@ func (b watchedBuckets) ExpectPolicies(asks []policy.Ask) {
 	b.PolicyBuckets.ExpectPolicies(asks)
 }
 
-// A pipeline of RL.CHECK preloades the next clients' buckets, for the policies that matched the
+// A pipeline of RL.CHECK preloads the next clients' buckets, for the policies that matched the
 // session's last request and have one bucket per client.
 func TestPreloadChecks(t *testing.T) {
 	w := newTestNode(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/rlserver/rlserver/resp"
 )
 
-// A group preloades only for single, complete commands, and changes no reply.
+// A group preloads only for single, complete commands, and changes no reply.
 func TestGroup(t *testing.T) {
 	for input, want := range map[string]string{
 		echo("b"):                    "a,b",

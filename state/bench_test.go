@@ -297,7 +297,7 @@ func BenchmarkSlot(b *testing.B) {
 	}
 }
 
-// BenchmarkDecideExpected1M preloades each group of keys before deciding, as for a pipeline.
+// BenchmarkDecideExpected1M preloads each group of keys before deciding, as for a pipeline.
 func BenchmarkDecideExpected1M(b *testing.B) {
 	s := filled()
 	var buf [MaxExpected][16]byte

@@ -21,8 +21,8 @@ const (
 func (o *owner) follow() {
 	o.now += second
 	clock := func() int64 { return o.now }
-	o.followPlansIn(&o.slots[0], func([]byte) bool { return true }, clock, nil)
-	o.FollowPlans(clock)
+	o.followPlansIn(&o.slots[0], true, func([]byte) bool { return true }, clock, nil)
+	o.FollowPlans(clock, func(uint16) bool { return true })
 }
 
 func (o *owner) plan(tier string) uint64 {

@@ -128,7 +128,7 @@ func (o *owner) wait(ns int64) {
 		o.now += step
 		o.TidyKept(o.now, func(uint16) bool { return true })
 		o.FollowSchedules(o.view, o.now)
-		o.FollowPlans(func() int64 { return o.now })
+		o.FollowPlans(func() int64 { return o.now }, func(uint16) bool { return true })
 		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(yield.Slice))
 	}
 }

@@ -17,8 +17,8 @@ const maxPastChanges = 1000
 
 // FollowPlans calls Account.FollowPlan for the quotas whose plan has changed since its last call, and for those that have
 // arrived from the disk or from another node. Calls must not run concurrently, and must wait until the policies of KeepCounts
-// are up to date.
-func (s *Store) FollowPlans(clock func() int64) {
+// are up to date and the files are loaded. serves is as for TidyKept.
+func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 	view, now := s.view(), clock()
 	if s.plans.Load() == nil {
 		s.plans.Store(&[]account.Followed{{View: view, At: now}})
@@ -33,7 +33,7 @@ func (s *Store) FollowPlans(clock func() int64) {
 		}
 		for slot := range uint16(Slots) {
 			if changes.Everywhere || homes.has(slot) {
-				s.followPlansIn(&s.slots[slot], changes.Has, clock, &slice)
+				s.followPlansIn(&s.slots[slot], serves(slot), changes.Has, clock, &slice)
 			}
 		}
 		plans = append(slices.Clip(plans), account.Followed{View: view, At: now, Changes: changes})
@@ -43,7 +43,7 @@ func (s *Store) FollowPlans(clock func() int64) {
 	}
 	s.arrived.each(func(slot uint16) {
 		s.arrived.remove(slot)
-		s.followPlansIn(&s.slots[slot], func([]byte) bool { return true }, clock, &slice)
+		s.followPlansIn(&s.slots[slot], serves(slot), func([]byte) bool { return true }, clock, &slice)
 	})
 }
 
@@ -61,7 +61,7 @@ func (s *Store) stillNeeded(plans []account.Followed) []account.Followed {
 }
 
 // followPlansIn calls Account.FollowPlan for the quotas of a slot whose keys are wanted.
-func (s *Store) followPlansIn(sl *slot, wanted func(bucket []byte) bool, clock func() int64, slice *yield.Slice) {
+func (s *Store) followPlansIn(sl *slot, served bool, wanted func(bucket []byte) bool, clock func() int64, slice *yield.Slice) {
 	var keys [][]byte
 	sl.walkAll(slice.Check, func(_ uint64, e *entry) {
 		if !policy.KeepsPrevious(*s.specs.at(e.bits)) && !e.kind().isClosed() {
@@ -75,7 +75,9 @@ func (s *Store) followPlansIn(sl *slot, wanted func(bucket []byte) bool, clock f
 		at := s.locatePolicy(sl.number, key)
 		sl.mu.Lock()
 		now := clock()
-		s.followUndo(&at, 0, now)
+		if served {
+			s.followUndo(&at, 0, now)
+		}
 		s.edit(&at, now, (*loaded).FollowPlan)
 		sl.mu.Unlock()
 		slice.Check()

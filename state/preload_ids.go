@@ -35,7 +35,7 @@ func preloadForAppend[T any](f *preloader, s []T) {
 	}
 }
 
-// preloadExtras preloades the extras and request IDs of n entries, if they may have any. It does each step for
+// preloadExtras preloads the extras and request IDs of n entries, if they may have any. It does each step for
 // all of them, so that the cache misses overlap. Their slots must be locked.
 func preloadExtras(f *preloader, mayHaveAny bool, n int, extraOf func(i int) **extra) {
 	for step, deeper := 0, mayHaveAny; deeper && step < extraDepth; step++ {

@@ -6,10 +6,10 @@ import "math/bits"
 // lookup cache, the description of a chunk and the entry, and each address depends on the previous
 // one. Preloading several keys of a pipeline lets their misses overlap.
 
-// MaxExpected is the maximum number of keys or slots that one Expect call preloades.
+// MaxExpected is the maximum number of keys or slots that one Expect call preloads.
 const MaxExpected = 16
 
-// Expect preloades the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
+// Expect preloads the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
 // speeds up the following decisions. It waits for no lock and changes no state.
 func (s *Store) Expect(keys [][]byte) {
 	var all [MaxExpected]expected
@@ -20,7 +20,7 @@ func (s *Store) Expect(keys [][]byte) {
 	s.preloadAll(all[:len(keys)], true)
 }
 
-// ExpectPolicies preloades the first MaxExpected policy buckets into the CPU cache. The Guess of the
+// ExpectPolicies preloads the first MaxExpected policy buckets into the CPU cache. The Guess of the
 // first counts for all.
 func (s *Store) ExpectPolicies(asks []Ask) {
 	var all [MaxExpected]expected
@@ -40,7 +40,7 @@ type expected struct {
 	locked bool       // the slot was locked for this bucket
 }
 
-// preloadAll preloades buckets, one step for all of them at a time. It keeps their slots locked
+// preloadAll preloads buckets, one step for all of them at a time. It keeps their slots locked
 // meanwhile, and skips those that it would have to wait for. With create, it also loads what is needed to
 // insert those that are missing.
 func (s *Store) preloadAll(all []expected, create bool) {
@@ -98,7 +98,7 @@ func tryLockAll(all []expected) []expected {
 	return all[:n]
 }
 
-// preloadChunk reads the lookup cache, and reports whether it has the bucket. It preloades the
+// preloadChunk reads the lookup cache, and reports whether it has the bucket. It preloads the
 // description of the chunk that has the entry or will receive it.
 func (x *expected) preloadChunk(f *preloader, evicting bool) (cached bool) {
 	sl, tag := x.slot, tagOf(x.hash)
@@ -123,7 +123,7 @@ func (x *expected) preloadChunk(f *preloader, evicting bool) (cached bool) {
 	return x.cell != 0
 }
 
-// preloadEntry preloades the bucket's entry or the memory for a new one. It reports whether the
+// preloadEntry preloads the bucket's entry or the memory for a new one. It reports whether the
 // entry may have an extra.
 func (x *expected) preloadEntry(f *preloader) bool {
 	sl, size := x.slot, entryBytes+min(len(x.key), cacheLine)
@@ -156,7 +156,7 @@ func (x *expected) loadTree(step int) {
 	}
 }
 
-// ExpectChanged preloades the changed entries of the first MaxExpected slots into the CPU cache,
+// ExpectChanged preloads the changed entries of the first MaxExpected slots into the CPU cache,
 // which speeds up the following calls of Changed.
 func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 	if !s.Collects(w) {
@@ -181,7 +181,7 @@ func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 		sl.mu.Unlock()
 	}
 	f.start()
-	var buf [8]*entry // Changed preloades the other entries of a slot while it reads these
+	var buf [8]*entry // Changed preloads the other entries of a slot while it reads these
 	for _, slot := range slots {
 		sl := &s.slots[slot%Slots]
 		sl.mu.Lock()

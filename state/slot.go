@@ -136,7 +136,7 @@ func (sl *slot) shrinkTree() {
 }
 
 // items appends about n items to buf in hash order, starting at position pos. It never stops within a
-// position. It also returns the position at which to continue, and whether items remain. It preloades
+// position. It also returns the position at which to continue, and whether items remain. It preloads
 // the entries, which is several times faster than loading them one by one.
 func (sl *slot) items(pos uint64, n int, buf []item) (found []item, next uint64, more bool) {
 	var f preloader

@@ -7,7 +7,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// maxPreloaded is the most policies for which a pipeline preloades buckets.
+// maxPreloaded is the most policies for which a pipeline preloads buckets.
 const maxPreloaded = 8
 
 // preloaded holds the policies that recent checks have used, and the buckets that PreloadClients

@@ -125,7 +125,7 @@ type KeyOps interface {
 // KeyStore holds the buckets of Allow.
 type KeyStore interface {
 	KeyOps
-	// Expect preloades the buckets of keys into the CPU cache. The keys are only hints: they may
+	// Expect preloads the buckets of keys into the CPU cache. The keys are only hints: they may
 	// be arbitrary bytes, and are not retained.
 	Expect(keys [][]byte)
 	// NoteDenied adds n denials of key to the estimates of the most requested and most denied keys.

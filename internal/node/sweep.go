@@ -60,10 +60,10 @@ func (n *Node) followSchedules() {
 // followPlans stores new plans and grants in the buckets of quotas. A new limit for millions of buckets takes seconds, so it
 // runs beside the sweeps.
 func (n *Node) followPlans() {
-	if n.knowsPolicies() {
+	if n.knowsPolicies() && n.engine.Loaded() == nil {
 		n.plansMu.Lock()
 		defer n.plansMu.Unlock()
-		n.buckets.FollowPlans(n.now)
+		n.buckets.FollowPlans(n.now, n.engine.Serves)
 	}
 }
 
