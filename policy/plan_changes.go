@@ -152,7 +152,10 @@ func (v *View) UndonePlan(before *View, bucket []byte, last, next Plan, end int6
 		if u.undoesAt >= end {
 			continue
 		}
-		if has(u.policies, last.Name) || has(u.policies, next.Name) || has(u.clients, string(v.clientOf(bucket))) {
+		// If both policies exist before and after the undo, the client has changed its plan by other means.
+		changed := has(u.policies, last.Name) && (last.Name == next.Name || v.Get(last.Name) == nil)
+		returned := has(u.policies, next.Name) && before.Get(next.Name) == nil
+		if changed || returned || has(u.clients, string(v.clientOf(bucket))) {
 			return true
 		}
 	}

@@ -263,6 +263,18 @@ func TestUndoCorrectsAWindowThatEndedDuringTheMistake(t *testing.T) {
 	o.expectPrevious(meteredUntilJanuary(1200))
 }
 
+func TestUndoOfAPolicyBringsNoLaterPlanToAnEndedWindow(t *testing.T) {
+	o := newOwner(t, threePlans)
+	o.charge(1200)
+	o.now = january(20) - minute
+	id := o.apply(threePlans + " ONERROR open")
+	o.passDate()
+	o.plan("free")
+	o.undo(id)
+	o.follow()
+	o.expectPrevious(meteredUntilJanuary(1200))
+}
+
 func TestSettlementAfterTheBillingDate(t *testing.T) {
 	for name, test := range map[string]struct {
 		after             func(o *owner)
