@@ -679,3 +679,18 @@ func TestCopiesReturnAcrossTwoNewLengths(t *testing.T) {
 		t.Run(name, func(t *testing.T) { worlds()["other lengths"].run(newOwner(t, month), strings.Fields(sequence), false) })
 	}
 }
+
+func TestUnpaidUnitsOfAnUndoneMistakeArriveDuringTheNext(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	o.record("pro", soon)
+	o.wait(10 * minute)
+	id := o.record("pro", "2026-01-10T12:15")
+	late := o.unpaid(7)
+	o.undo(id)
+	o.wait(10 * minute)
+	id = o.apply(month + " BUCKET b")
+	o.must(o.Add(0, late, o.now))
+	o.undo(id)
+	o.expectBoth(7, 100)
+}

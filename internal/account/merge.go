@@ -16,16 +16,17 @@ func (a *Account) Add(c *Count) { a.addTo(a.Own(), a.withTerms(c), true) }
 
 // addTo is add for a bucket and its kept counts.
 func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
+	mistaken := a.isMistaken(b, c)
 	for _, d := range a.detoursFor(b, c.Spec) {
 		switch kept := a.counting(&d); {
 		case kept == nil:
-		case a.hasFollowed(c, &d):
+		case a.hasFollowed(c, &d) || mistaken && !c.follows(d.Spec):
 			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
 		default:
 			a.add(kept, a.before(c, &d), afterGap)
 		}
 	}
-	if a.isMistaken(b, c) {
+	if mistaken {
 		c = c.reopened(a.schedule(b.Key), a.Now)
 	}
 	a.add(&b.Tally, c, afterGap)
