@@ -25,6 +25,12 @@ type lateness struct {
 
 func (l *lateness) note() { l.current.Store(true) }
 
+// noteLong is note for a wait that has begun in the round before. All late replies of one stall may come in one round.
+func (l *lateness) noteLong() {
+	l.note()
+	l.rounds.Or(1)
+}
+
 func (l *lateness) endRound() {
 	rounds := l.rounds.Load() << 1
 	if l.current.Swap(false) {

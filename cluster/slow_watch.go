@@ -78,7 +78,11 @@ func (w *slowWatch) ping(payload []byte) {
 			continue
 		}
 		err := p.lease.Start(callPing, payload, n.scaled(statusTimeout), func(reply []byte, _ error) {
-			if n.now().Sub(sent) > n.usualTimeout() {
+			switch took := n.now().Sub(sent); {
+			case took <= n.usualTimeout():
+			case took > n.scaled(pingsPerRound*pingEvery):
+				p.pings.noteLong()
+			default:
 				p.pings.note()
 			}
 			w.hear(p, reply)
