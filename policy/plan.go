@@ -44,6 +44,15 @@ func (v *View) planBy(r *Rule, about *Request, end int64) Plan {
 	return p
 }
 
+// planGiving is planBy, if that gives spec. A grant explains spec even if another schedule has ended it since.
+func (v *View) planGiving(r *Rule, about *Request, spec *limit.Spec, end int64) (_ Plan, ok bool) {
+	p := v.planBy(r, about, end)
+	if g, granted := v.records.grant(r, about.Client); granted && g.From < end && !p.Gives(spec) {
+		p.Granted = g.Units
+	}
+	return p, p.Gives(spec)
+}
+
 // ChargedPlan returns the plan under which a bucket was charged with spec, in the window that ends at end. It has no name
 // unless the client's record selects a policy that explains spec, or exactly one other policy does.
 func (v *View) ChargedPlan(bucket []byte, spec limit.Spec, end, now int64) Plan {
@@ -53,14 +62,14 @@ func (v *View) ChargedPlan(bucket []byte, spec limit.Spec, end, now int64) Plan 
 	plans := v.plansOfKey(bucket)
 	about, _ := v.RequestOf(bucket, min(now, end-1))
 	for _, r := range plans.Selected(&about, bucket) {
-		if p := v.planBy(r, &about, end); p.Gives(&spec) {
+		if p, ok := v.planGiving(r, &about, &spec, end); ok {
 			return p
 		}
 	}
 	found, possible := PlanOf(spec, 0), 0
 	for _, r := range plans.General {
-		switch p := v.planBy(r, &about, end); {
-		case !p.Gives(&spec):
+		switch p, ok := v.planGiving(r, &about, &spec, end); {
+		case !ok:
 		case v.UnmetCondition(r, string(about.Client)) == "":
 			found = p
 			found.Sent = true

@@ -252,6 +252,22 @@ func TestEndedGrantCountsOnce(t *testing.T) {
 	}
 }
 
+func TestGrantThatAMistakeEndsCountsOnce(t *testing.T) {
+	o := newOwner(t, threePlans)
+	o.grant(50)
+	o.charge(1200)
+	id := o.record("pro", soon)
+	o.follow()
+	o.charge(7)
+	o.now += 10 * minute
+	o.follow()
+	o.undo(id)
+	o.follow()
+	if terms := o.bill().Current; terms.Over(1207) != 157 {
+		t.Errorf("got %+v, want 157 units over", terms)
+	}
+}
+
 func TestUndoCorrectsAWindowThatEndedDuringTheMistake(t *testing.T) {
 	o := newOwner(t, threePlans)
 	o.charge(1200)
