@@ -85,8 +85,16 @@ func newLeaseLoop(n *Node) *leaseLoop {
 	l.moving, l.watch = make(chan struct{}, 1), newSlowWatch(n)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
-	l.current.Store(&leaseState{view: newLeaseView(n.raft.View())})
+	l.current.Store(l.withLatestView(leaseState{}))
 	return l
+}
+
+// withLatestView returns s with the latest Raft view, and with this node's number in it. A state never has one
+// without the other: prepare would take this node's slots for those of others, and delete their buckets.
+func (l *leaseLoop) withLatestView(s leaseState) *leaseState {
+	s.view = newLeaseView(l.n.raft.View())
+	s.self = s.view.view.NodeNumber(string(l.cfg.Self))
+	return &s
 }
 
 func (n *Node) leaseConfig() lease.Config {
@@ -136,17 +144,15 @@ func (l *leaseLoop) run() {
 // prepare goroutine.
 func (l *leaseLoop) observe() {
 	old := l.current.Load()
-	next := *old
-	next.view = newLeaseView(l.n.raft.View())
-	next.self = next.view.view.NodeNumber(string(l.cfg.Self))
+	next := l.withLatestView(*old)
 	// Keep the lease across a change of voters until publish replaces it, or requests in between
 	// would get the fallback. That is safe, because this node reports the new voters only afterwards.
 	next.lease.Voters = next.view.VotersIndex()
 	same := next.view.view.SameSlots(old.view.view)
 	if !same {
-		l.carryOver(old, &next)
+		l.carryOver(old, next)
 	}
-	l.current.Store(&next)
+	l.current.Store(next)
 	if same {
 		return
 	}

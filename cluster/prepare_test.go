@@ -50,10 +50,31 @@ func startPreparing(l *testLog) (loop *leaseLoop, store *toldStore, stop func())
 	n.cfg.Counts, n.cfg.Copies = store, store
 	n.ctx, n.stop = context.WithCancel(l.t.Context())
 	loop = newLeaseLoop(n)
-	loop.observe()
 	go loop.prepare()
 	synctest.Wait()
 	return loop, store, n.stop
+}
+
+// The first pass may run before the lease loop does. A slot that it took for another node's would lose its buckets.
+func TestFirstPassKeepsOwnSlotsAndReplicas(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		l := newLog(t)
+		a, b := l.id("a"), l.id("b")
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: b, Name: "b", Level: raftfsm.BuildLevel}})
+		l.apply(raftfsm.Assign{Owner: a, Slots: []raftfsm.Range{{First: 0, Last: 0}}})
+		l.apply(raftfsm.Assign{Owner: b, Slots: []raftfsm.Range{{First: 1, Last: 1}}})
+		followed := []raftfsm.SlotVersion{{Slot: 1, Version: l.raft.View().Slot(1).Version}}
+		l.apply(raftfsm.SetReplica{Owner: b, OwnerEpoch: l.epoch("b"), Replica: a, ReplicaEpoch: l.epoch("a"), Slots: followed})
+
+		_, store, stop := startPreparing(l)
+		defer stop()
+		if own := store.slots[0]; own.preparedAt == 0 || own.releasedAt != 0 {
+			t.Errorf("the store knows %+v of its own slot", own)
+		}
+		if replica := store.slots[1]; !replica.follows {
+			t.Errorf("the store knows %+v of its replica", replica)
+		}
+	})
 }
 
 // After any change, a pass over the changed slots leaves the store with what a pass over all slots would tell it.
