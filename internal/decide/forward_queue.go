@@ -96,9 +96,14 @@ func (q *forwardQueue) add(r *ownerRequest) {
 	if r.gate != nil {
 		r.gateRun = q.queuedAt(r.gate) + 1
 	}
-	q.slots[r.slot/64%16] |= 1 << (r.slot % 64)
+	q.mark(r.slot)
+	for i := 1; i < len(r.buckets); i++ {
+		q.mark(r.buckets[i].Slot)
+	}
 	q.requests.add(r)
 }
+
+func (q *forwardQueue) mark(slot uint16) { q.slots[slot/64%16] |= 1 << (slot % 64) }
 
 // queuedAt returns how many consecutive unsent requests at the end of the queue passed the gate g.
 // They count towards the number of requests that g lets through to the bucket's owner.
@@ -114,7 +119,17 @@ func (q *forwardQueue) contains(slot uint16) bool {
 	if q.sent || len(q.requests) == 0 || q.slots[slot/64%16]&(1<<(slot%64)) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(q.requests, func(r *ownerRequest) bool { return r.slot == slot })
+	return slices.ContainsFunc(q.requests, func(r *ownerRequest) bool { return r.touches(slot) })
+}
+
+// touches reports whether r is for slot. A part of a check has all buckets of one owner, and r.slot is that of the first.
+func (r *ownerRequest) touches(slot uint16) bool {
+	for i := 1; i < len(r.buckets); i++ {
+		if r.buckets[i].Slot == slot {
+			return true
+		}
+	}
+	return r.slot == slot
 }
 
 // arena is a pool of values that are all reused in the next batch, to save allocations. A reused

@@ -134,17 +134,28 @@ func TestStocksAtTwiceTheLimit(t *testing.T) {
 
 // A check goes to the owner if an earlier request of its pipeline is queued for the bucket, and so sees that charge.
 func TestStockDoesNotOvertakeAQueuedRequest(t *testing.T) {
-	c := newStockCluster(t, memcluster.Options{}, slowBucket)
-	n := c.gateways[0]
-	stocked := c.fillStock(n, "alice")
-	atOwner := slowBurst - c.passed - stocked
-	c.Link = (*memcluster.Message).Deliver
-	first, second, _ := strings.Cut(n.Send(fmt.Sprint("RL.CHECK alice COST ", atOwner), "RL.CHECK alice"), "\n")
-	if !strings.HasPrefix(first, "[1 ") || !strings.HasPrefix(second, "[0 ") {
-		t.Errorf("got %s and %s, want the owner's last units and then its denial", first, second)
-	}
-	if !c.check(n, "alice") {
-		t.Error("the next pipeline did not use the stock")
+	// The owner gets one request for all of a check's buckets, in which that of the stock may come first or last.
+	for name, scope := range map[string]string{"alone": "", "second bucket": "a", "first bucket": "z"} {
+		t.Run(name, func(t *testing.T) {
+			c := newStockCluster(t, memcluster.Options{}, slowBucket)
+			n, client := c.gateways[0], "a"
+			for int(state.Slot([]byte(client)))%2 != c.owner {
+				client += "a"
+			}
+			if scope != "" {
+				c.Nodes[0].MustSend("RL.POLICY.SET own LIMIT 1000000 WINDOW 1s SCOPE " + scope)
+			}
+			stocked := c.fillStock(n, client)
+			atOwner := slowBurst - c.passed - stocked
+			c.Link = (*memcluster.Message).Deliver
+			first, second, _ := strings.Cut(n.Send(fmt.Sprintf("RL.CHECK %s COST %d", client, atOwner), "RL.CHECK "+client), "\n")
+			if !strings.HasPrefix(first, "[1 ") || !strings.HasPrefix(second, "[0 ") {
+				t.Errorf("got %s and %s, want the owner's last units and then its denial", first, second)
+			}
+			if !c.check(n, client) {
+				t.Error("the next pipeline did not use the stock")
+			}
+		})
 	}
 }
 
