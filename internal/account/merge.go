@@ -20,7 +20,7 @@ func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 	for _, d := range a.detoursFor(b, c.Spec) {
 		switch kept := a.counting(&d); {
 		case kept == nil:
-		case a.hasFollowed(c, &d) || mistaken && !c.follows(d.Spec):
+		case a.hasLeft(c, &d, mistaken):
 			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
 		default:
 			a.add(kept, a.before(c, &d), afterGap)
@@ -30,6 +30,12 @@ func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 		c = c.reopened(a.schedule(b.Key), a.Now)
 	}
 	a.add(&b.Tally, c, afterGap)
+}
+
+// hasLeft reports whether c has left the windows that d keeps a count for: with d's change, with a later one, or,
+// if c is mistaken, with one that was undone.
+func (a *Account) hasLeft(c *Count, d *policy.Detour, mistaken bool) bool {
+	return a.hasFollowed(c, d) || mistaken && !c.follows(d.Spec)
 }
 
 // add charges t, or its previous window, with the units of c. Unless they are from after the slot's last gap, a
@@ -56,7 +62,7 @@ func (a *Account) mergeBucket(c *Count, version, from uint64) {
 	for _, d := range a.detoursFor(b, c.Spec) {
 		switch kept := a.counting(&d); {
 		case kept == nil || d.Moves() || d.Edit <= from:
-		case a.hasFollowed(c, &d) || mistaken && !c.follows(d.Spec):
+		case a.hasLeft(c, &d, mistaken):
 			a.merge(kept, a.ifIdle(c, d.Spec, a.View.SinceBefore(&d, a.Now)), version)
 		default:
 			a.merge(kept, a.before(c, &d), version)
