@@ -202,8 +202,12 @@ func (n *Node) fatalReason(statuses []peerStatus) error {
 	return nil
 }
 
+// ErrRemoved is in the fatal error of a node that is no longer a member. Such a node can still forward requests.
+var ErrRemoved = errors.New("removed from its cluster")
+
 func removedError(name, id string) error {
-	return fmt.Errorf("node %s (%s) was removed from its cluster: start it with an empty directory, or let it come back with RL.NODE.ADD %s", name, id, name)
+	return fmt.Errorf("node %s (%s) was %w: start it with an empty directory, or let it come back with RL.NODE.ADD %s",
+		name, id, ErrRemoved, name)
 }
 
 // start performs the next start-up step: it bootstraps the cluster, waits to be admitted, or

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/config"
 )
@@ -70,10 +71,13 @@ func (n *Node) run() error {
 				accept()
 			}
 		case err := <-listenerFailed:
-			return errors.Join(err, n.shutdown())
+			return errors.Join(err, n.shutdown(n.drain))
 		case err := <-proxyFailed:
-			return errors.Join(err, n.shutdown())
+			return errors.Join(err, n.shutdown(n.drain))
 		case err := <-n.fatal:
+			if errors.Is(err, cluster.ErrRemoved) {
+				err = errors.Join(err, n.shutdown(n.drainRemoved))
+			}
 			return n.abort(err)
 		case <-stopRequested:
 			stopRequested, opened, registered, loaded = nil, nil, nil, nil
@@ -81,7 +85,7 @@ func (n *Node) run() error {
 			delayed = n.delayShutdown()
 		case <-delayed:
 			n.endRunning()
-			return n.shutdown()
+			return n.shutdown(n.drain)
 		}
 	}
 }

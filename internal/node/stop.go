@@ -26,11 +26,11 @@ func (n *Node) delayShutdown() <-chan time.Time {
 // meanwhile, shutdown waits for at most one more --drain-timeout and then aborts. The node can thus
 // still try to save its buckets if the disk is full, but a hanging disk cannot keep the process and
 // its Raft leadership alive.
-func (n *Node) shutdown() error {
+func (n *Node) shutdown(drain func()) error {
 	drained := make(chan struct{})
 	n.tasks.Go(func() {
 		defer close(drained)
-		n.drain()
+		drain()
 	})
 	select {
 	case <-drained:
@@ -68,6 +68,19 @@ func (n *Node) drain() {
 			n.log.Warn("not all slots were handed over: other nodes will take them over from the replicas", "err", err)
 		}
 	}
+	n.finishRequests(ctx)
+	endDeciding()
+	n.settleWithOwners(ctx)
+	if err := n.admin.shutdown(ctx); err != nil {
+		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
+	}
+	n.saveAndLeave()
+	allowed, denied := n.engine.Stats().Decisions()
+	n.log.Info("stopped", "keys", n.buckets.Len(), "allowed", allowed, "denied", denied)
+}
+
+// finishRequests answers the requests that have arrived, and closes the connections of all callers.
+func (n *Node) finishRequests(ctx context.Context) {
 	// All kinds of callers finish at the same time. Otherwise one slow client could use up the
 	// timeout of the others. HTTP and gRPC listen until now, because some proxies open a connection
 	// for each request.
@@ -82,15 +95,27 @@ func (n *Node) drain() {
 		n.log.Warn("closed client connections that did not finish in time", "err", err)
 	}
 	others.Wait()
-	endDeciding()
+}
+
+// settleWithOwners follows the last decision. It returns the units that this node has charged but not used, and
+// charges those that its fallback has allowed.
+func (n *Node) settleWithOwners(ctx context.Context) {
 	n.engine.ReturnStocks(ctx)
 	n.chargeLastFallbacks(ctx)
-	if err := n.admin.shutdown(ctx); err != nil {
-		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
-	}
-	n.saveAndLeave()
-	allowed, denied := n.engine.Stats().Decisions()
-	n.log.Info("stopped", "keys", n.buckets.Len(), "allowed", allowed, "denied", denied)
+}
+
+// removedTimeout limits drainRemoved. A removed node learns of no new owners, so a longer wait would not help.
+const removedTimeout = 2 * time.Second
+
+// drainRemoved is the part of drain that is left for a node that is no longer a member, and so has no slots.
+func (n *Node) drainRemoved() {
+	n.stats.serving.Store(false)
+	n.dispatcher.Unpause()
+	n.listeners.close()
+	ctx, cancel := context.WithTimeout(context.Background(), min(removedTimeout, n.server.drainTimeout()))
+	defer cancel()
+	n.finishRequests(ctx)
+	n.settleWithOwners(ctx)
 }
 
 func (n *Node) callDrainHook(ctx context.Context) {

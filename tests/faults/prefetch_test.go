@@ -57,3 +57,27 @@ func TestPrefetchFromSuggestionToStop(t *testing.T) {
 		}
 	})
 }
+
+// A removed node answers until it learns of its removal, so it has a stock when it ends.
+func TestRemovedNodeReturnsItsStock(t *testing.T) {
+	t.Parallel()
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil)
+		_, followers := harness.WaitLeader(t, s.Nodes...)
+		stays, removed := followers[0], followers[1]
+		stays.Do(t, "RL.POLICY.SET all LIMIT 1 WINDOW 1m BURST 100000 PER - PREFETCH")
+		harness.WaitPolicy(t, s.Nodes, "all")
+		stays.Do(t, "RL.NODE.REMOVE "+removed.Name)
+
+		passed := int64(0)
+		for !isClosed(removed.Exited) {
+			replies, _ := exchange(t, removed, slices.Repeat([]string{"RL.CHECK alice"}, 10)...) // the node ends at some time
+			passed += int64(len(replies))
+			<-time.After(5 * time.Millisecond)
+		}
+		charged := 100_000 - harness.NumberAfter(stays.Do(t, "RL.INSPECT alice POLICY all"), "remaining :")
+		if passed == 0 || charged != passed {
+			t.Errorf("%d units are charged for %d requests", charged, passed)
+		}
+	})
+}
