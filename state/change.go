@@ -72,7 +72,7 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	if ended != nil {
 		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
 		grown = s.convert(sl, e, specKey{spec: c.spec})
-	} else if e.bits&termsFlag != 0 || *stored != c.spec {
+	} else if *stored != c.spec || e.bits&termsFlag != 0 && !s.keepsTerms(c, e) {
 		grown = s.convert(sl, e, s.specAfter(c, e))
 	}
 	if c.adjusts {

@@ -84,16 +84,19 @@ func (s *Store) followPlansIn(sl *slot, served bool, wanted func(bucket []byte) 
 	}
 }
 
+// keepsTerms reports whether e, which has terms and c's spec, has the same terms after c.
+func (s *Store) keepsTerms(c *change, e *entry) bool {
+	return c.bucket.A == e.a && s.specs.record(e.bits).terms.Value().Fit(&c.spec, c.bucket.B)
+}
+
 // specAfter returns the spec and the terms of e's bucket after c, unless that has closed its window.
 func (s *Store) specAfter(c *change, e *entry) specKey {
-	stored, terms := s.specs.record(e.bits), s.specs.terms(e.bits)
+	var terms account.Terms
 	switch sameWindow := c.bucket.A == e.a; {
-	case sameWindow && stored.spec == c.spec && terms.Fit(&c.spec, c.bucket.B):
-		return stored.specKey
 	case c.kind == keyKind || !policy.KeepsPrevious(c.spec) || c.adjusts && !sameWindow:
 		return specKey{spec: c.spec}
 	case c.adjusts:
-		terms = terms.Within(c.bucket.B)
+		terms = s.specs.terms(e.bits).Within(c.bucket.B)
 	default:
 		f, old := s.facts(c.slot, c.kind, c.key, c.now), s.countOf(c.slot, e, c.now)
 		terms = f.Charged(c.key, &old, &account.Count{Role: old.Role, Spec: c.spec, Bucket: c.bucket})
