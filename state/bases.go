@@ -118,6 +118,10 @@ func convertBases[To, From Base | account.Base](bases []From) (converted []To) {
 
 // keepBase gives e the bases that it lacks. b is its bucket before a change.
 func (s *Store) keepBase(sl *slot, e *entry, b *limit.Bucket, now int64) {
+	outline := account.Count{Spec: *s.specs.at(e.bits), Strict: e.strict(), Bases: s.basesOf(sl, e)}
+	if !outline.LacksBases(sl.gaps.Gaps, now) {
+		return
+	}
 	f, c := s.facts(sl, e.kind(), e.key(), now), s.countOf(sl, e, now)
 	if c.Bucket = *b; f.AddBases(&c) {
 		s.setBases(sl, e, c.Bases)

@@ -43,16 +43,22 @@ func (c *Count) basesInUse(now int64) bool {
 // AddBases gives c, which is about to change, a base for each gap, and reports whether it needed any. While memory is
 // full, a stranger's count gets none: Merge may then add too little, which is better than evicting another bucket.
 func (f *Facts) AddBases(c *Count) bool {
-	if f.Gaps.Latest() == 0 || c.changedSince(f.Gaps) || !c.merges() {
-		return false
-	}
-	// Units from before the gap are gone after two refills, which a sliding window needs.
-	refill := float64(c.Spec.Window) * float64(c.Spec.Burst) / float64(c.Spec.Limit+c.Spec.Overage())
-	if float64(f.Now-f.Gaps.Since) > 2*refill || !f.hasRoomFor(c) {
+	if !c.LacksBases(f.Gaps, f.Now) || !f.hasRoomFor(c) {
 		return false
 	}
 	c.Bases = frozen(c.stages(f.Gaps.Versions)[:len(f.Gaps.Versions)], f.Now)
 	return true
+}
+
+// LacksBases reports whether c needs more bases before it changes. It reads only Spec, Strict and Bases, so that most
+// decisions need load no more.
+func (c *Count) LacksBases(g Gaps, now int64) bool {
+	if g.Latest() == 0 || c.changedSince(g) || !c.merges() {
+		return false
+	}
+	// Units from before the gap are gone after two refills, which a sliding window needs.
+	refill := float64(c.Spec.Window) * float64(c.Spec.Burst) / float64(c.Spec.Limit+c.Spec.Overage())
+	return float64(now-g.Since) <= 2*refill
 }
 
 // baseAt returns the index of the base that has c's units from before a slot version, or -1 if c has not
