@@ -36,6 +36,7 @@ func worlds() map[string]world {
 	longer := scheduleChange{policies: "p WINDOW 30d"}
 	longerMistake := scheduleChange{policies: "p WINDOW 30d", mistake: true}
 	newDate := scheduleChange{anchor: soon, dates: true}
+	earlyDate := scheduleChange{anchor: "2026-01-10T12:04", mistake: true}
 	zone := scheduleChange{policies: month + " ZONE Asia/Tokyo", mistake: true}
 	bucket := scheduleChange{policies: month + " BUCKET b", mistake: true, moves: true}
 	return map[string]world{
@@ -43,6 +44,7 @@ func worlds() map[string]world {
 		"only the hour ends":        {"p WINDOW 7d", commonEnd + day, false, [2]scheduleChange{longer, hour}},
 		"only the true window ends": {"p WINDOW 7d", commonEnd + 7*day, true, [2]scheduleChange{longerMistake, hour}},
 		"two anchors":               {month, date, false, [2]scheduleChange{{anchor: "2026-01-15T12:00"}, newDate}},
+		"two close anchors":         {month, date, false, [2]scheduleChange{newDate, earlyDate}},
 		"an anchor and a zone":      {month, date, false, [2]scheduleChange{newDate, zone}},
 		"an anchor and a bucket":    {month, date, false, [2]scheduleChange{newDate, bucket}},
 	}
@@ -55,8 +57,9 @@ type history struct {
 	world
 	*owner
 
-	ledger []ledgerLine
-	backup []Record
+	ledger  []ledgerLine
+	backup  []Record
+	journal []Record // what the owner has sent to its disk or its replica
 
 	gaps     []uint64
 	copies   [][]Record // of the owner that failed at each gap
@@ -96,6 +99,27 @@ func (h *history) tick() {
 	}
 	h.seen.Store(&seen)
 	h.now += 1000
+	h.writeJournal()
+}
+
+// writeJournal appends the owner's changes. Their order is not defined, except that deletions come first.
+func (h *history) writeJournal() {
+	changes := h.owner.changes()
+	if first := slices.IndexFunc(changes, func(r Record) bool { return !r.Gone }); first >= 0 && len(h.ledger)%2 == 0 {
+		slices.Reverse(changes[first:])
+	}
+	h.journal = append(h.journal, changes...)
+}
+
+// replayJournal restarts the owner, which reads its buckets while it has any of the earlier policies, or none.
+func (h *history) replayJournal() {
+	h.writeJournal()
+	view := h.view
+	h.view = h.before[len(h.journal)%len(h.before)]
+	h.seen.Store(&account.Seen{View: h.view})
+	h.load(h.journal)
+	h.view = view
+	h.tick()
 }
 
 func (h *history) note(event string, units int64) {
@@ -219,7 +243,8 @@ func (h *history) want() (current, previous int64) {
 	return current, previous
 }
 
-// finish lets all copies return, and undoes the changes one by one. It checks the counts whenever no mistake is left.
+// finish lets all copies return, and undoes the changes one by one. It checks the counts whenever no mistake is left,
+// and in the end also after a restart.
 func (h *history) finish() error {
 	for i := range h.gaps {
 		if !h.returned[i] {
@@ -228,19 +253,31 @@ func (h *history) finish() error {
 	}
 	for ; ; h.do("undo") {
 		if !slices.ContainsFunc(h.inForce, func(i int) bool { return h.world.changes[i].mistake }) {
-			d, previous := h.charge(0), int64(0)
-			for _, w := range h.bill().Ended {
-				previous += w.Used
-			}
-			if wantCurrent, wantPrevious := h.want(); d.Limit-d.Remaining != wantCurrent || previous != wantPrevious {
-				return fmt.Errorf("with the changes %v, the windows have %d and %d units, want %d and %d",
-					h.inForce, d.Limit-d.Remaining, previous, wantCurrent, wantPrevious)
+			if err := h.check(); err != nil {
+				return err
 			}
 		}
 		if len(h.inForce) == 0 {
-			return nil
+			break
 		}
 	}
+	h.replayJournal()
+	if err := h.check(); err != nil {
+		return fmt.Errorf("after a restart %w", err)
+	}
+	return nil
+}
+
+func (h *history) check() error {
+	d, previous := h.charge(0), int64(0)
+	for _, w := range h.bill().Ended {
+		previous += w.Used
+	}
+	if wantCurrent, wantPrevious := h.want(); d.Limit-d.Remaining != wantCurrent || previous != wantPrevious {
+		return fmt.Errorf("with the changes %v, the windows have %d and %d units, want %d and %d",
+			h.inForce, d.Limit-d.Remaining, previous, wantCurrent, wantPrevious)
+	}
+	return nil
 }
 
 // run checks a sequence, and returns the events that can follow it. A busy client is charged after each event.

@@ -123,10 +123,12 @@ func MayFollow(spec *limit.Spec, next *limit.Bucket, start int64) bool {
 }
 
 // CloseBefore closes t's window if next, the owner's count that replaces it, is of a later one. The owner sends the
-// closed window too, but a crash may come between the two.
+// closed window too, but a crash may come between the two. If the windows overlap, the owner has ended the first one
+// early, and closing it with its old end would bill it twice.
 func (f *Facts) CloseBefore(t *Tally, next *Count) {
 	ended := f.Ended(t.Key, t.Current)
-	if ended.End() > f.closed(t).End() && ended.End() <= limit.WindowStart(next.Spec, next.Bucket)+maxDrift {
+	start := boundary(next.Spec, limit.WindowStart(next.Spec, next.Bucket))
+	if ended.End() > f.closed(t).End() && ended.End() <= start {
 		f.Close(t, ended)
 	}
 }
