@@ -357,7 +357,7 @@ func (j *judge) withLosses(e *entry, s step) step {
 	default:
 		s = s.doubted(outdatedCopy)
 	}
-	if s.operator != add && s.operator != raiseTo && j.oldCopyMayReturn(stored) {
+	if s.operator != add && s.operator != raiseTo && (j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored)) {
 		s = s.doubted(outdatedCopy)
 	}
 	for _, node := range nodesDuring(j.service, period{stored.from, never()}) {
@@ -381,6 +381,18 @@ func (j *judge) oldCopyMayReturn(p period) bool {
 	p.to = j.replicatedAfter(p.to).Add(unsaved)
 	return slices.ContainsFunc(j.absences, func(away stay) bool {
 		return away.overlaps(p) && j.ownerCrashed(period{away.to.Add(-reconnectsWithin), j.replicatedAfter(away.to)})
+	})
+}
+
+// newReplicaCrashed reports whether a node took the slot over with the copy on its disk, after it had crashed while it
+// may just have replaced an absent replica. That copy can be from an earlier time as the replica, before p.
+func (j *judge) newReplicaCrashed(p period) bool {
+	return slices.ContainsFunc(j.crashes, func(crash stay) bool {
+		before := period{crash.from.Add(-unsaved), crash.from.Add(-time.Millisecond)}
+		if crash.from.Before(p.from) || !j.troubled(before) || slices.Contains(nodesDuring(j.service, before), crash.node) {
+			return false
+		}
+		return slices.Contains(nodesDuring(j.service, period{crash.to, j.replicatedAfter(crash.to)}), crash.node)
 	})
 }
 
