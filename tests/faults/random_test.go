@@ -172,6 +172,7 @@ func (r *randomRun) tour(members []*harness.Node) {
 			}
 		}
 	}
+	r.repair() // the leader judges by past seconds, so it may have drained a slow node after its cure
 	commands := r.commands()
 	accept(commands[:1]) // the flood
 	const ample = "64mb" // a full memory refuses restores and slots
