@@ -131,6 +131,10 @@ func TestBills(t *testing.T) {
 			o.charge(7)
 			o.must(o.Add(0, late, o.now))
 		}, "pro: 1277 of 1000, 7 over, overage 500"},
+		"a downgrade and a grant of the difference": {func(o *owner) {
+			o.plan("free")
+			o.grant(900)
+		}, "free: 1200 of 1000, 0 over, overage 0"},
 		"a downgrade and a mistake": {func(o *owner) {
 			o.plan("scale")
 			o.plan("pro")
@@ -249,6 +253,40 @@ func TestEndedGrantCountsOnce(t *testing.T) {
 	o.must(o.Add(0, late, o.now))
 	if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
 		t.Errorf("got %+v, want 157 units over", w)
+	}
+}
+
+// Until the owner knows a grant, the units that were charged with it look like those of a higher plan.
+func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
+	for name, arrive := range map[string]func(o, sender *owner){
+		"a request": func(o, sender *owner) {
+			o.charge(1200)
+			o.decideBy(sender.view, take(7))
+		},
+		"the first requests": func(o, sender *owner) {
+			o.decideBy(sender.view, take(1200))
+			o.decideBy(sender.view, take(7))
+		},
+		"a fallback": func(o, sender *owner) {
+			o.charge(1200)
+			o.must(o.Add(0, sender.unpaid(7), o.now))
+		},
+		"a handover": func(o, sender *owner) {
+			sender.charge(1207)
+			o.load(sender.copy())
+			o.wait(second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
+			sender.grant(50)
+			o.now = sender.now
+			arrive(o, sender)
+			o.grant(50)
+			if terms := o.bill().Current; terms.Over(1207) != 157 {
+				t.Errorf("got %+v, want 157 units over", terms)
+			}
+		})
 	}
 }
 

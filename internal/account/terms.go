@@ -18,7 +18,11 @@ type Terms struct {
 }
 
 // Former is what a window had when it last got a lower plan, in units.
-type Former struct{ Limit, Overage, Used int64 }
+type Former struct {
+	Limit, Overage, Used int64
+
+	MayBeGrant bool // no policy has explained Limit, so it may include a grant that has not reached this node yet
+}
 
 // known reports whether t has a plan.
 func (t Terms) known() bool { return t.Plan.Limit != 0 }
@@ -41,10 +45,14 @@ func (t Terms) Overage() int64 {
 
 // Under returns the terms of a window with the given used units after a change of its plan.
 func (t Terms) Under(next policy.Plan, used int64) Terms {
+	if t.Former.MayBeGrant && next.Granted > 0 && next.Total() == t.Former.Limit {
+		t.Former = Former{}
+	}
 	lower := next.Limit < t.Plan.Limit || next.Overage < t.Plan.Overage
 	otherGrant := next.Granted > 0 && mayHideGrant(t.Plan, next)
 	if lower && !otherGrant && (used > t.Former.Used || t.Plan.Limit > t.Former.Limit) {
 		t.Former = Former{Limit: t.Included() - t.Plan.Granted, Overage: t.Overage(), Used: used}
+		t.Former.MayBeGrant = t.Former.Limit == t.Plan.Limit && mayHideGrant(t.Plan, next)
 	}
 	t.Plan = next
 	return t
@@ -75,6 +83,8 @@ func (f Former) joined(other Former, units int64) Former {
 		Limit:   max(f.Limit, other.Limit),
 		Overage: max(f.Overage, other.Overage),
 		Used:    max(f.Used+units, other.Used),
+
+		MayBeGrant: f.Limit >= other.Limit && f.MayBeGrant || f.Limit < other.Limit && other.MayBeGrant,
 	}
 }
 
@@ -83,11 +93,20 @@ func unitsOf(t *Terms) [6]*int64 {
 	return [...]*int64{&t.Plan.Limit, &t.Plan.Granted, &t.Plan.Overage, &t.Former.Limit, &t.Former.Overage, &t.Former.Used}
 }
 
+// The flags in the encoding of Terms.
+const (
+	flagSent = 1 << iota
+	flagMayBeGrant
+)
+
 // Append encodes t for files and for other nodes.
 func (t Terms) Append(b []byte) []byte {
 	b = append(wire.AppendBytes(b, t.Plan.Name), 0)
 	if t.Plan.Sent {
-		b[len(b)-1] = 1
+		b[len(b)-1] |= flagSent
+	}
+	if t.Former.MayBeGrant {
+		b[len(b)-1] |= flagMayBeGrant
 	}
 	for _, n := range unitsOf(&t) {
 		b = binary.AppendUvarint(b, uint64(*n))
@@ -98,7 +117,8 @@ func (t Terms) Append(b []byte) []byte {
 // ReadTerms decodes and validates the result of Terms.Append.
 func ReadTerms(r *wire.Reader) (t Terms) {
 	t.Plan.Name = string(r.Bytes())
-	t.Plan.Sent = r.AtMost(1) == 1
+	flags := r.AtMost(flagSent | flagMayBeGrant)
+	t.Plan.Sent, t.Former.MayBeGrant = flags&flagSent != 0, flags&flagMayBeGrant != 0
 	for _, n := range unitsOf(&t) {
 		*n = r.AtMost(limit.MaxUnits)
 	}
