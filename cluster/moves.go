@@ -17,7 +17,7 @@ import (
 // Rebalancing gives an equal number of slots to each member that accepts slots.
 
 const (
-	moveBatch = 1024    // maximum slots per handover; other slots are served meanwhile
+	moveBatch = 1024    // maximum slots per handover, but see mostSlots; other slots are served meanwhile
 	moveBytes = 1 << 20 // maximum bucket memory per handover, unless a single slot is larger
 	moveEvery = 250 * time.Millisecond
 	moveAfter = 2 * time.Second // how long the membership must be stable before slots move
@@ -187,9 +187,9 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 			continue
 		}
 		to, _ = view.Member(t.to)
-		number := view.NodeNumber(self)
+		number, count := view.NodeNumber(self), min(t.count, mostSlots(view, self))
 		// Take the highest slots, so that the remaining ones stay contiguous.
-		for slot := slots - 1; slot >= 0 && len(all) < min(t.count, moveBatch); slot-- {
+		for slot := slots - 1; slot >= 0 && len(all) < count; slot-- {
 			if view.Gaps(uint16(slot)).Awaits(to.ID) {
 				continue
 			}
@@ -206,6 +206,16 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 		return to, all
 	}
 	return to, nil
+}
+
+// mostSlots returns how many slots one handover from a member may have. Each handover takes three round trips, and a
+// member that is drained for being slow serves none of its slots in time meanwhile. So only moveBytes limits that one.
+// Such a drain needs release 0.6.0 on all members, as does a handover of more than moveBatch slots.
+func mostSlots(view *raftfsm.View, from string) int {
+	if m, _ := view.Member(from); m.Slow {
+		return slots
+	}
+	return moveBatch
 }
 
 // limitBySize returns the longest prefix of the slots that fits into moveBytes, but at least one

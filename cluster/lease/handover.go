@@ -12,7 +12,7 @@ type SlotVersion struct {
 type Copy struct {
 	Epoch  uint64        // the sending owner's epoch
 	Digest uint64        // checksum of the bucket data
-	Slots  []SlotVersion // the slots to hand over; at most MaxList
+	Slots  []SlotVersion // the slots to hand over; at most maxSlots
 	Counts []byte        // encoded buckets; all times are relative to the moment of copying
 }
 

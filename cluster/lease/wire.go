@@ -15,8 +15,11 @@ var ErrMessage = errors.New("lease: malformed message")
 // wireVersion is the second byte of each message, after its kind.
 const wireVersion = 1
 
-// MaxList is the maximum length of any list in a message. It equals the maximum cluster size.
+// MaxList is the maximum length of a list of nodes in a message. It equals the maximum cluster size.
 const MaxList = 1024
+
+// maxSlots is the maximum number of slots in a Copy. Releases before 0.6.0 read at most MaxList.
+const maxSlots = math.MaxUint16 + 1
 
 // Encode appends m to b: the kind, the version, and then the fields in order. Integers are unsigned
 // varints; ids and lists have a length prefix.
@@ -112,10 +115,10 @@ func (r *reader) id() NodeID {
 	return NodeID(id)
 }
 
-// readList reads a list whose elements have at least size bytes. It rejects a length that the
+// readList reads a list of up to most elements, each of at least size bytes. It rejects a length that the
 // remaining input cannot fill, so a short message cannot cause a large allocation.
-func readList[T any](r *reader, size int, read func() T) []T {
-	n := int(r.AtMost(MaxList))
+func readList[T any](r *reader, most int64, size int, read func() T) []T {
+	n := int(r.AtMost(most))
 	r.Require(n <= r.Len()/size)
 	if n == 0 || r.Err() != nil {
 		return nil
@@ -128,15 +131,15 @@ func readList[T any](r *reader, size int, read func() T) []T {
 }
 
 func (r *reader) suspects() []Suspect {
-	return readList(r, 3, func() Suspect { return Suspect{Node: r.id(), Epoch: r.Uvarint()} })
+	return readList(r, MaxList, 3, func() Suspect { return Suspect{Node: r.id(), Epoch: r.Uvarint()} })
 }
 
 func (r *reader) reports() []Report {
-	return readList(r, 4, func() Report { return Report{Node: r.id(), Epoch: r.Uvarint(), Voters: r.Uvarint()} })
+	return readList(r, MaxList, 4, func() Report { return Report{Node: r.id(), Epoch: r.Uvarint(), Voters: r.Uvarint()} })
 }
 
 func (r *reader) slots() []SlotVersion {
-	return readList(r, 2, func() SlotVersion {
+	return readList(r, maxSlots, 2, func() SlotVersion {
 		return SlotVersion{Slot: uint16(r.AtMost(math.MaxUint16)), Version: r.Uvarint()}
 	})
 }

@@ -136,6 +136,20 @@ func TestSlowNodeIsNamedAndDrained(t *testing.T) {
 	}
 }
 
+// Each handover takes three round trips over the slow link, so the node may need only one for each heir.
+func TestSlowNodeHandsOverInLargeSteps(t *testing.T) {
+	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.sicken(delayed(2 * slowLink))
+		before := s.first.SlotsOwned(t)
+		for begun := time.Now(); s.first.SlotsOwned(t) == before && time.Since(begun) < drainedWithin; {
+			<-time.After(slowLink)
+		}
+		if got := s.first.SlotsOwned(t); got != state.Slots/2 {
+			t.Errorf("after the first handover to %s, it has %d slots; want half of all", s.first.Name, got)
+		}
+	})
+}
+
 func (s *slowCluster) expectNamed() {
 	s.t.Helper()
 	s.expectShown(s.other, "/metrics", `rlserver_member_late{node="`+s.sick.Name+`"} 1`)
