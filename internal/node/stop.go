@@ -49,8 +49,7 @@ func (n *Node) shutdown(drain func()) error {
 // finish their commands, and charges what its fallback has allowed, all within --drain-timeout. Then
 // it saves the buckets and disconnects from the cluster.
 func (n *Node) drain() {
-	n.stats.serving.Store(false)
-	n.dispatcher.Unpause()
+	n.beginStop()
 	timeout := n.server.drainTimeout()
 	n.log.Info("stopping", "drain-timeout", timeout.String())
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -58,7 +57,6 @@ func (n *Node) drain() {
 	// The handover or a slow client may use up the timeout, so the charges do not wait for them.
 	deciding, endDeciding := context.WithCancel(ctx)
 	n.tasks.Go(func() { n.chargeFallbacks(deciding) })
-	n.listeners.close() // also closes listeners that were never passed to the RESP server
 	if n.member != nil {
 		n.followSchedules()
 		switch err := n.member.Drain(ctx); {
@@ -77,6 +75,13 @@ func (n *Node) drain() {
 	n.saveAndLeave()
 	allowed, denied := n.engine.Stats().Decisions()
 	n.log.Info("stopped", "keys", n.buckets.Len(), "allowed", allowed, "denied", denied)
+}
+
+// beginStop sends new callers away, and lets the commands run that a pause holds.
+func (n *Node) beginStop() {
+	n.stats.serving.Store(false)
+	n.dispatcher.Unpause()
+	n.listeners.close() // also closes listeners that were never passed to the RESP server
 }
 
 // finishRequests answers the requests that have arrived, and closes the connections of all callers.
@@ -109,12 +114,14 @@ const removedTimeout = 2 * time.Second
 
 // drainRemoved is the part of drain that is left for a node that is no longer a member, and so has no slots.
 func (n *Node) drainRemoved() {
-	n.stats.serving.Store(false)
-	n.dispatcher.Unpause()
-	n.listeners.close()
-	ctx, cancel := context.WithTimeout(context.Background(), min(removedTimeout, n.server.drainTimeout()))
+	n.beginStop()
+	timeout := min(removedTimeout, n.server.drainTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	n.finishRequests(ctx)
+	// A slow caller must leave time for the owners.
+	callers, endCallers := context.WithTimeout(ctx, timeout/2)
+	defer endCallers()
+	n.finishRequests(callers)
 	n.settleWithOwners(ctx)
 }
 
