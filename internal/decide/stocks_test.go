@@ -138,10 +138,7 @@ func TestStockDoesNotOvertakeAQueuedRequest(t *testing.T) {
 	for name, scope := range map[string]string{"alone": "", "second bucket": "a", "first bucket": "z"} {
 		t.Run(name, func(t *testing.T) {
 			c := newStockCluster(t, memcluster.Options{}, slowBucket)
-			n, client := c.gateways[0], "a"
-			for int(state.Slot([]byte(client)))%2 != c.owner {
-				client += "a"
-			}
+			n, client := c.gateways[0], memcluster.KeyOn(c.owner, "k")
 			if scope != "" {
 				c.Nodes[0].MustSend("RL.POLICY.SET own LIMIT 1000000 WINDOW 1s SCOPE " + scope)
 			}
