@@ -55,7 +55,18 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 			a.restore(kept, a.before(c, &d), force)
 		}
 	}
+	if outcome.Taken() && b.detours != nil {
+		a.leaveRestoredWindows(b)
+	}
 	return outcome
+}
+
+// leaveRestoredWindows moves a bucket with kept counts to its schedule before its next use does. In the windows of the
+// backup, a returning copy of it would seem to have been idle since then, and be merged into the kept counts too.
+func (a *Account) leaveRestoredWindows(b *Bucket) {
+	if schedule := a.schedule(b.Key); b.Current != nil && limit.Reschedules(b.Current.Spec, schedule) {
+		a.Reschedule(schedule)
+	}
 }
 
 func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
