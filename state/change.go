@@ -66,8 +66,8 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	if !modify() {
 		return 0
 	}
-	if mayHaveEnded && e.b&countMask == 0 { // see account.Tally.Restarted
-		s.recordDeletion(sl, e, sl.dirtyFor(e), mustRecord)
+	if mayHaveEnded {
+		s.reportEmptied(sl, e, s.collect)
 	}
 	if ended != nil {
 		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
@@ -85,6 +85,14 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	e.setStrict(c.strict)
 	s.markDirty(sl, e, s.collect)
 	return grown + stateBytes(&c.bucket) - before
+}
+
+// reportEmptied precedes the next window of e. If the last one was emptied, those of the collectors (journal, replica)
+// that have not read that get a deletion, because they would close their older count; see account.Tally.Restarted.
+func (s *Store) reportEmptied(sl *slot, e *entry, collectors Collector) {
+	if e.b&countMask == 0 {
+		s.recordDeletion(sl, e, collectors&sl.dirtyFor(e), mustRecord)
+	}
 }
 
 // initialBucket returns the bucket for a key without an entry. It is full, except that a strict

@@ -312,7 +312,8 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		}
 		e, grown = s.insertEntry(&q.change, collectors)
 	} else {
-		if account.MayFollow(&r.Spec, &r.Bucket, e.a) && !at.kind.isClosed() {
+		if account.MayFollow(&r.Spec, &r.Bucket, e.a) && (at.kind == bucketKind || at.kind == keptKind) {
+			s.reportEmptied(sl, e, collectors)
 			s.edit(&at, now, func(a *loaded) { a.CloseBefore(a.tally(&at), r.count()) })
 		}
 		remained = s.peek(e, &q, limit.Request{}).Remaining

@@ -61,6 +61,9 @@ type history struct {
 	backup  []Record
 	journal []Record // what the owner has sent to its disk or its replica
 
+	// From the first event "replica-saves" on, the replica gets all changes, but its disk only gets them with that event.
+	replicaJournal []Record
+
 	gaps     []uint64
 	copies   [][]Record // of the owner that failed at each gap
 	returned [2]bool
@@ -109,11 +112,30 @@ func (h *history) writeJournal() {
 		slices.Reverse(changes[first:])
 	}
 	h.journal = append(h.journal, changes...)
+	if h.replicaJournal != nil {
+		h.replica.Install(0, changes, h.now, ForReplica)
+	}
 }
 
-// replayJournal restarts the owner, which reads its buckets while it has any of the earlier policies, or none.
+func (h *history) saveReplica() {
+	if o := h.owner; o.replica == nil {
+		o.replica = newStore(o.t, func(c *Config) { c.Collect = anyCollector })
+		o.replica.KeepCounts(func() *policy.View { return o.view })
+		o.replica.SetCopy(0, true)
+	}
+	if h.writeJournal(); h.replicaJournal == nil {
+		h.replica.Install(0, append([]Record{{Gone: true, All: true}}, h.copy()...), h.now, ForReplica)
+	}
+	h.replica.Changed(ForDisk, 0, h.now, h.appendTo(&h.replicaJournal))
+}
+
+// replayJournal restarts the owner, which reads its buckets while it has any of the earlier policies, or none. If the
+// replica has a journal, it restarts in the owner's place.
 func (h *history) replayJournal() {
-	h.writeJournal()
+	if h.writeJournal(); h.replicaJournal != nil {
+		h.saveReplica()
+		h.journal = h.replicaJournal
+	}
 	view := h.view
 	h.view = h.before[len(h.journal)%len(h.before)]
 	h.seen.Store(&account.Seen{View: h.view})
@@ -198,6 +220,8 @@ func (h *history) do(event string) {
 	case "date":
 		h.now, h.madeEarly = h.date+5*minute, h.made
 		h.note(event, 0)
+	case "replica-saves":
+		h.saveReplica()
 	}
 	h.tick()
 }
@@ -323,8 +347,46 @@ func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
 	}
 }
 
+// These sequences are too long for the exhaustive test, and too rare for the random one.
+func TestRareSequencesAgreeWithTheLedger(t *testing.T) {
+	for name, sequence := range map[string]string{
+		"a replica's disk misses an empty window":  "change change replica-saves reset date charge replica-saves",
+		"a restored bucket returns after a reset":  "takeover change date change first-returns reset restore takeover-with-copy",
+		"a restored bucket returns after a charge": "reset takeover-with-copy change first-returns date charge change restore takeover-with-copy",
+	} {
+		for quota, w := range worlds() {
+			t.Run(name+"/"+quota, func(t *testing.T) {
+				if err := w.try(newOwner(t, month), strings.Fields(sequence)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+}
+
+// A node reads its journal with policies that may be outdated, and by which the bucket's window has ended.
+func TestLaterMarkClosesNoWindow(t *testing.T) {
+	h := worlds()["an anchor and a zone"].begin(newOwner(t, month))
+	h.do("change")
+	outdated := h.view
+	for _, event := range []string{"undo", "takeover", "reset", "charge", "date"} {
+		h.do(event)
+	}
+	journal := h.copy()
+	mark := journal[slices.IndexFunc(journal, func(r Record) bool { return r.kind() == bucketMarkKind })]
+	mark.Bucket.A = h.now + minute
+
+	current := h.view
+	h.view = outdated
+	h.load(append(journal, mark))
+	h.view = current
+	if err := h.check(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestLongSequencesAgreeWithTheLedger(t *testing.T) {
-	runs := 2000
+	runs, events := 2000, append(slices.Clone(events), "replica-saves")
 	if testing.Short() || quick() {
 		runs = 200
 	}
@@ -353,14 +415,21 @@ func TestLongSequencesAgreeWithTheLedger(t *testing.T) {
 // shortened returns a failing sequence without the events that the failure does not need.
 func (w world) shortened(o *owner, sequence []string) []string {
 	for i := range sequence {
-		shorter, h := slices.Concat(sequence[:i], sequence[i+1:]), w.begin(o)
-		done := 0
-		for ; done < len(shorter) && h.allows(shorter[done]); done++ {
-			h.do(shorter[done])
-		}
-		if done == len(shorter) && h.finish() != nil {
+		if shorter := slices.Concat(sequence[:i], sequence[i+1:]); w.try(o, shorter) != nil {
 			return w.shortened(o, shorter)
 		}
 	}
 	return sequence
+}
+
+// try checks a sequence up to its first event that is not allowed.
+func (w world) try(o *owner, sequence []string) error {
+	h := w.begin(o)
+	for _, event := range sequence {
+		if !h.allows(event) {
+			break
+		}
+		h.do(event)
+	}
+	return h.finish()
 }
