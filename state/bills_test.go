@@ -224,12 +224,15 @@ func runBill(o *owner, start *policy.View, sequence []string) {
 	}
 }
 
-func TestEveryShortSequenceIsBilledByTheRules(t *testing.T) {
+func TestEveryShortSequenceIsBilledByTheRules(t *testing.T) { inTwoSizes(t, 3, 5, billEverySequence) }
+
+func billEverySequence(t *testing.T, length int) {
+	t.Helper()
 	o := newOwner(t, threePlans)
 	start := o.view
 	var extend func(sequence []string)
 	extend = func(sequence []string) {
-		if runBill(o, start, sequence); len(sequence) == sequenceLength() {
+		if runBill(o, start, sequence); len(sequence) == length {
 			return
 		}
 		fault := "takeover"

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -320,14 +321,23 @@ func (w world) run(o *owner, sequence []string, busy bool) (next []string) {
 	return next
 }
 
-func sequenceLength() int {
-	if testing.Short() || quick() {
-		return 3
-	}
-	return 5
+// inTwoSizes runs a test with a small size, and as a long test with the full one. They are two subtests, because
+// .ci/run does not repeat what has passed under -short.
+func inTwoSizes(t *testing.T, small, full int, test func(t *testing.T, size int)) {
+	t.Helper()
+	t.Run("small", func(t *testing.T) { test(t, small) })
+	t.Run("full", func(t *testing.T) {
+		if servertest.Long(t); quick() {
+			t.Skip("it takes too long under the race detector")
+		}
+		test(t, full)
+	})
 }
 
-func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
+func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) { inTwoSizes(t, 3, 5, runEverySequence) }
+
+func runEverySequence(t *testing.T, length int) {
+	t.Helper()
 	for name, w := range worlds() {
 		t.Run(name, func(t *testing.T) {
 			o, runs := newOwner(t, month), 0
@@ -335,7 +345,7 @@ func TestEveryShortSequenceAgreesWithTheLedger(t *testing.T) {
 			extend = func(sequence []string, busy bool) {
 				runs++
 				for _, event := range w.run(o, sequence, busy) {
-					if len(sequence) < sequenceLength() {
+					if len(sequence) < length {
 						extend(append(sequence, event), busy)
 					}
 				}
@@ -385,11 +395,11 @@ func TestLaterMarkClosesNoWindow(t *testing.T) {
 	}
 }
 
-func TestLongSequencesAgreeWithTheLedger(t *testing.T) {
-	runs, events := 2000, append(slices.Clone(events), "replica-saves")
-	if testing.Short() || quick() {
-		runs = 200
-	}
+func TestLongSequencesAgreeWithTheLedger(t *testing.T) { inTwoSizes(t, 200, 2000, runLongSequences) }
+
+func runLongSequences(t *testing.T, runs int) {
+	t.Helper()
+	events := append(slices.Clone(events), "replica-saves")
 	for name, w := range worlds() {
 		t.Run(name, func(t *testing.T) {
 			o := newOwner(t, month)
