@@ -282,6 +282,43 @@ func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
 	}
 }
 
+// A request in flight keeps a backup's bucket in use after its window has ended.
+func TestRestoreOfAnEndedWindowWithARequestInFlight(t *testing.T) {
+	settlement := limit.Request{ID: 1, Cost: 70, End: true}
+	begin := func(t *testing.T) (*owner, []Record) {
+		t.Helper()
+		o := newOwner(t, month)
+		o.wait(10*day - 3*second)
+		o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
+		backup := o.backUp()
+		o.wait(3 * second)
+		return o, backup
+	}
+	t.Run("a returning copy adds nothing", func(t *testing.T) {
+		o, backup := begin(t)
+		o.decideBy(o.view, settlement)
+		o.ResetPolicy(o.ask(), o.now)
+		awaited := o.failOver(o.copy())
+		o.restoreAll(backup, RestoreOptions{})
+		o.charge(3)
+		o.mergeAll(awaited)
+		o.expectBoth(3, 100)
+	})
+	t.Run("force leaves the next window alone", func(t *testing.T) {
+		o, backup := begin(t)
+		o.charge(3)
+		o.restoreAll(backup, RestoreOptions{Force: true})
+		o.expectBoth(3, 100)
+	})
+	t.Run("the request can be settled", func(t *testing.T) {
+		o, backup := begin(t)
+		o.load(nil)
+		o.restoreAll(backup, RestoreOptions{})
+		o.decideBy(o.view, settlement)
+		o.expectBoth(0, 70)
+	})
+}
+
 // The journal and the replica may see neither that a window was emptied just before its end, nor any closed window.
 func TestEmptiedWindowIsNotClosedByACopy(t *testing.T) {
 	events := map[string]func(o *owner){

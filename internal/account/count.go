@@ -100,6 +100,13 @@ func withUnits(spec limit.Spec, strict bool, units, now int64) *Count {
 	return &converted
 }
 
+// withoutUnits returns an unused copy of c, which shares its request IDs and its bases.
+func (c *Count) withoutUnits() *Count {
+	empty := *c
+	empty.Bucket, empty.Terms = limit.Bucket{Reservations: c.Bucket.Reservations}, Terms{}
+	return &empty
+}
+
 // PenaltyLeft returns the nanoseconds until the penalty b ends, or 0 if it has ended. length is the
 // policy's current PENALTY, which applies if it is shorter than the PENALTY at the start of b.
 func PenaltyLeft(spec limit.Spec, b *limit.Bucket, length, now int64) int64 {

@@ -72,6 +72,12 @@ func (a *Account) leaveRestoredWindows(b *Bucket) {
 func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 	outcome := Refilled
 	a.combine(t, c, func(own, other *Count) bool {
+		if other.AsClosed(a.Now) != nil { // its units come next, as a closed window, so only its request IDs are left
+			if !own.isIdle(a.Now) {
+				return false
+			}
+			other = other.withoutUnits()
+		}
 		if outcome = other.restoreOver(own, force, a.Now); outcome.Taken() {
 			a.AddBases(own)
 			own.restoreFrom(other, a.resetSince(a.Own(), other), a.Now)

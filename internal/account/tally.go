@@ -100,9 +100,7 @@ func (t *Tally) take() *Count {
 // retire moves an ended window from t's count to its closed window, which can then be lowered.
 func (f *Facts) retire(t *Tally) {
 	if f.Ended(t.Key, t.Current) != nil {
-		empty := *t.Current
-		empty.Bucket, empty.Terms = limit.Bucket{Reservations: empty.Bucket.Reservations}, Terms{}
-		f.put(t, &empty)
+		f.put(t, t.Current.withoutUnits())
 	}
 }
 
