@@ -379,8 +379,15 @@ func (j *judge) ownerCrashed(p period) bool {
 // have been the slot's replica again, without a new copy yet, when the owner failed.
 func (j *judge) oldCopyMayReturn(p period) bool {
 	p.to = j.replicatedAfter(p.to).Add(unsaved)
-	return slices.ContainsFunc(j.absences, func(away stay) bool {
-		return away.overlaps(p) && j.ownerCrashed(period{away.to.Add(-reconnectsWithin), j.replicatedAfter(away.to)})
+	return slices.ContainsFunc(j.absences, func(away stay) bool { return away.overlaps(p) && j.ownerCrashedAtReturn(away) })
+}
+
+// ownerCrashedAtReturn reports whether the owner failed before a node that was away had a new copy. If that node left
+// again before it had saved one, its next return counts too.
+func (j *judge) ownerCrashedAtReturn(away stay) bool {
+	copied := j.replicatedAfter(away.to)
+	return j.ownerCrashed(period{away.to.Add(-reconnectsWithin), copied}) || slices.ContainsFunc(j.absences, func(next stay) bool {
+		return next.node == away.node && next.from.After(away.from) && next.from.Before(copied.Add(unsaved)) && j.ownerCrashedAtReturn(next)
 	})
 }
 
