@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -279,6 +280,31 @@ func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
 				journal = append(journal, r)
 			}
 		})
+	}
+}
+
+// The fallback's node knows a wrong billing date, which has passed. The owner learns of it and of its undo only later.
+func TestUnpaidUnitsArriveBeforeTheirMistake(t *testing.T) {
+	for _, age := range []int64{minute, 2 * day} {
+		o := newOwner(t, month)
+		o.charge(100)
+		o.record("pro", soon)
+		o.wait(5*minute + age)
+		o.charge(3)
+
+		known := o.view
+		mistake := o.record("pro", time.Unix(0, o.now+2*second).UTC().Format("2006-01-02T15:04:05"))
+		unpaid := Record{Key: o.ask().Key, Policy: true, Spec: o.ask().Spec}
+		limit.Count(unpaid.Spec, &unpaid.Bucket, o.now, 20)
+		o.now += 3 * second
+		o.undo(mistake)
+		latest := o.view
+
+		o.view = known
+		o.must(o.Add(0, &unpaid, o.now))
+		o.view = latest
+		o.wait(second)
+		o.expectBoth(23, 100)
 	}
 }
 

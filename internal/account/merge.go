@@ -12,7 +12,19 @@ import (
 
 // Add charges the account's bucket with the units of c, which a fallback has allowed. Only a fixed window is charged
 // beyond its limit. The units of a quota's ended window go to its previous window.
-func (a *Account) Add(c *Count) { a.addTo(a.Own(), a.withTerms(c), true) }
+func (a *Account) Add(c *Count) {
+	b := a.Own()
+	if a.isAhead(b, c) { // so its units are newer than every change that this node knows
+		c = c.reopened(a.schedule(b.Key), a.Now)
+	}
+	a.addTo(b, a.withTerms(c), true)
+}
+
+// isAhead reports whether c has a schedule that b neither has nor recently had, because this node has yet to learn of it.
+func (a *Account) isAhead(b *Bucket, c *Count) bool {
+	had := func(d policy.Detour) bool { return c.follows(d.Spec) }
+	return c.keepsPrevious() && limit.Reschedules(c.Spec, a.schedule(b.Key)) && !slices.ContainsFunc(b.detours, had)
+}
 
 // addTo is add for a bucket and its kept counts.
 func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
