@@ -7,7 +7,8 @@ export const MAX_TEXT_BYTES = 8192;
 export const MAX_ATTRS = 16;
 const MAX_UNITS = 1e12;
 const SOURCE_FALLBACK = 2;
-const PRICE = "price"; // the cost whose estimate may come from the server's prices
+export const OWN_COST = "cost"; // the name of the request's COST in countIf
+export const PRICE = "price"; // the cost whose estimate may come from the server's prices
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
 
 /** A duration such as "1m", or a number of seconds. */
@@ -35,6 +36,15 @@ export const VISIT = Symbol("visit");
 export interface VisitOptions extends CheckOptions {
   [VISIT]?: { aliases: string; apiKey: Buffer };
 }
+
+/** The key of the middleware's own option for `settle`: the costs that are 0, even if they were not reserved. */
+export const FREE = Symbol("free");
+export interface Settlement extends Costs {
+  [FREE]?: string[];
+}
+
+/** The key of the limiter's method with which the middleware logs. */
+export const WARN = Symbol("warn");
 
 export interface AllowOptions {
   cost?: number;
@@ -132,7 +142,7 @@ export function command(ask: Ask, ...options: string[]): Command {
 }
 
 /** Returns `reserved` with other costs. An omitted one stays as it is. */
-export function withCosts<T extends Costs>(reserved: T, final: Costs): T {
+export function withCosts<T extends Costs>(reserved: T, final: Settlement): T {
   refuseUnknown(final, ["cost", "costs"]);
   const costs = { ...reserved.costs };
   for (const [name, cost] of Object.entries(final.costs ?? {})) {
@@ -141,7 +151,11 @@ export function withCosts<T extends Costs>(reserved: T, final: Costs): T {
     }
     costs[name] = integer(name, cost);
   }
-  const { cost } = present(final);
+  let { cost } = present(final);
+  for (const name of final[FREE] ?? []) {
+    if (name === OWN_COST) cost = 0;
+    if (name !== OWN_COST || Object.hasOwn(costs, name)) costs[name] = 0;
+  }
   return { ...reserved, cost: cost === undefined ? reserved.cost : integer("cost", cost), costs };
 }
 

@@ -1,6 +1,8 @@
 export type { AllowOptions, CheckOptions, Costs, Window } from "./commands.js";
 export { Limiter } from "./limiter.js";
-export { expressLimit, fastifyLimit, type Identity, type MiddlewareOptions, setCost } from "./middleware.js";
+export { decisionOf, expressLimit, fastifyLimit, type MiddlewareOptions, setCost } from "./middleware.js";
+export type { Identity } from "./question.js";
 export type { Reservation } from "./reservation.js";
 export * from "./results.js";
 export type { LimiterOptions } from "./server.js";
+export { expressUpgrade } from "./upgrade.js";

@@ -1,4 +1,4 @@
-import { allow, type AllowOptions, check, type CheckOptions, type Window } from "./commands.js";
+import { allow, type AllowOptions, check, type CheckOptions, WARN, type Window } from "./commands.js";
 import { Hold, type Reservation } from "./reservation.js";
 import type { Decision, Usage } from "./results.js";
 import { type LimiterOptions, Server } from "./server.js";
@@ -49,5 +49,9 @@ export class Limiter {
   /** Closes the connections, and stops renewals and retries. */
   close(): void {
     this.#server.close();
+  }
+
+  [WARN](what: string, cause: Error): void {
+    this.#server.warn(what, cause);
   }
 }

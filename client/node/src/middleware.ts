@@ -1,39 +1,34 @@
 // Middleware for Express and Fastify. It declares what it needs of them, and imports neither.
 import type { Writable } from "node:stream";
-import { setTimeout as delay } from "node:timers/promises";
-import { type Costs, flag, MAX_ATTRS, MAX_TEXT_BYTES, present, refuseUnknown } from "./commands.js";
-import { VISIT, type VisitOptions } from "./commands.js";
+import { inspect } from "node:util";
+import { type Costs, flag, present, refuseUnknown } from "./commands.js";
+import { Denials } from "./denials.js";
 import type { Limiter } from "./limiter.js";
-import { aliasesOf, apiKeyOf, bounded, hostName, type Request, uriOf } from "./request.js";
-import { BAD_REQUEST, LONG_PATH, respond, type Response } from "./response.js";
-import { type Decision, DeniedError } from "./results.js";
+import { type Identified, Question } from "./question.js";
+import { isUpgrade, type Request, uriOf } from "./request.js";
+import type { Response } from "./response.js";
+import { type Decision, InvalidError } from "./results.js";
 import { matcher } from "./routes.js";
-import { says } from "./server.js";
-import { Ticket } from "./ticket.js";
+import { type Rule, Visit } from "./visit.js";
 
-// Routers take a dot segment for a parameter. A server before 0.4.0 would apply only the policy of another path.
-const MISREAD_PATH = /\/\.\.?([/#]|$)/;
-const TICKETS = Symbol("tickets");
+const COST_NAME = /^(?!(address|host)$)[a-zA-Z0-9][\w.-]{0,63}$/;
+const VISITS = Symbol("visits");
 
-/** A request, with the ticket of each middleware with handlerCost that it has passed. */
-type Admitted = Request & { [TICKETS]?: Ticket[] };
+/** A request, with its visit of each middleware that has allowed it. */
+type Admitted = Request & { [VISITS]?: readonly Visit[] };
 
-/** What the application knows about a request. The default client is the visitor's address. */
-export interface Identity extends Costs {
-  client?: string;
-  tier?: string;
-  attrs?: Record<string, string | number | null | undefined>;
-}
-
-/** Whatever is null is absent. */
-type Identified = { [Name in keyof Identity]?: Identity[Name] | null } | null | undefined;
-
-export interface MiddlewareOptions<R> {
+export interface MiddlewareOptions<R, Reply = unknown> {
   /** The header with the API key of a client's record, such as X-Api-Key or Authorization. */
   apiKeyHeader?: string;
   identify?: (request: R) => Identified | Promise<Identified>;
   /** The costs from `identify` are estimates, which the handler replaces with `setCost`. */
   handlerCost?: boolean;
+  /** Which responses count, by the name in a policy's COST. The name `cost` stands for the request's own cost. */
+  countIf?: Record<string, (status: number) => boolean>;
+  /** Writes the response to a denied request. Status 429 and the rate limit headers are already set. */
+  denied?: (request: R, response: Reply, decision: Decision) => unknown;
+  /** Whether a denied visitor stays denied while no node answers. The default is true. */
+  repeatDenials?: boolean;
   /** Routes that are neither decided nor charged, such as "GET /health". They have the whole path. */
   exclude?: readonly string[];
 }
@@ -53,24 +48,24 @@ interface FastifyReply {
 type Handler<R, Reply> = (request: R, reply: Reply, next: (error?: Error) => void) => void;
 
 /** Applies the server's policies to each request: `app.use(expressLimit(limiter))`. */
-export function expressLimit<R extends Request>(
+export function expressLimit<R extends Request, Reply extends RawResponse = RawResponse>(
   limiter: Limiter,
-  options: MiddlewareOptions<R> = {},
-): Handler<R, RawResponse> {
-  const admit = admission(limiter, options);
+  options: MiddlewareOptions<R, Reply> = {},
+): Handler<R, Reply> {
+  const admit = admission(limiter, options, (response, body) => response.end(body));
   return (request, response, next) => {
-    admit(request, response, next, (body) => response.end(body)).catch(next);
+    admit(request, response, response, next).catch(next);
   };
 }
 
 /** Applies the server's policies to each request: `app.addHook("onRequest", fastifyLimit(limiter))`. */
-export function fastifyLimit<R extends Request>(
+export function fastifyLimit<R extends Request, Reply extends FastifyReply = FastifyReply>(
   limiter: Limiter,
-  options: MiddlewareOptions<R> = {},
+  options: MiddlewareOptions<R, Reply> = {},
 ): Handler<NoInfer<R>, FastifyReply> {
-  const admit = admission(limiter, options);
+  const admit = admission(limiter, options, (reply, body) => reply.send(body as never));
   return (request, reply, next) => {
-    admit(request, reply.raw, next, (body) => reply.send(body as never)).catch(next);
+    admit(request, reply as Reply, reply.raw, next).catch(next);
   };
 }
 
@@ -79,35 +74,59 @@ export function fastifyLimit<R extends Request>(
  * stays as it is. The result is false if no middleware with handlerCost has the request, or if it has been settled.
  */
 export function setCost(request: Request, costs: Costs): boolean {
-  return ticketsOf(request).map((ticket) => ticket.report(costs)).includes(true);
+  return visitsOf(request).map(({ ticket }) => ticket?.report(costs)).includes(true);
 }
 
-function ticketsOf(request: Admitted): Ticket[] {
-  return request[TICKETS] ?? [];
+/** Returns the decision that has allowed a request. Of several, it is that with the fewest remaining units. */
+export function decisionOf(request: Request): Decision | undefined {
+  const remaining = ({ decision }: Visit) => (decision?.perWindow ? decision.remaining : Number.MAX_VALUE);
+  return [...visitsOf(request)].sort((a, b) => remaining(a) - remaining(b))[0]?.decision;
 }
 
-function admission<R extends Request>(limiter: Limiter, options: MiddlewareOptions<R>) {
-  refuseUnknown(options, ["apiKeyHeader", "identify", "handlerCost", "exclude"]);
-  const { apiKeyHeader = "", identify, handlerCost = false, exclude = [] } = present(options);
-  flag("handlerCost", handlerCost);
+function visitsOf(request: Admitted): readonly Visit[] {
+  return request[VISITS] ?? [];
+}
+
+function admission<R extends Admitted, Reply>(
+  limiter: Limiter,
+  options: MiddlewareOptions<R, Reply>,
+  send: (reply: Reply, body?: Buffer) => unknown,
+) {
+  const rule = ruleOf(limiter, options);
+  const { apiKeyHeader = "", identify, denied, exclude = [] } = present(options);
   const excluded = matcher(exclude);
-  return async (request: R, raw: RawResponse, pass: () => void, refuse: (body?: Buffer) => void): Promise<void> => {
-    if (excluded(uriOf(request))) return pass();
-    const visit = new Visit(limiter, request, handlerCost);
-    const { headers, status, body } = await visit.decide(apiKeyHeader, (await identify?.(request)) ?? {});
+  const counted = rule.countIf.map(([name]) => name);
+
+  const refuse = async (request: R, reply: Reply, raw: RawResponse, refusal: Response, decision?: Decision) => {
+    for (const { ticket } of visitsOf(request)) ticket?.waive();
+    const own = denied && decision;
+    raw.statusCode = refusal.status ?? raw.statusCode;
+    for (const [name, value] of Object.entries(refusal.headers)) {
+      if (!own || name !== "content-type") raw.setHeader(name, value);
+    }
+    if (own) await denied(request, reply, { ...decision });
+    else send(reply, request.method === "HEAD" ? undefined : refusal.body); // rejectNonStandardBodyWrites would throw
+  };
+
+  return async (request: R, reply: Reply, raw: RawResponse, pass: () => void): Promise<void> => {
+    if (exclude.length > 0 && excluded(uriOf(request)) && !isUpgrade(request)) return pass();
+    const question = Question.of(request, identify && (await identify(request)), apiKeyHeader, counted);
+    if (!(question instanceof Question)) return refuse(request, reply, raw, question);
+    const visit = new Visit(rule, request, question);
+    const earlier = visitsOf(request);
+    if (earlier.length > 0 && (await visit.joins(earlier))) return pass();
     try {
-      if (request.socket.destroyed) return; // its address may have been unknown, so a block may have missed it
+      const response = await visit.decide();
+      // The address of a visitor who is gone may have been unknown, so a block may have missed it.
+      if (!request.socket || request.socket.destroyed) return; // HTTP/2 removes the socket
+      if (response.status) return await refuse(request, reply, raw, response, visit.decision);
+      const { headers } = response;
       const tighter = Number(raw.getHeader("x-ratelimit-remaining")) <= Number(headers["x-ratelimit-remaining"]);
-      if (status || !tighter) {
+      if (!tighter) {
         for (const [name, value] of Object.entries(headers)) raw.setHeader(name, value);
       }
-      if (status) {
-        for (const outer of ticketsOf(request)) outer.waive(); // the handler will not run
-        raw.statusCode = status;
-        return refuse(request.method === "HEAD" ? undefined : body); // rejectNonStandardBodyWrites would throw
-      }
-      if (handlerCost) Object.assign(request, { [TICKETS]: [...ticketsOf(request), visit.ticket] });
-      const end = visit.ticket?.handled(request.socket, raw);
+      request[VISITS] = [...earlier, visit];
+      const end = visit.ticket?.handled(request, raw);
       pass();
       await end;
     } finally {
@@ -116,72 +135,22 @@ function admission<R extends Request>(limiter: Limiter, options: MiddlewareOptio
   };
 }
 
-class Visit {
-  ticket?: Ticket; // of a concurrency limit, or for handlerCost
-
-  constructor(
-    private readonly limiter: Limiter,
-    private readonly request: Request,
-    private readonly handlerCost: boolean,
-  ) {}
-
-  async decide(apiKeyHeader: string, identity: NonNullable<Identified>): Promise<Response> {
-    refuseUnknown(identity, ["client", "tier", "attrs", "cost", "costs"]);
-    const { client, tier, cost } = present(identity);
-    const { headers, hostname, ip } = this.request;
-    const uri = uriOf(this.request);
-    const aliases = aliasesOf(this.request).join(" ");
-    if ([uri, aliases].some((text) => Buffer.byteLength(text) > MAX_TEXT_BYTES)) return LONG_PATH;
-    const apiKey = apiKeyOf(this.request, apiKeyHeader);
-    if (!apiKey) return BAD_REQUEST;
-    const attrs = present(identity.attrs);
-    const costs = present(identity.costs) as Record<string, number>;
-    const names = Object.keys(attrs).length + Object.keys(costs).length;
-    const host = hostname || headers.host;
-    if (host && names < MAX_ATTRS - 1) attrs.host ??= hostName(host); // the address is one too
-    const asked = Date.now();
-    let decision: Decision;
-    try {
-      decision = await this.check(bounded(client), {
-        uri,
-        [VISIT]: { aliases, apiKey },
-        address: bounded(ip),
-        tier: bounded(tier),
-        attrs: Object.fromEntries(Object.entries(attrs).map(([name, value]) => [name, bounded(value)])),
-        cost,
-        costs,
-      });
-    } catch (error) {
-      if (says(error, "URI:")) return LONG_PATH;
-      if (says(error, "URI") || says(error, "APIKEY ")) return BAD_REQUEST;
-      if (!(error instanceof DeniedError)) throw error;
-      decision = error.decision;
-    }
-    if (decision.allowed && MISREAD_PATH.test(uri)) return BAD_REQUEST;
-    const response = respond(decision, asked, Date.now());
-    if (decision.allowed && decision.waitMs) await delay(decision.waitMs); // a leaky bucket
-    return response;
+function ruleOf(limiter: Limiter, options: MiddlewareOptions<never, never>): Rule {
+  refuseUnknown(options, ["apiKeyHeader", "identify", "handlerCost", "countIf", "denied", "repeatDenials", "exclude"]);
+  const { handlerCost = false, countIf = {}, denied, repeatDenials = true } = present(options);
+  if (denied !== undefined && typeof denied !== "function") {
+    throw new InvalidError(`denied must be a function, got ${inspect(denied)}`);
   }
-
-  private async check(client: string | undefined, options: VisitOptions): Promise<Decision> {
-    const name = client || options.address || "-"; // all visitors without an IP address share a bucket
-    try {
-      return await this.admit(name, options);
-    } catch (error) {
-      if (!says(error, "ADDRESS must be")) throw error;
-      return this.check(client, { ...options, address: undefined });
-    }
+  const entries = Object.entries(countIf);
+  const plain = typeof countIf === "object" && !(Symbol.iterator in countIf);
+  if (!plain || entries.some(([name, counts]) => !COST_NAME.test(name) || typeof counts !== "function")) {
+    const example = "such as { failures: (status) => status >= 400 }";
+    throw new InvalidError(`countIf must map names of costs to functions, ${example}, got ${inspect(countIf)}`);
   }
-
-  /** Reserves only if the request needs it, because that costs another call and fails with a leaky bucket. */
-  private async admit(client: string, options: VisitOptions): Promise<Decision> {
-    try {
-      if (!this.handlerCost) return await this.limiter.check(client, options);
-    } catch (error) {
-      if (!says(error, "ID is required with concurrency")) throw error;
-    }
-    const reservation = await this.limiter.reserve(client, options);
-    this.ticket = new Ticket(reservation, { cost: options.cost, costs: options.costs }, this.handlerCost);
-    return reservation.decision;
-  }
+  return {
+    limiter,
+    handlerCost: flag("handlerCost", handlerCost),
+    countIf: entries,
+    denials: flag("repeatDenials", repeatDenials) ? new Denials(limiter) : undefined,
+  };
 }

@@ -17,10 +17,16 @@ export interface Request {
   hostname?: string | undefined;
   ip?: string | undefined;
   headers: IncomingHttpHeaders;
-  /** Express has this, and Fastify has it in raw. */
+  /** Express has these, and Fastify has them in raw. */
   rawHeaders?: string[];
-  raw?: { rawHeaders?: string[] };
-  socket: Writable;
+  upgrade?: unknown;
+  raw?: { rawHeaders?: string[]; upgrade?: unknown };
+  socket: Writable & { bytesWritten?: number };
+}
+
+/** Reports whether Node.js has handed over the request's connection, as it does for a WebSocket handshake. */
+export function isUpgrade(request: Request): boolean {
+  return (request.raw?.upgrade ?? request.upgrade) === true;
 }
 
 /** Returns the method and the whole path, as the visitor has spelled it. */

@@ -33,7 +33,7 @@ export function respond(decision: Decision, askedMs: number, arrivedMs: number):
   let detail = "This request is blocked.";
   if (decision.waitMs >= 0) {
     headers["retry-after"] = `${seconds(decision.waitMs)}`;
-    detail = `Come back in ${seconds(decision.waitMs)} s.`;
+    detail = `Come back in ${inWords(seconds(decision.waitMs))}.`;
   } else if (decision.perWindow) {
     detail = "The cost of this request exceeds the capacity of the limit.";
   }
@@ -44,6 +44,14 @@ export function respond(decision: Decision, askedMs: number, arrivedMs: number):
     detail,
     "violated-policies": [policy],
   });
+}
+
+/** Rounds a wait down to the largest unit of which it has at least two. */
+function inWords(wait: number): string {
+  for (const [unit, length] of Object.entries({ days: 86_400, hours: 3600, minutes: 60 })) {
+    if (wait >= 2 * length) return `${Math.floor(wait / length)} ${unit}`;
+  }
+  return `${wait} s`;
 }
 
 function limitHeaders(decision: VisitDecision, policy: string, reset: number): Headers {

@@ -10,6 +10,12 @@ policies:
   - {name: static, tier: mounted, endpoint: /static/**, exempt: true}
   - {name: credits, tier: metered, endpoint: POST /embed, cost: price, limit: 4, overage: 20, window: 365d, algo: fixed-window}
   - {name: embed, tier: metered, endpoint: POST /embed, price: 5}
+  - {name: app-requests, tier: app, limit: 1000, window: 365d}
+  - {name: app-tokens, tier: app, scope: tokens, cost: tokens, limit: 10000, window: 365d}
+  - {name: app-credits, tier: app, scope: total, cost: price, limit: 10000, window: 365d}
+  - {name: app-reports, tier: app, endpoint: POST /reports, price: 50}
+  - {name: app-logins, tier: app, scope: rates, endpoint: POST /signin, cost: failures, limit: 5, window: 15m, algo: sliding-log}
+  - {name: app-slots, tier: app, scope: streams, endpoint: /slot, limit: 1, window: 1h, algo: concurrency}
   # For middleware_test.go.
   - {name: login, endpoint: POST /login, limit: 1, window: 365d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
