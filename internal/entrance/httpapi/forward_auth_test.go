@@ -39,7 +39,7 @@ func TestForwardAuthReplies(t *testing.T) {
 		}{
 			{"", visitor("GET", "/free"), "200 []", ""},
 			{"", login, `200 [2 1 946686600 "login";q=2;w=3600 "login";a=1;w=1800]`, ""},
-			{"&cost=2", login, `429 Come back in 1800 s. [1800 2 1 946686600 "login";q=2;w=3600 "login";a=1;w=1800]`, ""},
+			{"&cost=2", login, `429 Come back in 30 minutes. [1800 2 1 946686600 "login";q=2;w=3600 "login";a=1;w=1800]`, ""},
 			{"&cost=3&deny=403", login, "403 The cost of this request exceeds the capacity of the limit. [2 1 ", ""},
 			{"&attr.tokens=header:T", visitor("POST", "/chat", "T: 30"), "200 [100 70 ", ""},
 			{"&attr.tokens=header:T", visitor("POST", "/chat", "T: -30"), "400 attr.tokens is the cost", ""},

@@ -25,7 +25,7 @@ func NewProblem(status int, detail string) Problem {
 // type of the IETF rate limit headers draft. wait is negative if the request can never be allowed.
 // units is the policy's limit, which is 0 for a block.
 func Denied(policy string, units int64, wait time.Duration) Problem {
-	detail := "Come back in " + strconv.FormatInt(seconds(wait), 10) + " s."
+	detail := "Come back in " + inWords(seconds(wait)) + "."
 	switch {
 	case wait >= 0:
 	case units == 0:
@@ -40,6 +40,19 @@ func Denied(policy string, units int64, wait time.Duration) Problem {
 		Detail:   detail,
 		Violated: []string{policy},
 	}
+}
+
+// inWords rounds a wait in seconds down to the largest unit of which it has at least two.
+func inWords(wait int64) string {
+	for _, unit := range []struct {
+		name   string
+		length int64
+	}{{"days", 86400}, {"hours", 3600}, {"minutes", 60}} {
+		if wait >= 2*unit.length {
+			return strconv.FormatInt(wait/unit.length, 10) + " " + unit.name
+		}
+	}
+	return strconv.FormatInt(wait, 10) + " s"
 }
 
 // Write sends p as the response.

@@ -14,7 +14,7 @@ func TestBlockedResponse(t *testing.T) {
 		detail string
 	}{
 		{-1, http.Header{}, "This request is blocked."},
-		{time.Hour, http.Header{"Retry-After": {"3600"}}, "Come back in 3600 s."},
+		{time.Hour, http.Header{"Retry-After": {"3600"}}, "Come back in 60 minutes."},
 	} {
 		header := http.Header{}
 		WriteFields(header, &Decision{Policy: "block", Wait: c.wait, Reset: c.wait}, time.Unix(1, 0))
