@@ -30,7 +30,7 @@ type Options struct {
 	TLS      *tls.Config // nil disables TLS
 	Name     string      // optional connection name, shown by CLIENT LIST
 
-	Timeout time.Duration // time limit for each decision; defaults to 50ms
+	Timeout time.Duration // time limit for each decision; defaults to 200ms
 
 	// Fallback decides when no server answers. The default is Local. The OnError option of a call
 	// and the OnError setting of a policy take precedence.
@@ -77,7 +77,7 @@ func (o *Options) setDefaults() error {
 	if o.Fallback > Fail {
 		errs = append(errs, fmt.Errorf("%w: Fallback must be Local, Open, Closed or Fail", ErrInvalid))
 	}
-	o.Timeout = cmp.Or(o.Timeout, 50*time.Millisecond)
+	o.Timeout = cmp.Or(o.Timeout, 200*time.Millisecond)
 	o.Fallback = cmp.Or(o.Fallback, Local)
 	o.MaxHold = cmp.Or(o.MaxHold, reservation.DefaultMaxHold)
 	o.FleetSize = max(o.FleetSize, 1)

@@ -149,13 +149,13 @@ func (rule *Rule) serve(ctx context.Context, shared *admission.Rule, method stri
 	if rule.Cost != nil {
 		cost = new(rule.Cost(ctx, request))
 	}
-	decision, ticket, err := shared.Admit(ctx, rule.request(ctx, key, method), cost)
+	decision, ticket, err := shared.Admit(ctx, method, rule.request(ctx, key, method), cost)
 	if ticket != nil {
 		defer ticket.End(ctx)
 		ctx = ticket.Context(ctx)
 	}
 	if err := admit(ctx, &decision, err); err != nil {
-		admission.Rejected(ctx)
+		admission.Rejected(ctx, method)
 		return nil, err
 	}
 	response, err := handler(ctx, request)

@@ -31,7 +31,7 @@ func (rule *Rule) setPath(request *client.Request, r *http.Request) error {
 		// tells the server both paths.
 		request.URI, request.Endpoint = sentURI(r), ""
 		if _, _, err := uri.Parse(request.URI); err != nil {
-			// The cleaned path is charged, and Rule.decide then refuses the request.
+			// Rule.check asks about the cleaned path, and then refuses the request.
 			request.URI = strings.Replace(uri.Of(endpoint(r), false), "/", "//", 1)
 			_, _, err = uri.Parse(request.URI)
 			return err

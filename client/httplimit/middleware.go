@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"time"
 
@@ -69,6 +71,13 @@ type Rule struct {
 	// Cost, ResponseCost and SetCost. Only policies whose Cost names that attribute charge those
 	// values. Limit must be zero.
 	CostAttr string
+	// CountIf says by their status which responses count. A key is the name in a policy's Cost, such as
+	// "failures" or "price", or "cost" for the request's own cost, which is the only one with a Limit.
+	// The cost is reserved, and returned if the function says false, whatever SetCost has reported.
+	// A panic before the response is status 500. A request always counts if its visitor disconnects
+	// before the response begins, or if its connection is hijacked. Like HandlerCost, CountIf adds a
+	// round trip, and does not work with a leaky bucket.
+	CountIf map[string]func(status int) bool
 
 	// Denied writes the response to a denied request. The rate limit headers are already set. The
 	// default sends status 429 with a problem+json body.
@@ -83,6 +92,8 @@ type Rule struct {
 //
 // A request holds its units of concurrency limits until the handler returns or panics. A disconnect
 // cancels the request's context, so it frees them as soon as the handler stops.
+//
+// If nested rules ask the same about a request, it is charged once.
 func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handler {
 	if rule.Key == nil {
 		rule.Key = Address(*cmp.Or(rule.Address, &Proxies{}))
@@ -107,24 +118,51 @@ func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handl
 			if decision.Policy == "" {
 				decision.Policy = cmp.Or(rule.Name, "default")
 			}
-			start := resetStart(&decision, rule.Limit, asked, background.Now())
-			writeFields(w.Header(), &decision, rule.Limit.Algorithm, start)
+			if ticket == nil || !ticket.Repeated {
+				start := resetStart(&decision, rule.Limit, asked, background.Now())
+				writeFields(w.Header(), &decision, rule.Limit.Algorithm, start)
+			}
 			switch {
 			case !decision.Allowed:
-				admission.Rejected(r.Context())
+				admission.Rejected(r.Context(), origin(r))
 				rule.Denied.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), decisionKey{}, decision)))
 			case background.Sleep(r.Context(), decision.Wait):
 				defer copyResults(r, inner)
-				status := serveMerged(next, w, inner, rule.ResponseCost != nil)
-				if rule.ResponseCost != nil {
-					ticket.DefaultCost(rule.ResponseCost(inner, status, w.Header()))
-				}
+				ticket.Decision.Policy = decision.Policy
+				rule.serve(next, w, inner, ticket)
 			default:
 				rule.fail(w, r, r.Context().Err())
 			}
 		})
 	}
 }
+
+// serve calls next, and tells the ticket of the response.
+func (rule *Rule) serve(next http.Handler, w http.ResponseWriter, r *http.Request, ticket *admission.Ticket) {
+	if rule.ResponseCost == nil && len(rule.CountIf) == 0 {
+		serveMerged(next, w, r, nil)
+		return
+	}
+	began := func(status int) {
+		if status == http.StatusSwitchingProtocols || errors.Is(r.Context().Err(), context.Canceled) {
+			status = 0
+		}
+		ticket.Responded(status)
+	}
+	defer began(http.StatusInternalServerError) // the first call only after a panic
+	status := serveMerged(next, w, r, began)
+	if rule.ResponseCost != nil {
+		ticket.DefaultCost(rule.ResponseCost(r, status, w.Header()))
+	}
+}
+
+// origin identifies r by its map of headers. The copies that middleware and routers make share that map,
+// but the parts of a batch that a handler serves do not.
+func origin(r *http.Request) any { return reflect.ValueOf(r.Header).UnsafePointer() }
+
+// Decision returns the decision that has allowed r, and reports whether there is one. With nested rules,
+// it is the one with the fewest remaining units.
+func Decision(r *http.Request) (client.Decision, bool) { return admission.Tightest(r.Context()) }
 
 // SetCost sets the total cost of the handler's request for all rules with HandlerCost, and reports
 // whether there are any. The last value is charged when the handler returns or panics. A negative
@@ -134,7 +172,7 @@ func SetCost(ctx context.Context, units int64) bool { return admission.SetCost(c
 func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 	return &admission.Rule{
 		Limiter: limiter, Limit: rule.Limit, Options: append(slices.Clip(rule.Options), client.WithAlgorithm()),
-		CostAttr: rule.CostAttr, HandlerCost: rule.HandlerCost, ResponseCost: rule.ResponseCost != nil,
+		CostAttr: rule.CostAttr, HandlerCost: rule.HandlerCost, ResponseCost: rule.ResponseCost != nil, CountIf: maps.Clone(rule.CountIf),
 	}
 }
 
@@ -174,22 +212,37 @@ func (rule *Rule) decide(shared *admission.Rule, r *http.Request, key string) (c
 		if rule.URI || rule.Address != nil || rule.APIKey != nil {
 			return client.Decision{}, nil, errNeedsPolicies
 		}
-		return shared.Admit(r.Context(), client.Request{Client: key}, cost)
+		return shared.Admit(r.Context(), origin(r), client.Request{Client: key}, cost)
 	}
 	request, err := rule.request(r, key)
 	if err != nil {
 		return client.Decision{}, nil, err
 	}
-	decision, ticket, err := shared.Admit(r.Context(), request, cost)
+	decision, ticket, err := rule.check(shared, r, request, cost)
 	if request.URI != "" && !rule.URI && errors.Is(err, errors.ErrUnsupported) {
 		// A server that does not know URI has no exemptions either, so the cleaned path is safe.
 		request.URI, request.Endpoint = "", endpoint(r)
-		return shared.Admit(r.Context(), request, cost)
-	}
-	if err == nil && decision.Allowed && request.URI != "" && !rule.URI {
-		_, _, err = uri.Parse(sentURI(r)) // see setPath
+		return shared.Admit(r.Context(), origin(r), request, cost)
 	}
 	return decision, ticket, err
+}
+
+// check asks the policies. An ambiguous path costs nothing, and is refused unless they deny it; see setPath.
+func (rule *Rule) check(
+	shared *admission.Rule, r *http.Request, request client.Request, cost *int64,
+) (client.Decision, *admission.Ticket, error) {
+	var ambiguous error
+	if request.URI != "" && !rule.URI {
+		_, _, ambiguous = uri.Parse(sentURI(r))
+	}
+	if ambiguous == nil {
+		return shared.Admit(r.Context(), origin(r), request, cost)
+	}
+	decision, err := shared.Peek(r.Context(), request, cost)
+	if err == nil && decision.Allowed {
+		err = ambiguous
+	}
+	return decision, nil, err
 }
 
 var errNeedsPolicies = fmt.Errorf("%w: Rule.Limit must be zero if APIKey, URI or Address is set", client.ErrInvalid)
@@ -221,7 +274,7 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 }
 
 func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
-	admission.Rejected(r.Context())
+	admission.Rejected(r.Context(), origin(r))
 	// A bad path or API key is the HTTP client's mistake, so it is not reported to Rule.Failed.
 	switch {
 	case errors.Is(err, uri.ErrTooLong):

@@ -30,7 +30,7 @@ func TestNestedRulesHaveOwnBuckets(t *testing.T) {
 		},
 		{"two keys", []httplimit.Rule{{Limit: five}, {Limit: ten, Key: user}}, []string{"192.0.2.1", "ada"}, 1},
 		{"one has a name", []httplimit.Rule{{Limit: five, Name: "a"}, {Limit: ten}}, []string{"a:192.0.2.1", "192.0.2.1"}, 1},
-		{"equal names", []httplimit.Rule{{Limit: five, Name: "a"}, {Limit: five, Name: "a"}}, []string{"a:192.0.2.1", "a:192.0.2.1"}, 2},
+		{"equal names", []httplimit.Rule{{Limit: five, Name: "a"}, {Limit: five, Name: "a"}}, []string{"a:192.0.2.1", "a:192.0.2.1"}, 1},
 	} {
 		limiter := offlineClient(t, client.Options{})
 		var handler http.Handler = http.HandlerFunc(served)
@@ -47,14 +47,22 @@ func TestNestedRulesHaveOwnBuckets(t *testing.T) {
 	}
 }
 
-// A request that passes through the same rule twice is charged to the same bucket both times.
-func TestReenteredRuleKeepsItsBucket(t *testing.T) {
+// A request that passes through the same rule twice is charged once. The parts of a batch are requests of their own.
+func TestReenteredRuleChargesOnce(t *testing.T) {
 	t.Parallel()
-	limited := httplimit.Middleware(offlineClient(t, client.Options{}), httplimit.Rule{Limit: client.PerHour(1)})
-	w := httptest.NewRecorder()
-	limited(limited(http.HandlerFunc(served))).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
-	if w.Code != http.StatusTooManyRequests {
-		t.Errorf("status %d, want 429", w.Code)
+	limited := httplimit.Middleware(offlineClient(t, client.Options{}), httplimit.Rule{Limit: client.PerHour(10)})
+	var remaining []int64
+	note := limited(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		d, _ := httplimit.Decision(r)
+		remaining = append(remaining, d.Remaining)
+	}))
+	limited(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		note.ServeHTTP(w, r)
+		note.ServeHTTP(w, r.Clone(r.Context()))
+		note.ServeHTTP(w, httptest.NewRequestWithContext(r.Context(), http.MethodGet, "/", nil))
+	})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil))
+	if want := []int64{9, 8, 7}; !slices.Equal(remaining, want) {
+		t.Errorf("remaining: %d, want %d", remaining, want)
 	}
 }
 

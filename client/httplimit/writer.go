@@ -10,14 +10,14 @@ import (
 
 // serveMerged calls next, and leaves one set of rate limit fields in the response
 // if next or its upstream writes such fields too. It returns the response's status,
-// which may be 0 unless needStatus is set.
-func serveMerged(next http.Handler, w http.ResponseWriter, r *http.Request, needStatus bool) int {
+// which may be 0 if began is nil. began gets the status when the response begins.
+func serveMerged(next http.Handler, w http.ResponseWriter, r *http.Request, began func(status int)) int {
 	own := readFields(w.Header())
-	if len(own[xRemaining]) == 0 && !needStatus {
+	if len(own[xRemaining]) == 0 && began == nil {
 		next.ServeHTTP(w, r)
 		return 0
 	}
-	merging := &mergingWriter{ResponseWriter: w, own: own}
+	merging := &mergingWriter{ResponseWriter: w, own: own, began: began}
 	if _, ok := w.(http.Hijacker); ok {
 		next.ServeHTTP(hijackWriter{merging}, r)
 	} else {
@@ -36,7 +36,8 @@ type mergingWriter struct {
 	own      fieldSet // rate limit headers that the middleware set
 	interim  bool     // a 1xx response was sent; ReverseProxy then clears the header
 	hijacked bool
-	status   int // 0 until the final header is sent
+	status   int              // 0 until the final header is sent
+	began    func(status int) // may be nil
 }
 
 // merge keeps either the middleware's or the handler's rate limit headers, whichever show fewer
@@ -63,8 +64,15 @@ func (w *mergingWriter) merge(status int) {
 
 func (w *mergingWriter) finish(status int) {
 	if w.status == 0 {
-		w.status = status
+		w.begin(status)
 		w.merge(status)
+	}
+}
+
+func (w *mergingWriter) begin(status int) {
+	w.status = cmp.Or(w.status, status)
+	if w.began != nil {
+		w.began(w.status)
 	}
 }
 
@@ -140,7 +148,8 @@ type hijackWriter struct{ *mergingWriter }
 func (w hijackWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
-		w.hijacked, w.status = true, cmp.Or(w.status, http.StatusSwitchingProtocols)
+		w.hijacked = true
+		w.begin(http.StatusSwitchingProtocols)
 	}
 	return conn, buffers, err
 }

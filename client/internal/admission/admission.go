@@ -22,14 +22,47 @@ type Rule struct {
 
 	HandlerCost  bool // the handler may report the true cost with SetCost
 	ResponseCost bool // the middleware derives a cost from the response
+	CountIf      map[string]func(status int) bool
 
 	hints hints
 }
 
 // Admit decides whether request is allowed, and charges it if so. With a Limit, request.Client is
-// the key. cost may be nil for the default. If the request holds a reservation, Admit returns a
-// Ticket, which the caller must end after the handler has run.
-func (r *Rule) Admit(ctx context.Context, request client.Request, cost *int64) (client.Decision, *Ticket, error) {
+// the key. cost may be nil for the default. An allowed request gets a Ticket, which the caller must
+// end after the handler has run.
+//
+// A question that an enclosing rule has asked with an equal origin is not charged again. origin is
+// comparable, and tells a request from those that its handler makes with the same context.
+func (r *Rule) Admit(ctx context.Context, origin any, request client.Request, cost *int64) (client.Decision, *Ticket, error) {
+	if err := r.checkCountIf(request); err != nil {
+		return client.Decision{}, nil, err
+	}
+	t := &Ticket{rule: r, question: question{origin, request, r.options(cost)}, outer: innermost(ctx)}
+	switch earlier := t.earlier(); {
+	case earlier == nil:
+	case !r.settles() || earlier.hold != nil && earlier.rule.CostAttr == r.CostAttr:
+		t.Decision, t.hold, t.Repeated = earlier.Decision, earlier.hold, true
+		t.Decision.Wait = 0 // a leaky bucket has already delayed the request
+		return t.Decision, t, nil
+	case len(r.CountIf) > 0:
+		return client.Decision{}, nil, errChargedEarlier
+	}
+	var err error
+	t.Decision, t.hold, err = r.ask(ctx, request, t.question.options)
+	if err != nil || !t.Decision.Allowed {
+		return t.Decision, nil, err
+	}
+	return t.Decision, t, nil
+}
+
+// Peek returns the decision of the policies for a request that will not run.
+func (r *Rule) Peek(ctx context.Context, request client.Request, cost *int64) (client.Decision, error) {
+	return r.Limiter.Check(ctx, request, append(slices.Clip(r.options(cost)), client.Peek())...)
+}
+
+func (r *Rule) settles() bool { return r.HandlerCost || r.ResponseCost || len(r.CountIf) > 0 }
+
+func (r *Rule) options(cost *int64) []client.Option {
 	options := r.Options
 	switch {
 	case cost == nil && r.CostAttr == priceAttr: // the server's prices give the estimate
@@ -41,8 +74,12 @@ func (r *Rule) Admit(ctx context.Context, request client.Request, cost *int64) (
 	case cost != nil:
 		options = append(slices.Clip(options), client.Cost(*cost))
 	}
+	return options
+}
+
+func (r *Rule) ask(ctx context.Context, request client.Request, options []client.Option) (client.Decision, *hold, error) {
 	switch {
-	case r.HandlerCost || r.ResponseCost || r.Limit.Algorithm == client.Concurrency:
+	case r.settles() || r.Limit.Algorithm == client.Concurrency:
 		return r.reserve(ctx, request, options)
 	case r.Limit == client.Limit{}:
 		return r.check(ctx, request, options)
@@ -52,9 +89,9 @@ func (r *Rule) Admit(ctx context.Context, request client.Request, cost *int64) (
 }
 
 // check decides with the policies, and reserves if one of them is a concurrency limit.
-func (r *Rule) check(ctx context.Context, request client.Request, options []client.Option) (client.Decision, *Ticket, error) {
+func (r *Rule) check(ctx context.Context, request client.Request, options []client.Option) (client.Decision, *hold, error) {
 	if left := r.hints.find(request); left != nil {
-		decision, ticket, err := r.reserve(ctx, request, options)
+		decision, held, err := r.reserve(ctx, request, options)
 		// The hint to reserve without trying Check first has a limited number of uses. Count only
 		// the server's decisions, so that an outage does not use up the hint.
 		if err == nil && decision.Source != client.FellBack {
@@ -63,7 +100,7 @@ func (r *Rule) check(ctx context.Context, request client.Request, options []clie
 		// After ErrInvalid, go on to Check: the policy may now be a leaky bucket, which refuses
 		// reservations.
 		if !errors.Is(err, client.ErrInvalid) {
-			return decision, ticket, err
+			return decision, held, err
 		}
 	}
 	decision, err := r.Limiter.Check(ctx, request, options...)
@@ -74,7 +111,7 @@ func (r *Rule) check(ctx context.Context, request client.Request, options []clie
 	return decision, nil, err
 }
 
-func (r *Rule) reserve(ctx context.Context, request client.Request, options []client.Option) (_ client.Decision, _ *Ticket, err error) {
+func (r *Rule) reserve(ctx context.Context, request client.Request, options []client.Option) (_ client.Decision, _ *hold, err error) {
 	var reservation *client.Reservation
 	if r.Limit == (client.Limit{}) {
 		reservation, err = r.Limiter.ReserveCheck(ctx, request, 1, options...)
@@ -87,5 +124,5 @@ func (r *Rule) reserve(ctx context.Context, request client.Request, options []cl
 	case !reservation.Allowed:
 		return reservation.Decision, nil, nil
 	}
-	return reservation.Decision, &Ticket{rule: r, reservation: reservation, outer: innermost(ctx)}, nil
+	return reservation.Decision, &hold{reservation: reservation}, nil
 }
