@@ -133,7 +133,8 @@ lint-python: ## check the Python package and recipes with ruff and mypy (needs m
 .PHONY: lint-js
 lint-js: .cache/jslint/node_modules ## check the Node.js package and the status page with eslint and tsc (needs npm)
 	@CI=true tests/clients/node/install client/node
-	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} examples/recipes/express tests/proxies/testdata
+	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} \
+		examples/recipes/{express,fastify} tests/proxies/testdata
 	$</.bin/tsc --allowJs --checkJs --strict --noEmit --target es2022 --typeRoots $</none admin/web/*.js
 	$</.bin/tsc --noEmit --project client/node
 
