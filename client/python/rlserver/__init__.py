@@ -1,6 +1,6 @@
-"""Ask rlserver whether a request may pass. The middleware is in rlserver.asgi and rlserver.wsgi."""
+"""Ask rlserver whether a request may pass. The middleware is in the modules asgi, wsgi, flask and django."""
 
-from ._http import Identity, set_cost
+from ._http import Identity, decision_of, set_cost
 from ._limiter import AsyncLimiter, AsyncReservation, Limiter, Reservation
 from ._results import AccessError, Decision, DeniedError, InvalidError, LimiterError, UnavailableError, Usage
 
@@ -17,5 +17,6 @@ __all__ = [
     "Reservation",
     "UnavailableError",
     "Usage",
+    "decision_of",
     "set_cost",
 ]

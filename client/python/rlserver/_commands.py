@@ -12,6 +12,7 @@ MAX_TEXT_BYTES = 8192
 MAX_ATTRS = 16
 MAX_UNITS = 10**12
 SOURCE_FALLBACK = 2
+COST = "cost"  # in count_if: the request's own cost, which is no attribute
 PRICE = "price"  # the cost whose estimate may come from the server's prices
 
 Window: TypeAlias = str | float | timedelta  # such as "1m", or a number of seconds

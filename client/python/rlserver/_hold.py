@@ -5,8 +5,9 @@ import time
 from asyncio import CancelledError
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 
-from ._commands import Ask, Command, read_decision, read_map
+from ._commands import COST, Ask, Command, read_decision, read_map
 from ._results import AccessError, Decision, DeniedError, LimiterError, UnavailableError
 from ._server import Server
 
@@ -35,11 +36,11 @@ class Hold:
         except UnavailableError as error:
             decision = self._server.fall_back(error)
         except CancelledError:
-            self._transport.spawn(self._undo())
+            self.cancel()
             raise
         if not decision.allowed:
             if decision.fallback:
-                self._transport.spawn(self._undo())
+                self.cancel()
             raise DeniedError(decision)
         self._transport.spawn(self._renew(decision))
         return decision
@@ -51,10 +52,21 @@ class Hold:
         self._final = self._final.with_costs(cost, costs)
         return True
 
-    def waive(self) -> None:
-        """Return the estimates that nothing has replaced: those of the attributes, or without any the cost."""
-        if self._final is self._ask:
-            self.report(None if self._ask.costs else 0, dict.fromkeys(self._ask.costs, 0))
+    def reported(self) -> bool:
+        return self._final is not self._ask
+
+    def zero(self, name: str) -> None:
+        """Set a cost of the settlement to 0, whether it was reserved or not."""
+        if name == COST and name not in self._ask.costs:  # an attribute may have that name too
+            self._final = replace(self._final, cost=0)
+        else:
+            self._final = replace(self._final, costs={**self._final.costs, name: 0})
+
+    def cancel(self) -> None:
+        self._transport.spawn(self._undo())
+
+    def ended(self) -> bool:
+        return self._ended.is_set()
 
     async def settle(self, cost: int | None = None, costs: Mapping[str, int] | None = None) -> None:
         if not self.report(cost, costs):

@@ -1,22 +1,24 @@
-"""Decides an HTTP request, for both kinds of middleware."""
+"""Decides an HTTP request, for all kinds of middleware."""
 
 import hashlib
 import re
 import time
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypedDict
+from functools import partial
+from typing import Any, TypeAlias, TypedDict
 from urllib.parse import quote
 
-from ._commands import MAX_ATTRS, MAX_TEXT_BYTES, Ask, CheckOptions, check, present, refuse_unknown
+from ._commands import MAX_TEXT_BYTES, PRICE, Ask, flag, present, refuse_unknown
 from ._hold import Hold
+from ._options import Options
+from ._question import Question
 from ._response import BAD_REQUEST, LONG_PATH, Response, respond
-from ._results import Decision, DeniedError, InvalidError
-from ._server import Server
+from ._results import Decision, DeniedError, InvalidError, LimiterError
 
 MAX_API_KEY_BYTES = 4096
 MAX_VALUE_BYTES = 512
-HOLDS = "rlserver.holds"  # in a scope or environ: the holds of each middleware with handler_cost
+ADMISSIONS = "rlserver.admissions"  # in a scope or environ: the allowed questions, the outer one first
 MAX_MOUNTS = 3  # a header can make a prefix of any length
 # Routers take a dot segment for a parameter, and Starlette ignores a final line feed. A server before 0.4.0 does
 # neither, so it would apply the policy of another path.
@@ -27,21 +29,42 @@ TOKEN = re.compile(rb'[^\x00- ",;\x7f-\xff]+')
 class Identity(TypedDict, total=False):
     """What the application knows about a request. The default client is the visitor's address."""
 
-    client: str | None
+    client: str | int | None
     tier: str | None
     attrs: Mapping[str, str | int | None]
     cost: int
     costs: Mapping[str, int]  # by the attribute that a policy's COST names
 
 
-def set_cost(request: Mapping[str, Any], cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> bool:
-    """Report the total costs so far of a request, which is an ASGI scope, Starlette's Request or a WSGI environ.
+Identified: TypeAlias = Identity | str | None  # a string is the client
+
+
+def set_cost(request: object, cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> bool:
+    """Report the total costs so far of a request, which is an ASGI scope, a WSGI environ or a framework's request.
 
     The last values are charged when the response ends, and an omitted one stays as it is. The result is False if
     no middleware with handler_cost has the request, or if its response has ended.
     """
-    reported = [hold.report(cost, costs) for hold in request.get(HOLDS, ())]
+    reported = [one.hold.report(cost, costs) for one in admissions_of(request) if one.hold and one.handler_cost]
     return any(reported)
+
+
+def decision_of(request: object) -> Decision | None:
+    """Return the decision that let a request pass. Of several, it is that with the fewest remaining units."""
+    decisions = [admission.decision for admission in admissions_of(request)]
+    return min(decisions, key=lambda decision: (not decision.per_window, decision.remaining), default=None)
+
+
+def context_of(request: Any) -> Any:
+    """Return the scope or environ of a request."""
+    for name in ("scope", "environ", "META"):
+        if hasattr(request, name):
+            return getattr(request, name)
+    return request
+
+
+def admissions_of(request: object) -> tuple["Admission", ...]:
+    return tuple(context_of(request).get(ADMISSIONS, ()))
 
 
 @dataclass(frozen=True)
@@ -64,90 +87,180 @@ def mounted(prefix: bytes, route: bytes) -> list[bytes]:
     return [b"".join(tail) + route for tail in tails] if segments else []
 
 
-@dataclass
 class Admission:
-    server: Server
-    handler_cost: bool
-    context: MutableMapping[str, Any]  # the scope or environ
-    delay_seconds: float = 0  # of a leaky bucket
-    hold: Hold | None = None  # of a concurrency limit, or for handler_cost
+    """One request in one middleware."""
 
-    async def decide(self, request: Request, identity: Identity | None) -> Response:
-        refuse_unknown(identity or {}, Identity)
-        response = await self._respond(request, present(identity))
-        outer = self.context.get(HOLDS, ())
+    question: Question
+    decision: Decision  # missing if the request was refused without one, or has joined an earlier admission
+
+    def __init__(self, options: Options) -> None:
+        self._options = options
+        self._server = options.server
+        self._count_if = list(options.count_if.items())  # also of the admissions that have joined
+        self.handler_cost = options.handler_cost  # likewise
+        self.response = Response([])
+        self.delay_seconds = 0.0  # of a leaky bucket
+        self.hold: Hold | None = None  # of a concurrency limit, or for handler_cost or count_if
+        self.status: int | None = None  # of the application's response; without one, everything counts
+
+    async def decide(self, context: object, request: Request, identity: Identified) -> Response:
+        """context is the request as the application gets it."""
+        response = await self._respond(context, request, read_identity(identity))
         if response.status:
-            for hold in outer:
-                hold.waive()  # the handler will not run
-        elif self.handler_cost:
-            self.context[HOLDS] = (*outer, self.hold)
-        return replace(response, body=b"") if request.method == "HEAD" else response  # not all servers drop it
+            for outer in admissions_of(context):
+                outer._waive()
+        self.response = replace(response, body=b"") if request.method == "HEAD" else response  # not all servers drop it
+        return self.response
 
     async def end(self) -> None:
-        if self.hold:
+        """Settle the request. Only the first call counts."""
+        if not self.hold or self.hold.ended():
+            return
+        for name, counts in self._count_if:
+            try:
+                if self.status and not flag("its result", counts(self.status)):
+                    self.hold.zero(name)
+            except Exception as error:
+                self._server.warn(f"count_if[{name!r}] failed, so the request counts", repr(error))
+        try:
             await self.hold.settle()
+        except LimiterError as error:  # the visitor must still get the response
+            self._server.warn("a settlement failed", error)
 
-    async def _respond(self, request: Request, identity: Mapping[str, Any]) -> Response:
-        uri = request.method.upper() + " " + escape(request.path)
-        aliases = " ".join(escape(path) for path in dict.fromkeys(request.aliases) if path != request.path)
-        if max(len(uri.encode()), len(aliases)) > MAX_TEXT_BYTES:
-            return LONG_PATH
-        keys = {api_key(value) for value in request.api_keys}
-        key = keys.pop() if keys else b""
-        if keys or len(key) > MAX_API_KEY_BYTES:  # the application may use a key that the server would not see
-            return BAD_REQUEST
-        attrs = present(identity.get("attrs"))
-        costs = present(identity.get("costs"))
-        if request.host and len(attrs) + len(costs) < MAX_ATTRS - 1:  # the address is one too
-            attrs.setdefault("host", host_name(request.host))
-        options: CheckOptions = {
-            "uri": uri,
-            "address": bounded(request.address),
-            "tier": bounded(identity.get("tier")),
-            "attrs": {name: bounded(value) for name, value in attrs.items()},
-            "costs": costs,
-        }
-        if "cost" in identity:
-            options["cost"] = identity["cost"]
+    def _waive(self) -> None:
+        """Return what was reserved for a handler that will not run."""
+        if not self.hold:
+            return
+        free = self._counted()
+        if not self.hold.reported():
+            if self.handler_cost:
+                free.update(self.question.costs or [COST])
+            if self.question.has_room({PRICE, *free}):
+                free.add(PRICE)
+        for name in free:
+            self.hold.zero(name)
+
+    def _counted(self) -> set[str]:
+        return {name for name, _ in self._count_if}
+
+    async def _respond(self, context: object, request: Request, identity: Mapping[str, Any]) -> Response:
+        question = form_question(request, identity, self._counted())
+        if isinstance(question, Response):
+            return question
+        self.question = question
+        outer = admissions_of(context)
+        if await self._join(outer):
+            return Response([])
+        misread = MISREAD_PATH.search(request.path)
         asked = time.time()
         try:
-            decision = await self._check(bounded(identity.get("client")), options, key, aliases)
+            decision = await question.put(partial(self._server.decide, peek=True) if misread else self._admit)
         except InvalidError as error:
             if not str(error).startswith(("URI", "APIKEY ")):
                 raise
             return LONG_PATH if str(error).startswith("URI:") else BAD_REQUEST
-        if decision.allowed and MISREAD_PATH.search(request.path):
+        arrived = time.time()
+        if self._options.denials:
+            decision = await self._options.denials.review(question, decision)
+        self.decision = decision
+        if decision.allowed and misread:
             return BAD_REQUEST
-        self.delay_seconds = decision.wait_ms / 1000
-        return respond(decision, asked * 1000, time.time() * 1000)
+        if decision.allowed:
+            self.delay_seconds = decision.wait_ms / 1000
+            context_of(context)[ADMISSIONS] = (*outer, self)
+        elif self.hold:  # it has failed open, but the denial is repeated
+            self.hold.cancel()
+            self.hold = None
+        return respond(decision, asked * 1000, arrived * 1000)
 
-    async def _check(self, client: str | None, options: CheckOptions, key: bytes, aliases: str) -> Decision:
-        ask = check(client or options["address"] or "-", options)
-        arguments = [*ask.arguments, "APIKEY", key] if key else ask.arguments
-        ask = replace(ask, arguments=arguments, aliases=["ALIAS", aliases] if aliases else [], with_algo=True)
+    async def _join(self, outer: Sequence["Admission"]) -> bool:
+        """Leave the request to an earlier admission with the same question, and report whether that was possible."""
+        advice = ""
+        for earlier in reversed(outer):
+            settled = earlier.hold and earlier.hold.ended()
+            if settled or earlier._server is not self._server or earlier.question != self.question:
+                continue
+            advice = await self._obstacle(earlier)
+            if not advice:
+                earlier.question.require_room(earlier._counted() | self._counted())
+                earlier.handler_cost |= self.handler_cost
+                earlier._count_if += [rule for rule in self._count_if if rule not in earlier._count_if]
+                return True
+        if advice:
+            self._server.warn("a request is charged twice", advice)
+        return False
+
+    async def _obstacle(self, earlier: "Admission") -> str:
+        """Say why the same question must be asked again, if it must."""
+        if self._options.reserves and not earlier.hold:
+            return "give handler_cost or count_if to the outer middleware too"
+        if earlier.decision.error or set(self.question.aliases) <= set(earlier.question.aliases):
+            return ""
         try:
-            return await self._admit(ask)
-        except InvalidError as error:
-            if not str(error).startswith("ADDRESS must be"):
-                raise
-        # All visitors without an IP address share a bucket.
-        return await self._check(client, {**options, "address": None}, key, aliases)
+            old = await earlier.question.put(self._server.usage)
+            new = await self.question.put(self._server.usage)
+        except LimiterError as error:
+            return f"the policies below a mount are unknown: {error}"
+        further = {usage.policy for usage in new} - {usage.policy for usage in old}
+        return f"write the policy {min(further)} for the whole path" if further else ""
 
     async def _admit(self, ask: Ask) -> Decision:
         """Reserve only if the request needs it, because that costs another call and fails with a leaky bucket."""
-        if not self.handler_cost:
+        if not self._options.reserves:
             try:
-                return await self.server.decide(ask)
+                return await self._server.decide(ask)
             except InvalidError as error:
                 if not str(error).startswith("ID is required with concurrency"):
                     raise
-        hold = Hold(self.server, ask)
+        hold = Hold(self._server, ask)
         try:
             decision = await hold.begin()
         except DeniedError as denial:
             return denial.decision
         self.hold = hold
         return decision
+
+
+def read_identity(identity: object) -> dict[str, Any]:
+    if not identity:
+        return {}
+    if isinstance(identity, str):
+        return {"client": identity}
+    if not isinstance(identity, Mapping):
+        raise InvalidError(
+            "identify must return the client as a string, a dict such as {'client': 'bob', 'tier': 'free'}, "
+            f"or None, got {type(identity).__name__}"
+        )
+    refuse_unknown(identity, Identity)
+    return present(identity)
+
+
+def form_question(request: Request, identity: Mapping[str, Any], counted: set[str]) -> Question | Response:
+    """Return the question, with room for the names of count_if, or the refusal of a request that cannot have one."""
+    uri = request.method.upper() + " " + escape(request.path)
+    aliases = [escape(path) for path in dict.fromkeys(request.aliases) if path != request.path]
+    if max(len(uri.encode()), len(" ".join(aliases))) > MAX_TEXT_BYTES:
+        return LONG_PATH
+    keys = {api_key(value) for value in request.api_keys}
+    key = keys.pop() if keys else b""
+    if keys or len(key) > MAX_API_KEY_BYTES:  # the application may use a key that the server would not see
+        return BAD_REQUEST
+    client = identity.get("client")
+    question = Question(
+        client=str(client) if type(client) is int else bounded(client),
+        address=bounded(request.address),
+        tier=bounded(identity.get("tier")),
+        api_key=key,
+        attrs={name: bounded(value) for name, value in present(identity.get("attrs")).items()},
+        uri=uri,
+        aliases=aliases,
+        cost=identity.get("cost"),
+        costs=present(identity.get("costs")),
+    )
+    question.require_room(counted)
+    if request.host and question.has_room({"host", *counted}):
+        question.host = bounded(host_name(request.host))
+    return question
 
 
 def escape(path: bytes) -> str:

@@ -30,7 +30,7 @@ class BaseLimiter:
         tls_ca: str | None = None,
         tls_cert: str | None = None,
         tls_key: str | None = None,
-        timeout: float = 0.05,
+        timeout: float = 0.2,
         fail_open: bool = True,
     ) -> None:
         """Prepare a limiter, which connects at its first call.

@@ -25,6 +25,9 @@ class Response:
 
     def merge(self, status: int, theirs: Headers) -> Headers:
         """Add the headers, unless the application reports a tighter limit or a denial itself."""
+        if self.status:  # the application has written the refusal, with its own body
+            taken = {"content-type", "content-length", "cache-control", *(name.lower() for name, _ in theirs)}
+            return theirs + [header for header in self.headers if header[0] not in taken]
         ours = dict(self.headers)
         remaining = next((value for name, value in theirs if name.lower() == "x-ratelimit-remaining"), "")
         if ours and remaining.isdecimal() and (status == 429 or int(remaining) < int(ours["x-ratelimit-remaining"])):
@@ -49,7 +52,7 @@ def respond(decision: Decision, asked_ms: float, arrived_ms: float) -> Response:
         return Response(headers)
     if decision.wait_ms >= 0:
         headers.append(("retry-after", str(seconds(decision.wait_ms))))
-        detail = f"Come back in {seconds(decision.wait_ms)} s."
+        detail = f"Come back in {in_words(seconds(decision.wait_ms))}."
     elif decision.per_window:
         detail = "The cost of this request exceeds the capacity of the limit."
     else:
@@ -101,6 +104,13 @@ def reset_time(decision: Decision, asked_ms: float, arrived_ms: float) -> int:
     minute = latest - latest % MINUTE_MS
     reachable = asked_ms + decision.reset_ms - RESET_ROUNDING_MS <= minute
     return seconds(minute if reachable and decision.window_ms % MINUTE_MS == 0 and not decision.fallback else latest)
+
+
+def in_words(wait_seconds: int) -> str:
+    for unit, length in [("days", 86_400), ("hours", 3600), ("minutes", 60)]:
+        if wait_seconds >= 2 * length:
+            return f"{wait_seconds // length} {unit}"
+    return f"{wait_seconds} s"
 
 
 def seconds(milliseconds: float) -> int:

@@ -90,7 +90,7 @@ class Server:
         self.warn("failing open" if self.fail_open else "failing closed", error)
         return Decision(self.fail_open, wait_ms=0 if self.fail_open else CLOSED_WAIT_MS, fallback=True, error=error)
 
-    def warn(self, what: str, cause: Exception) -> None:
+    def warn(self, what: str, cause: Exception | str) -> None:
         now = time.monotonic()
         if now >= self._quiet_until.get(what, -math.inf):
             self._quiet_until[what] = now + WARNING_PAUSE_SECONDS

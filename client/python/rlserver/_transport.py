@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from ._links import AsyncioLink, BlockingLink
+from ._threads import in_thread
 
 T = TypeVar("T")
 
@@ -39,7 +40,7 @@ class Blocking:
         event.wait(seconds)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        threading.Thread(target=run, args=[work], name="rlserver", daemon=True).start()
+        in_thread(run, work)
 
 
 class Asyncio:

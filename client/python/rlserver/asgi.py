@@ -3,14 +3,13 @@
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, MutableMapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, TypeVar
 
-from ._commands import flag
-from ._http import Admission, Identity, Request, mounted
+from ._http import Admission, Identified, Request, mounted
 from ._limiter import AsyncLimiter
-from ._response import Headers, Response
-from ._results import InvalidError
-from ._routes import Routes
+from ._options import CountIf, Options
+from ._response import Headers
+from ._results import Decision
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -18,6 +17,8 @@ Scope: TypeAlias = MutableMapping[str, Any]
 Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
+App: TypeAlias = Callable[[Scope, Receive, Send], Awaitable[None]]
+T = TypeVar("T")
 
 
 class RateLimitMiddleware:
@@ -25,55 +26,57 @@ class RateLimitMiddleware:
 
     def __init__(
         self,
-        app: Callable[[Scope, Receive, Send], Awaitable[None]],
+        app: App,
         limiter: AsyncLimiter,
         *,
         api_key_header: str = "",
-        identify: Callable[[Scope], Identity | Awaitable[Identity | None] | None] = lambda _: {},
+        identify: Callable[[Scope], Identified | Awaitable[Identified]] = lambda _: {},
         handler_cost: bool = False,
         exclude: Sequence[str] = (),
+        count_if: CountIf | None = None,
+        denied: Callable[[Scope, Decision], App | Awaitable[App]] | None = None,
+        repeat_denials: bool = True,
     ) -> None:
         """With handler_cost, the costs from identify are estimates, which the handler replaces with set_cost.
 
         The routes in exclude, such as "GET /health", are neither decided nor charged. They have no prefix.
+        count_if says for each cost that it names whether a response with a status counts.
+        denied returns the response to a denial. With repeat_denials, a denial lasts while no node answers.
         """
-        if not isinstance(limiter, AsyncLimiter):
-            raise InvalidError(f"limiter must be an AsyncLimiter, got {type(limiter).__name__}")
         self.app = app
-        self._server = limiter._server
-        self._api_key_header = api_key_header.lower().encode()
         self._identify = identify
-        self._handler_cost = flag("handler_cost", handler_cost)
-        self._excluded = Routes(exclude)
+        self._denied = denied
+        self._options = Options(
+            limiter,
+            AsyncLimiter,
+            identify,
+            denied,
+            api_key_header=api_key_header,
+            handler_cost=handler_cost,
+            count_if=count_if,
+            exclude=exclude,
+            repeat_denials=repeat_denials,
+        )
+        self._api_key_header = api_key_header.lower().encode()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket") or self._leaves_out(scope):
             await self.app(scope, receive, send)
             return
-        identity = self._identify(scope)
-        admission = Admission(self._server, self._handler_cost, scope)
-        response = await admission.decide(
-            self._describe(scope), await identity if inspect.isawaitable(identity) else identity
-        )
-
-        async def send_with_headers(message: Message) -> None:
-            if message["type"] == "http.response.start":
-                theirs = [
-                    (name.decode("latin-1"), value.decode("latin-1")) for name, value in message.get("headers", ())
-                ]
-                message = {**message, "headers": encode(response.merge(message["status"], theirs))}
-            elif message["type"] == "http.response.body" and not message.get("more_body"):
-                await admission.end()  # before the visitor can send the next request
-            await send(message)
-
-        try:
-            if response.status:
-                await refuse(scope, send, response)
-            else:
-                await asyncio.sleep(admission.delay_seconds)
-                await self.app(scope, receive, send_with_headers)
-        finally:
-            await admission.end()
+        identity: Identified = await result_of(self._identify(scope))
+        admission = Admission(self._options)
+        response = await admission.decide(scope, self._describe(scope), identity)
+        exchange = Exchange(admission, receive, send)
+        kind = "http.response" if scope["type"] == "http" else "websocket.http.response"
+        if not response.status:
+            await exchange.serve(self.app, scope)
+        elif scope["type"] == "websocket" and kind not in (scope.get("extensions") or ()):
+            await send({"type": "websocket.close"})  # the visitor gets status 403
+        elif response.status == 429 and self._denied:
+            await exchange.serve(await result_of(self._denied(scope, admission.decision)), scope)
+        else:
+            await send({"type": f"{kind}.start", "status": response.status, "headers": encode(response.headers)})
+            await send({"type": f"{kind}.body", "body": response.body})
 
     def _roots(self, scope: Scope) -> list[str]:
         """List the prefixes of the application. Its router takes the last one."""
@@ -83,7 +86,7 @@ class RateLimitMiddleware:
 
     def _leaves_out(self, scope: Scope) -> bool:
         route = below(self._roots(scope)[-1], scope["path"])
-        return scope["type"] == "http" and self._excluded.match(scope["method"], route)
+        return scope["type"] == "http" and self._options.excluded.match(scope["method"], route)
 
     def _describe(self, scope: Scope) -> Request:
         path = scope["path"].encode(errors="replace")
@@ -101,18 +104,67 @@ class RateLimitMiddleware:
         )
 
 
+class Exchange:
+    """Watches the messages of a request, to add the headers and to learn its outcome."""
+
+    def __init__(self, admission: Admission, receive: Receive, send: Send) -> None:
+        self._admission = admission
+        self._receive = receive
+        self._send = send
+        self._concluded = False
+
+    async def serve(self, app: App, scope: Scope) -> None:
+        try:
+            await asyncio.sleep(self._admission.delay_seconds)
+            await app(scope, self.receive, self.send)
+        except asyncio.CancelledError:  # how some servers report a disconnect
+            self._conclude(None)
+            raise
+        finally:
+            self._conclude(500)
+            await self._admission.end()
+
+    async def receive(self) -> Message:
+        message = await self._receive()
+        if message["type"] in ("http.disconnect", "websocket.disconnect"):
+            self._conclude(None)
+        return message
+
+    async def send(self, message: Message) -> None:
+        match message["type"]:
+            case "http.response.start" | "websocket.http.response.start":
+                return await self._start(message)
+            case "http.response.body" if not message.get("more_body"):
+                await self._admission.end()  # before the visitor can send the next request
+            case "websocket.accept":
+                self._conclude(None)
+            case "websocket.close":
+                self._conclude(403)
+        await self._send(message)
+
+    async def _start(self, message: Message) -> None:
+        theirs = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in message.get("headers", ())]
+        try:
+            await self._send({**message, "headers": encode(self._admission.response.merge(message["status"], theirs))})
+        except OSError:  # the visitor has left
+            self._conclude(None)
+            raise
+        self._conclude(message["status"])
+
+    def _conclude(self, status: int | None) -> None:
+        """Keep the first outcome. With None, everything counts."""
+        if not self._concluded:
+            self._concluded = True
+            self._admission.status = status
+
+
 def below(prefix: str, path: str) -> str:
     """Return path without prefix, if it begins with these segments."""
     return path.removeprefix(prefix) if (path + "/").startswith(prefix + "/") else path
 
 
-async def refuse(scope: Scope, send: Send, response: Response) -> None:
-    kind = "http.response" if scope["type"] == "http" else "websocket.http.response"
-    if scope["type"] == "http" or kind in (scope.get("extensions") or ()):
-        await send({"type": f"{kind}.start", "status": response.status, "headers": encode(response.headers)})
-        await send({"type": f"{kind}.body", "body": response.body})
-    else:
-        await send({"type": "websocket.close"})  # the visitor gets status 403
+async def result_of(returned: T | Awaitable[T]) -> T:
+    return await returned if inspect.isawaitable(returned) else returned
 
 
 def encode(headers: Headers) -> list[tuple[bytes, bytes]]:

@@ -16,7 +16,8 @@ def print_parameters(name, function):
         if parameter.kind is not parameter.KEYWORD_ONLY:
             print(f"{name}({position}: {parameter.name})")
         if parameter.default is not parameter.empty:
-            print(f"{name}({parameter.name}={'...' if callable(parameter.default) else repr(parameter.default)})")
+            free = callable(parameter.default) or parameter.name == "timeout"  # a release may tune it
+            print(f"{name}({parameter.name}={'...' if free else repr(parameter.default)})")
 
 
 def print_class(name, cls):
