@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, TypeAlias, TypedDict
 from urllib.parse import quote
 
-from ._commands import MAX_TEXT_BYTES, PRICE, Ask, flag, present, refuse_unknown
+from ._commands import COST, MAX_TEXT_BYTES, PRICE, Ask, flag, present, refuse_unknown
 from ._hold import Hold
 from ._options import Options
 from ._question import Question
