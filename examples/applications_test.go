@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 )
@@ -37,11 +38,13 @@ func TestApplications(t *testing.T) {
 	defer site.Close()
 	for _, r := range applications() {
 		t.Run(r.name, func(t *testing.T) {
-			limiter := startServer(t)
+			limiter, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t)})
+			noError(t, err)
+			t.Cleanup(func() { noError(t, limiter.Close()) })
 			// Units must not return during the test.
 			policies := strings.Replace(readFile(t, "recipes/limits.yaml"), "window: 1m}", "window: 365d}", 1)
-			applyPolicies(t, limiter, servertest.WriteFile(t, "limits.yaml", policies))
-			addr := r.start(t, limiter.addr, waitForLimiter, "ORIGIN="+site.URL, "PASSWORD=right")
+			noError(t, limiter.ApplyPolicies(t.Context(), strings.NewReader(policies)))
+			addr := r.start(t, limiter.Addr(), waitForLimiter, "ORIGIN="+site.URL, "PASSWORD=right")
 			tab := browser.NewTab(t, 800, "light")
 			tab.Call("Network.clearBrowserCookies", struct{}{}, nil)
 			tab.Open(site.URL + "#" + addr)
@@ -60,7 +63,7 @@ func TestApplications(t *testing.T) {
 				expect("200", `return login("right", "omit")`)
 			}
 			eventually(t, "the rate has counted seven requests, and no login has failed", func() bool {
-				usage := strings.Join(strings.Fields(redis(t, limiter.addr,
+				usage := strings.Join(strings.Fields(redis(t, limiter.Addr(),
 					"RL.USAGE", "127.0.0.1", "ADDRESS", "127.0.0.1", "URI", "POST /login")), " ")
 				return strings.Contains(usage, "requests limit 100 used 7 ") && strings.Contains(usage, "logins limit 5 used 0 ")
 			})
@@ -75,7 +78,7 @@ func TestApplications(t *testing.T) {
 				expect("hello", connect)
 			}
 			for _, client := range []string{"user:ada", "127.0.0.1"} {
-				redis(t, limiter.addr, "RL.CHECK", client, "COST", "100", "ATMOST")
+				redis(t, limiter.Addr(), "RL.CHECK", client, "COST", "100", "ATMOST")
 			}
 			expect(`[429 true "requests";q=100;w=31536000 requests]`, `
 				const denial = await call("/items");

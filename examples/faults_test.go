@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,8 +58,14 @@ func TestRecipesChargeOnce(t *testing.T) {
 				})
 				proxy.Heal()
 				eventually(t, "a decision after the fault", decidesForBob)
-				if sent := proxy.Sent(); sent > requests {
-					t.Errorf("%d charges for %d requests", sent, requests)
+				charges := proxy.Sent()
+				if r.packaged {
+					used, err := strconv.Atoi(strings.Fields(redis(t, limiter.addr, "RL.USAGE", "ada"))[5])
+					noError(t, err)
+					charges = used - 9000
+				}
+				if charges > requests {
+					t.Errorf("%d charges for %d requests", charges, requests)
 				}
 			})
 		}

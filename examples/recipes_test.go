@@ -23,29 +23,47 @@ type recipe struct {
 	command []string // starts the application, in the directory of file
 
 	sendsKey bool // it sends the API key instead of the customer's name
+	packaged bool // it uses a package of rlserver, which reserves each request and repeats denials
 }
 
 // condaPython is the Python interpreter that scripts/install-test-deps installs. The
 // path is relative to a recipe's folder.
 const condaPython = "../../../.cache/python/bin/python"
 
-const uvicorn = "PYTHONPATH=../../../client/python exec " + condaPython +
-	` -B -m uvicorn --log-level warning --port "$PORT" main:app`
+const (
+	runPython = "PYTHONPATH=../../../client/python exec " + condaPython + " -B"
+	uvicorn   = runPython + ` -m uvicorn --log-level warning --port "$PORT" main:app`
+)
+
+// applications returns the recipes that use a package of rlserver, and have a login.
+func applications() []recipe {
+	python := func(name, modules, script string) recipe {
+		return recipe{
+			name: name, file: name + "/main.py", sendsKey: true, packaged: true,
+			probe:   []string{condaPython, "-c", "import " + modules},
+			install: "(no package: the script needs micromamba)",
+			command: []string{"sh", "-c", script},
+		}
+	}
+	node := func(name string) recipe {
+		return recipe{
+			name: name, file: name + "/main.mjs", sendsKey: true, packaged: true,
+			probe:   []string{"node", "--input-type=module", "-e", "await import('" + name + "'); await import('rlserver')"},
+			install: "nodejs npm; then npm ci in examples/recipes/" + name,
+			command: []string{"node", "main.mjs"},
+		}
+	}
+	return []recipe{
+		node("express"),
+		node("fastify"),
+		python("fastapi", "fastapi, redis.asyncio, uvicorn", uvicorn),
+		python("flask", "flask_cors", runPython+` -m flask --app main run --port "$PORT"`),
+		python("django", "corsheaders", runPython+` main.py runserver --noreload "$PORT"`),
+	}
+}
 
 func recipes() []recipe {
-	return []recipe{
-		{
-			name: "fastapi", file: "fastapi/main.py", sendsKey: true,
-			probe:   []string{condaPython, "-c", "import fastapi, redis.asyncio, uvicorn"},
-			install: "(no package: the script needs micromamba)",
-			command: []string{"sh", "-c", uvicorn},
-		},
-		{
-			name: "express", file: "express/main.mjs", sendsKey: true,
-			probe:   []string{"node", "--input-type=module", "-e", "await import('express'); await import('rlserver')"},
-			install: "nodejs npm; then npm ci in examples/recipes/express",
-			command: []string{"node", "main.mjs"},
-		},
+	return append([]recipe{
 		{
 			name: "rails", file: "rails/config.ru", sendsKey: true,
 			probe:   []string{"ruby", "-e", `require "action_controller/railtie"; require "redis"; require "puma"`},
@@ -71,7 +89,7 @@ func recipes() []recipe {
 			install: "nginx-light libnginx-mod-http-lua lua-nginx-redis",
 		},
 		springRecipe(),
-	}
+	}, applications()...)
 }
 
 // waitForLimiter keeps a recipe from failing open, so that each request is sent once and must get the right
@@ -137,7 +155,12 @@ func TestRecipes(t *testing.T) {
 			}
 			redis(t, limiter.addr, "RL.POLICY.DEL", "items")
 			limiter.kill()
-			expectStatus(t, http.StatusOK, items, "X-Api-Key", "ada-secret")
+			outage := http.StatusOK
+			if r.packaged {
+				outage = http.StatusTooManyRequests // ada has just been denied
+			}
+			expectStatus(t, outage, items, "X-Api-Key", "ada-secret")
+			expectStatus(t, http.StatusOK, items, "X-Api-Key", "carol-secret")
 		})
 	}
 }
@@ -190,7 +213,7 @@ func (r recipe) start(t *testing.T, limiter string, env ...string) string {
 		app = startNginx(t, folder, addr, limiter, slices.Contains(env, waitForLimiter))
 	} else {
 		_, port, _ := strings.Cut(addr, ":")
-		app = start(t, folder, append(env, "PORT="+port, "RLSERVER="+limiter), r.command...)
+		app = start(t, folder, append(env, "PORT="+port, "TMPDIR="+t.TempDir(), "RLSERVER="+limiter), r.command...)
 	}
 	app.waitForListener(t, addr)
 	return addr
@@ -215,7 +238,7 @@ func startNginx(t *testing.T, folder, addr, limiter string, waits bool) process 
 		conf = strings.ReplaceAll(conf, old, replacement)
 	}
 	if waits {
-		conf = strings.Replace(conf, "set_timeout(50)", "set_timeout(30000)", 1)
+		conf = strings.Replace(conf, "set_timeout(200)", "set_timeout(30000)", 1)
 	}
 	dir := t.TempDir()
 	// Make the directory readable for the nginx workers, which run as a different user.
