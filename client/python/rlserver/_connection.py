@@ -14,6 +14,7 @@ import redis
 import redis.asyncio
 
 from ._results import InvalidError
+from ._threads import is_address, lookup_in_thread
 
 MAX_CONNECTING = 4
 ALIVE_SECONDS = 0.5  # for so long after a handshake, another one that times out is repeated
@@ -116,10 +117,23 @@ class AsyncConnection(redis.asyncio.Connection):
         super().__init__(**settings)
         self._peer = peer
         self._heard = heard
+        self._address = self.host
+
+    async def _connect(self) -> None:
+        """The host is a name only until Nodes knows its addresses."""
+        addresses = [self.host] if is_address(self.host) else await lookup_in_thread(self.host)
+        for address in addresses:
+            self._address = address
+            try:
+                await super()._connect()  # type: ignore[no-untyped-call]
+                return
+            except OSError as error:
+                if isinstance(error, ssl.SSLError) or address == addresses[-1]:
+                    raise
 
     def _connection_arguments(self) -> Mapping[str, Any]:
         secure = {"ssl": self._peer.tls.context(), "server_hostname": self._peer.name} if self._peer else {}
-        return {**super()._connection_arguments(), **secure}
+        return {**super()._connection_arguments(), "host": self._address, **secure}
 
     async def read_response(self, *args: Any, **options: Any) -> Any:
         try:

@@ -1,6 +1,5 @@
 """Chooses the server for each call, and skips those that have failed."""
 
-import ipaddress
 import math
 import re
 import time
@@ -11,6 +10,7 @@ from dataclasses import dataclass, field
 from ._commands import Command
 from ._links import Link
 from ._results import InvalidError
+from ._threads import in_thread, is_address, lookup
 from ._transport import Asyncio, Blocking
 
 PROBE_SECONDS = 0.5  # between the probes of a server that has failed
@@ -29,11 +29,11 @@ class Node:
 
 @dataclass
 class Entry:
-    """One of the limiter's addresses. A name that has several addresses has a node for each."""
+    """One of the limiter's addresses. A name has a node for each of its last known addresses."""
 
     host: str
     port: int
-    next_lookup: float = -math.inf
+    looked_up_at: float = -math.inf
     nodes: dict[str, Node] = field(default_factory=dict)  # by host; replaced as a whole, because threads read it
     retired: list[Node] = field(default_factory=list)  # closed at the next lookup, when their calls have ended
 
@@ -44,9 +44,8 @@ def parse(address: object) -> Entry:
         shown = re.sub(".*@", "...@", str(address))  # a URL may hold a password
         raise InvalidError(f"address must be host:port, such as 127.0.0.1:7379, or a list of these, got {shown!r}")
     entry = Entry(parts[1] or parts[2], int(parts[3]))
-    with suppress(ValueError):
-        ipaddress.ip_address(entry.host)
-        entry.next_lookup = math.inf
+    if is_address(entry.host):
+        entry.looked_up_at = math.inf
     return entry
 
 
@@ -93,9 +92,13 @@ class Nodes:
     def _maintain(self, nodes: list[Node]) -> None:
         now = time.monotonic()
         for entry in self._entries:
-            if now >= entry.next_lookup:
-                entry.next_lookup = now + LOOKUP_SECONDS
-                self._transport.spawn(self._look_up(entry))
+            lost = all(node.failed_at is not None for node in entry.nodes.values())  # the name may have moved
+            if now >= entry.looked_up_at + (min(self._probe_pause, LOOKUP_SECONDS) if lost else LOOKUP_SECONDS):
+                entry.looked_up_at = now
+                retired, entry.retired = entry.retired, []
+                for node in retired:
+                    self._transport.spawn(node.link.close())
+                in_thread(self._look_up, entry)
         for node in nodes:
             if len(nodes) > 1 and node.failed_at is not None and now >= node.next_probe:
                 node.next_probe = now + self._probe_pause
@@ -109,12 +112,9 @@ class Nodes:
         else:
             self.answered(node)
 
-    async def _look_up(self, entry: Entry) -> None:
-        while entry.retired:
-            await entry.retired.pop().link.close()
+    def _look_up(self, entry: Entry) -> None:
         with suppress(OSError, UnicodeError):  # keep the known addresses
-            hosts = await self._transport.resolve(entry.host)
-            self._set_hosts(entry, hosts if len(hosts) > 1 else [entry.host])
+            self._set_hosts(entry, sorted(lookup(entry.host)))
 
     def _set_hosts(self, entry: Entry, hosts: list[str]) -> None:
         old = entry.nodes

@@ -4,7 +4,6 @@ The rest of the package is written once, as coroutines. With Blocking they never
 """
 
 import asyncio
-import socket
 import threading
 from collections.abc import Coroutine
 from contextlib import suppress
@@ -24,17 +23,9 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a blocking call was suspended")
 
 
-def lookup(name: str) -> list[str]:
-    """Return the IP addresses of a name."""
-    return sorted({str(found[4][0]) for found in socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)})
-
-
 class Blocking:
     Event = threading.Event
     Link = BlockingLink
-
-    async def resolve(self, name: str) -> list[str]:
-        return lookup(name)
 
     async def wait(self, event: Any, seconds: float) -> None:
         event.wait(seconds)
@@ -49,9 +40,6 @@ class Asyncio:
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()  # asyncio keeps only weak references
-
-    async def resolve(self, name: str) -> list[str]:
-        return await asyncio.to_thread(lookup, name)
 
     async def wait(self, event: Any, seconds: float) -> None:
         with suppress(TimeoutError):

@@ -1,10 +1,12 @@
+import asyncio
 import os
 import socket
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 from test_limiter import eventually, remaining
 
-from rlserver import InvalidError
+from rlserver import AccessError, AsyncLimiter, InvalidError
 
 
 def charge_many(limiter, key, count=30):
@@ -68,3 +70,62 @@ def test_name_with_several_addresses(connect, relays, key, monkeypatch):
     limiter = connect(address=f"localhost:{port}", **files)
     eventually(lambda: charge_many(limiter, key) == 0 and second.connections > 0)
     assert charge_many(limiter, key) == 0
+
+
+@pytest.fixture
+def names(monkeypatch):
+    """The address of each name. With None, its lookup fails."""
+    names = {"localhost": "127.0.0.1", "other.test": "127.0.0.1"}
+    real = socket.getaddrinfo
+
+    def getaddrinfo(host, *args, **options):
+        if address := names.get(host, host):
+            return real(address, *args, **options)
+        raise socket.gaierror("no answer")
+
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    return names
+
+
+def hosts(limiter):
+    return list(limiter._server.nodes._entries[0].nodes)
+
+
+class FullExecutor(ThreadPoolExecutor):
+    def submit(self, *_):
+        return Future()
+
+
+def test_connecting_needs_no_executor(settings, relay, key, names):
+    async def decide():
+        asyncio.get_running_loop().set_default_executor(FullExecutor())
+        limiter = AsyncLimiter(**settings | {"address": f"localhost:{relay.server_address[1]}"})
+        assert not (await limiter.allow(key, 1, "365d")).fallback
+        eventually(lambda: hosts(limiter) == ["127.0.0.1"])
+        relay.faults = ["lose"]
+        return [bool(await limiter.allow(key, 1, "365d")) for _ in range(3)]
+
+    assert asyncio.run(decide()) == [True, False, False]
+
+
+def test_last_known_address_is_used_until_the_name_has_another(connect, relay, relays, names):
+    port = relay.server_address[1]
+    limiter = connect(address=f"localhost:{port}")
+    limiter.check("k")
+    eventually(lambda: hosts(limiter) == ["127.0.0.1"])
+    names["localhost"] = None
+    relay.faults = ["lose"]
+    assert [limiter.check("k").fallback for _ in range(2)] == [True, False]
+    relays("127.0.0.2", port)
+    names["localhost"] = "127.0.0.2"
+    relay.loading = True
+    eventually(lambda: not limiter.check("k").fallback)
+
+
+def test_tls_verifies_the_name_at_its_known_address(connect, names):
+    files = {name: os.environ[name.upper()] for name in ["tls_ca", "tls_cert", "tls_key"]}
+    limiter = connect(address=os.environ["RLSERVER_TLS"].replace("127.0.0.1", "other.test"), **files)
+    for _ in range(2):
+        with pytest.raises(AccessError, match=r"not valid for 'other\.test'"):
+            limiter.check("k")
+        eventually(lambda: hosts(limiter) == ["127.0.0.1"])
