@@ -15,6 +15,7 @@ from select import select
 
 import pytest
 from anyio.from_thread import start_blocking_portal
+from sites import KINDS, Site
 
 from rlserver import AsyncLimiter, Limiter
 
@@ -62,6 +63,37 @@ def connect(request, settings):
 @pytest.fixture
 def key():
     return uuid.uuid4().hex
+
+
+@pytest.fixture(params=KINDS)
+def build(request, settings, who):
+    """Builds a site with one middleware for each of layers. By default, the client is key with the tier py."""
+
+    def build(*layers, handler=lambda _: 200, **connection):
+        layers = [who("py") | options for options in layers or [{}]]
+        site = Site(request.param, portal, settings | connection, handler, layers)
+        sites.callback(site.close)
+        return site
+
+    with start_blocking_portal() as portal, ExitStack() as sites:
+        yield build
+
+
+@pytest.fixture
+def who(key):
+    """Returns the option that identifies each request as key."""
+    return lambda tier, **more: {"identify": lambda _: {"client": key, "tier": tier, **more}}
+
+
+@pytest.fixture
+def spent(settings, key):
+    def spent(tier="py"):
+        usages = limiter.usage(key, tier=tier, endpoint="POST /guess")
+        return {usage.policy.removeprefix("py-"): usage.used for usage in usages}
+
+    limiter = Limiter(**settings)
+    yield spent
+    limiter.close()
 
 
 class Relay(socketserver.BaseRequestHandler):

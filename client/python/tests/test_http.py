@@ -10,7 +10,7 @@ from starlette.testclient import TestClient, WebSocketDenialResponse
 
 from rlserver import AsyncLimiter, InvalidError, Limiter, asgi, set_cost, wsgi
 from rlserver._commands import read_decision
-from rlserver._response import respond
+from rlserver._response import in_words, respond
 
 
 @pytest.mark.parametrize("case", json.loads(Path(os.environ["CASES"]).read_bytes()), ids=lambda case: case["name"])
@@ -20,6 +20,11 @@ def test_response_is_that_of_the_go_middleware(case):
     assert headers == case["headers"]
     assert json.loads(response.body or "null") == case.get("body")
     assert response.status == (429 if "body" in case else 0)
+
+
+def test_long_wait_is_in_words():
+    waits = {119: "119 s", 120: "2 minutes", 7199: "119 minutes", 172_799: "47 hours", 2_670_849: "30 days"}
+    assert {wait: in_words(wait) for wait in waits} == waits
 
 
 def test_websocket_handshake_is_limited(settings):
@@ -117,7 +122,9 @@ def test_prefix_cannot_leave_out_another_route(settings, key):
 @pytest.mark.parametrize(
     "options",
     [{"exclude": routes} for routes in ["/", [""], ["health"], ["get /a"], ["/a*"], ["/**/a"], ["/a/{id}"], [None]]]
-    + [{"handler_cost": "no"}],
+    + [{"handler_cost": "no"}, {"repeat_denials": 1}, {"denied": "no"}, {"identify": "bob"}]
+    + [{"count_if": wrong} for wrong in [bool, [], {"a": True}, dict.fromkeys("abcdefghijklmnop", bool)]]
+    + [{"count_if": {name: bool}} for name in ["", "a b", "a" * 65, "address", 7]],
 )
 def test_wrong_option(options):
     with pytest.raises(InvalidError, match=next(iter(options))):

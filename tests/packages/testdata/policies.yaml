@@ -30,3 +30,8 @@ policies:
   - {name: shop, endpoint: /shop, attr: {host: shop.example}, limit: 1, window: 365d}
   - {name: slots, endpoint: /slots, limit: 2, window: 30s, algo: concurrency}
   - {name: slots-rate, endpoint: /slots, scope: rates, tier: slow, limit: 1, window: 1h}
+  # For the middleware in client/python/tests.
+  - {name: py-requests, tier: py, scope: total, limit: 1000, window: 365d}
+  - {name: py-logins, tier: py, scope: rates, endpoint: POST /guess, cost: failures, limit: 5, window: 365d, algo: sliding-log}
+  - {name: py-credits, tier: py, scope: tokens, cost: price, limit: 10000, window: 365d}
+  - {name: py-reports, tier: py, endpoint: POST /reports, price: 50}
