@@ -12,7 +12,7 @@ import (
 )
 
 // responseTime is how long a recipe application may take to respond while rlserver does not answer:
-// its timeout of 50 ms, plus slack for a busy machine.
+// its timeout of 200 ms, plus slack for a busy machine.
 const responseTime = 3 * time.Second
 
 // TestRecipesChargeOnce delays or drops rlserver's reply for the user ada. Each recipe must allow

@@ -24,7 +24,7 @@ import (
 func main() {
 	addr := flag.String("addr", "127.0.0.1:8080", "HTTP listen address")
 	limiters := flag.String("limiters", "127.0.0.1:7379", "comma-separated rlserver addresses")
-	timeout := flag.Duration("timeout", 50*time.Millisecond, "timeout of each rate limit decision")
+	timeout := flag.Duration("timeout", 200*time.Millisecond, "timeout of each rate limit decision")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -27,8 +27,7 @@ func main() {
 	limiter := flag.String("limiter", "127.0.0.1:7379", "address of the rlserver sidecar")
 	to := flag.String("to", "http://127.0.0.1:9000", "URL of the upstream server")
 	trusted := flag.String("trusted", "", "network of the load balancers in front of this proxy, such as 10.0.0.0/8")
-	// A short timeout is enough, because the sidecar runs on the same machine.
-	timeout := flag.Duration("timeout", 20*time.Millisecond, "timeout of each rate limit decision")
+	timeout := flag.Duration("timeout", 200*time.Millisecond, "timeout of each rate limit decision")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -25,7 +25,7 @@ func startRecipe(t *testing.T, node *harness.Server, edits ...string) *site {
 	servertest.Need(t, "test", "-e", lua, "-a", "-e", "/usr/share/lua/5.1/nginx/redis.lua")
 	return nginxRecipe().start(t, node.Addr, append(edits,
 		"events {}", "load_module "+nginxModules+"ndk_http_module.so; load_module "+lua+"; events {}",
-		"http {", "http { access_log off;", "resty.redis", "nginx.redis", "set_timeout(50)", "set_timeout(30000)",
+		"http {", "http { access_log off;", "resty.redis", "nginx.redis", "set_timeout(200)", "set_timeout(30000)",
 		"7379", strings.TrimPrefix(node.Addr, "127.0.0.1:"),
 	)...)
 }

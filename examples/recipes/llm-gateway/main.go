@@ -40,7 +40,7 @@ func run() (err error) {
 	if g.modelURL == "" || g.model == "" {
 		return errors.New("set MODEL_URL to a chat completions endpoint, and MODEL to the model's name")
 	}
-	timeout, err := time.ParseDuration(cmp.Or(os.Getenv("LIMITER_TIMEOUT_MS"), "1000") + "ms")
+	timeout, err := time.ParseDuration(cmp.Or(os.Getenv("LIMITER_TIMEOUT_MS"), "200") + "ms")
 	if err != nil {
 		return fmt.Errorf("LIMITER_TIMEOUT_MS: %w", err)
 	}

@@ -37,7 +37,7 @@ log = logging.getLogger(__name__)
 with Path(__file__).with_name("customers.csv").open() as file:  # stands for your database
     customers = {row["api_key"]: row["client"] for row in csv.DictReader(file)}
 http = httpx.AsyncClient(timeout=60, limits=httpx.Limits(max_connections=None))
-timeout = int(os.environ.get("LIMITER_TIMEOUT_MS", "1000")) / 1000
+timeout = int(os.environ.get("LIMITER_TIMEOUT_MS", "200")) / 1000
 limiter = AsyncLimiter(os.environ.get("RLSERVER", "127.0.0.1:7379").split(","), timeout=timeout)
 
 

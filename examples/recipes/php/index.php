@@ -8,7 +8,7 @@
 function decide(string $client, string $uri, string $key): array|false|null
 {
     [$host, $port] = explode(':', getenv('RLSERVER') ?: '127.0.0.1:7379');
-    $timeout = (getenv('LIMITER_TIMEOUT_MS') ?: 50) / 1000;
+    $timeout = (getenv('LIMITER_TIMEOUT_MS') ?: 200) / 1000;
     $limiter = new Redis();
     try {
         // Reuse a persistent connection, and give up on a decision after the timeout.

@@ -28,7 +28,7 @@ class Limiter
   # another error or the timeout. Each thread has its own connection.
   def decide(client, uri, key)
     host, port = ENV.fetch("RLSERVER", "127.0.0.1:7379").split(":")
-    timeout = Float(ENV.fetch("LIMITER_TIMEOUT_MS", 50)) / 1000
+    timeout = Float(ENV.fetch("LIMITER_TIMEOUT_MS", 200)) / 1000
     redis = Thread.current[:limiter] ||= Redis.new(host: host, port: port.to_i, timeout: timeout, reconnect_attempts: 0)
     redis.call("RL.CHECK", client, "URI", uri, "APIKEY", key)
   rescue Redis::BaseError => e

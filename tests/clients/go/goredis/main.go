@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// timeout limits each call. In the path of a request, use about 50 ms.
+// timeout limits each call. In the path of a request, use about 200 ms.
 const timeout = 2 * time.Second
 
 func main() {

@@ -12,7 +12,7 @@ import (
 	"github.com/mediocregopher/radix/v4"
 )
 
-// timeout limits each call. In the path of a request, use about 50 ms.
+// timeout limits each call. In the path of a request, use about 200 ms.
 const timeout = 2 * time.Second
 
 func main() {

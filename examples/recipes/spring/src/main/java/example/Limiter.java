@@ -42,7 +42,7 @@ class Limiter {
     private final AtomicReference<RedisException> lastFailure = new AtomicReference<>();
     private volatile StatefulRedisConnection<String, String> connection;
 
-    Limiter(@Value("${RLSERVER:127.0.0.1:7379}") String server, @Value("${LIMITER_TIMEOUT_MS:50}") long timeoutMs) {
+    Limiter(@Value("${RLSERVER:127.0.0.1:7379}") String server, @Value("${LIMITER_TIMEOUT_MS:200}") long timeoutMs) {
         this.timeoutMs = timeoutMs;
         RedisURI uri = RedisURI.create(server.contains("://") ? server : "redis://" + server);
         uri.setTimeout(Duration.ofSeconds(2)); // for the handshake and PING
