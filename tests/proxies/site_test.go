@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -180,13 +181,17 @@ func hash(body string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(bo
 
 // application answers with the request that it received. The status is 403 for the path /private.
 // /pages/crash gets no answer, and /pages/socket accepts any upgrade and echoes five bytes.
-// /pages/slow lasts until the visitor leaves. The parameter tokens becomes the header X-Tokens-Used.
+// /pages/slow, and any request with the parameter slow, lasts until the visitor leaves.
+// The parameter tokens becomes the header X-Tokens-Used, and the parameter status sets the status.
 func (s *site) application(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
 	w.Header()["X-Tokens-Used"] = r.URL.Query()["tokens"]
+	if status, err := strconv.Atoi(r.URL.Query().Get("status")); err == nil {
+		w.WriteHeader(status)
+	}
 	switch protocol := r.Header.Get("Upgrade"); {
 	case strings.HasPrefix(r.URL.Path, "/flood/"):
 		s.flooded.Add(1)
@@ -195,7 +200,7 @@ func (s *site) application(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/pages/crash":
 		s.crashes.Add(1)
 		panic(http.ErrAbortHandler)
-	case r.URL.Path == "/pages/slow":
+	case r.URL.Path == "/pages/slow" || r.URL.Query().Has("slow"):
 		if r.URL.Query().Has("stream") {
 			_ = http.NewResponseController(w).Flush()
 		}
