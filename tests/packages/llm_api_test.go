@@ -65,7 +65,7 @@ func (api *llmAPI) testRates() {
 	api.expect("429 anonymous", "GET /models", "Bearer invented", "")
 }
 
-// testPrices checks that the quota counts prices, in every spelling of the path, while the rate counts requests.
+// testPrices checks that the quota counts the prices of successful requests, while the rate counts requests.
 func (api *llmAPI) testPrices() {
 	for i, request := range []struct{ path, want string }{
 		{"/embed", "200"},
@@ -76,13 +76,13 @@ func (api *llmAPI) testPrices() {
 		{"/models/../embed", "400"},
 	} {
 		api.expect(request.want, "POST "+request.path, bobsKey, "text")
-		api.expectUsed("bob", "free-credits", 5*(i+1))
+		api.expectUsed("bob", "free-credits", min(5*(i+1), 10))
 	}
 	api.expect("502", "POST /embed", bobsKey, "fail") // the application's price of 0 wins
 	api.expect("413", "POST /chat", bobsKey, strings.Repeat("x", 64<<10+1))
-	api.expectUsed("bob", "free-credits", 31)
+	api.expectUsed("bob", "free-credits", 10)
 	api.expectUsed("bob", "free-tokens", 0)
-	api.expectUsed("bob", "free-rate", 8)
+	api.expectUsed("bob", "free-rate", 7)
 }
 
 // testStreams checks that a stream holds its unit, and that its tokens are charged once, even after a disconnect.
@@ -98,31 +98,33 @@ func (api *llmAPI) testStreams() {
 	noError(api.t, response.Body.Close())
 	api.expectUsed("bob", "free-streams", 0)
 	api.expectUsed("bob", "free-tokens", 1530+3) // the prompt and two words
-	api.expectUsed("bob", "free-credits", 33)
+	api.expectUsed("bob", "free-credits", 12)
 }
 
 // testMail takes bob past 80 % of his 50 credits, and to their end.
 func (api *llmAPI) testMail() {
-	api.expect("200", "POST /embed", bobsKey, "text")
+	for range 5 {
+		api.expect("200", "POST /embed", bobsKey, "text")
+	}
 	api.expectNoMail()
 	api.expect("200", "POST /embed", bobsKey, "text")
-	api.expectMail("bob: You have used 43 of the 50 units of free-credits.")
+	api.expectMail("bob: You have used 42 of the 50 units of free-credits.")
 	api.expect("200", "POST /embed", bobsKey, "text")
 	api.expect("429 free-credits", "POST /embed", bobsKey, "text")
 	api.expect("200", "GET /models", bobsKey, "")
 	api.expectNoMail()
 }
 
-// testOverage changes bob's plan and a price while the application runs. He has used 48 of now 2,000 credits.
+// testOverage changes bob's plan and a price while the application runs. He has used 47 of now 2,000 credits.
 func (api *llmAPI) testOverage() {
 	api.run("clients", "set", "bob", "--tier", "pro")
 	api.apply(strings.Replace(api.plans, "price: 5,", "price: 1100,", 1))
 	api.await("RL.POLICY.GET price-embed", "1100")
 	api.expect("200", "POST /embed", bobsKey, "text")
-	api.expectUsed("bob", "pro-credits", 1148)
+	api.expectUsed("bob", "pro-credits", 1147)
 	api.expectNoMail()
 	api.expect("200", "POST /embed", bobsKey, "text")
-	api.expectMail("bob: You have used 2248 of the 2000 units of pro-credits.")
+	api.expectMail("bob: You have used 2247 of the 2000 units of pro-credits.")
 	api.expect("429 pro-credits", "POST /embed", bobsKey, "text") // the overage is 500
 
 	api.expect("200", "POST /chat", bobsKey, "long") // that of tokens is unlimited
@@ -145,7 +147,7 @@ func (api *llmAPI) testWholeUsage() {
 	noError(api.t, json.NewDecoder(response.Body).Decode(&rows))
 	start, end := api.anchor.UnixMilli(), api.anchor.AddDate(0, 1, 0).UnixMilli()
 	for _, want := range []row{
-		{"pro-credits", 2250, 2000, 250, start, end},
+		{"pro-credits", 2249, 2000, 249, start, end},
 		{"pro-tokens", 303063, 200000, 103063, start, end},
 		{"pro-streams", 0, 6, 0, 0, 0},
 		{"pro-key", 5, 70, 0, 0, 0},

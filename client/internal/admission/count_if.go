@@ -12,7 +12,10 @@ const (
 	maxNames = 15     // of the attributes of a request, besides its address
 )
 
-var costName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{0,63}$`)
+var (
+	attrName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{0,63}$`)
+	noCost   = regexp.MustCompile(`^(client|tier|endpoint|address|host)$`)
+)
 
 var errChargedEarlier = fmt.Errorf("%w: an enclosing Rule has already charged this request, so give CountIf to that Rule",
 	client.ErrInvalid)
@@ -21,7 +24,7 @@ var errChargedEarlier = fmt.Errorf("%w: an enclosing Rule has already charged th
 func (r *Rule) checkCountIf(request client.Request) error {
 	for name, counts := range r.CountIf {
 		switch {
-		case counts == nil || !costName.MatchString(name) || name == "address":
+		case counts == nil || !attrName.MatchString(name) || noCost.MatchString(name):
 			return fmt.Errorf(`%w: CountIf must map names of costs, such as "failures", to functions; %q does not`, client.ErrInvalid, name)
 		case name == ownCost:
 		case r.Limit != client.Limit{}:

@@ -11,7 +11,7 @@ import { type Decision, InvalidError } from "./results.js";
 import { matcher } from "./routes.js";
 import { type Rule, Visit } from "./visit.js";
 
-const COST_NAME = /^(?!(address|host)$)[a-zA-Z0-9][\w.-]{0,63}$/;
+const COST_NAME = /^(?!(client|tier|endpoint|address|host)$)[a-zA-Z0-9][\w.-]{0,63}$/;
 const VISITS = Symbol("visits");
 
 /** A request, with its visit of each middleware that has allowed it. */

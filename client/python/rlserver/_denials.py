@@ -55,6 +55,8 @@ class Denials:
 
     async def review(self, question: Question, decision: Decision) -> Decision:
         """Learn from a node's decision, or replace that of fail_open by a denial that still lasts."""
+        if decision.fallback and not decision.error:  # that node does not know the bucket
+            return decision
         if not decision.allowed and not decision.error:
             if algorithm(decision) != "concurrency":  # whose units can be free at any moment
                 await self._remember(question, decision)
@@ -89,7 +91,7 @@ class Denials:
             keep(client.next_peek, peek, now + PEEK_PAUSE_SECONDS, MAX_DENIALS)
         with suppress(LimiterError):
             answer = await question.general().put(self._peek)
-            if not answer.allowed and answer.policy == decision.policy:
+            if not answer.allowed and not answer.fallback and answer.policy == decision.policy:
                 with self._lock:
                     keep(client.denials, general, Denial(answer, monotonic()), MAX_DENIALS)
                     client.next_peek.pop(peek, None)

@@ -36,7 +36,7 @@ class Identity(TypedDict, total=False):
     costs: Mapping[str, int]  # by the attribute that a policy's COST names
 
 
-Identified: TypeAlias = Identity | str | None  # a string is the client
+Identified: TypeAlias = Identity | str | int | None  # a name or a number is the client
 
 
 def set_cost(request: object, cost: int | None = None, *, costs: Mapping[str, int] | None = None) -> bool:
@@ -222,10 +222,10 @@ class Admission:
 
 
 def read_identity(identity: object) -> dict[str, Any]:
+    if isinstance(identity, str) or type(identity) is int:
+        return {"client": identity}
     if not identity:
         return {}
-    if isinstance(identity, str):
-        return {"client": identity}
     if not isinstance(identity, Mapping):
         raise InvalidError(
             "identify must return the client as a string, a dict such as {'client': 'bob', 'tier': 'free'}, "

@@ -26,7 +26,7 @@ class Response:
     def merge(self, status: int, theirs: Headers) -> Headers:
         """Add the headers, unless the application reports a tighter limit or a denial itself."""
         if self.status:  # the application has written the refusal, with its own body
-            taken = {"content-type", "content-length", "cache-control", *(name.lower() for name, _ in theirs)}
+            taken = {"content-type", "content-length", *(name.lower() for name, _ in theirs)}
             return theirs + [header for header in self.headers if header[0] not in taken]
         ours = dict(self.headers)
         remaining = next((value for name, value in theirs if name.lower() == "x-ratelimit-remaining"), "")

@@ -169,8 +169,8 @@ def test_prefix(build, who):
 
 def test_client_as_a_string_or_an_integer(build, key):
     number = int(key, 16)
-    identities = [str(number), {"client": number}, key]
-    assert build({"identify": lambda _: identities.pop(0)}).statuses(*["/login"] * 3) == [200, 429, 200]
+    identities = [str(number), {"client": number}, number, key]
+    assert build({"identify": lambda _: identities.pop(0)}).statuses(*["/login"] * 4) == [200, 429, 429, 200]
 
 
 @pytest.mark.parametrize("identity", [b"bob", ["bob"], True, object()])

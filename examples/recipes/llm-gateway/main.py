@@ -56,6 +56,7 @@ app.add_middleware(
     api_key_header="Authorization",
     identify=estimate,
     handler_cost=True,
+    count_if={"price": lambda status: status < 300},  # a redirect or an error costs no credits
     exclude=["GET /health"],
 )
 

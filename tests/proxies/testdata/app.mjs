@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { Limiter } from "rlserver";
 
 const [port, ...addresses] = process.argv.slice(2);
-const limiter = new Limiter(addresses, { timeoutMs: 200 });
+const limiter = new Limiter(addresses);
 
 createServer(async (request, response) => {
   const { allowed, policy } = await limiter.check("visitor", { apiKey: request.headers["x-api-key"] });

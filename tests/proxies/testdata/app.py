@@ -23,8 +23,8 @@ async def awaiting(scope, receive, send):
 
 
 if kind == "wsgi":
-    limited = wsgi.RateLimitMiddleware(blocking, Limiter(addresses, timeout=0.2), api_key_header="X-Api-Key")
+    limited = wsgi.RateLimitMiddleware(blocking, Limiter(addresses), api_key_header="X-Api-Key")
     make_server("127.0.0.1", int(port), limited).serve_forever()
 else:
-    limited = asgi.RateLimitMiddleware(awaiting, AsyncLimiter(addresses, timeout=0.2), api_key_header="X-Api-Key")
+    limited = asgi.RateLimitMiddleware(awaiting, AsyncLimiter(addresses), api_key_header="X-Api-Key")
     uvicorn.run(limited, port=int(port), lifespan="off", access_log=False)
