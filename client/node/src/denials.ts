@@ -24,22 +24,22 @@ export class Denials {
 
   /** Keeps a denial, or forgets those that an allowed request disproves. */
   async learn(question: Question, decision: VisitDecision): Promise<void> {
-    const { client, options } = question;
+    const { client } = question;
     if (decision.fallback) return;
     if (decision.allowed) {
       const entries = this.#clients.get(client);
-      entries?.delete(digest(options));
+      entries?.delete(digest(question.particular()));
       entries?.delete(digest(question.general()));
     } else if (decision.algorithm !== "concurrency") {
-      this.#put(client, digest(options), decision.waitMs, decision);
+      this.#put(client, digest(question.particular()), decision.waitMs, decision);
       if (decision.waitMs < 0 || decision.waitMs >= LONG_WAIT_MS) await this.#widen(question, decision.policy);
     }
   }
 
   /** Returns a denial whose wait has not ended, in place of the decision of failOpen. */
   repeat(question: Question, { error }: Decision): Decision | undefined {
-    const { client, options } = question;
-    const entry = this.#get(client, digest(options)) ?? this.#get(client, digest(question.general()));
+    const { client } = question;
+    const entry = this.#get(client, digest(question.particular())) ?? this.#get(client, digest(question.general()));
     if (!entry?.denial) return undefined;
     const elapsed = Math.floor(performance.now() - entry.since);
     const left = (ms: number) => (ms < 0 ? ms : Math.max(ms - elapsed, 0));
@@ -86,6 +86,6 @@ function setNewest<T>(map: Map<string, T>, key: string, value: T, most: number):
 
 /** A hash has a fixed size, and does not keep the API key. */
 function digest(options: VisitOptions): string {
-  const text = JSON.stringify([options, options[VISIT]?.aliases, options[VISIT]?.apiKey.toString("latin1")]);
+  const text = JSON.stringify([options, options[VISIT]?.apiKey.toString("latin1")]);
   return createHash("sha256").update(text).digest("base64");
 }

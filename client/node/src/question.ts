@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Costs, MAX_ATTRS, MAX_TEXT_BYTES, OWN_COST, present, refuseUnknown } from "./commands.js";
 import { VISIT, type VisitOptions } from "./commands.js";
-import { aliasesOf, apiKeyOf, bounded, hostName, type Request, uriOf } from "./request.js";
+import { aliasesOf, apiKeyOf, bounded, folded, hostName, type Request, uriOf } from "./request.js";
 import { BAD_REQUEST, LONG_PATH, type Response } from "./response.js";
 import { InvalidError } from "./results.js";
 
@@ -77,6 +77,12 @@ export class Question {
     const { address, tier, attrs, [VISIT]: visit } = this.options;
     const own = this.addedHost ? { ...attrs, host: undefined } : attrs;
     return { address, tier, attrs: own, [VISIT]: { ...visit, aliases: "" } };
+  }
+
+  /** Adds the route and the costs to that, but nothing that the visitor can spell in another way. */
+  particular(): VisitOptions {
+    const { uri, cost, costs } = this.options;
+    return { ...this.general(), uri: folded(uri), cost, costs };
   }
 
   /** Ignores the aliases, which depend on where a middleware is mounted. */

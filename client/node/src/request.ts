@@ -1,6 +1,7 @@
 // Reads the values that policies match from a request of Express or Fastify.
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
+import { unescape } from "node:querystring";
 import type { Writable } from "node:stream";
 
 const MAX_API_KEY_BYTES = 4096;
@@ -60,6 +61,13 @@ export function aliasesOf({ originalUrl, url = originalUrl, baseUrl = "" }: Requ
   const paths = new Set([baseUrl, ...tails, ""].map((prefix) => prefix + pathOf(url)));
   paths.delete(pathOf(originalUrl));
   return [...paths].map((path) => utf8(path).replaceAll(" ", "%20"));
+}
+
+/** Returns one spelling for all those of a method and a path that a router may take for the same. */
+export function folded(uri: string): string {
+  const [method, target = ""] = uri.split(" ");
+  const segments = unescape(pathOf(target)).toLowerCase().split("/");
+  return [method === "HEAD" ? "GET" : method, ...segments.filter(Boolean)].join("/");
 }
 
 /** Returns the path of a target, which may be a whole URL. */

@@ -89,9 +89,7 @@ export class Ticket {
       // Any visitor can ask for an upgrade. It has happened only if something other than the response has answered.
       const before = socket.bytesWritten;
       socket.once("close", () => {
-        if (response.headersSent || socket.bytesWritten === before) return;
-        if (this.#handlerCost) setImmediate(finish); // the WebSocket's own listeners may still report a cost
-        else finish();
+        if (!response.headersSent && socket.bytesWritten !== before) finish();
       });
     });
   }

@@ -213,6 +213,7 @@ for (const [name, build] of Object.entries(frameworks)) {
 
       node.down = true;
       await expect(429, "GET /never/seen", { ...flooder, host: "other.example" });
+      await expect(429, "POST //%53ignIn/", { ...guesser, host: "other.example" });
       await expect(200, "GET /items/1", guesser);
       await expect(200, "POST /signin", other);
       node.now += (wait - 2) * 1000;
@@ -241,7 +242,7 @@ for (const [name, build] of Object.entries(frameworks)) {
 test("the memory of denials is bounded", async (t) => {
   t.mock.method(performance, "now", () => 0);
   const denials = new (await import("rlserver/dist/denials.js")).Denials();
-  const question = (client, uri) => ({ client, options: { uri }, general: () => ({}) });
+  const question = (client, uri) => ({ client, particular: () => ({ uri }), general: () => ({}) });
   const denial = { allowed: false, waitMs: 1 };
   for (let i = 0; i <= 10_000; i++) await denials.learn(question(`${i}`, "/0"), denial);
   for (let i = 1; i <= 8; i++) await denials.learn(question("2", `/${i}`), denial);

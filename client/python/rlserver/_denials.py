@@ -46,7 +46,7 @@ class Client:
 
 
 class Denials:
-    """A denial holds for its exact question. It holds for all paths if its policy also denies the general one."""
+    """A denial holds for its route and costs. It holds for all paths if its policy also denies the general one."""
 
     def __init__(self, server: Server) -> None:
         self._server = server

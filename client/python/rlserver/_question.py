@@ -1,6 +1,7 @@
 """What a middleware asks the server about a request."""
 
 import hashlib
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
@@ -34,7 +35,9 @@ class Question:
         return Question(self.client, self.address, self.tier, self.api_key, self.attrs)
 
     def digest(self) -> bytes:
-        return hashlib.sha256(repr(self._ask().command()).encode()).digest()
+        """Return a hash that the visitor cannot change by the host, or by the spelling of the route."""
+        route = re.sub("/+", "/", re.sub("^HEAD ", "GET ", self.uri or "")).rstrip("/").lower()
+        return hashlib.sha256(repr(replace(self, uri=route, host=None, aliases=[])).encode()).digest()
 
     def has_room(self, names: set[str]) -> bool:
         """Report whether the server would take these names as further costs."""

@@ -30,7 +30,7 @@ def test_denial_of_one_route_closes_no_other(build, relay, repeat):
     assert site.statuses(*["/login"] * 3) == [200, 429, 429]
     assert peeks(relay) == repeat
     relay.loading = True
-    assert site.statuses("/login", "/other") == [429 if repeat else 200, 200]
+    assert site.statuses("/login", "/LOGIN/", "/other") == [429 if repeat else 200] * 2 + [200]
 
 
 @ONE_KIND
