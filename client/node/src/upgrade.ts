@@ -18,6 +18,9 @@ export function expressUpgrade(app: RequestListener): (request: IncomingMessage,
     }
     response.shouldKeepAlive = false;
     response.once("finish", () => socket.end(close));
+    if (Number(request.headers["content-length"]) > 0 || request.headers["transfer-encoding"]) {
+      return void response.writeHead(400).end("A request with Upgrade must have no body.\n"); // no handler would get it
+    }
     socket.on("drain", () => response.emit("drain"));
     socket.unshift(head);
     app(request, response);

@@ -360,12 +360,13 @@ for (const [name, start] of Object.entries(withWebSockets)) {
   });
 }
 
-test("a handshake behind an unanswered request closes the connection", async (t) => {
+test("a handshake behind an unanswered request, or with a body, is refused", async (t) => {
   const { port, expect } = await withWebSockets.Express(t, {}, ok, () => {});
   const socket = net.connect(port, "127.0.0.1");
   const request = (method, more) => `${method} /slot HTTP/1.1\r\nHost: a\r\n${more}\r\n`;
   socket.write(request("POST", "") + request("GET", "Connection: upgrade\r\nUpgrade: websocket\r\n"));
   assert.equal(await text(socket), "");
+  await expect(400, "POST /other", { connection: "upgrade", upgrade: "h2c", "content-length": 1 });
   await expect(404, "GET /other", { connection: "upgrade", upgrade: "websocket" });
 });
 
