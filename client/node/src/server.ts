@@ -18,7 +18,7 @@ export interface LimiterOptions {
   password?: string;
   /** true, or the options of tls.connect, such as ca, cert and key. */
   tls?: boolean | ConnectionOptions;
-  /** The default is 50. */
+  /** The default is 200. */
   timeoutMs?: number;
   /** Whether a request is allowed if the server does not answer in time. The default is true. */
   failOpen?: boolean;
@@ -38,7 +38,7 @@ export class Server {
 
   constructor(address: string | readonly string[], options: LimiterOptions) {
     refuseUnknown(options, ["username", "password", "tls", "timeoutMs", "failOpen", "warn"]);
-    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 50, 1, MAX_TIMER_MS);
+    this.timeoutMs = integer("timeoutMs", options.timeoutMs ?? 200, 1, MAX_TIMER_MS);
     const settings = {
       username: text("username", options.username ?? ""),
       password: text("password", options.password ?? ""),

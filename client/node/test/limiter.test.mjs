@@ -249,6 +249,11 @@ async function listen(t, host, port, serve) {
   return listener.address().port;
 }
 
+test("the default timeout is 200 ms", async (t) => {
+  const paused = connect({ timeoutMs: undefined }, `127.0.0.1:${await listen(t, "127.0.0.1", 0, () => {})}`);
+  assert.match((await paused.check("k")).error.message, /no reply within 200 ms/);
+});
+
 test("an unsent call goes to the next server", async (t) => {
   const key = randomUUID();
   const [dead, starting] = [await relay(t), await relay(t)];
