@@ -70,29 +70,29 @@ export class Connection {
     this.#redis.disconnect();
   }
 
-  /**
-   * Waits until the server has been silent for too long, so a call of a burst gets its turn. Time is counted in steps,
-   * so that a busy event loop does not look like an outage.
-   */
   #settles(promise: Promise<unknown>, silenceMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      let heard = this.#bytesRead;
-      let silentSteps = 0;
-      const step = () => {
-        silentSteps = heard === this.#bytesRead ? silentSteps + 1 : 0;
-        heard = this.#bytesRead;
-        if (silentSteps === TIMEOUT_STEPS) finish(false);
-      };
-      const timer = setInterval(step, Math.ceil(silenceMs / TIMEOUT_STEPS));
-      const finish = (inTime: boolean) => {
-        clearInterval(timer);
-        resolve(inTime);
-      };
-      void Promise.allSettled([promise]).then(() => finish(true));
-    });
+    return settles(promise, silenceMs, () => (this.#redis.stream as Partial<TLSSocket> | undefined)?.bytesRead ?? 0);
   }
+}
 
-  get #bytesRead(): number {
-    return (this.#redis.stream as Partial<TLSSocket> | undefined)?.bytesRead ?? 0;
-  }
+/**
+ * Waits until the server has been silent for too long, so a call of a burst gets its turn. Time is counted in steps,
+ * so that a busy event loop does not look like an outage.
+ */
+export function settles(promise: Promise<unknown>, silenceMs: number, bytesRead = () => 0): Promise<boolean> {
+  return new Promise((resolve) => {
+    let heard = bytesRead();
+    let silentSteps = 0;
+    const step = () => {
+      silentSteps = heard === bytesRead() ? silentSteps + 1 : 0;
+      heard = bytesRead();
+      if (silentSteps === TIMEOUT_STEPS) finish(false);
+    };
+    const timer = setInterval(step, Math.ceil(silenceMs / TIMEOUT_STEPS));
+    const finish = (inTime: boolean) => {
+      clearInterval(timer);
+      resolve(inTime);
+    };
+    void Promise.allSettled([promise]).then(() => finish(true));
+  });
 }

@@ -1,11 +1,12 @@
 import dns from "node:dns";
 import { isIP } from "node:net";
 import { type Command, integer, text } from "./commands.js";
-import { Connection, type Settings } from "./connection.js";
-import { InvalidError } from "./results.js";
+import { Connection, type Settings, settles } from "./connection.js";
+import { InvalidError, UnavailableError } from "./results.js";
 
 const PROBE_MS = 500; // between the probes of a server that has failed
 const LOOKUP_MS = 5000; // between the lookups of a name
+const RETIRE_MS = 5000; // for the last calls to an address that a name no longer has
 
 /** One server, which may be a node or a gateway. */
 export class Node {
@@ -15,9 +16,9 @@ export class Node {
   readonly #settings: Settings;
   #connection?: Connection;
 
-  constructor(settings: Settings & { host: string }) {
-    const { host, port } = settings;
-    this.address = isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
+  /** `host` names the server in errors. */
+  constructor(host: string, settings: Settings) {
+    this.address = isIP(host) === 6 ? `[${host}]:${settings.port}` : `${host}:${settings.port}`;
     this.#settings = settings;
   }
 
@@ -31,13 +32,16 @@ export class Node {
   }
 }
 
-/** One of the limiter's addresses. A name that has several addresses has a node for each. */
+/**
+ * One of the limiter's addresses. A name has a node for each of its last known IP addresses. No connection is opened
+ * by name, because that lookup would wait in libuv's thread pool, which the application may have filled.
+ */
 interface Entry {
   host: string;
   port: number;
   nextLookup: number;
-  nodes: Map<string, Node>; // by host
-  retired: Node[]; // closed at the next lookup, when their calls have ended
+  lookup?: Promise<void>; // set while one runs, even after its timeout
+  nodes: Map<string, Node>; // by IP address
 }
 
 /** Chooses the server for each call. Calls also start the probes and lookups, so that an idle limiter has no timer. */
@@ -45,8 +49,10 @@ export class Nodes {
   /** When a server last answered. */
   heardAt = -Infinity;
   readonly #entries: Entry[];
+  readonly #retired = new Set<Node>();
   readonly #settings: Settings;
   readonly #timeoutMs: number;
+  #nodes: Node[] = []; // of all entries
 
   constructor(address: string | readonly string[], settings: Settings, timeoutMs: number) {
     const addresses: unknown[] = Array.isArray(address) ? address : [address];
@@ -54,12 +60,15 @@ export class Nodes {
     this.#entries = addresses.map(parse);
     this.#settings = settings;
     this.#timeoutMs = timeoutMs;
-    for (const entry of this.#entries) this.#setHosts(entry, [entry.host]);
+    for (const entry of this.#entries) {
+      if (isIP(entry.host)) this.#setHosts(entry, [entry.host]);
+    }
+    void this.lookUp(); // before the application can fill the thread pool
   }
 
   /** Returns a server that answers, by the command's key. Without one, it returns that with the oldest failure. */
   choose(words: Command, tried: Node[]): Node | undefined {
-    const nodes = this.#entries.flatMap((entry) => [...entry.nodes.values()]);
+    const nodes = this.#nodes;
     this.#maintain(nodes);
     const first = hash(String(words[1])) % nodes.length;
     let best: Node | undefined;
@@ -67,6 +76,13 @@ export class Nodes {
       if (!tried.includes(node) && (!best || node.failedAt < best.failedAt)) best = node;
     }
     return best;
+  }
+
+  /** Looks up all names, for at most one timeout. It returns the first failure, if there is one. */
+  async lookUp(): Promise<Error | undefined> {
+    const names = this.#entries.filter(({ host }) => !isIP(host));
+    const results = await Promise.allSettled(names.map((entry) => this.#lookUp(entry)));
+    return results.find((result) => result.status === "rejected")?.reason as Error | undefined;
   }
 
   answered(node: Node): void {
@@ -79,17 +95,13 @@ export class Nodes {
   }
 
   close(): void {
-    for (const entry of this.#entries) {
-      for (const node of [...entry.nodes.values(), ...entry.retired]) node.close();
-    }
+    for (const node of [...this.#nodes, ...this.#retired]) node.close();
   }
 
   #maintain(nodes: Node[]): void {
     const now = performance.now();
     for (const entry of this.#entries) {
-      if (now < entry.nextLookup) continue;
-      entry.nextLookup = now + LOOKUP_MS;
-      this.#lookUp(entry).catch(() => {}); // keep the known addresses
+      if (now >= entry.nextLookup) this.#lookUp(entry).catch(() => {}); // keep the known addresses
     }
     for (const node of nodes) {
       if (nodes.length === 1 || node.failedAt === -Infinity || now < node.nextProbe) continue;
@@ -101,24 +113,43 @@ export class Nodes {
     }
   }
 
-  async #lookUp(entry: Entry): Promise<void> {
-    for (const node of entry.retired.splice(0)) node.close();
+  /** Joins the running lookup, or starts one. A result that comes after the timeout still serves later calls. */
+  #lookUp(entry: Entry): Promise<void> {
+    entry.nextLookup = performance.now() + LOOKUP_MS;
+    if (entry.lookup) return entry.lookup;
+    const done = this.#resolve(entry).finally(() => (entry.lookup = undefined));
+    entry.lookup = settles(done, this.#timeoutMs)
+      .then((inTime) => (inTime ? done : Promise.reject(new Error(`no address within ${this.#timeoutMs} ms`))))
+      .catch((error: Error) => {
+        throw new UnavailableError(`rlserver at ${entry.host}:${entry.port} is unavailable: ${error.message}`);
+      });
+    return entry.lookup;
+  }
+
+  async #resolve(entry: Entry): Promise<void> {
     const found = await dns.promises.lookup(entry.host, { all: true });
-    const hosts = [...new Set(found.map(({ address }) => address))].sort();
-    this.#setHosts(entry, hosts.length > 1 ? hosts : [entry.host]);
+    if (found.length === 0) throw new Error("the name has no address");
+    this.#setHosts(entry, [...new Set(found.map(({ address }) => address))].sort());
   }
 
   #setHosts(entry: Entry, hosts: string[]): void {
-    const old = entry.nodes;
-    entry.nodes = new Map(hosts.map((host) => [host, old.get(host) ?? this.#newNode(entry, host)]));
+    const { host: name, port, nodes: old } = entry;
+    let { tls } = this.#settings;
+    if (tls && !isIP(name)) tls = { ...tls, servername: tls.servername || name };
+    const newNode = (host: string) => new Node(hosts.length > 1 ? host : name, { ...this.#settings, host, port, tls });
+    entry.nodes = new Map(hosts.map((host) => [host, old.get(host) ?? newNode(host)]));
+    this.#nodes = this.#entries.flatMap(({ nodes }) => [...nodes.values()]);
     for (const [host, node] of old) {
-      if (!hosts.includes(host)) entry.retired.push(node);
+      if (!hosts.includes(host)) this.#retire(node);
     }
   }
 
-  #newNode({ host: name, port }: Entry, host: string): Node {
-    const { tls } = this.#settings;
-    return new Node({ ...this.#settings, host, port, tls: tls && host !== name ? { servername: name, ...tls } : tls });
+  #retire(node: Node): void {
+    this.#retired.add(node);
+    setTimeout(() => {
+      this.#retired.delete(node);
+      node.close();
+    }, RETIRE_MS).unref();
   }
 }
 
@@ -131,7 +162,7 @@ function parse(given: unknown): Entry {
     throw new InvalidError(`address must be host:port, such as 127.0.0.1:7379, or a list of these, got ${shown}`);
   }
   const port = integer("the port", Number(parts[3]), 1, 65535);
-  return { host, port, nextLookup: isIP(host) ? Infinity : 0, nodes: new Map(), retired: [] };
+  return { host, port, nextLookup: Infinity, nodes: new Map() };
 }
 
 function hash(key: string): number {

@@ -67,8 +67,18 @@ export class Server {
   /** Tries one server after the other, until one may have executed the command. */
   async #send(words: Command): Promise<unknown> {
     const tried: Node[] = [];
-    let failure: unknown; // there is at least one server
-    for (let node; (node = this.nodes.choose(words, tried)); tried.push(node)) {
+    let failure: Error | undefined;
+    let lookedUp = false;
+    while (!this.closed) {
+      const node = this.nodes.choose(words, tried);
+      if (!node) {
+        if (lookedUp) break;
+        lookedUp = true;
+        const lookupFailure = await this.nodes.lookUp(); // a name may be new, or may have moved
+        failure ??= lookupFailure;
+        continue;
+      }
+      tried.push(node);
       try {
         const reply = await node.send(words, this.timeoutMs);
         this.nodes.answered(node);
@@ -80,10 +90,10 @@ export class Server {
         const down = failure instanceof UnavailableError && (unsent || cause.name !== "ReplyError");
         if (down) this.nodes.failed(node);
         else this.nodes.answered(node);
-        if (!down || !unsent || this.closed) break;
+        if (!down || !unsent) break;
       }
     }
-    throw failure;
+    throw failure ?? new UnavailableError("the limiter was closed during the call");
   }
 
   async decide(ask: Ask, peek?: boolean): Promise<Decision> {

@@ -4,10 +4,11 @@ import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import dns from "node:dns";
 import { EventEmitter, once } from "node:events";
-import { readFileSync } from "node:fs";
+import { closeSync, openSync, read, readFileSync, rmSync, writeSync } from "node:fs";
 import net from "node:net";
+import { tmpdir } from "node:os";
 import test from "node:test";
-import { inspect } from "node:util";
+import { inspect, promisify } from "node:util";
 import { AccessError, DeniedError, InvalidError, Limiter, UnavailableError } from "rlserver";
 import { readDecision } from "rlserver/dist/commands.js";
 import { respond } from "rlserver/dist/response.js";
@@ -287,6 +288,10 @@ test("a settlement is retried on another server", async (t) => {
   await eventually(async () => (await remaining(key)) === 85);
 });
 
+function resolveTo(t, hosts) {
+  return t.mock.method(dns.promises, "lookup", async () => hosts.map((address) => ({ address })));
+}
+
 test("a name with several addresses", async (t) => {
   // The certificate has the name localhost, but none of these addresses. The last one is dead.
   const hosts = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
@@ -296,10 +301,76 @@ test("a name with several addresses", async (t) => {
     client.pipe(net.connect(RLSERVER_TLS.split(":")[1], "127.0.0.1").on("error", () => {}).unref()).pipe(client);
   };
   const port = await listen(t, hosts[1], await listen(t, hosts[0], 0, serve), serve);
-  t.mock.method(dns.promises, "lookup", async () => hosts.map((address) => ({ address })));
+  resolveTo(t, hosts);
   const [ca, cert, key] = [TLS_CA, TLS_CERT, TLS_KEY].map((path) => readFileSync(path));
   assert.equal(await chargeMany(connect({ tls: { ca, cert, key } }, `localhost:${port}`), randomUUID()), 0);
   assert.equal(reached.size, 2);
+});
+
+/** Blocks every thread of libuv's pool until the test ends. */
+function fillThreadPool(t) {
+  const threads = Number(process.env.UV_THREADPOOL_SIZE ?? 4);
+  const path = `${tmpdir()}/${randomUUID()}`;
+  execFileSync("mkfifo", [path]);
+  const pipe = openSync(path, "r+");
+  rmSync(path);
+  const reads = Array.from({ length: threads }, () => promisify(read)(pipe, Buffer.alloc(1), 0, 1, null));
+  t.after(async () => {
+    writeSync(pipe, Buffer.alloc(threads));
+    await Promise.all(reads);
+    closeSync(pipe);
+  });
+}
+
+const named = (address, name = "localhost") => address.replace(/.*:/, `${name}:`);
+
+for (const hosts of [["127.0.0.1"], ["127.0.0.1", "127.0.0.2"]]) {
+  test(`a lost connection is reopened while the thread pool is full: ${hosts}`, async (t) => {
+    const key = randomUUID();
+    const lookup = resolveTo(t, hosts);
+    const byName = connect({}, named((await relay(t, undefined, "lose")).address));
+    assert.equal((await byName.allow(key, 1, "365d")).fallback, false);
+    lookup.mock.restore();
+    fillThreadPool(t);
+    assert.ok((await byName.allow(key, 1, "365d")).fallback);
+    assert.equal((await byName.allow(key, 1, "365d")).allowed, false);
+  });
+}
+
+test("the first connection is opened while the thread pool is full", async (t) => {
+  const byName = connect({}, named(RLSERVER));
+  fillThreadPool(t);
+  assert.ifError((await byName.check("k")).error);
+});
+
+test("TLS verifies the name, not its address", async (t) => {
+  resolveTo(t, ["127.0.0.1"]);
+  fillThreadPool(t);
+  const [ca, cert, key] = [TLS_CA, TLS_CERT, TLS_KEY].map((path) => readFileSync(path));
+  const check = (name) => connect({ tls: { ca, cert, key } }, named(RLSERVER_TLS, name)).check("k");
+  assert.ifError((await check("localhost")).error);
+  await assert.rejects(check("other.localhost"), { name: "AccessError", message: /other\.localhost.*altnames/ });
+});
+
+test("lookups do not pile up", async (t) => {
+  const lookups = [dns, dns.promises].map((api) => t.mock.method(api, "lookup").mock);
+  let now = performance.now();
+  t.mock.method(performance, "now", () => (now += 60_000));
+  fillThreadPool(t);
+  const byName = connect({ timeoutMs: 10 }, named(RLSERVER));
+  for (let i = 0; i < 3; i++) assert.match((await byName.check("k")).error.message, /localhost.*within 10 ms/);
+  assert.equal(lookups[0].callCount() + lookups[1].callCount(), 1);
+});
+
+test("a call follows a name that appears or moves", async (t) => {
+  const hosts = [];
+  resolveTo(t, hosts);
+  const byName = connect({}, named((await relay(t)).address));
+  assert.match((await byName.check("k")).error.message, /localhost.*no address/);
+  hosts[0] = "127.0.0.2";
+  assert.match((await byName.check("k")).error.message, /localhost.*ECONNREFUSED/);
+  hosts[0] = "127.0.0.1";
+  assert.ifError((await byName.check("k")).error);
 });
 
 test("a CommonJS script ends without close", () => {
