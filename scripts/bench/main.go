@@ -60,6 +60,7 @@ func suites() []suite {
 		{"conditions", "RL.CHECK with many address ranges or patterns", false, million, 1, conditionRows(), (*bench).conditions},
 		{"clients", "importing records, and RL.CHECK with them", false, million, 1, clientRows(), (*bench).clients},
 		{"proxies", "Envoy's gRPC calls, the JSON API and forward-auth", false, million, 0, nil, (*bench).proxies},
+		{"middleware", "Express and FastAPI, beside express-rate-limit and slowapi", false, 0, 1, middlewareRows(), (*bench).middleware},
 		{"replay", "reading an access log, beside GoAccess", false, million, 3, replayRows(), (*bench).replay},
 	}
 }

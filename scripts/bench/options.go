@@ -54,7 +54,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")
-	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later; rates and setup accept any version")
+	redisPath := fs.String("redis", "redis-server", "`program` of Redis 8.8 or later; rates, setup and middleware accept any version")
 	valkeyPath := fs.String("valkey", "valkey-server", "`program` of Valkey")
 	goaccessPath := fs.String("goaccess", "goaccess", "`program` of GoAccess")
 	twemproxyPath := fs.String("twemproxy", "nutcracker", "`program` of twemproxy")

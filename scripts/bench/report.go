@@ -9,7 +9,7 @@ import (
 // header returns the lines that begin the region of a suite.
 func (b *bench) header(suite string, rows []row) string {
 	text := fmt.Sprintf("`make bench ARGS=%s`, rounds: %d. %s", suite, b.rounds, b.machine)
-	for _, s := range []software{redis, valkey, goaccess, twemproxy, nginx, envoy, ratelimit} {
+	for _, s := range []software{redis, valkey, goaccess, twemproxy, nginx, envoy, ratelimit, expressRateLimit, slowapi} {
 		uses := func(r row) bool { return r.software == s || s == envoy && r.stack.grpc && r.stack.front != "" }
 		if slices.ContainsFunc(rows, uses) && b.versions[s] != "" {
 			text += fmt.Sprintf(", %s %s", s, b.versions[s])

@@ -25,6 +25,9 @@ const (
 	goaccess  software = "GoAccess"
 	twemproxy software = "twemproxy"
 	ratelimit software = "envoyproxy/ratelimit"
+
+	expressRateLimit software = "express-rate-limit"
+	slowapi          software = "slowapi"
 )
 
 // bench holds the settings and the running servers of one program run.
@@ -60,6 +63,9 @@ func (b *bench) find(ctx context.Context, s software) error {
 	}
 	if s == twemproxy || s == ratelimit {
 		return b.findProxy(ctx, s)
+	}
+	if s == expressRateLimit || s == slowapi {
+		return b.findStore(ctx, s)
 	}
 	err := b.locate(s)
 	if s == baseline {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// findProxy locates twemproxy or ratelimit, and the Redis behind it, which may have any version.
+// findProxy locates twemproxy or ratelimit, and the Redis behind it.
 func (b *bench) findProxy(ctx context.Context, s software) error {
 	if s == ratelimit && b.programs[s] == "" {
 		return nil // its row is left out
@@ -22,24 +22,30 @@ func (b *bench) findProxy(ctx context.Context, s software) error {
 	if err != nil {
 		return err
 	}
-	if err := b.locate(redis); err != nil {
-		return fmt.Errorf("%w\n%s needs Redis. Install the package redis-server, or pass --redis PROGRAM", err, s)
-	}
-	version, err := b.peerVersion(ctx, redis)
-	if err != nil {
+	if err := b.findStore(ctx, s); err != nil {
 		return err
 	}
-	version = "with Redis " + version
 	if s == twemproxy { // ratelimit does not tell its version
 		text, err := command(ctx, b.programs[s], "--version").CombinedOutput()
 		match := regexp.MustCompile(`nutcracker-(\S+)`).FindSubmatch(text)
 		if err != nil || match == nil {
 			return fmt.Errorf("%s is not twemproxy: its version is %q", b.programs[s], text)
 		}
-		version = string(match[1]) + " " + version
+		b.setVersion(s, string(match[1])+" "+b.versions[s])
 	}
-	b.setVersion(s, version)
 	return nil
+}
+
+// findStore locates the Redis behind s, which may have any version.
+func (b *bench) findStore(ctx context.Context, s software) error {
+	if err := b.locate(redis); err != nil {
+		return fmt.Errorf("%w\n%s needs Redis. Install the package redis-server, or pass --redis PROGRAM", err, s)
+	}
+	version, err := b.peerVersion(ctx, redis)
+	if err == nil {
+		b.setVersion(s, "with Redis "+version)
+	}
+	return err
 }
 
 // startProxied starts the Redis servers of d, and twemproxy or ratelimit in front of them.
