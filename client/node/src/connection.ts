@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { Redis, type RedisOptions } from "ioredis";
 import type { Command } from "./commands.js";
@@ -46,13 +47,13 @@ export class Connection {
     return !this.#failure && this.#redis.status !== "end";
   }
 
-  async send([name, ...words]: Command, timeoutMs: number): Promise<unknown> {
+  async send(words: Command, timeoutMs: number): Promise<unknown> {
     let abandoned = false;
     let sent = false;
     const failure = (error: Error) => (sent ? error : new UnsentError(error));
     const reply = this.#ready.then(() => {
       sent = !abandoned;
-      return sent ? this.#redis.call(name, ...words) : null;
+      return sent ? this.#write(words) : null;
     });
     if (await this.#settles(reply, timeoutMs)) {
       return reply.catch((error: Error) => {
@@ -68,6 +69,16 @@ export class Connection {
     if (!this.usable) return;
     this.#failure = new Error("the connection is closed");
     this.#redis.disconnect();
+  }
+
+  /** The commands of one turn of the event loop share a system call. */
+  #write(words: Command): Promise<unknown> {
+    const { stream } = this.#redis;
+    if (!stream.writableCorked) {
+      stream.cork();
+      setImmediate(() => stream.uncork());
+    }
+    return this.#redis.call(...words);
   }
 
   #settles(promise: Promise<unknown>, silenceMs: number): Promise<boolean> {
