@@ -16,13 +16,20 @@ export class UnsentError extends Error {
   }
 }
 
+class TimeoutError extends Error {}
+
 /** A connection that all calls share. It never reconnects, so it never sends a command twice. */
 export class Connection {
   readonly #redis: Redis;
   readonly #ready: Promise<void>;
+  readonly #timeout: Timeout;
+  readonly #stall: Timeout;
   #failure?: Error; // ioredis itself tells calls only that the connection is closed
 
-  constructor(settings: Settings) {
+  constructor(settings: Settings, timeoutMs: number) {
+    const bytesRead = () => (this.#redis.stream as Partial<TLSSocket> | undefined)?.bytesRead ?? 0;
+    this.#timeout = new Timeout(timeoutMs, bytesRead);
+    this.#stall = new Timeout(STALL_MS, bytesRead);
     this.#redis = new Redis({
       ...settings,
       protocol: 3, // a missing password then fails the handshake; a long command would only close the connection
@@ -47,22 +54,19 @@ export class Connection {
     return !this.#failure && this.#redis.status !== "end";
   }
 
-  async send(words: Command, timeoutMs: number): Promise<unknown> {
-    let abandoned = false;
-    let sent = false;
-    const failure = (error: Error) => (sent ? error : new UnsentError(error));
-    const reply = this.#ready.then(() => {
-      sent = !abandoned;
-      return sent ? this.#write(words) : null;
-    });
-    if (await this.#settles(reply, timeoutMs)) {
-      return reply.catch((error: Error) => {
-        throw failure(error.name === "ReplyError" ? error : (this.#failure ?? error));
-      });
+  async send(words: Command): Promise<unknown> {
+    let reply: Promise<unknown> | undefined;
+    try {
+      if (this.#redis.status !== "ready") await this.#timeout.wait(this.#ready);
+      reply = this.#write(words);
+      return await this.#timeout.wait(reply);
+    } catch (error) {
+      if (error instanceof TimeoutError) {
+        this.#stall.wait(Promise.allSettled([reply ?? this.#ready])).catch(() => this.close());
+      }
+      const cause = this.#explain(error as Error);
+      throw reply ? cause : new UnsentError(cause);
     }
-    abandoned = true;
-    void this.#settles(reply, STALL_MS).then((answered) => answered || this.close());
-    throw failure(new Error(`no reply within ${timeoutMs} ms`));
   }
 
   close(): void {
@@ -81,29 +85,49 @@ export class Connection {
     return this.#redis.call(...words);
   }
 
-  #settles(promise: Promise<unknown>, silenceMs: number): Promise<boolean> {
-    return settles(promise, silenceMs, () => (this.#redis.stream as Partial<TLSSocket> | undefined)?.bytesRead ?? 0);
+  #explain(error: Error): Error {
+    return error.name === "ReplyError" ? error : (this.#failure ?? error);
   }
 }
 
 /**
  * Waits until the server has been silent for too long, so a call of a burst gets its turn. Time is counted in steps,
- * so that a busy event loop does not look like an outage.
+ * so that a busy event loop does not look like an outage. All waits share one timer.
  */
-export function settles(promise: Promise<unknown>, silenceMs: number, bytesRead = () => 0): Promise<boolean> {
-  return new Promise((resolve) => {
-    let heard = bytesRead();
-    let silentSteps = 0;
-    const step = () => {
-      silentSteps = heard === bytesRead() ? silentSteps + 1 : 0;
-      heard = bytesRead();
-      if (silentSteps === TIMEOUT_STEPS) finish(false);
-    };
-    const timer = setInterval(step, Math.ceil(silenceMs / TIMEOUT_STEPS));
-    const finish = (inTime: boolean) => {
-      clearInterval(timer);
-      resolve(inTime);
-    };
-    void Promise.allSettled([promise]).then(() => finish(true));
-  });
+export class Timeout {
+  readonly #waits = new Set<{ silentSteps: number; reject: (error: Error) => void }>();
+  #timer?: NodeJS.Timeout;
+  #heard = 0;
+
+  constructor(
+    private readonly silenceMs: number,
+    private readonly bytesRead = () => 0,
+  ) {}
+
+  wait<T>(promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const wait = { silentSteps: this.#timer ? -1 : 0, reject }; // a step that has begun does not count
+      this.#timer ??= setInterval(() => this.#step(), Math.ceil(this.silenceMs / TIMEOUT_STEPS));
+      this.#timer.ref();
+      this.#waits.add(wait);
+      void promise.then(resolve, reject).then(() => {
+        this.#waits.delete(wait);
+        if (this.#waits.size === 0) this.#timer?.unref();
+      });
+    });
+  }
+
+  #step(): void {
+    const silent = this.#heard === this.bytesRead();
+    this.#heard = this.bytesRead();
+    for (const wait of this.#waits) {
+      wait.silentSteps = silent ? wait.silentSteps + 1 : 0;
+      if (wait.silentSteps < TIMEOUT_STEPS) continue;
+      this.#waits.delete(wait);
+      wait.reject(new TimeoutError(`no reply within ${this.silenceMs} ms`));
+    }
+    if (this.#waits.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
 }

@@ -1,7 +1,7 @@
 import dns from "node:dns";
 import { isIP } from "node:net";
 import { type Command, integer, text } from "./commands.js";
-import { Connection, type Settings, settles } from "./connection.js";
+import { Connection, type Settings, Timeout } from "./connection.js";
 import { InvalidError, UnavailableError } from "./results.js";
 
 const PROBE_MS = 500; // between the probes of a server that has failed
@@ -14,17 +14,19 @@ export class Node {
   failedAt = -Infinity; // while it answers
   nextProbe = 0;
   readonly #settings: Settings;
+  readonly #timeoutMs: number;
   #connection?: Connection;
 
   /** `host` names the server in errors. */
-  constructor(host: string, settings: Settings) {
+  constructor(host: string, settings: Settings, timeoutMs: number) {
     this.address = isIP(host) === 6 ? `[${host}]:${settings.port}` : `${host}:${settings.port}`;
     this.#settings = settings;
+    this.#timeoutMs = timeoutMs;
   }
 
-  send(words: Command, timeoutMs: number): Promise<unknown> {
-    if (!this.#connection?.usable) this.#connection = new Connection(this.#settings);
-    return this.#connection.send(words, timeoutMs);
+  send(words: Command): Promise<unknown> {
+    if (!this.#connection?.usable) this.#connection = new Connection(this.#settings, this.#timeoutMs);
+    return this.#connection.send(words);
   }
 
   close(): void {
@@ -106,7 +108,7 @@ export class Nodes {
     for (const node of nodes) {
       if (nodes.length === 1 || node.failedAt === -Infinity || now < node.nextProbe) continue;
       node.nextProbe = now + Math.max(PROBE_MS, this.#timeoutMs);
-      node.send(["PING"], this.#timeoutMs).then(
+      node.send(["PING"]).then(
         () => this.answered(node),
         () => this.failed(node),
       );
@@ -118,11 +120,9 @@ export class Nodes {
     entry.nextLookup = performance.now() + LOOKUP_MS;
     if (entry.lookup) return entry.lookup;
     const done = this.#resolve(entry).finally(() => (entry.lookup = undefined));
-    entry.lookup = settles(done, this.#timeoutMs)
-      .then((inTime) => (inTime ? done : Promise.reject(new Error(`no address within ${this.#timeoutMs} ms`))))
-      .catch((error: Error) => {
-        throw new UnavailableError(`rlserver at ${entry.host}:${entry.port} is unavailable: ${error.message}`);
-      });
+    entry.lookup = new Timeout(this.#timeoutMs).wait(done).catch((error: Error) => {
+      throw new UnavailableError(`rlserver at ${entry.host}:${entry.port} is unavailable: DNS: ${error.message}`);
+    });
     return entry.lookup;
   }
 
@@ -136,7 +136,8 @@ export class Nodes {
     const { host: name, port, nodes: old } = entry;
     let { tls } = this.#settings;
     if (tls && !isIP(name)) tls = { ...tls, servername: tls.servername || name };
-    const newNode = (host: string) => new Node(hosts.length > 1 ? host : name, { ...this.#settings, host, port, tls });
+    const newNode = (host: string) =>
+      new Node(hosts.length > 1 ? host : name, { ...this.#settings, host, port, tls }, this.#timeoutMs);
     entry.nodes = new Map(hosts.map((host) => [host, old.get(host) ?? newNode(host)]));
     this.#nodes = this.#entries.flatMap(({ nodes }) => [...nodes.values()]);
     for (const [host, node] of old) {

@@ -80,7 +80,7 @@ export class Server {
       }
       tried.push(node);
       try {
-        const reply = await node.send(words, this.timeoutMs);
+        const reply = await node.send(words);
         this.nodes.answered(node);
         return reply;
       } catch (error) {

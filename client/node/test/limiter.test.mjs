@@ -11,6 +11,7 @@ import test from "node:test";
 import { inspect, promisify } from "node:util";
 import { AccessError, DeniedError, InvalidError, Limiter, UnavailableError } from "rlserver";
 import { readDecision } from "rlserver/dist/commands.js";
+import { Timeout } from "rlserver/dist/connection.js";
 import { respond } from "rlserver/dist/response.js";
 
 const { RLSERVER, RLSERVER_TLS, TLS_CA, TLS_CERT, TLS_KEY, CASES } = process.env;
@@ -183,6 +184,18 @@ test("a burst that outlasts the timeout waits its turn", async (t) => {
   const slow = connect({ timeoutMs: 1000 }, (await relay(t, "trickle")).address);
   const decisions = await Promise.all(Array.from({ length: 300 }, () => slow.allow(key, 1, "365d")));
   assert.equal(decisions.filter((decision) => decision.allowed).length, 1);
+});
+
+test("waits that share a timer each get a whole timeout", async (t) => {
+  const interval = t.mock.method(globalThis, "setInterval").mock;
+  const timeout = new Timeout(3_600_000);
+  const ends = [];
+  let step;
+  for (step = 1; step <= 20; step++) {
+    if (step === 1 || step === 5) timeout.wait(new Promise(() => {})).catch(() => ends.push(step));
+    await interval.calls[0].arguments[0]();
+  }
+  assert.deepEqual([ends, interval.callCount()], [[10, 15], 1]);
 });
 
 test("null is absent", async () => {
