@@ -81,17 +81,20 @@ export function flag(name: string, value: unknown): boolean {
 }
 
 export function refuseUnknown(options: unknown, known: string[]): void {
-  const names = known.join(", ");
   if (!options || typeof options !== "object") {
-    throw new InvalidError(`expected an object with any of ${names}, got ${typeof options}`);
+    throw new InvalidError(`expected an object with any of ${known.join(", ")}, got ${typeof options}`);
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown) throw new InvalidError(`unknown option ${inspect(unknown)}: the options here are ${names}`);
+  if (unknown) throw new InvalidError(`unknown option ${inspect(unknown)}: the options here are ${known.join(", ")}`);
 }
 
 /** Leaves out the values that are null or undefined. */
 export function present<T extends object>(values: T | null | undefined): { [K in keyof T]?: NonNullable<T[K]> } {
-  return Object.fromEntries(Object.entries(values ?? {}).filter(([, value]) => (value ?? null) !== null)) as object;
+  const copy: Record<string, unknown> = { ...values };
+  for (const name in copy) {
+    if (copy[name] === null || copy[name] === undefined) delete copy[name];
+  }
+  return copy as object;
 }
 
 /** `more` names further options, which the caller reads. */
@@ -107,12 +110,13 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
 
 export function check(client: string, options: VisitOptions, ...more: string[]): Ask {
   refuseUnknown(options, [...TEXT_OPTIONS, "attrs", "cost", "costs", ...more]);
-  const { cost, costs = {} } = present(options);
+  const cost = options.cost ?? undefined;
+  const costs = options.costs ?? {};
   const attrs = present(options.attrs);
   const words = [text("client", client)];
   for (const name of TEXT_OPTIONS) {
-    const value = text(name, options[name] ?? "");
-    if (value) words.push(name.toUpperCase(), value);
+    const value = options[name] ?? "";
+    if (value !== "") words.push(name.toUpperCase(), text(name, value));
   }
   const names = Object.keys(attrs).length + Object.keys(costs).length;
   if (names > MAX_ATTRS) throw new InvalidError(`attrs and costs must have at most ${MAX_ATTRS} names, got ${names}`);
@@ -123,8 +127,9 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   const visit = options[VISIT];
   if (!visit) return ask;
   if (visit.apiKey.length > 0) ask.words.push("APIKEY", visit.apiKey);
-  const aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];
-  return { ...ask, aliases, newer: [...aliases, "WITHALGO"] };
+  ask.aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];
+  ask.newer = [...ask.aliases, "WITHALGO"];
+  return ask;
 }
 
 /** Returns the arguments that select the buckets. */
@@ -175,7 +180,7 @@ export function readDecision(reply: unknown): VisitDecision {
   const [, perWindow = 0, windowMs = 0, source, algorithm] = aboutPolicy;
   const fallback = source === SOURCE_FALLBACK;
   const decision = { allowed: granted > 0, limit, remaining, waitMs, resetMs, policy, perWindow, windowMs, fallback };
-  return typeof algorithm === "string" ? { ...decision, algorithm } : decision;
+  return typeof algorithm === "string" ? Object.assign(decision, { algorithm }) : decision;
 }
 
 /** Reads a map, which may be null, and turns reset_ms into resetMs. */

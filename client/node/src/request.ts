@@ -7,6 +7,7 @@ import type { Writable } from "node:stream";
 const MAX_API_KEY_BYTES = 4096;
 const MAX_VALUE_BYTES = 512;
 const MAX_MOUNTS = 3; // a parameter can make a prefix of any length
+const NO_KEY = Buffer.alloc(0);
 const TOKEN = /[!#-+\--:<-~]+/g; // printable ASCII without a space, ", comma or semicolon
 
 export interface Request {
@@ -37,6 +38,7 @@ export function uriOf({ method, originalUrl }: Request): string {
 
 /** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */
 export function apiKeyOf(request: Request, header: string): Buffer | null {
+  if (!header) return NO_KEY;
   const name = header.toLowerCase();
   const lines = request.rawHeaders ?? request.raw?.rawHeaders ?? [];
   const values = new Set(lines.filter((_, i) => i % 2 === 1 && lines[i - 1]?.toLowerCase() === name));
@@ -83,7 +85,7 @@ export function hostName(host: string): string {
 
 /** Node reads the bytes of a request as Latin-1. */
 function utf8(value: string): string {
-  return Buffer.from(value, "latin1").toString();
+  return /[^ -~]/.test(value) ? Buffer.from(value, "latin1").toString() : value;
 }
 
 /** Replaces a long text by its hash, so that it is limited instead of causing an error. */
