@@ -31,7 +31,7 @@ TOOLS := .cache/tools/$(shell go env GOVERSION)
 MODULES = $(shell scripts/modules)
 # These download and build other projects' clients, so make test leaves them out.
 CLIENT_MODULES := ./tests/clients ./scripts/clientbench
-RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes tests/proxies/testdata
+RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes scripts/bench/apps tests/proxies/testdata
 
 .PHONY: help
 help: ## show this list
@@ -125,7 +125,7 @@ lint-python: ## check the Python package and recipes with ruff and mypy (needs m
 	@CI=true scripts/install-test-deps --python
 	.cache/python/bin/ruff check $(RUFF_ARGS)
 	.cache/python/bin/ruff format --diff $(RUFF_ARGS)
-	@for source in client/python/rlserver $(sort $(dir $(wildcard examples/recipes/*/*.py))); do \
+	@for source in client/python/rlserver scripts/bench/apps $(sort $(dir $(wildcard examples/recipes/*/*.py))); do \
 		echo "mypy $$source"; \
 		MYPYPATH=client/python .cache/python/bin/mypy --config-file client/python/pyproject.toml --cache-dir .cache/mypy "$$source"; \
 	done
@@ -134,7 +134,7 @@ lint-python: ## check the Python package and recipes with ruff and mypy (needs m
 lint-js: .cache/jslint/node_modules ## check the Node.js package and the status page with eslint and tsc (needs npm)
 	@CI=true tests/clients/node/install client/node
 	$</.bin/eslint --config .cache/jslint/eslint.config.mjs --max-warnings 0 admin/web client/node/{src,test} \
-		examples/recipes/{express,fastify} tests/proxies/testdata
+		examples/recipes/{express,fastify} scripts/bench/apps tests/proxies/testdata
 	$</.bin/tsc --allowJs --checkJs --strict --noEmit --target es2022 --typeRoots $</none admin/web/*.js
 	$</.bin/tsc --noEmit --project client/node
 
