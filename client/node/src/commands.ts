@@ -10,6 +10,7 @@ const SOURCE_FALLBACK = 2;
 export const OWN_COST = "cost"; // the name of the request's COST in countIf
 export const PRICE = "price"; // the cost whose estimate may come from the server's prices
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
+const TEXT_WORDS = TEXT_OPTIONS.map((name) => ({ name, word: name.toUpperCase() }));
 
 /** A duration such as "1m", or a number of seconds. */
 export type Window = string | number;
@@ -90,7 +91,8 @@ export function refuseUnknown(options: unknown, known: string[]): void {
 
 /** Leaves out the values that are null or undefined. */
 export function present<T extends object>(values: T | null | undefined): { [K in keyof T]?: NonNullable<T[K]> } {
-  const copy: Record<string, unknown> = { ...values };
+  if (!values) return {};
+  const copy = { ...values } as Record<string, unknown>;
   for (const name in copy) {
     if (copy[name] === null || copy[name] === undefined) delete copy[name];
   }
@@ -114,13 +116,14 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   const costs = options.costs ?? {};
   const attrs = present(options.attrs);
   const words = [text("client", client)];
-  for (const name of TEXT_OPTIONS) {
+  for (const { name, word } of TEXT_WORDS) {
     const value = options[name] ?? "";
-    if (value !== "") words.push(name.toUpperCase(), text(name, value));
+    if (value !== "") words.push(word, text(name, value));
   }
   const names = Object.keys(attrs).length + Object.keys(costs).length;
   if (names > MAX_ATTRS) throw new InvalidError(`attrs and costs must have at most ${MAX_ATTRS} names, got ${names}`);
-  for (const [name, value] of Object.entries(attrs)) {
+  for (const name of Object.keys(attrs)) {
+    const value = attrs[name];
     words.push("ATTR", text("the name of an attribute", name), text(name, Number.isFinite(value) ? `${value}` : value));
   }
   const ask: Ask = { name: "RL.CHECK", words, cost, costs: { ...costs } };
@@ -135,8 +138,8 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
 /** Returns the arguments that select the buckets. */
 export function subject(ask: Ask): Ask["words"] {
   const words = [...ask.words];
-  for (const [name, cost] of Object.entries(ask.costs)) {
-    words.push("ATTR", text("the name of a cost", name), integer(name, cost));
+  for (const name of Object.keys(ask.costs)) {
+    words.push("ATTR", text("the name of a cost", name), integer(name, ask.costs[name]));
   }
   return words;
 }

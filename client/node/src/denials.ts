@@ -22,18 +22,18 @@ export class Denials {
 
   constructor(private readonly limiter: Limiter) {}
 
-  /** Keeps a denial, or forgets those that an allowed request disproves. */
-  async learn(question: Question, decision: VisitDecision): Promise<void> {
-    const { client } = question;
-    if (decision.fallback) return;
-    if (decision.allowed) {
-      const entries = this.#clients.get(client);
-      entries?.delete(digest(question.particular()));
-      entries?.delete(digest(question.general()));
-    } else if (decision.algorithm !== "concurrency") {
-      this.#put(client, digest(question.particular()), decision.waitMs, decision);
-      if (decision.waitMs < 0 || decision.waitMs >= LONG_WAIT_MS) await this.#widen(question, decision.policy);
-    }
+  async learn(question: Question, denial: VisitDecision): Promise<void> {
+    if (denial.fallback || denial.algorithm === "concurrency") return;
+    this.#put(question.client, digest(question.particular()), denial.waitMs, denial);
+    if (denial.waitMs < 0 || denial.waitMs >= LONG_WAIT_MS) await this.#widen(question, denial.policy);
+  }
+
+  /** Forgets the denials that an allowed request disproves. */
+  forget(question: Question, allowed: Decision): void {
+    const entries = this.#clients.get(question.client);
+    if (!entries?.size || allowed.fallback) return;
+    entries.delete(digest(question.particular()));
+    entries.delete(digest(question.general()));
   }
 
   /** Returns a denial whose wait has not ended, in place of the decision of failOpen. */

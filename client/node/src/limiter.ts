@@ -29,7 +29,7 @@ export class Limiter {
 
   /** Decides with the server's policies. */
   async check(client: string, options: CheckOptions & Peek = {}): Promise<Decision> {
-    return this.#server.decide(check(client, options, "peek"), options.peek);
+    return await this.#server.decide(check(client, options, "peek"), options.peek);
   }
 
   /** Lists the policies that apply to a request, without charging them. An outage throws an UnavailableError. */

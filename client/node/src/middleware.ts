@@ -118,17 +118,17 @@ function admission<R extends Admitted, Reply>(
     try {
       const response = await visit.decide();
       // The address of a visitor who is gone may have been unknown, so a block may have missed it.
-      if (!request.socket || request.socket.destroyed) return; // HTTP/2 removes the socket
+      if (request.socket?.destroyed ?? true) return; // HTTP/2 removes the socket
       if (response.status) return await refuse(request, reply, raw, response, visit.decision);
       const { headers } = response;
       const tighter = Number(raw.getHeader("x-ratelimit-remaining")) <= Number(headers["x-ratelimit-remaining"]);
       if (!tighter) {
-        for (const [name, value] of Object.entries(headers)) raw.setHeader(name, value);
+        for (const name in headers) raw.setHeader(name, headers[name] as string);
       }
       request[VISITS] = [...earlier, visit];
       const end = visit.ticket?.handled(request, raw);
       pass();
-      await end;
+      if (end) await end;
     } finally {
       visit.ticket?.end();
     }

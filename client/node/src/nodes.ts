@@ -74,7 +74,8 @@ export class Nodes {
     this.#maintain(nodes);
     const first = hash(String(words[1])) % nodes.length;
     let best: Node | undefined;
-    for (const node of [...nodes.slice(first), ...nodes.slice(0, first)]) {
+    for (let i = 0; i < nodes.length; i++) {
+      const node = nodes[(first + i) % nodes.length] as Node;
       if (!tried.includes(node) && (!best || node.failedAt < best.failedAt)) best = node;
     }
     return best;

@@ -53,12 +53,12 @@ export class Question {
     for (const name in attrs) attrs[name] = bounded(attrs[name]);
     const options = {
       uri,
-      [VISIT]: { aliases, apiKey },
       address: bounded(request.ip),
       tier: bounded(identity.tier ?? undefined),
       attrs,
       cost: identity.cost ?? undefined,
       costs,
+      [VISIT]: { aliases, apiKey },
     };
     const client = Number.isSafeInteger(identity.client) ? `${identity.client}` : (identity.client as string);
     return new Question(bounded(client), options, Boolean(host));

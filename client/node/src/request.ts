@@ -33,7 +33,7 @@ export function isUpgrade(request: Request): boolean {
 
 /** Returns the method and the whole path, as the visitor has spelled it. */
 export function uriOf({ method, originalUrl }: Request): string {
-  return `${method} ${utf8(originalUrl).split("?", 1)[0]}`;
+  return `${method} ${utf8(before("?", originalUrl))}`;
 }
 
 /** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */
@@ -79,8 +79,13 @@ function pathOf(target: string): string {
 
 /** Returns host in lower case, without a port, a final dot or the brackets of an IPv6 address. */
 export function hostName(host: string): string {
-  const [name = ""] = host.startsWith("[") ? host.slice(1).split("]") : host.split(":");
+  const name = host.startsWith("[") ? before("]", host.slice(1)) : before(":", host);
   return utf8(name).replace(/(?<!\.)\.+$/, "").toLowerCase();
+}
+
+function before(separator: string, value: string): string {
+  const end = value.indexOf(separator);
+  return end < 0 ? value : value.slice(0, end);
 }
 
 /** Node reads the bytes of a request as Latin-1. */

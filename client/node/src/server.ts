@@ -51,16 +51,16 @@ export class Server {
 
   /** Executes the command at most once, with the options in `newer` if the server knows them. */
   async call(words: Command, newer: string[] = []): Promise<unknown> {
+    if (this.closed) throw new InvalidError("the limiter is closed");
     if (newer.length > 0 && performance.now() >= this.#olderUntil) {
       try {
-        return await this.call([...words, ...newer]);
+        return await this.#send([...words, ...newer]);
       } catch (error) {
         if (!says(error, "unknown option")) throw error;
         this.#olderUntil = performance.now() + OLDER_MS;
         if (newer.includes("ALIAS")) this.warn("policies need the path's prefix until the server is 0.4.0", error);
       }
     }
-    if (this.closed) throw new InvalidError("the limiter is closed");
     return this.#send(words);
   }
 
@@ -96,7 +96,7 @@ export class Server {
     throw failure ?? new UnavailableError("the limiter was closed during the call");
   }
 
-  async decide(ask: Ask, peek?: boolean): Promise<Decision> {
+  decide(ask: Ask, peek?: boolean): Promise<Decision> {
     const words = flag("peek", peek ?? false) ? command(ask, "PEEK") : command(ask);
     return this.call(words, ask.newer).then(readDecision, (error) => this.fallBack(error));
   }

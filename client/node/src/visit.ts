@@ -81,7 +81,8 @@ export class Visit {
     else if (misread) return BAD_REQUEST;
     this.decision = decision;
     const response = respond(decision, asked, Date.now());
-    await denials?.learn(this.#sent, decision);
+    if (decision.allowed) denials?.forget(this.#sent, decision);
+    else await denials?.learn(this.#sent, decision);
     if (decision.allowed && decision.waitMs) await delay(decision.waitMs); // a leaky bucket
     return response;
   }
