@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/client"
@@ -176,12 +177,21 @@ func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 	}
 }
 
-// copyResults copies Pattern and MultipartForm back to r from inner, the copy of r that the next
+// copyResults copies the route and the parsed forms back to r from inner, the copy of r that the next
 // handler received. Outer handlers read the pattern for their metrics, and net/http deletes only the
 // uploaded files that it finds in the original request.
 func copyResults(r, inner *http.Request) {
 	if inner.Pattern != r.Pattern {
 		r.Pattern = inner.Pattern
+		for segment := range strings.SplitSeq(inner.Pattern, "/") {
+			if strings.HasPrefix(segment, "{") {
+				name := strings.Trim(segment, "{.}")
+				r.SetPathValue(name, inner.PathValue(name))
+			}
+		}
+	}
+	if r.Form == nil && inner.Form != nil {
+		r.Form, r.PostForm = inner.Form, inner.PostForm
 	}
 	if inner.MultipartForm != r.MultipartForm {
 		r.MultipartForm = inner.MultipartForm

@@ -69,10 +69,10 @@ func TestReenteredRuleChargesOnce(t *testing.T) {
 func TestOuterHandlerSeesPattern(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
-	mux.HandleFunc("/items/{id}", served)
-	r := httptest.NewRequest(http.MethodGet, "/items/7", nil)
+	mux.HandleFunc("/items/{id}", func(_ http.ResponseWriter, r *http.Request) { _ = r.ParseForm() })
+	r := httptest.NewRequest(http.MethodGet, "/items/7?a=b", nil)
 	httplimit.Middleware(offlineClient(t, client.Options{}), httplimit.Rule{Limit: client.PerHour(1)})(mux).ServeHTTP(httptest.NewRecorder(), r)
-	if r.Pattern != "/items/{id}" {
-		t.Errorf("Pattern = %q", r.Pattern)
+	if r.Pattern != "/items/{id}" || r.PathValue("id") != "7" || r.Form.Get("a") != "b" {
+		t.Errorf("Pattern = %q, id = %q, Form = %v", r.Pattern, r.PathValue("id"), r.Form)
 	}
 }
