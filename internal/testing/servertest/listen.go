@@ -54,5 +54,10 @@ func FreeAddr(tb testing.TB) string {
 	tb.Helper()
 	ln := Listen(tb)
 	defer ln.Close()
+	if tcp, ok := ln.(*net.TCPListener); ok {
+		if err := stopListening(tcp); err != nil {
+			tb.Fatal(err)
+		}
+	}
 	return ln.Addr().String()
 }

@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"syscall"
@@ -9,6 +10,18 @@ import (
 
 func diesWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+}
+
+// stopListening frees the port of ln at once. Close does not while another test starts a process, which has a copy
+// of each socket until it executes its program.
+func stopListening(ln *net.TCPListener) error {
+	raw, err := ln.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var shutdownErr error
+	err = raw.Control(func(fd uintptr) { shutdownErr = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
+	return errors.Join(err, shutdownErr)
 }
 
 // awaitSignal waits until p has stopped or exited if sig is SIGSTOP. Otherwise it returns at once.

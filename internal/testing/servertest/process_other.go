@@ -3,6 +3,7 @@
 package servertest
 
 import (
+	"net"
 	"os"
 	"os/exec"
 	"syscall"
@@ -11,6 +12,9 @@ import (
 // diesWithParent does nothing on systems other than Linux, so a child process keeps running if the
 // test binary is killed.
 func diesWithParent(*exec.Cmd) {}
+
+// stopListening does nothing on systems other than Linux.
+func stopListening(*net.TCPListener) error { return nil }
 
 // awaitSignal does not wait on systems other than Linux.
 func awaitSignal(*os.Process, syscall.Signal) error { return nil }
