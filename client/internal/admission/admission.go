@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/rlserver/rlserver/client"
 )
@@ -24,7 +25,9 @@ type Rule struct {
 	ResponseCost bool // the middleware derives a cost from the response
 	CountIf      map[string]func(status int) bool
 
-	hints hints
+	hints     hints
+	namesOnce sync.Once
+	namesErr  error // of checkNames
 }
 
 // Admit decides whether request is allowed, and charges it if so. With a Limit, request.Client is

@@ -22,15 +22,26 @@ var errChargedEarlier = fmt.Errorf("%w: an enclosing Rule has already charged th
 
 // checkCountIf returns an error if the request's settlement could not follow CountIf.
 func (r *Rule) checkCountIf(request client.Request) error {
+	r.namesOnce.Do(func() { r.namesErr = r.checkNames() })
+	if r.namesErr != nil {
+		return r.namesErr
+	}
+	for name := range r.CountIf {
+		if name != ownCost && !r.canAddCosts(request) {
+			return fmt.Errorf("%w: with CountIf, Attrs and the costs must have at most %d names, including price", client.ErrInvalid, maxNames)
+		}
+	}
+	return nil
+}
+
+// checkNames is the part of checkCountIf that is the same for all requests.
+func (r *Rule) checkNames() error {
 	for name, counts := range r.CountIf {
 		switch {
 		case counts == nil || !attrName.MatchString(name) || noCost.MatchString(name):
 			return fmt.Errorf(`%w: CountIf must map names of costs, such as "failures", to functions; %q does not`, client.ErrInvalid, name)
-		case name == ownCost:
-		case r.Limit != client.Limit{}:
+		case name != ownCost && r.Limit != client.Limit{}:
 			return fmt.Errorf("%w: with a Limit, the only name in CountIf is %q, got %q", client.ErrInvalid, ownCost, name)
-		case !r.canAddCosts(request):
-			return fmt.Errorf("%w: with CountIf, Attrs and the costs must have at most %d names, including price", client.ErrInvalid, maxNames)
 		}
 	}
 	return nil
