@@ -25,6 +25,7 @@ func usageCommand() Command {
 				"For a block, the time until it expires, or -1.",
 			"start_ms, end_ms, over, overage: four more fields for a fixed window. They are its start and end in Unix time, " +
 				"the used units that are not included, and the policy's OVERAGE, which is -1 if unlimited.",
+			"price: one more field without ALL if the policy has COST price and a price matches the request, with its units.",
 			"ALL lists the request's blocks and each of the client's own buckets, whatever the endpoint. " +
 				"Buckets that other clients use too are left out.",
 			"per: one more field with ALL if more than the client selects the bucket, such as model=small.",
@@ -69,7 +70,7 @@ func runUsage(c *Call) error {
 func (c *Call) writeUsage(all []decide.Usage, previous bool) {
 	c.W.Array(len(all))
 	for _, u := range all {
-		c.W.Map(6 + int(periodFields*bit(u.Period != nil)+bit(u.Per != "")+bit(previous)))
+		c.W.Map(6 + int(periodFields*bit(u.Period != nil)+bit(u.Per != "")+bit(u.Price != nil)+bit(previous)))
 		c.field("policy").BulkString(u.Rule.Name)
 		c.field("limit").Int(u.Limit)
 		c.field("used").Int(u.Used)
@@ -84,6 +85,9 @@ func (c *Call) writeUsage(all []decide.Usage, previous bool) {
 		}
 		if previous {
 			c.writePrevious(u.Previous)
+		}
+		if u.Price != nil {
+			c.field("price").Int(u.Price.Price)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type Usage struct {
 	ResetMS   int64 // until the bucket is full or a block expires; for an unused fixed window, until it ends
 	Granted   int64
 
+	Price *policy.Rule // the request's price, if it has one and Rule counts prices
+
 	// Per has the values other than the client that select the bucket, as name=value pairs. Only
 	// UsageOptions.All sets it.
 	Per      string
@@ -69,8 +71,9 @@ func (c *blockingCall) readUsage(ctx context.Context, q UsageQuery) ([]Usage, er
 
 // UsageQuery reads the usage of buckets from their owners. Call Start, then Results.
 type UsageQuery struct {
-	x   *Explanation
-	own []policy.OwnBucket // with UsageOptions.All, the buckets of the last peeks
+	x     *Explanation
+	own   []policy.OwnBucket // with UsageOptions.All, the buckets of the last peeks
+	price *policy.Rule
 }
 
 func (p *Pipeline) emptyUsageQuery() UsageQuery {
@@ -96,6 +99,7 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, optio
 		}
 	}
 	if !options.All {
+		q.price = view.Price(about)
 		return q, nil
 	}
 	err := q.addOwnBuckets(view, about)
@@ -149,6 +153,9 @@ func (q UsageQuery) Results() ([]Usage, error) {
 		u, err := peek.usage(q.x.now, q.x.readPrevious)
 		if err != nil {
 			return nil, err
+		}
+		if u.Rule.Cost == policy.PriceAttr {
+			u.Price = q.price
 		}
 		if i >= firstOwn {
 			if q.own[i-firstOwn].AnyTier && u.Used == 0 && u.Previous == nil {

@@ -115,6 +115,9 @@ func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 			b = appendInt(b, `,"over":`, p.Over)
 			b = appendInt(b, `,"overage":`, p.Overage)
 		}
+		if u.Price != nil {
+			b = appendInt(b, `,"price":`, u.Price.Price)
+		}
 		if u.Per != "" {
 			b, _ = jsontext.AppendQuote(append(b, `,"per":`...), u.Per)
 		}

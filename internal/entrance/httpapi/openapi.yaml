@@ -494,6 +494,7 @@ components:
         end_ms: {type: integer, format: int64, description: Unix milliseconds.}
         over: {type: integer, format: int64, minimum: 0, description: The used units that are not included.}
         overage: {type: integer, format: int64, minimum: -1, description: "The policy's OVERAGE, or -1 if that is unlimited."}
+        price: {type: integer, format: int64, description: "Only without all, if the policy counts prices and one matches the request."}
         per: {type: string, description: "Only with all, if more than the client selects the bucket. The other values, such as model=small."}
         previous:
           type: object

@@ -35,3 +35,22 @@ func TestPreviousWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestUsageHasThePrice(t *testing.T) {
+	s := newTestServer(t)
+	const file = "policies: [{name: day, limit: 9, window: 1d, cost: price}, {name: embed, endpoint: /embed, price: 5}]"
+	rules, err := policy.ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.view = new(policy.View).Set(rules[0]).Set(rules[1])
+	for body, want := range map[string]string{
+		`{"client":"a","endpoint":"/embed"}`:            `"granted":0,"price":5}]}`,
+		`{"client":"a","endpoint":"/other"}`:            `"granted":0}]}`,
+		`{"client":"a","endpoint":"/embed","all":true}`: `"granted":0}]}`,
+	} {
+		if got := summary(s.do(newRequest("POST", "/v1/usage", body))); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", body, got, want)
+		}
+	}
+}
