@@ -1,7 +1,7 @@
 // Builds what a middleware asks rlserver from a request and from the result of `identify`.
 import { isDeepStrictEqual } from "node:util";
 import { type Costs, MAX_ATTRS, MAX_TEXT_BYTES, OWN_COST, present, refuseUnknown } from "./commands.js";
-import { VISIT, type VisitOptions } from "./commands.js";
+import { PRICE, VISIT, type VisitOptions } from "./commands.js";
 import { aliasesOf, apiKeyOf, bounded, folded, hostName, type Request, uriOf } from "./request.js";
 import { BAD_REQUEST, LONG_PATH, type Response } from "./response.js";
 import { InvalidError } from "./results.js";
@@ -42,12 +42,8 @@ export class Question {
     if (!apiKey) return BAD_REQUEST;
     const attrs = present(identity.attrs);
     const costs = present(identity.costs) as Record<string, number>;
+    requireRoom({ attrs, costs }, counted);
     const room = roomBeside(attrs, costs, counted);
-    if (counted.length > 0 && room < 0) {
-      const names = [...Object.keys(attrs), ...new Set([...Object.keys(costs), ...counted])].join(", ");
-      const rule = `at most ${MAX_NAMES} names, and a name of countIf must not be in attrs`;
-      throw new InvalidError(`attrs, costs and countIf must have ${rule}, got ${names}`);
-    }
     const host = room > 0 && attrs.host === undefined && (request.hostname || request.headers.host);
     if (host) attrs.host = hostName(host);
     for (const name in attrs) attrs[name] = bounded(attrs[name]);
@@ -66,6 +62,12 @@ export class Question {
 
   get client(): string {
     return this.named || this.options.address || "-"; // all visitors without an IP address share a bucket
+  }
+
+  /** Whether the server's price applies, which a cost of the request replaces. */
+  get paysPrice(): boolean {
+    const { cost, costs, attrs } = this.options;
+    return cost === undefined && !(PRICE in costs) && !(PRICE in attrs);
   }
 
   withoutAddress(): Question {
@@ -107,6 +109,14 @@ function described(identified: Identified): Described {
   }
   refuseUnknown(identified, IDENTITY);
   return identified;
+}
+
+/** Throws unless a settlement can add the costs of countIf. */
+export function requireRoom({ attrs, costs }: Pick<Options, "attrs" | "costs">, counted: string[]): void {
+  if (counted.length === 0 || roomBeside(attrs, costs, counted) >= 0) return;
+  const names = [...Object.keys(attrs), ...new Set([...Object.keys(costs), ...counted])].join(", ");
+  const rule = `at most ${MAX_NAMES} names, and a name of countIf must not be in attrs`;
+  throw new InvalidError(`attrs, costs and countIf must have ${rule}, got ${names}`);
 }
 
 /** Returns how many further attributes fit into a command. It is negative if the added costs do not fit. */

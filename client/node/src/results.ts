@@ -38,6 +38,8 @@ export interface Usage {
   overage?: number;
   /** With `all`: what selects the bucket besides the client, such as model=small. */
   per?: string;
+  /** Without `all`: the price that matches the request, if the policy counts prices. */
+  price?: number;
 }
 
 export class LimiterError extends Error {

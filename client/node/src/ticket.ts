@@ -2,7 +2,7 @@
 import type { Writable } from "node:stream";
 import { type Costs, flag, FREE, OWN_COST, PRICE, type Settlement, WARN, withCosts } from "./commands.js";
 import type { Limiter } from "./limiter.js";
-import type { Question } from "./question.js";
+import { type Question, requireRoom } from "./question.js";
 import { isUpgrade, type Request } from "./request.js";
 import type { Reservation } from "./reservation.js";
 
@@ -38,6 +38,8 @@ export class Ticket {
   ) {}
 
   add({ handlerCost, countIf }: Settling): void {
+    const counted = new Set([...this.#countIf, ...countIf].map(([name]) => name));
+    requireRoom(this.question.options, [...counted]);
     this.#handlerCost ||= handlerCost;
     this.#countIf.push(...countIf);
   }

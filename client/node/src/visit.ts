@@ -6,7 +6,7 @@ import type { Limiter } from "./limiter.js";
 import type { Question } from "./question.js";
 import type { Request } from "./request.js";
 import { BAD_REQUEST, LONG_PATH, respond, type Response } from "./response.js";
-import { type Decision, DeniedError } from "./results.js";
+import { type Decision, DeniedError, type Usage } from "./results.js";
 import { says } from "./server.js";
 import { type Settling, Ticket } from "./ticket.js";
 
@@ -56,7 +56,11 @@ export class Visit {
       limiter.usage(client, { ...options, [VISIT]: own } as typeof options),
     ]);
     const further = needed.find(({ policy }) => !charged.some((usage) => usage.policy === policy));
-    return further && `the policy ${further.policy} matches only below a mount, so write it for the whole path`;
+    const advice = "matches only below a mount, so write it for the whole path";
+    if (further) return `the policy ${further.policy} ${advice}`;
+    const price = priceIn(needed) ?? 0;
+    const dearer = this.question.paysPrice && price > (priceIn(charged) ?? 1);
+    return dearer ? `the price ${price} ${advice}` : undefined;
   }
 
   get #settles(): boolean {
@@ -105,4 +109,8 @@ export class Visit {
       return this.#ask(peek, reserves);
     }
   }
+}
+
+function priceIn(usages: Usage[]): number | undefined {
+  return usages.find(({ price }) => price !== undefined)?.price;
 }

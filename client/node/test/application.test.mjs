@@ -147,6 +147,9 @@ for (const [name, build] of Object.entries(frameworks)) {
       await (await serve(t, build([{ identify, countIf: { failures } }]))).expect(status, "POST /signin");
       await expectUsed({ logins: 0 });
     }
+    const { identify } = newClient({ attrs: many(14) });
+    const { send } = await serve(t, build([{ identify, countIf: { failures } }, { identify, countIf: { billed } }]));
+    assert.match((await send("POST /signin")).body, /at most 15 names.*failures, billed/);
   });
 
   test(`${name}: 5 of 100 parallel guesses pass`, async (t) => {
@@ -265,6 +268,22 @@ test("routers at any depth charge a request once", async (t) => {
   await expect(200, "POST /api/users/signin");
   await expectUsed({ logins: 1 });
   assert.match(warnings.join(), /app-logins matches only below a mount/);
+});
+
+test("a price that matches only below a deeper mount is charged", async (t) => {
+  const own = new Limiter(process.env.RLSERVER, settings); // it has not warned yet
+  for (const [outer, identity, want] of [
+    ["/", {}, { requests: 2, credits: 51 }],
+    ["/api", {}, { requests: 1, credits: 50 }],
+    ["/", { cost: 3 }, { requests: 3, credits: 3 }],
+    ["/", { costs: { price: 7 } }, { requests: 1, credits: 7 }],
+  ]) {
+    const { identify, expectUsed } = newClient(identity);
+    const limit = expressLimit(own, { identify });
+    await (await serve(t, express().use(outer, limit).use("/api", limit, ok))).expect(200, "POST /api/reports");
+    await expectUsed(want);
+  }
+  assert.match(warnings.join(), /the price 50 matches only below a mount/);
 });
 
 test("over HTTP/2, a request lasts until its handler ends", async (t) => {

@@ -14,7 +14,7 @@ from ._hold import Hold
 from ._options import Options
 from ._question import Question
 from ._response import BAD_REQUEST, LONG_PATH, Response, respond
-from ._results import Decision, DeniedError, InvalidError, LimiterError
+from ._results import Decision, DeniedError, InvalidError, LimiterError, Usage
 
 MAX_API_KEY_BYTES = 4096
 MAX_VALUE_BYTES = 512
@@ -202,7 +202,11 @@ class Admission:
         except LimiterError as error:
             return f"the policies below a mount are unknown: {error}"
         further = {usage.policy for usage in new} - {usage.policy for usage in old}
-        return f"write the policy {min(further)} for the whole path" if further else ""
+        if further:
+            return f"write the policy {min(further)} for the whole path"
+        price = price_in(new, 0)
+        dearer = self.question.pays_price() and price > price_in(old, 1)
+        return f"write the price {price} for the whole path" if dearer else ""
 
     async def _admit(self, ask: Ask) -> Decision:
         """Reserve only if the request needs it, because that costs another call and fails with a leaky bucket."""
@@ -219,6 +223,10 @@ class Admission:
             return denial.decision
         self.hold = hold
         return decision
+
+
+def price_in(usages: list[Usage], default: int) -> int:
+    return next((usage.price for usage in usages if usage.price is not None), default)
 
 
 def read_identity(identity: object) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from ._commands import COST, MAX_ATTRS, Ask, CheckOptions, check
+from ._commands import COST, MAX_ATTRS, PRICE, Ask, CheckOptions, check
 from ._results import InvalidError
 
 MAX_NAMES = MAX_ATTRS - 1  # the address is an attribute too
@@ -38,6 +38,10 @@ class Question:
         """Return a hash that the visitor cannot change by the host, or by the spelling of the route."""
         route = re.sub("/+", "/", re.sub("^HEAD ", "GET ", self.uri or "")).rstrip("/").lower()
         return hashlib.sha256(repr(replace(self, uri=route, host=None, aliases=[])).encode()).digest()
+
+    def pays_price(self) -> bool:
+        """Report whether the server's price applies, which a cost of the request replaces."""
+        return self.cost is None and PRICE not in self.costs and PRICE not in self.attrs
 
     def has_room(self, names: set[str]) -> bool:
         """Report whether the server would take these names as further costs."""

@@ -61,6 +61,7 @@ class Usage:
     over: int | None = None  # the used units that are not included
     overage: int | None = None  # the policy's OVERAGE, or -1 for unlimited
     per: str | None = None  # with all: what selects the bucket besides the client, such as model=small
+    price: int | None = None  # without all: the price that matches the request, if the policy counts prices
 
 
 class DeniedError(LimiterError):

@@ -119,6 +119,18 @@ def test_deeper_mount(settings, who, spent, caplog, relay, route, faults, total,
     assert warning in caplog.text
 
 
+@pytest.mark.parametrize(("identity", "credits"), [({}, 51), ({"cost": 3}, 3), ({"costs": {"price": 7}}, 7)])
+def test_price_below_a_deeper_mount(settings, who, spent, caplog, identity, credits):
+    limiter = AsyncLimiter(**settings)
+    app = fastapi.FastAPI()
+    app.mount("/api", asgi.RateLimitMiddleware(Response(), limiter, **who("py", **identity)))
+    app.add_middleware(asgi.RateLimitMiddleware, limiter, **who("py", **identity))
+    with TestClient(app, client=("192.0.2.1", 1)) as client:
+        assert client.post("/api/reports").status_code == 200
+        assert spent()["credits"] == credits
+    assert ("write the price 50 for the whole path" in caplog.text) == (not identity)
+
+
 @pytest.mark.parametrize(("parts", "upgrade", "tokens"), [([], "", 0), ([b"a"], "", 40), ([], "websocket", 40)])
 def test_wsgi_body_that_fails(settings, billed, spent, parts, upgrade, tokens):
     def app(_, start_response):
