@@ -1,6 +1,8 @@
 package upgrade_test
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,8 +77,25 @@ func buildRelease(t *testing.T, version string) string {
 	t.Helper()
 	source := servertest.Release(t, "../..", version)
 	bin := filepath.Join(source, "bin")
-	must(t, servertest.Build(source, "./cmd/rlserver", bin))
+	must(t, servertest.Build(source, "./cmd/rlserver", bin, "-overlay", orderedStart(t, source)))
 	return bin
+}
+
+// orderedStart returns an overlay for go build that fixes the order of two goroutines in the source of a release.
+// Up to 0.5.0, a member that starts deletes its buckets if the pass over its slots overtakes the first step of the
+// lease loop, as it can on a busy machine. The overlay takes that step before both start, which is the usual order.
+func orderedStart(t *testing.T, source string) string {
+	t.Helper()
+	const start = "n.loops.Go(l.run)"
+	file := filepath.Join(source, "cluster", "node.go")
+	text, err := os.ReadFile(file)
+	must(t, err)
+	before, after, found := strings.Cut(string(text), start)
+	if !found {
+		t.Fatalf("%s does not contain %s", file, start)
+	}
+	ordered := servertest.WriteFile(t, "node.go", before+"l.observe(); "+start+after)
+	return servertest.WriteFile(t, "overlay.json", fmt.Sprintf(`{"Replace": {%q: %q}}`, file, ordered))
 }
 
 func must(t *testing.T, err error) {
