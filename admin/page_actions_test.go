@@ -140,7 +140,7 @@ func TestFormsNeedAnAdmin(t *testing.T) {
 
 func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 	var allScopes []policy.Policy
-	for i := range policy.MaxScopes {
+	for i := range policy.ScopeLimit {
 		allScopes = append(allScopes, policy.Policy{Name: fmt.Sprint("p", i), Scope: fmt.Sprint("s", i), Priority: policy.MaxPriority})
 	}
 	for name, test := range map[string]struct {

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -22,7 +21,6 @@ const (
 	MaxAttrName = 64  // bytes of an attribute's name
 	MaxScope    = 64  // bytes of a scope's name
 	MaxPriority = 1_000_000_000
-	MaxScopes   = 16 // scopes in a View; a request has one deciding policy per scope, or more with LoosePath
 
 	MaxCombinations = 100_000   // ways to choose one value from each list of a policy
 	MaxListed       = 1_000_000 // combinations of all policies in a View that have a list
@@ -217,7 +215,7 @@ func checkAttrName(word, name string) error {
 	return nil
 }
 
-// Check returns an *Error if adding r would give the view more than MaxScopes scopes, or its lists more
+// Check returns an *Error if adding r would give the view more than ScopeLimit scopes, or its lists more
 // than MaxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
@@ -225,42 +223,24 @@ func (v *View) Check(r *Rule) error {
 }
 
 func (v *View) checkRoom(r *Rule) error {
-	scopes, listed := v.scopes(), v.listed
+	old, listed := v.Get(r.Name), v.listed
 	long := v.longRanges + r.longRanges()
-	if old := v.Get(r.Name); old != nil {
+	if old != nil {
 		listed -= old.listedCombinations()
 		long -= old.longRanges()
-		if old.Scope != r.Scope && len(scopes) >= MaxScopes {
-			scopes = v.Delete(r.Name).scopes()
-		}
 	}
 	if long > maxAllPacked {
 		return invalidf("policy", "%s would bring the lists of over %d ranges to %d; at most %d are allowed together, "+
 			"and a blocklist counts twice", quote(r.Name), MaxCombinations, long, maxAllPacked)
 	}
-	return r.checkRoom(scopes, listed)
+	return cmp.Or(r.checkScope(v.scopeSizes, old), r.checkListed(listed))
 }
 
-// checkRoom is View.checkRoom, given the scopes and the listed combinations of the other policies.
-func (r *Rule) checkRoom(scopes []string, listed int) error {
-	if r.takesScope() && !slices.Contains(scopes, r.Scope) && len(scopes) >= MaxScopes {
-		return invalidf("SCOPE", "must be one of the %d scopes in use, because that is the maximum: %s; got %s",
-			MaxScopes, strings.Join(scopeNames(scopes), ", "), quote(r.Scope))
-	}
+// checkListed returns an *Error if r exceeds MaxListed, given the listed combinations of the other policies.
+func (r *Rule) checkListed(listed int) error {
 	if own := r.listedCombinations(); listed+own > MaxListed {
 		return invalidf("policy", "%s has %d combinations of values, and the other policies with lists have %d; at most %d are allowed together",
 			quote(r.Name), own, listed, MaxListed)
 	}
 	return nil
-}
-
-// takesScope reports whether the rule's scope counts towards MaxScopes.
-func (r *Rule) takesScope() bool { return !r.Exempt && !r.HasPrice }
-
-func scopeNames(scopes []string) []string {
-	all := make([]string, len(scopes))
-	for i, scope := range scopes {
-		all[i] = fmt.Sprintf("%q", scopeName(scope))
-	}
-	return all
 }

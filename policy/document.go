@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/btree"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
@@ -48,7 +49,7 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 		return nil, nil, err
 	}
 	seen, words := map[string]bool{}, Words()
-	var scopes []string // of the policies so far, sorted
+	var scopes btree.Map[string, int] // of the policies so far
 	listed := 0
 	charging := map[string]*Rule{} // one policy for each BucketName
 	var slice yield.Slice
@@ -65,7 +66,7 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			if err != nil {
 				return nil, err
 			}
-			return rule, cmp.Or(rule.checkRoom(scopes, listed), rule.checkSharing(charging[rule.BucketName()]))
+			return rule, cmp.Or(rule.checkScope(&scopes, nil), rule.checkListed(listed), rule.checkSharing(charging[rule.BucketName()]))
 		})
 		if err != nil {
 			return nil, nil, fmt.Errorf("policies[%d] (line %d): %w", i, line, err)
@@ -76,8 +77,8 @@ func CheckSet(r io.Reader, bounds limit.Bounds) (set []*Rule, warnings []Warning
 			w.Line = lineOf(node, words, w.word, w.value)
 			warnings = append(warnings, w)
 		}
-		if i, found := slices.BinarySearch(scopes, rule.Scope); !found && rule.takesScope() {
-			scopes = slices.Insert(scopes, i, rule.Scope)
+		if rule.takesScope() {
+			addCount(&scopes, rule.Scope, 1)
 		}
 		listed += rule.listedCombinations()
 		if rule.HasBuckets() {

@@ -34,9 +34,12 @@ func (l *candidates) remove(r *Rule) {
 	l[r.Mode] = slices.DeleteFunc(slices.Clone(l[r.Mode]), func(c *combination) bool { return c.rule == r })
 }
 
-// group holds the combinations that share a shape and the values of its hashed fields. It is immutable
+// group holds the combinations that share a scope, a shape and the values of its hashed fields. It is immutable
 // once its view is shared. The shape says which of the fields is in use; a tree is nil while it is empty.
 type group struct {
+	scope string // empty for the default scope
+	next  *group // the groups that differ only in their scopes form a chain, sorted by scope
+
 	all    candidates
 	ranges *bart.Table[candidates]
 	starts *iradix.Tree[candidates]
@@ -47,7 +50,35 @@ type group struct {
 	private    bool   // whether that generation has its own copy of ranges
 }
 
-func (g *group) empty() bool { return g.all.empty() && g.ranges == nil && g.starts == nil }
+func (g *group) empty() bool {
+	return g.all.empty() && g.ranges == nil && g.starts == nil && len(g.packed) == 0
+}
+
+// in returns the group of a scope in the chain that begins with g, or nil.
+func (g *group) in(scope string) *group {
+	for g != nil && g.scope != scope {
+		g = g.next
+	}
+	return g
+}
+
+// replace returns a copy of the chain that begins with g, in which changed is the group of its scope. It leaves
+// an empty group out. changed must not be shared yet.
+func (g *group) replace(changed *group) *group {
+	if g != nil && g.scope < changed.scope {
+		first := *g
+		first.next = g.next.replace(changed)
+		return &first
+	}
+	if g != nil && g.scope == changed.scope {
+		g = g.next
+	}
+	if changed.empty() {
+		return g
+	}
+	changed.next = g
+	return changed
+}
 
 // at returns the candidates at a place. g may be nil.
 func (g *group) at(at *place) (found candidates) {

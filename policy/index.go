@@ -11,14 +11,14 @@ import (
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
-// index finds the combinations that may match a request, by tuple space search. Those of one scope that
+// index finds the combinations that may match a request, by tuple space search. Those that
 // constrain the same fields in the same way have the same shape. For each shape, a lookup hashes the
-// request's values and finds a group. If the shape has a range or a pattern, a prefix tree narrows the
-// group down. The remaining candidates are compared with the request, so hash collisions are harmless.
-// The cost grows with the number of shapes, not the number of policies.
+// request's values and finds a group for each scope that has them. If the shape has a range or a pattern, a prefix
+// tree narrows the group down. The remaining candidates are compared with the request, so hash collisions are
+// harmless. The cost grows with the number of shapes, not the number of policies or scopes.
 type index struct {
-	groups *btree.Map[uint64, *group]
-	shapes []usedShape // sorted by scope; copied before a change
+	groups *btree.Map[uint64, *group] // the first group of each chain
+	shapes []usedShape                // sorted; copied before a change
 
 	generation uint64 // higher than that of every index from which this one was copied
 }
@@ -28,7 +28,7 @@ type usedShape struct {
 	shape
 	salt  uint64
 	count int
-	// only is the shape's single group if it hashes no field. That one is not in index.groups.
+	// only is the shape's single chain if it hashes no field. That one is not in index.groups.
 	only *group
 }
 
@@ -60,7 +60,7 @@ func placesOf(seed maphash.Seed, combinations []*combination) map[place][]*combi
 // at returns the candidates at a place.
 func (x *index) at(at *place) candidates {
 	if i, found := x.findShape(&at.shape); found {
-		return x.groupAt(&x.shapes[i], at.key).at(at)
+		return x.groupAt(&x.shapes[i], at.key).in(at.scope).at(at)
 	}
 	return candidates{}
 }
@@ -69,7 +69,7 @@ func (x *index) findShape(s *shape) (int, bool) {
 	return slices.BinarySearchFunc(x.shapes, s, func(a usedShape, b *shape) int { return a.compare(b) })
 }
 
-// groupAt returns the group of shape s with the given key, or nil.
+// groupAt returns the first group of shape s with the given key, or nil.
 func (x *index) groupAt(s *usedShape, key uint64) *group {
 	if !s.hashesFields() {
 		return s.only
@@ -94,64 +94,81 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 		} else {
 			s.count -= len(placed)
 		}
-		if placed[0].rule.ranges != nil {
-			s.only = s.only.withPacked(placed[0], add)
-			continue
-		}
-		g := x.groupAt(s, at.key)
-		list := g.at(&at)
-		if add {
+		first := x.groupAt(s, at.key)
+		g := first.in(at.scope)
+		switch list := g.at(&at); {
+		case placed[0].rule.ranges != nil:
+			g = g.withPacked(placed[0], add)
+		case add:
 			list.insert(placed)
-		} else {
+			g = g.with(&at, list, x.generation)
+		default:
 			list.remove(placed[0].rule)
+			g = g.with(&at, list, x.generation)
 		}
-		switch g = g.with(&at, list, x.generation); {
+		g.scope = at.scope
+		switch first = first.replace(g); {
 		case !s.hashesFields():
-			s.only = g
-		case g.empty():
+			s.only = first
+		case first == nil:
 			x.groups.Delete(at.key)
 		default:
-			x.groups.Set(at.key, g)
+			x.groups.Set(at.key, first)
 		}
 	}
 	x.shapes = slices.DeleteFunc(x.shapes, func(s usedShape) bool { return s.count == 0 })
 }
 
-// group returns the group of shape s that may match the request, or nil.
-func (x *index) group(s *usedShape, p *lookup) (g *group) {
-	if key, ok := p.groupKey(s); ok {
-		g = x.groupAt(s, key)
+// hit is a group that may match a request.
+type hit struct {
+	*group
+	shape *shape
+}
+
+// usualHits is how many hits a lookup holds without an allocation.
+const usualHits = 32
+
+// appendHits appends the groups that may match the request to the empty hits, sorted by scope.
+func (x *index) appendHits(hits []hit, p *lookup) []hit {
+	for i := range x.shapes {
+		s := &x.shapes[i]
+		g := s.only
+		if g == nil {
+			if key, ok := p.groupKey(s); ok {
+				g, _ = x.groups.Get(key)
+			}
+		}
+		for ; g != nil; g = g.next {
+			hits = append(hits, hit{g, &s.shape})
+			for j := len(hits) - 1; j > 0 && hits[j-1].scope > g.scope; j-- {
+				hits[j-1], hits[j] = hits[j], hits[j-1]
+			}
+		}
 	}
-	return g
+	return hits
 }
 
 // resolve appends the winners of each scope for the path of p.
 func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 	var buf [2][usualTies]*combination
 	rules, shadows := buf[0][:0], buf[1][:0]
-	for i := range x.shapes {
-		s := &x.shapes[i]
-		g := s.only
-		if g == nil {
-			g = x.group(s, p)
-		}
-		switch {
-		case g == nil:
-		case s.searched == "":
-			rules = p.keepBest(rules, g.all[Enforce], s.scope)
-			if len(g.all[Shadow]) > 0 {
-				shadows = p.keepBest(shadows, g.all[Shadow], s.scope)
+	hits := x.appendHits(make([]hit, 0, usualHits), p)
+	for i, h := range hits {
+		if h.shape.searched == "" {
+			rules = p.keepBest(rules, h.all[Enforce])
+			if len(h.all[Shadow]) > 0 {
+				shadows = p.keepBest(shadows, h.all[Shadow])
 			}
-		default:
-			g.search(&s.shape, p, func(list candidates) {
-				rules = p.keepBest(rules, list[Enforce], s.scope)
-				shadows = p.keepBest(shadows, list[Shadow], s.scope)
+		} else {
+			h.search(h.shape, p, func(list candidates) {
+				rules = p.keepBest(rules, list[Enforce])
+				shadows = p.keepBest(shadows, list[Shadow])
 			})
 		}
-		if i+1 < len(x.shapes) && x.shapes[i+1].scope == s.scope || len(rules)+len(shadows) == 0 {
+		if len(rules)+len(shadows) == 0 || i+1 < len(hits) && hits[i+1].scope == h.scope {
 			continue
 		}
-		picks = append(picks, Pick{Scope: scopeName(s.scope), Rule: winningRule(rules), Shadow: winningRule(shadows)})
+		picks = append(picks, Pick{Scope: scopeName(h.scope), Rule: winningRule(rules), Shadow: winningRule(shadows)})
 		rules, shadows = rules[:0], shadows[:0]
 	}
 	return picks
@@ -160,19 +177,16 @@ func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 // matching returns all combinations that match the request, sorted by scope, then by rank, narrower
 // ranges first, and then by name. One that is stored under several forms of its endpoint may repeat.
 func (x *index) matching(p *lookup) (all []*combination) {
-	for i := range x.shapes {
-		s := &x.shapes[i]
-		add := func(list candidates) {
-			for _, c := range slices.Concat(list[:]...) {
-				if c.rule.Scope == s.scope && c.matches(p) {
-					all = append(all, c.exact(p))
-				}
+	add := func(list candidates) {
+		for _, c := range slices.Concat(list[:]...) {
+			if c.matches(p) {
+				all = append(all, c.exact(p))
 			}
 		}
-		if g := x.group(s, p); g != nil {
-			add(g.all)
-			g.search(&s.shape, p, add)
-		}
+	}
+	for _, h := range x.appendHits(nil, p) {
+		add(h.all)
+		h.search(h.shape, p, add)
 	}
 	slices.SortFunc(all, func(a, b *combination) int {
 		return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), strings.Compare(a.rank(), b.rank()),

@@ -88,7 +88,7 @@ func TestDocumentForms(t *testing.T) {
 func TestErrorsNameTheFieldsLine(t *testing.T) {
 	const head = "policies:\n- name: a\n  limit: 1\n  window: 1s\n"
 	scopes := "policies:\n"
-	for i := range MaxScopes + 1 {
+	for i := range ScopeLimit + 1 {
 		scopes += fmt.Sprintf("- {name: p%d, limit: 1, window: 1s, scope: s%[1]d}\n", i)
 	}
 	for text, want := range map[string]string{
@@ -103,7 +103,7 @@ func TestErrorsNameTheFieldsLine(t *testing.T) {
 		"{\"policies\": [{\n\n\"limit\": -1}]}":   "(line 3): limit must",
 		`{"policies": null}`:                      "line 1: policies has no value",
 		"x-policies: []":                          "line 1: the document must",
-		scopes:                                    "(line 18): SCOPE must",
+		scopes:                                    "(line 258): SCOPE must",
 	} {
 		if _, err := ReadSet(strings.NewReader(text), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)

@@ -53,15 +53,15 @@ func (p *lookup) matchesEndpoint(endpoint *pattern) bool {
 	return len(p.Endpoint) > 0 && endpoint.matches(p.method, p.path, false)
 }
 
-// keepBest returns the best matches among best and those of list, which is sorted by sortKey, in a
-// scope. They all have the same rank. It leaves out some that lose to another by name alone.
-func (p *lookup) keepBest(best, list []*combination, scope string) []*combination {
+// keepBest returns the best matches among best and those of list, which is sorted by sortKey.
+// They all have the same rank. It leaves out some that lose to another by name alone.
+func (p *lookup) keepBest(best, list []*combination) []*combination {
 	for _, c := range list {
 		if len(best) > 0 && best[0].rank() < c.rank() {
 			break
 		}
 		// To skip the comparison saves two cache misses.
-		if c.implied && !c.rule.appliesTo(p.Request) || !c.implied && (c.rule.Scope != scope || !c.matches(p)) {
+		if c.implied && !c.rule.appliesTo(p.Request) || !c.implied && !c.matches(p) {
 			continue
 		}
 		if len(best) > 0 && c.rank() < best[0].rank() {

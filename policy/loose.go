@@ -18,6 +18,9 @@ type foldedPatterns [urlpath.Readings]*pattern
 // maxStackPath is the length in bytes of the longest path that is folded without an allocation.
 const maxStackPath = 2048
 
+// usualPicks is how many scopes can match a folded path without an allocation.
+const usualPicks = 16
+
 // foldAll returns the folded forms of p, or nil if they all equal p.
 func (p *pattern) foldAll() *foldedPatterns {
 	var all foldedPatterns
@@ -100,7 +103,7 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 		return picks
 	}
 	var buf [maxStackPath]byte
-	var winners [MaxScopes]Pick
+	var winners [usualPicks]Pick
 	exact := p.path
 	paths := foldedPaths{req: p.Request}
 	for {

@@ -61,9 +61,5 @@ func (v *View) countQuota(r *Rule, sign int) {
 	if values := r.EndpointValues(); len(values) > 0 {
 		endpoint = values[0]
 	}
-	if n, _ := v.quotaEndpoints.Get(endpoint); n+sign > 0 {
-		v.quotaEndpoints.Set(endpoint, n+sign)
-	} else {
-		v.quotaEndpoints.Delete(endpoint)
-	}
+	addCount(v.quotaEndpoints, endpoint, sign)
 }

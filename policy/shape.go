@@ -10,7 +10,6 @@ import (
 // shape says how the index stores a combination: which fields it hashes to find a group, and by which
 // field it searches within that group.
 type shape struct {
-	scope    string // empty for the default scope
 	client   bool   // CLIENT is a text
 	tier     bool   // there is a TIER
 	endpoint int    // path segments before the first wildcard, or anyEndpoint or wholeEndpoint
@@ -31,7 +30,7 @@ func (s *shape) hashesFields() bool {
 }
 
 func (s *shape) compare(o *shape) int {
-	return cmp.Or(strings.Compare(s.scope, o.scope), strings.Compare(s.attrs, o.attrs),
+	return cmp.Or(strings.Compare(s.attrs, o.attrs),
 		cmp.Compare(s.endpoint, o.endpoint), compareBool(s.client, o.client), compareBool(s.tier, o.tier),
 		strings.Compare(s.searched, o.searched), compareBool(s.byRange, o.byRange))
 }
@@ -58,14 +57,15 @@ func mix(h, part uint64) uint64 {
 // place is the position of a list of candidates in the index.
 type place struct {
 	shape
-	key     uint64       // of the group
+	key     uint64       // of the groups
+	scope   string       // of the group among them
 	network netip.Prefix // if byRange is set
 	start   string       // the literal start, if another field is searched
 }
 
 // place returns where the index stores c, given its endpoint or a folded form of that.
 func (c *combination) place(seed maphash.Seed, endpoint *pattern) place {
-	at := place{shape: shape{scope: c.rule.Scope, endpoint: anyEndpoint}}
+	at := place{shape: shape{endpoint: anyEndpoint}, scope: c.rule.Scope}
 	hashed := make([]string, 0, 4)
 	for _, x := range c.conditions {
 		switch {
@@ -116,7 +116,7 @@ func (c *combination) chooseSearched(at *place, endpoint *pattern) {
 	}
 }
 
-// groupKey returns the key of the group of shape s that may match the request. It hashes the same
+// groupKey returns the key of the groups of shape s that may match the request. It hashes the same
 // fields in the same order as combination.place. It returns false if the request lacks one of them.
 func (p *lookup) groupKey(s *usedShape) (uint64, bool) {
 	h := s.salt

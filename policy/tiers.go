@@ -44,10 +44,6 @@ func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
 // countTiers updates v.tiers after r was added (sign 1) or removed (sign -1).
 func (v *View) countTiers(r *Rule, sign int) {
 	for _, tier := range r.TierValues() {
-		if count, _ := v.tiers.Get(tier); count+sign > 0 {
-			v.tiers.Set(tier, count+sign)
-		} else {
-			v.tiers.Delete(tier)
-		}
+		addCount(v.tiers, tier, sign)
 	}
 }

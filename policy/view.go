@@ -28,6 +28,8 @@ type View struct {
 	needAddress *btree.Map[string, *Rule] // by name; see NeedingAddress
 	sharers     *btree.Map[string, *Rule] // the rules with BUCKET, by sharerKey
 	tiers       *btree.Map[string, int]   // how many rules name each tier
+	scopeSizes  *btree.Map[string, int]   // how many limits and blocks each scope has
+	peakScopes  int
 	records     *Records
 	uses        usedFields
 	folded      int // number of rules that have folded patterns
@@ -203,7 +205,7 @@ func (v *View) copy() *View {
 			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
 			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
-			quotaEndpoints: &btree.Map[string, int]{}, prices: newIndex(),
+			quotaEndpoints: &btree.Map[string, int]{}, prices: newIndex(), scopeSizes: &btree.Map[string, int]{},
 		}
 	}
 	v.copying.Lock()
@@ -211,7 +213,7 @@ func (v *View) copy() *View {
 	return &View{
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), prices: v.prices.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
-		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records,
+		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records, scopeSizes: v.scopeSizes.Copy(), peakScopes: v.peakScopes,
 		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges, billed: v.billed, undos: v.undos,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
@@ -263,6 +265,7 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.listed += sign * r.listedCombinations()
 	v.longRanges += sign * r.longRanges()
 	v.countTiers(r, sign)
+	v.countScope(r, sign)
 	v.countQuota(r, sign)
 	v.billed.note(r, sign)
 	if r.hasFolded() {
@@ -274,19 +277,8 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.uses.add(v.prices.shapes)
 }
 
-// scopes returns the sorted scopes of the limits and blocks, with "" for the default scope.
-func (v *View) scopes() []string {
-	var all []string
-	for i := range v.limits.shapes {
-		if scope := v.limits.shapes[i].scope; len(all) == 0 || all[len(all)-1] != scope {
-			all = append(all, scope)
-		}
-	}
-	return all
-}
-
 // Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
-// with a match, at most MaxScopes: the default scope first, then the others by name. With
+// with a match: the default scope first, then the others by name. With
 // req.LoosePath, the Loose picks follow; no two picks have the same bucket. The picks
 // of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {

@@ -235,7 +235,7 @@ func TestResolveDoesNotAllocate(t *testing.T) {
 
 func TestScopesAreBounded(t *testing.T) {
 	v := viewOf(t, "default0")
-	for i := range MaxScopes - 1 {
+	for i := range ScopeLimit - 1 {
 		r := mustRead(t, fmt.Sprintf("p%d LIMIT 1 WINDOW 1s SCOPE s%02d", i, i))
 		if err := v.Check(r); err != nil {
 			t.Fatal(err)
@@ -243,8 +243,8 @@ func TestScopesAreBounded(t *testing.T) {
 		v = v.Set(r)
 	}
 	for text, want := range map[string]string{
-		"new SCOPE more": `SCOPE must be one of the 16 scopes in use, because that is the maximum: "default", "s00", `,
-		"p3 SCOPE more":  "", // p3 leaves its old scope empty, so there are still only 16 scopes
+		"new SCOPE more": `SCOPE must be one of the 256 scopes in use, because that is the maximum; got "more"`,
+		"p3 SCOPE more":  "", // p3 leaves its old scope empty, so there are still only 256 scopes
 		"p3 SCOPE s04":   "",
 		"new SCOPE s14":  "",
 		"new":            "",

@@ -148,7 +148,10 @@ func (c undo) apply(s *state, index uint64) Result {
 	if err != nil {
 		return refuse("%v", err)
 	}
-	s.policies, s.domains = next.Policies, next.Domains
+	if r := s.setPolicies(next.Policies, index); r.Refusal != Done {
+		return r
+	}
+	s.domains = next.Domains
 	return Result{}
 }
 

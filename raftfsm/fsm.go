@@ -241,7 +241,11 @@ func (f *FSM) Apply(log *raft.Log) any {
 		// receives the full state instead of the entry.
 		level = f.state.level
 	}
-	f.keepRecent(forGateways(indexedEntry{index: log.Index, entry: entry, level: level}, id, command, result, f.state.level), false)
+	recent := forGateways(indexedEntry{index: log.Index, entry: entry, level: level}, id, command, result, f.state.level)
+	if policies := f.state.policies; policies.Newest() == log.Index && hasManyScopes(policies) {
+		recent.level = scopesLevel // an older gateway would refuse the entry, but loads any number of scopes with the full state
+	}
+	f.keepRecent(recent, false)
 	return result
 }
 

@@ -72,12 +72,28 @@ func TestPolicyReplace(t *testing.T) {
 	for i := range policy.MaxScopes + 1 {
 		many = append(many, rule(t, fmt.Sprintf("p%02d", i), fmt.Sprintf(`"limit": 1, "window": "1s", "scope": "s%d"`, i)))
 	}
-	if r := m.do(PolicyReplace{many, false}); r.Refusal != RefusedReason || !strings.Contains(r.Reason, "policy p16: SCOPE must be one of the 16") {
+	if r := m.do(PolicyReplace{many, false}); r.Refusal != RefusedReason || r.Reason != scopesRefusal {
 		t.Errorf("%+v", r)
 	}
 	if got := fmt.Sprint(names()); got != "[new@3 same@2]" {
 		t.Error(got)
 	}
+
+	// Earlier releases also refuse a change that needs another scope only on its way.
+	inScope := func(name, scope string) *policy.Rule {
+		return rule(t, name, `"limit": 1, "window": "1s", "scope": "`+scope+`"`)
+	}
+	m.must(PolicyReplace{many[:policy.MaxScopes], false})
+	m.must(PolicySet{Rule: inScope("q", "s0")})
+	renamed := PolicyReplace{[]*policy.Rule{inScope("p00", "new"), inScope("q", "new")}, true}
+	for _, c := range []Command{renamed, PolicySet{Rule: many[policy.MaxScopes]}} {
+		if r := m.do(c); r.Reason != scopesRefusal {
+			t.Errorf("%T: %+v", c, r)
+		}
+	}
+	m.must(UseLevel{scopesLevel})
+	m.must(renamed)
+	m.must(PolicyReplace{many, false})
 }
 
 // A stored policy that current validation would reject must still load from the Raft log, from Raft

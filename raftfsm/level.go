@@ -36,6 +36,8 @@ const (
 	prefetchLevel = 8
 	// slowLevel is the first feature level that supports the automatic drain of a slow member.
 	slowLevel = 9
+	// scopesLevel is the first feature level that supports more than policy.MaxScopes scopes.
+	scopesLevel = 9
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
@@ -211,6 +213,8 @@ func (v *View) UnreadablePolicy(level uint64) string {
 		return recordFeature
 	case level < CallerLevel && records.GrantCount() > 0:
 		return grantFeature
+	case level < CallerLevel && hasManyScopes(v.Policies): // it cannot forward so many buckets
+		return scopesFeature
 	}
 	// A gateway below DomainLevel can do without the domains of that level.
 	if needed, feature := domainsRequire(v.Domains.All()); needed > max(level, DomainLevel) {

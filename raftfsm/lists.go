@@ -97,8 +97,7 @@ func (c listChange) apply(s *state, index uint64) Result {
 	if err != nil {
 		return refuse("%v", err)
 	}
-	s.policies = next
-	return Result{Version: index}
+	return s.setPolicies(next, index)
 }
 
 func (c listChange) appliedTo(view *policy.View, index uint64) (_ *policy.View, err error) {

@@ -122,8 +122,7 @@ func (c PolicySet) apply(s *state, index uint64) Result {
 	if err := s.policies.Check(c.Rule); err != nil {
 		return refuse("%v", err)
 	}
-	s.policies = s.policies.Set(c.Rule.WithVersion(index))
-	return Result{Version: index}
+	return s.setPolicies(s.policies.Set(c.Rule.WithVersion(index)), index)
 }
 
 // PolicyDelete is the command that deletes a policy.
@@ -172,8 +171,7 @@ func (c PolicyReplace) apply(s *state, index uint64) Result {
 	if err != nil {
 		return refuse("%v", err)
 	}
-	s.policies = next
-	return Result{Version: index}
+	return s.setPolicies(next, index)
 }
 
 // savePolicies writes the version and content of each policy.

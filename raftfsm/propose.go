@@ -62,7 +62,7 @@ func (n *Node) Propose(ctx context.Context, c Command) (Result, error) {
 	return n.proposeWithin(ctx, writeTimeout, c)
 }
 
-func (n *Node) proposeWithin(ctx context.Context, timeout time.Duration, c Command) (Result, error) {
+func (n *Node) proposeOnce(ctx context.Context, timeout time.Duration, c Command) (Result, error) {
 	level, feature := Requires(c)
 	if err := n.View().CheckMembers(level, feature); err != nil {
 		return Result{}, err

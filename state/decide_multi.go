@@ -11,7 +11,7 @@ import (
 
 // The sizes, in buckets, of the stack buffers that keep DecideAll from allocating.
 const (
-	largeStackParts = 16 // one for each scope; only a loose path can match more, which allocates
+	largeStackParts = 16 // few requests match more policies
 	smallStackParts = 4  // the common case; zeroing the large buffer costs as much as two decisions
 )
 

@@ -55,7 +55,7 @@ func TestLooseCheckFallsBack(t *testing.T) {
 // Two policies in each scope give one owner more buckets than a forwarded request can hold.
 func TestLooseCheckWithAllScopes(t *testing.T) {
 	var policies []policy.Policy
-	for i := range policy.MaxScopes {
+	for i := range policy.ScopeLimit {
 		scope := fmt.Sprint("s", i)
 		policies = append(policies,
 			policy.Policy{Name: "all-" + scope, Scope: scope, Limit: 2, Window: int64(time.Hour)},

@@ -67,7 +67,7 @@ const chargedEarly byte = 0xff
 // MaxSlot is the highest hash slot.
 const MaxSlot = 16383
 
-// maxWireBuckets is the most buckets in one request: one for each possible scope.
+// maxWireBuckets is the most buckets in one request. A check with more needs several.
 const maxWireBuckets = 16
 
 // wireRequest is the message that asks a node to decide a request, or to undo its charge, on

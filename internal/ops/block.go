@@ -217,7 +217,7 @@ func scopeForBlock(view *policy.View, value string) (string, error) {
 		}
 	}
 	return "", errorf(Conflict, "all %d scopes are in use, and each has a limit with the highest priority "+
-		"that could override the block; delete one of them", policy.MaxScopes)
+		"that could override the block; delete one of them", policy.ScopeLimit)
 }
 
 // ownBlocks returns the blocks that name only the subject, however they were made.

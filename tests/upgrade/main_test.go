@@ -60,6 +60,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.4.0/rollback", testRollbackKeepsQuotas)
 	add("0.4.0/backup", backup)
 	add("0.5.0/backup", backup)
+	add("0.5.0/scopes", testScopes)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
 		add(version+"/standalone/stop", directories(1, false))
