@@ -22,6 +22,11 @@ const maxPerText = max(len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/127"), keyVa
 // address nor a network.
 func (q *Request) network(name string) netip.Prefix {
 	value, _ := q.attr(name)
+	return q.networkOf(name, value)
+}
+
+// networkOf is network, given the attribute's value.
+func (q *Request) networkOf(name string, value []byte) netip.Prefix {
 	if zone := bytes.IndexByte(value, '%'); zone >= 0 && bytes.IndexByte(value[:zone], ':') >= 0 {
 		value = value[:zone]
 	}
@@ -78,17 +83,22 @@ func compilePrefixes(r *Rule) error {
 	return nil
 }
 
-// perValue returns what the named PER attribute adds to a bucket's key. The result either aliases req,
-// or is a network or the hash of an API key that is appended to buf.
+// perValue returns what the named PER attribute adds to a bucket's key. The result aliases req, is a copy of
+// a part of its target, or is a network or the hash of an API key that is appended to buf.
 func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
 	value, sent := req.attr(name)
-	if !sent && req.hasKeyFor(name) {
-		return appendKeyValue(buf, req.KeyHash)
+	if !sent {
+		if req.hasKeyFor(name) {
+			return appendKeyValue(buf, req.KeyHash)
+		}
+		if part := r.targetPart(name); part != nil {
+			value = r.targetKey(req, part)
+		}
 	}
 	if !r.Groups() {
 		return value
 	}
-	network, grouped := address.Group(req.network(name), int(r.Prefix4), int(r.Prefix6))
+	network, grouped := address.Group(req.networkOf(name, value), int(r.Prefix4), int(r.Prefix6))
 	if !grouped || !network.IsValid() {
 		return value
 	}

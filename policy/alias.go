@@ -25,14 +25,12 @@ func (q *Request) as(alias *Alias) *Request {
 // An exemption of one path thus lifts no policy that only another matches.
 func (v *View) addAliasPicks(req *Request, picks []Pick, first int) []Pick {
 	var added []Pick
-	own := v.limits.matching(v.lookup(req))
+	own := v.matchingWithQuery(*v.lookup(req))
 	onlyNew := func(r *Rule) *Rule {
-		has := func(pick Pick) bool { return pick.Rule == r || pick.Shadow == r }
-		matches := slices.ContainsFunc(own, func(c *combination) bool { return c.rule == r })
-		if matches || slices.ContainsFunc(picks[first:], has) || slices.ContainsFunc(added, has) {
+		if slices.ContainsFunc(own, func(c *combination) bool { return c.rule == r }) {
 			return nil
 		}
-		return r
+		return unlessPicked(unlessPicked(r, picks[first:]), added)
 	}
 	for i := range req.Aliases {
 		for _, won := range v.Resolve(req.as(&req.Aliases[i]), nil) {
@@ -63,10 +61,8 @@ func (v *View) explainAliases(req *Request) (all []Explanation) {
 		for i := range req.Aliases {
 			matching = append(matching, v.matchingLoosely(req.as(&req.Aliases[i]))...)
 		}
-		e := explain(slices.DeleteFunc(matching, func(c *combination) bool { return c.rule != pick.Rule && c.rule != pick.Shadow }))
-		e.Pick = pick
-		e.Why = "it matches an alias of the path, and applies beside any policy that matches the path itself"
-		all = append(all, e)
+		all = append(all, explainAdded(pick, matching,
+			"it matches an alias of the path, and applies beside any policy that matches the path itself"))
 	}
 	return all
 }

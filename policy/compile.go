@@ -85,7 +85,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		return nil, fromArgError(err)
 	}
 	for _, step := range []func(*Rule) error{
-		compileCalendar, compileCost, compileConditions, compilePer, compilePrefixes,
+		compileCalendar, compileCost, compileConditions, compilePer, compileTarget, compilePrefixes,
 		compileScope, compileFailure, compilePenalty, compileExpires, compileBucket, compilePrefetch, compileOverage,
 	} {
 		if err := step(r); err != nil {

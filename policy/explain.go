@@ -31,10 +31,10 @@ type Explanation struct {
 
 // Explain returns, for each scope, which policy applies to req and a human-readable reason. Unlike
 // Resolve, it also lists disabled policies and policies that almost match, and includes scopes in
-// which policies only almost match or have likely typos. Explanations of Loose picks come last.
+// which policies only almost match or have likely typos. The picks that a loose path or the query adds come last.
 func (v *View) Explain(req *Request) (all []Explanation) {
 	p := v.lookup(req)
-	matching, loose := map[string][]*combination{}, v.explainLoosely(p)
+	matching, loose := map[string][]*combination{}, append(v.explainLoosely(p), v.explainQuery(p)...)
 	for _, c := range v.limits.matching(p) {
 		matching[c.rule.Scope] = append(matching[c.rule.Scope], c)
 	}
@@ -118,15 +118,17 @@ func (v *View) explainLoosely(p *lookup) (all []Explanation) {
 		if !pick.Loose {
 			continue
 		}
-		matching := slices.DeleteFunc(v.matchingLoosely(p.Request), func(c *combination) bool {
-			return c.rule != pick.Rule && c.rule != pick.Shadow
-		})
-		e := explain(matching)
-		e.Pick = pick
-		e.Why = "it matches the path loosely, and applies beside any policy that matches it exactly"
-		all = append(all, e)
+		all = append(all, explainAdded(pick, v.matchingLoosely(p.Request),
+			"it matches the path loosely, and applies beside any policy that matches it exactly"))
 	}
 	return all
+}
+
+// explainAdded builds the Explanation of a further pick in a scope. It overwrites matching.
+func explainAdded(pick Pick, matching []*combination, why string) Explanation {
+	e := explain(slices.DeleteFunc(matching, func(c *combination) bool { return c.rule != pick.Rule && c.rule != pick.Shadow }))
+	e.Pick, e.Why = pick, why
+	return e
 }
 
 // exempt applies to e a result of appendExemptions. matching has the combinations of those exemptions.

@@ -143,10 +143,7 @@ func (p *lookup) additional(won *Rule, picks []Pick) *Rule {
 	if won == nil || won.list(attrEndpoint) == nil && !p.folding.sent {
 		return nil
 	}
-	if slices.ContainsFunc(picks, func(pick Pick) bool { return pick.Rule == won || pick.Shadow == won }) {
-		return nil
-	}
-	return won
+	return unlessPicked(won, picks)
 }
 
 // matchingLoosely returns the combinations of limits and blocks that match any folded path of req, by rank.
@@ -156,7 +153,7 @@ func (v *View) matchingLoosely(req *Request) (all []*combination) {
 	for folded, ok := paths.next(nil); ok; folded, ok = paths.next(nil) {
 		p.loose, p.folding = true, paths.folding
 		p.path = toLower(folded)
-		all = append(all, v.limits.matching(p)...)
+		all = append(all, v.matchingWithQuery(*p)...)
 	}
 	slices.SortStableFunc(all, compareSortKeys)
 	return all
@@ -171,8 +168,8 @@ func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 		dst = append(append(dst, method...), ' ')
 	}
 	list := r.list(attrEndpoint)
-	if len(list) > 1 && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
-		return append(dst, path...) // saves a search of the list, because no endpoint selects the bucket
+	if (len(list) > 1 || r.perTarget != nil) && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
+		return append(dst, path...) // saves a search of the list; path.N reads all forms of the path itself
 	}
 	filled, found := list.appendMatch(dst, method, req)
 	for i := 0; !found && i < len(req.Aliases); i++ {
@@ -197,9 +194,14 @@ func (l conditionList) appendMatch(dst, method []byte, req *Request) (_ []byte, 
 }
 
 // bestFolded returns the most specific endpoint of l that matches a folded path, or nil.
-func (l conditionList) bestFolded(f folding, method, path []byte) (best *pattern) {
+func (l conditionList) bestFolded(f folding, method, path []byte) *pattern {
+	return l.best(func(p *pattern) bool { return f.matches(p, method, path) })
+}
+
+// best returns the most specific endpoint of l that matches, or nil.
+func (l conditionList) best(matches func(*pattern) bool) (best *pattern) {
 	for i := range l {
-		if p := l[i].endpoint; f.matches(p, method, path) && (best == nil || p.ranks() < best.ranks()) {
+		if p := l[i].endpoint; matches(p) && (best == nil || p.ranks() < best.ranks()) {
 			best = p
 		}
 	}

@@ -45,11 +45,21 @@ func builtinName(name string) string {
 // if none is missing.
 func (r *Rule) Lacks(req *Request) string {
 	for _, name := range r.Per {
-		if _, has := req.attr(name); !has && !req.hasKeyFor(name) {
+		if _, has := req.attr(name); !has && !r.derives(req, name) {
 			return name
 		}
 	}
 	return ""
+}
+
+// derives reports whether the API key or the target stands in for a PER attribute that the request lacks.
+func (r *Rule) derives(req *Request, name string) bool {
+	if r.perTarget != nil {
+		if _, has, _ := r.targetValue(req, name); has {
+			return true
+		}
+	}
+	return req.hasKeyFor(name)
 }
 
 // isGlob reports whether an attribute's pattern has a wildcard.

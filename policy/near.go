@@ -61,12 +61,18 @@ func (r *Rule) misses(p *lookup) (attr string, n int) {
 			attr, n = name, n+1
 		}
 	}
+	if r.queryAttrs != nil {
+		with := *p
+		with.Request = r.withParameters(p.Request)
+		p = &with
+	}
 	for _, list := range r.lists {
 		check(list[0].field, list.matches(p))
 	}
 	for _, name := range r.Per {
 		_, has := p.attr(name)
-		check(name, has || p.hasKeyFor(name))
+		ofPath := starOf(name) > 0 && r.FromTarget(name) // it is missing only if ENDPOINT has failed
+		check(name, has || ofPath || r.derives(p.Request, name))
 	}
 	return attr, n
 }

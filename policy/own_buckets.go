@@ -31,7 +31,7 @@ func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 	}
 	known := &Request{
 		Client: req.Client, Tier: req.Tier, Endpoint: req.Endpoint, Attrs: req.Attrs, Address: req.Address,
-		KeyHash: req.KeyHash, Now: req.Now, IgnoreBlocks: true,
+		Target: req.Target, KeyHash: req.KeyHash, Now: req.Now, IgnoreBlocks: true,
 	}
 	places := map[string]int{} // in all, by the bucket's key
 	for _, pick := range v.Resolve(known, nil) {

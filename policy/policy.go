@@ -205,6 +205,10 @@ type Request struct {
 	// application may route it elsewhere, so it matches the ENDPOINT of no exemption.
 	UncleanPath bool
 
+	// Target is the request target that the visitor sent, or is empty. Policies read query.NAME from its query; see
+	// also View.CheckQuery and Rule.CheckBucket.
+	Target string
+
 	// Aliases has the request's path with other prefixes. It needs LoosePath, and can only add policies.
 	Aliases []Alias
 
@@ -222,6 +226,9 @@ type Rule struct {
 	typos     []Warning       // the result of findTypos
 	keyPrefix string          // common prefix of the keys of this rule's buckets
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
+
+	perTarget  []targetPart
+	queryAttrs []string // the names of the ATTRs that stand for parameters of the query
 }
 
 // Strict reports whether the rule's buckets start without units after a possible data loss. To

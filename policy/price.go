@@ -46,21 +46,39 @@ func checkPrice(p *Policy) error {
 
 // Price returns the price that applies to req, or nil if the request costs the usual one unit. Of several, the
 // most specific one applies. If the application may read the path in several ways, the dearest reading counts.
+// A parameter of the query can only raise the price.
 func (v *View) Price(req *Request) *Rule {
 	if len(v.prices.shapes) == 0 {
 		return nil
 	}
-	price := v.priceOfPath(req)
-	for i := range req.Aliases {
-		// A visitor's header may have chosen the prefix, so that the request's own path has a low price.
-		if other := v.priceOfPath(req.as(&req.Aliases[i])); unitsOf(other) > unitsOf(price) {
-			price = other
+	price := v.priceOfPaths(req)
+	if v.readsQuery {
+		for _, variant := range v.queryVariants(req) {
+			price = dearer(price, v.priceOfPaths(variant))
 		}
 	}
 	return price
 }
 
-// priceOfPath is Price without the aliases.
+// dearer returns other if it costs more than price, and otherwise price. Both may be nil.
+func dearer(price, other *Rule) *Rule {
+	if unitsOf(other) > unitsOf(price) {
+		return other
+	}
+	return price
+}
+
+// priceOfPaths is Price without the query.
+func (v *View) priceOfPaths(req *Request) *Rule {
+	price := v.priceOfPath(req)
+	for i := range req.Aliases {
+		// A visitor's header may have chosen the prefix, so that the request's own path has a low price.
+		price = dearer(price, v.priceOfPath(req.as(&req.Aliases[i])))
+	}
+	return price
+}
+
+// priceOfPath is priceOfPaths without the aliases.
 func (v *View) priceOfPath(req *Request) *Rule {
 	var p lookup
 	p.init(v, req)
@@ -79,9 +97,7 @@ func (v *View) priceOfPath(req *Request) *Rule {
 		if p.folding.empty && !p.folding.sent && (other == nil || other.list(attrEndpoint) == nil) {
 			continue
 		}
-		if unitsOf(other) > unitsOf(price) {
-			price = other
-		}
+		price = dearer(price, other)
 	}
 	return price
 }

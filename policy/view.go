@@ -29,6 +29,8 @@ type View struct {
 	sharers     *btree.Map[string, *Rule] // the rules with BUCKET, by sharerKey
 	tiers       *btree.Map[string, int]   // how many rules name each tier
 	scopeSizes  *btree.Map[string, int]   // how many limits and blocks each scope has
+	readers     *btree.Map[string, *Rule] // the rules with conditions on the query, by readerKey and name
+	readsQuery  bool                      // whether there are any
 	peakScopes  int
 	records     *Records
 	uses        usedFields
@@ -60,6 +62,14 @@ type Pick struct {
 	// Exempt is an exemption that matches. In a result of Resolve it has a Pick of its own, whose Scope
 	// is empty if the exemption has none.
 	Exempt *Rule
+}
+
+// unlessPicked returns r, which may be nil, or nil if one of picks has it.
+func unlessPicked(r *Rule, picks []Pick) *Rule {
+	if r == nil || slices.ContainsFunc(picks, func(pick Pick) bool { return pick.Rule == r || pick.Shadow == r }) {
+		return nil
+	}
+	return r
 }
 
 // withoutEmpty removes the picks after first that have no policy left.
@@ -206,6 +216,7 @@ func (v *View) copy() *View {
 			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
 			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
 			quotaEndpoints: &btree.Map[string, int]{}, prices: newIndex(), scopeSizes: &btree.Map[string, int]{},
+			readers: &btree.Map[string, *Rule]{},
 		}
 	}
 	v.copying.Lock()
@@ -214,6 +225,7 @@ func (v *View) copy() *View {
 		names: v.names.Copy(), limits: v.limits.copy(), exemptions: v.exemptions.copy(), prices: v.prices.copy(), seed: v.seed,
 		orders: v.orders.copy(), byExpiry: v.byExpiry.Copy(), needAddress: v.needAddress.Copy(),
 		sharers: v.sharers.Copy(), tiers: v.tiers.Copy(), records: v.records, scopeSizes: v.scopeSizes.Copy(), peakScopes: v.peakScopes,
+		readers: v.readers.Copy(), readsQuery: v.readsQuery,
 		quotaEndpoints: v.quotaEndpoints.Copy(), detours: v.detours, longRanges: v.longRanges, billed: v.billed, undos: v.undos,
 		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
 	}
@@ -266,6 +278,7 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.longRanges += sign * r.longRanges()
 	v.countTiers(r, sign)
 	v.countScope(r, sign)
+	v.noteReader(r, sign)
 	v.countQuota(r, sign)
 	v.billed.note(r, sign)
 	if r.hasFolded() {
@@ -279,25 +292,35 @@ func (v *View) summarize(r *Rule, sign int) {
 
 // Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
 // with a match: the default scope first, then the others by name. With
-// req.LoosePath, the Loose picks follow; no two picks have the same bucket. The picks
+// req.LoosePath, the Loose picks follow, and then those that the query adds; no two picks have the same bucket. The picks
 // of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	var p lookup
 	p.init(v, req)
 	first := len(picks)
-	picks = v.limits.resolve(&p, picks)
-	if req.LoosePath {
-		end := len(picks)
-		if picks = v.resolveLoosely(p, picks, first); len(picks) > end {
-			chargeOnce(req, picks[first:end], picks[end:])
-			picks = withoutEmpty(picks, first)
-		}
+	picks = v.resolvePath(&p, picks)
+	if v.readsQuery {
+		picks = v.addQueryPicks(req, picks, first)
 	}
 	if len(v.exemptions.shapes) > 0 {
 		picks = v.exempt(&p, picks, first)
 	}
 	if len(req.Aliases) > 0 {
 		picks = v.addAliasPicks(req, picks, first)
+	}
+	return picks
+}
+
+// resolvePath is Resolve without the query, the exemptions and the aliases.
+func (v *View) resolvePath(p *lookup, picks []Pick) []Pick {
+	first := len(picks)
+	picks = v.limits.resolve(p, picks)
+	if p.LoosePath {
+		end := len(picks)
+		if picks = v.resolveLoosely(*p, picks, first); len(picks) > end {
+			chargeOnce(p.Request, picks[first:end], picks[end:])
+			picks = withoutEmpty(picks, first)
+		}
 	}
 	return picks
 }

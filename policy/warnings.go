@@ -246,6 +246,9 @@ func byPrecedence(a, b *combination) (first, second *combination) {
 // needsNoMoreThan reports whether every request that matches other has the attributes in the PER of c.
 func (c *combination) needsNoMoreThan(other *combination) bool {
 	return !slices.ContainsFunc(c.rule.Per, func(name string) bool {
+		if c.rule.FromTarget(name) {
+			return false
+		}
 		builtin := builtinName(name)
 		return builtin != attrClient && other.on(name) == nil && other.on(builtin) == nil && !slices.Contains(other.rule.Per, name)
 	})

@@ -225,7 +225,7 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 	if found := k.preloaded.take(rule, about.Client); found != nil {
 		fillBucket(bucket, rule, found.Slot, found.Key)
 	} else if err := e.setBucket(bucket, &k.keys, rule, about); err != nil {
-		if !k.envoy.on {
+		if !k.envoy.on || rule.CheckBucket(about) != nil {
 			return err
 		}
 		bucket.Key = hashedKey(rule, bucket.Key)
@@ -239,7 +239,7 @@ func (k *matcher) addBucket(e *Engine, view *policy.View, rule *policy.Rule, abo
 }
 
 // Bucket returns the bucket that rule charges for a request, with the client's anchor and grant. It fails
-// with ErrInvalid if the bucket's key would be longer than 4096 bytes (maxBucketKey).
+// with ErrInvalid if the bucket's key would be longer than 4096 bytes (maxBucketKey), or if Rule.CheckBucket fails.
 func (e *Engine) Bucket(rule *policy.Rule, about *policy.Request) (policy.Ask, error) {
 	var keys []byte
 	var bucket policy.Ask
@@ -258,6 +258,9 @@ func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, 
 	*keys = rule.Bucket(*keys, about)
 	key := slices.Clip((*keys)[from:])
 	fillBucket(bucket, rule, slot, key)
+	if err := rule.CheckBucket(about); err != nil {
+		return &kindError{ErrInvalid, err}
+	}
 	if len(key) > maxBucketKey {
 		return errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
 	}

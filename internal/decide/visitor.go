@@ -64,9 +64,12 @@ func (r *Request) bounded(value string) string {
 	return httprate.BoundedTo(value, cmp.Or(r.maxKey, httprate.MaxValue))
 }
 
-// Identify applies the client's record to about, as View.Recognize does.
+// Identify applies the client's record to about, as View.Recognize does. It refuses what View.CheckQuery refuses.
 func Identify(view *policy.View, about *policy.Request) (found bool, err error) {
-	if found, err = view.Recognize(about); err != nil {
+	if found, err = view.Recognize(about); err == nil {
+		err = view.CheckQuery(about)
+	}
+	if err != nil {
 		return false, &kindError{ErrInvalid, err}
 	}
 	return found, nil
@@ -122,7 +125,7 @@ func (r *Request) addAlias(method, path string) error {
 	return nil
 }
 
-// SetTarget sets the endpoint from a visitor's method, which may be empty, and request target. With
+// SetTarget sets the endpoint and the query from a visitor's method, which may be empty, and request target. With
 // loose, policies also match other spellings of the path. An error wraps a *LongTargetError, or a
 // *limit.ArgError about URI.
 func (r *Request) SetTarget(method, target string, loose bool) error {
@@ -135,6 +138,7 @@ func (r *Request) SetTarget(method, target string, loose bool) error {
 		return errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
 	}
 	r.About.Endpoint = endpoint
+	r.About.Target = target
 	r.About.LoosePath = loose
 	r.About.UncleanPath = t.Unclean
 	for _, path := range t.Sent {

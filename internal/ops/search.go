@@ -25,6 +25,7 @@ func (s search) request() (*policy.Request, error) {
 	}
 	req := &policy.Request{
 		Client: []byte(s.Client), Tier: []byte(s.Tier), Endpoint: policy.RequestEndpoint([]byte(s.Endpoint)),
+		Target: s.Endpoint,
 	}
 	for _, pair := range pairs {
 		req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(pair.Key), Value: []byte(pair.Value)})

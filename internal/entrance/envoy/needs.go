@@ -161,7 +161,7 @@ func keysOf(rule *policy.Rule, add func(key string)) {
 	addAttr := func(name string) {
 		switch {
 		case strings.EqualFold(name, "client"): // every call has one
-		case strings.EqualFold(name, "endpoint"):
+		case strings.EqualFold(name, "endpoint"), rule.FromTarget(name):
 			add("path")
 		case strings.EqualFold(name, "tier"):
 			add("tier")

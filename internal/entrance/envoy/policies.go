@@ -60,8 +60,8 @@ func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLi
 	switch {
 	case err != nil && (errors.Is(err, decide.ErrStarting) || ctx.Err() != nil):
 		return err
-	case errors.As(err, new(*policy.Error)): // the visitor has sent the keys of two clients
-		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its API key", "domain", c.domain.Name, "err", err)
+	case errors.As(err, new(*policy.Error)), errors.Is(err, urlpath.ErrLongQuery): // a visitor can cause these
+		s.cfg.Log.DebugContext(ctx, "an Envoy call is denied for its API key, path or query", "domain", c.domain.Name, "err", err)
 	case err != nil:
 		s.warn(&s.warnings.failure, "an Envoy call is denied, because the policies cannot decide it",
 			"domain", c.domain.Name, "err", err)

@@ -21,6 +21,7 @@ import (
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/entrance/httpresult"
 	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -145,6 +146,9 @@ func (d *Decider) checkError(c *call, err error) error {
 	if isField && bad.Arg == "ATTR" {
 		fromVisitor := slices.ContainsFunc(c.params.attrs, func(a attr) bool { return a.header != "" })
 		return mistakeIf(!fromVisitor, invalidf("attr.%s", bad.Msg))
+	}
+	if errors.Is(err, urlpath.ErrLongQuery) {
+		return httpresult.Errorf(http.StatusRequestURITooLong, "X-Forwarded-Uri: %v", urlpath.ErrLongQuery)
 	}
 	return httpresult.WithFieldNames(err)
 }

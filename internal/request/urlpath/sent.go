@@ -63,3 +63,14 @@ func resolveDots(path string) string {
 	}
 	return "/" + strings.Join(kept, "/")
 }
+
+// Segment returns what all spellings of a path segment have in common, except for their case. It decodes the
+// segment, and drops its parameters and the blanks at its ends. A soft slash within it becomes a slash. A dot
+// segment becomes empty.
+func Segment(escaped string) string {
+	path := trimSegments(string(cutThenSplit.Append(nil, []byte("/"+Decode(escaped)))))
+	if segment := strings.Trim(path, "/"); !isDots(segment) {
+		return segment
+	}
+	return ""
+}

@@ -11,7 +11,7 @@ import (
 // Error says why the target of a request is refused.
 type Error struct {
 	Problem string // such as "has a bad escape in"
-	Text    string // the target, or the segment with the problem
+	Text    string // the target without its query, or the segment with the problem
 }
 
 // Of returns the escaped path of a request target, which may be a whole URL.
@@ -23,7 +23,7 @@ func Of(target string) (string, *Error) {
 	if !strings.HasPrefix(escaped, "/") && escaped != "*" {
 		scheme, rest, isURL := strings.Cut(escaped, "://")
 		if !isURL || scheme == "" || strings.ContainsFunc(strings.ToLower(scheme), outsideToken) {
-			return "", &Error{"must hold the visitor's path or URL, got", target}
+			return "", &Error{"must hold the visitor's path or URL, got", escaped}
 		}
 		_, rest, _ = strings.Cut(rest, "/")
 		escaped = "/" + rest

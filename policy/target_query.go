@@ -1,0 +1,181 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/request/urlpath"
+)
+
+// A visitor chooses the query, so a condition on it can only add policies and raise the price. A request is first
+// resolved without its query. It is then resolved once more for each set of parameters that some policy's conditions
+// name, with just those as attributes. So no further parameter can hide a policy.
+
+// parameter returns the value of a parameter of the query, given its name in lower case.
+func (q *Request) parameter(name string) (value string, found bool, err error) {
+	query := urlpath.Query(q.Target)
+	if len(query) > urlpath.MaxQuery {
+		return "", false, fmt.Errorf("URI: %w", urlpath.ErrLongQuery)
+	}
+	value, found, problem := urlpath.Parameter(query, name)
+	if problem != "" {
+		return "", false, invalidf("URI", "must have one clear value for the parameter %s, which %s", quote(name), problem)
+	}
+	return value, found, nil
+}
+
+// readerKey sorts the rules with conditions on the query by one of their parameters, and then by all of them.
+func (r *Rule) readerKey(parameter string) string {
+	return parameter + " " + strings.Join(r.queryAttrs, ",") + " "
+}
+
+// noteReader updates v.readers after r was added (sign 1) or removed (sign -1).
+func (v *View) noteReader(r *Rule, sign int) {
+	for _, attr := range r.queryAttrs {
+		if key := r.readerKey(parameterOf(attr)) + r.Name; sign > 0 {
+			v.readers.Set(key, r)
+		} else {
+			v.readers.Delete(key)
+		}
+	}
+	v.readsQuery = v.readers.Len() > 0
+}
+
+// reader returns the first rule with a condition on a parameter whose readerKey is not below from, or nil.
+func (v *View) reader(parameter, from string) (first *Rule) {
+	v.readers.Ascend(from, func(key string, r *Rule) bool {
+		if name, _, _ := strings.Cut(key, " "); name == parameter {
+			first = r
+		}
+		return false
+	})
+	return first
+}
+
+// namedParameters returns the parameters of the request's query on which policies have conditions.
+func (v *View) namedParameters(req *Request) (names []string) {
+	if !v.readsQuery {
+		return nil
+	}
+	for name := range urlpath.Parameters(urlpath.Query(req.Target)) {
+		if v.reader(name, name) != nil && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// queryVariants returns a result of withParameters for each set of parameters that may add a policy. One may repeat.
+func (v *View) queryVariants(req *Request) (all []*Request) {
+	for _, name := range v.namedParameters(req) {
+		for r := v.reader(name, name); r != nil; r = v.reader(name, r.readerKey(name)+lastKey) {
+			all = append(all, r.withParameters(req))
+		}
+	}
+	return all
+}
+
+// withParameters returns a copy of req that has the parameters of the rule's conditions as attributes. Of two
+// attributes with the same name, the first one counts.
+func (r *Rule) withParameters(req *Request) *Request {
+	with := *req
+	for _, attr := range r.queryAttrs {
+		if value, found, _ := req.parameter(parameterOf(attr)); found {
+			with.Attrs = append(slices.Clip(with.Attrs), RequestAttr{[]byte(attr), []byte(value)})
+		}
+	}
+	return &with
+}
+
+// addQueryPicks appends the picks that the query adds to the others of req, which begin at index first.
+func (v *View) addQueryPicks(req *Request, picks []Pick, first int) []Pick {
+	end := len(picks)
+	for _, variant := range v.queryVariants(req) {
+		for _, won := range v.resolvePath(v.lookup(variant), nil) {
+			won.Rule = unlessPicked(won.Rule, picks[first:])
+			won.Shadow = unlessPicked(won.Shadow, picks[first:])
+			picks = append(picks, won)
+		}
+	}
+	chargeOnce(req, picks[first:end], picks[end:])
+	return withoutEmpty(picks, first)
+}
+
+// matchingWithQuery returns the combinations of limits and blocks that match with or without the query. They may repeat.
+func (v *View) matchingWithQuery(p lookup) []*combination {
+	all := v.limits.matching(&p)
+	for _, p.Request = range v.queryVariants(p.Request) {
+		all = append(all, v.limits.matching(&p)...)
+	}
+	return all
+}
+
+// explainQuery returns an Explanation for each pick that the query adds, before exemptions.
+func (v *View) explainQuery(p *lookup) (all []Explanation) {
+	own := v.resolvePath(p, nil)
+	for _, pick := range v.addQueryPicks(p.Request, slices.Clone(own), 0) {
+		if unlessPicked(pick.Rule, own) == nil && unlessPicked(pick.Shadow, own) == nil {
+			continue
+		}
+		all = append(all, explainAdded(pick, v.matchingLoosely(p.Request),
+			"it matches the query, and applies beside any policy that matches without the query"))
+	}
+	return all
+}
+
+// CheckQuery returns an error if a condition on the query would decide whether a policy applies to req, and
+// applications may disagree on that parameter or the query is too long. Refuse such a request. Call it after Recognize.
+func (v *View) CheckQuery(req *Request) error {
+	if !v.readsQuery {
+		return nil
+	}
+	return v.checkQuery(req)
+}
+
+func (v *View) checkQuery(req *Request) (err error) {
+	unclear := func(name string) bool {
+		_, _, err := req.parameter(name)
+		return err != nil
+	}
+	if len(urlpath.Query(req.Target)) > urlpath.MaxQuery || slices.ContainsFunc(v.namedParameters(req), unclear) {
+		v.readers.Scan(func(_ string, r *Rule) bool {
+			err = v.checkReader(r, req)
+			return err == nil
+		})
+	}
+	return err
+}
+
+// checkReader is CheckQuery for one rule.
+func (v *View) checkReader(r *Rule, req *Request) error {
+	applies := v.mayApply(r, req)
+	for i := range req.Aliases {
+		applies = applies || v.mayApply(r, req.as(&req.Aliases[i]))
+	}
+	for _, attr := range r.queryAttrs {
+		if _, sent := req.attr(attr); sent || !applies {
+			continue
+		}
+		if _, _, err := req.parameter(parameterOf(attr)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayApply reports whether r is enforced for req, apart from its conditions on the query and from precedence.
+func (v *View) mayApply(r *Rule, req *Request) bool {
+	p := v.lookup(req)
+	for _, list := range r.lists {
+		matches := slices.Contains(r.queryAttrs, list[0].field) || list.matches(p)
+		if !matches && list[0].field == attrEndpoint && req.LoosePath {
+			_, matches = list.appendMatch(nil, p.method, req)
+		}
+		if !matches {
+			return false
+		}
+	}
+	return r.Mode == Enforce && r.appliesTo(req) && (r.HasPrice || liftedBy(v.appendExemptions(p, nil), r) == nil)
+}
