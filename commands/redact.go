@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ const redactedArg = "(redacted)"
 // withoutAPIKeys returns a copy of args in which redactedArg replaces each argument that may hold an API
 // key or another secret. That is everything after an option such as APIKEY or a secret's name, because a
 // missing or split value shifts the rest, and an argument such as APIKEY=secret or the descriptor
-// authorization=secret.
+// authorization=secret. A visitor's query is left out.
 func withoutAPIKeys(args [][]byte) [][]byte {
 	shown := slices.Clone(args)
 	afterWord := false
@@ -30,6 +31,8 @@ func withoutAPIKeys(args [][]byte) [][]byte {
 		case strings.Contains(word, "apikey"), hasSecretPair(word):
 			shown[i] = []byte(redactedArg)
 			afterWord = strings.HasSuffix(strings.TrimRight(word, ":= "), "apikey")
+		case i > 0 && (equalFold(args[i-1], "URI") || equalFold(args[i-1], "ENDPOINT")):
+			shown[i], _, _ = bytes.Cut(arg, []byte("?"))
 		}
 	}
 	return shown

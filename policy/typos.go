@@ -189,14 +189,21 @@ func (p *pattern) methodTypo() string {
 }
 
 func (p *pattern) pathTypo() string {
-	segments := strings.Split(p.path, "/")
+	path := strings.ReplaceAll(strings.ReplaceAll(p.path, "[^/]", "[]"), `\.`, ".")
+	segments := strings.Split(path, "/")
 	for i, segment := range segments {
 		switch {
+		case segment == ".*" && i == len(segments)-1:
+			segments[i] = anySegments
 		case strings.HasPrefix(segment, "{") && strings.HasSuffix(segment, "...}"):
 			segments[i] = anySegments
 		// Suggest * for a segment that looks like a route parameter (:id, {id}) or a regular expression.
-		case strings.IndexAny(segment, `:{<[(\`) == 0 || segment == ".+":
+		case strings.IndexAny(segment, `:{<[(\`) == 0 || segment == ".*":
 			segments[i] = oneSegment
+		case strings.ContainsAny(segment, `\[{|`): // as in v\d+, v[12], v{version} and v(1|2)
+			segments[i] = segment[:strings.IndexAny(segment, `\[{|(`)] + oneSegment
+		case strings.HasSuffix(segment, ".+"):
+			segments[i] = strings.TrimSuffix(segment, ".+") + oneSegment
 		}
 	}
 	suggestion := strings.TrimRight(strings.ReplaceAll(strings.Join(segments, "/"), "//", "/"), "$,;")

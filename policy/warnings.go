@@ -32,6 +32,9 @@ type Warning struct {
 	Policy string // the policy's name
 	Line   int    // the field's line; 0 if it is unknown
 	Text   string
+	// Hint says that the policy is right in some setups, for example if the application sends an attribute. A
+	// strict check accepts it.
+	Hint bool
 
 	word  string // the option that the warning is about, such as ALGO; empty for the whole policy
 	value string // the item that it is about, if the option may be a list
@@ -79,7 +82,9 @@ func (v *View) Warnings(r *Rule) []string {
 	otherScopes := func(c *combination) []Warning { return s.otherScopeWarnings(c, scopes) }
 	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)),
 		v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
-	for _, find := range []func(*combination) []Warning{s.blockConflicts, s.overrides, s.twinWarnings, s.keyScopeWarnings, otherScopes, crowds.add} {
+	for _, find := range []func(*combination) []Warning{
+		s.blockConflicts, s.overrides, s.twinWarnings, s.keyScopeWarnings, s.queryHints, otherScopes, crowds.add,
+	} {
 		found = append(found, firstFound(combinations, find)...)
 	}
 	for _, w := range found {
@@ -169,6 +174,9 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 			others = append(others, s.unusedScopeWarnings(change.New)...)
 			if change.New.CountsBy(PerAPIKey) {
 				others = append(others, firstFound(slices.Collect(change.New.combinations()), s.keyScopeWarnings)...)
+			}
+			if change.New.queryAttrs != nil {
+				others = append(others, firstFound(slices.Collect(change.New.combinations()), s.queryHints)...)
 			}
 			others = append(others, change.New.abandonedWarnings(change.Old)...)
 		}

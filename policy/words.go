@@ -164,7 +164,8 @@ func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
 		Help: fmt.Sprintf("name and pattern: applies only if the attribute's value matches; * matches any bytes and ? one byte, "+
-			"and an IP address or CIDR range matches by bits; at most %d names, each of which may be repeated", MaxAttrs),
+			"and an IP address or CIDR range matches by bits; query.NAME is a parameter of the URI; "+
+			"at most %d names, each of which may be repeated", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
@@ -190,7 +191,8 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint or any other), or - for one shared bucket; the default is client",
+		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint, path.1, query.NAME or any other), " +
+			"or - for one shared bucket; the default is client",
 		Set: func(p *Policy, values [][]byte) error {
 			if string(values[0]) == sharedBucket {
 				p.Per = []string{}

@@ -16,7 +16,8 @@ import (
 )
 
 const checkHelp = `FILE is YAML or JSON; use - for standard input. Warnings go to standard error.
-They change the exit code only with --strict.
+They change the exit code only with --strict. That accepts the hints about
+names such as ip, which your application may send as attributes.
 
 Examples:
   rlserver policies check policies.yaml
@@ -32,8 +33,9 @@ func checkPolicies(c *call) action {
 		if err != nil {
 			return err
 		}
-		if strict && len(file.warnings) > 0 {
-			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(file.warnings), "warning"))
+		serious := slices.DeleteFunc(file.warnings, func(w policy.Warning) bool { return w.Hint })
+		if strict && len(serious) > 0 {
+			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(serious), "warning"))
 		}
 		fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
 		return nil

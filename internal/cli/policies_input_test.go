@@ -32,6 +32,13 @@ func TestStrictCheckFailsOnAWarning(t *testing.T) {
 	runPolicyWords(t, nil, document("a -1"), "check", "--strict", "-").expect(t, 1, "", "limit must be")
 }
 
+func TestStrictCheckAcceptsHints(t *testing.T) {
+	for field, code := range map[string]int{"per: ip": 0, "attr: {method: GET}": 0, "endpoint: /api/.*": 1, `endpoint: /api/v\d+/media`: 1} {
+		file := "policies:\n- name: a\n  limit: 1\n  window: 1s\n  " + field
+		runPolicyWords(t, nil, file, "check", "--strict", "-").expect(t, code, []string{"is ok", ""}[code], "warning: standard input: policy a (line 5)")
+	}
+}
+
 func TestMistakesDeleteNoPolicy(t *testing.T) {
 	h := hostPolicies(t, nil, nil)
 	h.run(t, document("a 1"), "apply", "-").expect(t, 0, "1 added", "")

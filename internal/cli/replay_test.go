@@ -2,11 +2,14 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func replayedLine(more string) string {
@@ -135,5 +138,34 @@ func TestReplayProgress(t *testing.T) {
 	Run(t.Context(), []string{"replay"}, Process{Stdin: log, Stdout: &out, Stderr: &out})
 	if want := "replayed 65536 requests, up to 2026-01-31 09:00:00 UTC\r\x1b[Kperiod"; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %q", &out, want)
+	}
+}
+
+func TestReplayReadsPathAndQuery(t *testing.T) {
+	limits := servertest.WriteFile(t, "limits.yaml",
+		"policies: [{name: p, limit: 1, window: 1h, endpoint: /r/*, per: [path.1, query.q]}]")
+	const w3c = "#Fields: date time c-ip cs-method cs-uri-stem cs-uri-query\n"
+	for format, want := range map[string]string{
+		`192.0.2.1 - - [31/Jan/2026:09:00:00 +0000] "GET %s?%s HTTP/1.1" 200 1`:     "1 denied, 1 refused, <nil>",
+		`{"ts":1769850000,"ip":"192.0.2.1","method":"GET","uri":"%s","args":"%s"}`:  "1 denied, 1 refused, <nil>",
+		w3c + "2026-01-31 09:00:00 192.0.2.1 GET %s %s":                             "1 denied, 1 refused, <nil>",
+		`{"ts":1769850000,"ip":"192.0.2.1","method":"GET","uri":"%s","other":"%s"}`: "3 denied, 0 refused, no request has a query; see --field",
+	} {
+		var log strings.Builder
+		for _, target := range []string{"/r/a?q=1", "/r/a?q=2", "/r/b?q=1", "/R/A?q=%31", "/r/a?q=1&q=2"} {
+			path, query, _ := strings.Cut(target, "?")
+			fmt.Fprintf(&log, format+"\n", path, query+"&x=unread")
+		}
+		stdout, stderr, _ := replayWith(t, "--json - --policies "+limits, log.String())
+		var report struct {
+			Denied, Refused int
+			Policies        []map[string]any
+		}
+		if err := json.Unmarshal([]byte(stdout), &report); err != nil || strings.Contains(stdout+stderr, "unread") {
+			t.Fatal(err, stdout, stderr)
+		}
+		if got := fmt.Sprintf("%d denied, %d refused, %v", report.Denied, report.Refused, report.Policies[0]["cannot_replay"]); got != want {
+			t.Errorf("%s: got %s, want %s", format, got, want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
@@ -49,6 +50,7 @@ type policyRun struct {
 	requests             int64
 	byName               map[string]*Policy
 	available            map[string]bool // the attributes that some request had, as PER names them
+	hasQuery             bool            // some request had one
 	denied, shadowDenied timeline
 }
 
@@ -113,6 +115,7 @@ func (p *policyRun) decide(about *policy.Request, c *client, now int64) error {
 			p.available[string(attr.Name)] = true
 		}
 	}
+	p.hasQuery = p.hasQuery || strings.Contains(about.Target, "?")
 	if about.KeyHash != nil {
 		p.available[policy.PerAPIKey] = true
 	}
@@ -172,7 +175,13 @@ func (p *policyRun) obstacle(rule *policy.Rule) string {
 		needed = append(needed, attr.Name)
 	}
 	for _, name := range needed {
-		if !p.available[name] && p.byName[rule.Name].Requests == 0 {
+		switch {
+		case p.available[name]:
+		case rule.FromTarget(name):
+			if rule.ReadsQuery() && !p.hasQuery {
+				return "no request has a query; see --field"
+			}
+		case p.byName[rule.Name].Requests == 0:
 			return fmt.Sprintf("no request has %q; see --field and --clients", name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/decide"
@@ -73,7 +74,9 @@ func Run(ctx context.Context, files []accesslog.File, o *Options) (*Report, erro
 	if len(o.Policies) == 0 || o.Candidates {
 		r.candidates = newCandidates()
 	}
-	summary, err := accesslog.Read(ctx, files, &o.Options, r.add)
+	reading := o.Options
+	reading.KeepQuery = slices.ContainsFunc(o.Policies, (*policy.Rule).ReadsQuery)
+	summary, err := accesslog.Read(ctx, files, &reading, r.add)
 	if err != nil {
 		return nil, err
 	}

@@ -145,10 +145,7 @@ func (s *step) pattern() *regexp.Regexp {
 	return regexp.MustCompile(`^` + b.String() + `$`)
 }
 
-// replayFiles is the folder of the checkout that pages may read.
-const replayFiles = "examples/replay"
-
-// runner runs the steps of a page in a temporary folder, which has a copy of replayFiles.
+// runner runs the steps of a page in a temporary folder, which has a copy of the examples that pages read.
 type runner struct {
 	folder   string
 	address  string // replaces 127.0.0.1, so that the page's ports are free
@@ -165,8 +162,10 @@ func newRunner(t *testing.T) *runner {
 	if runtime.GOOS == "linux" { // Linux routes all of 127/8 to loopback
 		r.address = fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
 	}
-	if err := os.CopyFS(filepath.Join(r.folder, replayFiles), os.DirFS("../../"+replayFiles)); err != nil {
-		t.Fatal(err)
+	for _, example := range []string{"examples/replay", "examples/recipes/social"} {
+		if err := os.CopyFS(filepath.Join(r.folder, example), os.DirFS("../../"+example)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	bin := t.TempDir()
 	r.path = bin + string(os.PathListSeparator) + os.Getenv("PATH")

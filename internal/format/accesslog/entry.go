@@ -17,7 +17,7 @@ type Entry struct {
 
 	Time           int64      // Unix nanoseconds of the request's start, or of its end if the log has only that
 	Address        netip.Addr // the zero Addr only if Named.Client is set
-	Method, Target string     // without the query, which no policy sees
+	Method, Target string     // see Options.KeepQuery
 	Host           string
 	Named          *Named // nil if all its values are empty
 
@@ -196,12 +196,18 @@ func (p *parser) setRequest(e *Entry) error {
 		target = target[:protocol]
 	}
 	method = cmp.Or(v[roleMethod], method)
-	target, _, _ = strings.Cut(strings.TrimSpace(target), "?")
+	target, query, hasQuery := strings.Cut(strings.TrimSpace(target), "?")
 	if !urlpath.IsMethod(method) || isAbsent(method) || target == "" {
 		return unreadable("request", cmp.Or(v[roleRequest], target), "a method and a path")
 	}
 	e.Method = strings.Clone(method) // or a long query would stay in memory
 	e.Target = strings.Clone(target)
+	if !hasQuery && !isAbsent(v[roleQuery]) {
+		query = strings.TrimPrefix(v[roleQuery], "?")
+	}
+	if p.KeepQuery && query != "" {
+		e.Target += "?" + query
+	}
 	return nil
 }
 

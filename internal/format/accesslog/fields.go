@@ -34,6 +34,7 @@ const (
 	roleRequest // the method, the target and the protocol
 	roleMethod
 	roleURI
+	roleQuery // beside a target without one
 	roleHost
 	roleClient // this and the following have no usual fields
 	roleAPIKey
@@ -71,6 +72,7 @@ var roles = [roleAttrs]roleInfo{
 	roleMethod:  {"method", "request_method request.method RequestMethod method cs-method"},
 	roleURI: {"uri", "request_uri request.uri RequestPath x-envoy-origin-path path uri url request " +
 		"cs-uri-stem cs-uri"},
+	roleQuery: {"query", "args query_string cs-uri-query"},
 	roleHost: {"host", "request.host RequestHost authority :authority http_host host vhost " +
 		"x-host-header cs-host cs(Host)"},
 	roleClient: {name: "client"},

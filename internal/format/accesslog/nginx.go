@@ -42,7 +42,7 @@ func (f *LogFormat) Set(text string) error {
 			}
 		}
 	}
-	// The query is not needed, so it may stay a part of the path.
+	// The path and its query are read as one target.
 	text = regexp.MustCompile(`uri(\$is_args|\?)\$(args|query_string)\b`).ReplaceAllString(text, "uri")
 	text = strings.ReplaceAll(text, "$http_host$", "$host$") // which ends where the path begins
 	unescape := strings.NewReplacer(`\t`, "\t", `\r`, "\r", `\n`, "\n", `\"`, `"`, `\'`, `'`, `\\`, `\`)
@@ -71,6 +71,10 @@ func (o *Options) layout() *layout {
 		return nil
 	}
 	uses := o.Fields.uses()
+	if !o.KeepQuery && len(o.Fields.named) == 0 { // the query does not count, so it need not be unambiguous
+		delete(uses, "args")
+		delete(uses, "query_string")
+	}
 	if len(o.Trusted) == 0 && len(o.Fields.named) == 0 && strings.Contains(f.text, "$remote_addr") {
 		delete(uses, "http_x_forwarded_for") // it does not count, so it need not be unambiguous
 	}

@@ -21,6 +21,7 @@ type Options struct {
 	Fields    Fields
 	LogFormat LogFormat
 	Trusted   []netip.Prefix // proxies whose X-Forwarded-For counts
+	KeepQuery bool           // Entry.Target has the query
 }
 
 // cursor holds the next batch of a file.

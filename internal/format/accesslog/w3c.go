@@ -90,12 +90,12 @@ func (p *parser) matchColumns(values []string) bool {
 
 var escapedEscape = regexp.MustCompile(`%25([[:xdigit:]]{2})`)
 
-// decodeCloudFront removes the escapes that CloudFront adds to each value. The path keeps those of the visitor.
+// decodeCloudFront removes the escapes that CloudFront adds to each value. The target keeps those of the visitor.
 func decodeCloudFront(values []string) {
 	for r := int(roleAddress); r < len(values); r++ {
 		switch {
 		case !strings.Contains(values[r], "%"):
-		case r == int(roleURI), r == int(roleRequest):
+		case r == int(roleURI), r == int(roleQuery), r == int(roleRequest):
 			values[r] = escapedEscape.ReplaceAllString(values[r], "%$1")
 		default:
 			values[r] = decode(values[r], "%", func(rest string) (byte, int) { return nextHex(rest, "%") })
