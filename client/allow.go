@@ -128,7 +128,7 @@ type Request struct {
 	Attrs    []Attr // at most 16 custom attributes with distinct names
 
 	// URI replaces Endpoint with the method and the target that a visitor sent, such as
-	// "POST /Login/?next=x". It is normalized and matched loosely, as in forward-auth. A path that
+	// "POST /Login/?next=x". It is normalized and matched loosely, as in forward-auth. A path or query that
 	// forward-auth refuses is ErrInvalid, so do not allow the request after that error.
 	URI string
 	// Address is the visitor's IP address, with or without a port. It sets the attribute "address",
@@ -150,10 +150,10 @@ func (c *Client) Check(ctx context.Context, request Request, options ...Option) 
 	if err != nil {
 		return Decision{}, err
 	}
-	return c.decide(ctx, q, callOptions{cost: 1, apiKey: request.apiKey()}.with(options))
+	return c.decide(ctx, q, request.callOptions(1).with(options))
 }
 
-// decisionKey holds all inputs of a decision except the cost. It is comparable, so the client's
+// decisionKey holds all inputs of a decision except the cost and the query. It is comparable, so the client's
 // caches use it as their key.
 type decisionKey struct {
 	subject  string // the key for Allow, or Request.Client for Check
@@ -265,7 +265,7 @@ func (q *decisionKey) appendAttributes(args []string, opts callOptions) []string
 		args = append(args, "TIER", q.tier)
 	}
 	if q.loose {
-		args = append(args, "URI", uri.Of(q.endpoint, q.asSent))
+		args = append(args, "URI", uri.WithQuery(uri.Of(q.endpoint, q.asSent), opts.query))
 	} else if q.endpoint != "" {
 		args = append(args, "ENDPOINT", q.endpoint)
 	}

@@ -9,18 +9,18 @@ import (
 	"github.com/rlserver/rlserver/internal/request/apikey"
 )
 
-// keyHash stands for an API key in the caches. It is zero if a request has none. Half of a SHA-256
+// keyHash stands for an API key or a query in the caches. It is zero if a request has none. Half of a SHA-256
 // keeps a decisionKey within the 128 bytes that a map stores without an allocation.
 type keyHash [sha256.Size / 2]byte
 
 // apiKey returns the key to send.
 func (r *Request) apiKey() string { return apikey.Shorten(r.APIKey) }
 
-func hashOf(apiKey string) keyHash {
-	if apiKey == "" {
+func hashOf(secret string) keyHash {
+	if secret == "" {
 		return keyHash{}
 	}
-	sum := sha256.Sum256([]byte(apiKey))
+	sum := sha256.Sum256([]byte(secret))
 	return keyHash(sum[:])
 }
 

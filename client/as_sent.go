@@ -58,7 +58,7 @@ func (c *condition) metBy(q *decisionKey) bool {
 // matchesAsSent reports whether the policy, which has decided q, certainly matches q without a record.
 func (r *cachedPolicy) matchesAsSent(q *decisionKey) bool {
 	for name := range strings.SplitSeq(r.per, ",") {
-		if _, found := q.value(name); !found {
+		if _, found := q.value(name); !found && !q.derives(name) {
 			return false
 		}
 	}

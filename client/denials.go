@@ -13,6 +13,7 @@ const maxDenialAge = time.Second
 type denial struct {
 	cost     int64         // the denial applies to requests of at least this cost
 	priced   bool          // a price may have replaced that cost
+	query    keyHash       // of the denied request
 	sent     time.Duration // Client.now when the denied request was sent
 	decision Decision
 	gate     chan struct{} // lets one caller at a time ask the server after the denial expires
@@ -24,6 +25,9 @@ type denial struct {
 func (c *Client) cachedDenial(q *decisionKey, opts callOptions, now time.Duration) (decision Decision, hit bool, expired *denial) {
 	cached := c.denials.get(q)
 	if cached == nil || opts.attrCosts != nil || opts.minCost() < cached.cost || opts.mayBePriced(q) != cached.priced {
+		return Decision{}, false, nil
+	}
+	if q.loose && cached.query != hashOf(opts.query) && !c.policyCache.deniesAnyQuery(q, &cached.decision) {
 		return Decision{}, false, nil
 	}
 	elapsed := now - cached.sent
@@ -72,7 +76,8 @@ func (c *Client) updateDenials(q *decisionKey, opts callOptions, sent time.Durat
 		// A peek starts no penalty, so the next real request must reach the server.
 	case !decision.Allowed:
 		c.denials.put(q, denial{
-			cost: opts.minCost(), priced: opts.mayBePriced(q), sent: sent, decision: decision, gate: make(chan struct{}, 1),
+			cost: opts.minCost(), priced: opts.mayBePriced(q), query: hashOf(opts.query),
+			sent: sent, decision: decision, gate: make(chan struct{}, 1),
 		})
 	case decision.Remaining > 0 || decision.Units == 0: // without Units, no limit applies any longer
 		c.denials.remove(q)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/rlserver/rlserver/client/internal/uri"
 	"github.com/rlserver/rlserver/internal/request/apikey"
 )
 
@@ -68,6 +69,12 @@ func classifyError(reply *rueidis.RedisError) error {
 	}
 	if strings.HasPrefix(text, "ID is required with concurrency") {
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, ErrNeedsReservation, text)
+	}
+	if code == "URI" {
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrAmbiguous, text)
+	}
+	if code == "URI:" {
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrLongQuery, text)
 	}
 	if code == "APIKEY" {
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, apikey.ErrRefused, text)

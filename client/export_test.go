@@ -13,6 +13,11 @@ func (c *Client) HasCachedPolicy(request Request, policy string) bool {
 	return err == nil && c.policyCache.lookup(&q, c.now()).name == policy
 }
 
+// HasFetched reports whether the client has read the policy that made d.
+func (c *Client) HasFetched(d Decision) bool {
+	return c.policyCache.version(policyVersion{d.Policy, d.Version}) != nil
+}
+
 // HasNode reports whether the client is connected, or trying to connect, to addr.
 func (c *Client) HasNode(addr string) bool {
 	c.nodes.mu.Lock()

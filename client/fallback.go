@@ -75,6 +75,9 @@ func (c *Client) fallbackFor(q *decisionKey, opts callOptions) (cachedPolicy, Fa
 	if q.policies {
 		policy = *c.policyCache.lookup(q, c.now())
 	}
+	if policy.name == "" && opts.query != "" {
+		policy = *c.policyCache.findSelected(q, c.now())
+	}
 	if policy.exempt && opts.fallback == Closed {
 		policy = cachedPolicy{} // a denial by a policy without units would look like a block
 	}
@@ -202,7 +205,7 @@ func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 		value, found := q.value(name)
 		switch {
 		case !found:
-			value = q.subject // the client's record has the value
+			value = q.subject // the client's record has the value, or it is a part of the URI, which a visitor can invent
 		case name == "endpoint":
 			if q.asSent {
 				value = uri.Shortest(value)

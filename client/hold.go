@@ -58,7 +58,9 @@ func (t *target) begin(ctx context.Context, now time.Duration) (*Reservation, er
 		t.lease = t.key.firstLease(d.Window)
 		r.hold = reservation.Start(c.holds, t, t.opts, c.start.Add(now), t.lease)
 	case uncertain:
-		undo := callOptions{id: t.opts.id, end: true, apiKey: t.opts.apiKey, attrCosts: t.opts.attrCosts.Zeroed()}
+		undo := callOptions{
+			id: t.opts.id, end: true, apiKey: t.opts.apiKey, query: t.opts.query, attrCosts: t.opts.attrCosts.Zeroed(),
+		}
 		reservation.Undo(c.holds, t, undo)
 	}
 	return r, err

@@ -43,7 +43,7 @@ func (c *Client) requestCommand(
 	if err != nil {
 		return rueidis.RedisMessage{}, err
 	}
-	return c.command(ctx, name, q.subject, q.appendAttributes(args, callOptions{apiKey: request.apiKey()})...)
+	return c.command(ctx, name, q.subject, q.appendAttributes(args, request.callOptions(0))...)
 }
 
 // Refund returns units to a bucket. The result is the number refunded, which is at most the number

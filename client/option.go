@@ -1,6 +1,9 @@
 package client
 
-import "github.com/rlserver/rlserver/internal/request/attrcost"
+import (
+	"github.com/rlserver/rlserver/internal/request/attrcost"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
+)
 
 // callOptions holds the options of one RL.ALLOW or RL.CHECK.
 type callOptions struct {
@@ -14,6 +17,7 @@ type callOptions struct {
 	end       bool   // ends the reservation
 	id        string // request ID of a reservation; empty for Allow and Check
 	apiKey    string // the secret itself, which must reach no cache, error or event
+	query     string // of Request.URI; it may hold secrets too
 	attrCosts *attrcost.List
 }
 
@@ -22,6 +26,11 @@ type Option func(callOptions) callOptions
 
 func newCallOptions(options []Option) callOptions {
 	return callOptions{cost: 1}.with(options)
+}
+
+// callOptions returns the options of a call about r, which hold what its decisionKey must not.
+func (r *Request) callOptions(cost int64) callOptions {
+	return callOptions{cost: cost, apiKey: r.apiKey(), query: urlpath.Query(r.URI)}
 }
 
 func (opts callOptions) with(options []Option) callOptions {

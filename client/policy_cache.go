@@ -17,6 +17,7 @@ type policyCache struct {
 	matches     *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
 	personal    *lossyCache[policyMatch]   // keyed by the whole request, if a record may have chosen the policy
 	anyPersonal atomic.Bool                // saves a lookup per decision until personal has an entry
+	selected    *lossyCache[policyMatch]   // keyed by the request without its API key, if its query chose the policy
 	blocks      blockCache
 	exempt      exemptCache
 	fetching    atomic.Bool   // a decision has started a fetch in the background
@@ -43,6 +44,7 @@ func newPolicyCache() policyCache {
 	return policyCache{
 		policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size),
 		personal: newLossyCache[policyMatch](personalSize),
+		selected: newLossyCache[policyMatch](size),
 		blocks:   blockCache{denials: newLossyCache[denial](size)},
 		exempt:   exemptCache{requests: newLossyCache[policyVersion](size)},
 		gate:     make(chan struct{}, 1),
@@ -143,6 +145,10 @@ func (c *Client) cachePolicy(q *decisionKey, id policyVersion) {
 func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Duration) {
 	if policy.exempt {
 		return // exemptCache holds it, for no other request
+	}
+	if policy.selectedByQuery(q) {
+		r.recordSelected(q, policy, now)
+		return
 	}
 	general := policy.matchesAsSent(q) && r.recordGeneral(q, policy, now)
 	if general && r.findPersonal(q, now) == nil {

@@ -46,7 +46,7 @@ func (c *Client) ReserveCheck(ctx context.Context, request Request, estimate int
 	if err != nil {
 		return nil, err
 	}
-	return c.reserve(ctx, q, callOptions{cost: estimate, apiKey: request.apiKey()}.with(options))
+	return c.reserve(ctx, q, request.callOptions(estimate).with(options))
 }
 
 func (c *Client) reserve(ctx context.Context, q decisionKey, opts callOptions) (*Reservation, error) {

@@ -41,7 +41,7 @@ type Rule struct {
 
 	// URI makes policies match the request's path as in forward-auth: also in another case, with a
 	// final slash or with ;parameters. A path that applications read in different ways gets status
-	// 400. Endpoint and Limit must be zero.
+	// 400. Policies that read the query need URI. Endpoint and Limit must be zero.
 	URI bool
 	// Address, if set, sends the visitor's IP address, as seen through these proxies. Policies then
 	// have the attribute "address", and ranges see all bits of an IPv6 address. The default Key uses
@@ -263,6 +263,9 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 	if err := rule.setPath(&request, r); err != nil {
 		return request, err
 	}
+	if request.URI != "" {
+		request.URI = uri.WithQuery(request.URI, r.URL.RawQuery)
+	}
 	if rule.Address != nil {
 		if addr := rule.Address.visitor(r); addr.IsValid() {
 			request.Address = addr.String()
@@ -285,12 +288,12 @@ func (rule *Rule) request(r *http.Request, key string) (client.Request, error) {
 
 func (rule *Rule) fail(w http.ResponseWriter, r *http.Request, err error) {
 	admission.Rejected(r.Context(), origin(r))
-	// A bad path or API key is the HTTP client's mistake, so it is not reported to Rule.Failed.
+	// A bad path, query or API key is the HTTP client's mistake, so it is not reported to Rule.Failed.
 	switch {
-	case errors.Is(err, uri.ErrTooLong):
+	case errors.Is(err, uri.ErrTooLong), errors.Is(err, uri.ErrLongQuery):
 		httprate.NewProblem(http.StatusRequestURITooLong, "").Write(w)
 		return
-	case errors.Is(err, uri.ErrPath), errors.Is(err, apikey.ErrRefused):
+	case errors.Is(err, uri.ErrPath), errors.Is(err, uri.ErrAmbiguous), errors.Is(err, apikey.ErrRefused):
 		httprate.NewProblem(http.StatusBadRequest, "").Write(w)
 		return
 	}

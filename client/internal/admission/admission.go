@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/rlserver/rlserver/client"
+	"github.com/rlserver/rlserver/client/internal/uri"
 )
 
 // priceAttr repeats policy.PriceAttr, which the client must not link.
@@ -41,6 +42,7 @@ func (r *Rule) Admit(ctx context.Context, origin any, request client.Request, co
 		return client.Decision{}, nil, err
 	}
 	t := &Ticket{rule: r, question: question{origin, request, r.options(cost)}, outer: innermost(ctx)}
+	t.question.request.URI = uri.WithoutQuery(request.URI) // a handler between two rules may edit the query
 	switch earlier := t.earlier(); {
 	case earlier == nil:
 	case !r.settles() || earlier.hold != nil && earlier.rule.CostAttr == r.CostAttr:

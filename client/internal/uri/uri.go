@@ -17,6 +17,12 @@ var ErrTooLong = fmt.Errorf("must have a method and a path of at most %d bytes",
 // ErrPath refuses a path that is malformed, or that applications read in different ways.
 var ErrPath = errors.New("has a path that is refused")
 
+// The server's refusals of a URI that Parse accepts. Only the server knows which parts policies read.
+var (
+	ErrAmbiguous = errors.New("the path or the query is ambiguous")
+	ErrLongQuery = errors.New("the query is too long")
+)
+
 // Parse returns the endpoint that the server makes of "METHOD target" or a target. If the server also tries
 // other paths, the endpoint has the path as it was sent, and asSent is true. An error wraps ErrTooLong or ErrPath.
 func Parse(text string) (endpoint string, asSent bool, err error) {
@@ -51,6 +57,20 @@ func Of(endpoint string, asSent bool) string {
 		return endpoint
 	}
 	return strings.ReplaceAll(endpoint, "#", "%23")
+}
+
+// WithQuery adds a query, which may be empty, to a URI that has none.
+func WithQuery(text, query string) string {
+	if query == "" {
+		return text
+	}
+	return text + "?" + query
+}
+
+// WithoutQuery returns what precedes the query of a URI.
+func WithoutQuery(text string) string {
+	text, _, _ = strings.Cut(text, "?")
+	return text
 }
 
 // Endpoints returns all endpoints that the server tries for a URI that Parse accepts, the normalized one first.

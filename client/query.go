@@ -1,0 +1,61 @@
+package client
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The query of a URI is no part of a decisionKey, so a visitor gets no entry in a cache and no local
+// bucket by inventing one. This file tells when it matters all the same.
+
+// The beginnings of the names whose values the server takes from a URI.
+const (
+	queryPrefix = "query."
+	pathPrefix  = "path."
+)
+
+// derives reports whether the server needs no attribute of q to find a value for a name in PER.
+func (q *decisionKey) derives(name string) bool {
+	if number, found := strings.CutPrefix(name, pathPrefix); found {
+		return strings.Trim(number, "0123456789") == ""
+	}
+	return q.loose && strings.HasPrefix(name, queryPrefix)
+}
+
+// selectedByQuery reports whether the policy, which has decided q, may not match q with another query.
+func (r *cachedPolicy) selectedByQuery(q *decisionKey) bool {
+	return q.loose && slices.ContainsFunc(r.conditions, func(c condition) bool {
+		if !strings.HasPrefix(c.name, queryPrefix) {
+			return false
+		}
+		_, sent := q.value(c.name)
+		return !sent
+	})
+}
+
+// deniesAnyQuery reports whether a denial of q certainly holds for other queries too. That of a policy
+// with COST may not, because a query can raise the price.
+func (r *policyCache) deniesAnyQuery(q *decisionKey, denied *Decision) bool {
+	policy := r.version(policyVersion{denied.Policy, denied.Version})
+	if policy == nil || policy.cost != "" {
+		return false
+	}
+	return !policy.selectedByQuery(q) && !strings.Contains(policy.per, queryPrefix)
+}
+
+// recordSelected remembers a policy that the query of q has selected. It is kept apart, because a
+// visitor must not be able to choose the policy that a fallback applies.
+func (r *policyCache) recordSelected(q *decisionKey, policy *cachedPolicy, now time.Duration) {
+	keyless := q.withoutAPIKey()
+	for key := range keyless.filedUnder {
+		recordUnder(r.selected, &key, policy, now)
+	}
+}
+
+// findSelected returns the policy of recordSelected, or an empty one.
+func (r *policyCache) findSelected(q *decisionKey, now time.Duration) *cachedPolicy {
+	keyless := q.withoutAPIKey()
+	return cmp.Or(findMatch(r.selected, &keyless, now), &cachedPolicy{})
+}
