@@ -54,7 +54,7 @@ func TestGo(t *testing.T) {
 		server := httptest.NewServer(httplimit.Middleware(limiter, outer)(mux))
 		t.Cleanup(server.Close)
 		return server.Listener.Addr().String()
-	})
+	}, visitor.testQueries)
 }
 
 func connect(t *testing.T, addr string) *client.Client {
@@ -69,7 +69,7 @@ func connect(t *testing.T, addr string) *client.Client {
 
 func testPackage(t *testing.T, start application) {
 	t.Helper()
-	testMiddleware(t, start, visitor.testHosts, visitor.testTable)
+	testMiddleware(t, start, visitor.testHosts, visitor.testQueries, visitor.testTable)
 }
 
 // testMiddleware checks what every middleware does, and then calls more.

@@ -32,10 +32,10 @@ export interface CheckOptions extends Costs {
   attrs?: Record<string, string | number | null | undefined>;
 }
 
-/** The key of the middleware's own option for `check` and `reserve`: ALIAS and APIKEY, which may be empty. */
+/** The key of the middleware's own option for `check` and `reserve`: ALIAS, APIKEY and the query of `uri`, if any. */
 export const VISIT = Symbol("visit");
 export interface VisitOptions extends CheckOptions {
-  [VISIT]?: { aliases: string; apiKey: Buffer };
+  [VISIT]?: { aliases: string; apiKey: Buffer; query?: Buffer };
 }
 
 /** The key of the middleware's own option for `settle`: the costs that are 0, even if they were not reserved. */
@@ -115,10 +115,13 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   const cost = options.cost ?? undefined;
   const costs = options.costs ?? {};
   const attrs = present(options.attrs);
-  const words = [text("client", client)];
+  const visit = options[VISIT];
+  const words: Ask["words"] = [text("client", client)];
   for (const { name, word } of TEXT_WORDS) {
     const value = options[name] ?? "";
-    if (value !== "") words.push(word, text(name, value));
+    if (value === "") continue;
+    const checked = text(name, value);
+    words.push(word, name === "uri" && visit?.query ? Buffer.concat([Buffer.from(checked), visit.query]) : checked);
   }
   const names = Object.keys(attrs).length + Object.keys(costs).length;
   if (names > MAX_ATTRS) throw new InvalidError(`attrs and costs must have at most ${MAX_ATTRS} names, got ${names}`);
@@ -127,7 +130,6 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
     words.push("ATTR", text("the name of an attribute", name), text(name, Number.isFinite(value) ? `${value}` : value));
   }
   const ask: Ask = { name: "RL.CHECK", words, cost, costs: { ...costs } };
-  const visit = options[VISIT];
   if (!visit) return ask;
   if (visit.apiKey.length > 0) ask.words.push("APIKEY", visit.apiKey);
   ask.aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];

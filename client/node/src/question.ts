@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Costs, MAX_ATTRS, MAX_TEXT_BYTES, OWN_COST, present, refuseUnknown } from "./commands.js";
 import { PRICE, VISIT, type VisitOptions } from "./commands.js";
-import { aliasesOf, apiKeyOf, bounded, folded, hostName, type Request, uriOf } from "./request.js";
+import { aliasesOf, apiKeyOf, bounded, folded, hostName, queryOf, type Request, uriOf } from "./request.js";
 import { BAD_REQUEST, LONG_PATH, type Response } from "./response.js";
 import { InvalidError } from "./results.js";
 
@@ -54,7 +54,7 @@ export class Question {
       attrs,
       cost: identity.cost ?? undefined,
       costs,
-      [VISIT]: { aliases, apiKey },
+      [VISIT]: { aliases, apiKey, query: queryOf(request) },
     };
     const client = Number.isSafeInteger(identity.client) ? `${identity.client}` : (identity.client as string);
     return new Question(bounded(client), options, Boolean(host));
@@ -74,11 +74,11 @@ export class Question {
     return new Question(this.named, { ...this.options, address: undefined }, this.addedHost);
   }
 
-  /** Describes the visitor alone: without the path, the host and the costs, which change from request to request. */
+  /** Describes the visitor alone: without the URI, the host and the costs, which change from request to request. */
   general(): VisitOptions {
     const { address, tier, attrs, [VISIT]: visit } = this.options;
     const own = this.addedHost ? { ...attrs, host: undefined } : attrs;
-    return { address, tier, attrs: own, [VISIT]: { ...visit, aliases: "" } };
+    return { address, tier, attrs: own, [VISIT]: { aliases: "", apiKey: visit.apiKey } };
   }
 
   /** Adds the route and the costs to that, but nothing that the visitor can spell in another way. */
@@ -87,7 +87,7 @@ export class Question {
     return { ...this.general(), uri: folded(uri), cost, costs };
   }
 
-  /** Ignores the aliases, which depend on where a middleware is mounted. */
+  /** Ignores the query, and the aliases, which depend on where a middleware is mounted. */
   equals(other: Question): boolean {
     const compared = ({ client, options }: Question) => ({ client, ...options, [VISIT]: options[VISIT].apiKey });
     return isDeepStrictEqual(compared(this), compared(other));

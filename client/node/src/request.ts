@@ -6,6 +6,7 @@ import type { Writable } from "node:stream";
 
 const MAX_API_KEY_BYTES = 4096;
 const MAX_VALUE_BYTES = 512;
+const MAX_QUERY_BYTES = 8192; // the server refuses a longer query if a policy reads it
 const MAX_MOUNTS = 3; // a parameter can make a prefix of any length
 const NO_KEY = Buffer.alloc(0);
 const TOKEN = /[!#-+\--:<-~]+/g; // printable ASCII without a space, ", comma or semicolon
@@ -34,6 +35,13 @@ export function isUpgrade(request: Request): boolean {
 /** Returns the method and the whole path, as the visitor has spelled it. */
 export function uriOf({ method, originalUrl }: Request): string {
   return `${method} ${utf8(before("?", originalUrl))}`;
+}
+
+/** Returns the query with its "?", if there is one. A query that is too long is cut, but stays too long. */
+export function queryOf({ originalUrl }: Request): Buffer | undefined {
+  const start = originalUrl.indexOf("?");
+  if (start < 0) return undefined;
+  return Buffer.from(originalUrl.slice(start, start + "?".length + MAX_QUERY_BYTES + 1), "latin1");
 }
 
 /** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */

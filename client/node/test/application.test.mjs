@@ -191,6 +191,25 @@ for (const [name, build] of Object.entries(frameworks)) {
     assert.equal(decisionOf({}), undefined);
   });
 
+  test(`${name}: a settlement has the query`, async (t) => {
+    const { client, identify, expectUsed } = newClient();
+    await (await serve(t, build([{ identify, countIf: { cost: () => false } }]))).expect(200, "GET /search?q=a");
+    await expectUsed({ credits: 0 });
+    assert.ok((await limiter.check(client, { uri: "GET /search?q=a" })).allowed);
+  });
+
+  test(`${name}: a new query lifts no denial in an outage`, async (t) => {
+    const node = await unreliable(t);
+    const { identify } = newClient({ tier: undefined });
+    const { expect } = await serve(t, build([{ identify }], ok, node.limiter));
+    await expect(200, "GET /search?q=a");
+    await expect(200, "GET /search?q=b");
+    await expect(429, "GET /search?q=a");
+    node.down = true;
+    await expect(429, "GET /search?q=secret");
+    assert.doesNotMatch(warnings.join(), /secret/);
+  });
+
   test(`${name}: identify may return only the client`, async (t) => {
     const number = Date.now();
     for (const [first, again] of [[name, { client: name }], [number, `${number}`], [{ client: -number }, -number]]) {

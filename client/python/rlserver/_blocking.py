@@ -57,8 +57,8 @@ class BlockingAdmission(Admission):
             return HeldBody(body, self, cleanup.pop_all().close)
 
     def _describe(self, environ: WSGIEnvironment) -> Request:
-        def read(name: str) -> bytes:
-            return str(environ.get(name) or "").encode("latin-1")
+        def read(name: str, errors: str = "strict") -> bytes:
+            return str(environ.get(name) or "").encode("latin-1", errors)
 
         prefix, route = read("SCRIPT_NAME"), read("PATH_INFO")
         configured = os.fsencode(os.environ.get("SCRIPT_NAME", ""))  # gunicorn lets a header replace it
@@ -66,6 +66,7 @@ class BlockingAdmission(Admission):
         return Request(
             method=environ["REQUEST_METHOD"],
             path=prefix + route,
+            query=read("QUERY_STRING", "replace"),  # an adapter may have decoded it
             aliases=mounted(prefix, route) + mounted(configured, route),
             host=read("HTTP_HOST") or read("SERVER_NAME"),
             address=environ.get("REMOTE_ADDR", ""),

@@ -4,7 +4,7 @@ import hashlib
 import re
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeAlias, TypedDict
 from urllib.parse import quote
@@ -18,6 +18,7 @@ from ._results import Decision, DeniedError, InvalidError, LimiterError, Usage
 
 MAX_API_KEY_BYTES = 4096
 MAX_VALUE_BYTES = 512
+MAX_QUERY_BYTES = 8192  # the server refuses a longer query if a policy reads it
 ADMISSIONS = "rlserver.admissions"  # in a scope or environ: the allowed questions, the outer one first
 MAX_MOUNTS = 3  # a header can make a prefix of any length
 # Routers take a dot segment for a parameter, and Starlette ignores a final line feed. A server before 0.4.0 does
@@ -77,6 +78,7 @@ class Request:
     host: bytes
     address: str
     api_keys: list[bytes]  # the values of its header
+    query: bytes = field(default=b"", repr=False)  # as it was sent
 
 
 def mounted(prefix: bytes, route: bytes) -> list[bytes]:
@@ -261,6 +263,7 @@ def form_question(request: Request, identity: Mapping[str, Any], counted: set[st
         api_key=key,
         attrs={name: bounded(value) for name, value in present(identity.get("attrs")).items()},
         uri=uri,
+        query=request.query[: MAX_QUERY_BYTES + 1],
         aliases=aliases,
         cost=identity.get("cost"),
         costs=present(identity.get("costs")),

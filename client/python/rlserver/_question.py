@@ -22,10 +22,11 @@ class Question:
     api_key: bytes
     attrs: Mapping[str, str | int]
     host: str | None = None  # the attribute that the middleware adds
-    uri: str | None = None
+    uri: str | None = None  # without the query
     aliases: list[str] = field(default_factory=list, compare=False)
     cost: int | None = None
     costs: Mapping[str, int] = field(default_factory=dict)
+    query: bytes = field(default=b"", compare=False, repr=False)
 
     def name(self) -> str:
         return self.client or self.address or "-"
@@ -35,7 +36,7 @@ class Question:
         return Question(self.client, self.address, self.tier, self.api_key, self.attrs)
 
     def digest(self) -> bytes:
-        """Return a hash that the visitor cannot change by the host, or by the spelling of the route."""
+        """Return a hash that the visitor cannot change by the host, the query, or the spelling of the route."""
         route = re.sub("/+", "/", re.sub("^HEAD ", "GET ", self.uri or "")).rstrip("/").lower()
         return hashlib.sha256(repr(replace(self, uri=route, host=None, aliases=[])).encode()).digest()
 
@@ -67,16 +68,20 @@ class Question:
 
     def _ask(self) -> Ask:
         options: CheckOptions = {
-            "uri": self.uri,
             "address": self.address,
             "tier": self.tier,
             "attrs": {"host": self.host, **self.attrs},
             "costs": self.costs,
         }
         ask = check(self.name(), options)
+        arguments = list(ask.arguments)
+        if self.uri:  # with its query, it may be longer than check allows, and need not be UTF-8
+            arguments += ["URI", self.uri.encode() + (b"?" + self.query if self.query else b"")]
+        if self.api_key:
+            arguments += ["APIKEY", self.api_key]
         return replace(
             ask,
-            arguments=[*ask.arguments, "APIKEY", self.api_key] if self.api_key else ask.arguments,
+            arguments=arguments,
             cost=self.cost,
             aliases=["ALIAS", " ".join(self.aliases)] if self.aliases else [],
             with_algo=True,

@@ -97,6 +97,7 @@ class RateLimitMiddleware:
         return Request(
             method=scope.get("method", "GET"),
             path=path,
+            query=scope.get("query_string") or b"",
             aliases=aliases,
             host=next((value for name, value in scope["headers"] if name == b"host"), b""),
             address=scope["client"][0] if scope.get("client") else "",

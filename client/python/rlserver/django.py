@@ -49,9 +49,11 @@ def rate_limit(
 
 
 def environ_of(request: HttpRequest) -> WSGIEnvironment:
-    """Return META with the paths as WSGI has them. Django has decoded them."""
-    paths = {"SCRIPT_NAME": request.META.get("SCRIPT_NAME", "").rstrip("/"), "PATH_INFO": request.path_info}
-    return {**request.META, **{name: path.encode(errors="replace").decode("latin-1") for name, path in paths.items()}}
+    """Return META with the paths and the query as WSGI has them. Django has decoded them."""
+    texts = {"SCRIPT_NAME": request.META.get("SCRIPT_NAME", "").rstrip("/"), "PATH_INFO": request.path_info}
+    if hasattr(request, "scope"):  # under WSGI, it leaves the query as it is
+        texts["QUERY_STRING"] = request.META.get("QUERY_STRING") or ""
+    return {**request.META, **{name: text.encode(errors="replace").decode("latin-1") for name, text in texts.items()}}
 
 
 def serve(admission: BlockingAdmission, respond: Callable[[], HttpResponseBase]) -> HttpResponseBase:

@@ -18,6 +18,7 @@ policies:
   - {name: app-slots, tier: app, scope: streams, endpoint: /slot, limit: 1, window: 1h, algo: concurrency}
   # For middleware_test.go.
   - {name: login, endpoint: POST /login, limit: 1, window: 365d}
+  - {name: search, scope: search, endpoint: /search, per: [client, query.q], limit: 1, window: 365d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
   - {name: gold, tier: gold, limit: 10, window: 365d}
   - {name: teams, endpoint: /teams, per: team, limit: 1, window: 365d}
