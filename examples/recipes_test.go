@@ -143,6 +143,7 @@ func TestRecipes(t *testing.T) {
 					t.Errorf("%s: status %d, want a denial", what, status)
 				}
 			}
+			checkQueries(t, limiter.addr, items)
 			r.checkSpellings(t, limiter.addr, addr)
 			// Only the plain spelling of a path gets its exemption.
 			redis(t, limiter.addr, "RL.POLICY.SET", "items", "EXEMPT", "ENDPOINT", "GET /items")
@@ -167,6 +168,23 @@ func TestRecipes(t *testing.T) {
 			expectStatus(t, http.StatusOK, items, "X-Api-Key", "carol-secret")
 		})
 	}
+}
+
+// checkQueries checks that policies see the query, and that a long one does not pass. The address has
+// used up its limit.
+func checkQueries(t *testing.T, limiter, items string) {
+	t.Helper()
+	expectStatus(t, http.StatusTooManyRequests, items+"?q=a&q=b")
+	redis(t, limiter, "RL.POLICY.SET", "search", "LIMIT", "1", "WINDOW", "1h", "PER", "query.q", "PRIORITY", "1")
+	expectStatus(t, http.StatusOK, items+"?q=a")
+	expectStatus(t, http.StatusOK, items+"?q=b")
+	expectStatus(t, http.StatusTooManyRequests, items+"?page=2&q=%61")
+	expectStatus(t, http.StatusBadRequest, items+"?q=c&q=d")
+	status, _ := sendRequest(t, http.MethodGet, items+"?x="+strings.Repeat("x", 9000)+"&q=a")
+	if status != http.StatusBadRequest && status != http.StatusRequestURITooLong {
+		t.Errorf("a long query: status %d", status)
+	}
+	redis(t, limiter, "RL.POLICY.DEL", "search")
 }
 
 // checkSpellings checks that no spelling of a path or a key avoids a block.

@@ -2,7 +2,7 @@
 // An API whose requests pass only if the policies of rlserver allow them.
 
 /**
- * Returns the reply of RL.CHECK, false if the path or the key is ambiguous or too long, or null if
+ * Returns the reply of RL.CHECK, false if the URI or the key is ambiguous or too long, or null if
  * rlserver is unavailable.
  */
 function decide(string $client, string $uri, string $key): array|false|null
@@ -24,11 +24,12 @@ function decide(string $client, string $uri, string $key): array|false|null
     }
 }
 
-// Send the path as the visitor wrote it. If a client's record has the key, its name replaces the address.
-$uri = $_SERVER['REQUEST_METHOD'] . ' ' . explode('?', $_SERVER['REQUEST_URI'])[0];
+// Send the URI as the visitor wrote it. If a client's record has the key, its name replaces the address.
+$route = $_SERVER['REQUEST_METHOD'] . ' ' . explode('?', $_SERVER['REQUEST_URI'])[0];
+$query = substr($_SERVER['QUERY_STRING'] ?? '', 0, 8193); // enough for rlserver to see that it is too long
 $key = $_SERVER['HTTP_X_API_KEY'] ?? '';
 // rlserver would close the connection after a huge argument, and the request would pass.
-$decision = strlen($uri . $key) > 16384 ? false : decide($_SERVER['REMOTE_ADDR'], $uri, $key);
+$decision = strlen($route . $key) > 16384 ? false : decide($_SERVER['REMOTE_ADDR'], "$route?$query", $key);
 if ($decision === false) {
     http_response_code(400);
     exit;

@@ -11,7 +11,9 @@ class Limiter
     # If a client's record has the key, its name replaces the address. rlserver refuses a key of over
     # 4,096 bytes, but would close the connection after a much longer one.
     key = request.get_header("HTTP_X_API_KEY").to_s.byteslice(0, 4097)
-    allowed, _limit, remaining, wait_ms = decide(request.remote_ip, "#{request.request_method} #{request.path}", key)
+    query = request.query_string.b[0, 8193] # likewise, one byte more than a policy reads
+    uri = "#{request.request_method} #{request.path.b}?#{query}"
+    allowed, _limit, remaining, wait_ms = decide(request.remote_ip, uri, key)
     return [400, {}, []] if allowed == :refused
     if allowed == 0
       seconds = [1, (wait_ms / 1000.0).ceil].max
@@ -24,7 +26,7 @@ class Limiter
 
   private
 
-  # Returns the reply of RL.CHECK, :refused if the path or the key is ambiguous or too long, or nil after
+  # Returns the reply of RL.CHECK, :refused if the URI or the key is ambiguous or too long, or nil after
   # another error or the timeout. Each thread has its own connection.
   def decide(client, uri, key)
     host, port = ENV.fetch("RLSERVER", "127.0.0.1:7379").split(":")

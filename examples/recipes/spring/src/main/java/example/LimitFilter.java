@@ -6,6 +6,7 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.util.Map;
+import java.util.Objects;
 import java.util.regex.Pattern;
 import org.springframework.core.annotation.Order;
 import org.springframework.stereotype.Component;
@@ -34,9 +35,11 @@ class LimitFilter extends OncePerRequestFilter {
         String client = key == null ? address : CUSTOMERS.getOrDefault(key, address);
         // Send the path as the visitor wrote it. getServletPath would hide /../ from rlserver.
         String path = request.getRequestURI();
+        String query = Objects.toString(request.getQueryString(), "");
+        query = query.substring(0, Math.min(query.length(), 8193)); // enough for rlserver to see that it is too long
         Limiter.Decision decision;
         try {
-            decision = limiter.check(client, address, request.getMethod() + " " + path);
+            decision = limiter.check(client, address, request.getMethod() + " " + path + "?" + query);
         } catch (IllegalArgumentException e) {
             response.sendError(400);
             return;
