@@ -38,10 +38,11 @@ export function uriOf({ method, originalUrl }: Request): string {
 }
 
 /** Returns the query with its "?", if there is one. A query that is too long is cut, but stays too long. */
-export function queryOf({ originalUrl }: Request): Buffer | undefined {
-  const start = originalUrl.indexOf("?");
-  if (start < 0) return undefined;
-  return Buffer.from(originalUrl.slice(start, start + "?".length + MAX_QUERY_BYTES + 1), "latin1");
+export function queryOf({ originalUrl, raw }: Request): Buffer | undefined {
+  const start = originalUrl.search(/[?#]/) + 1;
+  const fragment = originalUrl[start - 1] === "#" && !raw; // Fastify takes it for the query
+  if (start === 0 || fragment) return undefined;
+  return Buffer.from(`?${originalUrl.slice(start, start + MAX_QUERY_BYTES + 1)}`, "latin1");
 }
 
 /** Returns APIKEY, in which the server looks for keys, or null if the application may use one that is not in it. */

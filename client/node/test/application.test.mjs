@@ -198,6 +198,17 @@ for (const [name, build] of Object.entries(frameworks)) {
     assert.ok((await limiter.check(client, { uri: "GET /search?q=a" })).allowed);
   });
 
+  test(`${name}: a fragment gets no bucket of its own`, async (t) => {
+    const { identify } = newClient();
+    const { send } = await serve(t, build([{ identify }], ({ query }, response) => response.send(`q=${query.q}`)));
+    const served = [];
+    for (const rest of ["?q=a", "#q=a", "", "#q=a&?q=b", "?q=a#1"]) {
+      const { status, body } = await send(`GET /search${rest}`);
+      if (status === 200) served.push(body);
+    }
+    assert.deepEqual(served, [...new Set(served)]);
+  });
+
   test(`${name}: a new query lifts no denial in an outage`, async (t) => {
     const node = await unreliable(t);
     const { identify } = newClient({ tier: undefined });
