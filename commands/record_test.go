@@ -157,6 +157,15 @@ func FuzzAPIKeyStaysSecret(f *testing.F) {
 	})
 }
 
+func TestSlowlogShowsNoQuery(t *testing.T) {
+	w := newTestNode(t)
+	w.show(t, "CONFIG SET slowlog-log-slower-than 0")
+	shown := w.show(t, "RL.EXPLAIN c URI /a?q=canary\r\nRL.EXPLAIN c URI a?q=canary\r\nSLOWLOG GET")
+	if strings.Contains(shown, "canary") || !strings.Contains(shown, `"URI" "/a"`) {
+		t.Error(shown)
+	}
+}
+
 // takesClient reports whether name is a command whose first argument is a client, or an unknown command.
 func takesClient(name string) bool {
 	name = strings.ToLower(name)

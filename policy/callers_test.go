@@ -338,8 +338,8 @@ func TestWarningsAboutCallers(t *testing.T) {
 		"CLIENT 10.0.0.0/33 LIMIT 0 SCOPE b": text, "ATTR ip 10.0.0/24": text, "ATTR ip 10.0.0.256": text, "ATTR ip 010.0.0.1": text,
 		"ATTR ip 10.0.0.1-10.0.0.9": text, "ATTR ip 2001:db8::/129": text, "ATTR ip 2001:db8/32": text, "ATTR ip 10.0.*.0/24": text,
 		"ATTR ip 10.0.0.0/8,11.0.0.0/8": text, "ATTR ip 10.0.0.0/255.0.0.0": text,
-		"ATTR ip 1.2.3": "", "ATTR ip 10.1.2.*": "", "ATTR ip 2001:db8:*/64": "", "ATTR ip aa:bb:cc:dd:ee:ff": "", "ATTR ip 2024/01": "",
-		"ATTR ip 1.2.3.4.5": "", "ATTR ip a/b": "", "ATTR ip std::vector": "",
+		"ATTR id 1.2.3": "", "ATTR id 10.1.2.*": "", "ATTR id 2001:db8:*/64": "", "ATTR id aa:bb:cc:dd:ee:ff": "", "ATTR id 2024/01": "",
+		"ATTR id 1.2.3.4.5": "", "ATTR id a/b": "", "ATTR id std::vector": "",
 		"ATTR ip 10.1.2.3/8": "matches all of 10.0.0.0/8",
 
 		"EXEMPT EXPIRES 1h":                "switches all limits off for all clients, until it expires",

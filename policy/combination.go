@@ -18,6 +18,7 @@ type combination struct {
 	rankLen    uint16       // the length of sortKey without the rule's name
 	ranged     bool         // whether a condition has rangeForm
 	implied    bool         // whether every request for which the index finds it meets its conditions
+	certain    bool         // whether the rule applies to every request that meets its conditions
 	kind       kind
 	audience   audience
 	number     int32 // position among the rule's combinations
@@ -41,7 +42,8 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 					c.endpoint = x.endpoint
 				}
 			}
-			c.implied = len(c.conditions) == 1 && c.conditions[0].isPrefix()
+			c.implied = len(c.conditions) == 0 || len(c.conditions) == 1 && c.conditions[0].isPrefix()
+			c.certain = r.Expires == 0 && !r.Block && len(r.Per) == 0
 			if key = c.specificity(key[:0]); string(key) != lastKey {
 				lastKey = string(key)
 			}
@@ -87,7 +89,7 @@ func (c *combination) matches(p *lookup) bool {
 			return false
 		}
 	}
-	return c.rule.appliesTo(p.Request)
+	return c.certain || c.rule.appliesTo(p.Request)
 }
 
 // appliesTo reports whether the rule applies to a request that meets its conditions.

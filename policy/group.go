@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unique"
 
 	"github.com/gaissmai/bart"
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
@@ -37,8 +38,8 @@ func (l *candidates) remove(r *Rule) {
 // group holds the combinations that share a scope, a shape and the values of its hashed fields. It is immutable
 // once its view is shared. The shape says which of the fields is in use; a tree is nil while it is empty.
 type group struct {
-	scope string // empty for the default scope
-	next  *group // the groups that differ only in their scopes form a chain, sorted by scope
+	scope unique.Handle[string] // empty for the default scope
+	next  *group                // the groups that differ only in their scopes form a chain, sorted by scope
 
 	all    candidates
 	ranges *bart.Table[candidates]
@@ -56,7 +57,7 @@ func (g *group) empty() bool {
 
 // in returns the group of a scope in the chain that begins with g, or nil.
 func (g *group) in(scope string) *group {
-	for g != nil && g.scope != scope {
+	for g != nil && g.scope.Value() != scope {
 		g = g.next
 	}
 	return g
@@ -65,7 +66,7 @@ func (g *group) in(scope string) *group {
 // replace returns a copy of the chain that begins with g, in which changed is the group of its scope. It leaves
 // an empty group out. changed must not be shared yet.
 func (g *group) replace(changed *group) *group {
-	if g != nil && g.scope < changed.scope {
+	if g != nil && g.scope.Value() < changed.scope.Value() {
 		first := *g
 		first.next = g.next.replace(changed)
 		return &first

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"strings"
+	"unique"
 
 	"github.com/tidwall/btree"
 
@@ -106,7 +107,7 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 			list.remove(placed[0].rule)
 			g = g.with(&at, list, x.generation)
 		}
-		g.scope = at.scope
+		g.scope = unique.Make(at.scope)
 		switch first = first.replace(g); {
 		case !s.hashesFields():
 			s.only = first
@@ -125,8 +126,11 @@ type hit struct {
 	shape *shape
 }
 
-// usualHits is how many hits a lookup holds without an allocation.
-const usualHits = 32
+// The sizes of the stack buffers for hits. Zeroing the large one would add 1 % to a check with a single policy.
+const (
+	fewHits   = 4
+	usualHits = 32
+)
 
 // appendHits appends the groups that may match the request to the empty hits, sorted by scope.
 func (x *index) appendHits(hits []hit, p *lookup) []hit {
@@ -140,7 +144,7 @@ func (x *index) appendHits(hits []hit, p *lookup) []hit {
 		}
 		for ; g != nil; g = g.next {
 			hits = append(hits, hit{g, &s.shape})
-			for j := len(hits) - 1; j > 0 && hits[j-1].scope > g.scope; j-- {
+			for j := len(hits) - 1; j > 0 && hits[j-1].scope != g.scope && hits[j-1].scope.Value() > g.scope.Value(); j-- {
 				hits[j-1], hits[j] = hits[j], hits[j-1]
 			}
 		}
@@ -152,7 +156,11 @@ func (x *index) appendHits(hits []hit, p *lookup) []hit {
 func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 	var buf [2][usualTies]*combination
 	rules, shadows := buf[0][:0], buf[1][:0]
-	hits := x.appendHits(make([]hit, 0, usualHits), p)
+	hits := make([]hit, 0, fewHits)
+	if len(x.shapes) != 1 || x.shapes[0].count > fewHits {
+		hits = make([]hit, 0, usualHits)
+	}
+	hits = x.appendHits(hits, p)
 	for i, h := range hits {
 		if h.shape.searched == "" {
 			rules = p.keepBest(rules, h.all[Enforce])
@@ -168,7 +176,7 @@ func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 		if len(rules)+len(shadows) == 0 || i+1 < len(hits) && hits[i+1].scope == h.scope {
 			continue
 		}
-		picks = append(picks, Pick{Scope: scopeName(h.scope), Rule: winningRule(rules), Shadow: winningRule(shadows)})
+		picks = append(picks, Pick{Scope: scopeName(h.scope.Value()), Rule: winningRule(rules), Shadow: winningRule(shadows)})
 		rules, shadows = rules[:0], shadows[:0]
 	}
 	return picks

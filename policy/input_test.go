@@ -54,7 +54,7 @@ func TestTypoWarnings(t *testing.T) {
 		"attr: {host: '2001:db8::*', app: A}":  "",
 		"attr: {host: '*.a?.example'}":         "",
 		"algo: sliding-window":                 "only about 8 per window",
-		"per: [user, address, CLIENT]":              "",
+		"per: [user, address, CLIENT]":         "",
 		"endpoint: 'PURGE /v1/a:b/'":           "",
 		"client: 'CN=acme inc,O=abroad'":       "",
 	} {

@@ -61,7 +61,7 @@ func (p *lookup) keepBest(best, list []*combination) []*combination {
 			break
 		}
 		// To skip the comparison saves two cache misses.
-		if c.implied && !c.rule.appliesTo(p.Request) || !c.implied && !c.matches(p) {
+		if c.implied && !c.certain && !c.rule.appliesTo(p.Request) || !c.implied && !c.matches(p) {
 			continue
 		}
 		if len(best) > 0 && c.rank() < best[0].rank() {

@@ -96,6 +96,16 @@ func (r *Rule) hasFolded() bool {
 	return !r.Exempt && slices.ContainsFunc(r.list(attrEndpoint), func(x condition) bool { return x.endpoint.folded != nil })
 }
 
+// addLoosePicks is like resolveLoosely, but leaves no two picks with the same bucket.
+func (v *View) addLoosePicks(p *lookup, picks []Pick, first int) []Pick {
+	end := len(picks)
+	if picks = v.resolveLoosely(*p, picks, first); len(picks) == end {
+		return picks
+	}
+	chargeOnce(p.Request, picks[first:end], picks[end:])
+	return withoutEmpty(picks, first)
+}
+
 // resolveLoosely appends the Loose picks of p to picks, which has its exact picks from index first on.
 // The winners for all folded paths apply, because a visitor could otherwise hide one behind another.
 func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {

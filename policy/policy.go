@@ -4,7 +4,6 @@
 package policy
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 
@@ -239,7 +238,12 @@ func (r *Rule) Strict() bool { return r.OnLoss == OnLossEmpty }
 // ScopeName returns the rule's scope, or DefaultScope if none is set.
 func (r *Rule) ScopeName() string { return scopeName(r.Scope) }
 
-func scopeName(scope string) string { return cmp.Or(scope, DefaultScope) }
+func scopeName(scope string) string {
+	if scope == "" {
+		return DefaultScope
+	}
+	return scope
+}
 
 // WithVersion returns a copy of the rule with the given Version.
 func (r *Rule) WithVersion(version uint64) *Rule {

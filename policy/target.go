@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // The names path.N and query.NAME stand for parts of a request's target, unless the request has an attribute of that
@@ -24,14 +25,14 @@ const maxTargetValue = 128
 type targetPart struct {
 	name      string
 	star      int    // N of path.N, or 0
-	parameter string // NAME of query.NAME, in lower case
+	parameter string // see parameterOf
 	secret    bool   // the value is always hashed
 }
 
-// parameterOf returns NAME in lower case if attr is query.NAME, and otherwise "".
+// parameterOf returns the folded NAME if attr is query.NAME, and otherwise "".
 func parameterOf(attr string) string {
 	if name, found := strings.CutPrefix(attr, queryPrefix); found {
-		return strings.ToLower(name)
+		return urlpath.FoldName(name)
 	}
 	return ""
 }

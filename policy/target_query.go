@@ -12,11 +12,25 @@ import (
 // resolved without its query. It is then resolved once more for each set of parameters that some policy's conditions
 // name, with just those as attributes. So no further parameter can hide a policy.
 
-// parameter returns the value of a parameter of the query, given its name in lower case.
-func (q *Request) parameter(name string) (value string, found bool, err error) {
+func (q *Request) hasQuery() bool { return strings.IndexByte(q.Target, '?') >= 0 }
+
+// query returns the request's query, or an error if no parameter can be read from it.
+func (q *Request) query() (string, error) {
+	if fragment := strings.IndexByte(q.Target, '#'); fragment >= 0 && !strings.Contains(q.Target[:fragment], "?") {
+		return "", invalidf("URI", "must have no # in its path if a policy reads the query, because some applications take it for a ?")
+	}
 	query := urlpath.Query(q.Target)
 	if len(query) > urlpath.MaxQuery {
-		return "", false, fmt.Errorf("URI: %w", urlpath.ErrLongQuery)
+		return "", fmt.Errorf("URI: %w", urlpath.ErrLongQuery)
+	}
+	return query, nil
+}
+
+// parameter returns the value of a parameter of the query, given a result of urlpath.FoldName.
+func (q *Request) parameter(name string) (value string, found bool, err error) {
+	query, err := q.query()
+	if err != nil {
+		return "", false, err
 	}
 	value, found, problem := urlpath.Parameter(query, name)
 	if problem != "" {
@@ -55,7 +69,7 @@ func (v *View) reader(parameter, from string) (first *Rule) {
 
 // namedParameters returns the parameters of the request's query on which policies have conditions.
 func (v *View) namedParameters(req *Request) (names []string) {
-	if !v.readsQuery {
+	if !v.readsQuery || !req.hasQuery() {
 		return nil
 	}
 	for name := range urlpath.Parameters(urlpath.Query(req.Target)) {
@@ -89,11 +103,20 @@ func (r *Rule) withParameters(req *Request) *Request {
 	return &with
 }
 
+// resolvePath is Resolve without the query, the exemptions and the aliases.
+func (v *View) resolvePath(p *lookup) []Pick {
+	picks := v.limits.resolve(p, nil)
+	if p.LoosePath {
+		return v.addLoosePicks(p, picks, 0)
+	}
+	return picks
+}
+
 // addQueryPicks appends the picks that the query adds to the others of req, which begin at index first.
 func (v *View) addQueryPicks(req *Request, picks []Pick, first int) []Pick {
 	end := len(picks)
 	for _, variant := range v.queryVariants(req) {
-		for _, won := range v.resolvePath(v.lookup(variant), nil) {
+		for _, won := range v.resolvePath(v.lookup(variant)) {
 			won.Rule = unlessPicked(won.Rule, picks[first:])
 			won.Shadow = unlessPicked(won.Shadow, picks[first:])
 			picks = append(picks, won)
@@ -114,7 +137,7 @@ func (v *View) matchingWithQuery(p lookup) []*combination {
 
 // explainQuery returns an Explanation for each pick that the query adds, before exemptions.
 func (v *View) explainQuery(p *lookup) (all []Explanation) {
-	own := v.resolvePath(p, nil)
+	own := v.resolvePath(p)
 	for _, pick := range v.addQueryPicks(p.Request, slices.Clone(own), 0) {
 		if unlessPicked(pick.Rule, own) == nil && unlessPicked(pick.Shadow, own) == nil {
 			continue
@@ -128,7 +151,7 @@ func (v *View) explainQuery(p *lookup) (all []Explanation) {
 // CheckQuery returns an error if a condition on the query would decide whether a policy applies to req, and
 // applications may disagree on that parameter or the query is too long. Refuse such a request. Call it after Recognize.
 func (v *View) CheckQuery(req *Request) error {
-	if !v.readsQuery {
+	if !v.readsQuery || req.Target == "" {
 		return nil
 	}
 	return v.checkQuery(req)
@@ -139,7 +162,7 @@ func (v *View) checkQuery(req *Request) (err error) {
 		_, _, err := req.parameter(name)
 		return err != nil
 	}
-	if len(urlpath.Query(req.Target)) > urlpath.MaxQuery || slices.ContainsFunc(v.namedParameters(req), unclear) {
+	if _, unreadable := req.query(); unreadable != nil || slices.ContainsFunc(v.namedParameters(req), unclear) {
 		v.readers.Scan(func(_ string, r *Rule) bool {
 			err = v.checkReader(r, req)
 			return err == nil

@@ -109,14 +109,15 @@ func TestSpellingsOfASegment(t *testing.T) {
 }
 
 func TestPerQuery(t *testing.T) {
-	v := viewOf(t, "q ENDPOINT /s PER query.q", "key ENDPOINT /k PER query.access_token")
+	v := viewOf(t, "q ENDPOINT /s PER query.q", "key ENDPOINT /k PER query.access_token", "size ENDPOINT /p PER query.page.size")
 	long := strings.Repeat("x", urlpath.MaxQuery)
 	checkCharged(t, v, map[string]string{
 		"/s?q=a": "q=a", "/s?q=A": "q=A", "/S/?x=1&%71=%61&x=2&y=%zz": "q=a", "/s?q=a+b%26=": "q=a b&=",
 		"/s": "q=", "/s?q": "q=", "/s?q=&qq=a": "q=",
 		"/s?q=a&q=%61": "q=a", "/s?Q=a": "q=a", "/s?q%5B%5D=a": "q=a", "/s?x=1;q=a": "q=a",
 		"/s?q=a&q=b": refused, "/s?q&q=b": refused, "/s?q=a&Q=b": refused, "/s?q=a&x=1;q=b": refused,
-		"/s?q=a;1": refused, "/s?q=a#1": refused, "/s?q=%zz": refused,
+		"/s?q=a;1": refused, "/s?q=a#1": refused, "/s?q=%zz": refused, "/s#q=a": refused,
+		"/s?+[q]=a": "q=a", "/s?q%00x=a": "q=a", "/p?page[size]=9&page[number]=1": "size=9", "/p?page_size=9": "size=9",
 		"/s?q=a&" + long[4:]: "q=a", "/s?q=a&" + long[3:]: refused, "/other?q=a&q=b&" + long: "",
 		"/k?access_token=abc": "key=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
 	})
@@ -140,7 +141,7 @@ func TestQueryOnlyTightens(t *testing.T) {
 		"/s": "all=c", "/s?type=code": "all=c code=c", "/S/?type=%63ode": "all=c code=c", "/s?type": "all=c any=c",
 		"/s?type=code&a=1": "all=c a=c code=c", "/api/s?type=code /s": "all=c code=c",
 		"/b?a=1": "", "/b?pageSize=99&a=1": "both=c",
-		"/s?type=x&type=code": refused, "/S?a=1&a=2": refused, "/api/s?a=1&a=2 /s": refused,
+		"/s?type=x&type=code": refused, "/S?a=1&a=2": refused, "/s#type=code": refused, "/api/s?a=1&a=2 /s": refused,
 		"/s?" + strings.Repeat("&", urlpath.MaxQuery) + "type=code": refused,
 		"/other?a=1&a=2": "", "/t?a=1&a=2": "", "/health?z=1&z=2": "", "/health?z=1 /": "",
 	})

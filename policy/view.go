@@ -298,8 +298,11 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	var p lookup
 	p.init(v, req)
 	first := len(picks)
-	picks = v.resolvePath(&p, picks)
-	if v.readsQuery {
+	picks = v.limits.resolve(&p, picks)
+	if req.LoosePath {
+		picks = v.addLoosePicks(&p, picks, first)
+	}
+	if v.readsQuery && req.hasQuery() {
 		picks = v.addQueryPicks(req, picks, first)
 	}
 	if len(v.exemptions.shapes) > 0 {
@@ -307,20 +310,6 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	}
 	if len(req.Aliases) > 0 {
 		picks = v.addAliasPicks(req, picks, first)
-	}
-	return picks
-}
-
-// resolvePath is Resolve without the query, the exemptions and the aliases.
-func (v *View) resolvePath(p *lookup, picks []Pick) []Pick {
-	first := len(picks)
-	picks = v.limits.resolve(p, picks)
-	if p.LoosePath {
-		end := len(picks)
-		if picks = v.resolveLoosely(*p, picks, first); len(picks) > end {
-			chargeOnce(p.Request, picks[first:end], picks[end:])
-			picks = withoutEmpty(picks, first)
-		}
 	}
 	return picks
 }

@@ -79,6 +79,9 @@ func Distinct(path []byte) Reading {
 // CheckDots refuses a result of Of if applications may resolve its dot segments otherwise than
 // Endpoint does. No reading of the endpoint would then be the path that they serve.
 func CheckDots(method, escaped string) *Error {
+	if strings.IndexByte(escaped, '.') < 0 && strings.IndexByte(escaped, '%') < 0 {
+		return nil
+	}
 	unclear := false // whether there was a segment that some applications count as none or several
 	plain := 0       // the segments after the latest such one that no dot segment has removed
 	for segment := range strings.SplitSeq(strings.TrimLeft(escaped, "/"), "/") {

@@ -28,6 +28,9 @@ func Of(target string) (string, *Error) {
 		_, rest, _ = strings.Cut(rest, "/")
 		escaped = "/" + rest
 	}
+	if !strings.Contains(escaped, "%") {
+		return escaped, nil
+	}
 	for segment := range strings.SplitSeq(escaped, "/") {
 		if !strings.Contains(segment, "%") {
 			continue
