@@ -36,6 +36,10 @@ type Limit struct {
 	Algorithm limit.Algorithm // the zero value is limit.TokenBucket
 }
 
+func (l Limit) spec() limit.Spec {
+	return limit.Spec{Limit: l.Units, Window: int64(l.Window), Burst: l.Burst, Algorithm: l.Algorithm}
+}
+
 // Request describes a request for the policies. Only Client is required.
 type Request struct {
 	Client   string
@@ -146,9 +150,23 @@ func (s *Server) allow(ctx context.Context, key string, l Limit, o callOptions) 
 	defer s.calls.end()
 	b := s.buffers.Get().(*requestBuffer)
 	defer s.release(b)
-	spec := limit.Spec{Limit: l.Units, Window: int64(l.Window), Burst: l.Burst, Algorithm: l.Algorithm}
-	result, err := s.engine.Allow(ctx, b.copy(key), spec, o.req)
+	result, err := s.engine.Allow(ctx, b.copy(key), l.spec(), o.req)
 	return newDecision(&result, o.req), err
+}
+
+// Pause lets no request for key start for the given time, as RL.ALLOW with PAUSE does. length is rounded up to
+// milliseconds, and must be positive and at most 366 days. l must be a token or leaky bucket. The result is a
+// denial with the Wait for one unit. Pause has no fallback, and is safe to repeat after an error.
+func (s *Server) Pause(ctx context.Context, key string, l Limit, length time.Duration) (Decision, error) {
+	if !s.calls.begin() {
+		return Decision{}, ErrClosed
+	}
+	defer s.calls.end()
+	if length > 0 && length < limit.MaxWindow {
+		length = (length + time.Millisecond - 1).Truncate(time.Millisecond)
+	}
+	d, err := s.engine.Pause(ctx, []byte(key), l.spec(), int64(length))
+	return newDecision(&decide.Result{Decision: d}, limit.Request{}), err
 }
 
 // Check is like Allow, but uses the policies that match r, as RL.CHECK does. It charges

@@ -37,10 +37,35 @@ func runAllow(c *Call) error {
 	if err != nil {
 		return err
 	}
+	if req.Pause != 0 {
+		return c.pauseKey(req, &spec)
+	}
 	if err := req.Charge.Check(); err != nil {
 		return err
 	}
 	return c.allow(req.About.Client, &spec, &req.Charge, writeAllow)
+}
+
+func (c *Call) pauseKey(req *decide.Request, spec *limit.Spec) error {
+	if err := req.ValidatePause(); err != nil {
+		return err
+	}
+	if c.slotLost {
+		return decide.ErrSlotLost
+	}
+	d, reply, err := c.pipeline.Pause(req.About.Client, *spec, req.Pause, c.Now)
+	if reply == nil {
+		return c.writePause(d, err)
+	}
+	c.afterForwarding(func() error { return c.writePause(reply.Paused()) })
+	return nil
+}
+
+func (c *Call) writePause(d limit.Decision, err error) error {
+	if err == nil {
+		writeDecision(c.W, 5, &d)
+	}
+	return err
 }
 
 func writeAllow(c *Call, result *decide.Result) { writeDecision(c.W, 5, &result.Decision) }

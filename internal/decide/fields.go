@@ -16,6 +16,7 @@ type Request struct {
 	Spec   limit.Spec     // not checked yet; see Engine.Spec
 	Charge limit.Request
 	Units  int64 // of a refund
+	Pause  int64 // nanoseconds; if set, an allow is a pause
 	Policy []byte
 
 	WithAlgo bool // the reply names the policy's algorithm
@@ -170,6 +171,11 @@ func makeFields() []Field {
 			Help: "END: ends the request with its final cost. For 10 seconds, the same ID gets the same reply. " +
 				"Without END, an ID expires 10 minutes after its last call.",
 		},
+		{
+			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
+			Help: "PAUSE: charges nothing, and lets no request start for that time, with no burst afterwards. It never shortens a pause. " +
+				"It needs token-bucket or leaky-bucket, and takes no other option than ALGO.",
+		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
 	}
@@ -188,10 +194,22 @@ func ownCost(r *Request) *int64 {
 func parseWindow(r *Request, text []byte) error {
 	var ok bool
 	if r.Spec.Window, ok = limit.ParseWindow(text); !ok || !limit.ValidWindow(r.Spec.Window) {
-		return fieldErrorf(ErrInvalid, "window",
-			"must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got %s", Quote(text))
+		return durationError("window", text)
 	}
 	return nil
+}
+
+func parsePause(r *Request, text []byte) error {
+	var ok bool
+	if r.Pause, ok = limit.ParseWindow(text); !ok || !limit.ValidWindow(r.Pause) {
+		return durationError("PAUSE", text)
+	}
+	return nil
+}
+
+func durationError(word string, text []byte) error {
+	return fieldErrorf(ErrInvalid, word,
+		"must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got %s", Quote(text))
 }
 
 func parseAlgorithm(r *Request, text []byte) (err error) {

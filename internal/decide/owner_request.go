@@ -32,6 +32,7 @@ type exchange struct {
 	givenBack bool // giveBack is returning the charge, whatever the outcome turns out to be
 
 	resets    bool // the command makes its bucket full
+	pauses    bool // the command pauses its bucket
 	returns   bool // it gives units back, and no client waits for it
 	local     bool // this node has executed it
 	fallsBack bool // the fallback decides if the owner does not
@@ -145,7 +146,11 @@ func (r *ownerRequest) readNewerPolicies(b []byte) error {
 // the gate at once, because other pipelines depend on them.
 func (r *ownerRequest) complete(err error) {
 	r.deleteDenialsIfUnitsReturn() // even after an error, because the owner may have executed the request
-	r.forgetIfUnitsReturned(err)
+	if r.pauses {
+		r.rememberPause()
+	} else {
+		r.forgetIfUnitsReturned(err)
+	}
 	if err == nil {
 		r.outcome = outcomeAnswered
 		r.cacheDenials()

@@ -38,7 +38,7 @@ func (s *Server) jsonRoute(
 		if err := c.req.ApplyVisitor(); err != nil {
 			return 0, httpresult.WithFieldNames(err)
 		}
-		if kind != decide.InRefund && !c.req.Charge.End { // these matter even if nobody reads the reply
+		if kind != decide.InRefund && !c.req.Charge.End && c.req.Pause == 0 { // these matter even if nobody reads the reply
 			admit(r)
 		}
 		b, err := run(c, append(c.reply[:0], '{'))
@@ -51,8 +51,19 @@ func (s *Server) jsonRoute(
 }
 
 func (s *Server) allow(c *call, b []byte) ([]byte, error) {
+	if c.req.Pause != 0 {
+		return s.pause(c, b)
+	}
 	result, err := s.cfg.Engine.Allow(s.ctx, c.req.About.Client, c.req.Spec, c.req.Charge)
 	return appendDecision(b, &result.Decision, c.req.Charge), err
+}
+
+func (s *Server) pause(c *call, b []byte) ([]byte, error) {
+	if err := c.req.ValidatePause(); err != nil {
+		return nil, err
+	}
+	d, err := s.cfg.Engine.Pause(s.ctx, c.req.About.Client, c.req.Spec, c.req.Pause)
+	return appendDecision(b, &d, c.req.Charge), err
 }
 
 // sourceNames holds the values of the reply's field "source", by decide.Source.

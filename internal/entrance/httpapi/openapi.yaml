@@ -345,6 +345,12 @@ components:
         peek: {$ref: "#/components/schemas/Peek"}
         id: {$ref: "#/components/schemas/ID"}
         end: {$ref: "#/components/schemas/End"}
+        pause:
+          type: string
+          nullable: true
+          description: |
+            A duration like window. The call charges nothing, and lets no request start for that time.
+            It needs token-bucket or leaky-bucket, and excludes cost, at_most, peek, id and end.
     CheckRequest:
       type: object
       additionalProperties: false

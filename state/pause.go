@@ -1,0 +1,42 @@
+package state
+
+import "github.com/rlserver/rlserver/limit"
+
+// Pause applies limit.Pause to key's bucket, which it creates if necessary. The only error is ErrNoRoom.
+func (by *caller) Pause(key []byte, spec limit.Spec, length, now int64) (d limit.Decision, err error) {
+	s := by.store
+	q := decideArgs{change: change{address: s.locate(key), spec: spec, now: now}, holder: by.holder}
+	requester := s.requesterOf(&q.address, &spec)
+	if !s.pause(&q, length, 0, &d) {
+		var b limit.Bucket
+		requester.cost = costAfter(&spec, new(limit.Pause(spec, spec, &b, now, length)))
+		need := newBytes(len(key), &b) + specBytes
+		if !s.reserveOrEvict(need, 0, now, requester) || !s.pause(&q, length, need, &d) {
+			s.countError(ErrNoRoom)
+			return limit.Decision{}, ErrNoRoom
+		}
+	}
+	s.evictExcess(now, requester)
+	return d, nil
+}
+
+// pause reports whether it had room to pause q's bucket. A new one needs reserved bytes, which pause uses or releases.
+func (s *Store) pause(q *decideArgs, length, reserved int64, d *limit.Decision) bool {
+	q.slot.lockFor(q.holder)
+	defer q.slot.mu.Unlock()
+	e := q.slot.find(&q.address)
+	if e == nil && reserved == 0 || s.lacksRoom(e, q) {
+		s.memory.adjust(-reserved)
+		return false
+	}
+	stored := q.spec
+	if e != nil {
+		stored = *s.specs.at(e.bits)
+	}
+	grown := s.apply(&q.change, e, func() bool {
+		*d = limit.Pause(stored, q.spec, &q.bucket, q.now, length)
+		return true
+	})
+	s.memory.adjust(grown - reserved)
+	return true
+}
