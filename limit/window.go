@@ -9,7 +9,7 @@ const second = 1_000_000_000 // nanoseconds
 
 // ParseWindow reads a duration and returns nanoseconds. Commands, policies and
 // settings all use this grammar: a number of seconds (90), or numbers with the
-// units d, h, m, s, ms, us and ns (1d, 1h30m, 1.5s). A sign may come first.
+// units w, d, h, m, s, ms, us and ns (1d, 1h30m, 1.5s). A sign may come first.
 //
 // It returns false if text is not a duration or does not fit 64 bits. It does not
 // check the range; see ValidWindow.
@@ -75,6 +75,8 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 // unitLength returns the nanoseconds of a unit, or 0 if the unit is unknown.
 func unitLength(unit []byte) int64 {
 	switch string(unit) {
+	case "w":
+		return 7 * 24 * 3600 * second
 	case "d":
 		return 24 * 3600 * second
 	case "h":
@@ -98,8 +100,8 @@ func unitLength(unit []byte) int64 {
 func ValidWindow(ns int64) bool { return ns >= MinWindow && ns <= MaxWindow && ns%MinWindow == 0 }
 
 // FormatWindow writes ns nanoseconds, which must be whole milliseconds, as one
-// whole number with the largest possible unit. The Raft log stores this form, and
-// every version can read it.
+// whole number with the largest possible unit up to days. The Raft log stores this
+// form, and every version can read it.
 func FormatWindow(ns int64) string {
 	for _, unit := range [...]string{"d", "h", "m", "s", "ms"} {
 		if length := unitLength([]byte(unit)); ns%length == 0 {

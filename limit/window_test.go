@@ -16,13 +16,14 @@ func TestParseWindow(t *testing.T) {
 		"1ms": ms, "1500ms": 1500 * ms, "1s": 1000 * ms, "60": 60_000 * ms, "5m": 300_000 * ms,
 		"1h": 3_600_000 * ms, "1d": 86_400_000 * ms, "366d": limit.MaxWindow, "0": 0, "0s": 0, "9223372036": 9_223_372_036_000 * ms,
 		"1h30m": 90 * minute, "1d12h": 36 * hour, "1.5d": 36 * hour, "1.5s": 1500 * ms, ".5": 500 * ms, "60.0": minute,
+		"1w": 7 * day, "2w1d": 15 * day,
 		"-1s": -second, "+1s": second, "01s": second, "1ns": 1, "1us": 1000, "1µs": 1000,
 	} {
 		if got, ok := limit.ParseWindow([]byte(text)); !ok || got != want {
 			t.Errorf("%q is %d, %v; want %d", text, got, ok, want)
 		}
 	}
-	for _, text := range []string{"", "s", "ms", "-", ".", ".s", "1h30", "1.2.3s", "1h-1m", "106751d1d", "1 s", " 1s", "1S", "1y", "1sms", "s1", "1w", "\x001s", "9223372036854775807d", "9223372037", "106752d", "99999999999999999999ms"} {
+	for _, text := range []string{"", "s", "ms", "-", ".", ".s", "1h30", "1.2.3s", "1h-1m", "106751d1d", "1 s", " 1s", "1S", "1y", "1sms", "s1", "1W", "\x001s", "9223372036854775807d", "9223372037", "106752d", "99999999999999999999ms"} {
 		if got, ok := limit.ParseWindow([]byte(text)); ok {
 			t.Errorf("%q is %d; want it refused", text, got)
 		}
@@ -63,4 +64,10 @@ func FuzzParseWindow(f *testing.F) {
 			t.Fatalf("%q: got %d, %v; Go reads %d, %v", text, got, ok, want, err)
 		}
 	})
+}
+
+func TestWeeksAreWrittenAsDays(t *testing.T) {
+	if got := limit.FormatWindow(7 * day); got != "7d" {
+		t.Errorf("got %s, which releases before 0.6.0 cannot read", got)
+	}
 }

@@ -17,7 +17,7 @@ func TestValidationErrors(t *testing.T) {
 		"p LIMIT 5":                                                "LIMIT and WINDOW must be given and greater than 0",
 		"p LIMIT -1 WINDOW 1s":                                     `LIMIT must be an integer between 0 and 1000000000000, got "-1"`,
 		"p LIMIT 1.5 WINDOW 1s":                                    `LIMIT must be an integer between 0 and 1000000000000, got "1.5"`,
-		"p LIMIT 1 WINDOW 1w":                                      `WINDOW must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got "1w"`,
+		"p LIMIT 1 WINDOW 1x":                                      `WINDOW must be 1ms to 366d in whole milliseconds, such as 500ms, 1s, 1h30m, 1d or a number of seconds, got "1x"`,
 		"p LIMIT 1 WINDOW 1s BURST -1":                             `BURST must be an integer between 0 and 1000000000000, got "-1"`,
 		"p LIMIT 5 WINDOW 1s BURST 9 ALGO sliding-log":             "BURST must be the limit, 5, or be left out with sliding-log, got 9",
 		"p LIMIT 100001 WINDOW 1s ALGO sliding-log":                "LIMIT must be at most 100000 with sliding-log, got 100001: use sliding-window instead",
