@@ -226,3 +226,16 @@ func ExampleServer_Handler() {
 	fmt.Println(pong, allowed, capacity, remaining)
 	// Output: +PONG :1 :20 :19
 }
+
+// A worker reports an upstream's Retry-After, which then holds for all workers with that key.
+func ExampleServer_Pause() {
+	ctx := context.Background()
+	server, err := rlserver.Start(ctx, rlserver.Options{})
+	must(err)
+	defer server.Close()
+
+	d, err := server.Pause(ctx, "upstream", rlserver.Limit{Units: 10, Window: time.Second}, 30*time.Second)
+	must(err)
+	fmt.Println(d.Allowed, d.Wait)
+	// Output: false 30.1s
+}

@@ -73,7 +73,7 @@ func (tr *trace) setSpec(words []string) {
 	tr.spec = mustSpec(tr.t, algorithm, tr.number(words[0]), tr.duration(words[1]), burst)
 }
 
-// request executes `[COST n] [ATMOST] [PEEK] [ID letter] [END]` or `RL.REFUND n` and returns the reply as text.
+// request executes `[COST n] [ATMOST] [PEEK] [ID letter] [END]`, `PAUSE duration` or `RL.REFUND n` and returns the reply as text.
 func (tr *trace) request(at int64, words []string) (reply string) {
 	now := epoch - epoch%day + at
 	req := limit.Request{Cost: 1}
@@ -91,6 +91,9 @@ func (tr *trace) request(at int64, words []string) (reply string) {
 		case "COST":
 			i++
 			req.Cost = tr.number(words[i])
+		case "PAUSE":
+			d := limit.Pause(tr.spec, tr.spec, &tr.key.bucket, now, tr.duration(words[i+1]))
+			return fmt.Sprint(d.Allowed, d.Limit, d.Remaining, d.WaitMS, d.ResetMS)
 		case "RL.REFUND":
 			refunded, remaining := tr.key.refund(now, tr.number(words[i+1]))
 			return fmt.Sprint(refunded, remaining)

@@ -134,6 +134,21 @@ func TestModel(t *testing.T) {
 				}
 				same(key, m.decide(key, spec, req, now), got)
 			},
+			"pause": func(t *rapid.T) {
+				key, spec := key(t), rapid.SampledFrom(specs).Draw(t, "spec")
+				length := rapid.Int64Range(1, 200).Draw(t, "seconds") * second
+				if spec.CheckPause(length) != nil {
+					return
+				}
+				if m.keys[key] == nil {
+					m.keys[key] = &modelBucket{spec: spec}
+				}
+				b := m.keys[key]
+				want := limit.Pause(b.spec, spec, &b.bucket, now, length)
+				b.spec, b.seen = spec, now
+				got, err := s.Pause([]byte(key), spec, length, now)
+				same("pause of "+key, []any{want, nil}, []any{got, err})
+			},
 			"refund": func(t *rapid.T) {
 				key, n := key(t), rapid.Int64Range(0, 7).Draw(t, "n")
 				var want, remaining int64

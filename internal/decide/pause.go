@@ -63,7 +63,7 @@ func (p *Pipeline) Pause(key []byte, spec limit.Spec, length, now int64) (d limi
 	}
 	// A pause is stored as debt, which came with request IDs.
 	if err := p.e.RequireIDs(); err != nil {
-		return d, nil, err
+		return d, nil, fieldErrorf(ErrInvalid, "PAUSE", "needs the feature level of request IDs: %v", err)
 	}
 	d, err = keys.Pause(key, spec, length, now)
 	return d, nil, err

@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"errors"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -22,6 +23,18 @@ func TestGrantedUnits(t *testing.T) {
 		if d, err := s.Allow(t.Context(), "k", tenPerYear, c.options...); err != nil || d.Granted != c.want || d.Allowed != (c.want > 0) {
 			t.Errorf("got %+v, %v; want %d units", d, err, c.want)
 		}
+	}
+}
+
+func TestPause(t *testing.T) {
+	s, ctx := startServer(t, rlserver.Options{}), t.Context()
+	if _, err := s.Pause(ctx, "k", tenPerYear, 0); !errors.Is(err, rlserver.ErrInvalid) {
+		t.Errorf("a pause of 0: %v", err)
+	}
+	_, err := s.Pause(ctx, "k", tenPerYear, year/2+1) // no whole milliseconds
+	noError(t, err)
+	if d, err := s.Allow(ctx, "k", tenPerYear); err != nil || d.Allowed || d.Wait < year/2 {
+		t.Errorf("got %+v, %v", d, err)
 	}
 }
 

@@ -109,6 +109,7 @@ func (r *randomRun) run(withTour bool) {
 	}
 	r.keepGreedy(r.Nodes[0])
 	crowd := r.startCrowd()
+	workers := r.startWorkers()
 	<-time.After(unsaved)
 	if !r.office.backup() {
 		r.t.Fatal("the first backup has failed")
@@ -142,6 +143,7 @@ func (r *randomRun) run(withTour bool) {
 	r.history.served = harness.ReadServed(r.t, r.served)
 	r.office.expectResetsRecorded(resets, listed)
 	r.auditCrowd(crowd)
+	r.auditWorkers(workers)
 	wrong := r.ledger.audit(&r.history, r.results)
 	if len(wrong) > 0 {
 		slices.SortFunc(wrong, func(a, b string) int { return len(a) - len(b) })

@@ -38,6 +38,22 @@ func TestReplies(t *testing.T) {
 	}
 }
 
+func TestPause(t *testing.T) {
+	s := newTestServer(t)
+	for fields, want := range map[string]string{
+		`"pause":"30s"`:                     `{"allowed":false,"granted":0,"limit":10,"remaining":0,"wait_ms":30100,"reset_ms":31000}`,
+		`"pause":30,"peek":false`:           `"wait_ms":30100`,
+		`"pause":"soon"`:                    "pause must be 1ms to 366d",
+		`"pause":"1s","cost":1`:             "pause cannot be combined with cost, at_most, peek, id or end",
+		`"pause":"1s","algo":"sliding-log"`: "pause needs token-bucket or leaky-bucket",
+	} {
+		body := `{"key":"k","limit":10,"window":"1s",` + fields + "}"
+		if got := summary(s.do(newRequest("POST", "/v1/allow", body))); !strings.Contains(got, want) {
+			t.Errorf("%s:\n got %s\nwant %s", fields, got, want)
+		}
+	}
+}
+
 func allFields() decide.FieldSet {
 	return decide.FieldsOf(decide.InAllow | decide.InCheck | decide.InRefund | decide.InUsage)
 }
