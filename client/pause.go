@@ -1,0 +1,67 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Pause lets no request for key start for duration, and allows no burst at its end.
+// limit must be the TokenBucket or LeakyBucket that the key's requests use. duration is rounded up to
+// whole milliseconds, and is at least one, so that "Retry-After: 0" and a date in the past are valid.
+//
+// Pauses do not add up, and a shorter one never ends a longer one. So the caller may repeat Pause
+// after ErrUnavailable. If the server is too old, the error wraps errors.ErrUnsupported.
+func (c *Client) Pause(ctx context.Context, key string, limit Limit, duration time.Duration) error {
+	if algorithm := cmp.Or(limit.Algorithm, TokenBucket); algorithm != TokenBucket && algorithm != LeakyBucket {
+		return fmt.Errorf("%w: Algorithm must be TokenBucket or LeakyBucket for a pause, got %q", ErrInvalid, algorithm)
+	}
+	if duration > maxWindow {
+		return fmt.Errorf("%w: duration must be at most 366 days, got %s", ErrInvalid, duration)
+	}
+	q := decisionKey{subject: key, limit: limit}
+	opts := newCallOptions(nil)
+	if err := cmp.Or(limit.validate(), q.validate(opts)); err != nil {
+		return err
+	}
+	duration = roundUp(max(duration, time.Millisecond))
+	_, err := c.command(ctx, "RL.ALLOW", key, append(q.arguments(opts), "PAUSE", formatWindow(duration))...)
+	if errors.Is(err, ErrInvalid) {
+		return err
+	}
+	c.local.pause(q, duration, c.now())
+	c.denials.remove(&q) // its wait is now too short
+	c.discardPrefetched(&q)
+	return err
+}
+
+// pause does to the local bucket q what the server does to its own.
+func (s *localLimiter) pause(q decisionKey, duration, now time.Duration) {
+	fullAt := now + duration
+	if q.limit.Algorithm != LeakyBucket {
+		burst := max(1, q.limit.capacity()/s.fleetSize)
+		fullAt += nanoseconds(float64(burst) * s.refillTime(q.limit))
+	}
+	q.subject = strings.Clone(q.subject)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.evictIfFull(now)
+	s.fullAt[q] = max(s.fullAt[q], fullAt)
+}
+
+// discardPrefetched drops the prefetched units of q without a refund.
+func (c *Client) discardPrefetched(q *decisionKey) {
+	found := c.prefetched.get(q)
+	if found == nil {
+		return
+	}
+	c.prefetched.remove(q) // a prefetch may be in flight
+	s := *found
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stock.Drain(s.stock.Since())
+}
