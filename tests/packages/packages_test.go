@@ -72,7 +72,8 @@ func TestNode(t *testing.T) {
 		"app.mts", "metered-app.mts", old.dir+"/app.mts", old.dir+"/metered-app.mts")
 
 	t.Run("ioredis", func(t *testing.T) {
-		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs", "application.test.mjs")
+		p.runSuite(t, "node", "--test", "--test-reporter=spec",
+			"limiter.test.mjs", "middleware.test.mjs", "application.test.mjs", "waiting.test.mjs")
 	})
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })

@@ -6,6 +6,7 @@ import { type Decision, InvalidError, type Usage } from "./results.js";
 export const MAX_TEXT_BYTES = 8192;
 export const MAX_ATTRS = 16;
 const MAX_UNITS = 1e12;
+const MAX_PAUSE_SECONDS = 366 * 24 * 3600;
 const SOURCE_FALLBACK = 2;
 export const OWN_COST = "cost"; // the name of the request's COST in countIf
 export const PRICE = "price"; // the cost whose estimate may come from the server's prices
@@ -53,12 +54,20 @@ export interface AllowOptions {
   algo?: string;
 }
 
+export type PauseOptions = Omit<AllowOptions, "cost">;
+
+/** Selects a client's bucket in a policy, by the attributes that the policy counts by. */
+export interface BucketOptions extends Omit<CheckOptions, keyof Costs> {
+  policy?: string;
+}
+
 /** One request. Its costs are separate, because a settlement replaces them. */
 export interface Ask extends Costs {
   costs: Record<string, number>;
   name: "RL.ALLOW" | "RL.CHECK";
   words: (string | number | Buffer)[];
   concurrency?: boolean;
+  leaky?: boolean;
   // Options of the middleware that a server before 0.4.0 refuses; see Server.call.
   aliases?: string[];
   newer?: string[];
@@ -107,7 +116,22 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
   const words = [text("key", key), integer("limit", limit, 1), text("window", duration)];
   if (burst !== undefined) words.push(integer("burst", burst));
   if (algo !== undefined) words.push("ALGO", text("algo", algo));
-  return { name: "RL.ALLOW", words, cost, costs: {}, concurrency: algo?.toLowerCase() === "concurrency" };
+  const concurrency = algo?.toLowerCase() === "concurrency";
+  const leaky = algo?.toLowerCase() === "leaky-bucket";
+  return { name: "RL.ALLOW", words, cost, costs: {}, concurrency, leaky };
+}
+
+export function pause(key: string, limit: number, window: Window, duration: Window, options: PauseOptions): Command {
+  refuseUnknown(options, ["burst", "algo"]);
+  if (typeof duration === "string" && /^\d+(\.\d+)?$/.test(duration)) duration = Number(duration); // as in Retry-After
+  if (typeof duration === "number" && duration <= MAX_PAUSE_SECONDS) {
+    duration = `${Math.ceil(Math.max(duration * 1000, 1))}ms`;
+  }
+  if (typeof duration !== "string") {
+    const allowed = 'seconds or a text such as "30s", at most 366 days';
+    throw new InvalidError(`duration must be ${allowed}, got ${inspect(duration)}`);
+  }
+  return ["RL.ALLOW", ...allow(key, limit, window, options).words, "PAUSE", text("duration", duration)];
 }
 
 export function check(client: string, options: VisitOptions, ...more: string[]): Ask {
@@ -135,6 +159,17 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   ask.aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];
   ask.newer = [...ask.aliases, "WITHALGO"];
   return ask;
+}
+
+/** Returns the arguments of RL.REFUND or RL.RESET. `units` follow the key. */
+export function bucket(key: string, options: BucketOptions, ...units: number[]): Ask["words"] {
+  refuseUnknown(options, ["policy", ...TEXT_OPTIONS, "attrs"]);
+  const { policy, ...request } = present(options);
+  const words = [text("key", key), ...units];
+  if (policy !== undefined) return [...words, ...check(key, request).words.slice(1), "POLICY", text("policy", policy)];
+  const given = Object.keys(request);
+  if (given.length > 0) throw new InvalidError(`policy is required with ${given.join(", ")}`);
+  return words;
 }
 
 /** Returns the arguments that select the buckets. */

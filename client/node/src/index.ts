@@ -1,4 +1,4 @@
-export type { AllowOptions, CheckOptions, Costs, Window } from "./commands.js";
+export type { AllowOptions, BucketOptions, CheckOptions, Costs, PauseOptions, Window } from "./commands.js";
 export { Limiter } from "./limiter.js";
 export { decisionOf, expressLimit, fastifyLimit, type MiddlewareOptions, setCost } from "./middleware.js";
 export type { Identity } from "./question.js";
@@ -6,3 +6,4 @@ export type { Reservation } from "./reservation.js";
 export * from "./results.js";
 export type { LimiterOptions } from "./server.js";
 export { expressUpgrade } from "./upgrade.js";
+export type { WaitOptions } from "./waiting.js";

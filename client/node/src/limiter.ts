@@ -1,7 +1,9 @@
 import { allow, type AllowOptions, check, type CheckOptions, WARN, type Window } from "./commands.js";
+import { bucket, type BucketOptions, integer, pause, type PauseOptions } from "./commands.js";
 import { Hold, type Reservation } from "./reservation.js";
 import type { Decision, Usage } from "./results.js";
 import { type LimiterOptions, Server } from "./server.js";
+import { type Crowd, Waiter, type WaitOptions } from "./waiting.js";
 
 interface Peek {
   /** Decide without charging. */
@@ -16,6 +18,7 @@ interface All {
 /** A client of one cluster. It connects at its first call. */
 export class Limiter {
   readonly #server: Server;
+  readonly #crowd: Crowd = new Map();
 
   /** `address` is host:port, or a list of the cluster's nodes or gateways. */
   constructor(address: string | readonly string[] = "127.0.0.1:7379", options: LimiterOptions = {}) {
@@ -35,6 +38,31 @@ export class Limiter {
   /** Lists the policies that apply to a request, without charging them. An outage throws an UnavailableError. */
   async usage(client: string, options: CheckOptions & All = {}): Promise<Usage[]> {
     return this.#server.usage(check(client, options, "all"), options.all);
+  }
+
+  /** Waits until the request may start, and charges it. Throws a DeniedError once that is known to take too long. */
+  async wait(key: string, limit: number, window: Window, options: WaitOptions = {}): Promise<Decision> {
+    const ask = allow(key, limit, window, options, "timeoutMs", "signal", "failOpen");
+    return new Waiter(this.#server, ask, options).wait(this.#crowd);
+  }
+
+  /** Lets no request for `key` pass for `duration`. Pauses do not add up, so one may be repeated after an error. */
+  async pause(key: string, limit: number, window: Window, duration: Window, options: PauseOptions = {}): Promise<void> {
+    await this.#server.pause(pause(key, limit, window, duration, options));
+  }
+
+  /**
+   * Gives units back to a key, or to a client of `policy`, and returns how many of them were in use.
+   * Do not repeat a refund after an UnavailableError, because it may have been executed.
+   */
+  async refund(key: string, units: number, options: BucketOptions = {}): Promise<number> {
+    const reply = await this.#server.call(["RL.REFUND", ...bucket(key, options, integer("units", units))]);
+    return (reply as [number])[0];
+  }
+
+  /** Fills the bucket of a key, or of a client of `policy`, which may be "*". Returns how many buckets changed. */
+  async reset(key: string, options: BucketOptions = {}): Promise<number> {
+    return (await this.#server.call(["RL.RESET", ...bucket(key, options)])) as number;
   }
 
   /** Holds the estimated costs until `settle`, or throws a DeniedError. Without a limit, policies decide. */

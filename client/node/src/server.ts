@@ -106,15 +106,23 @@ export class Server {
     return readUsage(await this.call(["RL.USAGE", ...subject(ask), ...options], ask.aliases));
   }
 
+  async pause(words: Command): Promise<void> {
+    try {
+      await this.call(words);
+    } catch (error) {
+      if (!says(error, "unknown option")) throw error;
+      throw new InvalidError(`a pause needs rlserver 0.6.0 or later: ${(error as Error).message}`);
+    }
+  }
+
   close(): void {
     this.closed = true;
     this.nodes.close();
   }
 
   /** Decides after an outage, and throws any other error. */
-  fallBack(error: unknown): Decision {
+  fallBack(error: unknown, allowed = this.#failOpen): Decision {
     if (!(error instanceof UnavailableError)) throw error;
-    const allowed = this.#failOpen;
     this.warn(allowed ? "failing open" : "failing closed", error);
     const unknown = { limit: 0, remaining: 0, resetMs: 0, policy: null, perWindow: 0, windowMs: 0 };
     return { allowed, ...unknown, waitMs: allowed ? 0 : CLOSED_WAIT_MS, fallback: true, error };

@@ -1,9 +1,11 @@
 """Turns arguments into commands, and replies into results. The server checks all but types and sizes."""
 
+import math
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields, replace
 from datetime import timedelta
-from typing import Any, TypeAlias, TypedDict
+from typing import Any, TypeAlias, TypedDict, cast
 
 from ._results import Decision, InvalidError, Usage, VisitDecision
 
@@ -11,6 +13,7 @@ from ._results import Decision, InvalidError, Usage, VisitDecision
 MAX_TEXT_BYTES = 8192
 MAX_ATTRS = 16
 MAX_UNITS = 10**12
+MAX_PAUSE_SECONDS = 366 * 24 * 3600
 SOURCE_FALLBACK = 2
 COST = "cost"  # in count_if: the request's own cost, which is no attribute
 PRICE = "price"  # the cost whose estimate may come from the server's prices
@@ -19,8 +22,8 @@ Window: TypeAlias = str | float | timedelta  # such as "1m", or a number of seco
 Command: TypeAlias = list[str | bytes | int]
 
 
-class CheckOptions(TypedDict, total=False):
-    """What policies match, as in RL.CHECK, and the costs."""
+class MatchOptions(TypedDict, total=False):
+    """What policies match, as in RL.CHECK."""
 
     tier: str | None
     endpoint: str | None
@@ -28,6 +31,11 @@ class CheckOptions(TypedDict, total=False):
     address: str | None
     api_key: str | None
     attrs: Mapping[str, str | int | None] | None
+
+
+class CheckOptions(MatchOptions, total=False):
+    """What policies match, and the costs."""
+
     cost: int
     costs: Mapping[str, int]  # by the attribute that a policy's COST names
 
@@ -86,6 +94,7 @@ class Ask:
     cost: int | None  # None leaves it to the server
     costs: Mapping[str, int] = field(default_factory=dict)
     concurrency: bool = False
+    leaky: bool = False
     # Options of the middleware that a server before 0.4.0 refuses; see Server.call.
     aliases: Command = field(default_factory=list)
     with_algo: bool = False
@@ -123,7 +132,23 @@ def allow(key: str, limit: int | None, window: Window | None, options: AllowOpti
         words.append(units("burst", burst))
     if (algo := options.get("algo")) is not None:
         words += ["ALGO", text("algo", algo)]
-    return Ask("RL.ALLOW", words, options.get("cost", 1), concurrency=str(algo).lower() == "concurrency")
+    algo = str(algo).lower()
+    cost = options.get("cost", 1)
+    return Ask("RL.ALLOW", words, cost, concurrency=algo == "concurrency", leaky=algo == "leaky-bucket")
+
+
+def pause(key: str, limit: int, window: Window, duration: Window, options: LimitOptions) -> Command:
+    refuse_unknown(options, LimitOptions)
+    if isinstance(duration, timedelta):
+        duration = duration.total_seconds()
+    if isinstance(duration, str) and re.fullmatch(r"\d+(\.\d+)?", duration):  # as in Retry-After
+        duration = float(duration)
+    if isinstance(duration, int | float) and duration <= MAX_PAUSE_SECONDS:
+        duration = f"{math.ceil(max(duration * 1000, 1))}ms"
+    if not isinstance(duration, str):
+        raise InvalidError(f'duration must be seconds or a text such as "30s", at most 366 days, got {duration!r}')
+    ask = allow(key, limit, window, cast(AllowOptions, options))
+    return ["RL.ALLOW", *ask.arguments, "PAUSE", text("duration", duration)]
 
 
 def check(client: str, options: CheckOptions) -> Ask:
@@ -143,6 +168,25 @@ def check(client: str, options: CheckOptions) -> Ask:
 
 def reserve(key: str, limit: int | None, window: Window | None, options: ReserveOptions) -> Ask:
     return check(key, options) if limit is None and window is None else allow(key, limit, window, options)
+
+
+def bucket(key: str, policy: str | None, options: MatchOptions) -> Command:
+    """Return the key and the options that select a bucket."""
+    refuse_unknown(options, MatchOptions)
+    if policy is not None:
+        return [*check(key, cast(CheckOptions, options)).arguments, "POLICY", text("policy", policy)]
+    if given := present(options):
+        raise InvalidError(f"policy is required with {', '.join(given)}")
+    return [text("key", key)]
+
+
+def refund(key: str, count: int, policy: str | None, options: MatchOptions) -> Command:
+    name, *selectors = bucket(key, policy, options)
+    return ["RL.REFUND", name, units("units", count), *selectors]
+
+
+def reset(key: str, policy: str | None, options: MatchOptions) -> Command:
+    return ["RL.RESET", *bucket(key, policy, options)]
 
 
 def read_decision(reply: list[Any]) -> Decision:

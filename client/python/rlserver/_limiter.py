@@ -1,13 +1,14 @@
 """The blocking and the asyncio interface."""
 
 import math
+import threading
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from typing import Unpack
 
 from . import _commands as commands
-from ._commands import AllowOptions, CheckOptions, ReserveOptions, Window
+from ._commands import AllowOptions, CheckOptions, LimitOptions, MatchOptions, ReserveOptions, Window
 from ._connection import TLS, Peer
 from ._hold import Hold
 from ._links import Link
@@ -15,6 +16,7 @@ from ._nodes import Nodes
 from ._results import Decision, InvalidError, Usage
 from ._server import Server
 from ._transport import Asyncio, Blocking, run
+from ._waiting import Crowd, Waiter
 
 
 class BaseLimiter:
@@ -60,6 +62,7 @@ class BaseLimiter:
             return transport.Link(settings | {"host": host, "port": port}, peer, timeout)
 
         self._server = Server(Nodes(address, connect, transport, timeout), transport, timeout, fail_open)
+        self._crowd = Crowd()
 
 
 @dataclass(frozen=True)
@@ -95,6 +98,40 @@ class Limiter(BaseLimiter):
         Nothing is charged. An outage raises UnavailableError.
         """
         return run(self._server.usage(commands.check(client, options), all))
+
+    def wait(
+        self,
+        key: str,
+        limit: int,
+        window: Window,
+        *,
+        timeout: float | None = None,
+        cancel: threading.Event | None = None,
+        fail_open: bool = False,
+        **options: Unpack[AllowOptions],
+    ) -> Decision:
+        """Block until the request may start, and charge it.
+
+        Raise DeniedError as soon as that is known to take more than timeout seconds, and
+        concurrent.futures.CancelledError when cancel is set. In an outage, only this call's fail_open ends the wait.
+        """
+        waiter = Waiter(self._server, commands.allow(key, limit, window, options), timeout, fail_open, cancel)
+        return run(waiter.wait(self._crowd))
+
+    def pause(self, key: str, limit: int, window: Window, duration: Window, **options: Unpack[LimitOptions]) -> None:
+        """Let no request for key pass for duration. Pauses do not add up, so one may be repeated after an error."""
+        run(self._server.pause(commands.pause(key, limit, window, duration, options)))
+
+    def refund(self, key: str, units: int, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
+        """Give units back to a key, or to a client of policy, and return how many of them were in use.
+
+        Do not repeat a refund after UnavailableError, because it may have been executed.
+        """
+        return int(run(self._server.call(commands.refund(key, units, policy, options)))[0])
+
+    def reset(self, key: str, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
+        """Fill the bucket of a key, or of a client of policy, which may be "*". Return how many buckets changed."""
+        return int(run(self._server.call(commands.reset(key, policy, options))))
 
     @contextmanager
     def reserve(
@@ -139,6 +176,30 @@ class AsyncLimiter(BaseLimiter):
 
     async def usage(self, client: str, *, all: bool = False, **options: Unpack[CheckOptions]) -> list[Usage]:
         return await self._server.usage(commands.check(client, options), all)
+
+    async def wait(
+        self,
+        key: str,
+        limit: int,
+        window: Window,
+        *,
+        timeout: float | None = None,  # noqa: ASYNC109 (asyncio.timeout cannot fail in advance)
+        fail_open: bool = False,
+        **options: Unpack[AllowOptions],
+    ) -> Decision:
+        waiter = Waiter(self._server, commands.allow(key, limit, window, options), timeout, fail_open)
+        return await waiter.wait(self._crowd)
+
+    async def pause(
+        self, key: str, limit: int, window: Window, duration: Window, **options: Unpack[LimitOptions]
+    ) -> None:
+        await self._server.pause(commands.pause(key, limit, window, duration, options))
+
+    async def refund(self, key: str, units: int, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
+        return int((await self._server.call(commands.refund(key, units, policy, options)))[0])
+
+    async def reset(self, key: str, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
+        return int(await self._server.call(commands.reset(key, policy, options)))
 
     @asynccontextmanager
     async def reserve(

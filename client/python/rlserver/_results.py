@@ -65,7 +65,7 @@ class Usage:
 
 
 class DeniedError(LimiterError):
-    """A reservation was denied."""
+    """A reservation was denied, or a wait would exceed its timeout."""
 
     def __init__(self, decision: Decision) -> None:
         super().__init__(decision)

@@ -82,13 +82,22 @@ class Server:
         options = ["ALL"] if flag("all", all_buckets) else []
         return read_usage(await self.call(["RL.USAGE", *ask.subject(), *options], ask.aliases))
 
+    async def pause(self, command: Command) -> None:
+        try:
+            await self.call(command)
+        except InvalidError as error:
+            if str(error).startswith("unknown option"):
+                raise InvalidError(f"a pause needs rlserver 0.6.0 or later: {error}") from None
+            raise
+
     async def close(self) -> None:
         self.closed = True
         await self.nodes.close()
 
-    def fall_back(self, error: UnavailableError) -> Decision:
-        self.warn("failing open" if self.fail_open else "failing closed", error)
-        return Decision(self.fail_open, wait_ms=0 if self.fail_open else CLOSED_WAIT_MS, fallback=True, error=error)
+    def fall_back(self, error: UnavailableError, fail_open: bool | None = None) -> Decision:
+        allowed = self.fail_open if fail_open is None else fail_open
+        self.warn("failing open" if allowed else "failing closed", error)
+        return Decision(allowed, wait_ms=0 if allowed else CLOSED_WAIT_MS, fallback=True, error=error)
 
     def warn(self, what: str, cause: Exception | str) -> None:
         now = time.monotonic()

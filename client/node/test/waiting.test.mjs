@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { DeniedError, InvalidError, Limiter, UnavailableError } from "rlserver";
+import { Server } from "rlserver/dist/server.js";
+
+const connect = () => new Limiter(process.env.RLSERVER, { password: "app-password", timeoutMs: 10_000, warn() {} });
+const limiter = connect();
+const LEAKY = { algo: "leaky-bucket", burst: 5 };
+const timeoutMs = 600_000;
+
+/** Gives each of the next replies to the next hook. */
+function afterReplies(t, ...hooks) {
+  const { call } = Server.prototype;
+  t.mock.method(Server.prototype, "call", async function (...args) {
+    const reply = await call.apply(this, args);
+    await hooks.shift()?.(reply);
+    return reply;
+  });
+}
+
+const lose = () => Promise.reject(new UnavailableError("lost"));
+
+test("wait and pause", async () => {
+  for (const options of [{ burst: 1 }, LEAKY]) {
+    const [key, began] = [randomUUID(), performance.now()];
+    const permits = await Promise.all([1, 2, 3, 4].map(() => limiter.wait(key, 50, 1, options)));
+    assert.ok(permits.every(({ allowed, waitMs }) => allowed && waitMs === 0));
+    assert.ok(performance.now() - began >= 59);
+    await assert.rejects(limiter.wait(key, 50, 1, { ...options, cost: 6 }), /InvalidError: cost must be at most/);
+    for (const duration of ["1h", 3600, "3600", 0, "0", -1, 1 / 3]) {
+      await limiter.pause(key, 50, 1, duration, options);
+      const anHour = ({ decision }) => decision.waitMs > 3_000_000 && decision.waitMs <= 3_600_020;
+      await assert.rejects(limiter.wait(key, 50, 1, { ...options, timeoutMs }), anHour);
+    }
+  }
+});
+
+test("a wait takes no place that comes too late", async () => {
+  const key = randomUUID();
+  await limiter.wait(key, 1, "1h", { ...LEAKY, timeoutMs: 0 });
+  await assert.rejects(limiter.wait(key, 1, "1h", { ...LEAKY, timeoutMs }), DeniedError);
+  assert.equal((await limiter.allow(key, 1, "1h", { ...LEAKY, cost: 0 })).remaining, 4);
+});
+
+for (const paused of [false, true]) {
+  test(`a queued wait ${paused ? "obeys a pause" : "ignores a full queue"}`, async (t) => {
+    const key = randomUUID();
+    afterReplies(t, undefined, async (reply) => {
+      reply[3] = 1;
+      await limiter.allow(key, 1, "1h", { ...LEAKY, cost: 4 });
+      if (paused) await limiter.pause(key, 1, "1h", "6h", LEAKY);
+    });
+    const waiting = limiter.wait(key, 1, "1h", { ...LEAKY, timeoutMs });
+    await (paused ? assert.rejects(waiting, DeniedError) : waiting);
+  });
+}
+
+test("a signal and close end a wait", async (t) => {
+  const [key, own, stop] = [randomUUID(), connect(), new AbortController()];
+  await own.pause(key, 1, 1, "30d");
+  const abort = () => setImmediate(() => stop.abort(new Error("shutting down")));
+  afterReplies(t, abort, () => own.close());
+  await assert.rejects(own.wait(key, 1, 1, { signal: stop.signal }), /shutting down/);
+  await assert.rejects(own.wait(key, 1, 1), /closed/);
+});
+
+test("only a wait's own failOpen applies", async (t) => {
+  const key = randomUUID();
+  afterReplies(t, lose, lose, lose, lose);
+  await assert.rejects(limiter.pause(randomUUID(), 10, 1, 1), UnavailableError);
+  await assert.rejects(limiter.wait(key, 10, 1, { timeoutMs: 0 }), /DeniedError: lost/);
+  assert.equal((await limiter.wait(key, 10, 1, { failOpen: true })).fallback, true);
+  assert.equal((await limiter.wait(key, 10, 1)).fallback, false);
+});
+
+test("an older server refuses a pause", async (t) => {
+  afterReplies(t, () => Promise.reject(new InvalidError("unknown option 'PAUSE'")));
+  await assert.rejects(limiter.pause(randomUUID(), 1, 1, 1), /a pause needs rlserver/);
+});
+
+test("refund and reset", async (t) => {
+  const key = randomUUID();
+  await limiter.allow(key, 10, "365d", { cost: 5 });
+  afterReplies(t, lose);
+  await assert.rejects(limiter.refund(key, 2), UnavailableError);
+  assert.deepEqual([await limiter.refund(key, 10), await limiter.refund(key, 1)], [3, 0]);
+  await limiter.pause(key, 1, 1, "1h");
+  assert.equal(await limiter.reset(key), 1);
+  await limiter.check(key, { tier: "py", cost: 5 });
+  assert.equal(await limiter.refund(key, 2, { policy: "py-requests", tier: "py" }), 2);
+  assert.equal(await limiter.reset(key, { policy: "*" }), 2);
+});
+
+test("mistakes name the argument", async () => {
+  await assert.rejects(limiter.wait("k", 1, 1, { timeoutMs: NaN }), /InvalidError: timeoutMs/);
+  await assert.rejects(limiter.wait("k", 1, 1, { signal: new AbortController() }), /InvalidError: signal/);
+  await assert.rejects(limiter.pause("k", 1, 1, null), /InvalidError: duration/);
+  await assert.rejects(limiter.pause("k", 1, 1, 1, { cost: 1 }), /InvalidError: unknown option 'cost'/);
+  await assert.rejects(limiter.refund("k", -1), /InvalidError: units/);
+  await assert.rejects(limiter.reset("k", { tier: "py" }), /InvalidError: policy/);
+});
