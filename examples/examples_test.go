@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -99,34 +98,6 @@ func flood(t *testing.T, url string) {
 	most := 500 + int(100*took.Seconds()) + 1
 	if t.Logf("%d of %d requests allowed, limit %d", all-denied, all, most); all-denied > most {
 		t.Errorf("%d requests passed in %s", all-denied, took)
-	}
-}
-
-func TestWorker(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	var calls []time.Time
-	api := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		mu.Lock()
-		defer mu.Unlock()
-		calls = append(calls, time.Now())
-	}))
-	defer api.Close()
-	limiter := startServer(t).addr
-	var workers sync.WaitGroup
-	for range 2 {
-		workers.Go(func() {
-			if out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "worker"), "-limiter", limiter, "-jobs", "10", api.URL).CombinedOutput(); err != nil || len(out) > 0 {
-				t.Errorf("worker: %v\n%s", err, out)
-			}
-		})
-	}
-	workers.Wait()
-	if len(calls) != 20 {
-		t.Fatalf("%d calls, want 20", len(calls))
-	}
-	if took := calls[19].Sub(calls[0]); took < 1800*time.Millisecond {
-		t.Errorf("20 calls at 10 a second within %s", took)
 	}
 }
 

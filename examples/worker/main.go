@@ -1,5 +1,5 @@
 // Command worker calls a third-party API that allows ten calls per second. All running workers
-// share one leaky bucket, which spaces their calls evenly.
+// share one bucket. Every attempt takes a permit from it, and a 429 pauses it for all of them.
 //
 //	rlserver &
 //	go run ./worker -jobs 30 https://api.example.com/things & go run ./worker -jobs 30 https://api.example.com/things
@@ -13,11 +13,11 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/rlserver/rlserver/client"
-	"github.com/rlserver/rlserver/client/httplimit"
 )
 
 func main() {
@@ -42,15 +42,13 @@ func run(ctx context.Context, addr, url string, jobs int) error {
 		return err
 	}
 	defer limiter.Close()
-	// If the API still answers 429, the transport retries after its Retry-After.
-	caller := &http.Client{Transport: &httplimit.Transport{}, Timeout: time.Minute}
 
 	queue := make(chan int)
 	var running sync.WaitGroup
 	for range 4 {
 		running.Go(func() {
 			for job := range queue {
-				if err := call(ctx, limiter, caller, url); err != nil {
+				if err := call(ctx, limiter, url); err != nil {
 					fmt.Fprintf(os.Stderr, "job %d: %v\n", job, err)
 				}
 			}
@@ -64,41 +62,44 @@ func run(ctx context.Context, addr, url string, jobs int) error {
 	return ctx.Err()
 }
 
-// call waits until the rate limit permits a request, and then fetches url.
-func call(ctx context.Context, limiter *client.Client, caller *http.Client, url string) error {
-	if err := waitForPermit(ctx, limiter); err != nil {
-		return err
+// call fetches url, and tries again while the API answers 429.
+func call(ctx context.Context, limiter *client.Client, url string) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	limit := client.Limit{Units: 10, Window: time.Second, Burst: 1}
+	for {
+		if _, err := limiter.Wait(ctx, "third-party", limit); err != nil {
+			return err
+		}
+		status, header, err := fetch(ctx, url)
+		if err != nil || status != http.StatusTooManyRequests {
+			return err
+		}
+		if err := limiter.Pause(ctx, "third-party", limit, retryAfter(header)); err != nil {
+			return err
+		}
 	}
+}
+
+func fetch(ctx context.Context, url string) (int, http.Header, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
-	response, err := caller.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
 	defer func() { _ = response.Body.Close() }()
 	_, err = io.Copy(io.Discard, response.Body)
-	return err
+	return response.StatusCode, response.Header, err
 }
 
-// waitForPermit blocks until the rate limit permits the next call.
-func waitForPermit(ctx context.Context, limiter *client.Client) error {
-	// Burst limits the queue to 100 waiting calls across all workers.
-	limit := client.Limit{Units: 10, Window: time.Second, Burst: 100, Algorithm: client.LeakyBucket}
-	for {
-		// Closed pauses all calls while rlserver is unreachable.
-		decision, err := limiter.Allow(ctx, "third-party", limit, client.OnError(client.Closed))
-		if err != nil {
-			return err
-		}
-		select {
-		case <-time.After(decision.Wait): // if allowed, wait for the call's start time; if denied, for space in the queue
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if decision.Allowed {
-			return nil
-		}
+// retryAfter reads Retry-After as a number of seconds. The default is one second.
+func retryAfter(header http.Header) time.Duration {
+	value := header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
+		return time.Duration(seconds) * time.Second
 	}
+	return time.Second
 }
