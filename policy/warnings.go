@@ -87,6 +87,7 @@ func (v *View) Warnings(r *Rule) []string {
 	} {
 		found = append(found, firstFound(combinations, find)...)
 	}
+	found = append(found, firstFound(combinations, func(c *combination) []Warning { return s.stackWarnings(c, scopes) })...)
 	for _, w := range found {
 		all = append(all, w.Text)
 	}
@@ -125,7 +126,7 @@ func Conflicts(set []*Rule) []Warning {
 // Up to 1,000 warnings about policies that never apply come first, and then as many about overrides and
 // blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
 // scopes, about the scope of a limit for API keys, about a new BUCKET, about too many patterns that are not
-// indexed, and about prices that nothing counts.
+// indexed, about prices that nothing counts, and about algorithms that clash.
 func (v *View) Conflicts(changes []Change) []Warning {
 	maxCompared := baseCompared
 	for _, change := range changes {
@@ -182,6 +183,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		}
 	}
 	others = append(others, v.uncountedPriceWarnings(changes)...)
+	others = append(others, s.changedStackWarnings(changes, maxCompared)...)
 	return slices.Concat(twins, overlaps, others[:min(len(others), maxWarnings)])
 }
 

@@ -1,0 +1,105 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/limit"
+)
+
+// A request gets one policy from each scope. This file warns about algorithms that do not work together there.
+
+// comparedPerScope is what the search of one scope counts as, so that many scopes also exhaust search.maxCompared.
+const comparedPerScope = 50
+
+// mayClash reports whether r is an enforced limit whose algorithm does not work beside a leaky bucket.
+func (r *Rule) mayClash() bool {
+	return r.Mode == Enforce && !r.Blocks() && (r.Algorithm == limit.LeakyBucket || r.Algorithm == limit.Concurrency)
+}
+
+func (r *Rule) clashesWith(other *Rule) bool {
+	return other.mayClash() && (r.Algorithm == limit.LeakyBucket || other.Algorithm == limit.LeakyBucket)
+}
+
+// stackWarnings warns if c clashes with a policy of one of the other scopes.
+func (s *search) stackWarnings(c *combination, scopes []string) []Warning {
+	r := c.rule
+	if !r.mayClash() {
+		return nil
+	}
+	clashing := everything()
+	clashing.has = func(other *combination) bool {
+		return r.clashesWith(other.rule) && c.overlaps(other) && !s.alwaysLoses(c, other) && !s.alwaysLoses(other, c)
+	}
+	for _, scope := range scopes {
+		if scope == r.Scope {
+			continue
+		}
+		if others := s.overlappingLimits(c, scope, clashing); len(others) > 0 {
+			return []Warning{r.clashWarning(others[0].rule)}
+		}
+	}
+	return nil
+}
+
+func (s *search) overlappingLimits(c *combination, scope string, in span) []*combination {
+	s.compared += comparedPerScope
+	return s.overlapping(c, scope, in, kindClientWide, kindEndpoint, kindOther)
+}
+
+// alwaysLoses reports whether c is overridden in its scope for all requests that other matches too. It finds only
+// a policy that repeats conditions of these two.
+func (s *search) alwaysLoses(c, other *combination) bool {
+	isNew := func(x *condition) bool {
+		same := func(y *condition) bool { return y != nil && x.compare(y) == 0 }
+		return !same(c.on(x.field)) && !same(other.on(x.field))
+	}
+	winners := c.above()
+	winners.has = func(w *combination) bool {
+		return w.precedes(c) && !slices.ContainsFunc(w.conditions, isNew) && w.needsNoMoreThan(c)
+	}
+	return len(s.overlappingLimits(c, c.rule.Scope, winners)) > 0
+}
+
+func (r *Rule) clashWarning(other *Rule) Warning {
+	result := "such a request waits only for the later of its two turns, so requests can start closer together " +
+		"than one of the limits allows: use token-bucket for one of them"
+	if r.Algorithm != other.Algorithm {
+		result = "every such request is an error, because concurrency needs an ID and leaky-bucket takes none: " +
+			"use token-bucket in place of leaky-bucket"
+	}
+	return r.warning("ALGO", fmt.Sprintf("it has ALGO %s, and can match the same request as the %s policy %s (scope %s); %s",
+		r.Algorithm, other.Algorithm, other.Name, other.ScopeName(), result))
+}
+
+// changedStackWarnings returns the stackWarnings about the new policies of changes, which o must already have.
+func (o orders) changedStackWarnings(changes []Change, maxCompared int) (all []Warning) {
+	s := newSearch(o, maxCompared)
+	var scopes []string
+	find := func(c *combination) []Warning { return s.stackWarnings(c, scopes) }
+	for _, change := range changes {
+		if len(all) == maxWarnings || s.compared > maxCompared {
+			break
+		}
+		if change.New == nil || !change.New.mayClash() {
+			continue
+		}
+		if scopes == nil {
+			scopes = o.scopesThatMayClash()
+		}
+		all = append(all, firstFound(slices.Collect(change.New.combinations()), find)...)
+	}
+	return all
+}
+
+func (o orders) scopesThatMayClash() (scopes []string) {
+	var slice yield.Slice
+	for c := range o.byKind.Scan {
+		slice.Check()
+		if c.rule.mayClash() {
+			scopes = append(scopes, c.rule.Scope)
+		}
+	}
+	return slices.Compact(scopes)
+}
