@@ -24,6 +24,7 @@ const authzPolicies = `
 - {name: plan, tier: pro, priority: 1, limit: 100, window: 1h}
 - {name: blocked, attr: {address: 203.0.113.0/24}, priority: 2, limit: 0}
 - {name: queue, endpoint: /queue, priority: 2, algo: leaky-bucket, limit: 1, window: 1s, burst: 9}
+- {name: search, endpoint: /search, scope: search, per: query.q, limit: 1, window: 1m}
 - {name: streams, endpoint: /stream, priority: 2, algo: concurrency, limit: 1, window: 1m}`
 
 // visit returns a call for a request from 192.0.2.7. Each word is a context extension "name=value", a header
@@ -110,6 +111,8 @@ func TestAuthz(t *testing.T) {
 			{"x-forwarded-for: 10.0.0.1, 203.0.113.1|trusted=192.0.2.0/24", "429 blocked", false},
 			{"tier: text:pro|cost: 0|cost=5", `429 "visitors"`, false},
 
+			{"/search?q=a&q=b", "400 repeated with different values", false},
+			{"/search?" + strings.Repeat("x", 8193), "414 at most 8192 bytes", false},
 			{"/%zz", "400 bad escape", false},
 			{"/" + strings.Repeat("x", 3000), "414 at most 2048 bytes", false},
 			{"cookie: " + strings.Repeat("x", smallMessage), "431 too large", false},
