@@ -117,7 +117,7 @@ func (n *Node) proposePieces(ctx context.Context, timeout time.Duration, c Comma
 	for offset := 0; ; offset += pieceBytes {
 		p := piece{RequestID(entry[2:]), len(entry), offset, entry[offset:min(offset+pieceBytes, len(entry))]}
 		if p.isLast() {
-			return n.proposeWithin(ctx, timeout, p)
+			return n.proposeOnce(ctx, timeout, p)
 		}
 		if r, err := n.sendPiece(ctx, timeout, p); err != nil {
 			return r, err

@@ -75,6 +75,23 @@ func TestLargeEntryOutlivesItsLeader(t *testing.T) {
 	})
 }
 
+func TestLargeEntryWithManyScopes(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		_, others := awaitLeader(t, newNetwork(t).bootstrap(3))
+		var rules []*policy.Rule
+		for i := range 1000 {
+			fields := fmt.Sprintf(`"limit": 0, "scope": "s%d", "client": "c%0500d"`, i%policy.ScopeLimit, i)
+			rules = append(rules, rule(t, fmt.Sprintf("p%03d", i), fields))
+		}
+		n := others[0]
+		_, err := n.ProposeAs(t.Context(), ada(), PolicyReplace{Rules: rules})
+		must(t, err)
+		if v := n.View(); v.Policies.Len() != len(rules) || v.UsedLevel() != scopesLevel || len(historyLines(v)) != len(rules) {
+			t.Errorf("%d policies at level %d, after %d edits", v.Policies.Len(), v.UsedLevel(), len(historyLines(v)))
+		}
+	})
+}
+
 func TestPiecesOfALostSenderAreDropped(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		w := newNetwork(t)

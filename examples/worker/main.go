@@ -37,7 +37,8 @@ func main() {
 }
 
 func run(ctx context.Context, addr, url string, jobs int) error {
-	limiter, err := client.New(client.Options{Addrs: []string{addr}})
+	// No visitor waits for a worker, so it can give a busy node time to confirm a pause.
+	limiter, err := client.New(client.Options{Addrs: []string{addr}, Timeout: 10 * time.Second})
 	if err != nil {
 		return err
 	}

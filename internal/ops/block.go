@@ -198,7 +198,11 @@ func blockName(view *policy.View, p policy.Policy, value string) string {
 // the operator wants that to lift blocks.
 func scopeForBlock(view *policy.View, value string) (string, error) {
 	scopes, contested := []string{blockScope, policy.DefaultScope}, map[string]bool{}
+	inUse := map[string]bool{}
 	for rule := range view.From("") {
+		if !rule.Exempt && !rule.HasPrice {
+			inUse[rule.ScopeName()] = true
+		}
 		if !slices.Contains(scopes, rule.ScopeName()) {
 			scopes = append(scopes, rule.ScopeName())
 		}
@@ -207,17 +211,15 @@ func scopeForBlock(view *policy.View, value string) (string, error) {
 			contested[rule.ScopeName()] = true
 		}
 	}
+	// A 17th scope would fail while the cluster has an old member, and would otherwise rule out a rollback.
+	full := len(inUse) == policy.MaxScopes || len(inUse) == policy.ScopeLimit
 	for _, scope := range scopes {
-		probe := &policy.Rule{}
-		if scope != policy.DefaultScope {
-			probe.Scope = scope
-		}
-		if !contested[scope] && view.Check(probe) == nil {
+		if !contested[scope] && (inUse[scope] || !full) {
 			return scope, nil
 		}
 	}
 	return "", errorf(Conflict, "all %d scopes are in use, and each has a limit with the highest priority "+
-		"that could override the block; delete one of them", policy.ScopeLimit)
+		"that could override the block; delete one of them", len(inUse))
 }
 
 // ownBlocks returns the blocks that name only the subject, however they were made.

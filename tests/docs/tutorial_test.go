@@ -145,7 +145,13 @@ func (s *step) pattern() *regexp.Regexp {
 	return regexp.MustCompile(`^` + b.String() + `$`)
 }
 
-// runner runs the steps of a page in a temporary folder, which has a copy of the examples that pages read.
+// The folders of the checkout that pages may read.
+const (
+	replayFiles = "examples/replay"
+	socialFiles = "examples/recipes/social"
+)
+
+// runner runs the steps of a page in a temporary folder, which has a copy of these.
 type runner struct {
 	folder   string
 	address  string // replaces 127.0.0.1, so that the page's ports are free
@@ -162,7 +168,7 @@ func newRunner(t *testing.T) *runner {
 	if runtime.GOOS == "linux" { // Linux routes all of 127/8 to loopback
 		r.address = fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
 	}
-	for _, example := range []string{"examples/replay", "examples/recipes/social"} {
+	for _, example := range []string{replayFiles, socialFiles} {
 		if err := os.CopyFS(filepath.Join(r.folder, example), os.DirFS("../../"+example)); err != nil {
 			t.Fatal(err)
 		}

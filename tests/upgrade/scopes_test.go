@@ -26,6 +26,7 @@ func testScopes(t *testing.T, bin binaries) {
 	for i := range 16 {
 		n1.retry(t, strings.Fields(set(i))...)
 	}
+	run(t, bin.current, "block", "--url", n1.adminURL(t), "--for", "1h", "mallory") // it takes a scope that is in use
 	want := policies(t, n1)
 	// The leader words the refusal, and either node may lead.
 	refusal := n1.do(strings.Fields(set(16))...).Error()

@@ -111,7 +111,7 @@ func TestAuthz(t *testing.T) {
 			{"x-forwarded-for: 10.0.0.1, 203.0.113.1|trusted=192.0.2.0/24", "429 blocked", false},
 			{"tier: text:pro|cost: 0|cost=5", `429 "visitors"`, false},
 
-			{"/search?q=a&q=b", "400 repeated with different values", false},
+			{"/search?q;a", "400 one clear value", false},
 			{"/search?" + strings.Repeat("x", 8193), "414 at most 8192 bytes", false},
 			{"/%zz", "400 bad escape", false},
 			{"/" + strings.Repeat("x", 3000), "414 at most 2048 bytes", false},
