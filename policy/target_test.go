@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rlserver/rlserver/internal/request/urlpath"
+	"github.com/rlserver/rlserver/limit"
 )
 
 // sentTo returns the request for a visitor's target and its aliases, which follow after spaces. It returns nil for a bad path.
@@ -214,4 +215,24 @@ func TestLookupSkipsOtherScopes(t *testing.T) {
 	if hits := v.limits.appendHits(nil, v.lookup(req)); len(v.limits.shapes) != 1 || len(hits) != 2 || charged(v, req) != "p14=c p15=c" {
 		t.Errorf("%d searches find %d groups, and charge %s", len(v.limits.shapes), len(hits), charged(v, req))
 	}
+}
+
+// Counting by a part of the target must not keep a policy from matching.
+func FuzzTarget(f *testing.F) {
+	f.Add("/a/*/**", "/A//b;c%2F/../%20?q=1;q#")
+	f.Add("/A%2Fb/@*/*/", `/a\b/@/x/?[q]=%`)
+	f.Fuzz(func(t *testing.T, endpoint, target string) {
+		p := Policy{Name: "p", Limit: 1, Window: 1e9, Endpoint: endpoint}
+		plain, err := Compile(p, limit.DefaultBounds())
+		if err != nil {
+			return
+		}
+		p.Per = []string{"path.1", "query.q"}
+		parts, _ := Compile(p, limit.DefaultBounds())
+		req := sentTo("/" + strings.TrimPrefix(target, "/"))
+		got, want := charged(new(View).Set(parts), req), charged(new(View).Set(plain), req)
+		if parts.FromTarget("path.1") && (got == "") != (want == "") {
+			t.Errorf("got %q, and %q without PER", got, want)
+		}
+	})
 }
