@@ -93,6 +93,24 @@ func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	return err
 }
 
+// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats beside its main loop, so that a slow disk
+// does not delay them. But one that raises the term must go through that loop. A deposed leader could otherwise write
+// an entry with its successor's term, and would then take it for the successor's entry at that index.
+func (t *pausingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.transport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if r := t.raft.Load(); ok && r != nil && beat.Term <= r.CurrentTerm() {
+			handle(rpc)
+			return
+		}
+		select {
+		case t.received <- rpc:
+		case <-t.ctx.Done():
+			rpc.Respond(nil, raft.ErrTransportShutdown)
+		}
+	})
+}
+
 // awaitNews blocks while the follower knows that the whole Raft log is committed. Raft would repeat that
 // after each commitTimeout, which is most of an idle cluster's messages. The call is sent late, and not
 // answered here, because Raft takes an answer as proof that this node still leads.
