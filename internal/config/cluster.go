@@ -80,7 +80,8 @@ func (c *Cluster) BusAddr(addr string) (string, error) {
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", errors.New("--bus-addr must be given if --addr is empty")
+		return "", errors.New("--bus-addr must be given if --addr is empty: name the address at which the other nodes " +
+			"reach this one, such as --bus-addr 10.0.0.1:17379")
 	}
 	n, err := strconv.Atoi(port)
 	if err != nil || n+10000 > 65535 {

@@ -29,23 +29,6 @@ func (s *secretValue) Set(text string) error {
 	return nil
 }
 
-// ReadSecret returns the first line of a password file.
-func ReadSecret(name string) (string, error) {
-	secret, _, err := readSecretForms(name)
-	return secret, err
-}
-
-// readSecretForms returns the first line of a password file, decoded and as it is
-// on disk. The two differ if the file has a byte order mark, for example.
-func readSecretForms(name string) (decoded, written string, err error) {
-	file, err := input.ReadFile(name)
-	if err != nil {
-		return "", "", err
-	}
-	decoded, _, _ = strings.Cut(string(file.Text), "\n")
-	return decoded, firstLine(file.Raw), CheckSecret(decoded, name+": line 1")
-}
-
 // PasswordForms returns the passwords that text from a flag or the environment can mean. The first
 // has no line end or byte order mark. If that differs from text, text is the second.
 func PasswordForms(text string) []string {

@@ -83,9 +83,11 @@ func (c *Config) clash(flag string, user *acl.User, why string) error {
 func (c *Config) readPasswords(flag string, value secretValue, file string) (forms, warnings []string, err error) {
 	password, written, where := string(value), c.lines[flag].written, cmp.Or(c.lines[flag].place, "--"+flag)
 	if file != "" {
-		if password, written, err = readSecretForms(file); err != nil {
+		read, err := readPasswordFile(file)
+		if err != nil {
 			return nil, nil, err
 		}
+		password, written = read.values[0], read.written
 		where = file + ": line 1"
 	}
 	if password == "" {

@@ -26,6 +26,9 @@ func (c *Config) warnings() []string {
 	if c.AnonymousProxies && !c.userList.users.Protected() {
 		all = append(all, "--anonymous-proxies restricts nobody, because the user default needs no password")
 	}
+	if c.Cluster.IsMember() && c.Addr+c.Cluster.AnnounceAddr == "" && isWildcard(c.TLSAddr) {
+		all = append(all, "--tls-addr "+c.TLSAddr+" is a wildcard address, which Redis Cluster clients cannot connect to; give --announce-addr")
+	}
 	var damage []error
 	if c.certs != nil {
 		damage = c.certs.loaded.damage
