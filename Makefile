@@ -77,7 +77,7 @@ test-faults: ## test pauses, packet loss and disk faults of real processes, and 
 
 .PHONY: test-failover
 test-failover: test-deps ## kill, pause and stop each of three nodes behind every proxy and package; needs an idle machine
-	RLSERVER_TEST_FAILOVER=1 go test ./tests/proxies -count=1 -timeout 10m -v -run TestFailover
+	RLSERVER_TEST_FAILOVER=1 go test -p 1 ./tests/proxies ./tests/install -count=1 -timeout 10m -v -run TestFailover
 
 .PHONY: test-flood
 test-flood: test-deps ## flood every proxy in front of three nodes, and count what passes; needs an idle machine
@@ -167,8 +167,9 @@ fmt: $(TOOLS)/golangci-lint ## format all Go files
 	done
 
 .PHONY: docs
-docs: ## generate the pages of commands, settings and metrics in docs/reference
+docs: ## generate the pages of commands, settings and metrics in docs/reference, and the proxies' examples
 	go run ./cmd/rlserver docs docs/reference
+	go test ./internal/cli/setup -run TestExamples -rewrite
 
 .PHONY: docs-check
 docs-check: ## fail if a generated page is stale

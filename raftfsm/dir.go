@@ -41,7 +41,7 @@ func loadOrCreateNodeID(dir string, rand io.Reader) (id string, level uint64, er
 		if id, err = newID(rand); err != nil {
 			return "", 0, err
 		}
-		return id, 0, writeFile(path, []byte(id+"\n"))
+		return id, 0, system.ReplaceFile(path, []byte(id+"\n"))
 	}
 	if err != nil {
 		return "", 0, err
@@ -69,29 +69,10 @@ func newID(rand io.Reader) (string, error) {
 	return hex.EncodeToString(b), nil
 }
 
-// writeFile replaces a file atomically, and returns when the new content is durable.
-func writeFile(path string, text []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return system.SyncDir(filepath.Dir(path))
-}
-
-// extendFile is writeFile for a text that is at least as long as the file, and shorter than a sector.
+// extendFile is system.ReplaceFile for a text that is at least as long as the file, and shorter than a sector.
 // If the disk has no space for a new file, it overwrites the old one, which a disk does in one piece.
 func extendFile(path string, text []byte) error {
-	if err := writeFile(path, text); !system.IsDiskFull(err) {
+	if err := system.ReplaceFile(path, text); !system.IsDiskFull(err) {
 		return err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)

@@ -47,6 +47,9 @@ const (
 // commands returns all subcommands, in the order of the help.
 func commands() []*command { //nolint:funlen // a table
 	return []*command{{
+		name: "init", args: "--out DIR HOST...", summary: "write the files of a production cluster",
+		help: initHelp, exits: readExits, define: initCluster,
+	}, {
 		name: "health", args: "[flags]", summary: "exit with 0 if the running server is healthy",
 		help: healthHelp, define: withoutFlags(checkHealth), rawArgs: true, plainErrors: true,
 	}, {

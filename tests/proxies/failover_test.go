@@ -99,13 +99,13 @@ func watchForStalls(done <-chan struct{}) (stalls []event) {
 	}
 }
 
-func startCluster(t *testing.T) *cluster {
+func startCluster(t *testing.T, flags ...string) *cluster {
 	t.Helper()
 	secret := []string{"--gateway-secret-file", servertest.WriteFile(t, "gateway-secret", strings.Repeat("g", 32))}
 	c := &cluster{}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := harness.NewNode(t, name)
-		n.Env, n.Flags = []string{faultinject.Impatient + "=1"}, slices.Concat(secret, []string{"--shutdown-delay", "1s"})
+		n.Env, n.Flags = []string{faultinject.Impatient + "=1"}, slices.Concat(flags, secret, []string{"--shutdown-delay", "1s"})
 		for _, flag := range []string{"--addr", "--bus-addr", "--http-addr", "--grpc-addr"} { // the same after a restart
 			n.Flags = append(n.Flags, flag, servertest.FreeAddr(t))
 		}

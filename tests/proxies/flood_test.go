@@ -57,28 +57,37 @@ func TestFlood(t *testing.T) {
 			if name != "short" {
 				servertest.BeforeRelease(t)
 			}
-			c := startFloodedCluster(t, tc.limit)
-			if tc.starved {
-				c.starve(t)
-			}
-			proxies, network := allProxies(), 0
+			proxies := allProxies()
 			if name == "paths and keys" {
 				for _, product := range []string{"envoy-gateway", "istio", "contour"} {
 					proxies[product] = generated(t, product)
 				}
 			}
-			for name, p := range proxies {
-				network++ // so that each proxy has its own buckets
-				t.Run(name, func(t *testing.T) {
-					tc.check(t, c.startProxy(t, p, withHTTP2()...), network, tc.limit)
-				})
-			}
-			for _, n := range c.nodes {
-				if log := n.Log.String(); strings.Contains(log, "took over slots") || strings.Contains(log, "is slow for the other") {
-					t.Errorf("%s has taken a busy node for dead or slow", n.Name)
-				}
-			}
+			t.Run("examples", func(t *testing.T) { tc.checkAll(t, proxies, tc.limit, tc.starved) })
+			t.Run("init", func(t *testing.T) { // here a flood also causes TLS handshakes
+				d := newDeployment(t)
+				tc.checkAll(t, map[string]proxy{"nginx": d.nginx(t), "envoy": d.envoy(t)}, tc.limit, tc.starved, d.tlsFlags()...)
+			})
 		})
+	}
+}
+
+// checkAll floods one proxy after the other, in front of nodes with the given flags.
+func (f flood) checkAll(t *testing.T, proxies map[string]proxy, limit int, starved bool, flags ...string) {
+	t.Helper()
+	c := startFloodedCluster(t, limit, flags...)
+	if starved {
+		c.starve(t)
+	}
+	network := 0
+	for name, p := range proxies {
+		network++ // so that each proxy has its own buckets
+		t.Run(name, func(t *testing.T) { f.check(t, c.startProxy(t, p, withHTTP2()...), network, limit) })
+	}
+	for _, n := range c.nodes {
+		if log := n.Log.String(); strings.Contains(log, "took over slots") || strings.Contains(log, "is slow for the other") {
+			t.Errorf("%s has taken a busy node for dead or slow", n.Name)
+		}
 	}
 }
 
@@ -94,9 +103,9 @@ func shareFileLimit(t *testing.T) {
 	}
 }
 
-func startFloodedCluster(t *testing.T, limit int) *cluster {
+func startFloodedCluster(t *testing.T, limit int, flags ...string) *cluster {
 	t.Helper()
-	c := startCluster(t)
+	c := startCluster(t, flags...)
 	c.nodes[0].Do(t, "RL.CLIENT.SET acme TIER paying APIKEY "+customerKey)
 	c.nodes[0].Do(t, fmt.Sprint("RL.POLICY.SET visitors WINDOW 1d LIMIT ", limit))
 	c.settle(t)

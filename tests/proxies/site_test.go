@@ -124,7 +124,8 @@ func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()),
 		portValue(":8080"), portValue(s.addr),
 		portValue(":9000"), portValue(app.Listener.Addr().String()),
-		"/var/log/nginx", dir, "/var/log/caddy", dir, "/var/log/traefik", dir, "/etc/traefik", dir, "/dev/stdout", "access.log",
+		"/var/log/nginx", dir, "/var/log/caddy", dir, "/var/log/traefik", dir, "/etc/traefik", dir,
+		"/etc/rlserver/proxy", dir, "/dev/stdout", "access.log",
 	)...))
 
 	program, err := exec.LookPath(p.probe[0])

@@ -4,7 +4,7 @@ http:
     rlserver:
       forwardAuth:
         # Traefik takes only one address, cannot fail open, and would log a password in
-        # this address. So this is a gateway on this machine, which avoids failed nodes:
+        # this address. So this is a gateway on this machine, which avoids failed nodes.
         #   rlserver --role gateway --http-addr 127.0.0.1:9379 --gateway-secret-file gateway-secret \
         #     --join 10.0.0.5:17379,10.0.0.6:17379,10.0.0.7:17379
         address: http://127.0.0.1:9379/v1/forward-auth?client=address&api_key=header:X-Api-Key

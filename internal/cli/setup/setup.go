@@ -1,0 +1,104 @@
+// Package setup writes the folders of rlserver init: one for each node, one for the proxy and one for the operator.
+//
+// The operator's folder has the secrets, the CA and the choices of earlier runs. All other files follow from those
+// and the templates, except the nodes' certificates. The same templates give the files in examples/proxies, which
+// make docs writes.
+package setup
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// Request is one run of rlserver init.
+type Request struct {
+	Choices // the hosts are added to those of earlier runs; an empty field keeps its value
+
+	Out    string
+	Remove string // a host
+	Renew  bool   // replace the nodes' certificates
+	Now    time.Time
+	Rand   io.Reader
+}
+
+// Result says what a run has done. Its paths are relative to Request.Out.
+type Result struct {
+	Changed   []string // the folders
+	Conflicts []string // the edited files whose new text waits beside them, with the suffix .new
+	Warnings  []string
+	Expiry    time.Time // of the certificate that ends first
+	Steps     string    // what remains to be done; only after the first run, or with another proxy
+}
+
+// Run writes the folders. It writes nothing unless the request and all existing files are valid.
+func Run(r Request) (Result, error) {
+	out, err := openOutput(r.Out, r.Rand)
+	if err != nil {
+		return Result{}, err
+	}
+	earlierProxy := out.record.Proxy
+	if err := out.record.update(r.Choices, r.Remove); err != nil {
+		return Result{}, err
+	}
+	base := view{Choices: out.record.Choices, ID: out.record.ID}
+	if base.Users, err = readUsers(out, r.Rand); err != nil {
+		return Result{}, err
+	}
+	expiry, err := addCertificates(out, r)
+	if err != nil {
+		return Result{}, err
+	}
+	operator := base
+	operator.Dir, operator.Files = filepath.Join(out.dir, operatorFolder), []string{"env", "policies.yaml"}
+	if err := addFolder(out, operatorFolder, operator); err != nil {
+		return Result{}, err
+	}
+	for _, machine := range base.machines() {
+		if err := addFolder(out, machine.Name, machine, "install"); err != nil {
+			return Result{}, err
+		}
+	}
+
+	result := Result{Expiry: expiry}
+	if earlierProxy != base.Proxy {
+		if result.Steps, err = operator.render("steps"); err != nil {
+			return Result{}, err
+		}
+	}
+	if base.Proxy == nginx && base.HasNames() {
+		result.Warnings = append(result.Warnings, "nginx looks up the nodes' names only when it starts or reloads. "+
+			"Reload it whenever a node gets another address, or its requests pass unchecked")
+	}
+	if r.Remove != "" {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("the node stays in the cluster until you run "+
+			"rlserver cluster remove %s. Then delete its folder", folderOf(r.Remove)))
+	}
+	err = out.commit(&result)
+	return result, err
+}
+
+// addFolder adds the view's files and more. Each is a template, or a copy of the operator's file.
+func addFolder(out *output, folder string, v view, more ...string) error {
+	for _, name := range slices.Concat(v.Files, more) {
+		var text string
+		var err error
+		switch {
+		case name == nodeCert || name == nodeKey:
+			continue // see addCertificates
+		case name == caCert || filepath.Ext(name) == secretSuffix:
+			text, err = out.source(name)
+		default:
+			text, err = v.render(name)
+		}
+		if err != nil {
+			return err
+		}
+		if err := out.derive(folder+"/"+name, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+# A proxy on port {{port .Listen}}. Its routes are in dynamic.yml. See docs/guides/forward-auth.md.
+global:
+  checkNewVersion: false
+  sendAnonymousUsage: false
+
+entryPoints:
+  web:
+    address: {{quote .Listen}}
+{{- if .SiteCert}}
+    http: {tls: {}}
+{{- end}}
+
+# downstream_X-Ratelimit-Denied-By names the policy of a denial. No request passes unchecked.
+accessLog:
+  filePath: /var/log/traefik/access.log
+  format: json
+  fields:
+    headers:
+      names:
+        X-Ratelimit-Denied-By: keep
+
+providers:
+  file:
+    filename: {{.Dir}}/dynamic.yml

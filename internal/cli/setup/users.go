@@ -1,0 +1,94 @@
+package setup
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+
+	"github.com/rlserver/rlserver/internal/config"
+)
+
+const (
+	secretSuffix = ".secret"
+	proxyRights  = "~* +@decide -rl.refund -rl.allow -cl.throttle"
+
+	// A library also reads the slots' owners, and for its fallback and its leases the policies.
+	appRights = "~* +@decide +cluster +rl.policy.list +rl.policy.get"
+
+	// A backup needs the category @admin, but none of its commands that change something.
+	backupRights = "~* +@admin -acl -client -config -del -unlink -flushall -flushdb -latency -slowlog -shutdown -rl.save " +
+		"-rl.reset -rl.grant -rl.policy.set -rl.policy.del -rl.client.set -rl.client.del -rl.node.add -rl.node.remove " +
+		"-rl.node.promote -rl.node.drain -rl.node.undrain -rl.node.forcewithdraw -rl.slot.move -rl.slot.rebalance"
+)
+
+type user struct {
+	Name, Rights, Job string
+
+	passwords []string // the one in use comes first
+}
+
+func allUsers() []user {
+	return []user{
+		{Name: "admin", Rights: "~* +@all", Job: "Operators may do everything."},
+		{Name: "proxy", Rights: proxyRights, Job: "The proxy sends checks, and cannot refund units."},
+		{Name: "app", Rights: appRights, Job: "Applications send checks and refunds."},
+		{Name: "monitor", Rights: "+@read", Job: "Prometheus reads the metrics."},
+		{Name: "backup", Rights: backupRights, Job: "The timer makes backups."},
+	}
+}
+
+// Digests returns the passwords as an ACL file stores them.
+func (u user) Digests() (digests []string) {
+	for _, password := range u.passwords {
+		digests = append(digests, digest(password))
+	}
+	return digests
+}
+
+// addSecrets adds the passwords and the secrets of the bus to a new output.
+func addSecrets(out *output, rand io.Reader) ([]user, error) {
+	add := func(name string) (string, error) {
+		secret, err := randomHex(rand, 32)
+		out.add(operatorFolder+"/"+name+secretSuffix, secret+"\n")
+		return secret, err
+	}
+	for _, name := range []string{"cluster", "gateway"} {
+		if _, err := add(name); err != nil {
+			return nil, err
+		}
+	}
+	users := allUsers()
+	for i := range users {
+		password, err := add(users[i].Name)
+		if err != nil {
+			return nil, err
+		}
+		users[i].passwords = []string{password}
+	}
+	return users, nil
+}
+
+// readUsers returns the users with the passwords in the operator's folder. Only the first run creates secrets.
+func readUsers(out *output, rand io.Reader) ([]user, error) {
+	if out.isNew {
+		return addSecrets(out, rand)
+	}
+	users := allUsers()
+	for i := range users {
+		passwords, err := config.ReadSecrets(out.path(operatorFolder + "/" + users[i].Name + secretSuffix))
+		if err != nil {
+			return nil, explainMissing(err)
+		}
+		users[i].passwords = passwords
+	}
+	return users, nil
+}
+
+func randomHex(rand io.Reader, bytes int) (string, error) {
+	random := make([]byte, bytes)
+	_, err := io.ReadFull(rand, random)
+	return hex.EncodeToString(random), err
+}
+
+func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }

@@ -1,0 +1,162 @@
+package setup
+
+import (
+	"embed"
+	"encoding/base64"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/rlserver/rlserver/internal/config"
+)
+
+//go:embed templates
+var templates embed.FS
+
+// gatewayAddr is where Caddy and Traefik ask their gateway.
+const gatewayAddr = "127.0.0.1:9378"
+
+// view is what the templates of one folder see.
+type view struct {
+	Choices
+
+	ID      string
+	Users   []user
+	Example bool // the text is for examples/proxies, without TLS
+
+	Name    string   // of the folder, and of its node
+	Host    string   // empty unless the folder is a node's
+	Dir     string   // where the files are when they are used
+	Files   []string // without the script install
+	Service string   // the unit of the node or gateway, if any
+	Config  string   // the file with its settings
+	Asked   []string // the addresses that the proxy asks
+}
+
+// machines returns the views of the nodes and of the proxy.
+func (v view) machines() (all []view) {
+	for _, host := range v.Hosts {
+		all = append(all, v.node(host))
+	}
+	if v.Proxy != noProxy {
+		all = append(all, v.proxy())
+	}
+	return all
+}
+
+func (v view) node(host string) view {
+	v.Name, v.Host, v.Dir = folderOf(host), host, "/etc/rlserver"
+	v.Service, v.Config = "rlserver", "rlserver.conf"
+	v.Files = []string{v.Config, "users.acl", "cluster.secret", "gateway.secret", caCert, nodeCert, nodeKey, "backup.env", "backup.secret"}
+	return v
+}
+
+func (v view) proxy() view {
+	v.Name, v.Dir = proxyFolder, "/etc/rlserver/proxy"
+	switch v.Proxy {
+	case nginx:
+		v.Asked, v.Files = v.addrs(v.Ports().HTTP), []string{"http.conf", "server.conf", "headers.conf", caCert}
+	case envoy:
+		v.Asked, v.Files = v.addrs(v.Ports().GRPC), []string{"envoy.yaml", caCert}
+	case caddy:
+		v.Files = []string{"check.caddy", "unavailable.caddy"}
+	case traefik:
+		v.Files = []string{"traefik.yml", "dynamic.yml"}
+	}
+	if v.HasGateway() {
+		v.Service, v.Config = "rlserver-gateway", "gateway.conf"
+		v.Asked, v.Files = []string{gatewayAddr}, append(v.Files, v.Config, "users.acl", "gateway.secret")
+		v.Users = []user{v.user("proxy"), v.user("monitor")}
+	}
+	return v
+}
+
+func (v view) user(name string) user {
+	return v.Users[slices.IndexFunc(v.Users, func(u user) bool { return u.Name == name })]
+}
+
+func (v view) addrs(port int) (addrs []string) {
+	for _, host := range v.Hosts {
+		addrs = append(addrs, joinAddr(host, port))
+	}
+	return addrs
+}
+
+type ports struct{ Redis, Admin, HTTP, GRPC, Bus int }
+
+// Ports returns the ports of every node.
+func (view) Ports() ports { return ports{7379, 8379, 9379, 10379, 17379} }
+
+// SharedName returns the name in every node's certificate.
+func (view) SharedName() string { return sharedName }
+
+// HasGateway reports whether the proxy asks a gateway on its machine instead of the nodes.
+func (v view) HasGateway() bool { return v.Proxy == caddy || v.Proxy == traefik }
+
+// HasNames reports whether any host is a name.
+func (v view) HasNames() bool { return slices.ContainsFunc(v.Hosts, isName) }
+
+// Mark returns the line by which the script install recognizes a machine's node. It must never change.
+func (v view) Mark() string {
+	return fmt.Sprintf("# The node %s of the cluster %s, from rlserver init. Keep this line.", v.Host, v.ID)
+}
+
+// Bind returns a listen address of the node. For a name, that is every address, because many machines
+// resolve their own name to a loopback address.
+func (v view) Bind(port int) string {
+	if isName(v.Host) && !config.IsLoopback(v.Host) {
+		return joinAddr("", port)
+	}
+	return joinAddr(v.Host, port)
+}
+
+// Peers returns the nodes' bus addresses.
+func (v view) Peers() string { return strings.Join(v.addrs(v.Ports().Bus), ",") }
+
+// URLs returns the nodes' admin addresses.
+func (v view) URLs() string { return "https://" + strings.Join(v.addrs(v.Ports().Admin), ",https://") }
+
+// ProxyRights returns the end of the proxy's line in an ACL file.
+func (v view) ProxyRights() string { return v.user("proxy").Rights }
+
+// Password returns the proxy's password.
+func (v view) Password() string { return v.user("proxy").passwords[0] }
+
+// Basic returns the proxy's login for basic authentication.
+func (v view) Basic() string { return base64.StdEncoding.EncodeToString([]byte("proxy:" + v.Password())) }
+
+// render executes the template with the given file name.
+func (v view) render(name string) (string, error) {
+	all, err := template.New("").Funcs(template.FuncMap{
+		"part": v.part, "join": strings.Join, "quote": quoteYAML, "shell": quoteShell,
+		"addr": joinAddr, "host": hostOf, "port": portOf, "isName": isName, "folder": folderOf,
+	}).ParseFS(templates, "templates/*/*")
+	if err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	err = all.ExecuteTemplate(&text, name, v)
+	return text.String(), err
+}
+
+// part returns a file that a site would include, indented for an example that is a single file.
+func (v view) part(name, indent string) (string, error) {
+	text, err := v.render(name)
+	return regexp.MustCompile(`(?m)^.`).ReplaceAllString(strings.TrimSpace(text), indent+"$0"), err
+}
+
+// quoteYAML adds quotes unless YAML reads the text as that string anyway.
+func quoteYAML(text string) string {
+	var read any
+	if regexp.MustCompile(`^[\w/][\w/.:-]*$`).MatchString(text) && yaml.Unmarshal([]byte(text), &read) == nil && read == text {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+func quoteShell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

@@ -1,0 +1,177 @@
+package install
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+)
+
+const (
+	productionPage  = "docs/operating/production.md"
+	maintenancePage = "docs/operating/maintenance.md"
+	proxyHost       = "10.0.0.5"
+)
+
+// block returns the page's first block of commands that contains a text.
+func block(t *testing.T, page, text string) string {
+	t.Helper()
+	blocks := servertest.PageBlocks(t, page, "sh")
+	i := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, text) })
+	if i < 0 {
+		t.Fatalf("%s has no commands with %q", page, text)
+	}
+	return blocks[i]
+}
+
+// TestFailoverInProduction follows the page "Deploy to production" with each proxy, and then kills a node. It keeps
+// all timeouts, so it needs a machine that does nothing else.
+func TestFailoverInProduction(t *testing.T) {
+	if os.Getenv("RLSERVER_TEST_FAILOVER") == "" {
+		t.Skip("make test-failover runs this test")
+	}
+	servertest.NeedRoot(t)
+	dist := t.TempDir()
+	run(t, root, "env", "DIST="+dist, "sh", "-ec", strings.ReplaceAll(block(t, productionPage, "make build"), "amd64", runtime.GOARCH))
+	start := func(t *testing.T) *site {
+		t.Helper()
+		t.Parallel()
+		s := newSite(t)
+		s.add(t, 5, 6, 7)
+		s.run(t, "ln -s "+dist+" dist")
+		s.runOn(t, proxyHost, "caddy respond --listen 127.0.0.1:9000 hello &>/run/application.log &")
+		return s
+	}
+	for _, proxy := range []string{"nginx", "caddy", "traefik", "envoy"} {
+		t.Run(proxy, func(t *testing.T) {
+			s := start(t)
+			s.deploy(t, proxy)
+			s.useUpBuckets(t)
+			switch proxy {
+			case "nginx":
+				s.changeSecrets(t, "proxy", "cluster", "admin")
+				s.maintain(t)
+				s.checkRefusals(t)
+			case "caddy":
+				s.changeSecrets(t, "proxy", "gateway")
+			}
+			s.killNode(t)
+		})
+	}
+	t.Run("growth", func(t *testing.T) { start(t).grow(t) })
+}
+
+func (s *site) deploy(t *testing.T, proxy string) {
+	t.Helper()
+	s.run(t, strings.ReplaceAll(block(t, productionPage, "rlserver init"), "nginx", proxy))
+	s.run(t, block(t, productionPage, "dpkg -i"))
+	s.awaitHealthy(t, 3)
+	s.run(t, block(t, productionPage, "apply production/"))
+	s.run(t, block(t, productionPage, "proxy/install"))
+	save := func(language, path string) {
+		s.runOn(t, proxyHost, "cat >"+path+" <<'END'\n"+servertest.PageBlocks(t, productionPage, language)[0]+"END")
+		s.runOn(t, proxyHost, block(t, productionPage, "restart "+proxy))
+	}
+	switch proxy {
+	case "nginx":
+		save("nginx", "/etc/nginx/conf.d/api.conf")
+	case "caddy":
+		save("caddyfile", "/etc/caddy/Caddyfile")
+	default:
+		s.startProxy(t, proxy)
+	}
+	s.await(t, "the proxy reaches the application", "curl -sf http://"+proxyHost+":8080/")
+
+	requests := block(t, productionPage, "curl")
+	s.expect(t, requests, "200")
+	s.await(t, "top lists the visitor", "rlserver top --policy everybody | grep -F "+operatorHost)
+	s.run(t, block(t, productionPage, "limits.yaml"))
+	s.run(t, "rlserver reset "+operatorHost) // the page has sent no requests so far
+	s.expect(t, requests, strings.TrimSpace(servertest.PageBlocks(t, productionPage, "text")[0]))
+}
+
+// startProxy starts Traefik or Envoy.
+func (s *site) startProxy(t *testing.T, proxy string) {
+	t.Helper()
+	command := strings.TrimSpace(block(t, productionPage, "/etc/rlserver/proxy/"+proxy))
+	s.runOn(t, proxyHost, command+" &>/run/"+proxy+".log &")
+}
+
+func (s *site) expect(t *testing.T, script, want string) {
+	t.Helper()
+	if got := s.run(t, script); got != want {
+		t.Fatalf("%s\nprints %q, want %q", script, got, want)
+	}
+}
+
+// await repeats a script until it succeeds.
+func (s *site) await(t *testing.T, what, script string) {
+	t.Helper()
+	var last servertest.Result
+	defer func() {
+		if last.Exit != 0 {
+			t.Logf("%+v", last)
+		}
+	}()
+	servertest.Eventually(t, what, func() bool {
+		last = s.try(t, script)
+		return last.Exit == 0
+	})
+}
+
+// awaitHealthy waits until the nodes have equal shares of the slots.
+func (s *site) awaitHealthy(t *testing.T, nodes int) {
+	t.Helper()
+	s.await(t, "the cluster is healthy", block(t, productionPage, "rlserver status")+
+		fmt.Sprintf("rlserver status --json | jq -e '[.nodes[] | select(.slots >= %d)] | length == %d'", 16384/nodes-1, nodes))
+}
+
+// ask returns a script that sends a request for each of 30 buckets, and prints the statuses that occur.
+func ask(buckets string) string {
+	return fmt.Sprintf(`curl -s -o /dev/null -w '%%{http_code}\n' 'http://%s:8080/%s[1-30]' | sort -u`, proxyHost, buckets)
+}
+
+// useUpBuckets leaves used buckets on every node. Nobody but their owner can allow a request.
+func (s *site) useUpBuckets(t *testing.T) {
+	t.Helper()
+	s.run(t, `echo 'policies: [{name: once, endpoint: "/*", per: path.1, limit: 1, window: 1d, on_error: closed}]' | rlserver policies apply -`)
+	s.awaitPolicy(t, "once")
+	s.expectLimit(t, "used")
+}
+
+// awaitPolicy waits until the nodes and the gateway have a policy.
+func (s *site) awaitPolicy(t *testing.T, name string) {
+	t.Helper()
+	s.await(t, "the policy has arrived", `for url in ${RLSERVER_CLI_URL//,/ }; do rlserver policies export --url $url | grep `+name+`; done
+		test -e production/proxy/gateway.conf || exit 0
+		ssh `+proxyHost+` rlserver policies export --url http://127.0.0.1:8378 --user monitor \
+			--password-file $PWD/production/operator/monitor.secret | grep `+name)
+}
+
+// expectLimit checks that new buckets allow one request, and that those of useUpBuckets are still empty.
+func (s *site) expectLimit(t *testing.T, newBuckets string) {
+	t.Helper()
+	s.expect(t, ask(newBuckets), "200")
+	s.expect(t, ask(newBuckets), "429")
+	s.expect(t, ask("used"), "429")
+}
+
+func (s *site) killNode(t *testing.T) {
+	t.Helper()
+	// A crash may lose the counts of its last second.
+	servertest.Always(t, 1100*time.Millisecond, "the buckets are empty", func() bool { return s.run(t, ask("used")) == "429" })
+	s.runOn(t, "10.0.0.5", "systemctl kill rlserver") // the first node in every list
+	s.expect(t, ask("used"), "429")
+	s.await(t, "the other nodes decide for all slots", `for host in 10.0.0.6 10.0.0.7; do
+			curl -s --cacert $RLSERVER_CLI_CA -u monitor:$(cat production/operator/monitor.secret) https://$host:8379/metrics
+		done | awk '$1 == "rlserver_slots_owned" { sum += $2 } END { exit sum != 16384 }'`)
+	if got := s.try(t, "rlserver status"); got.Exit != 1 || !strings.Contains(got.Stdout, "10.0.0.5 is down") {
+		t.Errorf("status does not name the dead node: %+v", got)
+	}
+	s.expectLimit(t, "later")
+}
