@@ -28,11 +28,13 @@ type adminClient struct {
 	tls          config.TLSFlags
 	timeout      time.Duration
 
-	server    *url.URL // --url
-	passwords []string // the forms to try; without any, requests carry no credentials
-	http      *http.Client
-	call      *call
-	rights    string // what the user needs, for messages
+	urls         []*url.URL // --url
+	server       *url.URL   // the one in use; see choose
+	passwordFrom string     // its flag or variable, for messages
+	passwords    []string   // the forms to try; without any, requests carry no credentials
+	http         *http.Client
+	call         *call
+	rights       string // what the user needs, for messages
 
 	batch string // if not empty, the history lists all writing requests as one change
 
@@ -43,10 +45,13 @@ type adminClient struct {
 func (r *adminClient) flags(fs *flag.FlagSet) {
 	r.timeout = 10 * time.Second
 	fs.StringVar(&r.url, "url", "http://127.0.0.1:8379", "`URL` of the server's --admin-addr; use https:// if the "+
-		"server has --admin-tls")
+		"server has --admin-tls; of several, separated by commas, the first that is ready is used")
 	fs.StringVar(&r.user, "user", "admin", "user `name`; sent only with a password")
-	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password (default: $"+config.CommandPasswordVariable+")")
+	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password, which otherwise is $"+config.CommandPasswordVariable)
 	r.tls.Register(fs)
+	for _, name := range flagsWithVariables() {
+		fs.Lookup(name).Usage += "; also set by $" + variableOf(name)
+	}
 	fs.Var((*config.Duration)(&r.timeout), "timeout",
 		"maximum `time` to wait for each response; unless set, 1m for a large file")
 }
@@ -55,8 +60,8 @@ func (r *adminClient) flags(fs *flag.FlagSet) {
 // It sends no request.
 func (r *adminClient) open(c *call, rights string) error {
 	r.call, r.rights = c, rights
-	target, err1 := parseAdminURL(r.url)
-	err2 := r.readPassword()
+	err1 := r.readPassword()
+	err2 := r.readURLs()
 	var err3 error
 	if r.timeout <= 0 {
 		err3 = fmt.Errorf("--timeout must be more than 0, got %s", r.timeout)
@@ -65,14 +70,9 @@ func (r *adminClient) open(c *call, rights string) error {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
-	switch {
-	case target.Scheme == "http" && r.tls.IsSet():
-		return errors.New("--ca, --cert and --key need a --url that begins with https://")
-	case target.Scheme == "http" && len(r.passwords) > 0 && !onThisMachine(target.Hostname()):
-		return fmt.Errorf("the password is not sent to %s without encryption: use https (--admin-tls on the "+
-			"server) or a tunnel to 127.0.0.1, or run this command on that machine", target.Host)
+	if len(r.urls) == 1 {
+		r.server = r.urls[0]
 	}
-	r.server = target
 	r.http = &http.Client{
 		Transport: &http.Transport{
 			DialContext:     c.Dial,
@@ -81,6 +81,29 @@ func (r *adminClient) open(c *call, rights string) error {
 			ExpectContinueTimeout: 3 * time.Second,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return nil
+}
+
+// readURLs sets r.urls. It refuses any that does not fit the password and the certificates.
+func (r *adminClient) readURLs() error {
+	if strings.Contains(r.url, "@") { // before the split, because a password may have a comma
+		return errors.New("--url must not have a user or a password: use --user and --password-file")
+	}
+	// An http:// on the command line wins over certificates in the environment.
+	needsTLS := r.tls.IsSet() && (!r.call.isSet("url") || slices.ContainsFunc([]string{"ca", "cert", "key"}, r.call.isSet))
+	for text := range strings.SplitSeq(r.url, ",") {
+		target, err := parseAdminURL(strings.TrimSpace(text))
+		switch {
+		case err != nil:
+			return err
+		case target.Scheme == "http" && needsTLS:
+			return fmt.Errorf("--ca, --cert and --key need a --url that begins with https://, got %q", target)
+		case target.Scheme == "http" && len(r.passwords) > 0 && !onThisMachine(target.Hostname()):
+			return fmt.Errorf("the password is not sent to %s without encryption: use https (--admin-tls on the "+
+				"server) or a tunnel to 127.0.0.1 as --url, or run this command on that machine", target.Host)
+		}
+		r.urls = append(r.urls, target)
 	}
 	return nil
 }
@@ -103,13 +126,9 @@ func onThisMachine(host string) bool {
 
 func (r *adminClient) close() { r.http.CloseIdleConnections() }
 
-// parseAdminURL validates --url. Its errors never quote a URL that may contain a password.
 func parseAdminURL(text string) (*url.URL, error) {
 	target, err := url.Parse(text)
-	switch {
-	case strings.Contains(text, "@"):
-		return nil, errors.New("--url must not have a user or a password: use --user and --password-file")
-	case err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Hostname() == "" || target.RawQuery != "" || target.Fragment != "":
+	if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Hostname() == "" || target.RawQuery != "" || target.Fragment != "" {
 		return nil, fmt.Errorf("--url must be http://host:port or https://host:port, got %q", text)
 	}
 	return target, nil
@@ -124,13 +143,23 @@ func (c *call) passwordVariable(ofServer string) string {
 	return ofServer
 }
 
+func (r *adminClient) readPasswordFile() (string, error) {
+	password, err := config.ReadSecret(r.passwordFile)
+	if err != nil {
+		return "", fmt.Errorf("--password-file: %w", err)
+	}
+	return password, nil
+}
+
 func (r *adminClient) readPassword() (err error) {
 	variable := r.call.passwordVariable(adminPasswordVariable)
 	if r.passwordFile != "" {
 		r.passwords = make([]string, 1)
-		r.passwords[0], err = config.ReadSecret(r.passwordFile)
+		r.passwords[0], err = r.readPasswordFile()
+		r.passwordFrom = "--password-file"
 	} else if text := r.call.getenv(variable); text != "" {
 		r.passwords = config.PasswordForms(text)
+		r.passwordFrom = variable
 		err = config.CheckSecret(r.passwords[0], variable)
 	}
 	if err != nil {
@@ -139,7 +168,7 @@ func (r *adminClient) readPassword() (err error) {
 	if r.user == "" || strings.Contains(r.user, ":") {
 		return fmt.Errorf("--user must be a name without a colon, got %q", r.user)
 	}
-	if r.call.isSet("user") && len(r.passwords) == 0 {
+	if r.call.isGiven("user") && len(r.passwords) == 0 {
 		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", config.CommandPasswordVariable)
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,6 +74,9 @@ func (r *adminClient) decode(ctx context.Context, q request, proof string, resul
 // do sends a request and returns the body of a 200 response. Errors include advice for the user.
 // They wrap policy.ErrOutcomeUnknown if the server may have changed something.
 func (r *adminClient) do(ctx context.Context, q request) ([]byte, error) {
+	if err := r.choose(ctx); err != nil {
+		return nil, err
+	}
 	if !q.retry {
 		return r.doOnce(ctx, q)
 	}
@@ -110,7 +112,7 @@ func (r *adminClient) doOnce(ctx context.Context, q request) ([]byte, error) {
 	defer response.Body.Close() //nolint:errcheck // it was only read
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if err != nil {
-		return nil, r.unknownIf(q.changes, r.transportError(q, err))
+		return nil, r.unknownIf(q.changes, r.transportError(r.endpoint(q), err))
 	}
 	return text, nil
 }
@@ -140,7 +142,7 @@ func (r *adminClient) stream(ctx context.Context, q request, passwords []string)
 	}
 	response, err := r.http.Do(req)
 	if err != nil {
-		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(q, err)})
+		return nil, r.unknownIf(q.changes && sent.complete.Load(), noResponseError{r.transportError(r.endpoint(q), err)})
 	}
 	r.answered = true
 	succeeded := response.StatusCode == http.StatusOK || response.StatusCode == q.alsoOK
@@ -155,7 +157,7 @@ func (r *adminClient) stream(ctx context.Context, q request, passwords []string)
 		// A server up to 0.2.0 counts the line end in its environment as part of the password.
 		return r.stream(ctx, q, passwords[1:])
 	}
-	err = r.statusError(q, response)
+	err = r.statusError(r.endpoint(q), response)
 	return nil, r.unknownIf(q.changes && sent.complete.Load() && !nothingChanged(response), err)
 }
 
@@ -194,29 +196,27 @@ func (r *adminClient) unknownIf(sent bool, err error) error {
 }
 
 // transportError explains why a request got no response, with advice for the user.
-func (r *adminClient) transportError(q request, err error) error {
+func (r *adminClient) transportError(endpoint string, err error) error {
 	if outer, ok := errors.AsType[*url.Error](err); ok {
 		// Unwrap the url.Error, because the messages below already name the URL.
 		err = outer.Err
 	}
 	hint := ""
-	alert, isNet := errors.AsType[*net.OpError](err)
-	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
-	switch {
+	switch advice := certificateAdvice(err, "--url"); {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s: no answer within %s (--timeout)", r.endpoint(q), r.timeout)
+		return fmt.Errorf("%s: no answer within %s (--timeout) from this --url", endpoint, r.timeout)
 	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("%s: interrupted before the response arrived", r.endpoint(q))
-	case unverified:
-		hint = ": set --ca to the CA file for the server's certificate"
-	case isNet && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "certificate"):
-		hint = ": the server requires a client certificate from a CA that it trusts: set --cert and --key"
+		return fmt.Errorf("%s: interrupted before the response arrived", endpoint)
+	case advice != "":
+		hint = ": " + advice
 	case errors.Is(err, http.ErrSchemeMismatch):
 		hint = ": --url must begin with http:// unless the server has --admin-tls"
 	case errors.Is(err, system.ErrConnRefused):
 		hint = ": is the server running, and is --url its --admin-addr?"
+	case errors.As(err, new(*net.DNSError)):
+		hint = ": check the name in --url"
 	}
-	return fmt.Errorf("%s: %w%s", r.endpoint(q), err, hint)
+	return fmt.Errorf("%s: %w%s", endpoint, err, hint)
 }
 
 // nothingChanged reports whether an error response proves that nothing was changed. Most 5xx
@@ -231,7 +231,7 @@ func nothingChanged(response *http.Response) bool {
 }
 
 // statusError describes a response other than 200, with advice for the user.
-func (r *adminClient) statusError(q request, response *http.Response) error {
+func (r *adminClient) statusError(endpoint string, response *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status says enough without it
 	var problem struct{ Detail string }
 	detail := string(text)
@@ -248,7 +248,7 @@ func (r *adminClient) statusError(q request, response *http.Response) error {
 	case status == http.StatusUnauthorized && len(r.passwords) == 0:
 		hint = fmt.Sprintf(": set --user, and --password-file or %s in the environment", config.CommandPasswordVariable)
 	case status == http.StatusUnauthorized:
-		hint = fmt.Sprintf(": the server rejects user %q with this password", r.user)
+		hint = fmt.Sprintf(": the server rejects user %q with this password: check --user and %s", r.user, r.passwordFrom)
 	case status == http.StatusForbidden:
 		hint = " (" + r.rights + ")"
 	case status == http.StatusNotFound && problem.Detail != "": // the route exists, and has said what is missing
@@ -259,7 +259,7 @@ func (r *adminClient) statusError(q request, response *http.Response) error {
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
 		hint = fmt.Sprintf(": redirects are not followed; you may need to point --url at the server of %q", response.Header.Get("Location"))
 	}
-	message := fmt.Sprintf("%s answers %d: %s%s", r.endpoint(q), response.StatusCode, detail, hint)
+	message := fmt.Sprintf("%s answers %d: %s%s", endpoint, response.StatusCode, detail, hint)
 	return &responseError{response.StatusCode, message}
 }
 

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,28 +27,57 @@ an earlier backup only once it is complete. If a slot cannot be read, the
 command fails and leaves no file. So it does while slots have no copy, unless
 --incomplete is given.
 
-Example:
+With --keep, FILE is a directory, which gets a new file with the time in its
+name. The oldest such files are deleted once the new one is complete.
+
+Examples:
   rlserver backup limits.backup
+  rlserver backup --keep 14 /var/backups/rlserver
 `
 
-func saveBackup(ctx context.Context, c *call) error {
-	if len(c.words) != 1 || c.words[0] == "" || c.words[0] == "-" {
-		return c.wrongArguments("the name of one file")
+func makeBackup(c *call) action {
+	keepText := c.flags.String("keep", "", "write into the directory FILE, and keep this `number` of backups there")
+	return func(ctx context.Context) error {
+		if len(c.words) != 1 || c.words[0] == "" || c.words[0] == "-" {
+			return c.wrongArguments("the name of one file, or with --keep of one directory")
+		}
+		if !c.isSet("keep") {
+			return c.saveBackup(ctx, c.words[0])
+		}
+		keep, err := strconv.Atoi(*keepText)
+		if err != nil || keep < 1 {
+			return fmt.Errorf("--keep must be a number of backups, at least 1, got %q", *keepText)
+		}
+		if err := os.MkdirAll(c.words[0], 0o700); err != nil {
+			return fmt.Errorf("--keep needs a directory: %w", err)
+		}
+		path := filepath.Join(c.words[0], time.Now().UTC().Format(keptLayout))
+		if err := c.saveBackup(ctx, path); err != nil {
+			return err
+		}
+		if c.warned {
+			c.warn("", []string{"no older backup was deleted, because this one is incomplete"})
+			return nil
+		}
+		return c.pruneBackups(path, keep)
 	}
+}
+
+func (c *call) saveBackup(ctx context.Context, path string) error {
 	q := request{method: http.MethodGet, path: "/v1/backup", query: c.withIncomplete(url.Values{}), wantType: backup.MediaType}
 	var saved tally
 	progress := newProgress(c.Stderr)
 	var trailer http.Header
-	err := replaceBackup(c.words[0], func(file io.Writer) (err error) {
+	err := replaceBackup(path, func(file io.Writer) (err error) {
 		trailer, err = c.server.download(ctx, q, func(body io.Reader) error { return saved.copy(file, body, progress) })
 		return err
 	})
 	progress.clear()
 	if err != nil {
-		return fmt.Errorf("%w\n%s was not written", err, c.words[0])
+		return fmt.Errorf("%w\n%s was not written", err, path)
 	}
 	c.warnIncomplete(trailer.Get(adminapi.WarningTrailer))
-	fmt.Fprintf(c.Stdout, "%s: %s\n", c.words[0], &saved)
+	fmt.Fprintf(c.Stdout, "%s: %s\n", path, &saved)
 	return nil
 }
 
@@ -85,7 +115,7 @@ func checkReplaceable(path string) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is a directory or a device; want the name of a file", path)
+		return fmt.Errorf("%s is a directory or a device; want the name of a file, or --keep for a directory", path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -100,6 +130,9 @@ func checkReplaceable(path string) error {
 
 // download passes the body of the response to use. --timeout limits each wait for data, not the whole.
 func (r *adminClient) download(ctx context.Context, q request, use func(io.Reader) error) (trailer http.Header, _ error) {
+	if err := r.choose(ctx); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
@@ -114,7 +147,7 @@ func (r *adminClient) download(ctx context.Context, q request, use func(io.Reade
 		defer silence.Stop()
 		n, err := response.Body.Read(b)
 		if err != nil && !errors.Is(err, io.EOF) {
-			err = r.transportError(q, err)
+			err = r.transportError(r.endpoint(q), err)
 		}
 		return n, err
 	}))

@@ -29,6 +29,8 @@ type call struct {
 	json    bool
 	yes     bool
 
+	variables []string // the flags whose values came from the environment
+
 	incomplete bool // go ahead while slots have no copy
 	warned     bool // that counts are missing
 }
@@ -63,6 +65,9 @@ func (c *call) execute(ctx context.Context) error {
 		}
 	}
 	if cmd.rights != "" {
+		if err := c.readVariables(); err != nil {
+			return err
+		}
 		if err := c.server.open(c, cmd.rights); err != nil {
 			return err
 		}

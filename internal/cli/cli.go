@@ -55,7 +55,7 @@ func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
 	}
 	c := &call{Process: p, command: cmd, words: rest}
 	c.flags = flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)
-	return c.report(c.execute(ctx)), true
+	return c.report(c.nameVariables(c.execute(ctx))), true
 }
 
 // findCommand returns the command with the longest name that consists of prefix and the first args, or nil.

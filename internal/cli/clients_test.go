@@ -118,8 +118,8 @@ func (h *recordHost) run(t *testing.T, stdin string, words ...string) outcome {
 		}
 		return c
 	}
-	getenv := func(string) string {
-		if strings.Contains(strings.Join(words, " "), "--user") {
+	getenv := func(name string) string {
+		if strings.Contains(strings.Join(words, " "), "--user") && name == "RLSERVER_CLI_PASSWORD" {
 			return "password"
 		}
 		return ""

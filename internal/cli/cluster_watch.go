@@ -17,7 +17,8 @@ import (
 const watchHelp = `It asks any member, and exits when no slot has to move. Without --url, it
 connects to --addr. Then the timeout defaults to 3s. The user defaults to
 default, and the password to $RLSERVER_PASSWORD, unless the password comes
-from $RLSERVER_CLI_PASSWORD.
+from $RLSERVER_CLI_PASSWORD or $RLSERVER_CLI_PASSWORD_FILE. --addr and --tls
+win over $RLSERVER_CLI_URL.
 
 Examples:
   rlserver cluster watch --url http://127.0.0.1:8379
@@ -42,10 +43,14 @@ func watchCluster(c *call) action {
 	var secure bool
 	c.boolFlag(&secure, "tls", "connect with TLS; --addr must then be the member's --tls-addr")
 	return func(ctx context.Context) error {
-		if !c.isSet("url") {
+		if err := c.readVariables(); err != nil {
+			return err
+		}
+		overRedis := c.isSet("addr") || c.isSet("tls")
+		if !c.isGiven("url") || c.fromVariable("url") && overRedis {
 			return c.watchOverRedis(ctx, *addr, secure)
 		}
-		if c.isSet("addr") || c.isSet("tls") {
+		if overRedis {
 			return errors.New("--url excludes --addr and --tls: use either the admin server or the Redis address")
 		}
 		if err := c.server.open(c, "watch needs the ACL category @read"); err != nil {

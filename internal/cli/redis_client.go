@@ -61,15 +61,15 @@ func (r *redisClient) login(ctx context.Context, c *call) (err error) {
 	variable := c.passwordVariable(defaultPasswordVariable)
 	passwords := config.PasswordForms(c.getenv(variable))
 	if c.server.passwordFile != "" {
-		password, err := config.ReadSecret(c.server.passwordFile)
+		password, err := c.server.readPasswordFile()
 		if err != nil {
 			return err
 		}
 		passwords = []string{password}
 	}
 	user := "default"
-	ownVariable := variable == config.CommandPasswordVariable && c.server.passwordFile == ""
-	if (c.isSet("user") || ownVariable) && c.server.user != "" {
+	ownVariable := variable == config.CommandPasswordVariable && c.server.passwordFile == "" || c.fromVariable("password-file")
+	if (c.isGiven("user") || ownVariable) && c.server.user != "" {
 		user = c.server.user
 	} else if passwords[0] == "" {
 		return nil
@@ -131,12 +131,14 @@ func readReply(r *bufio.Reader) (reply []string, _ error) {
 // explain adds the address and advice to an error.
 func (r *redisClient) explain(err error) error {
 	refused, _ := errors.AsType[redisError](err)
-	hint := ""
+	hint, advice := "", certificateAdvice(err, "--addr")
 	switch code, _, _ := strings.Cut(string(refused), " "); {
 	case code == "NOAUTH" || code == "WRONGPASS":
 		hint = ": check --user and --password-file"
-	case errors.As(err, new(*tls.CertificateVerificationError)):
-		hint = ": set --ca to the CA file for the node's certificate"
+	case advice != "":
+		hint = ": " + advice
+	case errors.As(err, new(tls.RecordHeaderError)):
+		hint = ": with --tls, --ca or --cert, --addr must be the node's --tls-addr"
 	case errors.Is(err, io.EOF):
 		hint = ": if this is a TLS address, add --tls"
 	}

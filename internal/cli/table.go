@@ -163,7 +163,7 @@ func commands() []*command { //nolint:funlen // a table
 		rights: "usage needs the ACL category @read", exact: true,
 	}, {
 		name: "backup", args: "FILE", summary: "save a whole cluster in one file",
-		help: backupHelp, exits: readExits, define: withoutFlags(saveBackup), rights: backupRights, exact: true,
+		help: backupHelp, exits: readExits, define: makeBackup, rights: backupRights, exact: true,
 	}, {
 		name: "restore", args: "FILE", summary: "load a backup into a running node or cluster",
 		help: restoreHelp, exits: restoreExits, define: restore,

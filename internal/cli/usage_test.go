@@ -39,8 +39,8 @@ func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...strin
 		},
 	})
 	return func(words ...string) outcome {
-		getenv := func(string) string {
-			if strings.Contains(strings.Join(words, " "), "--user") {
+		getenv := func(name string) string {
+			if strings.Contains(strings.Join(words, " "), "--user") && name == "RLSERVER_CLI_PASSWORD" {
 				return "password"
 			}
 			return ""
