@@ -39,7 +39,7 @@ func (d deployment) configure(t *testing.T, p proxy, flags ...string) proxy {
 	copied := t.TempDir()
 	p.files = string(d) + "/proxy"
 	p.copyFiles(t, copied, strings.NewReplacer(":9378", ":9379", ".2:9379", ".1:9380", ".3:9379", ".1:9381",
-		".2, port_value: 10379", ".1, port_value: 10380", ".3, port_value: 10379", ".1, port_value: 10381"))
+		`.2", port_value: 10379`, `.1", port_value: 10380`, `.3", port_value: 10379`, `.1", port_value: 10381`))
 	p.files = copied
 	return p
 }

@@ -1,13 +1,16 @@
 package proxies_test
 
 import (
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 )
 
 // nginxPass is the line of the example that sends a request to the application.
@@ -80,4 +83,25 @@ func TestNginxInternalRedirects(t *testing.T) {
 		s := nginx().start(t, node.HTTPAddr, "location / {", "location / { error_page 403 = /index.php;")
 		s.expect(t, request{line: "GET /login"}, http.StatusForbidden)
 	})
+}
+
+// TestNginxCORS lets a page of another origin ask for an allowed and a denied path, without and with the guide's lines.
+func TestNginxCORS(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, nginx().probe...)
+	node := startNode(t, servertest.FreeAddr(t), examplePassword)
+	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<p>page") }))
+	defer page.Close()
+	tab := chromium.Start(t).NewTab(t, 800, "light")
+	tab.Open(page.URL)
+	cure := strings.ReplaceAll(servertest.PageBlocks(t, "docs/guides/forward-auth.md", "nginx")[0], "https://app.example.com", page.URL)
+	for lines, want := range map[string]string{"": "error,error", cure: "200 false,429 true"} {
+		s := nginx().start(t, node.HTTPAddr, "location / {", lines+"location / {")
+		var got string
+		tab.Eval(&got, `Promise.all(["/pages/1", "/login"].map(path => fetch("http://`+s.addr+`" + path, {headers: {"X-Api-Key": "unknown"}})
+			.then(r => r.status + " " + r.headers.has("Retry-After"), () => "error"))).then(String)`)
+		if got != want {
+			t.Errorf("with the lines %q, the page sees %q, want %q", lines, got, want)
+		}
+	}
 }

@@ -129,7 +129,7 @@ func canonical(host string) string {
 // isHost reports whether a canonical host can be one machine. A name that ends in a number is a mistyped address.
 func isHost(host string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
-		return ip.IsLoopback() || ip.IsGlobalUnicast() && ip.Zone() == ""
+		return (ip.IsLoopback() || ip.IsGlobalUnicast()) && ip.Zone() == ""
 	}
 	const label = `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`
 	return len(host) <= bus.MaxName && regexp.MustCompile(`^(`+label+`\.)*`+label+`$`).MatchString(host) &&

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"text/template"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rlserver/rlserver/internal/config"
 )
 
@@ -133,7 +131,7 @@ func (v view) Basic() string { return base64.StdEncoding.EncodeToString([]byte("
 // render executes the template with the given file name.
 func (v view) render(name string) (string, error) {
 	all, err := template.New("").Funcs(template.FuncMap{
-		"part": v.part, "join": strings.Join, "quote": quoteYAML, "shell": quoteShell,
+		"part": v.part, "join": strings.Join, "quote": v.quoteYAML, "shell": quoteShell,
 		"addr": joinAddr, "host": hostOf, "port": portOf, "isName": isName, "folder": folderOf,
 	}).ParseFS(templates, "templates/*/*")
 	if err != nil {
@@ -150,10 +148,9 @@ func (v view) part(name, indent string) (string, error) {
 	return regexp.MustCompile(`(?m)^.`).ReplaceAllString(strings.TrimSpace(text), indent+"$0"), err
 }
 
-// quoteYAML adds quotes unless YAML reads the text as that string anyway.
-func quoteYAML(text string) string {
-	var read any
-	if regexp.MustCompile(`^[\w/][\w/.:-]*$`).MatchString(text) && yaml.Unmarshal([]byte(text), &read) == nil && read == text {
+// quoteYAML leaves the plain values of the examples as they are.
+func (v view) quoteYAML(text string) string {
+	if v.Example {
 		return text
 	}
 	return strconv.Quote(text)
