@@ -13,8 +13,8 @@ const (
 	secretSuffix = ".secret"
 	proxyRights  = "~* +@decide -rl.refund -rl.allow -cl.throttle"
 
-	// A library also reads the slots' owners, and for its fallback and its leases the policies.
-	appRights = "~* +@decide +cluster +rl.policy.list +rl.policy.get"
+	// A library also shows a bucket, and reads the policies for its fallback and its leases.
+	appRights = "~* +@decide +rl.inspect +rl.policy.list +rl.policy.get"
 
 	// A backup needs the category @admin, but none of its commands that change something.
 	backupRights = "~* +@admin -acl -client -config -del -unlink -flushall -flushdb -latency -slowlog -shutdown -rl.save " +

@@ -156,4 +156,9 @@ func (v view) quoteYAML(text string) string {
 	return strconv.Quote(text)
 }
 
-func quoteShell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+func quoteShell(text string) string {
+	if regexp.MustCompile(`^[\w/.,:-]+$`).MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
