@@ -1,20 +1,35 @@
-# Limits one host with the chart's release "rlserver", in the same namespace. Contour has no health
-# checks for such a service, so it asks a silent pod until Kubernetes sees that it is not ready.
-# See docs/operating/containers.md. The chart needs these values:
+# Limits one host with the chart's release "rlserver" in the namespace "default". rlserver becomes Contour's rate
+# limit service, of which there is only one. Do not name it under "authorization": that would replace your login.
+# See docs/operating/containers.md. The chart needs these values, or every request passes:
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: projectcontour}}
+#   envoyDomains:
+#     - {domain: shop, policies: true}
+#
+# Apply this file first, because Contour does not start without the ExtensionService. Then add these lines to
+# Contour's configuration file, and restart Contour:
+#
+#   rateLimitService:
+#     extensionService: default/rlserver
+#     domain: shop
+#     failOpen: true
+#
+# Behind a load balancer that appends to X-Forwarded-For, also set network.num-trusted-hops to 1 there.
 apiVersion: projectcontour.io/v1alpha1
 kind: ExtensionService
-metadata:
-  name: rlserver
+metadata: {name: rlserver, namespace: default}
 spec:
   protocol: h2c
   services:
     - {name: rlserver, port: 10379}
+  # A flood would outlast a short timeout, and then pass. The price is that a request to a silent pod waits
+  # this long, until Kubernetes sees that the pod is not ready. Contour reads this value only when it starts.
+  timeoutPolicy: {response: 10s}
   # By default, requests pass unchecked while 1,024 others wait for an answer.
   circuitBreakerPolicy: {maxRequests: 1000000, maxPendingRequests: 1000000}
 ---
+# If your host has an HTTPProxy, add rateLimitPolicy and requestHeadersPolicy to that one instead.
 apiVersion: projectcontour.io/v1
 kind: HTTPProxy
 metadata:
@@ -22,16 +37,35 @@ metadata:
 spec:
   virtualhost:
     fqdn: shop.example
-    tls: {secretName: shop-tls} # Contour allows authorization only for a host with TLS
-    authorization:
-      extensionRef: {name: rlserver}
-      failOpen: true
-      # A flood would outlast a short timeout, and then pass. The price is that a request to a
-      # silent pod waits this long. Contour cannot limit only the requests that pass unchecked.
-      responseTimeout: 10s
-      authPolicy:
-        # Any parameters of forward-auth. Behind a load balancer that appends to X-Forwarded-For, write "2".
-        context: {hops: "1"}
+    tls: {secretName: shop-tls}
+    rateLimitPolicy:
+      # A route's own rateLimitPolicy.global replaces this one, so repeat these descriptors there.
+      global:
+        # Envoy drops a descriptor if one of its headers is missing, so do not join them.
+        descriptors:
+          - entries:
+              - requestHeader: {headerName: ":method", descriptorKey: method}
+              - requestHeader: {headerName: ":path", descriptorKey: path}
+          - entries:
+              - requestHeader: {headerName: ":authority", descriptorKey: host}
+          - entries:
+              - remoteAddress: {}
+          # If your API keys are in Authorization, name that header here and under "set" below.
+          - entries:
+              - requestHeader: {headerName: x-api-key, descriptorKey: api_key}
   routes:
     - services:
         - {name: shop, port: 80}
+      requestHeadersPolicy:
+        # If the header is repeated, the application gets only the first, as rlserver does, unless that is empty.
+        set:
+          - {name: x-api-key, value: "%REQ(x-api-key)%"}
+        # With these headers, a visitor could show the application another path or API key than rlserver got.
+        # Many applications take an underscore for a hyphen.
+        remove: [
+          script-name, script_name, path-info, path_info,
+          x-script-name, x-script_name, x_script-name, x_script_name,
+          x-forwarded-prefix, x-forwarded_prefix, x_forwarded-prefix, x_forwarded_prefix,
+          x-original-url, x-original_url, x_original-url, x_original_url,
+          x-rewrite-url, x-rewrite_url, x_rewrite-url, x_rewrite_url,
+          x-api_key, x_api-key, x_api_key]

@@ -1,3 +1,11 @@
+# WARNING: Only one SecurityPolicy applies to a route, and it has only one extAuth. List yours first, with
+# "kubectl get securitypolicy -A":
+#
+# - If one has extAuth, such as a login, or targets a single listener, use envoy-gateway-beside-login.yaml instead.
+# - If one targets the Gateway, add the extAuth below to that policy. Of two policies, only the older applies.
+# - If one targets a route, add "mergeType: StrategicMerge" to its spec, or that route has no limits.
+#   This needs Envoy Gateway 1.8. The route then inherits the rest of the Gateway's policy too.
+#
 # Limits all routes of the Gateway "public" with the chart's release "rlserver", in the same namespace.
 # Another namespace needs a ReferenceGrant. See docs/operating/containers.md. The chart needs these values:
 #

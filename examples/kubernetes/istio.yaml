@@ -1,10 +1,14 @@
+# WARNING: If the gateway already has an AuthorizationPolicy with the action CUSTOM, such as a login, this file
+# makes Istio deny every request, because it allows only one provider by default. Use istio-beside-login.yaml then.
+#
 # Limits all requests to Istio's ingress gateway with the chart's release "rlserver" in the namespace "default".
 # See docs/operating/containers.md. The chart needs these values:
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: istio-system}}
 #
-# Add this first part to the file that you give to "istioctl install". The others are for "kubectl apply".
+# Add this first part to the file that you give to "istioctl install", and keep your other extensionProviders.
+# The other parts are for "kubectl apply".
 apiVersion: install.istio.io/v1alpha1
 kind: IstioOperator
 spec:

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"text/template"
 	"time"
@@ -17,10 +19,15 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// generated returns an Envoy with the configuration that a product makes from its file in examples/kubernetes.
-func generated(t *testing.T, product string) proxy {
+// readExample returns the objects of a file in examples/kubernetes by their kind, and the indented lines of
+// its first comment as Comment. edits are pairs of old and new text.
+func readExample(t *testing.T, product string, edits ...string) map[any]any {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../examples/kubernetes", product+".yaml"))
+	text = []byte(strings.NewReplacer(edits...).Replace(string(text)) + "---\nkind: Comment\n")
+	for _, line := range regexp.MustCompile(`(?m)^# {3}([ a-z].*\n)`).FindAllSubmatch(text, -1) {
+		text = append(text, line[1]...)
+	}
 	objects := map[any]any{}
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); err == nil; {
 		var object map[string]any
@@ -31,16 +38,41 @@ func generated(t *testing.T, product string) proxy {
 	if !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
+	return objects
+}
+
+// inline returns a value as one line of YAML.
+func inline(value any) (string, error) {
+	var node yaml.Node
+	if err := node.Encode(value); err != nil {
+		return "", err
+	}
+	node.Style = yaml.FlowStyle
+	text, err := yaml.Marshal(&node)
+	return strings.TrimSpace(string(text)), err
+}
+
+// generated returns an Envoy with the configuration that a product makes from its file in examples/kubernetes.
+// edits are pairs of old and new text in that file.
+func generated(t *testing.T, product string, edits ...string) proxy {
+	t.Helper()
+	objects := readExample(t, product, append(edits,
+		"rlserver-headless.default.svc.cluster.local", "127.0.0.1",
+		"outbound|10379||rlserver.default.svc.cluster.local", "rlserver",
+	)...)
 	seconds := func(text string) (string, error) {
 		d, err := time.ParseDuration(text)
 		return fmt.Sprint(d.Seconds(), "s"), err
 	}
-	templates := template.New("").Option("missingkey=error").Funcs(template.FuncMap{"seconds": seconds})
+	templates := template.New("").Option("missingkey=error").Funcs(template.FuncMap{"seconds": seconds, "inline": inline})
 	var config bytes.Buffer
 	if err := template.Must(templates.ParseFiles("testdata/kubernetes.tmpl")).ExecuteTemplate(&config, product, objects); err != nil {
 		t.Fatal(err)
 	}
 	p := extAuthz()
+	if product == "contour" {
+		p = envoy()
+	}
 	p.files = t.TempDir()
 	servertest.ReplaceFile(t, filepath.Join(p.files, "envoy.yaml"), config.Bytes())
 	return p
@@ -49,7 +81,7 @@ func generated(t *testing.T, product string) proxy {
 // TestKubernetesExamples runs the examples against a node that admits proxies as the chart's pods do.
 func TestKubernetesExamples(t *testing.T) {
 	t.Parallel()
-	for _, product := range []string{"envoy-gateway", "istio", "contour"} {
+	for _, product := range []string{"envoy-gateway", "istio"} {
 		t.Run(product, func(t *testing.T) {
 			node := startEnvoyNode(t, servertest.FreeAddr(t), "unused", "--anonymous-proxies")
 			p := generated(t, product)
@@ -63,18 +95,61 @@ func TestKubernetesExamples(t *testing.T) {
 				r := request{line: "GET /login", from: balancer, headers: []string{"X-Forwarded-For: 192.0.2.7, 127.0.0.1"}}
 				balanced.expect(t, r, http.StatusTooManyRequests)
 			}
-			if product != "contour" { // it relies on Kubernetes to notice a silent pod
-				silent := servertest.Listen(t)
-				defer silent.Close()
-				hasty := p.withTimeouts().start(t, node.GRPCAddr+","+silent.Addr().String(),
-					"#- endpoint", "- endpoint", "timeout: 10s", "timeout: 0.2s")
-				awaitOnlyDenials(t, hasty)
-			}
+			silent := servertest.Listen(t)
+			defer silent.Close()
+			hasty := p.withTimeouts().start(t, node.GRPCAddr+","+silent.Addr().String(),
+				"#- endpoint", "- endpoint", "timeout: 10s", "timeout: 0.2s")
+			awaitOnlyDenials(t, hasty)
 
 			node.Stop(t)
 			expectNoLimits(t, s, expectStatus(t, s, login(), http.StatusOK))
 		})
 	}
+}
+
+func TestKubernetesExamplesKeepTheLogin(t *testing.T) {
+	t.Parallel()
+	for _, product := range []string{"envoy-gateway-beside-login", "istio-beside-login", "contour"} {
+		t.Run(product, func(t *testing.T) {
+			node := startEnvoyNode(t, servertest.FreeAddr(t), "unused", "--anonymous-proxies")
+			s := generated(t, product).start(t, node.GRPCAddr, "disabled: true # login", "")
+			expectLogin := func() {
+				t.Helper()
+				got := s.send(t, request{line: "GET /private"})
+				if got.status != http.StatusForbidden || got.app.Header.Get("X-Asked-By") != "login" {
+					t.Errorf("got %d %s, want the login's refusal", got.status, got.body)
+				}
+			}
+			expectLogin()
+			checkAllowed(t, s)
+			checkForgedQuery(t, s)
+			checkLargeHeaders(t, s)
+			checkOverrides(t, s)
+
+			node.Stop(t)
+			expectLogin()
+			expectNoLimits(t, s, expectStatus(t, s, login(), http.StatusOK))
+		})
+	}
+}
+
+func TestKubernetesContour(t *testing.T) {
+	t.Parallel()
+	p := generated(t, "contour")
+	node := startEnvoyNode(t, servertest.FreeAddr(t), "unused", "--anonymous-proxies")
+	balanced := p.start(t, node.GRPCAddr, "trusted_hops: 0", "trusted_hops: 1")
+	r := request{line: "GET /login", from: balancer, headers: []string{"X-Forwarded-For: 192.0.2.7, 127.0.0.1"}}
+	balanced.expect(t, r, http.StatusTooManyRequests)
+	checkFlood(t, balanced, node)
+
+	node = startWithCustomer(t)
+	comment := readExample(t, "contour")["Comment"].(map[string]any)
+	domain, err := inline(comment["envoyDomains"].([]any)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, node, "envoy", servertest.WriteFile(t, "domain.yaml", domain))
+	keyedSite{p.start(t, node.GRPCAddr), "X-Api-Key", ""}.check(t)
 }
 
 // checkOverridesAreGone is checkOverrides for proxies that may refuse a name with an underscore.
