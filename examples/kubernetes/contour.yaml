@@ -16,11 +16,18 @@
 #     failOpen: true
 #
 # Behind a load balancer that appends to X-Forwarded-For, also set network.num-trusted-hops to 1 there.
+#
+# With the chart's tls.enabled, remove the mark "#tls" and its space wherever it begins a line, or every request passes.
 apiVersion: projectcontour.io/v1alpha1
 kind: ExtensionService
 metadata: {name: rlserver, namespace: default}
 spec:
+  # For TLS, change this to h2. The secret rlserver-ca has the key ca.crt.
   protocol: h2c
+  #tls validation:
+  #tls   caSecret: rlserver-ca
+  #tls   subjectName: rlserver.default.svc
+  #tls   subjectNames: [rlserver.default.svc]
   services:
     - {name: rlserver, port: 10379}
   # A flood would outlast a short timeout, and then pass. The price is that a request to a silent pod waits

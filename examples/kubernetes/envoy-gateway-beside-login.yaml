@@ -4,6 +4,8 @@
 #
 # Envoy Gateway's configuration needs extensionApis.enableEnvoyPatchPolicy: true. After you apply this file,
 # and after each upgrade of Envoy Gateway, check that the policy's condition Programmed is True.
+#
+# With the chart's tls.enabled, remove the mark "#tls" and its space wherever it begins a line, or every request passes.
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyPatchPolicy
 metadata: {name: rlserver, namespace: default}
@@ -49,3 +51,13 @@ spec:
           common_lb_config: {healthy_panic_threshold: {value: 0}}
           health_checks:
             - {grpc_health_check: {}, timeout: 1s, interval: 0.25s, no_traffic_interval: 0.25s, unhealthy_threshold: 2, healthy_threshold: 1}
+          #tls transport_socket:
+          #tls   name: envoy.transport_sockets.tls
+          #tls   typed_config:
+          #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+          #tls     sni: rlserver.default.svc
+          #tls     auto_sni_san_validation: true
+          #tls     common_tls_context:
+          #tls       alpn_protocols: [h2]
+          #tls       validation_context:
+          #tls         trusted_ca: {inline_bytes: BASE64_OF_CA_CRT} # base64 -w0 ca.crt

@@ -11,6 +11,8 @@
 #
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: envoy-gateway-system}}
+#
+# With the chart's tls.enabled, remove the mark "#tls" and its space wherever it begins a line, or every request passes.
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: SecurityPolicy
 metadata:
@@ -41,3 +43,15 @@ spec:
         healthCheck:
           panicThreshold: 1
           active: {type: GRPC, interval: 250ms, timeout: 1s, unhealthyThreshold: 2}
+#tls ---
+#tls apiVersion: gateway.networking.k8s.io/v1
+#tls kind: BackendTLSPolicy
+#tls metadata:
+#tls   name: rlserver
+#tls spec:
+#tls   targetRefs:
+#tls     - {group: "", kind: Service, name: rlserver, sectionName: grpc}
+#tls   validation:
+#tls     hostname: rlserver.default.svc # with the release's namespace
+#tls     caCertificateRefs:
+#tls       - {group: "", kind: Secret, name: rlserver-ca} # with the key ca.crt

@@ -1,6 +1,8 @@
 # Use this file instead of istio.yaml if the ingress gateway has an AuthorizationPolicy with the action CUSTOM.
 # It adds a filter of its own in front of that login, so refused logins count too.
 # The chart needs the values that istio.yaml lists. See docs/operating/containers.md.
+#
+# With the chart's tls.enabled, remove the mark "#tls" and its space wherever it begins a line, or every request passes.
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata: {name: rlserver, namespace: istio-system}
@@ -34,4 +36,12 @@ metadata: {name: rlserver, namespace: default}
 spec:
   host: rlserver.default.svc.cluster.local
   trafficPolicy:
-    outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 15s, maxEjectionPercent: 50}
+    portLevelSettings:
+      - port: {number: 10379}
+        outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 15s, maxEjectionPercent: 50}
+        # The secret rlserver-ca is in the gateway's namespace, and has the key ca.crt.
+        #tls tls:
+        #tls   mode: SIMPLE
+        #tls   credentialName: rlserver-ca
+        #tls   sni: rlserver.default.svc
+        #tls   subjectAltNames: [rlserver.default.svc]

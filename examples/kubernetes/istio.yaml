@@ -9,6 +9,8 @@
 #
 # Add this first part to the file that you give to "istioctl install", and keep your other extensionProviders.
 # The other parts are for "kubectl apply".
+#
+# With the chart's tls.enabled, remove the mark "#tls" and its space wherever it begins a line, or every request passes.
 apiVersion: install.istio.io/v1alpha1
 kind: IstioOperator
 spec:
@@ -37,4 +39,12 @@ metadata: {name: rlserver, namespace: default}
 spec:
   host: rlserver.default.svc.cluster.local
   trafficPolicy:
-    outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 15s, maxEjectionPercent: 50}
+    portLevelSettings:
+      - port: {number: 10379}
+        outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 15s, maxEjectionPercent: 50}
+        # The secret rlserver-ca is in the gateway's namespace, and has the key ca.crt.
+        #tls tls:
+        #tls   mode: SIMPLE
+        #tls   credentialName: rlserver-ca
+        #tls   sni: rlserver.default.svc
+        #tls   subjectAltNames: [rlserver.default.svc]

@@ -2,6 +2,8 @@ package proxies_test
 
 import (
 	"bytes"
+	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -150,6 +152,28 @@ func TestKubernetesContour(t *testing.T) {
 	}
 	apply(t, node, "envoy", servertest.WriteFile(t, "domain.yaml", domain))
 	keyedSite{p.start(t, node.GRPCAddr), "X-Api-Key", ""}.check(t)
+}
+
+func TestKubernetesExamplesWithTLS(t *testing.T) {
+	t.Parallel()
+	authority := servertest.NewAuthority(t, "ours")
+	files := authority.Files(t)
+	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{DNSNames: []string{"rlserver.default.svc"}})
+	servertest.ReplaceFile(t, files.Cert, cert)
+	servertest.ReplaceFile(t, files.Key, key)
+	ca, err := os.ReadFile(files.CA)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := startEnvoyNode(t, servertest.FreeAddr(t), "unused", append(files.Flags(false), "--grpc-tls", "--anonymous-proxies")...)
+	for _, product := range []string{"envoy-gateway", "envoy-gateway-beside-login", "istio", "istio-beside-login", "contour"} {
+		t.Run(product, func(t *testing.T) {
+			p := generated(t, product, "#tls ", "", "rlserver-ca", files.CA, "BASE64_OF_CA_CRT", base64.StdEncoding.EncodeToString(ca))
+			// Without the panic mode, a decision shows that the health checks pass too.
+			expectStatus(t, p.start(t, node.GRPCAddr, "{value: 1}", "{value: 0}"), login(), http.StatusTooManyRequests)
+			expectStatus(t, p.start(t, node.GRPCAddr, "rlserver.default.svc", "other.default.svc"), login(), http.StatusOK)
+		})
+	}
 }
 
 // checkOverridesAreGone is checkOverrides for proxies that may refuse a name with an underscore.
