@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
@@ -21,6 +24,9 @@ not verify the server's certificate.
   --timeout      maximum time to wait for the response (default 2s)
   --cert, --key  client certificate and key, for a server with --tls-ca
                  (default: --tls-cert and --tls-key)
+  --cert-optional
+                 without --ready, also succeed if the server refuses the client
+                 certificate, and ask without one if it is unreadable
 
 These flags have variables too, such as RLSERVER_CERT.
 
@@ -39,12 +45,27 @@ func checkHealth(ctx context.Context, c *call) error {
 		return err
 	}
 	req.Host = "localhost" // the server accepts this name without --admin-host
+	// Only a running server asks for a certificate. Its refusal can arrive as an alert or as a closed connection.
+	var asked atomic.Bool
+	if h.CertOptional && h.TLS != nil {
+		h.TLS.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			asked.Store(true)
+			if len(h.TLS.Certificates) == 0 {
+				return &tls.Certificate{}, nil
+			}
+			return &h.TLS.Certificates[0], nil
+		}
+	}
 	client := http.Client{
 		Timeout:       h.Timeout,
 		Transport:     &http.Transport{TLSClientConfig: h.TLS, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	response, err := client.Do(req)
+	if err != nil && asked.Load() && !os.IsTimeout(err) && ctx.Err() == nil {
+		fmt.Fprintf(c.Stdout, "the server runs, but refuses the client certificate: %v\n", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

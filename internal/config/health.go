@@ -16,6 +16,8 @@ type Health struct {
 	URL     string      // of /healthz or /readyz on the admin HTTP server
 	TLS     *tls.Config // nil without --admin-tls
 	Timeout time.Duration
+
+	CertOptional bool // a server that refuses the TLS handshake counts as alive
 }
 
 // ParseHealth reads the settings of `rlserver health`: its own flags and the server's, from the
@@ -28,6 +30,7 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 	var client TLSFlags
 	c.flagSet.Var((*Bool)(&ready), "ready", "")
 	c.flagSet.Var((*Duration)(&h.Timeout), "timeout", "")
+	c.flagSet.Var((*Bool)(&h.CertOptional), "cert-optional", "")
 	c.flagSet.StringVar(&client.cert, "cert", "", "")
 	c.flagSet.StringVar(&client.key, "key", "", "")
 	if _, _, err := readSettings(c.flagSet, args, lookupEnv); errors.Is(err, flag.ErrHelp) {
@@ -45,6 +48,7 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 	target := url.URL{Scheme: "http", Host: addr, Path: "/healthz"}
 	if ready {
 		target.Path = "/readyz"
+		h.CertOptional = false // a refusal does not show readiness
 	}
 	if c.AdminTLS {
 		target.Scheme = "https"
@@ -52,7 +56,10 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 			client.cert, client.key = c.tlsCert, c.tlsKey
 		}
 		if h.TLS, err = client.ClientConfig(); err != nil {
-			return h, err
+			if !h.CertOptional {
+				return h, err
+			}
+			h.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 		}
 		// The check sends no secret, and the certificate rarely names the listen address.
 		h.TLS.InsecureSkipVerify = true

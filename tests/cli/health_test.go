@@ -1,8 +1,11 @@
 package cli_test
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -77,9 +80,25 @@ func TestHealthOverTLS(t *testing.T) {
 	expectHealth(t, nil, flags+clientFlags(authority), 0, "ok\n")
 	expectHealth(t, nil, flags+clientFlags(servertest.NewAuthority(t, "other")), 1, "/healthz")
 
+	optional := []string{"RLSERVER_CERT_OPTIONAL=true"}
+	expectHealth(t, optional, flags+clientFlags(authority), 0, "ok\n")
+	for _, unusable := range []string{clientFlags(servertest.NewAuthority(t, "other")), " --cert nosuch --key nosuch"} {
+		expectHealth(t, optional, flags+unusable, 0, "refuses the client certificate")
+		expectHealth(t, optional, flags+unusable+" --ready", 1, "")
+	}
+	expectHealth(t, optional, flags+" --admin-addr "+servertest.FreeAddr(t), 1, "connection refused")
+
 	// Without --cert, the check presents the server's certificate, which must then allow that use.
 	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	servertest.ReplaceFile(t, files.Cert, cert)
 	servertest.ReplaceFile(t, files.Key, key)
 	expectHealth(t, nil, flags, 0, "ok\n")
+}
+
+func TestOptionalCertificateHidesNoHang(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	server.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
+	server.StartTLS()
+	defer server.Close()
+	expectHealth(t, nil, "--cert-optional --timeout 200ms --admin-tls --admin-addr "+server.Listener.Addr().String(), 1, "exceeded")
 }

@@ -161,6 +161,7 @@ func TestChartRefuses(t *testing.T) {
 		"anonymousProxies[0].ipBlock.cidr=10.0.0.0/8,service.type=NodePort": "needs service.type ClusterIP, got NodePort",
 		"tls.enabled=true,existingTLSSecret=":                               "tls.enabled needs existingTLSSecret",
 		"tls.clientCertificateSecret=own":                                   "needs tls.enabled",
+		"tls.clientCASecret=own":                                            "needs tls.clientCertificateSecret",
 		"acl.text=a,acl.existingSecret=b":                                   "cannot both be set",
 		"gateways.replica=2":                                                "'replica' not allowed",
 		"settings.bootstrap-expect=1":                                       "settings.bootstrap-expect cannot be set",

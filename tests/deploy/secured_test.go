@@ -35,6 +35,7 @@ func installSecured(t *testing.T) (k *installation, gateway *container, client *
 	must(t, err)
 	k = &installation{network: newNetwork(t), image: img, flags: fullValues + secured, manifest: manifest{
 		"Secret/own-tls":    secretOf(map[string][]byte{"tls.crt": cert, "tls.key": key, "ca.crt": ca}),
+		"Secret/own-ca":     secretOf(map[string][]byte{"ca.crt": ca}),
 		"Secret/own-client": secretOf(map[string][]byte{"tls.crt": clientCert, "tls.key": clientKey}),
 	}}
 	k.scale(t, 3)
@@ -100,4 +101,42 @@ func TestSecuredPodsAndGateway(t *testing.T) {
 		_, ok := forwardAuth(gateway, "https", client)
 		return ok && k.probe(t, gateway, "readinessProbe")
 	})
+}
+
+func TestProbesWithNewAuthority(t *testing.T) {
+	k, _, client := installSecured(t)
+	c, renewed := k.pods[0], servertest.NewAuthority(t, "renewed")
+	ca, err := os.ReadFile(renewed.Files(t).CA)
+	must(t, err)
+	write := func(path string, text []byte) { c.write(t, "/etc/rlserver/"+path, string(text), 0o440) }
+	renew := func(dir string) {
+		cert, key := servertest.KeyPair(t, renewed, &x509.Certificate{DNSNames: []string{client.ServerName}})
+		write(dir+"/ca.crt", ca)
+		write(dir+"/tls.crt", cert)
+		write(dir+"/tls.key", key)
+	}
+	expectProbes := func(when string, wantReady bool) {
+		t.Helper()
+		alive := k.probe(t, c, "startupProbe") && k.probe(t, c, "livenessProbe")
+		if ready := k.probe(t, c, "readinessProbe"); !alive || ready != wantReady {
+			t.Errorf("%s: alive is %t, and ready is %t", when, alive, ready)
+		}
+	}
+	client.RootCAs = renewed.ClientConfig().RootCAs
+	answers := func() bool {
+		endpoint := object{map[string]any{"port": "admin", "scheme": "https", "path": "/healthz"}}
+		_, ok := k.get(t, c, endpoint, client, func(r *http.Request) { r.Host = "localhost" })
+		return ok
+	}
+
+	renew("tls")
+	servertest.Within(t, time.Minute, "the pod has its new certificate", answers)
+	expectProbes("with a new authority for the server", true)
+	write("client-ca/ca.crt", ca)
+	servertest.Within(t, time.Minute, "the pod refuses the old clients", func() bool { return !answers() })
+	expectProbes("with a refused certificate", false)
+	write("client/tls.key", nil)
+	expectProbes("with an empty key", false)
+	renew("client")
+	expectProbes("with a new certificate", true)
 }

@@ -82,6 +82,9 @@ tls:
   # If set, every caller needs a client certificate from the authority in ca.crt, also on the admin port.
   # It names a secret with such a tls.crt and tls.key, for the probes, the job and Prometheus.
   clientCertificateSecret: ""
+  # A secret whose key ca.crt has the authorities of client certificates, in place of that in existingTLSSecret.
+  # With it, a new authority for the server's certificate locks no caller out.
+  clientCASecret: ""
 
 # The pods that may ask for decisions over HTTP and gRPC without a password, as in the list "from" of a
 # NetworkPolicy. They can use up anybody's quota, but do nothing else. The chart closes these two ports

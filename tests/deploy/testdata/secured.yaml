@@ -1,6 +1,6 @@
-# Every value for the ways into the cluster. The tests make the two secrets.
+# Every value for the ways into the cluster. The tests make the three secrets.
 existingTLSSecret: own-tls
-tls: {enabled: true, clientCertificateSecret: own-client}
+tls: {enabled: true, clientCertificateSecret: own-client, clientCASecret: own-ca}
 acl:
   text: |
     user billing on >keep-plans-current ~* +@clients

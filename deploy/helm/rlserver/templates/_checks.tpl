@@ -23,6 +23,9 @@
 {{- if and (include "rlserver.clientSecret" .) (not (include "rlserver.tls" .)) -}}
 {{- fail "tls.clientCertificateSecret needs tls.enabled" -}}
 {{- end -}}
+{{- if and (.Values.tls).clientCASecret (not (include "rlserver.clientSecret" .)) -}}
+{{- fail "tls.clientCASecret needs tls.clientCertificateSecret, because the probes and jobs need a certificate too" -}}
+{{- end -}}
 
 {{- if and .Values.anonymousProxies (ne .Values.service.type "ClusterIP") -}}
 {{- fail (printf "anonymousProxies needs service.type ClusterIP, got %s: such a service can hide a caller's address from the NetworkPolicy"

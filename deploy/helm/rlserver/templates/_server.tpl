@@ -96,8 +96,14 @@ timeoutSeconds: 3
 - {name: RLSERVER_ADMIN_TLS, value: "true"}
 - {name: RLSERVER_TLS_CERT, value: /etc/rlserver/tls/tls.crt}
 - {name: RLSERVER_TLS_KEY, value: /etc/rlserver/tls/tls.key}
-{{- if include "rlserver.clientSecret" . }}
+{{- if (.Values.tls).clientCASecret }}
+- {name: RLSERVER_TLS_CA, value: /etc/rlserver/client-ca/ca.crt}
+{{- else if include "rlserver.clientSecret" . }}
 - {name: RLSERVER_TLS_CA, value: /etc/rlserver/tls/ca.crt}
+{{- end }}
+{{- if include "rlserver.clientSecret" . }}
+# A restart cures no fault of the probes' certificate. This is no flag, because an older image would refuse that.
+- {name: RLSERVER_CERT_OPTIONAL, value: "true"}
 {{- end }}
 {{- if include "rlserver.aclSecret" . }}
 - {name: RLSERVER_ACL_FILE, value: /etc/rlserver/acl/users.acl}
@@ -120,6 +126,9 @@ timeoutSeconds: 3
 {{- if include "rlserver.clientSecret" . }}
 - {name: client, mountPath: /etc/rlserver/client, readOnly: true}
 {{- end }}
+{{- if (.Values.tls).clientCASecret }}
+- {name: client-ca, mountPath: /etc/rlserver/client-ca, readOnly: true}
+{{- end }}
 {{- if include "rlserver.aclSecret" . }}
 - {name: acl, mountPath: /etc/rlserver/acl, readOnly: true}
 {{- end }}
@@ -132,6 +141,12 @@ timeoutSeconds: 3
 {{- with include "rlserver.clientSecret" . }}
 - name: client
   secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- with (.Values.tls).clientCASecret }}
+- name: client-ca
+  secret:
+    secretName: {{ quote . }}
+    items: [{key: ca.crt, path: ca.crt}]
 {{- end }}
 {{- with include "rlserver.aclSecret" . }}
 - name: acl
