@@ -135,6 +135,8 @@ func TestAPIServer(t *testing.T) {
 		spec["volumes"] = append(spec["volumes"].([]any), decode(t, `{name: data, persistentVolumeClaim: {claimName: data}}`)[0].value)
 		s.create(t, core+"pods", map[string]any{"metadata": map[string]any{"name": name}, "spec": spec})
 	}
+	backup := s.get(t, "/apis/batch/v1/namespaces/limits/cronjobs/rlserver-backup").at("spec.jobTemplate.spec.template.spec")
+	s.create(t, core+"pods", map[string]any{"metadata": map[string]any{"name": "backup"}, "spec": backup.value})
 	output(t, helmCommand(t, "uninstall rlserver --namespace limits --kubeconfig "+s.kubeconfig))
 	output(t, helmCommand(t, "install"+release+"--kubeconfig "+s.kubeconfig)) // with the default values
 }

@@ -108,7 +108,7 @@ func TestChartAdmitsProxies(t *testing.T) {
 // helm upgrade --reuse-values renders without the defaults of values that the installed chart lacks.
 func TestChartWithoutNewDefaults(t *testing.T) {
 	needHelm(t)
-	bare := render(t, fullValues+ownSecrets+"--set acl=null,tls=null,gateways=null,anonymousProxies=null")
+	bare := render(t, fullValues+ownSecrets+"--set acl=null,tls=null,gateways=null,anonymousProxies=null,backup=null")
 	if diff := cmp.Diff(fmt.Sprint(render(t, fullValues+ownSecrets)), fmt.Sprint(bare)); diff != "" {
 		t.Error(diff)
 	}
@@ -162,6 +162,8 @@ func TestChartRefuses(t *testing.T) {
 		"tls.enabled=true,existingTLSSecret=":                               "tls.enabled needs existingTLSSecret",
 		"tls.clientCertificateSecret=own":                                   "needs tls.enabled",
 		"tls.clientCASecret=own":                                            "needs tls.clientCertificateSecret",
+		"backup.enabled=true":                                               "needs backup.existingClaim",
+		"backup.keep=0":                                                     "/backup/keep",
 		"acl.text=a,acl.existingSecret=b":                                   "cannot both be set",
 		"gateways.replica=2":                                                "'replica' not allowed",
 		"settings.bootstrap-expect=1":                                       "settings.bootstrap-expect cannot be set",

@@ -102,6 +102,14 @@ persistence:
   size: 4Gi
   storageClass: "" # empty for the default class
 
+# A CronJob that writes backups of the whole cluster.
+backup:
+  enabled: false
+  # Required: a PersistentVolumeClaim of your own, which no Helm command deletes.
+  existingClaim: ""
+  schedule: "17 3 * * *" # in the time zone of Kubernetes' controller manager
+  keep: 14 # files; older ones are deleted after a backup has succeeded
+
 # The service for Redis clients (7379), HTTP (9379) and gRPC (10379).
 service:
   type: ClusterIP

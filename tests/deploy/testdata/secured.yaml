@@ -8,3 +8,4 @@ anonymousProxies:
   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: edge}}
 gateways: {replicas: 2, maxMemoryMiB: 32}
 service: {type: ClusterIP}
+backup: {enabled: true, existingClaim: own-backups, keep: 2}

@@ -32,6 +32,10 @@
   .Values.service.type) -}}
 {{- end -}}
 
+{{- if and (.Values.backup).enabled (not (.Values.backup).existingClaim) -}}
+{{- fail "backup.enabled needs backup.existingClaim, the name of a PersistentVolumeClaim that you create, so that it outlives the release" -}}
+{{- end -}}
+
 {{- $own := concat
   (list "addr" "admin-addr" "http-addr" "grpc-addr" "bus-addr" "announce-bus-addr" "node-name" "dir" "role")
   (list "join" "peers" "bootstrap-expect" "max-memory" "shutdown-delay" "drain-timeout" "auto-remove" "failure-zone")

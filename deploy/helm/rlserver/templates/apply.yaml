@@ -43,44 +43,19 @@ spec:
       containers:
         {{- range $command, $_ := $files }}
         - name: {{ $command }}
-          {{- include "rlserver.container" $ | nindent 10 }}
+          {{- include "rlserver.jobContainer" $ | nindent 10 }}
           args:
             - {{ $command }}
             - apply
-            - --url=https://{{ include "rlserver.adminHost" $ }}:8379
-            - --ca=/etc/rlserver/tls/ca.crt
-            {{- if include "rlserver.clientSecret" $ }}
-            - --cert=/etc/rlserver/client/tls.crt
-            - --key=/etc/rlserver/client/tls.key
-            {{- end }}
-            - --password-file=/etc/rlserver/secrets/admin-password
+            {{- include "rlserver.jobFlags" $ | nindent 12 }}
             - --keep={{ not $.Values.prune }}
             - /etc/rlserver/apply/{{ $command }}.yaml
-          resources:
-            requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 256Mi}
           volumeMounts:
             - {name: apply, mountPath: /etc/rlserver/apply, readOnly: true}
-            - {name: secrets, mountPath: /etc/rlserver/secrets, readOnly: true}
-            - {name: tls, mountPath: /etc/rlserver/tls, readOnly: true}
-            {{- if include "rlserver.clientSecret" $ }}
-            - {name: client, mountPath: /etc/rlserver/client, readOnly: true}
-            {{- end }}
+            {{- include "rlserver.jobMounts" $ | nindent 12 }}
         {{- end }}
       volumes:
         - name: apply
           configMap: {name: {{ $name }}}
-        - name: secrets
-          secret:
-            secretName: {{ include "rlserver.secret" . | quote }}
-            defaultMode: 0440
-            items: [{key: admin-password, path: admin-password}]
-        - name: tls
-          secret:
-            secretName: {{ include "rlserver.tlsSecret" . | quote }}
-            items: [{key: ca.crt, path: ca.crt}]
-        {{- with include "rlserver.clientSecret" . }}
-        - name: client
-          secret: {secretName: {{ quote . }}, defaultMode: 0440}
-        {{- end }}
+        {{- include "rlserver.jobVolumes" . | nindent 8 }}
 {{- end }}
