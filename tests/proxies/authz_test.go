@@ -78,3 +78,28 @@ func TestExtAuthzAPIKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestExtAuthzBehindLocalBalancer covers 127.0.0.1, for which Envoy appends its machine's address to X-Forwarded-For.
+func TestExtAuthzBehindLocalBalancer(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, envoy().probe...)
+	for _, parameter := range []string{`hops: "2"`, "trusted: 127.0.0.0/8"} {
+		t.Run(parameter, func(t *testing.T) {
+			s := keyedSite{site: extAuthz().start(t, startWithCustomer(t).GRPCAddr,
+				"user: proxy", "user: proxy\n"+strings.Repeat(" ", 30)+parameter)}
+			for _, c := range []struct {
+				from, list string
+				remaining  int
+			}{
+				{"127.0.0.1", "198.51.100.1", 2},
+				{"127.0.0.1", "198.51.100.2", 2},
+				{"127.0.0.1", "203.0.113.1, 198.51.100.1", 1},
+				{"127.0.0.1", "203.0.113.2, 127.0.0.1, 198.51.100.2", 1},
+				{balancer, "203.0.113.3, 198.51.100.1", 0},
+			} {
+				r := request{line: "GET /api", from: c.from, headers: []string{"X-Forwarded-For: " + c.list}}
+				s.expectRemaining(t, r, "anonymous", c.remaining)
+			}
+		})
+	}
+}

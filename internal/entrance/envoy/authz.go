@@ -24,6 +24,10 @@ const authzRoute = "ext-authz"
 // The context_extensions with the proxy's login. All others are parameters of forward-auth.
 const userExtension, passwordExtension = "user", "password"
 
+// appendsKey is the call's metadata by which Envoy's configuration promises that Envoy appends to X-Forwarded-For.
+// It is no context extension, because older nodes refuse those that they do not know.
+const appendsKey = "rlserver-envoy-appends"
+
 // authzService describes the service of Envoy's ext_authz filter to gRPC.
 func (s *Server) authzService() *grpc.ServiceDesc {
 	return &grpc.ServiceDesc{
@@ -102,6 +106,9 @@ func (e *envelope) Login() (access.User, error) {
 
 // ReadParams reads the context_extensions that Login has left.
 func (e *envelope) ReadParams(p *forwardauth.Params) error {
+	if value := header(e.call, appendsKey); value != "" && value != "x-forwarded-for" {
+		return httpresult.Errorf(http.StatusBadRequest, "the metadata %s must be x-forwarded-for, got %.40q", appendsKey, value)
+	}
 	return p.ReadExtensions(e.attributes.GetContextExtensions())
 }
 
@@ -151,8 +158,14 @@ func (e *envelope) sent(name string) (values string, count int) {
 func (e *envelope) addresses() string {
 	list, _ := e.sent("x-forwarded-for")
 	source := cmp.Or(e.attributes.GetSource().GetAddress().GetSocketAddress().GetAddress(), "unix:")
-	if strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:]) == source {
+	last := strings.LastIndexByte(list, ',') + 1
+	if strings.TrimSpace(list[last:]) == source {
 		return list
+	}
+	// For these two sources, Envoy appends its machine's address instead. Nothing in the request shows whether it
+	// has appended at all. If it has not, replacing the entry would uncover one that the visitor has written.
+	if (source == "127.0.0.1" || source == "::1") && header(e.call, appendsKey) != "" {
+		return list[:last] + source
 	}
 	return list + "," + source
 }

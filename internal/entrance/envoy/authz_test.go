@@ -133,6 +133,29 @@ func TestAuthz(t *testing.T) {
 	})
 }
 
+// The visitor is 203.0.113.1, which is blocked, and has written 198.51.100.1. Envoy's machine is 10.0.0.5.
+func TestAuthzBehindLocalBalancer(t *testing.T) {
+	withAuthz(t, func(t *testing.T, n *testNode) {
+		for _, c := range []struct{ source, appended, promise, parameter, want string }{
+			{"127.0.0.1", ",10.0.0.5", "x-forwarded-for", "hops=2", "429"},
+			{"127.0.0.1", ",127.0.0.1", "x-forwarded-for", "hops=2", "429"},
+			{"::1", ",10.0.0.5", "x-forwarded-for", "trusted=::1/128", "429"},
+			{"127.0.0.1", ",10.0.0.5", "x-forwarded-for", "hops=1", "200"},
+			{"", "", "x-forwarded-for", "hops=2", "429"}, // a Unix socket
+			{"192.0.2.7", "", "x-forwarded-for", "hops=2", "429"},
+			{"127.0.0.1", "", "", "hops=2", "429"},
+			{"127.0.0.1", ",10.0.0.5", "", "hops=3", "429"},
+			{"127.0.0.1", "", "false", "hops=2", "400"},
+		} {
+			request := visit("x-forwarded-for: 198.51.100.1, 203.0.113.1"+c.appended, appendsKey+": x-forwarded-for", c.parameter)
+			request.GetAttributes().GetSource().GetAddress().GetSocketAddress().Address = c.source
+			if got := n.authorize(metadata.AppendToOutgoingContext(t.Context(), appendsKey, c.promise), request); !strings.HasPrefix(got, c.want) {
+				t.Errorf("%+v: got %s", c, got)
+			}
+		}
+	})
+}
+
 func TestAuthzLogin(t *testing.T) {
 	withAuthz(t, func(t *testing.T, n *testNode) {
 		right := "Basic " + base64.StdEncoding.EncodeToString([]byte("proxy:pw"))
