@@ -124,6 +124,8 @@ func TestAPIServer(t *testing.T) {
 		t.Errorf("scaling to 1: %+v", got)
 	}
 
+	checkChangedSecret(t, s, upgrade)
+
 	// Create what Helm and the controllers would. The namespace admits only restricted pods.
 	output(t, upgrade(secured))
 	m := render(t, fullValues+secured)

@@ -122,6 +122,8 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # The key of the secret that Prometheus sends, with all its lines. Name another while password has an also-accept line.
+  passwordKey: password
   labels: {}
 
 podSecurityContext:

@@ -95,8 +95,9 @@ type envelope struct {
 func (e *envelope) Login() (access.User, error) {
 	extensions, authorization := e.attributes.GetContextExtensions(), header(e.call, "authorization")
 	if user, password := extensions[userExtension], extensions[passwordExtension]; user != "" || password != "" {
-		// A secret that was made from a file has its line end.
-		login := user + ":" + strings.TrimRight(password, "\r\n")
+		// A secret that was made from a file has its line end, and during a change also-accept lines.
+		password, _, _ = strings.Cut(password, "\n")
+		login := user + ":" + strings.TrimRight(password, "\r")
 		authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(login))
 	}
 	delete(extensions, userExtension)

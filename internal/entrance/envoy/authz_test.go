@@ -166,12 +166,14 @@ func TestAuthzLogin(t *testing.T) {
 			return onlyKey(""), nil
 		}
 		for words, want := range map[string]string{
-			"user=proxy|password=pw":     "200",
-			"user=proxy|password=pw\r\n": "200",
-			"user=proxy|password=wrong":  "500",
-			"/":                          "500",
-			"authorization: " + right:    "500",
-			"user: proxy|password: pw":   "500",
+			"user=proxy|password=pw":                        "200",
+			"user=proxy|password=pw\r\n":                    "200",
+			"user=proxy|password=pw\r\nalso-accept new\r\n": "200",
+			"user=proxy|password=wrong\nalso-accept pw":     "500",
+			"user=proxy|password=wrong":                     "500",
+			"/":                                             "500",
+			"authorization: " + right:                       "500",
+			"user: proxy|password: pw":                      "500",
 		} {
 			if got := n.authorize(t.Context(), visit(strings.Split(words, "|")...)); !strings.HasPrefix(got, want) {
 				t.Errorf("%s: got %s, want %s", words, got, want)

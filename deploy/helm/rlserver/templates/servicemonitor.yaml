@@ -1,5 +1,10 @@
 {{- if .Values.serviceMonitor.enabled }}
 {{- $name := include "rlserver.name" . }}
+{{- $key := .Values.serviceMonitor.passwordKey | default "password" }}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "rlserver.secret" .) }}
+{{- if dig "data" $key "" $secret | b64dec | contains "\nalso-accept " }}
+{{- fail (printf "Prometheus would send the also-accept line of the key %s too: set serviceMonitor.passwordKey to a key with only the password" $key) }}
+{{- end }}
 # Prometheus reads the user name from a secret too.
 apiVersion: v1
 kind: Secret
@@ -28,7 +33,7 @@ spec:
       interval: {{ quote .Values.serviceMonitor.interval }}
       basicAuth:
         username: {name: {{ $name }}-metrics, key: username}
-        password: {name: {{ include "rlserver.secret" . | quote }}, key: password}
+        password: {name: {{ include "rlserver.secret" . | quote }}, key: {{ quote $key }}}
       tlsConfig:
         serverName: {{ include "rlserver.adminHost" . }}
         ca:
