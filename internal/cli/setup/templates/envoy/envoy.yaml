@@ -79,6 +79,9 @@ static_resources:
                         initial_metadata:
                           # The log and the ceiling need this line. Without it, all requests count as unchecked.
                           - {key: rlserver-metadata, value: decision}
+                          # A load balancer on 127.0.0.1 needs this line. Remove it if you turn off
+                          # use_remote_address or set skip_xff_append, or its visitors could choose their address.
+                          - {key: rlserver-envoy-appends, value: x-forwarded-for}
                         # A flood could outlast a short timeout, and would then pass. This one must
                         # also exceed the longest wait of a leaky bucket.
                         timeout: 60s
