@@ -5,7 +5,9 @@
 #   anonymousProxies:
 #     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: projectcontour}}
 #   envoyDomains:
-#     - {domain: shop, policies: true}
+#     - domain: shop
+#       policies: true
+#       descriptors: [{key: header_match, value: several-keys, rate_limit: {unit: second, requests_per_unit: 0}}]
 #
 # Apply this file first, because Contour does not start without the ExtensionService. Then add these lines to
 # Contour's configuration file, and restart Contour:
@@ -57,16 +59,16 @@ spec:
               - requestHeader: {headerName: ":authority", descriptorKey: host}
           - entries:
               - remoteAddress: {}
-          # If your API keys are in Authorization, name that header here and under "set" below.
+          # If your API keys are in Authorization, name that header wherever this file has x-api-key.
           - entries:
               - requestHeader: {headerName: x-api-key, descriptorKey: api_key}
+          # rlserver gets only the first of several such headers. Envoy joins them here, and the domain denies the request.
+          - entries:
+              - requestHeaderValueMatch: {value: several-keys, expectMatch: true, headers: [{name: x-api-key, contains: ","}]}
   routes:
     - services:
         - {name: shop, port: 80}
       requestHeadersPolicy:
-        # If the header is repeated, the application gets only the first, as rlserver does, unless that is empty.
-        set:
-          - {name: x-api-key, value: "%REQ(x-api-key)%"}
         # With these headers, a visitor could show the application another path or API key than rlserver got.
         # Many applications take an underscore for a hyphen.
         remove: [

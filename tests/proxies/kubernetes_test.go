@@ -151,7 +151,14 @@ func TestKubernetesContour(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, node, "envoy", servertest.WriteFile(t, "domain.yaml", domain))
-	keyedSite{p.start(t, node.GRPCAddr), "X-Api-Key", ""}.check(t)
+	s := p.start(t, node.GRPCAddr)
+	for i, headers := range [][]string{keys("", "key"), keys("", "", "key"), keys("", "key", "\xff"), nil} {
+		got := s.send(t, request{line: "GET /pages/1", from: fmt.Sprint("127.0.9.", i+1), headers: headers})
+		if got.passed() != (headers == nil) {
+			t.Errorf("%q: got %d, and the application the keys %q", headers, got.status, got.app.Header.Values("X-Api-Key"))
+		}
+	}
+	keyedSite{s, "X-Api-Key", ""}.check(t)
 }
 
 func TestKubernetesExamplesWithTLS(t *testing.T) {

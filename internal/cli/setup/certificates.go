@@ -66,7 +66,7 @@ func addNodeCertificate(out *output, r Request, host string) error {
 	}
 	wanted := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: sharedName},
-		DNSNames:    []string{sharedName},
+		DNSNames:    []string{sharedName, "localhost"}, // the latter is for a tunnel
 		NotAfter:    r.Now.AddDate(nodeYears, 0, 0),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
