@@ -15,8 +15,16 @@ contents:
     dst: /usr/bin/rlserver
     expand: true
     file_info: { mode: 0755 }
-  - src: ${UNIT}
+  - src: ${UNITS}/rlserver.service
     dst: /usr/lib/systemd/system/rlserver.service
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${UNITS}/rlserver-backup.service
+    dst: /usr/lib/systemd/system/rlserver-backup.service
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${UNITS}/rlserver-backup.timer
+    dst: /usr/lib/systemd/system/rlserver-backup.timer
     expand: true
     file_info: { mode: 0644 }
   - dst: /etc/rlserver

@@ -55,6 +55,8 @@ func TestDebianPackage(t *testing.T) {
 	})
 	servertest.Eventually(t, "the server is ready", func() bool { return strings.Contains(server.Log(), `"msg":"ready"`) })
 
+	t.Run("backup", func(t *testing.T) { testBackupUnit(t, dir, server.Log()) })
+
 	throttle := func(flags ...string) string {
 		args := append(flags, "-u", "redis://"+server.Addr, "CL.THROTTLE", "user", "0", "1", "3600")
 		return servertest.Run(t, exec.Command("redis-cli", args...)).Stdout

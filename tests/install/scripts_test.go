@@ -77,6 +77,8 @@ func (m machine) call(t *testing.T, command string) string {
 // No script may enable, unmask or start the service. try-restart leaves a stopped one alone.
 func TestScriptsControlTheService(t *testing.T) {
 	servertest.Long(t)
+	const stop = "stop rlserver-backup.timer rlserver-backup.service rlserver.service"
+	const disable = "--no-reload disable rlserver-backup.timer rlserver.service"
 	const restart = "daemon-reload; try-restart rlserver.service"
 	for _, test := range []struct{ traits, command, want string }{
 		{"debian booted", "postinstall configure", "daemon-reload"},
@@ -85,7 +87,7 @@ func TestScriptsControlTheService(t *testing.T) {
 		{"debian", "postinstall configure 0.2.0", ""},
 		{"debian booted", "postinstall abort-upgrade 0.3.0", ""},
 		{"debian booted", "preremove upgrade 0.3.0", ""},
-		{"debian booted", "preremove remove", "stop rlserver.service"},
+		{"debian booted", "preremove remove", stop},
 		{"debian booted forbidding", "preremove remove", ""},
 		{"debian", "preremove remove", ""},
 		{"debian booted", "postremove remove", "daemon-reload"},
@@ -94,8 +96,8 @@ func TestScriptsControlTheService(t *testing.T) {
 		{"booted", "postinstall 2", restart},
 		{"", "postinstall 2", ""},
 		{"booted", "preremove 1", ""},
-		{"booted", "preremove 0", "stop rlserver.service; --no-reload disable rlserver.service"},
-		{"", "preremove 0", "--no-reload disable rlserver.service"},
+		{"booted", "preremove 0", stop + "; " + disable},
+		{"", "preremove 0", disable},
 		{"booted", "postremove 0", "daemon-reload"},
 	} {
 		if got := newMachine(t, test.traits).call(t, test.command); got != test.want {
@@ -125,7 +127,12 @@ func TestPurgeDisablesTheService(t *testing.T) {
 			m.link(t, own, os.DevNull)
 			m.link(t, wants, m.dir+"/usr/lib/systemd/system/rlserver.service")
 		}
+		const timer = "etc/systemd/system/timers.target.wants/rlserver-backup.timer"
+		m.link(t, timer, m.dir+"/usr/lib/systemd/system/rlserver-backup.timer")
 		m.call(t, test.command)
+		if _, err := os.Lstat(filepath.Join(m.dir, timer)); (err != nil) != (test.command == "postremove purge") {
+			t.Errorf("%+v: the link that enables the timer: %v", test, err)
+		}
 		if _, err := os.Lstat(filepath.Join(m.dir, wants)); (err == nil) != test.enabled {
 			t.Errorf("%+v: the link that enables the service: %v", test, err)
 		}
