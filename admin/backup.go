@@ -36,6 +36,14 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+func (s *Server) backupSaved(w http.ResponseWriter, r *http.Request) error {
+	var empty struct{}
+	if err := cmp.Or(s.readObject(w, r, &empty, func() bool { return true }, "{}"), refuseQuery(r)); err != nil {
+		return err
+	}
+	return respond(w, empty, s.ops.BackupSaved(s.caller(r)))
+}
+
 // restore loads the backup in the request's body, and responds with a backup.Report. `rlserver restore`
 // sends each part of a file as a backup of its own.
 func (s *Server) restore(w http.ResponseWriter, r *http.Request) error {

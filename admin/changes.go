@@ -76,11 +76,16 @@ func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
 
 // readChangeID decodes a JSON body into object, of which id is a required field.
 func (s *Server) readChangeID(w http.ResponseWriter, r *http.Request, object any, id *uint64, example string) error {
+	return s.readObject(w, r, object, func() bool { return *id != 0 }, example)
+}
+
+// readObject decodes a JSON body into object. complete then reports whether it has all required fields.
+func (s *Server) readObject(w http.ResponseWriter, r *http.Request, object any, complete func() bool, example string) error {
 	text, err := s.readBody(w, r, maxFormBody)
 	switch {
 	case !sendsJSON(r):
 		return problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
-	case err == nil && (!decodeObject(text, object) || *id == 0):
+	case err == nil && (!decodeObject(text, object) || !complete()):
 		return errors.New("the body must be like " + example)
 	}
 	return err

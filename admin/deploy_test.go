@@ -195,6 +195,11 @@ func TestMetricsHaveAlerts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	days, err := os.ReadFile("../deploy/prometheus/rules_days_test.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen = append(seen, days...)
 	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllSubmatch(rules, -1)
 	for _, a := range alerts {
 		if !bytes.Contains(seen, fmt.Appendf(nil, `{alertname="%s"}`, a[1])) {
@@ -221,6 +226,7 @@ func promtool(t *testing.T, input string, args ...string) {
 func TestPromtool(t *testing.T) {
 	t.Run("rules", func(t *testing.T) { promtool(t, "", "check", "rules", rulesFile) })
 	t.Run("rules fire", func(t *testing.T) { promtool(t, "", "test", "rules", "../deploy/prometheus/rules_test.yml") })
+	t.Run("rules fire after days", func(t *testing.T) { promtool(t, "", "test", "rules", "../deploy/prometheus/rules_days_test.yml") })
 	t.Run("config", func(t *testing.T) { promtool(t, "", "check", "config", "../deploy/prometheus/prometheus.yml") })
 	t.Run("metrics", func(t *testing.T) {
 		body, _ := get(t, serve(t, withPolicies(newFakeNode(), PolicyCount{Name: "login"}))+"/metrics")

@@ -90,7 +90,7 @@ func (f *findings) judgeFallbacks(status *adminapi.Status, slots int64) {
 }
 
 func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report) {
-	revive := "Start it, repair its network, or remove it with RL.NODE.REMOVE."
+	revive := "Start it, repair its network, or remove it with rlserver cluster remove."
 	if status.Leader == "" {
 		revive = "Start it, or repair its network." // only a leader can remove a member
 		f.add(adminapi.TopicLeader, "", "There is no leader, so slots, policies and members cannot change",

@@ -11,7 +11,7 @@ import (
 // judgeCounts reports the counts that are missing, and those that one zone could take with it.
 func (f *findings) judgeCounts(r *activity.Risks, report *activity.Report) {
 	for _, a := range r.Awaited {
-		const action = "Start it with its directory, and its counts are added. If it runs, read its log. RL.NODE.REMOVE gives them up."
+		const action = "Start it with its directory, and its counts are added. If it runs, read its log. rlserver cluster remove gives them up."
 		if a.All > 0 {
 			f.add(adminapi.TopicMembers, display.Readable(a.Node), "has the counts of "+display.Plural(a.All, "slot")+
 				", whose clients can use their units again meanwhile", action)

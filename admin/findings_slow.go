@@ -14,7 +14,7 @@ func (f *findings) judgeSlow(status *adminapi.Status, all []activity.Health) {
 		if isDrainedSlow(n.Name, all) {
 			f.add(adminapi.TopicMembers, n.Name, "is drained, because it answered the other members late or not at all",
 				"Repair its machine, network or firewall, or stop it. It gets slots again when it has been well for some minutes, "+
-					"or after a restart or RL.NODE.UNDRAIN "+n.Name+".")
+					"or after a restart or rlserver cluster undrain "+n.Name+".")
 			continue
 		}
 		waiting, general := waitingFor(n.Name, all)
@@ -73,7 +73,7 @@ func suspicionOf(name string, all []activity.Health) *activity.Slowness {
 }
 
 func cureForSlow(n *adminapi.Node, general bool, all []activity.Health) string {
-	cure := "If rlserver top shows no flood or busy bucket, repair its machine, disk or network, or run RL.NODE.DRAIN " + n.Name + "."
+	cure := "If rlserver top shows no flood or busy bucket, repair its machine, disk or network, or run rlserver cluster drain " + n.Name + "."
 	switch {
 	case !general:
 		return "Check its load and its disk, and the network and firewalls between these nodes. " +

@@ -47,6 +47,7 @@ type reading struct {
 	refused  []Count // refused HTTP requests by reason
 
 	authFailures uint64 // failed HTTP logins
+	lastBackup   uint64 // Unix seconds
 }
 
 // scalar returns the read function for a metric without labels.
@@ -631,6 +632,17 @@ func metrics() []metric {
 			name: "rlserver_replica_keys", kind: gauge,
 			help: "Replica keys stored here. They count towards rlserver_memory_bytes.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Copies }),
+		},
+		{
+			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
+			help: "When rlserver backup last wrote a complete file through this member, as Unix time, or 0. " +
+				"The highest value of all members is the cluster's last backup.",
+			labels: []label{{"cluster_id", "the ID of the node's cluster"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
+					yield(float64(r.lastBackup), r.Cluster.ID)
+				}
+			},
 		},
 		{
 			name: "rlserver_disk_loading", kind: gauge,

@@ -83,7 +83,7 @@ func TestScrape(t *testing.T) {
 	node.set(func(n *fakeNode) {
 		n.snapshot.Latency = latency.Histogram()
 		n.snapshot.EvictedFull, n.snapshot.EvictedNotFull, n.snapshot.EvictedCopies = 8, 9, 10
-		n.snapshot.Cluster = Cluster{Leader: "b", Applied: 12345, Members: []Member{
+		n.snapshot.Cluster = Cluster{ID: "c1", Leader: "b", Applied: 12345, Members: []Member{
 			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true},
 		}, Followers: []Follower{{"c", 0.05}}, Slowness: activity.Slowness{Late: []string{"c"}, Drained: "c"}}
 		n.snapshot.Cluster.Risks = someRisks()
@@ -303,4 +303,15 @@ func TestRefusalsAreCounted(t *testing.T) {
 
 func someRisks() activity.Risks {
 	return activity.Risks{Awaited: []activity.Awaited{{Node: "c"}}, Zones: []activity.Zone{{Name: "z"}}}
+}
+
+func TestBackupInTheFutureDoesNotCount(t *testing.T) {
+	s, _ := describedServer(t)
+	now := uint64(s.cfg.Now() / 1e9)
+	for noted, want := range map[uint64]uint64{now: now, now + 3600: 0} {
+		s.ops.LastBackup = func() uint64 { return noted }
+		if got := s.read().lastBackup; got != want {
+			t.Errorf("a backup at %d shows as %d at %d", noted, got, now)
+		}
+	}
 }

@@ -591,6 +591,59 @@ paths:
                   next: {$ref: "#/components/schemas/Next"}
                   warning: {$ref: "#/components/schemas/Warning"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/nodes/drain:
+    post:
+      operationId: drainNode
+      summary: Begin to hand a member's slots over, as RL.NODE.DRAIN does.
+      description: /v1/status shows the slots that are left. An unknown name gets 409.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/NodeName"}
+      responses:
+        "200":
+          description: The cluster has confirmed the change.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/NodeName"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/nodes/undrain:
+    post:
+      operationId: undrainNode
+      summary: Allow a member to own slots again, as RL.NODE.UNDRAIN does.
+      description: An unknown name gets 409.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/NodeName"}
+      responses:
+        "200":
+          description: The cluster has confirmed the change.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/NodeName"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/nodes/remove:
+    post:
+      operationId: removeNode
+      summary: Remove a member, as RL.NODE.REMOVE does.
+      description: |
+        An unknown name and the leader get 409. A member with slots is drained first. If that takes long, the request
+        gets 503 and can be repeated, and the drain goes on.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/NodeName"}
+      responses:
+        "200":
+          description: The cluster has confirmed the change.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/NodeName"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/backup:
     get:
       operationId: backup
@@ -604,6 +657,23 @@ paths:
             The file. If a slot cannot be read, the file ends with the reason, and cannot be restored.
             rlserver backup checks that. If the file lacks counts, the trailer Rlserver-Warning says so.
           content: {application/vnd.rlserver.backup: {}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/backup/saved:
+    post:
+      operationId: backupSaved
+      summary: Report to a member that a complete backup is safely stored. It needs @admin and ~*.
+      description: The member sets rlserver_last_backup_timestamp_seconds to its current time.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false}
+      responses:
+        "200":
+          description: The time is noted.
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: false}
         default: {$ref: "#/components/responses/Error"}
   /v1/restore:
     put:
@@ -762,6 +832,12 @@ components:
         title: {type: string}
         status: {type: integer}
         detail: {type: string}
+    NodeName:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: {type: string, minLength: 1}
     ChangeID:
       type: object
       additionalProperties: false

@@ -17,6 +17,7 @@ import (
 	"github.com/getkin/kin-openapi/routers/legacy"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -36,6 +37,10 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}, nil
 	}
 	cfg.Backups = noBuckets{}
+	cfg.Ops = newServer(t, cfg).ops
+	cfg.Ops.NoteBackup = func() {}
+	accept := func(_ string, done func(error)) { done(nil) }
+	cfg.Ops.NodeChanges = map[string]ops.NodeChange{"drain": accept, "undrain": accept, "remove": accept}
 	s := newServer(t, cfg)
 	s.ops.History = newOneChange("acme")
 	s.ops.ListPrevious = func(context.Context, string, string) (activity.UsagePage, error) {
@@ -124,7 +129,15 @@ func probes() []probe {
 		{"POST /v1/history/forget", `{"id": 2}`, 404},
 		{"POST /v1/history/forget?dry_run=true", `{"id": 1}`, 400},
 
+		{"POST /v1/nodes/drain", `{"name": "n3"}`, 200},
+		{"POST /v1/nodes/undrain", `{"name": "n3"}`, 200},
+		{"POST /v1/nodes/remove", `{"name": "n3"}`, 200},
+		{"POST /v1/nodes/remove?dry_run=true", `{"name": "n3"}`, 400},
+		{"POST /v1/nodes/remove", "name: n3", 415},
+
 		{"GET /v1/backup", "", 200},
+		{"POST /v1/backup/saved", "{}", 200},
+		{"POST /v1/backup/saved", "a: b", 415},
 		{"PUT /v1/restore?force=true&dry_run=false", emptyBackup(), 200},
 		{"PUT /v1/restore", emptyBackup()[1:], 400},
 

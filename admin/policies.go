@@ -54,6 +54,8 @@ func (s *Server) changesPolicies(r *http.Request) bool {
 		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
 			r.URL.Path == adminapi.UndoPath || r.URL.Path == adminapi.ForgetPath ||
 			s.ops.Domains != nil && r.URL.Path == envoyPath ||
+			s.ops.NodeChanges != nil && strings.HasPrefix(r.URL.Path, adminapi.NodesPath) ||
+			s.ops.NoteBackup != nil && r.URL.Path == adminapi.BackupSavedPath ||
 			s.ops.Backups != nil && r.URL.Path == restorePath ||
 			s.ops.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -96,10 +97,15 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"PUT", record + "/grants/{policy}", mayDo(ops.Grant), s.grant},
 		{"POST", grantPath, mayDo(ops.Grant), s.grant},
 	})
+	mayBackUp := mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin)
 	addIf(s.ops.Backups != nil, []route{
-		{"GET", backupPath, mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin), s.backup},
+		{"GET", backupPath, mayBackUp, s.backup},
 		{"PUT", restorePath, mayDo(ops.Restore).as(RoleAdmin), s.restore},
 	})
+	addIf(s.ops.NoteBackup != nil, []route{{"POST", adminapi.BackupSavedPath, mayBackUp, s.backupSaved}})
+	for verb, change := range s.ops.NodeChanges {
+		all = append(all, route{"POST", adminapi.NodesPath + verb, mayDo(ops.NodeAction(verb)), s.changeNode(verb, change)})
+	}
 	addIf(s.managesClients(), []route{
 		{"GET", adminapi.ExplainPath, mayRun("rl.explain"), s.explain},
 		{"POST", adminapi.BlockPath, mayDo(ops.Block), page.post(ops.Block)},
@@ -147,6 +153,10 @@ func (s *Server) read() reading {
 		view := s.ops.Policies.View()
 		r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
 		r.records = int64(view.Records().Len())
+	}
+	// A time in the future is from a wrong clock, and would silence the alert.
+	if s.ops.LastBackup != nil && s.ops.LastBackup() <= uint64(s.cfg.Now()/int64(time.Second)) {
+		r.lastBackup = s.ops.LastBackup()
 	}
 	return r
 }

@@ -51,7 +51,7 @@ func nodeChangeCommand(verb string, change NodeChange, summary string, help ...s
 		Name: "rl.node." + verb, Aliases: []string{"rl.node" + verb}, Group: GroupNodes, Since: "0.1.0",
 		Summary:    summary,
 		Complexity: "O(n) in the member's slots, plus a Raft commit",
-		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
+		Flags:      FlagWrite, Keys: noKeys(), Category: sharedCategory("rl.node." + verb),
 		Args:  []Arg{{Name: "name", Type: TypeString}},
 		Reply: "OK",
 		Help:  help,
@@ -61,7 +61,8 @@ func nodeChangeCommand(verb string, change NodeChange, summary string, help ...s
 			if err := r.end(); err != nil {
 				return err
 			}
-			c.awaitOK("RL.NODE.LIST", func(done func(error)) { c.d.cfg.Cluster.Change(change, name, done) })
+			apply := func(name string, done func(error)) { c.d.cfg.Cluster.Change(change, name, done) }
+			c.awaitOK("RL.NODE.LIST", func(done func(error)) { c.ops().ChangeNode(c.caller(), verb, name, apply, done) })
 			return nil
 		},
 	}

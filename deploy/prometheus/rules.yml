@@ -244,7 +244,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} slots await their counts from {{ $labels.node }}"
-          description: Their clients can use their units again. Start that node with its directory. RL.NODE.REMOVE gives the counts up.
+          description: Their clients can use their units again. Start that node with its directory. rlserver cluster remove gives the counts up.
 
       - alert: RlserverCountsGivenUp
         expr: delta((max by (job) (rlserver_slots_given_up_total))[15m:1m]) > 0
@@ -360,3 +360,18 @@ groups:
         annotations:
           summary: "the limits of keys on {{ $labels.instance }} keep changing"
           description: Clients send different limits for the same keys. This is normal only during a rollout.
+
+      - alert: RlserverBackupMissing
+        # Each node knows only its own backups, and the range remembers those of nodes that are gone.
+        # The second condition spares a cluster that no longer exists, and the third one that is new.
+        expr: >-
+          time() - max by (job, cluster_id) (max_over_time(rlserver_last_backup_timestamp_seconds[26h])) > 26 * 3600
+          and on (job, cluster_id) count_over_time(rlserver_last_backup_timestamp_seconds[1h])
+          and on (job, cluster_id) (
+            max_over_time(rlserver_last_backup_timestamp_seconds[26h]) > 0
+            or count_over_time(rlserver_last_backup_timestamp_seconds[26h] offset 26h))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the cluster {{ $labels.cluster_id }} of {{ $labels.job }} has had no backup for 26 hours"
+          description: No rlserver backup has written a complete file. Turn the nightly backup on, or read its log.

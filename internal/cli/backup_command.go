@@ -78,7 +78,20 @@ func (c *call) saveBackup(ctx context.Context, path string) error {
 	}
 	c.warnIncomplete(trailer.Get(adminapi.WarningTrailer))
 	fmt.Fprintf(c.Stdout, "%s: %s\n", path, &saved)
+	if !c.warned {
+		c.reportBackup(ctx)
+	}
 	return nil
+}
+
+// reportBackup tells the node that the file is on disk. A failure does not make the backup worse.
+func (c *call) reportBackup(ctx context.Context) {
+	q := postRequest(adminapi.BackupSavedPath, nil, struct{}{})
+	q.changes = false // nobody has to check its outcome
+	// An older node has no such metric.
+	if _, err := c.server.do(ctx, q); err != nil && !lacksRoute(err) {
+		c.warn("the backup is complete, but the node's metrics may not show it: ", []string{err.Error()})
+	}
 }
 
 // replaceBackup writes a temporary file, and gives it the name path once it is complete and on disk.

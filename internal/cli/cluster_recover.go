@@ -18,7 +18,7 @@ and Envoy domains.
   1. Choose the surviving node with the highest "applied" in RL.CLUSTER.STATUS.
   2. Stop all nodes. A node that keeps running stays in the old cluster.
   3. Run recover on the data directory of the chosen node.
-  4. Start that node, and remove the other nodes with RL.NODE.REMOVE.
+  4. Start that node, and remove the other nodes with rlserver cluster remove.
   5. Start the other nodes with empty data directories and --join.
 
 Example:
@@ -37,7 +37,7 @@ func recoverCluster(c *call) action {
 			return err
 		}
 		fmt.Fprintf(c.Stdout, "node %s is the only voter of a new cluster now\nstart it, remove the other nodes with "+
-			"RL.NODE.REMOVE, then start them with empty directories and --join\n", id)
+			"rlserver cluster remove, then start them with empty directories and --join\n", id)
 		return nil
 	}
 }

@@ -124,6 +124,7 @@ Example:
 `
 
 const clusterHelp = `Examples:
+  rlserver cluster drain n3
   rlserver cluster watch --url http://127.0.0.1:8379
   rlserver cluster recover --dir rlserver-data
 `

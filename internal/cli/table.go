@@ -39,6 +39,8 @@ const (
 	clientsRights = "a change needs the ACL category @clients or @admin, get and export also work with @read"
 	backupRights  = "backup and restore need the ACL category @admin and the key pattern ~*"
 
+	checkNode   = "Check with rlserver status, or repeat the command, which is safe"
+	mayDrain    = "The node may go on draining until rlserver cluster undrain. " + checkNode
 	checkRecord = "The change was sent and may have taken effect. Check with rlserver clients get"
 	applyAgain  = " were sent and may have taken effect, or may still do so. Check with --dry-run, or apply them " +
 		"again, which is safe"
@@ -149,8 +151,20 @@ func commands() []*command { //nolint:funlen // a table
 		name: "envoy export", summary: "print the server's domains", help: envoyExportHelp, exits: readExits,
 		define: withoutFlags(exportDomains), check: noOutputFile, rights: applyRights,
 	}, {
-		name: "cluster", summary: "watch slots move, or recover from a lost majority",
+		name: "cluster", summary: "drain or remove a node, watch slots move, recover",
 		help: clusterHelp, plainErrors: true,
+	}, {
+		name: "cluster drain", args: "NODE", summary: "move all slots away from a node",
+		help: drainHelp, exits: writeExits, define: withoutFlags(drainNode), check: want(1, "the name of one node"),
+		rights: "drain needs the ACL category @admin", ifUnknown: mayDrain,
+	}, {
+		name: "cluster undrain", args: "NODE", summary: "let a drained node own slots again",
+		help: undrainHelp, exits: writeExits, define: withoutFlags(undrainNode), check: want(1, "the name of one node"),
+		rights: "undrain needs the ACL category @admin", ifUnknown: checkNode,
+	}, {
+		name: "cluster remove", args: "NODE", summary: "take a node out of the cluster",
+		help: removeHelp, exits: writeExits, define: withoutFlags(removeNode), check: want(1, "the name of one node"),
+		rights: "remove needs the ACL category @admin", ifUnknown: mayDrain,
 	}, {
 		name: "cluster watch", summary: "show the progress of slot moves",
 		help: watchHelp, exits: readExits, define: watchCluster, check: noArguments, plainErrors: true,

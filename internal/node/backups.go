@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -36,4 +37,17 @@ type gatewayBackups struct{ backup.Cluster }
 // Check implements backup.Cluster.
 func (gatewayBackups) Check() error {
 	return errors.New("a gateway can neither back up nor restore: send this to any member of the cluster")
+}
+
+// lastBackupFile is the note with nodeStats.lastBackup. The Raft log does not have that time, because a backup must
+// neither wait for an upgrade of all members nor rule out a rollback.
+const lastBackupFile = "last-backup"
+
+// noteBackup implements ops.Core.NoteBackup.
+func (n *Node) noteBackup() {
+	now := uint64(n.now() / int64(time.Second))
+	n.stats.lastBackup.Store(now)
+	if err := n.saveNote(lastBackupFile, now); err != nil {
+		n.log.Warn("after a restart, the metrics will lack the time of the last backup", "err", err)
+	}
 }

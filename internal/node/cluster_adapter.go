@@ -7,6 +7,7 @@ import (
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/state"
 )
@@ -108,4 +109,16 @@ func (c clusterAdapter) Status() []commands.Field {
 		fields = append(fields, commands.Field(f))
 	}
 	return append(fields, commands.Field{Name: "slots_owned", Value: strconv.Itoa(c.slots(c.ID()))})
+}
+
+// nodeChanges returns ops.Core.NodeChanges.
+func nodeChanges(c commands.Cluster) map[string]ops.NodeChange {
+	with := func(change commands.NodeChange) ops.NodeChange {
+		return func(name string, done func(error)) { c.Change(change, name, done) }
+	}
+	return map[string]ops.NodeChange{
+		"drain":   with(commands.NodeDrain),
+		"undrain": with(commands.NodeUndrain),
+		"remove":  with(commands.NodeRemove),
+	}
 }

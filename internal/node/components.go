@@ -88,7 +88,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.openEngine(r.engine)
 	n.openActivity()
 	n.openBackups(r.engine.Ownership)
-	n.openOps()
+	n.openOps(r.commands.Cluster)
 	if err := n.openDispatcher(r.commands); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (n *Node) openEngine(c decide.Config) {
 }
 
 // openOps creates n.ops, the operator's functions for every entrance.
-func (n *Node) openOps() {
+func (n *Node) openOps(members commands.Cluster) {
 	n.ops = &ops.Core{
 		Stores:    ops.Stores{Policies: n.policies, Records: n.records, Domains: n.domains},
 		Now:       n.now,
@@ -137,12 +137,15 @@ func (n *Node) openOps() {
 		ListUsage: n.engine.ListUsage,
 
 		ListPrevious: n.engine.ListPrevious,
+		NodeChanges:  nodeChanges(members),
 	}
 	if n.gateway != nil {
 		n.ops.Missing = n.gateway.Missing
 	} else {
 		n.ops.Missing = n.member.Missing
 		n.ops.CheckedBackups = slotstore.Backup{Members: n.member.Backups()}.Checked
+		n.ops.NoteBackup = n.noteBackup
+		n.ops.LastBackup = n.stats.lastBackup.Load
 		n.ops.History = n.member.History()
 		n.ops.NoteReset = n.member.NoteReset
 		n.ops.Signed = func(origin history.Origin) ops.Stores {

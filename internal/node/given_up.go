@@ -2,10 +2,6 @@ package node
 
 import (
 	"context"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -59,24 +55,14 @@ func (n *Node) watchGivenUp(ctx context.Context) {
 
 // loadGivenUp returns what saveGivenUp has saved for this cluster, or else 0, which at worst repeats a finding.
 func (n *Node) loadGivenUp() uint64 {
-	if n.member == nil {
-		return 0
+	if past := n.loadNote(givenUpFile); past <= n.risks().GivenUp {
+		return past
 	}
-	text, _ := os.ReadFile(filepath.Join(n.cfg.Cluster.Dir, givenUpFile))
-	cluster, number, _ := strings.Cut(string(text), " ")
-	past, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || cluster != n.member.Standing().Cluster || past > n.risks().GivenUp {
-		return 0
-	}
-	return past
+	return 0
 }
 
 func (n *Node) saveGivenUp(past uint64) {
-	if n.member == nil {
-		return
-	}
-	text := n.member.Standing().Cluster + " " + strconv.FormatUint(past, 10)
-	if err := os.WriteFile(filepath.Join(n.cfg.Cluster.Dir, givenUpFile), []byte(text), 0o600); err != nil {
+	if err := n.saveNote(givenUpFile, past); err != nil {
 		n.log.Warn("after a restart, the status may report counts that were given up long ago", "err", err)
 	}
 }

@@ -128,6 +128,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 // announceReady logs the node's addresses and mode, and wakes WaitReady.
 func (n *Node) announceReady() {
 	n.watchGivenUp(n.running)
+	n.stats.lastBackup.CompareAndSwap(0, n.loadNote(lastBackupFile))
 	warnOfPolicies(n.policies.View(), n.log)
 	attrs := []any{
 		"addr", orOff(addrOf(n.listeners.plain)), "tls-addr", orOff(n.TLSAddr()), "http-addr", orOff(n.HTTPAddr()), "grpc-addr", orOff(n.GRPCAddr()),

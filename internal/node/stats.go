@@ -28,6 +28,7 @@ type nodeStats struct {
 	refused, closed reasonCounts
 	replies         replyCounts
 	givenUp         givenUpWatch
+	lastBackup      atomic.Uint64 // see ops.Core.LastBackup
 	acceptErrors    atomic.Uint64
 	panics          atomic.Uint64
 	authFailures    atomic.Uint64 // failed logins of Redis clients

@@ -49,6 +49,16 @@ func (c *Core) Backup(
 	}, nil
 }
 
+// BackupSaved notes that the caller has stored a complete backup, which only the caller can know.
+func (c *Core) BackupSaved(caller Caller) error {
+	if err := cmp.Or(caller.Check("rl.policy.list", "rl.client.list"), caller.checkSeesAll()); err != nil {
+		return err
+	}
+	c.NoteBackup()
+	c.Log.Info("a backup was saved", "user", display.Readable(caller.User), "addr", caller.Addr, "audit", true)
+	return nil
+}
+
 // checkBackups fails unless the caller and the node can read and write everything.
 func (c *Core) checkBackups(caller Caller) error {
 	if err := caller.checkSeesAll(); err != nil {

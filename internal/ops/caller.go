@@ -90,6 +90,9 @@ const (
 
 // Commands returns the commands that a caller needs for the action.
 func (a Action) Commands() []string {
+	if verb, ok := strings.CutSuffix(string(a), nodeSuffix); ok {
+		return []string{"rl.node." + verb}
+	}
 	switch a {
 	case SetPolicy, Block, Exempt:
 		return []string{"rl.policy.set"}

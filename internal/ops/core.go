@@ -74,6 +74,13 @@ type Core struct {
 	// CheckedBackups is Backups with steps that fail unless check succeeds.
 	CheckedBackups func(check func() error) backup.Cluster
 
+	// NoteBackup sets LastBackup to now, in Unix seconds. It is 0 before. Both are nil on a gateway.
+	NoteBackup func()
+	LastBackup func() uint64
+
+	// NodeChanges has the changes of members that the admin server offers, by the verbs of their commands.
+	NodeChanges map[string]NodeChange
+
 	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
 	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)
 

@@ -59,7 +59,7 @@ func (e *exactness) check() error {
 		e.warning = why.Error()
 		return nil
 	}
-	return errorf(Conflict, "%w: start the awaited nodes, give their counts up with RL.NODE.REMOVE, "+
+	return errorf(Conflict, "%w: start the awaited nodes, give their counts up with rlserver cluster remove, "+
 		"or go ahead anyway with --%[2]s (%[2]s=true)", why, adminapi.IncompleteParameter)
 }
 

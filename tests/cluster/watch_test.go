@@ -29,10 +29,10 @@ func TestClusterWatch(t *testing.T) {
 		t.Errorf("over TLS: %+v", got)
 	}
 	for want, flags := range map[string][]string{
-		"--url excludes --addr":                                {"--addr", s.Addr, "--url", "http://" + s.AdminAddr},
-		": check --user and --password-file":                   {"--addr", s.Addr},
-		": if this is a TLS address, add --tls":                {"--addr", s.TLSAddr},
-		": set --ca to the CA file for the node's certificate": {"--addr", s.TLSAddr, "--tls"},
+		"--url excludes --addr":                                  {"--addr", s.Addr, "--url", "http://" + s.AdminAddr},
+		": check --user and --password-file":                     {"--addr", s.Addr},
+		": if this is a TLS address, add --tls":                  {"--addr", s.TLSAddr},
+		": set --ca to the CA file for the server's certificate": {"--addr", s.TLSAddr, "--tls"},
 	} {
 		got := servertest.Run(t, harness.ServerCommand(t, append([]string{"cluster", "watch"}, flags...)...))
 		if got.Exit != 1 || !strings.Contains(got.Stderr, want) {

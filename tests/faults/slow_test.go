@@ -268,7 +268,7 @@ func TestSlowNodeKeepsItsSlots(t *testing.T) {
 		withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 			s.sicken(delayed(slowLink))
 			s.expectDrainedAfter(drainedWithin, false)
-			s.expectShown(s.other, "/v1/status", "--auto-drain=false", "RL.NODE.DRAIN "+s.sick.Name)
+			s.expectShown(s.other, "/v1/status", "--auto-drain=false", "rlserver cluster drain "+s.sick.Name)
 			s.other.Do(t, "RL.NODE.DRAIN "+s.sick.Name)
 			s.expectDrainedAfter(servedWithin, true)
 			s.expectLimitsHold(s.Nodes...)

@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/ops"
+)
+
+// changeNode returns the handler that does the work of RL.NODE.verb.
+func (s *Server) changeNode(verb string, change ops.NodeChange) apiHandler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		var q adminapi.NodeName
+		err := s.readObject(w, r, &q, func() bool { return q.Name != "" }, `{"name": "n3"}`)
+		if err := cmp.Or(err, refuseConditions(r), refuseQuery(r)); err != nil {
+			return s.ops.Refuse(s.caller(r), ops.NodeAction(verb), "", err)
+		}
+		_, err = ops.Wait(r.Context(), func(done func(struct{}, error)) {
+			s.ops.ChangeNode(s.caller(r), verb, q.Name, change, func(err error) { done(struct{}{}, err) })
+		})
+		return respond(w, q, err)
+	}
+}
+
+func refuseQuery(r *http.Request) error {
+	if r.URL.RawQuery != "" {
+		return errors.New("this route takes no parameters, and has no dry run")
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/display"
+)
+
+const drainHelp = `NODE is a name from rlserver status. The node hands its slots over with their
+counts, and keeps running. The command waits until it has no slots. The drain
+lasts until rlserver cluster undrain, also across restarts.
+
+Example:
+  rlserver cluster drain n3
+`
+
+const undrainHelp = `NODE is a name from rlserver status. Its slots return in the background, which
+rlserver cluster watch shows.
+
+Example:
+  rlserver cluster undrain n3
+`
+
+const removeHelp = `NODE is a name from rlserver status. A running node hands its slots over and
+exits, but the leader must be stopped first. Counts that only the disk of a
+stopped node has are given up. Remove dead nodes first, to keep a majority.
+
+Example:
+  rlserver cluster remove n3
+`
+
+// stalledAfter is how long a command waits for a node of which no slot moves.
+const stalledAfter = time.Minute
+
+func drainNode(ctx context.Context, c *call) error {
+	// Without the status, or without another node, the wait could only fail.
+	if _, err := c.nodeToEmpty(ctx); err != nil {
+		return err
+	}
+	if err := c.changeNode(ctx, "drain"); err != nil {
+		return err
+	}
+	if err := c.awaitNoSlots(ctx); err != nil {
+		return c.server.unknownIf(true, err)
+	}
+	fmt.Fprintf(c.Stdout, "%s is drained, and has no slots.\n", c.words[0])
+	return nil
+}
+
+func undrainNode(ctx context.Context, c *call) error {
+	if err := c.changeNode(ctx, "undrain"); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Stdout, "%s may own slots again.\n", c.words[0])
+	return nil
+}
+
+func removeNode(ctx context.Context, c *call) error {
+	err := c.changeNode(ctx, "remove")
+	if hasStatus(err, http.StatusServiceUnavailable) && !c.server.unknown {
+		err = c.finishRemoval(ctx, err)
+	}
+	if err == nil {
+		fmt.Fprintf(c.Stdout, "%s is removed.\n", c.words[0])
+	}
+	return err
+}
+
+// finishRemoval follows a refusal to remove the node for now. If the cluster has begun to drain it, that may only
+// need more time.
+func (c *call) finishRemoval(ctx context.Context, refusal error) error {
+	if node, err := c.nodeToEmpty(ctx); !node.Draining && (err == nil || node.Name != "") {
+		return refusal
+	}
+	if err := c.awaitNoSlots(ctx); err != nil {
+		return c.server.unknownIf(true, errors.Join(refusal, err))
+	}
+	err := c.changeNode(ctx, "remove")
+	return c.server.unknownIf(err != nil && !c.server.unknown, err) // the node stays drained
+}
+
+// changeNode has the server do the work of RL.NODE.verb.
+func (c *call) changeNode(ctx context.Context, verb string) error {
+	q := postRequest(adminapi.NodesPath+verb, nil, adminapi.NodeName{Name: c.words[0]})
+	_, err := c.server.decode(ctx, q, "name", new(adminapi.NodeName))
+	if lacksRoute(err) {
+		return fmt.Errorf("%s is older than release 0.6.0, or --url is no --admin-addr: ask a newer node, or send "+
+			"RL.NODE.%s %s with redis-cli", c.server.server, strings.ToUpper(verb), c.words[0])
+	}
+	return err
+}
+
+// nodeToEmpty returns the member that the command names, or the zero value. It fails if its slots have nowhere to go.
+func (c *call) nodeToEmpty(ctx context.Context) (node adminapi.Node, _ error) {
+	var s adminapi.Status
+	if _, err := c.server.decode(ctx, getRequest(statusPath, nil), "nodes", &s); err != nil {
+		return node, err
+	}
+	hasHeir := false
+	for _, n := range slices.DeleteFunc(s.Nodes, func(n adminapi.Node) bool { return n.Role == adminapi.RoleGateway }) {
+		if n.Name == display.Readable(c.words[0]) {
+			node = n
+		} else if n.Alive && !n.Draining {
+			hasHeir = true
+		}
+	}
+	if node.Slots > 0 && !hasHeir {
+		return node, fmt.Errorf("no other node can take the %d slots of %s: start, add or undrain one", node.Slots, node.Name)
+	}
+	return node, nil
+}
+
+func (c *call) awaitNoSlots(ctx context.Context) error {
+	progress := newProgress(c.Stderr)
+	defer progress.clear()
+	left, movedAt := int64(0), time.Now()
+	for {
+		node, err := c.nodeToEmpty(ctx)
+		switch {
+		case err != nil || node.Slots == 0:
+			return err
+		case !node.Draining:
+			return fmt.Errorf("%s still has %d slots, and is no longer draining", node.Name, node.Slots)
+		case node.Slots != left:
+			left, movedAt = node.Slots, time.Now()
+		case time.Since(movedAt) >= stalledAfter:
+			return fmt.Errorf("%s still has %d slots, and none has moved for %s", node.Name, left, stalledAfter)
+		}
+		progress.printf("%s still has %d slots", node.Name, left)
+		select {
+		case <-c.tick(watchEvery):
+		case <-ctx.Done():
+			return fmt.Errorf("interrupted while %s still had %d slots", node.Name, left)
+		}
+	}
+}
