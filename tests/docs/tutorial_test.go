@@ -188,7 +188,7 @@ func newRunner(t *testing.T) *runner {
 "history "* | "undo "*)
 	verb=$1; shift
 	set -- "$verb" --url "$ADMIN_URL" "$@" ;;
-"envoy "* | "policies "* | "clients "* | "usage "*)
+"envoy "* | "policies "* | "clients "* | "usage "* | "cluster drain" | "cluster undrain" | "cluster remove")
 	noun=$1 verb=$2; shift 2
 	set -- "$noun" "$verb" --url "$ADMIN_URL" "$@"
 esac
