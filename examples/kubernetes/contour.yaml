@@ -62,13 +62,19 @@ spec:
           # If your API keys are in Authorization, name that header wherever this file has x-api-key.
           - entries:
               - requestHeader: {headerName: x-api-key, descriptorKey: api_key}
-          # rlserver gets only the first of several such headers. Envoy joins them here, and the domain denies the request.
+          # Behind an empty header, a second one would reach only the application, so the domain denies that.
+          # Depending on its version, Envoy compares each header, or all of them joined by commas.
+          - entries:
+              - requestHeaderValueMatch: {value: several-keys, expectMatch: true, headers: [{name: x-api-key, regex: "^$"}]}
           - entries:
               - requestHeaderValueMatch: {value: several-keys, expectMatch: true, headers: [{name: x-api-key, contains: ","}]}
   routes:
     - services:
         - {name: shop, port: 80}
       requestHeadersPolicy:
+        # If the header is repeated, the application gets only the first, as rlserver does.
+        set:
+          - {name: x-api-key, value: "%REQ(x-api-key)%"}
         # With these headers, a visitor could show the application another path or API key than rlserver got.
         # Many applications take an underscore for a hyphen.
         remove: [

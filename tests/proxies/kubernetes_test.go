@@ -152,7 +152,7 @@ func TestKubernetesContour(t *testing.T) {
 	}
 	apply(t, node, "envoy", servertest.WriteFile(t, "domain.yaml", domain))
 	s := p.start(t, node.GRPCAddr)
-	for i, headers := range [][]string{keys("", "key"), keys("", "", "key"), keys("", "key", "\xff"), nil} {
+	for i, headers := range [][]string{keys("", "key"), keys(",key"), keys("", "key", "\xff"), nil} {
 		got := s.send(t, request{line: "GET /pages/1", from: fmt.Sprint("127.0.9.", i+1), headers: headers})
 		if got.passed() != (headers == nil) {
 			t.Errorf("%q: got %d, and the application the keys %q", headers, got.status, got.app.Header.Values("X-Api-Key"))
