@@ -19,6 +19,10 @@ contents:
     dst: /usr/lib/systemd/system/rlserver.service
     expand: true
     file_info: { mode: 0644 }
+  - src: ${UNITS}/rlserver-gateway.service
+    dst: /usr/lib/systemd/system/rlserver-gateway.service
+    expand: true
+    file_info: { mode: 0644 }
   - src: ${UNITS}/rlserver-backup.service
     dst: /usr/lib/systemd/system/rlserver-backup.service
     expand: true

@@ -79,7 +79,8 @@ func (s *site) checkRefusals(t *testing.T) {
 	s.runOn(t, "10.0.0.6", "sh "+s.dir+"/production/proxy/install --other-site")
 }
 
-// grow begins with one node without a proxy. It adds a name and an IPv6 address, and then proxies that serve HTTPS.
+// grow begins with one node without a proxy. It adds a name without the package and an IPv6 address,
+// and then proxies that serve HTTPS.
 func (s *site) grow(t *testing.T) {
 	t.Helper()
 	install := func(host, folder string) {
@@ -94,7 +95,8 @@ func (s *site) grow(t *testing.T) {
 
 	cert := servertest.NewAuthority(t, "site").Files(t)
 	s.run(t, "rlserver init --out production --proxy envoy --app localhost:9000 --site-cert "+cert.Cert+" --site-key "+cert.Key+" node6.example fd00::7")
-	install("10.0.0.6", "node6.example")
+	s.runOn(t, "10.0.0.6", "cd "+absolute(t, root)+"\n"+block(t, "docs/reference/deployment.md", "useradd")+
+		"sh "+s.dir+"/production/node6.example/install")
 	install("10.0.0.7", "fd00__7")
 	s.awaitHealthy(t, 3)
 	for i, proxy := range []string{"envoy", "traefik"} {

@@ -77,9 +77,9 @@ func (m machine) call(t *testing.T, command string) string {
 // No script may enable, unmask or start the service. try-restart leaves a stopped one alone.
 func TestScriptsControlTheService(t *testing.T) {
 	servertest.Long(t)
-	const stop = "stop rlserver-backup.timer rlserver-backup.service rlserver.service"
-	const disable = "--no-reload disable rlserver-backup.timer rlserver.service"
-	const restart = "daemon-reload; try-restart rlserver.service"
+	const stop = "stop rlserver-backup.timer rlserver-backup.service rlserver-gateway.service rlserver.service"
+	const disable = "--no-reload disable rlserver-backup.timer rlserver-gateway.service rlserver.service"
+	const restart = "daemon-reload; try-restart rlserver.service; try-restart rlserver-gateway.service"
 	for _, test := range []struct{ traits, command, want string }{
 		{"debian booted", "postinstall configure", "daemon-reload"},
 		{"debian booted", "postinstall configure 0.2.0", restart},
