@@ -161,6 +161,9 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 	}
 	g.hello.Role = role
 	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello}
+	if err := c.noteProof(credentials, tlsConn.ConnectionState()); err != nil {
+		return nil, err
+	}
 	if err := b.addConn(c); err != nil {
 		return nil, b.sendRefusal(tlsConn, err)
 	}
@@ -175,18 +178,19 @@ func (b *Bus) serverHandshake(raw net.Conn) (*Conn, error) {
 // checkHello returns the reason to refuse a dialer's greeting, or nil if it is acceptable.
 func (b *Bus) checkHello(g *greeting, role Role, own *Identity) error {
 	lane := g.hello.Lane
+	served := lane != laneRenew // by a Listener, and not by the Bus itself
 	switch {
 	case g.refusal != nil:
 		return g.refusal
-	case !lane.known():
+	case served && !lane.known():
 		return &RefusedError{Reason: ReasonLane, Detail: "no such lane: " + lane.String()}
-	case !role.May(lane):
+	case served && !role.May(lane):
 		return &RefusedError{Reason: ReasonRole, Detail: "a " + role.String() + " may not open lane " + lane.String()}
 	case clustersDiffer(g.hello.Cluster, own.Cluster):
 		return &RefusedError{Reason: ReasonCluster, Detail: "this is cluster " + own.Cluster + ", not " + g.hello.Cluster}
 	case g.wanted != "" && g.wanted != own.Node:
 		return &RefusedError{Reason: ReasonNode, Detail: "this is node " + own.Node + ", not " + g.wanted}
-	case b.lane(lane) == nil:
+	case served && b.lane(lane) == nil:
 		return &RefusedError{Reason: ReasonUnserved, Detail: "lane " + lane.String() + " is not served yet"}
 	}
 	return nil

@@ -29,8 +29,8 @@ type Config struct {
 	// Identity returns this node's identity, which must be valid. It is called for every
 	// connection, because a node may learn its cluster id after it starts.
 	Identity func() Identity
-	// Credentials is called for every connection, so that certificates can be replaced at run time.
-	// It must not return nil.
+	// Credentials is called for every connection and every second, so that certificates and secrets can be replaced
+	// at run time. A peer that has none of the new secrets is disconnected within five seconds. It must not return nil.
 	Credentials func() *Credentials
 	// Dial opens a network connection to addr, which is the Addr of a Target.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -99,7 +99,7 @@ type Bus struct {
 
 	stopping context.Context // canceled by Close
 	stop     context.CancelFunc
-	running  sync.WaitGroup // counts Serve calls and handshake goroutines
+	running  sync.WaitGroup // counts Serve calls and the goroutines of the Bus
 
 	mu          sync.Mutex // guards the maps below; never held while blocking
 	listeners   map[net.Listener]struct{}
@@ -110,7 +110,8 @@ type Bus struct {
 	accepted    map[Role]int // number of established incoming connections per role
 }
 
-// New validates cfg and returns a Bus. Call Serve and Listen to accept connections.
+// New validates cfg and returns a Bus. Call Serve and Listen to accept connections, and Close to end
+// its goroutines.
 func New(cfg Config) (*Bus, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -125,6 +126,8 @@ func New(cfg Config) (*Bus, error) {
 		accepted:    make(map[Role]int),
 	}
 	b.stopping, b.stop = context.WithCancel(context.Background())
+	b.running.Go(b.keepRenewing)
+	b.running.Go(b.closeRevoked)
 	return b, nil
 }
 

@@ -184,7 +184,7 @@ func TestCertificatesRefused(t *testing.T) {
 func TestGatewayListens(t *testing.T) {
 	ca := newAuthority(t)
 	gateway := ca.credentials(t, certTemplate(MarkGateway))
-	gateway.server, gateway.verify = byProto(gateway.client), verifyKey(nil, "", 0)
+	gateway.server, gateway.verify = byProto(gateway.client), verifyKeys(nil, "", 0)
 	a, b := startNode(t, withCredentials(gateway)), newDialer(t, withCredentials(ca.credentials(t, memberCert())))
 	if _, err := b.Dial(t.Context(), Target{Addr: a.addr}, LaneDecide); !errors.Is(err, ErrStranger) {
 		t.Errorf("got %v, want %v", err, ErrStranger)

@@ -20,6 +20,10 @@ type Conn struct {
 	dialed bool
 	once   sync.Once
 
+	dialedAddr string
+	id         string // known only to the two ends; "" with certificates
+	proof      proof  // guarded by bus.mu
+
 	mu     sync.Mutex    // keeps Close from running during moveToLoop
 	socket polled.Socket // replaces raw if an event loop serves the connection; otherwise nil
 }

@@ -33,6 +33,9 @@ type Credentials struct {
 	server *tls.Config // nil for a gateway, which accepts no connections
 	client *tls.Config
 	verify verifyRole // verifies the peers of incoming connections
+
+	// peerKeys has a peer's public key for each accepted secret, that in use first. It is nil with certificates.
+	peerKeys map[Role][]string
 }
 
 // Role returns the role that these credentials prove to peers.
@@ -60,18 +63,25 @@ func tlsConfig(own tls.Certificate, proto string, verify verifyRole) *tls.Config
 	}
 }
 
-// verifyKey returns a verifier that assigns role to a peer with the given key and ALPN protocol.
-func verifyKey(key ed25519.PublicKey, proto string, role Role) verifyRole {
+// verifyKeys returns a verifier that assigns role to a peer with one of the given public keys and the ALPN protocol.
+func verifyKeys(keys []string, proto string, role Role) verifyRole {
 	return func(state tls.ConnectionState) (Role, error) {
-		if state.NegotiatedProtocol != proto || len(state.PeerCertificates) == 0 {
-			return 0, ErrStranger
-		}
-		theirs, ok := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
-		if !ok || !key.Equal(theirs) { // Equal compares the keys in constant time
+		theirs := ed25519.PublicKey(peerKey(state))
+		equal := func(key string) bool { return theirs.Equal(ed25519.PublicKey(key)) } // in constant time
+		if state.NegotiatedProtocol != proto || !slices.ContainsFunc(keys, equal) {
 			return 0, ErrStranger
 		}
 		return role, nil
 	}
+}
+
+// peerKey returns the bytes of the peer's Ed25519 key, or "" if it has none.
+func peerKey(state tls.ConnectionState) string {
+	if len(state.PeerCertificates) == 0 {
+		return ""
+	}
+	key, _ := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
+	return string(key)
 }
 
 // byProto returns a server configuration that selects the first of configs whose ALPN protocol the

@@ -83,7 +83,8 @@ func (b *Bus) clientHandshake(raw net.Conn, to Target, lane Lane) (*Conn, error)
 		return nil, err
 	}
 	limited := &limitedConn{Conn: raw, left: maxHandshakeBytes}
-	tlsConn := tls.Client(limited, b.cfg.Credentials().client)
+	credentials := b.cfg.Credentials()
+	tlsConn := tls.Client(limited, credentials.client)
 	if err := tlsConn.Handshake(); err != nil {
 		return nil, handshakeError(err)
 	}
@@ -104,7 +105,10 @@ func (b *Bus) clientHandshake(raw net.Conn, to Target, lane Lane) (*Conn, error)
 		return nil, err
 	}
 	g.hello.Role = RoleMember // the TLS check accepts only members as listeners
-	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello, dialed: true}
+	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello, dialed: true, dialedAddr: to.Addr}
+	if err := c.noteProof(credentials, tlsConn.ConnectionState()); err != nil {
+		return nil, err
+	}
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}

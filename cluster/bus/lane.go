@@ -13,6 +13,8 @@ const (
 	LaneDecide    Lane = 4 // client requests forwarded to a slot's owner
 	LaneStream    Lane = 5 // bucket data for replication and handovers
 	LaneSubscribe Lane = 6 // updates of policies and slot owners for gateways
+
+	laneRenew Lane = 128 // the Bus's own, for every role; see Bus.renew
 )
 
 // String returns the lane's name for logs and metrics.

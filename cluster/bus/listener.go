@@ -49,13 +49,17 @@ func (b *Bus) lane(lane Lane) *Listener {
 // deliver hands an incoming connection to its lane's Listener. It closes the connection and returns
 // an error if no Listener accepts it within HelloTimeout.
 func (b *Bus) deliver(c *Conn) error {
+	if b.cfg.Events.Opened != nil {
+		b.cfg.Events.Opened(c.peer, c.raw.RemoteAddr().String())
+	}
+	if c.peer.Lane == laneRenew {
+		b.serveRenewal(c)
+		return nil
+	}
 	if err := c.raw.SetDeadline(time.Time{}); err != nil {
 		return errors.Join(err, c.Close())
 	}
 	accept.KeepAlive(c.raw, b.cfg.KeepAlive)
-	if b.cfg.Events.Opened != nil {
-		b.cfg.Events.Opened(c.peer, c.raw.RemoteAddr().String())
-	}
 	unserved := &RefusedError{Reason: ReasonUnserved, Detail: "the connection was not accepted on lane " + c.peer.Lane.String()}
 	l := b.lane(c.peer.Lane)
 	if l == nil {

@@ -1,7 +1,6 @@
 package bus
 
 import (
-	"bytes"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -12,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"time"
 )
 
@@ -32,70 +32,80 @@ const (
 // members, and peers with the gateway secret as gateways. If gateway is empty, gateways are
 // refused. FromSecrets fails if a secret is shorter than MinSecret or if both are equal.
 func FromSecrets(cluster, gateway []byte) (*Credentials, error) {
-	if err := checkSecret("cluster", cluster); err != nil {
-		return nil, err
-	}
-	own, key, err := derive(cluster, keyMember)
-	if err != nil {
-		return nil, err
-	}
-	member := verifyKey(key, protoMember, RoleMember)
-	c := &Credentials{
-		role:   RoleMember,
-		server: tlsConfig(own, protoMember, member),
-		client: tlsConfig(own, protoMember, member),
-		verify: member,
-	}
 	if len(gateway) == 0 {
-		c.server = byProto(c.server)
-		return c, nil
+		return FromSecretLists([]string{string(cluster)}, nil)
 	}
-	if err := checkSecret("gateway", gateway); err != nil {
-		return nil, err
-	}
-	if bytes.Equal(cluster, gateway) {
-		return nil, errors.New("bus: the gateway secret must differ from the cluster secret; otherwise a gateway could act as a member")
-	}
-	gatewayCert, _, err := derive(gateway, keyMemberToGateway)
-	if err != nil {
-		return nil, err
-	}
-	_, key, err = derive(gateway, keyGateway)
-	if err != nil {
-		return nil, err
-	}
-	verifyGateway := verifyKey(key, protoGateway, RoleGateway)
-	c.server = byProto(c.server, tlsConfig(gatewayCert, protoGateway, verifyGateway))
-	c.verify = verifyAny(member, verifyGateway)
-	return c, nil
+	return FromSecretLists([]string{string(cluster)}, []string{string(gateway)})
 }
 
 // FromGatewaySecret creates the credentials of a gateway, which can only dial. It fails if the
 // secret is shorter than MinSecret. A holder of the gateway secret can pose as a member to other
 // gateways, but not to members.
 func FromGatewaySecret(gateway []byte) (*Credentials, error) {
-	if err := checkSecret("gateway", gateway); err != nil {
-		return nil, err
-	}
-	own, _, err := derive(gateway, keyGateway)
-	if err != nil {
-		return nil, err
-	}
-	_, key, err := derive(gateway, keyMemberToGateway)
-	if err != nil {
-		return nil, err
-	}
-	return &Credentials{
-		role:   RoleGateway,
-		client: tlsConfig(own, protoGateway, verifyKey(key, protoGateway, RoleMember)),
-	}, nil
+	return FromSecretLists(nil, []string{string(gateway)})
 }
 
-func checkSecret(name string, secret []byte) error {
-	if len(secret) < MinSecret {
-		return fmt.Errorf("bus: the %s secret must have at least %d bytes, got %d", name, MinSecret, len(secret))
+// FromSecretLists is FromSecrets for secrets that are being changed, or FromGatewaySecret if cluster is empty.
+// The node shows the first secret of each list, and accepts peers that show any. No secret may be in both lists.
+func FromSecretLists(cluster, gateway []string) (*Credentials, error) {
+	if len(cluster) == 0 {
+		own, keys, err := deriveKeys("gateway", gateway, keyGateway, keyMemberToGateway)
+		if err != nil {
+			return nil, err
+		}
+		return &Credentials{
+			role:     RoleGateway,
+			client:   tlsConfig(own, protoGateway, verifyKeys(keys, protoGateway, RoleMember)),
+			peerKeys: map[Role][]string{RoleMember: keys},
+		}, nil
 	}
-	return nil
+	own, keys, err := deriveKeys("cluster", cluster, keyMember, keyMember)
+	if err != nil {
+		return nil, err
+	}
+	member := verifyKeys(keys, protoMember, RoleMember)
+	c := &Credentials{
+		role:     RoleMember,
+		server:   tlsConfig(own, protoMember, member),
+		client:   tlsConfig(own, protoMember, member),
+		verify:   member,
+		peerKeys: map[Role][]string{RoleMember: keys},
+	}
+	if len(gateway) == 0 {
+		c.server = byProto(c.server)
+		return c, nil
+	}
+	if slices.ContainsFunc(gateway, func(secret string) bool { return slices.Contains(cluster, secret) }) {
+		return nil, errors.New("bus: the gateway secret must differ from the cluster secret; otherwise a gateway could act as a member")
+	}
+	gatewayCert, keys, err := deriveKeys("gateway", gateway, keyMemberToGateway, keyGateway)
+	if err != nil {
+		return nil, err
+	}
+	verifyGateway := verifyKeys(keys, protoGateway, RoleGateway)
+	c.server = byProto(c.server, tlsConfig(gatewayCert, protoGateway, verifyGateway))
+	c.verify = verifyAny(member, verifyGateway)
+	c.peerKeys[RoleGateway] = keys
+	return c, nil
+}
+
+// deriveKeys returns this node's certificate for the first secret, and the peer's public key for each secret.
+func deriveKeys(name string, secrets []string, ownPurpose, peerPurpose string) (own tls.Certificate, keys []string, err error) {
+	if len(secrets) == 0 {
+		return own, nil, errors.New("bus: no secret")
+	}
+	for _, secret := range secrets {
+		if len(secret) < MinSecret {
+			return own, nil, fmt.Errorf("bus: the %s secret must have at least %d bytes, got %d", name, MinSecret, len(secret))
+		}
+		_, key, err := derive([]byte(secret), peerPurpose)
+		if err != nil {
+			return own, nil, err
+		}
+		keys = append(keys, string(key))
+	}
+	own, _, err = derive([]byte(secrets[0]), ownPurpose)
+	return own, keys, err
 }
 
 // derive derives an Ed25519 key from a secret and a purpose label, and wraps it in the self-signed
