@@ -152,7 +152,7 @@ func (s *Server) HTTPAddr() string { return s.node.HTTPAddr() }
 // server is a cluster member.
 func (s *Server) BusAddr() string { return s.node.BusAddr() }
 
-// Reload reads the password, ACL and certificate files again, as the rlserver command
+// Reload reads the password, secret, ACL and certificate files again, as the rlserver command
 // does on SIGHUP. If a file has a mistake, its old contents stay in use.
 func (s *Server) Reload() error { return s.node.Reload() }
 

@@ -52,6 +52,7 @@ func judgeCluster(
 	f.judgePasswords(report.Health)
 	f.judgeLoad(status, report, policies)
 	f.judgeSettings(report.Health)
+	f.judgeSecrets(report)
 	var unknown []string
 	for _, n := range status.Nodes {
 		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {

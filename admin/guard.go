@@ -188,7 +188,10 @@ func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 		// Deny credentials with an empty user name, which Config.Access would treat as anonymous.
 		return Visitor{}, true
 	case hasCredentials:
-		return s.cfg.Access(user, password), true
+		if v = s.cfg.Access(user, password); v.LoggedIn != nil {
+			v.LoggedIn(r.RemoteAddr)
+		}
+		return v, true
 	default:
 		v = s.cfg.Access("", "")
 	}

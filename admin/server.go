@@ -75,6 +75,8 @@ type Visitor struct {
 	// CommandRule reports whether the ACL has +command or -command for the user, and which. Such a rule
 	// overrides the fields above for the routes that do the command's work. It may be nil.
 	CommandRule func(command string) (allowed, ok bool)
+	// LoggedIn is told the address from which the name and password came. It may be nil.
+	LoggedIn func(addr string)
 }
 
 // Role is an access level. Each role includes the permissions of the lower roles.

@@ -56,6 +56,8 @@ type Events struct {
 	// AuthFailed reports that the client at addr gave a wrong password, or an unknown or disabled
 	// user. user is untrusted input of at most 64 bytes.
 	AuthFailed func(user, addr string)
+	// SpareLogin reports that the client at addr has logged in with another password than the user's first.
+	SpareLogin func(user *User, addr string)
 	// Refused reports that the client at addr may not run a command of CategoryDecide, or has sent HELLO
 	// without a login. user is "" if it has not logged in. command is "" if the user lacks only a key pattern.
 	Refused func(user, command, addr string)

@@ -59,6 +59,9 @@ func runAuth(c *Call) error {
 func (c *Call) authenticate(name, password []byte) (*User, error) {
 	user, ok := c.d.cfg.Users().Authenticate(name, password)
 	if ok {
+		if user.rights().UsedSpare() && c.d.cfg.Events.SpareLogin != nil {
+			c.d.cfg.Events.SpareLogin(user, c.S.Info().RemoteAddr)
+		}
 		return user, nil
 	}
 	if c.d.cfg.Events.AuthFailed != nil {

@@ -130,7 +130,9 @@ func LoggedOut(client resp.ClientInfo) bool {
 func aclCommands() acl.Commands {
 	all := acl.Commands{}
 	add := func(name string, aliases []string, c *Command) {
-		all[name] = acl.Command{Aliases: aliases, Categories: c.aclCategories(), NoLogin: c.Flags&FlagNoAuth != 0}
+		all[name] = acl.Command{
+			Aliases: aliases, Categories: c.aclCategories(), NoLogin: c.Flags&FlagNoAuth != 0, HasKeys: c.namesBuckets(),
+		}
 	}
 	for _, c := range Table() {
 		if c.Run != nil {

@@ -6,47 +6,15 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/base/input"
 )
 
-// minClusterSecret is the minimum length, in bytes, of a secret with which nodes authenticate each
-// other. The secret must be hard to guess, because any process that knows it can join the cluster.
-const minClusterSecret = 16
-
-// Credentials returns a function that supplies this node's TLS credentials for the bus (the
-// connections between nodes). The bus calls the function for each connection, so that new
-// connections use reloaded certificates.
-func (c *Cluster) Credentials() (func() *bus.Credentials, error) {
+// Credentials returns the TLS credentials of a member or gateway for the bus (the connections between nodes).
+// They change when the certificates or secrets are reloaded.
+func (c *Cluster) Credentials() *bus.Credentials {
 	if c.certs != nil {
-		return c.certs.current.Load, nil
+		return c.certs.current.Load()
 	}
-	var made *bus.Credentials
-	var err error
-	if c.IsGateway() {
-		made, err = bus.FromGatewaySecret([]byte(c.gatewaySecret))
-	} else {
-		made, err = bus.FromSecrets([]byte(c.secret), []byte(c.gatewaySecret))
-	}
-	return func() *bus.Credentials { return made }, err
-}
-
-// busSecret reads and checks a secret with which nodes authenticate each other: the first line of
-// the named file. It does not decode the bytes, because nodes of every version must derive the same
-// keys from them. flag names the setting in errors and warnings.
-func (c *Cluster) busSecret(flag, name string) (string, error) {
-	file, err := input.ReadFile(name)
-	if file.Raw == nil { // a decoding error does not matter: the secret may be binary
-		return "", fmt.Errorf("--%s: %w", flag, err)
-	}
-	secret, where := firstLine(file.Raw), fmt.Sprintf("--%s: %s: line 1", flag, name)
-	if len(secret) < minClusterSecret {
-		return "", fmt.Errorf("%s: the secret must have at least %d bytes, got %d; `head -c 32 /dev/urandom | base64` makes one", where, minClusterSecret, len(secret))
-	}
-	if secret != firstLine(file.Text) {
-		c.warnings = append(c.warnings, where+": the file has a byte order mark or is UTF-16; these bytes count as part of the secret, so every process needs an exact copy")
-	}
-	c.warnings = append(c.warnings, secretWarnings(secret, where)...)
-	return secret, CheckSecret(secret, where)
+	return c.secrets.Load().credentials
 }
 
 // readCertificates loads --bus-cert, if it is set, into c.certs. It refuses a certificate whose

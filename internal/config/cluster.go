@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
@@ -38,15 +39,13 @@ type Cluster struct {
 	busKey          string
 	busCA           string
 
-	secret        string                           // read from secretFile
-	gatewaySecret string                           // read from gatewayFile; if empty, gateways cannot join with a secret
-	certs         *reloadableCert[bus.Credentials] // nil if the bus uses secrets, and on a standalone node
-	warnings      []string                         // probable mistakes in the secrets
+	secrets atomic.Pointer[busSecrets]       // nil if the bus uses certificates, and on a standalone node
+	certs   *reloadableCert[bus.Credentials] // nil if the bus uses secrets, and on a standalone node
 }
 
 // IsMember reports whether the node is a cluster member: neither standalone nor a gateway.
 func (c *Cluster) IsMember() bool {
-	return c.role == "server" && (c.secret != "" || c.certs != nil)
+	return c.role == "server" && (c.secrets.Load() != nil || c.certs != nil)
 }
 
 // IsGateway reports whether --role is gateway.

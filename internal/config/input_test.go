@@ -185,7 +185,7 @@ func TestPasswordAfterNopassIsRequired(t *testing.T) {
 func TestBusSecretKeepsItsBytes(t *testing.T) {
 	const secret = "\ufeff0123456789abcdef"
 	file := servertest.WriteFile(t, "secret", secret+"\r\n")
-	if got := mustParse(t, "--cluster-secret-file", file).Cluster.secret; got != secret {
+	if got := mustParse(t, "--cluster-secret-file", file).Cluster.secrets.Load().cluster.values[0]; got != secret {
 		t.Errorf("got %q", got)
 	}
 }

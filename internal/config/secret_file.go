@@ -86,3 +86,19 @@ func simplified(line string) string {
 	line = strings.ReplaceAll(strings.ReplaceAll(line, "\x00", ""), "_", "-")
 	return strings.ToLower(strings.TrimLeft(line, " \t"+byteOrderMark))
 }
+
+// accepted returns the values, and further forms of the later ones. An editor leaves a byte order mark at the start of
+// the file when the values swap places, so whoever takes the first line as it is gets the mark with either value.
+func (f secretFile) accepted() []string {
+	all := slices.Clone(f.values)
+	if strings.HasPrefix(f.written, byteOrderMark) {
+		for _, value := range f.values[1:] {
+			all = append(all, byteOrderMark+value)
+		}
+	}
+	return all
+}
+
+func overlap(some, others []string) bool {
+	return slices.ContainsFunc(some, func(s string) bool { return slices.Contains(others, s) })
+}

@@ -1,10 +1,12 @@
 package config
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
@@ -44,4 +46,58 @@ func TestReadSecretsRefuses(t *testing.T) {
 			t.Errorf("%q: got %v, want %q and no secret", text, err, want)
 		}
 	}
+}
+
+func TestValuesOfABusSecret(t *testing.T) {
+	const a, b = "0123456789abcdef", "fedcba9876543210"
+	for text, want := range map[string][]string{
+		a + "\r":            {a},
+		a + "\r\r\n" + b:    {a + "\r"},
+		a + "\r" + b:        {a + "\r" + b},
+		inUTF16(a + "\r\n"): {inUTF16(a + "\r")},
+		a + "\xff\r\nalso-accept \xfe" + b + "\r\n": {a + "\xff", "\xfe" + b},
+		"\ufeff" + a + "\nalso-accept " + b:         {"\ufeff" + a, b, "\ufeff" + b},
+		a + "\nalso-accept short":                   nil,
+		a + "\ralso-accept " + b:                    nil,
+		inUTF16(a + "\nalso-accept " + b):           nil,
+	} {
+		got, err := readBusSecret("cluster", servertest.WriteFile(t, "secret", text))
+		if !slices.Equal(got.accepted(), want) || (err != nil) != (want == nil) {
+			t.Errorf("%q: got %q, %v; want %q", text, got.accepted(), err, want)
+		}
+	}
+}
+
+func TestReloadRefusesAValueWithTwoRoles(t *testing.T) {
+	for _, flags := range [][2]string{{"--cluster-secret-file", "--gateway-secret-file"}, {"--admin-password-file", "--password-file"}} {
+		const shared = "\nalso-accept the value that both have"
+		strong, weak := servertest.WriteFile(t, "a", "the stronger secret"+shared), servertest.WriteFile(t, "b", "the weaker secret")
+		c := mustParse(t, flags[0], strong, flags[1], weak)
+		before := c.Cluster.secrets.Load()
+		servertest.ReplaceFile(t, weak, []byte("the weaker secret"+shared))
+		_, err := c.Cluster.ReloadSecrets()
+		if errors.Join(err, NewUsers(c).Reload()) == nil || c.Cluster.secrets.Load() != before {
+			t.Errorf("%s: the value was accepted", flags)
+		}
+	}
+}
+
+func TestSpellingsOfAPasswordAreNoSpares(t *testing.T) {
+	c := mustParse(t, "--password-file", servertest.WriteFile(t, "password", "\ufeffnew\nalso-accept old\n"))
+	for password, want := range map[string]bool{"new": false, "\ufeffnew": false, "old": true, "\ufeffold": true} {
+		user, ok := (*acl.Users)(c.userList.users).Authenticate([]byte("default"), []byte(password))
+		if !ok || user.UsedSpare() != want {
+			t.Errorf("%q: accepted: %t, spare: %t", password, ok, user.UsedSpare())
+		}
+	}
+}
+
+func FuzzBusSecretIsTheFirstLine(f *testing.F) {
+	f.Add("0123456789abcdef\r\nalso-accept fedcba9876543210\r")
+	f.Fuzz(func(t *testing.T, text string) {
+		got, err := readBusSecret("cluster", servertest.WriteFile(t, "secret", text))
+		if err == nil && got.values[0] != firstLine([]byte(text)) {
+			t.Errorf("got %q", got.values)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/commands"
@@ -30,34 +31,49 @@ func (c *Config) readUserList() (userList, error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return userList{}, err
 	}
-	list := userList{users: users, warnings: append(warnings, adminWarnings...)}
+	list := userList{users: users, warnings: slices.Concat(warnings, adminWarnings, c.patternWarnings(users))}
+	builtIn := (*acl.Users)(commands.PasswordListUsers(passwords.current, adminPasswords.current))
+	builtIn.AddSpares(acl.UserDefault, passwords.spare)
+	builtIn.AddSpares(acl.UserAdmin, adminPasswords.spare)
 	var err error
 	switch {
-	case slices.ContainsFunc(passwords, func(p string) bool { return slices.Contains(adminPasswords, p) }):
+	case overlap(passwords.all(), adminPasswords.all()):
 		return userList{}, errors.New("the passwords of default and admin are the same: applications could change everything; " +
 			"change --admin-password or --admin-password-file")
 	case users != nil:
-		err = c.addPasswords(users, passwords, adminPasswords)
-	case passwords == nil && adminPasswords == nil:
+		err = c.addPasswords((*acl.Users)(users), builtIn)
+	case passwords.current == nil && adminPasswords.current == nil:
 		list.users = commands.OpenUsers()
 	default:
-		list.users = commands.PasswordListUsers(passwords, adminPasswords)
+		list.users = (*commands.Users)(builtIn)
 	}
 	return list, err
 }
 
+// patternWarnings names the users of the ACL file whose key patterns seem to confine more than they do. users may be nil.
+func (c *Config) patternWarnings(users *commands.Users) (warnings []string) {
+	if users == nil {
+		return nil
+	}
+	for _, name := range users.Names() {
+		user := (*acl.User)(users.Named(name))
+		if right := user.UnconfinedRight(); right != "" {
+			warnings = append(warnings, fmt.Sprintf("%s: line %d: key patterns do not confine %s, with which the user %s can affect "+
+				"all clients; remove that right, or write ~* if you intend it, and run a cluster for each environment",
+				c.aclFile, user.Line(), right, name))
+		}
+	}
+	return warnings
+}
+
 // addPasswords adds default and admin to the users of the ACL file, each only if it has a password.
-func (c *Config) addPasswords(users *commands.Users, passwords, adminPasswords []string) error {
-	all, builtIn := (*acl.Users)(users), (*acl.Users)(commands.PasswordListUsers(passwords, adminPasswords))
+func (c *Config) addPasswords(all, builtIn *acl.Users) error {
 	// The variable of the subcommands may hold any user's password, which must not become that of admin.
 	if weaker := all.WeakerWithPasswordOf(builtIn.Named(acl.UserAdmin)); weaker != nil && weaker.Name != acl.UserAdmin {
 		return c.clash("admin-password", weaker, "has the same password, and could change everything")
 	}
-	for _, user := range []struct {
-		name, flag string
-		given      bool
-	}{{acl.UserDefault, "password", passwords != nil}, {acl.UserAdmin, "admin-password", adminPasswords != nil}} {
-		if user.given && !all.Adopt(builtIn.Named(user.name)) {
+	for _, user := range []struct{ name, flag string }{{acl.UserDefault, "password"}, {acl.UserAdmin, "admin-password"}} {
+		if added := builtIn.Named(user.name); added.HasPassword() && !all.Adopt(added) {
 			return c.clash(user.flag, all.Named(user.name), "is defined by both")
 		}
 	}
@@ -77,29 +93,39 @@ func (c *Config) clash(flag string, user *acl.User, why string) error {
 		flag, user.Name, c.aclFile, user.Line(), why, advice)
 }
 
-// readPasswords returns the strings that a client may send for one configured password, or nil if
+// passwordForms holds the spellings of a user's first password, and of those that are accepted too.
+type passwordForms struct{ current, spare []string }
+
+func (p passwordForms) all() []string { return slices.Concat(p.current, p.spare) }
+
+// readPasswords returns the strings that a client may send for one configured password, or none if
 // the password is not set. Besides the decoded password, the raw text is accepted, with quotes,
 // a line end or a byte order mark, because existing clients may send it that way.
-func (c *Config) readPasswords(flag string, value secretValue, file string) (forms, warnings []string, err error) {
-	password, written, where := string(value), c.lines[flag].written, cmp.Or(c.lines[flag].place, "--"+flag)
-	if file != "" {
+func (c *Config) readPasswords(flag string, value secretValue, file string) (forms passwordForms, warnings []string, err error) {
+	password, written := string(value), c.lines[flag].written
+	switch {
+	case file != "":
 		read, err := readPasswordFile(file)
 		if err != nil {
-			return nil, nil, err
+			return forms, nil, err
 		}
 		password, written = read.values[0], read.written
-		where = file + ": line 1"
-	}
-	if password == "" {
-		return nil, nil, nil
-	}
-	if forms = []string{password}; file == "" {
-		forms = PasswordForms(password)
+		forms = passwordForms{current: []string{password}, spare: read.accepted()[1:]}
+		warnings = read.warnings
+	case password == "":
+		return forms, nil, nil
+	default:
+		where := cmp.Or(c.lines[flag].place, "--"+flag)
+		if strings.Contains(password, "\n"+alsoAccept+" ") {
+			return forms, nil, fmt.Errorf("%s: `also-accept VALUE` works only in a file; use --%s-file", where, flag)
+		}
+		forms.current = PasswordForms(password)
+		warnings = secretWarnings(forms.current[0], where)
 	}
 	if len(written) > len(password) {
-		forms = append(forms, written)
+		forms.current = append(forms.current, written)
 	}
-	return forms, secretWarnings(forms[0], where), nil
+	return forms, warnings, nil
 }
 
 // readACL returns the users of an ACL file, or nil if file is "".

@@ -86,3 +86,20 @@ func TestAnonymousProxiesNeedAnEffect(t *testing.T) {
 		t.Errorf("on the network without a password: got %v", err)
 	}
 }
+
+func TestCheckWarnsThatPatternsDoNotConfine(t *testing.T) {
+	for rules, want := range map[string]string{
+		"~staging:* +@all":                                  "@admin",
+		"~staging:* +@read +rl.policy.del":                  "rl.policy.del",
+		"~staging:* +flushall":                              "flushall",
+		"~staging:* +@all -@admin +@clients +rl.reset +del": "",
+		"~staging:* +@all off":                              "",
+		"~* +@all":                                          "",
+	} {
+		var stdout, stderr strings.Builder
+		mustParse(t, "--acl-file", servertest.WriteFile(t, "acl", "user staging on >pw "+rules)).PrintCheck(&stdout, &stderr)
+		if strings.Contains(stderr.String(), "line 1: key patterns do not confine "+want) != (want != "") {
+			t.Errorf("%s: got %q, want a warning about %q", rules, &stderr, want)
+		}
+	}
+}

@@ -76,19 +76,7 @@ func (c *Cluster) validate(addr string) (errs []error) {
 	if c.busCert != "" {
 		return errs
 	}
-	c.secret, err = c.busSecret("cluster-secret-file", c.secretFile)
-	errs = append(errs, err)
-	if c.gatewayFile == "" {
-		return errs
-	}
-	c.gatewaySecret, err = c.busSecret("gateway-secret-file", c.gatewayFile)
-	switch {
-	case err != nil:
-		errs = append(errs, err)
-	case c.gatewaySecret == c.secret:
-		bad("--gateway-secret-file and --cluster-secret-file must hold different secrets: otherwise a gateway could act as a member")
-	}
-	return errs
+	return append(errs, c.readSecrets())
 }
 
 // validateGateway returns all mistakes in the cluster settings for --role gateway. It also loads
@@ -122,9 +110,7 @@ func (c *Cluster) validateGateway() []error {
 		return append(errs, fmt.Errorf("--role gateway needs --gateway-secret-file, with the same gateway secret "+
 			"as on the members, or --bus-cert"))
 	}
-	var err error
-	c.gatewaySecret, err = c.busSecret("gateway-secret-file", c.gatewayFile)
-	return append(errs, err)
+	return append(errs, c.readSecrets())
 }
 
 // validateShared checks the settings that members and gateways have in common.

@@ -11,7 +11,7 @@ const secretFlagWarning = "a secret on the command line can be read by everybody
 
 // warnings lists probable mistakes in a valid configuration.
 func (c *Config) warnings() []string {
-	all := slices.Concat(c.userList.warnings, c.Cluster.warnings)
+	all := slices.Concat(c.userList.warnings, c.Cluster.secretWarnings())
 	usesFile := false
 	for _, line := range c.lines {
 		usesFile = usesFile || !line.variable

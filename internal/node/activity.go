@@ -82,6 +82,7 @@ func (n *Node) health() activity.Health {
 	h := admin.TotalsOf(n.stats, n.now()).Health[0]
 	h.Refusals, h.Mistakes = n.refusals.Recent(h.Now), n.mistakes.Lasting(h.Now)
 	h.Settings, h.Openness = n.cfg.Shared(), opennessOf(n.users.Current())
+	h.Secrets = append(n.cfg.Cluster.Secrets(), n.passwordHealth(h.Now)...)
 	h.GivenUpPast = n.stats.givenUp.past.Load()
 	h.WrongDates = n.wrongDates()
 	if n.persister == nil {

@@ -35,7 +35,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Log:      log,
 		Activity: n.activity,
 		Ops:      n.ops,
-		Access:   httpAccess(n.users.Current),
+		Access:   httpAccess(n.users.Current, n.spareLoginsAt("on --admin-addr")),
 		Hosts:    cfg.AdminHosts(),
 
 		ClientUsage: n.clientUsage,
@@ -97,7 +97,7 @@ func (n *Node) clientUsage(ctx context.Context, client string) (all []activity.U
 
 // httpAccess maps the current Redis users to HTTP roles. A request without a user name
 // has the rights of a new Redis connection: all rights if no password is set.
-func httpAccess(users func() *commands.Users) func(user, password string) admin.Visitor {
+func httpAccess(users func() *commands.Users, spare spareObserver) func(user, password string) admin.Visitor {
 	return func(name, password string) (v admin.Visitor) {
 		user := users().Initial()
 		if name != "" {
@@ -105,6 +105,9 @@ func httpAccess(users func() *commands.Users) func(user, password string) admin.
 		}
 		if user == nil {
 			return v
+		}
+		if usedSpare(user) {
+			v.LoggedIn = func(addr string) { spare(user, addr) }
 		}
 		v.Sees = func(key string) bool { return user.Reaches([]byte(key)) }
 		v.ManagesRecords = user.Runs(commands.CategoryClients)

@@ -37,7 +37,7 @@ func TestHTTPAccess(t *testing.T) {
 		{"ACL, all", acl, "ops", "pw", admin.RoleAdmin, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			v := httpAccess(func() *commands.Users { return test.users })(test.user, test.password)
+			v := httpAccess(func() *commands.Users { return test.users }, nil)(test.user, test.password)
 			if v.Role != test.role {
 				t.Errorf("role %d, want %d", v.Role, test.role)
 			}

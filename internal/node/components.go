@@ -43,6 +43,7 @@ type components struct {
 	meter      *activity.Meter
 	recorder   activity.Recorder
 	refusals   activity.Refusals
+	spares     spareLogins
 	mistakes   activity.Mistakes
 	denials    denylog.Log
 

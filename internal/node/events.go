@@ -20,6 +20,7 @@ import (
 // commandEvents returns the callbacks that report failed logins and refused commands.
 func (n *Node) commandEvents() commands.Events {
 	return commands.Events{
+		SpareLogin: n.spareLoginsAt(overRESP),
 		AuthFailed: func(user, addr string) {
 			n.stats.authFailures.Add(1)
 			n.log.Warn("authentication failed", "user", oneLine(user), "addr", addr)

@@ -18,12 +18,8 @@ func (n *Node) openGateway() (r role, err error) {
 	if n.buckets, err = newBuckets(min(cfg.MaxMemory, maxFallbackMemory), cfg.SweepIdle, cfg.Bounds().MaxLog, 0); err != nil {
 		return r, err
 	}
-	credentials, err := cfg.Cluster.Credentials()
-	if err != nil {
-		return r, err
-	}
 	gateway, err := cluster.OpenGateway(cluster.GatewayConfig{
-		Name: cfg.NodeName, Join: cfg.Cluster.Join(), Credentials: credentials, Dial: n.dialBus, Adopt: n.adoptBus,
+		Name: cfg.NodeName, Join: cfg.Cluster.Join(), Credentials: cfg.Cluster.Credentials, Dial: n.dialBus, Adopt: n.adoptBus,
 		Events: busEvents(n.log), Multiplier: cfg.Cluster.RaftMultiplier, ForwardTimeout: n.opts.Platform.ForwardTimeout,
 		Now: n.opts.Platform.Now, Boottime: n.opts.Platform.Boottime, Rand: rand.Reader, Log: n.log, Clock: n.clock,
 	})

@@ -130,10 +130,6 @@ func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	credentials, err := c.Credentials()
-	if err != nil {
-		return nil, err
-	}
 	listener, err := n.listen(ctx, "bus-addr", addr)
 	if err != nil {
 		return nil, err
@@ -141,7 +137,7 @@ func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
 	return &cluster.BusConfig{
 		Listener:    listener,
 		Addr:        cmp.Or(c.AnnounceBusAddr, listener.Addr().String()),
-		Credentials: credentials,
+		Credentials: c.Credentials,
 		Dial:        n.dialBus,
 		Adopt:       n.adoptBus,
 		Events:      n.watchBus(busEvents(n.log)),

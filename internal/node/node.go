@@ -147,10 +147,10 @@ func (n *Node) Close() error {
 	return errors.Join(n.err, n.closeErr)
 }
 
-// Reload reads the files of users and certificates again. If a file has a mistake,
+// Reload reads the files of users, secrets and certificates again. If a file has a mistake,
 // its old contents stay in use. The error is also logged.
 func (n *Node) Reload() error {
-	return errors.Join(n.reloader.reloadUsers(), n.reloader.reloadCerts())
+	return errors.Join(n.reloader.reloadUsers(), n.reloader.reloadSecrets(), n.reloader.reloadCerts())
 }
 
 // Addr returns the address of the plain RESP listener, or otherwise of the TLS

@@ -18,6 +18,7 @@ type basicAuth struct {
 	anonymous bool // --anonymous-proxies
 	succeeded func(remoteAddr func() string)
 	failed    func(user, addr string)
+	spare     spareObserver
 }
 
 // maxLoggedName is the maximum length in bytes of the user name in the log of a failed login.
@@ -47,6 +48,9 @@ func (a basicAuth) check(authorization string, remoteAddr func() string) (access
 		}
 	}
 	a.succeeded(remoteAddr)
+	if usedSpare(user) {
+		a.spare(user, remoteAddr())
+	}
 	if !open && !(caller{user}).decides() {
 		reason := access.Reason{User: user.Name, Why: access.NoDecide}
 		return nil, reason.Errorf("%w: Authorization: the user %q lacks @decide", access.ErrForbidden, user.Name)

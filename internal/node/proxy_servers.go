@@ -149,7 +149,10 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 		port.authFailures.Add(1)
 		n.log.Warn("authentication failed", "listener", flag, "user", oneLine(user), "addr", addr)
 	}
-	return basicAuth{users: n.users.Current, anonymous: n.cfg.AnonymousProxies, succeeded: limited.authenticated, failed: logFailure}.check
+	return basicAuth{
+		users: n.users.Current, anonymous: n.cfg.AnonymousProxies,
+		succeeded: limited.authenticated, failed: logFailure, spare: n.spareLoginsAt("on --" + port.flag()),
+	}.check
 }
 
 // flag returns the name of the flag that sets the port's address.

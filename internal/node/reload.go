@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 // certInterval is the time between two checks for changed certificate files.
 const certInterval = 2 * time.Second
 
-// reloader applies changed files to a running node: users on request, and
+// reloader applies changed files to a running node: users and secrets on request, and
 // certificates also periodically.
 type reloader struct {
 	cfg   *config.Config
@@ -56,6 +57,28 @@ func (r *reloader) reloadUsers() error {
 	}
 	cut := r.kill(commands.LoggedOut)
 	r.log.Info("users reloaded", "users", len(r.users.Current().Names()), "connections-cut", cut)
+	return nil
+}
+
+// reloadSecrets reads the secrets of the bus again. The bus applies them to its open connections by itself.
+func (r *reloader) reloadSecrets() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	warnings, err := r.cfg.Cluster.ReloadSecrets()
+	if err != nil {
+		r.log.Error("cannot reload the secrets; keeping the old ones", "err", err)
+		return err
+	}
+	for _, warning := range warnings {
+		config.LogWarning(r.log, warning)
+	}
+	var attrs []any
+	for _, secret := range r.cfg.Cluster.Secrets() {
+		attrs = append(attrs, secret.Name+"-fingerprints", strings.Join(secret.Fingerprints, ","))
+	}
+	if attrs != nil {
+		r.log.Info("secrets reloaded", attrs...)
+	}
 	return nil
 }
 

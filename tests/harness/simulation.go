@@ -102,6 +102,8 @@ func (s *simulation) signal(t *testing.T, sig syscall.Signal) {
 	t.Helper()
 	switch {
 	case s.node == nil, sig == syscall.SIGCONT:
+	case sig == syscall.SIGHUP:
+		_ = s.node.Reload() // the log has its errors
 	case sig == syscall.SIGTERM:
 		s.node.Stop()
 	case sig == syscall.SIGKILL:

@@ -18,6 +18,7 @@ type Command struct {
 	Aliases    []string   // of the part of its name before |
 	Categories []Category // a user needs one of them
 	NoLogin    bool
+	HasKeys    bool // its arguments name buckets, so key patterns confine it
 }
 
 // CategoriesOf returns the categories of which a user needs one for a command whose work the admin server does too.
@@ -55,6 +56,23 @@ func (u *User) MayRun(name string, categories []Category) bool {
 		}
 	}
 	return slices.ContainsFunc(categories, func(c Category) bool { return u.Runs(c) }) //nolint:gocritic // a method value is not inlined
+}
+
+// UnconfinedRight returns a right with which a user can affect all clients although it has key patterns for only
+// some: "@admin", a command, or "".
+func (u *User) UnconfinedRight() string {
+	switch {
+	case !u.enabled || u.anyKey || len(u.patterns) == 0:
+		return ""
+	case u.categories[CategoryAdmin]:
+		return "@admin"
+	}
+	for _, name := range slices.Sorted(maps.Keys(u.commands)) {
+		if c := u.known[name]; u.commands[name] && !c.HasKeys && slices.Contains(c.Categories, CategoryAdmin) {
+			return name
+		}
+	}
+	return ""
 }
 
 // setCommandRule applies +word or -word. An alias stands for its command, and a command for all its

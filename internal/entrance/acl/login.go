@@ -49,6 +49,7 @@ func (u *Users) WeakerWithPasswordOf(other *User) *User {
 func (u *User) attach(s secret, l *login) {
 	c := *u
 	c.copies, c.login = nil, l
+	c.usedSpare = u.isSpare(s)
 	u.copies[s] = &c
 	l.user.Store(&c)
 }
@@ -66,6 +67,9 @@ func (u *User) Current() *User {
 func (u *Users) TakeOver(old *Users) {
 	for name, before := range old.byName {
 		after := u.byName[name]
+		if after != nil {
+			after.awaitsSwap = AwaitsSwap(before.secrets, after.secrets, before.awaitsSwap)
+		}
 		for s, c := range before.copies {
 			if c.Current() != nil && after != nil && after.accepts(s) && after.hasRightsOf(before) {
 				after.attach(s, c.login)

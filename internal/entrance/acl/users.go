@@ -42,8 +42,9 @@ type User struct {
 	account
 
 	// A set has one User for each name, with a copy for each of its passwords. Clients get the copies.
-	copies map[secret]*User
-	login  *login // set only in a copy
+	copies    map[secret]*User
+	login     *login // set only in a copy
+	usedSpare bool   // set only in a copy
 }
 
 // keyPattern is a compiled ACL key pattern and its source text.
@@ -57,6 +58,8 @@ type account struct {
 	enabled    bool
 	noPassword bool     // the user needs no password
 	secrets    []secret // the accepted passwords
+	spellings  int      // how many secrets after the first are other spellings of it; the rest are spares
+	awaitsSwap bool
 }
 
 // secret is the SHA-256 digest of a password. The zero value stands for no password.

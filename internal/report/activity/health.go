@@ -36,6 +36,7 @@ type Health struct {
 	// Release 0.5.0 neither sends nor relays these.
 	Settings    map[string]string // the values of the flags that should agree with those of other nodes
 	Openness    Openness
+	Secrets     []Secret
 	Slowness    Slowness
 	WrongDates  []WrongDate
 	Separate    []string // where the node meets other clusters

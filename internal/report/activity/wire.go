@@ -71,6 +71,9 @@ func fitHealth(all []Health, size int) []Health {
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}
+		for _, s := range h.Secrets {
+			size += s.size()
+		}
 		for flag, value := range h.Settings {
 			size += len(flag) + len(value) + nameOverhead
 		}
