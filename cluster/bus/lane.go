@@ -32,6 +32,8 @@ func (l Lane) String() string {
 		return "stream"
 	case LaneSubscribe:
 		return "subscribe"
+	case laneRenew:
+		return "renew"
 	}
 	return "lane " + strconv.Itoa(int(l))
 }

@@ -98,7 +98,7 @@ func TestNames(t *testing.T) {
 		t.Errorf("%d reasons: %v", len(names), names)
 	}
 	for l := range Lane(200) {
-		if l.known() != !strings.HasPrefix(l.String(), "lane ") {
+		if (l.known() || l == laneRenew) != !strings.HasPrefix(l.String(), "lane ") {
 			t.Errorf("%s: known: %t", l, l.known())
 		}
 	}
