@@ -33,6 +33,15 @@ func (s *site) changeSecrets(t *testing.T, names ...string) {
 	s.awaitHealthy(t, 3)
 }
 
+// leaveEnvoyBehind changes the proxy's password without the restart that Envoy needs.
+func (s *site) leaveEnvoyBehind(t *testing.T) {
+	t.Helper()
+	s.run(t, `sed -i 's/^/a-new-password\nalso-accept /' production/operator/proxy.secret; rlserver init --out production`)
+	s.run(t, block(t, maintenancePage, "proxy/install"))
+	s.expectLimit(t, "behind")
+	s.await(t, "status names Envoy", "rlserver status --json | grep -F 'than the first: "+proxyHost+" on --grpc-addr'")
+}
+
 // maintain follows the rest of the page "Maintain a deployment".
 func (s *site) maintain(t *testing.T) {
 	t.Helper()

@@ -59,6 +59,8 @@ func TestFailoverInProduction(t *testing.T) {
 				s.checkRefusals(t)
 			case "caddy":
 				s.changeSecrets(t, "proxy", "gateway")
+			case "envoy":
+				s.leaveEnvoyBehind(t)
 			}
 			s.killNode(t)
 		})

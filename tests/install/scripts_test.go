@@ -79,7 +79,7 @@ func TestScriptsControlTheService(t *testing.T) {
 	servertest.Long(t)
 	const stop = "stop rlserver-backup.timer rlserver-backup.service rlserver-gateway.service rlserver.service"
 	const disable = "--no-reload disable rlserver-backup.timer rlserver-gateway.service rlserver.service"
-	const restart = "daemon-reload; try-restart rlserver.service; try-restart rlserver-gateway.service"
+	const restart = "daemon-reload; try-restart rlserver-gateway.service; try-restart rlserver.service"
 	for _, test := range []struct{ traits, command, want string }{
 		{"debian booted", "postinstall configure", "daemon-reload"},
 		{"debian booted", "postinstall configure 0.2.0", restart},
