@@ -63,6 +63,10 @@ func TestFailoverInProduction(t *testing.T) {
 				s.leaveEnvoyBehind(t)
 			}
 			s.killNode(t)
+			if proxy == "nginx" {
+				s.runOn(t, proxyHost, "systemctl kill rlserver-gateway")
+				s.expectLimit(t, "direct")
+			}
 		})
 	}
 	t.Run("growth", func(t *testing.T) { start(t).grow(t) })

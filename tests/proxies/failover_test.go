@@ -153,7 +153,7 @@ func (c *cluster) startProxy(t *testing.T, p proxy, edits ...string) *site {
 	} else if p.name == "nginx" {
 		limiters = c.addresses(func(n *harness.Node) string { return n.HTTPAddr })
 	}
-	return p.withTimeouts().start(t, limiters, edits...)
+	return p.withTimeouts().start(t, limiters, append(edits, initGateway, c.gateway.HTTPAddr)...)
 }
 
 // installNode installs the package as the manual says, and returns the path of an application that uses it.

@@ -64,7 +64,7 @@ func TestFlood(t *testing.T) {
 				}
 			}
 			t.Run("examples", func(t *testing.T) { tc.checkAll(t, proxies, tc.limit, tc.starved) })
-			t.Run("init", func(t *testing.T) { // here a flood also causes TLS handshakes
+			t.Run("init", func(t *testing.T) { // with TLS to the nodes
 				d := newDeployment(t)
 				tc.checkAll(t, map[string]proxy{"nginx": d.nginx(t), "envoy": d.envoy(t)}, tc.limit, tc.starved, d.tlsFlags()...)
 			})

@@ -1,6 +1,7 @@
 package proxies_test
 
 import (
+	"cmp"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,9 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
+
+// initGateway is the address of the gateway in the files of rlserver init.
+const initGateway = "127.0.0.1:9378"
 
 // deployment is the directory of rlserver init, in which the proxy has the examples' password.
 type deployment string
@@ -38,7 +42,7 @@ func (d deployment) configure(t *testing.T, p proxy, flags ...string) proxy {
 	d.init(t, flags...)
 	copied := t.TempDir()
 	p.files = string(d) + "/proxy"
-	p.copyFiles(t, copied, strings.NewReplacer(":9378", ":9379", ".2:9379", ".1:9380", ".3:9379", ".1:9381",
+	p.copyFiles(t, copied, strings.NewReplacer(".2:9379", ".1:9380", ".3:9379", ".1:9381",
 		`.2", port_value: 10379`, `.1", port_value: 10380`, `.3", port_value: 10379`, `.1", port_value: 10381`))
 	p.files = copied
 	return p
@@ -100,16 +104,18 @@ func TestIncludedParts(t *testing.T) {
 	d := newDeployment(t)
 	for name, c := range map[string]struct {
 		proxy
-		flags []string
+		gateway string // if empty, the node stands in for it
+		flags   []string
 	}{
-		"nginx":        {d.nginx(t), append(d.tlsFlags(), "--grpc-addr", "127.0.0.1:0")},
-		"caddy":        {d.caddy(t, caddy()), nil},
-		"recent caddy": {d.caddy(t, recentCaddy()), nil},
+		"nginx":                     {proxy: d.nginx(t)},
+		"nginx without its gateway": {d.nginx(t), servertest.FreeAddr(t), append(d.tlsFlags(), "--grpc-addr", "127.0.0.1:0")},
+		"caddy":                     {proxy: d.caddy(t, caddy())},
+		"recent caddy":              {proxy: d.caddy(t, recentCaddy())},
 	} {
 		t.Run(name, func(t *testing.T) {
 			servertest.Need(t, c.probe...)
 			node := startNode(t, servertest.FreeAddr(t), examplePassword, c.flags...)
-			s := c.start(t, node.HTTPAddr)
+			s := c.start(t, node.HTTPAddr, initGateway, cmp.Or(c.gateway, node.HTTPAddr))
 			checkDecisions(t, s)
 			node.Stop(t)
 			checkOpen(t, s)
@@ -124,7 +130,7 @@ func TestProxiesVerifyNodes(t *testing.T) {
 	own, other := newDeployment(t), newDeployment(t)
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword, own.tlsFlags()...)
 	for d, want := range map[deployment]int{own: http.StatusTooManyRequests, other: http.StatusOK} {
-		expectStatus(t, d.nginx(t).start(t, node.HTTPAddr), login(), want)
+		expectStatus(t, d.nginx(t).start(t, node.HTTPAddr, initGateway, servertest.FreeAddr(t)), login(), want)
 		expectStatus(t, d.envoy(t).start(t, node.GRPCAddr), login(), want)
 	}
 }

@@ -68,10 +68,6 @@ func Run(r Request) (Result, error) {
 			return Result{}, err
 		}
 	}
-	if base.Proxy == nginx && base.HasNames() {
-		result.Warnings = append(result.Warnings, "nginx looks up the nodes' names only when it starts or reloads. "+
-			"Reload it whenever a node gets another address, or its requests pass unchecked")
-	}
 	if r.Remove != "" {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("the node stays in the cluster until you run "+
 			"rlserver cluster remove %s. Then delete its folder", folderOf(r.Remove)))

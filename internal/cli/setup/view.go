@@ -16,7 +16,7 @@ import (
 //go:embed templates
 var templates embed.FS
 
-// gatewayAddr is where Caddy and Traefik ask their gateway.
+// gatewayAddr is where a proxy asks its gateway.
 const gatewayAddr = "127.0.0.1:9378"
 
 // view is what the templates of one folder see.
@@ -58,9 +58,9 @@ func (v view) proxy() view {
 	v.Name, v.Dir = proxyFolder, "/etc/rlserver/proxy"
 	switch v.Proxy {
 	case nginx:
-		v.Asked, v.Files = v.addrs(v.Ports().HTTP), []string{"http.conf", "server.conf", "headers.conf", caCert}
+		v.Files = []string{"http.conf", "server.conf", "headers.conf", caCert}
 	case envoy:
-		v.Asked, v.Files = v.addrs(v.Ports().GRPC), []string{"envoy.yaml", caCert}
+		v.Asked, v.Files = v.Addrs(v.Ports().GRPC), []string{"envoy.yaml", caCert}
 	case caddy:
 		v.Files = []string{"check.caddy", "unavailable.caddy"}
 	case traefik:
@@ -68,7 +68,8 @@ func (v view) proxy() view {
 	}
 	if v.HasGateway() {
 		v.Service, v.Config = "rlserver-gateway", "gateway.conf"
-		v.Asked, v.Files = []string{gatewayAddr}, append(v.Files, v.Config, "users.acl", "gateway.secret")
+		v.Asked = []string{gatewayAddr, gatewayAddr, gatewayAddr} // see templates/nginx/http.conf
+		v.Files = append(v.Files, v.Config, "users.acl", "gateway.secret")
 		v.Users = []user{v.user("proxy"), v.user("monitor")}
 	}
 	return v
@@ -78,7 +79,8 @@ func (v view) user(name string) user {
 	return v.Users[slices.IndexFunc(v.Users, func(u user) bool { return u.Name == name })]
 }
 
-func (v view) addrs(port int) (addrs []string) {
+// Addrs returns the nodes' addresses with a port.
+func (v view) Addrs(port int) (addrs []string) {
 	for _, host := range v.Hosts {
 		addrs = append(addrs, joinAddr(host, port))
 	}
@@ -93,8 +95,8 @@ func (view) Ports() ports { return ports{7379, 8379, 9379, 10379, 17379} }
 // SharedName returns the name in every node's certificate.
 func (view) SharedName() string { return sharedName }
 
-// HasGateway reports whether the proxy asks a gateway on its machine instead of the nodes.
-func (v view) HasGateway() bool { return v.Proxy == caddy || v.Proxy == traefik }
+// HasGateway reports whether the proxy asks a gateway on its machine.
+func (v view) HasGateway() bool { return v.Proxy != envoy && v.Proxy != noProxy }
 
 // HasNames reports whether any host is a name.
 func (v view) HasNames() bool { return slices.ContainsFunc(v.Hosts, isName) }
@@ -114,10 +116,10 @@ func (v view) Bind(port int) string {
 }
 
 // Peers returns the nodes' bus addresses.
-func (v view) Peers() string { return strings.Join(v.addrs(v.Ports().Bus), ",") }
+func (v view) Peers() string { return strings.Join(v.Addrs(v.Ports().Bus), ",") }
 
 // URLs returns the nodes' admin addresses.
-func (v view) URLs() string { return "https://" + strings.Join(v.addrs(v.Ports().Admin), ",https://") }
+func (v view) URLs() string { return "https://" + strings.Join(v.Addrs(v.Ports().Admin), ",https://") }
 
 // ProxyRights returns the end of the proxy's line in an ACL file.
 func (v view) ProxyRights() string { return v.user("proxy").Rights }
