@@ -33,7 +33,9 @@ func readClusterID(dir string) (string, error) {
 	return id, nil
 }
 
-func writeClusterID(dir, id string) error { return system.ReplaceFile(clusterIDPath(dir), []byte(id+"\n")) }
+func writeClusterID(dir, id string) error {
+	return system.ReplaceFile(clusterIDPath(dir), []byte(id+"\n"))
+}
 
 // persistClusterID saves the cluster id to its file once the Raft log provides the id. It fails if
 // the file already names a different cluster.

@@ -103,7 +103,7 @@ func TestInitSpreadsSecretsOnlyWhereNeeded(t *testing.T) {
 func TestInitAgain(t *testing.T) {
 	dir := t.TempDir()
 	before := mustInit(t, dir, "--proxy nginx"+threeHosts)
-	const lists = "backup.env env http.conf init.json rlserver.conf"
+	const lists = "backup.env env gateway.conf http.conf init.json rlserver.conf"
 	for _, step := range []struct{ args, changed string }{
 		{"", ""},
 		{"--proxy nginx 10.0.0.7 10.0.0.6 10.0.0.5", ""},

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the files in examples/proxies") //nolint:gochecknoglobals // a flag of go test
+var rewrite = flag.Bool("rewrite", false, "write the files in examples/proxies")
 
 // TestExamples holds the examples, which most tests of proxies run, against the templates.
 func TestExamples(t *testing.T) {

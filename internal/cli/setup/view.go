@@ -68,7 +68,7 @@ func (v view) proxy() view {
 	}
 	if v.HasGateway() {
 		v.Service, v.Config = "rlserver-gateway", "gateway.conf"
-		v.Asked = []string{gatewayAddr, gatewayAddr, gatewayAddr} // see templates/nginx/http.conf
+		v.Asked = []string{gatewayAddr}
 		v.Files = append(v.Files, v.Config, "users.acl", "gateway.secret")
 		v.Users = []user{v.user("proxy"), v.user("monitor")}
 	}
@@ -128,7 +128,9 @@ func (v view) ProxyRights() string { return v.user("proxy").Rights }
 func (v view) Password() string { return v.user("proxy").passwords[0] }
 
 // Basic returns the proxy's login for basic authentication.
-func (v view) Basic() string { return base64.StdEncoding.EncodeToString([]byte("proxy:" + v.Password())) }
+func (v view) Basic() string {
+	return base64.StdEncoding.EncodeToString([]byte("proxy:" + v.Password()))
+}
 
 // render executes the template with the given file name.
 func (v view) render(name string) (string, error) {
