@@ -30,8 +30,9 @@ func runAllow(c *Call) error {
 	c.allowArgs = decide.Request{}
 	r, req := c.reader(), &c.allowArgs
 	r.request(allowForm, req)
-	if err := r.end(); err != nil {
-		return err
+	if r.end() != nil {
+		r.refusePolicy()
+		return r.err
 	}
 	spec, err := c.d.engine.Spec(req.Spec.Algorithm, req.Spec.Limit, req.Spec.Window, req.Spec.Burst)
 	if err != nil {

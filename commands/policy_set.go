@@ -88,6 +88,9 @@ func (c *Call) warnOfPolicy(name string, warnings []string) {
 func (c *Call) readPolicy() (p *policy.Policy, ifVersion *uint64, err error) {
 	r := c.reader()
 	p = &policy.Policy{Name: string(r.take("name"))}
+	if r.isNumber() {
+		r.refusePositionalLimit()
+	}
 	words := policy.Words()
 	given := make([]bool, len(words))
 	for r.more() {
