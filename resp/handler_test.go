@@ -27,6 +27,7 @@ type handler struct {
 	maxBig   int      // maximum reply size of BIG; 0 means unlimited
 	trace    []string // commands and lock events, recorded from the first ISOLATE
 	foresee  func(words [][]byte)
+	record   func(args [][]byte) // if set, it gets every command, and none is run
 }
 
 func (h *handler) Foresee(_ *resp.Session, words [][]byte) {
@@ -43,6 +44,11 @@ func (h *handler) Open(s *resp.Session) {
 }
 
 func (h *handler) Command(s *resp.Session, w *resp.Writer, args [][]byte, _ int64) {
+	if h.record != nil {
+		h.record(args)
+		w.Simple("OK")
+		return
+	}
 	name := strings.ToUpper(string(args[0]))
 	control := slices.Contains([]string{"MULTI", "EXEC", "DISCARD", "RESET", "QUIT"}, name)
 	if s.InMulti() && !control {
