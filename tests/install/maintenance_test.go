@@ -75,6 +75,7 @@ func (s *site) checkRefusals(t *testing.T) {
 		{"true", "production/10.0.0.7", "another node or cluster"},
 		{"true", "staging/10.0.0.6", "another node or cluster"},
 		{"echo '# changed' >>/etc/rlserver/cluster.secret", "production/10.0.0.6", "cluster.secret was changed on this machine"},
+		{"echo 'include /etc/rlserver/server.conf;' >/etc/nginx/conf.d/login.conf", "production/proxy", "Correct nginx's configuration"},
 		{"echo 'auth_request /login;' >/etc/nginx/conf.d/login.conf", "production/proxy", "auth_request /login"},
 		{"echo 'server { satisfy any; }' >/etc/nginx/conf.d/login.conf", "production/proxy", "satisfy any"},
 	} {
