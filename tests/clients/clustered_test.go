@@ -110,6 +110,7 @@ func TestClusteredClients(t *testing.T) {
 			if disturbed > len(clusteredClients())/2 {
 				t.Errorf("%d programs got a fallback, so their counts prove little", disturbed)
 			}
+			t.Run("redis-py's policies", func(t *testing.T) { checkPoliciesWithRedisPy(t, ports[0]) })
 			t.Run("redis-benchmark", func(t *testing.T) {
 				if _, err := exec.LookPath("redis-benchmark"); err != nil {
 					servertest.Missing(t, "%s, from %s", "redis-benchmark", byApt+"redis-tools")
@@ -129,6 +130,19 @@ func TestClusteredClients(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// checkPoliciesWithRedisPy sets, lists and deletes with the forms that the manual shows for RedisCluster.
+func checkPoliciesWithRedisPy(t *testing.T, port string) {
+	t.Helper()
+	for _, version := range []string{"5", "6", "7", "8"} {
+		c := pythonClient(version, "clustered_policies.py", 2)
+		c.requireVersion(t)
+		output := mustRun(t, c.run[0], append(c.run[1:], "127.0.0.1", port)...)
+		if !strings.Contains(output, "'logins'") || !strings.HasSuffix(output, "deleted 1 1\n") {
+			t.Errorf("%s: %s", c.name, output)
+		}
 	}
 }
 

@@ -53,6 +53,9 @@ func runPage(t *testing.T, page string) {
 	t.Helper()
 	steps := readPage(t, page)
 	r := newRunner(t)
+	if firstWith(steps, "make cluster") >= 0 {
+		r.addCheckout(t)
+	}
 	for _, s := range steps {
 		r.runStep(t, page, s)
 	}
@@ -201,6 +204,25 @@ exec '%s' "$@"`, harness.Binary(t)),
 	return r
 }
 
+// addCheckout gives the folder what make cluster needs, for nodes on the runner's address.
+func (r *runner) addCheckout(t *testing.T) {
+	t.Helper()
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := fmt.Sprintf(`mkdir bin scripts
+ln -s '%s' bin/rlserver
+sed 's/127\.0\.0\.1/%s/g' '%[3]s/scripts/cluster' >scripts/cluster
+chmod +x scripts/cluster
+{ echo build:; grep -A1 -E '^cluster(-down)?:' '%[3]s/Makefile' | grep -v '^--'; } >Makefile`,
+		harness.Binary(t), r.address, root)
+	if output := r.run(t, script); output != "" {
+		t.Fatal(output)
+	}
+	t.Cleanup(func() { r.run(t, "scripts/cluster down") })
+}
+
 // killCommand matches a tutorial step that stops a server, such as "kill %1; wait %1".
 var killCommand = regexp.MustCompile(`^kill (-9 )?%(\d); wait %(\d)$`)
 
@@ -257,7 +279,7 @@ func (r *runner) run(t *testing.T, command string) string {
 	var out bytes.Buffer
 	cmd := harness.ServerCommand(t)
 	cmd.Path, cmd.Args, cmd.Dir = "/bin/sh", []string{"sh", "-c", command}, r.folder
-	cmd.Env = append(cmd.Env, "PATH="+r.path, "ADMIN_URL=http://"+admin)
+	cmd.Env = append(cmd.Env, "PATH="+r.path, "ADMIN_URL=http://"+admin, "MAKEFLAGS=--no-print-directory")
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, time.Second
 	p := servertest.Start(t, cmd)
 	_ = p.Wait(t) // only the output is compared
@@ -273,7 +295,7 @@ func (r *runner) background(t *testing.T, words []string) {
 	t.Helper()
 	args := slices.DeleteFunc(words[1:], func(word string) bool { return strings.HasPrefix(word, "2>") })
 	switch words[0] {
-	case "rlserver":
+	case "rlserver", "bin/rlserver":
 		own := []string{"--addr", r.address + ":7379", "--admin-addr", r.address + ":8379"}
 		cmd := harness.ServerCommand(t, slices.Concat(own, args, []string{"--log-format", "json"})...)
 		cmd.Env = append(cmd.Env, r.env...)
