@@ -22,8 +22,8 @@ LIMIT, SHARE and --above refer to the included units. For a fixed window, OVER
 is the used units beyond them, and OVERAGE is how many the policy allows.
 
 --previous needs fixed windows of a day or more. It lists each client's window
-before the current one, with the limit and the overage at its last charge, and
-its dates in UTC. The policy is the client's present one.
+before the current one, with its dates in UTC. The policy, the limit and the
+overage are those at the window's end.
 
 Examples:
   rlserver usage monthly --above 80% --format csv > heavy-users.csv
