@@ -138,6 +138,14 @@ func (s *Server) latestChange(ctx context.Context, caller ops.Caller) *adminapi.
 	return change
 }
 
+// describeEntrance returns the manual's name for the way by which a change arrived.
+func describeEntrance(entrance string) string {
+	names := map[history.Entrance]string{
+		history.RESP: "the Redis port", history.HTTP: "the admin port", history.Embedded: "the program that embeds rlserver",
+	}
+	return cmp.Or(names[history.Entrance(entrance)], entrance)
+}
+
 // Kinds returns the choices for Kind.
 func (*historyView) Kinds() []string { return history.KindNames() }
 

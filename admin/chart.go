@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
@@ -20,6 +23,28 @@ const (
 type chart struct {
 	Allowed, Denied string   // points of SVG polylines
 	Ticks           []string // labels of the vertical axis, from the top down to 0
+}
+
+// mark is a change of the history at its place in the chart.
+type mark struct {
+	adminapi.Change
+
+	X int64
+}
+
+// chartMarks returns the latest changes that the caller sees, from the first of the points on.
+func (s *Server) chartMarks(ctx context.Context, caller ops.Caller, points []adminapi.Point) (marks []mark) {
+	if len(points) < 2 {
+		return nil
+	}
+	first, last := points[0].At, points[len(points)-1].At
+	query := ops.HistoryQuery{Since: first.UnixNano(), Count: changesShown, Local: true}
+	page, _ := s.ops.ListHistory(ctx, caller, query)       // without a history, or the right to read it, there are no marks
+	for _, change := range slices.Backward(page.Changes) { // the latest is drawn on top
+		x := chartWidth * (change.TimeMS - first.UnixMilli()) / last.Sub(first).Milliseconds()
+		marks = append(marks, mark{change, min(x, chartWidth)})
+	}
+	return marks
 }
 
 func newChart(history []adminapi.Point) chart {

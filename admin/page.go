@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -38,6 +39,7 @@ func parseTemplates() *template.Template {
 		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
 
 		"previous": ops.DescribePrevious, "used": ops.DescribeUsed, "overage": display.Overage,
+		"entrance": describeEntrance, "plain": history.InPlainWords,
 	}).ParseFS(web, "web/*.html"))
 }
 
@@ -149,6 +151,7 @@ func (s *Server) view(r *http.Request) *view {
 	default:
 		v.LiveURL = q.Subject.URL("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
+		v.Overview.Marks = s.chartMarks(r.Context(), caller, v.Status.History)
 		if q.Subject.Empty() { // a search lists the changes of its subject instead
 			v.Overview.Latest = s.latestChange(r.Context(), caller)
 		}

@@ -27,6 +27,10 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 	for _, action := range []ops.Action{ops.Block, ops.Unblock, ops.Reset} {
 		mux.Handle("POST "+clientPath+string(action), s.require(mayDo(action), p.post(action)))
 	}
+	if s.ops.Records != nil {
+		mux.Handle("POST "+grantFormPath, s.require(mayDo(ops.Grant), p.postWith(ops.Grant, s.grantByForm)))
+		mux.Handle("POST "+planFormPath, s.require(mayDo(ops.ChangeClient), p.postWith(ops.ChangeClient, s.changePlanByForm)))
+	}
 	mux.Handle("POST "+findPath, p.guarded(p.findByKey))
 	mux.Handle("POST "+historyPath, p.guarded(p.postUndo)) // each edit needs its own commands
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
@@ -75,12 +79,17 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) error {
 	return respond(w, explanation, err)
 }
 
-// post returns a handler that runs an action. After a form's success it redirects to the
+// actor reads a request for an action, and runs the action.
+type actor func(http.ResponseWriter, *http.Request, ops.Action) (adminapi.ActionResult, error)
+
+func (p *page) post(action ops.Action) apiHandler { return p.postWith(action, p.server.act) }
+
+// postWith returns a handler that runs an action. After a form's success it redirects to the
 // subject's page, so that a reload does not repeat the action.
-func (p *page) post(action ops.Action) apiHandler {
+func (p *page) postWith(action ops.Action, act actor) apiHandler {
 	s := p.server
 	return func(w http.ResponseWriter, r *http.Request) error {
-		switch result, err := s.act(w, r, action); {
+		switch result, err := act(w, r, action); {
 		case !s.postsForm(r):
 			return respond(w, result, err)
 		case err != nil:

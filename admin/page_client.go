@@ -45,7 +45,7 @@ type clientPanel struct {
 	Err string // why the subject cannot be explained
 	URL string
 
-	BlockURL, UnblockURL, ResetURL string // empty unless the visitor may use the route
+	BlockURL, UnblockURL, ResetURL, GrantURL, PlanURL string // empty unless the visitor may use the route
 }
 
 // newClientPanel explains the search of r.
@@ -56,18 +56,23 @@ func (s *Server) newClientPanel(r *http.Request, question ops.Question, report *
 		panel.Name = display.Readable(cmp.Or(q.Client, q.Key, q.Range, q.List, q.Policy))
 		return &clientPanel{Panel: panel, Err: err.Error()}
 	}
-	urlIfAllowed := func(action ops.Action, route string) string {
+	urlIfAllowed := func(action ops.Action, subject adminapi.Subject, route string) string {
 		if caller.Check(action.Commands()...) != nil {
 			return ""
 		}
-		return q.URL(route)
+		return subject.URL(route)
 	}
+	grantee := q
+	grantee.Client, grantee.Range = panel.Plan.Client, ""
+	customer := adminapi.Subject{Client: panel.Plan.Client} // q may name a policy of the old plan
 	return &clientPanel{
 		Panel:      panel,
 		URL:        q.URL("/"),
-		BlockURL:   urlIfAllowed(ops.Block, adminapi.BlockPath),
-		UnblockURL: urlIfAllowed(ops.Unblock, adminapi.UnblockPath),
-		ResetURL:   urlIfAllowed(ops.Reset, adminapi.ResetPath),
+		BlockURL:   urlIfAllowed(ops.Block, q, adminapi.BlockPath),
+		UnblockURL: urlIfAllowed(ops.Unblock, q, adminapi.UnblockPath),
+		ResetURL:   urlIfAllowed(ops.Reset, q, adminapi.ResetPath),
+		GrantURL:   urlIfAllowed(ops.Grant, grantee, grantFormPath),
+		PlanURL:    urlIfAllowed(ops.ChangeClient, customer, planFormPath),
 	}
 }
 
@@ -88,7 +93,7 @@ func (*clientPanel) Link(query string) string { return "/?" + query }
 
 // resultQuery returns the parameters that tell the page after a form what was done.
 func resultQuery(action ops.Action, result *adminapi.ActionResult) string {
-	query := fmt.Sprintf("&done=%s&n=%d", action, result.Changed)
+	query := fmt.Sprintf("&done=%s&n=%d", url.QueryEscape(string(action)), result.Changed)
 	for _, b := range result.Buckets[:min(len(result.Buckets), topShown)] {
 		query += "&had=" + url.QueryEscape(fmt.Sprint(b.Used, " ", b.Policy))
 	}
@@ -98,7 +103,7 @@ func resultQuery(action ops.Action, result *adminapi.ActionResult) string {
 // panelOptions reads the result of resultQuery. A failed reset asks for a confirmation again.
 func panelOptions(r *http.Request) ops.PanelOptions {
 	query := r.URL.Query()
-	n, _ := strconv.ParseUint(query.Get("n"), 10, 32) // 0 if it is not a number
+	n, _ := strconv.ParseUint(query.Get("n"), 10, 63) // 0 if it is not a number
 	options := ops.PanelOptions{
 		Confirm: query.Has("confirm") || r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/reset"),
 		Done:    ops.Action(query.Get("done")),

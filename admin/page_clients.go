@@ -14,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -45,8 +46,56 @@ type clientsView struct {
 
 type clientRow struct {
 	Name, Link, Tier string
-	Usage            []activity.Usage
-	Unknown          bool // an owner did not answer
+	Usage            *activity.Usage // nil if the client has no limit of its own
+	Unknown          bool            // an owner did not answer
+}
+
+// Level returns the CSS class of the row's usage: bad if no unit is left, over if only overage is, or "".
+func (r clientRow) Level() string {
+	switch {
+	case usedUp(r.Usage):
+		return "bad"
+	case r.Usage.Used >= r.Usage.Limit:
+		return "over"
+	}
+	return ""
+}
+
+// withAllowedOverage returns the usage with the overage that each policy allows now. After a downgrade, usage has
+// the overage of the old plan for the bill, although requests are denied.
+func (s *Server) withAllowedOverage(usage []activity.Usage) (all []activity.Usage) {
+	policies := s.ops.View()
+	for _, u := range usage {
+		if rule := policies.Get(u.Policy); rule != nil && u.Period != nil {
+			u.Period = new(*u.Period)
+			u.Overage = rule.Overage
+		}
+		all = append(all, u)
+	}
+	return all
+}
+
+// usedUp reports whether both the limit and the overage are used.
+func usedUp(u *activity.Usage) bool {
+	if u.Period == nil {
+		return u.Used >= u.Limit
+	}
+	return u.Overage != limit.UnlimitedOverage && u.Used >= u.Limit+u.Overage
+}
+
+// mostUsed returns the limit of which the largest share is used, or nil. A limit that denies comes before one in
+// overage. Of equally used limits it returns the largest, which is usually the plan's quota.
+func mostUsed(all []activity.Usage) *activity.Usage {
+	if len(all) == 0 {
+		return nil
+	}
+	return new(slices.MaxFunc(all, func(a, b activity.Usage) int {
+		return cmp.Or(
+			cmp.Compare(oneIf(usedUp(&a)), oneIf(usedUp(&b))),
+			cmp.Compare(display.Share(a.Used, a.Limit), display.Share(b.Used, b.Limit)),
+			cmp.Compare(a.Limit, b.Limit),
+		)
+	}))
 }
 
 // newClientsView lists each of the busiest clients once, although several policies may count its requests.
@@ -88,7 +137,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 		}
 		if s.cfg.ClientUsage != nil {
 			usage, err := s.cfg.ClientUsage(ctx, record.Name)
-			row.Usage, row.Unknown = usage, err != nil
+			row.Usage, row.Unknown = mostUsed(s.withAllowedOverage(usage)), err != nil
 		}
 		v.Rows = append(v.Rows, row)
 	}
@@ -129,13 +178,13 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, q ops.UsageQue
 	if q.From = page.Next; q.From != "" {
 		v.Next = usageURL(q)
 	}
-	all := page.Usage
+	all := s.withAllowedOverage(page.Usage)
 	slices.SortFunc(all, func(a, b activity.Usage) int {
 		return cmp.Or(cmp.Compare(display.Share(b.Listed()), display.Share(a.Listed())), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for _, u := range all[:min(len(all), bucketsShown)] {
 		link := topSubject(activity.Top{Policy: u.Policy, Bucket: u.Bucket, Client: u.Client}).URL("/")
-		v.Rows = append(v.Rows, clientRow{Name: display.Readable(u.Bucket), Link: link, Usage: []activity.Usage{u}})
+		v.Rows = append(v.Rows, clientRow{Name: display.Readable(u.Bucket), Link: link, Usage: &u})
 	}
 	v.More = int64(len(all) - len(v.Rows))
 }

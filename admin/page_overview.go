@@ -15,6 +15,7 @@ import (
 type overview struct {
 	Tiles         []tile
 	Chart         chart
+	Marks         []mark
 	DeniedPercent string
 	Unknown       string // the nodes whose history is not in the chart
 	Denied        []keyRow

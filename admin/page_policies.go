@@ -2,6 +2,8 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 
@@ -29,11 +31,13 @@ type rateList struct {
 }
 
 type rateRow struct {
-	Name, About   string
-	Link          string  // URL of the policy's usage; may be empty
-	Mode          string  // "off", "shadow" or ""; in shadow mode, Denied is what would be denied
-	Asked, Denied float64 // per second
-	Uncounted     bool    // a price decides nothing, so no node counts its requests
+	Name                      string
+	Domain                    string  // of a rule of Envoy
+	Matches, Amount, Counting string  // of a policy
+	Link                      string  // URL of the policy's usage; may be empty
+	Mode                      string  // "off", "shadow" or ""; in shadow mode, Denied is what would be denied
+	Asked, Denied             float64 // per second
+	Uncounted                 bool    // a price decides nothing, so no node counts its requests
 
 	rule *policy.Rule // nil for a rule of Envoy
 }
@@ -61,7 +65,7 @@ func newPoliciesView(report *activity.Report, policies *policy.View, now int64, 
 		rows = append(rows, row)
 	}
 	for _, r := range report.Rules {
-		row := rateRow{Name: r.Rule, About: "domain " + display.Readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
+		row := rateRow{Name: r.Rule, Domain: display.Readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
 		if r.Shadow {
 			row.Mode = "shadow"
 		}
@@ -82,12 +86,52 @@ func newRateList(rows []rateRow) rateList {
 	for i := range shown {
 		row := &shown[i]
 		if row.rule != nil {
-			row.About = display.Readable(display.Rule(row.rule))
-			if row.rule.HasBuckets() {
-				row.Link = "/clients?usage=" + url.QueryEscape(row.Name)
-			}
+			row.describe(row.rule)
 		}
 		row.Name = display.Readable(row.Name)
 	}
 	return rateList{shown, int64(len(rows) - len(shown))}
+}
+
+func (row *rateRow) describe(rule *policy.Rule) {
+	row.Matches = display.Readable(cmp.Or(display.Conditions(rule), "all requests"))
+	if rule.Expires != 0 {
+		row.Matches += ", until " + display.Time(rule.Expires)
+	}
+	if rule.Priority != 0 {
+		row.Matches += fmt.Sprintf("; priority %d", rule.Priority)
+	}
+	row.Amount = display.Readable(display.Amount(rule))
+	if rule.HasBuckets() {
+		row.Counting = display.Readable(display.Counting(rule))
+		row.Link = "/clients?usage=" + url.QueryEscape(rule.Name)
+	}
+}
+
+// policyGroup is the policies of one scope, the prices or the exemptions. It may be empty.
+type policyGroup struct {
+	Title string
+	Rows  []rateRow
+}
+
+// Groups returns the default scope, the other scopes by name, the prices and the exemptions.
+func (v *policiesView) Groups() []policyGroup {
+	var prices, exemptions []rateRow
+	scopes := map[string][]rateRow{}
+	for _, row := range v.Policies.Rows {
+		switch scope := row.rule.ScopeName(); {
+		case row.rule.HasPrice:
+			prices = append(prices, row)
+		case row.rule.Exempt:
+			exemptions = append(exemptions, row)
+		default:
+			scopes[scope] = append(scopes[scope], row)
+		}
+	}
+	groups := []policyGroup{{"Scope " + policy.DefaultScope, scopes[policy.DefaultScope]}}
+	delete(scopes, policy.DefaultScope)
+	for _, name := range slices.Sorted(maps.Keys(scopes)) {
+		groups = append(groups, policyGroup{"Scope " + display.Readable(name), scopes[name]})
+	}
+	return append(groups, policyGroup{"Prices", prices}, policyGroup{"Exemptions", exemptions})
 }

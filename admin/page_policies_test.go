@@ -60,7 +60,7 @@ func strangeCounts() []PolicyCount {
 // order.
 func strangeOrder() []string {
 	order := []string{
-		"<script>document.title='owned'</script>", "gold", "tried-out", strings.Repeat("long-", 100)[:policy.MaxName],
+		"<script>document.title='owned'</script>", "gold", strings.Repeat("long-", 100)[:policy.MaxName],
 		"switched off",
 	}
 	var idle []string
@@ -68,10 +68,10 @@ func strangeOrder() []string {
 		idle = append(idle, fmt.Sprint("zz-idle-", i))
 	}
 	slices.Sort(idle)
-	return append(order, idle[:policiesShown-len(order)]...)
+	return slices.Concat(order, idle[:policiesShown-len(order)-1], []string{"tried-out"}) // it has another scope
 }
 
-// The status page lists the policies with the most denials first, and escapes HTML in their names
+// The status page lists a scope's policies with the most denials first, and escapes HTML in their names
 // and descriptions.
 func TestPoliciesOnThePage(t *testing.T) {
 	node := newFakeNode()

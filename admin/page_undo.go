@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -59,12 +58,11 @@ func (p *page) postUndo(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) undoByForm(w http.ResponseWriter, r *http.Request) (adminapi.Undone, error) {
-	text, err := s.readBody(w, r, maxFormBody)
-	form, badForm := url.ParseQuery(string(text))
+	form, err := s.readForm(w, r)
 	id, badID := idParameter(r, "id")
 	incomplete, badIncomplete := boolParameter(r, adminapi.IncompleteParameter)
 	q := adminapi.Undo{ID: id, Force: form.Get("force") == "true", Plan: form.Get("plan")}
-	if err = cmp.Or(err, badForm, badID, badIncomplete, refuseDryRun(r)); err == nil && (q.ID == 0 || q.Plan == "") {
+	if err = cmp.Or(err, badID, badIncomplete); err == nil && (q.ID == 0 || q.Plan == "") {
 		err = errors.New("the form lacks the change or its plan; use the button Undo of a change")
 	}
 	if err != nil {

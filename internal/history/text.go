@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,6 +45,14 @@ func (e Edit) String() string {
 		}
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s %s  %s", sign, e.Key, strings.Join(parts, separator)))
+}
+
+// shownKey matches what Field.describe writes for an API key, but not a name or a tier that is spelled like keyWord.
+var shownKey = regexp.MustCompile(keyWord + ` ([0-9a-f]{12}\.\.\.)`)
+
+// InPlainWords rewrites the description of an edit for a reader who does not know the words of RL.CLIENT.SET.
+func InPlainWords(text string) string {
+	return shownKey.ReplaceAllString(text, "API key with SHA-256 $1")
 }
 
 // Shown returns the texts of v by word, with "(secret)" for each secret. It returns nil for nil.

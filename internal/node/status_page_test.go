@@ -127,7 +127,7 @@ func TestExemptRequestsAreCounted(t *testing.T) {
 		`rlserver_policy_answers_total{answer="exempt",policy="office"} 2`,
 		`rlserver_policy_answers_total{answer="denied",policy="banned"} 1`,
 		`rlserver_policy_answers_total{answer="denied",policy="network"} 1`)
-	expectPage(t, n, "/policies", `2001:db8:1::/48</bdi></th><td class="number" data-label="requests/s">`)
+	expectPage(t, n, "/policies", `2001:db8:1::/48</bdi></td><td><bdi class="rule amount">`)
 }
 
 func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {

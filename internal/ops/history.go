@@ -33,6 +33,7 @@ type HistoryQuery struct {
 	Kind  string // only the edits of this kind; see history.KindNames
 	ID    uint64 // only this change, with its values
 	From  uint64 // the highest ID; 0 means the latest
+	Since int64  // in Unix nanoseconds; if set, the list ends before the first change that is older
 	Count int
 	Local bool // do not ask the leader
 }
@@ -63,6 +64,9 @@ func (c *Core) ListHistory(ctx context.Context, caller Caller, q HistoryQuery) (
 		return page, nil
 	}
 	for change := range view.Log.Before(cmp.Or(q.From, math.MaxInt64) + 1) {
+		if q.Since != 0 && change.Time < q.Since {
+			break
+		}
 		switch shown, seen := r.show(change, q); {
 		case !seen:
 		case len(page.Changes) == q.Count:

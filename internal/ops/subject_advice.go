@@ -95,6 +95,8 @@ func (q *inquiry) result(action Action, n int64) []string {
 	switch {
 	case action == Block:
 		return q.blockResult(n)
+	case action == Grant, action == ChangeClient:
+		return q.planResult(action, n)
 	case action == Exempt:
 		return q.exemptResult(n)
 	case action == Unexempt && n == 0:

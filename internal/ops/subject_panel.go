@@ -17,6 +17,7 @@ type Panel struct {
 	adminapi.Explanation
 
 	Resets ResetOffers
+	Plan   PlanOffers
 	Result string // what PanelOptions.Done has done
 
 	WiderBlocks []WiderBlock
@@ -63,6 +64,9 @@ func (c *Core) Panel(
 	p := Panel{Explanation: q.explanation(), Result: strings.Join(q.result(options.Done, options.Changed), " ")}
 	if c.ReadOnly() == nil {
 		p.WiderBlocks = q.widerBlocks()
+	}
+	if c.ReadOnly() == nil && c.Records != nil && q.isKnownClient(p.Outcome) {
+		p.Plan = q.newPlanOffers()
 	}
 	if caller.Check(Reset.Commands()...) == nil && c.ReadOnly() == nil {
 		p.Resets = q.newResetOffers(ctx, options.Confirm)

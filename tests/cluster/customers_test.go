@@ -44,4 +44,28 @@ func TestCustomersInBrowser(t *testing.T) {
 		tab.Screenshot(fmt.Sprintf("denials-%d.png", width), width)
 		tab.ExpectCleanConsole()
 	}
+	helpCustomer(t, browser.NewTab(t, 1280, "dark"), n)
+}
+
+// helpCustomer gives a customer that is out of quota a grant, and then a plan with an overage.
+func helpCustomer(t *testing.T, tab *chromium.Tab, n *harness.Node) {
+	t.Helper()
+	sellPlans(t, n)
+	tab.Open("http://" + n.AdminAddr + "/?client=acme")
+	tab.Type("[name=units]", "50")
+	tab.Click(".grant button")
+	tab.Until(`location.pathname === "/" && document.querySelector("#explanation").textContent.includes("50 of 150")`)
+	tab.ExpectLegible(1280)
+	tab.Screenshot("grant.png", 1280)
+	tab.Eval(new(string), `document.querySelector("[name=plan]").value = "pro"`)
+	tab.Click("#change-plan button")
+	tab.Until(`document.querySelector("#explanation").textContent.includes("100 of 1,050 used")`)
+
+	n.Do(t, "RL.CHECK acme COST 1100")
+	tab.Open("http://" + n.AdminAddr + "/clients")
+	tab.Until(`[...document.querySelectorAll(".clients tr")].every(row => row.offsetHeight < 40)`)
+	tab.Until(`new Set([...document.querySelectorAll("progress")].map(bar => getComputedStyle(bar).color)).size === 2`)
+	tab.ExpectLegible(1280)
+	tab.Screenshot("overage.png", 1280)
+	tab.ExpectCleanConsole()
 }

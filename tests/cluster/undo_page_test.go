@@ -175,7 +175,7 @@ func TestPageUndoesOnlyThePlanThatItHasShown(t *testing.T) {
 		b.node.Kill(t)
 		a.confirm(plan).says(http.StatusServiceUnavailable, "undo failed")
 		a.plan(7).says(http.StatusOK, "Cannot undo").has(0, undoForm)
-		a.open("/").says(http.StatusOK, "Latest change reset by default")
+		a.open("/").says(http.StatusOK, "Latest change reset by user default")
 	})
 }
 
@@ -197,7 +197,7 @@ user outsider on >outsider ~x* +@all -rl.policy.list
 		runOn(t, all[1], "clients", "import", servertest.WriteFile(t, "clients.csv", "client,tier\nglobex,pro\nabc,pro\nabd,pro\n"))
 
 		for _, path := range []string{"/", "/live"} {
-			as("reader").open(path).says(http.StatusOK, "Latest change change clients by default, 2000-01-01", "+ record abc TIER pro", "and 2 more")
+			as("reader").open(path).says(http.StatusOK, "Latest change change clients by user default, 2000-01-01", "+ record abc TIER pro", "and 2 more")
 			as("billing").open(path).says(http.StatusOK, "+ record abc TIER pro", "and 1 more")
 			as("outsider").open(path).says(http.StatusOK, "Healthy").has(0, "Latest change")
 		}
@@ -220,8 +220,8 @@ user outsider on >outsider ~x* +@all -rl.policy.list
 		gateway.confirm(plan).says(http.StatusNotImplemented, "ask a member")
 		gateway.open("/").has(0, "Latest change")
 
-		as("<ada>").confirm(plan).says(http.StatusOK, "The undo is change 4", "by <ada> through http").has(0, "<ada>")
-		as("billing").open("/").says(http.StatusOK, "Latest change undo 2 by <ada>", "- record acme TIER "+markupTier).has(0, "<ada>")
+		as("<ada>").confirm(plan).says(http.StatusOK, "The undo is change 4", "by user <ada> through the admin port").has(0, "<ada>")
+		as("billing").open("/").says(http.StatusOK, "Latest change undo 2 by user <ada>", "- record acme TIER "+markupTier).has(0, "<ada>")
 		if line := all[1].ExpectLog(t, "a change through the admin server failed"); line["action"] != "undo" || line["user"] != "reader" {
 			t.Errorf("the reader's form was logged as %v", line)
 		}

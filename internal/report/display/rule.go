@@ -32,6 +32,14 @@ func Rule(r *policy.Rule) string {
 
 // Limit describes a policy's limit and how it assigns buckets.
 func Limit(r *policy.Rule) string {
+	if !r.HasBuckets() {
+		return Amount(r)
+	}
+	return Amount(r) + ", " + Counting(r)
+}
+
+// Amount says how much a policy allows, or what it does in place of a limit.
+func Amount(r *policy.Rule) string {
 	switch {
 	case r.Blocks():
 		return "block"
@@ -63,7 +71,13 @@ func Limit(r *policy.Rule) string {
 	case r.Spec.Burst != r.Limit:
 		fmt.Fprintf(&b, ", burst %s", Count(r.Spec.Burst))
 	}
-	fmt.Fprintf(&b, ", %s, %s", r.Algorithm, describePer(r.Per))
+	return b.String()
+}
+
+// Counting describes the algorithm and the buckets of a policy that has buckets.
+func Counting(r *policy.Rule) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s, %s", r.Algorithm, describePer(r.Per))
 	if name := r.BucketName(); name != r.Name {
 		fmt.Fprintf(&b, ", bucket %s", name)
 	}
