@@ -83,14 +83,15 @@ func usedUp(u *activity.Usage) bool {
 	return u.Overage != limit.UnlimitedOverage && u.Used >= u.Limit+u.Overage
 }
 
-// mostUsed returns the limit of which the largest share is used, or nil. A limit that denies comes before one in
-// overage. Of equally used limits it returns the largest, which is usually the plan's quota.
+// mostUsed returns the limit of which the largest share is used, or nil. A block comes first, and a limit that
+// denies comes before one in overage. Of equally used limits it returns the largest, which is usually the plan's quota.
 func mostUsed(all []activity.Usage) *activity.Usage {
 	if len(all) == 0 {
 		return nil
 	}
 	return new(slices.MaxFunc(all, func(a, b activity.Usage) int {
 		return cmp.Or(
+			cmp.Compare(oneIf(a.Limit == 0), oneIf(b.Limit == 0)),
 			cmp.Compare(oneIf(usedUp(&a)), oneIf(usedUp(&b))),
 			cmp.Compare(display.Share(a.Used, a.Limit), display.Share(b.Used, b.Limit)),
 			cmp.Compare(a.Limit, b.Limit),

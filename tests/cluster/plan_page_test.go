@@ -142,6 +142,8 @@ func TestPageSumsUpClientsPoliciesAndChanges(t *testing.T) {
 			has(1, `"bad">100 of 100 used`).has(1, `"over">1,200 of 1,000 used`)
 		n.Do(t, "RL.CHECK big ENDPOINT /export")
 		u.open("/clients").has(1, `"bad">1 of 1 used`).has(0, "of 1,000 used")
+		runOn(t, n, "block", "big", "--for", "1h")
+		u.open("/clients").has(1, `"bad">blocked`).has(0, "1 of 1 used")
 		u.open("/policies").says(http.StatusOK, "Scope default export", "Scope quota", "Prices bulk", "Exemptions health")
 		u.open("/history").says(http.StatusOK, "API key with SHA-256", "record APIKEYHASH", "through the Redis port").has(1, "APIKEYHASH")
 		u.open("/v1/history").says(http.StatusOK, `"resp"`).has(2, "APIKEYHASH ")
