@@ -45,9 +45,9 @@ func TestFormatWindow(t *testing.T) {
 	})
 }
 
-// ParseWindow accepts Go's durations, and adds only days and plain seconds.
+// ParseWindow accepts Go's durations, and adds only weeks, days and plain seconds.
 func FuzzParseWindow(f *testing.F) {
-	for _, seed := range []string{"1h30m", "-1.5s", "1d", "90", "0.0000000000000000001h", "1µs.5ms"} {
+	for _, seed := range []string{"1h30m", "-1.5s", "1d", "0w", "90", "0.0000000000000000001h", "1µs.5ms"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -56,8 +56,8 @@ func FuzzParseWindow(f *testing.F) {
 			text += "s"
 		}
 		want, err := time.ParseDuration(text)
-		if strings.Contains(text, "d") || len(text) > 100 || want.Abs() > 1<<62 || time.Duration(got).Abs() > 1<<62 {
-			return // time.ParseDuration has no days, and rounds extreme values differently
+		if strings.ContainsAny(text, "wd") || len(text) > 100 || want.Abs() > 1<<62 || time.Duration(got).Abs() > 1<<62 {
+			return // time.ParseDuration has no weeks or days, and rounds extreme values differently
 		}
 		rounding := time.Duration(strings.Count(text, "."))
 		if ok != (err == nil) || (time.Duration(got)-want).Abs() > rounding {
