@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
@@ -61,17 +62,23 @@ func TestMillionRangesInCluster(t *testing.T) {
 			}
 			return sum
 		}
+		entries := func() float64 { return metric(t, leader, "rlserver_raft_applied_index") }
+		servertest.Eventually(t, "the end of the entries that assign replicas", func() bool {
+			before := entries()
+			<-time.After(time.Second) // simulated
+			return entries() == before
+		})
 		atStart := troubles() // leases lapse while the cluster forms
 		load := harness.StartLoad(t, all, len(all), "RL.ALLOW k 1000 1s")
 
 		run("is new", "block", "--from", listFile(t, 1))
 		expectListFile(t, 1, all...)
 		refreshed := listFile(t, 501)
-		before := metric(t, leader, "rlserver_raft_applied_index")
+		before := entries()
 		run("500 added, 500 removed", "block", "--from", refreshed)
 		run("0 added, 0 removed", "block", "--from", refreshed)
 		run("", "policies", "apply", servertest.WriteFile(t, "all.yaml", run("packed:", "policies", "export")))
-		if n := metric(t, leader, "rlserver_raft_applied_index") - before; n > 2 {
+		if n := entries() - before; n > 2 {
 			t.Errorf("one refresh and two writes without effect took %v entries, with a barrier", n)
 		}
 		expectListFile(t, 501, all...)
