@@ -94,7 +94,7 @@ soak: ## run SEEDS=2000 random schedules of faults in simulated time (RLSERVER_T
 
 .PHONY: release-check
 release-check: export TEST_RELEASE_CHECK = 1
-release-check: test-all test-failover test-flood fuzz-short test-faults ## before a release: also run the slow suites that CI leaves out
+release-check: test-failover test-flood fuzz-short test-all test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)
