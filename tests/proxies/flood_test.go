@@ -187,6 +187,15 @@ func (f flood) send(ctx context.Context, s *site, network int) map[string]int {
 	for conn := range transports {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, byte(network), byte(1+conn%f.addresses))}}
 		transports[conn] = &http.Transport{DialContext: dialer.DialContext, Protocols: &protocols, MaxConnsPerHost: 1}
+		// Go's HTTP/2 server in Traefik and Caddy closes a connection whose settings it has not read within
+		// two seconds. A flood can keep it that busy, so a customer's request opens each connection before.
+		if f.streams > 1 {
+			if answer := statusOfGet(ctx, transports[conn], addr+"/", customerKey); answer != "200" {
+				return map[string]int{"before the flood: " + answer: 1}
+			}
+		}
+	}
+	for conn := range transports {
 		for stream := range f.streams {
 			streams.Go(func() {
 				for round := range f.rounds {
@@ -212,7 +221,12 @@ func (f flood) ask(ctx context.Context, transport *http.Transport, addr, unique 
 	if f.varied {
 		path, key = path+unique, unique
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, http.NoBody)
+	return statusOfGet(ctx, transport, addr+path, key)
+}
+
+// statusOfGet returns the status of a request with an API key, or its error.
+func statusOfGet(ctx context.Context, transport *http.Transport, target, key string) string {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+target, http.NoBody)
 	if err != nil {
 		return err.Error()
 	}
