@@ -24,14 +24,14 @@ func TestUpgradeFromRelease(t *testing.T) {
 	servertest.Long(t)
 	current := t.TempDir()
 	must(t, servertest.Build("../..", "./cmd/rlserver", current))
-	levels := map[string]int{"0.1.0": 3, "0.2.0": 5, "0.3.0": 6, "0.4.0": 7, "0.5.0": 8}
+	levels := map[string]int{"0.1.0": 3, "0.2.0": 5, "0.3.0": 6, "0.4.0": 7, "0.5.0": 8, "0.6.0": 9}
 	built := map[string]string{}
 	// add runs a case, whose name begins with its release. A release is built only if -run selects one of its cases.
 	add := func(name string, test func(*testing.T, binaries)) {
 		t.Run(name, func(t *testing.T) {
 			version, _, _ := strings.Cut(name, "/")
 			if built[version] == "" {
-				built[version] = buildRelease(t, version)
+				built[version] = buildRelease(t, version, levels[version])
 			}
 			test(t, binaries{released: built[version], current: current, level: levels[version]})
 		})
@@ -61,24 +61,29 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.4.0/backup", backup)
 	add("0.5.0/backup", backup)
 	add("0.5.0/scopes", testScopes)
+	add("0.6.0/backup", backup)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
 		add(version+"/standalone/stop", directories(1, false))
 		add(version+"/cluster/kill", directories(3, true))
 	}
 	// These read no other formats than the cases above, so the releases with previous windows are enough.
-	for _, version := range []string{"0.4.0", "0.5.0"} {
+	for _, version := range []string{"0.4.0", "0.5.0", "0.6.0"} {
 		add(version+"/standalone/kill", directories(1, true))
 		add(version+"/cluster/stop", directories(3, false))
 	}
 }
 
 // buildRelease builds a released version, and returns the directory of its binary.
-func buildRelease(t *testing.T, version string) string {
+func buildRelease(t *testing.T, version string, level int) string {
 	t.Helper()
 	source := servertest.Release(t, "../..", version)
 	bin := filepath.Join(source, "bin")
-	must(t, servertest.Build(source, "./cmd/rlserver", bin, "-overlay", orderedStart(t, source)))
+	var flags []string
+	if level < 9 {
+		flags = []string{"-overlay", orderedStart(t, source)}
+	}
+	must(t, servertest.Build(source, "./cmd/rlserver", bin, flags...))
 	return bin
 }
 
