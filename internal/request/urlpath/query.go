@@ -5,7 +5,6 @@ import (
 	"iter"
 	"net/url"
 	"strings"
-	"unicode"
 )
 
 // MaxQuery is the length in bytes of the longest query from which policies read parameters.
@@ -24,22 +23,8 @@ func Query(target string) string {
 // softSeparators end a parameter in some applications, and are a part of its value in others.
 const softSeparators = ";#"
 
-// FoldName returns what the spellings of a parameter's decoded name have in common. Some applications take Q, q[]
-// and [q] for q. PHP ends a name at a zero byte, and reads a dot, a space or a lone [ as _.
-func FoldName(name string) string {
-	if !strings.ContainsFunc(name, func(c rune) bool { return c < '_' || c > 'z' }) {
-		return name
-	}
-	name, _, _ = strings.Cut(name, "\x00")
-	return strings.Map(func(c rune) rune {
-		if c == '.' || c == ' ' || c == '[' {
-			return '_'
-		}
-		return unicode.ToLower(c)
-	}, strings.Trim(name, " []"))
-}
-
 // Parameters yields each parameter that some application finds in a query: its folded name, and its escaped value.
+// One may repeat.
 func Parameters(query string) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		for pair := range strings.SplitSeq(query, "&") {
@@ -50,9 +35,10 @@ func Parameters(query string) iter.Seq2[string, string] {
 				}
 				name, _, _ := strings.Cut(pair[:end], "=")
 				value := strings.TrimPrefix(pair[len(name):], "=")
-				name, _ = url.QueryUnescape(name) // no policy reads the empty name
-				if !yield(FoldName(name), value) {
-					return
+				for name := range readName(name) {
+					if !yield(name, value) {
+						return
+					}
 				}
 				pair = pair[min(end+1, len(pair)):]
 			}
