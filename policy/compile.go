@@ -203,16 +203,33 @@ func checkText(word, text string, lo, hi int) error {
 // checkAttrName validates an attribute name. The character set is restricted so that every name
 // can appear in the comma-separated list of PER.
 func checkAttrName(word, name string) error {
+	if isAttrName(name) {
+		return nil
+	}
+	return invalidf(word, "names are 1 to %d letters, digits, - _ and ., a letter or digit first; got %s%s",
+		MaxAttrName, quote(name), spellingOfName(word, name))
+}
+
+func isAttrName(name string) bool {
 	ok := name != "" && len(name) <= MaxAttrName
 	for i := range len(name) {
 		c := name[i]
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 		ok = ok && (letter || i > 0 && (c == '-' || c == '_' || c == '.'))
 	}
-	if !ok {
-		return invalidf(word, "names are 1 to %d letters, digits, - _ and ., a letter or digit first; got %s", MaxAttrName, quote(name))
+	return ok
+}
+
+// spellingOfName returns the end of the error about a name such as query.user[email], or "".
+func spellingOfName(word, name string) string {
+	parts := strings.FieldsFunc(name, func(c rune) bool { return strings.ContainsRune(`.[]'":$`, c) })
+	if dotted := strings.Join(parts, "."); isAttrName(dotted) {
+		return "; did you mean " + dotted + "?"
 	}
-	return nil
+	if word == "PER" && strings.ContainsAny(name, " +&;|") {
+		return "; separate several names with commas"
+	}
+	return ""
 }
 
 // Check returns an *Error if adding r would give the view more than ScopeLimit scopes, or its lists more

@@ -77,7 +77,7 @@ func readField(p *Policy, words []Word, field string, value *yaml.Node, name str
 	}
 	i := slices.IndexFunc(words, func(w Word) bool { return w.Field == field })
 	if i < 0 {
-		return unknownField(field, words)
+		return unknownField(field, value, words)
 	}
 	err := words[i].read(p, value)
 	if e, ok := errors.AsType[*Error](err); ok && e.Word == words[i].Name {
@@ -86,7 +86,7 @@ func readField(p *Policy, words []Word, field string, value *yaml.Node, name str
 	return err
 }
 
-func unknownField(field string, words []Word) error {
+func unknownField(field string, value *yaml.Node, words []Word) error {
 	all := []string{"name"}
 	for _, word := range words {
 		all = append(all, word.Field)
@@ -94,6 +94,8 @@ func unknownField(field string, words []Word) error {
 	hint := ""
 	if near := input.Nearest(field, all...); near != "" {
 		hint = "; did you mean " + near + "?"
+	} else if yamldoc.IsNull(value) { // within { }, a comma begins the next field
+		hint = "; put several values in brackets, as in per: [client, path.1]"
 	}
 	return invalidf(quote(field), "is not a policy field; the fields are %s%s", strings.Join(all, ", "), hint)
 }

@@ -20,13 +20,14 @@ func (r *Rule) hint(word, value, text string) Warning {
 // findHints returns the hints about the rule's names and endpoints.
 func (r *Rule) findHints() (all []Warning) {
 	add := func(word, name, advice string) {
-		if advice != "" {
+		if advice != "" && nameTypo(name) == "" {
 			all = append(all, r.hint(word, name, fmt.Sprintf("%s %s %s%s", word, quote(name), needsAttribute, advice)))
 		}
 	}
 	for _, list := range r.lists {
 		if list[0].isAttr() {
 			add("ATTR", list[0].field, r.attrHint(list[0].field))
+			all = append(all, r.plusHints(list)...)
 		}
 	}
 	for _, name := range r.Per {
@@ -37,6 +38,20 @@ func (r *Rule) findHints() (all []Warning) {
 			"COST %s reads only an ATTR of this name, because a visitor must not choose its cost; use prices", quote(r.Cost))))
 	}
 	return append(all, r.endpointHints()...)
+}
+
+// plusHints returns a hint about the first value of a parameter that may have a + in place of a space.
+func (r *Rule) plusHints(list conditionList) []Warning {
+	if parameterOf(list[0].field) == "" {
+		return nil
+	}
+	for _, x := range list {
+		if strings.Contains(x.text, "+") && x.typo() == "" {
+			return []Warning{r.hint(x.word(), x.text, fmt.Sprintf(
+				"%s %s matches only a + that is sent as %%2B; did you mean %s?", x.word(), quote(x.text), quote(decodeValue(x.text))))}
+		}
+	}
+	return nil
 }
 
 // endpointHints returns a hint about the first endpoint that needs one.
@@ -74,7 +89,7 @@ func (r *Rule) perHint(name string) string {
 	switch {
 	case r.FromTarget(name):
 		return ""
-	case strings.HasPrefix(name, pathPrefix):
+	case strings.HasPrefix(strings.ToLower(name), pathPrefix):
 		return "path.1 needs an ENDPOINT with a *, path.2 one with two, and so on; ** does not count"
 	case namesEndpoint(name):
 		return "PER endpoint counts by the method and the path, and PER path.1 by the first * of ENDPOINT"
@@ -95,11 +110,13 @@ func nameHint(name string) string {
 	case name == address.Attr, parameterOf(name) != "":
 		return ""
 	case isOneOf(plain, "address", "addr", "ip", "ipaddr", "ipaddress", "ip.src", "clientip", "clientaddress", "sourceip", "srcip",
-		"remoteip", "remoteaddr", "remoteaddress", "binaryremoteaddr", "realip", "xrealip", "xforwardedfor"):
+		"remoteip", "remoteaddr", "remoteaddress", "binaryremoteaddr", "realip", "xrealip", "xforwardedfor"),
+		input.Nearest(name, address.Attr) != "":
 		return "the visitor's IP address is named address"
 	case isOneOf(plain, "hostname", "httphost", "servername", "authority"):
 		return "the host that the visitor asks for is named host"
-	case isOneOf(kind, "query", "querystring", "args", "param", "params"), strings.HasPrefix(name, "arg_"):
+	case isOneOf(kind, "query", "querystring", "args", "param", "params"),
+		strings.HasPrefix(name, "arg_"), strings.HasPrefix(name, "query_"), strings.HasPrefix(name, "query-"):
 		return "the parameter q of the query is named query.q"
 	}
 	return ""

@@ -110,3 +110,26 @@ func TestErrorsNameTheFieldsLine(t *testing.T) {
 		}
 	}
 }
+
+func TestSpellingsOfPer(t *testing.T) {
+	const start = "name: a\nlimit: 1\nwindow: 1s\nendpoint: /a/*\n"
+	for _, field := range []string{"per: client, path.1", "per: client ,path.1", "per: ['client, path.1']"} {
+		r, err := ReadOne([]byte(start+field), "", limit.DefaultBounds())
+		if err != nil || strings.Join(r.Per, "|") != "client|path.1" {
+			t.Errorf("%s: got %v, %v", field, r, err)
+		}
+	}
+	for text, want := range map[string]string{
+		start + "per: query.user[email]":                       "did you mean query.user.email?",
+		start + "per: query.tags[]":                            "did you mean query.tags?",
+		start + "per: path[1]":                                 "did you mean path.1?",
+		start + `attr: {"query['q']": a}`:                      "did you mean query.q?",
+		start + "per: client path.1":                           "separate several names with commas",
+		"{name: a, limit: 1, window: 1s, per: client, path.1}": "as in per: [client, path.1]",
+		"{name: a, limit: 1, window: 1s, tier: free, pro}":     "put several values in brackets",
+	} {
+		if _, err := ReadOne([]byte(text), "", limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", text, err, want)
+		}
+	}
+}

@@ -133,6 +133,28 @@ func TestPerQuery(t *testing.T) {
 	}
 }
 
+// Each name is one that PHP, qs, Rack or ASP.NET reads as the policy's parameter.
+func TestSpellingsOfAParameter(t *testing.T) {
+	for parameter, names := range map[string][]string{
+		"email":      {"email%00%", "%65mail%00%zz", "+email%00%0", "%u0065mail", "email[0]", "email[0]%", "email%5B%5D%"},
+		"user.email": {"user[email]x", "user[email]%", "user[email]x[y]", "user[email]%u005by", "user]email", "user[email][]"},
+		"a.b.c":      {"a[b][c]", "a[b]x[c]", "a%5Bb%5D%5Bc%5D"},
+		"from_":      {"from+", "from[", "from."},
+		"a__b":       {"a[[b", "a+.b"},
+	} {
+		v := viewOf(t, "p PER query."+parameter, "c SCOPE c PER - ATTR query."+parameter+" ada")
+		for _, name := range names {
+			if got := charged(v, sentTo("/?"+name+"=ada")); !strings.Contains(got, "p=ada") || !strings.Contains(got, "c=") {
+				t.Errorf("%s alone charges %q", name, got)
+			}
+			checkCharged(t, v, map[string]string{"/?" + parameter + "=r1&" + name + "=ada": refused})
+		}
+	}
+	checkCharged(t, viewOf(t, "p PER query.page"), map[string]string{
+		"/?page=1&page[size]=9&page[0][x]=2&_page=3&page%=4&%=5": "p=1",
+	})
+}
+
 func TestQueryOnlyTightens(t *testing.T) {
 	v := viewOf(t, "all ENDPOINT /s", "code ENDPOINT /s ATTR query.type code", "any ENDPOINT /s ATTR query.type *",
 		"a ENDPOINT /s ATTR query.a 1 PRIORITY 9", "both ENDPOINT /b ATTR query.a 1 ATTR query.pageSize 9*",
@@ -180,6 +202,19 @@ func TestForeignSpellings(t *testing.T) {
 		"ATTR method GET" + limited:                          hint + `in ENDPOINT, such as "GET /**"`,
 		"PER uri" + limited:                                  hint + "PER endpoint counts",
 		"PER arg_q" + limited:                                hint + "is named query.q",
+		"PER query_q" + limited:                              hint + "is named query.q",
+		"PER adress" + limited:                               hint + "is named address",
+		"ATTR query.q a+b" + limited:                         hint + `did you mean "a b"?`,
+		"ATTR query.q a%20b" + limited:                       `did you mean "a b"?`,
+		"ATTR query.q ada%40*" + limited:                     `did you mean "ada@*"?`,
+		"ATTR query.q 100%" + limited:                        "",
+		"ATTR Query.q a" + limited:                           "did you mean query.q?",
+		"PER qeury.user.id" + limited:                        "did you mean query.user.id?",
+		"PER Path.1 ENDPOINT /a/*" + limited:                 "did you mean path.1?",
+		"PER path1 ENDPOINT /a/*" + limited:                  "did you mean path.1?",
+		"PER client,path_2 ENDPOINT /*/*" + limited:          "did you mean path.2?",
+		"PER Path.id ENDPOINT /a/*" + limited:                hint + "path.1 needs an ENDPOINT",
+		"PER region1" + limited:                              "",
 		"PER query." + limited:                               hint + "is named query.q",
 		"PER path.0 ENDPOINT /a/*" + limited:                 hint + "path.1 needs an ENDPOINT",
 		"PER path.2 ENDPOINT /a/*/**" + limited:              hint + "path.1 needs an ENDPOINT",

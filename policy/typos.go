@@ -3,6 +3,8 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -76,6 +78,8 @@ func (x *condition) typo() string {
 		return x.endpoint.pathTypo()
 	case x.field == attrTier:
 		return exactTypo("TIER", x.text)
+	case parameterOf(x.field) != "" && escaped.MatchString(x.text):
+		return "is compared with the decoded value; did you mean " + quote(decodeValue(x.text)) + "?"
 	case x.field == urlpath.HostAttr && x.form != rangeForm:
 		return cmp.Or(patternTypo(x.text), hostTypo(x.text))
 	case x.form == rangeForm, looksLikeRange(x.text):
@@ -84,6 +88,16 @@ func (x *condition) typo() string {
 		return exactTypo("CLIENT", x.text)
 	}
 	return patternTypo(x.text)
+}
+
+var escaped = regexp.MustCompile(`%[[:xdigit:]]{2}`)
+
+// decodeValue returns what a policy sees of a parameter's value.
+func decodeValue(text string) string {
+	if decoded, err := url.QueryUnescape(text); err == nil {
+		return decoded
+	}
+	return text
 }
 
 const useList = "repeat the option (a list in a file), or set one policy for each value"
@@ -153,10 +167,25 @@ func nameTypo(name string) string {
 	if name != urlpath.HostAttr && strings.EqualFold(name, urlpath.HostAttr) {
 		return needsAttribute + "did you mean host?"
 	}
-	if near := input.Nearest(name, attrClient, attrTier, attrEndpoint); near != "" {
+	if near := cmp.Or(input.Nearest(name, attrClient, attrTier, attrEndpoint), nearestTarget(name)); near != "" {
 		return needsAttribute + "did you mean " + near + "?"
 	}
 	return ""
+}
+
+var numberedName = regexp.MustCompile(`^(\D+?)[-_.]?(\d+)$`)
+
+// nearestTarget returns the path.N or query.NAME that name misspells, or "".
+func nearestTarget(name string) (near string) {
+	if parts := numberedName.FindStringSubmatch(name); parts != nil && input.Nearest(parts[1], "path") != "" {
+		near = pathPrefix + parts[2]
+	} else if kind, parameter, found := strings.Cut(name, "."); found && input.Nearest(kind, "query") != "" {
+		near = queryPrefix + parameter
+	}
+	if near == name {
+		return ""
+	}
+	return near
 }
 
 func perTypo(name string) string {

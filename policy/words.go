@@ -194,11 +194,13 @@ func perWord() Word {
 		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint, path.1, query.NAME or any other), " +
 			"or - for one shared bucket; the default is client",
 		Set: func(p *Policy, values [][]byte) error {
+			p.Per = []string{}
 			if string(values[0]) == sharedBucket {
-				p.Per = []string{}
 				return nil
 			}
-			p.Per = strings.Split(string(values[0]), ",")
+			for name := range strings.SplitSeq(string(values[0]), ",") {
+				p.Per = append(p.Per, strings.TrimSpace(name))
+			}
 			return nil
 		},
 		Get: func(p *Policy) [][]string {
