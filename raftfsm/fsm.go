@@ -161,7 +161,7 @@ func (f *FSM) publish() {
 	if last, policies := f.View(), s.policies; last != nil && last.Policies == policies {
 		view.policiesRequire = last.policiesRequire
 	} else {
-		view.policiesRequire = sync.OnceValues(func() (uint64, string) { return policiesRequire(policies.From("")) })
+		view.policiesRequire = sync.OnceValues(func() (uint64, string) { return policiesRequire(policies.From(""), policyToObey) })
 	}
 	if f.raised != nil && s.level > f.View().level {
 		f.raised(s.level)
@@ -221,7 +221,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 	if p, ok := command.(piece); ok {
 		entry, command = f.state.complete(p)
 	}
-	level, feature := Requires(command)
+	level, feature := requiresToApply(command)
 	var result Result
 	// Refuse the entry if a member's release is too old for it, but only if the entry needs more
 	// than the first release's feature level (Level). That release applies the other entries

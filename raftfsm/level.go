@@ -38,6 +38,8 @@ const (
 	slowLevel = 9
 	// scopesLevel is the first feature level that supports more than policy.MaxScopes scopes.
 	scopesLevel = 9
+	// targetLevel is the first feature level at which policies read path.N and query.NAME from a request's target.
+	targetLevel = 9
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
@@ -86,9 +88,18 @@ func readUseLevel(d *decoder) UseLevel {
 	return c
 }
 
-// Requires returns the feature level that a node needs to read c, and the name of the feature for
+// Requires returns the feature level that a node needs to read and obey c, and the name of the feature for
 // error messages.
-func Requires(c Command) (level uint64, feature string) {
+func Requires(c Command) (level uint64, feature string) { return requires(c, policyToObey) }
+
+// requiresToApply is Requires for an entry of the Raft log. Release 0.6.0 applies a policy with path.N whatever its
+// members are, and all nodes must reach the same result. So such a policy is refused only before it enters the log.
+func requiresToApply(c Command) (level uint64, feature string) { return requires(c, policyRequires) }
+
+// policyLevel is policyRequires or policyToObey.
+type policyLevel func(*policy.Rule) (level uint64, word string)
+
+func requires(c Command, ofPolicy policyLevel) (level uint64, feature string) {
 	switch c := c.(type) {
 	case UseLevel:
 		level, feature = c.Level, "new features"
@@ -99,7 +110,7 @@ func Requires(c Command) (level uint64, feature string) {
 	case SetZone:
 		level, feature = GapLevel, "--failure-zone"
 	case signed:
-		if level, feature = Requires(c.change); level <= GapLevel {
+		if level, feature = requires(c.change, ofPolicy); level <= GapLevel {
 			level, feature = GapLevel, historyFeature
 		}
 	case undo, resetsNoted:
@@ -111,9 +122,9 @@ func Requires(c Command) (level uint64, feature string) {
 	case GrantSet:
 		level, feature = CallerLevel, grantFeature
 	case PolicySet:
-		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}))
+		level, feature = policiesRequire(slices.Values([]*policy.Rule{c.Rule}), ofPolicy)
 	case PolicyReplace:
-		level, feature = policiesRequire(slices.Values(c.Rules))
+		level, feature = policiesRequire(slices.Values(c.Rules), ofPolicy)
 	}
 	if level != 0 {
 		return level, feature
@@ -155,6 +166,20 @@ func policyRequires(r *policy.Rule) (level uint64, word string) {
 	}
 }
 
+// policyToObey is policyRequires, but also counts the names that older releases read, and take for ordinary attributes.
+func policyToObey(r *policy.Rule) (level uint64, word string) {
+	if level, word = policyRequires(r); level >= targetLevel {
+		return level, word
+	}
+	if i := slices.IndexFunc(r.Per, r.FromTarget); i >= 0 {
+		return targetLevel, "PER " + r.Per[i]
+	}
+	if r.ReadsQuery() {
+		return targetLevel, "ATTR query.NAME"
+	}
+	return level, word
+}
+
 // domainsRequire returns the feature level that a node needs to compile domains, and the feature that needs it.
 func domainsRequire(domains []*envoyconfig.Domain) (level uint64, feature string) {
 	level, feature = DomainLevel, "Envoy domains"
@@ -169,11 +194,11 @@ func domainsRequire(domains []*envoyconfig.Domain) (level uint64, feature string
 	return level, feature
 }
 
-// policiesRequire returns the highest result of policyRequires. For error messages, feature names
+// policiesRequire returns the highest result of ofPolicy. For error messages, feature names
 // the first policy with that level, and its option.
-func policiesRequire(rules iter.Seq[*policy.Rule]) (level uint64, feature string) {
+func policiesRequire(rules iter.Seq[*policy.Rule], ofPolicy policyLevel) (level uint64, feature string) {
 	for r := range rules {
-		if needed, word := policyRequires(r); needed > level {
+		if needed, word := ofPolicy(r); needed > level {
 			level, feature = needed, fmt.Sprintf("%s (policy %q)", word, r.Name)
 		}
 	}

@@ -62,6 +62,17 @@ func TestOldGatewayGetsNoUndoThatItCannotRead(t *testing.T) {
 	}
 }
 
+// Release 0.6.0 has applied such entries beside older members, so a replay of its log must apply them too.
+func TestEntryWithAPartOfThePathStaysApplied(t *testing.T) {
+	m := newMachine(t)
+	m.must(registerAt(prefetchLevel))
+	set := PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s", "endpoint": "/a/*", "per": ["path.1"]`)}
+	m.must(set)
+	if m.View().UsedLevel() == targetLevel || m.View().CheckMembers(Requires(set)) == nil {
+		t.Errorf("the entry has used the level %d, or a new one would be accepted", m.View().UsedLevel())
+	}
+}
+
 // forEachLevel runs test for each feature level above that of the first release.
 func forEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
 	t.Helper()

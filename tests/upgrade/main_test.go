@@ -61,6 +61,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.4.0/backup", backup)
 	add("0.5.0/backup", backup)
 	add("0.5.0/scopes", testScopes)
+	add("0.5.0/target", testTarget)
 	add("0.6.0/backup", backup)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
