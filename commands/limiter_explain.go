@@ -2,8 +2,10 @@ package commands
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -17,7 +19,7 @@ func explainCommand() Command {
 		Reply: "array with one map per scope: scope, policy, why, candidates, decision, shadow, warnings, near_misses",
 		Help: []string{
 			"Nothing is charged and nothing is counted.",
-			"policy, why: the deciding policy of the scope, or null, and why it was chosen.",
+			"policy, why: the deciding policy of the scope, or null, and why it was chosen. why also names the policies that would take over if the request had an attribute that it lacks.",
 			"candidates: maps of policy, version and lost, most specific first. lost is the reason why another policy won, or null for the winner.",
 			"matched: one more field of a candidate with a list or a range, which names the values that match.",
 			"decision: the five integers of RL.ALLOW for this policy alone, or null if there is no policy or the bucket's owner is unavailable.",
@@ -95,7 +97,7 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 	c.field("scope").BulkString(s.Scope)
 	w.BulkString("policy")
 	c.textOrNull(nameOf(s.Rule))
-	c.field("why").BulkString(s.Why)
+	c.field("why").BulkString(whyOf(s))
 	c.field("candidates").Array(len(s.Candidates))
 	for _, candidate := range s.Candidates {
 		c.writeCandidate(candidate.Rule, "lost", candidate.Lost, candidate.Matched)
@@ -147,6 +149,15 @@ func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *deci
 		c.field("cause").BulkString("ONLOSS empty: a possible data loss emptied this bucket, and it is still refilling")
 		c.field("loss_ms").Int(result.LossMS)
 	}
+}
+
+// whyOf says why the scope's policy was chosen, and which would be chosen for a request with more attributes.
+func whyOf(s *policy.Explanation) string {
+	parts := []string{s.Why}
+	for _, t := range s.Takeovers[:min(len(s.Takeovers), display.MaxTakeovers)] {
+		parts = append(parts, "with "+display.Takeover(t, s.Rule))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // writeCandidate writes a map with a policy's name, its version, one more text field, and matched

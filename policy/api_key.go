@@ -60,7 +60,7 @@ func (v *View) withEachKey(r *Rule, req *Request) (all []*Request) {
 
 // keyScopeWarnings warns if c limits each API key, and competes with a limit for customers. Its author probably
 // wants both, but a scope applies one. A limit without TIER and CLIENT that loses to c may be meant for requests
-// without a key, and PRIORITY shows that the choice is deliberate.
+// without a key, and PRIORITY shows that the choice is deliberate. A tie has a warning of its own.
 func (s *search) keyScopeWarnings(c *combination) []Warning {
 	r := c.rule
 	if c.kind >= kindBlock || !r.CountsBy(PerAPIKey) {
@@ -68,8 +68,8 @@ func (s *search) keyScopeWarnings(c *combination) []Warning {
 	}
 	var names []string
 	for _, other := range s.overlapping(c, r.Scope, everything(), kindClientWide, kindEndpoint, kindOther) {
-		forCustomers := other.client() != nil || other.on(attrTier) != nil || other.rank() == c.rank()
-		if forCustomers && !other.rule.CountsBy(PerAPIKey) && other.rule.Priority == r.Priority {
+		forCustomers := other.client() != nil || other.on(attrTier) != nil
+		if forCustomers && !c.tiesWith(other) && !other.rule.CountsBy(PerAPIKey) && other.rule.Priority == r.Priority {
 			names = append(names, other.rule.Name)
 		}
 	}

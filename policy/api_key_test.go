@@ -39,8 +39,8 @@ func TestBucketsOfAPIKeys(t *testing.T) {
 func TestAPIKeyWarnings(t *testing.T) {
 	const competes = "a request gets either this limit for its API key or "
 	expectWarnings(t, policies(t, "anonymous", "pro TIER pro", "search ENDPOINT /search SCOPE routes"), map[string][]string{
-		"a PER api_key" + rate:              {competes + "pro, anonymous, never both"},
-		"a PER api_key TIER pro" + rate:     {competes + "pro, never both"},
+		"a PER api_key" + rate:              {"anonymous does not apply", competes + "pro, never both"},
+		"a PER api_key TIER pro" + rate:     {"pro does not apply"},
 		"a PER api_key TIER free" + rate:    nil, // anonymous is left for requests without a key
 		"a PER api_key PRIORITY 1" + rate:   nil,
 		"a PER api_key SCOPE keys" + rate:   nil,

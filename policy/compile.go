@@ -93,6 +93,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		}
 	}
 	r.keyPrefix = r.bucketKeyPrefix()
+	r.countsBy = r.counting()
 	r.typos = append(r.findTypos(), r.findHints()...)
 	return r, nil
 }

@@ -42,12 +42,12 @@ func TestShadowsHideEachOther(t *testing.T) {
 	const shadow = rate + " MODE shadow"
 	v := viewFrom(t, "all"+rate, "b"+shadow, "team"+shadow+" SCOPE teams PER team", "stop LIMIT 0 MODE shadow SCOPE blocks TIER t")
 	expectWarnings(t, v, map[string][]string{
-		"c" + shadow:                                {"policy b matches the same requests in scope default and takes precedence, so this policy never applies; give each shadow policy its own SCOPE"},
+		"c" + shadow:                                {"policy b matches the same requests in scope default and takes precedence, so this policy never applies; if both shall apply, add `scope: c` to c"},
 		"a" + shadow:                                {"policy b matches the same requests in scope default and no longer applies"},
 		"c" + shadow + " PER -":                     {"never applies"},
 		"c" + shadow + " PER client,address":        {"never applies"},
-		"a" + shadow + " PER team":                  nil,
-		"u" + shadow + " SCOPE teams":               nil,
+		"a" + shadow + " PER team":                  {"b does not apply"},
+		"u" + shadow + " SCOPE teams":               {"u does not apply"},
 		"c" + shadow + " TIER gold":                 nil,
 		"c" + shadow + " SCOPE own":                 nil,
 		"b" + shadow:                                nil,

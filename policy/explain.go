@@ -26,6 +26,7 @@ type Explanation struct {
 	Why        string      // human-readable reason for the choice
 	Candidates []Candidate // matching policies, most specific first; at most 100, and the exemption
 	Near       []NearMiss  // at most 10 policies that almost match; may be incomplete for large sets
+	Takeovers  []NearMiss  // at most 10 limits that would apply in place of Rule, if the request had what they miss
 	Typos      []Warning   // likely typos that keep policies from matching, for at most 10 policies
 }
 
@@ -45,9 +46,17 @@ func (v *View) Explain(req *Request) (all []Explanation) {
 		scopes = append(scopes, pick.Exempt.homeScope())
 	}
 	slices.Sort(scopes)
+	winners := map[string]*combination{}
+	for scope, all := range matching {
+		winners[scope] = best(all, Enforce, nil)
+	}
+	takeovers := v.takeovers(p, winners)
 	for _, scope := range slices.Compact(scopes) {
 		e := explain(matching[scope])
 		e.Scope, e.Near, e.Typos = scopeName(scope), near[scope], typos[scope]
+		if liftedBy(exemptions, e.Rule) == nil {
+			e.Takeovers = takeovers[scope]
+		}
 		all = append(all, e)
 	}
 	all = append(all, loose...)

@@ -253,11 +253,7 @@ func (s *search) overlapping(c *combination, scope string, in span, kinds ...kin
 // twins returns other policies of c's scope and mode that have the same conditions, and of which
 // either they or c never apply as a result. They are sorted by precedence.
 func (s *search) twins(c *combination) (all []*combination) {
-	wanted := func(other *combination) bool {
-		first, second := byPrecedence(c, other)
-		// An enforced block that loses gets the warning of blockConflicts.
-		return other.rule.Name != c.rule.Name && second.kind != kindBlock && first.needsNoMoreThan(second)
-	}
+	wanted := func(other *combination) bool { return other.rule.Name != c.rule.Name && c.isTwin(other) }
 	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind, audience: c.audience}
 	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
 	if c.rule.Mode == Enforce && c.kind != kindPrice {
@@ -266,6 +262,14 @@ func (s *search) twins(c *combination) (all []*combination) {
 		from.kind = kindBlock
 	}
 	return onePerPolicy(s.scan(all, s.byClient, from, same, wanted))
+}
+
+// isTwin reports whether c and other have the same conditions, and one of them never applies as a result.
+func (c *combination) isTwin(other *combination) bool {
+	first, second := byPrecedence(c, other)
+	same := slices.CompareFunc(c.conditions, other.conditions, (*condition).compare) == 0
+	// An enforced block that loses gets the warning of blockConflicts.
+	return same && second.kind != kindBlock && first.needsNoMoreThan(second)
 }
 
 // onePerPolicy sorts combinations by sort key, and keeps the first of each policy.

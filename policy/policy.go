@@ -224,6 +224,7 @@ type Rule struct {
 	lists     []conditionList // on the client, the tier, the endpoint and each attribute, as far as it has any
 	typos     []Warning       // the results of findTypos and findHints
 	keyPrefix string          // common prefix of the keys of this rule's buckets
+	countsBy  string          // see counting
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
 
 	perTarget  []targetPart

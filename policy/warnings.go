@@ -83,7 +83,7 @@ func (v *View) Warnings(r *Rule) []string {
 	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)),
 		v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
 	for _, find := range []func(*combination) []Warning{
-		s.blockConflicts, s.overrides, s.twinWarnings, s.keyScopeWarnings, s.queryHints, otherScopes, crowds.add,
+		s.blockConflicts, s.overrides, s.twinWarnings, s.tieWarnings, s.keyScopeWarnings, s.queryHints, otherScopes, crowds.add,
 	} {
 		found = append(found, firstFound(combinations, find)...)
 	}
@@ -123,8 +123,8 @@ func Conflicts(set []*Rule) []Warning {
 
 // Conflicts returns warnings about the policies that changes add or modify, if they hide another policy
 // or are hidden by it. A policy hides another if it wins for requests that the other is meant to limit.
-// Up to 1,000 warnings about policies that never apply come first, and then as many about overrides and
-// blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
+// Up to 1,000 warnings about policies that never apply come first, then as many about ties, and as many about
+// overrides and blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
 // scopes, about the scope of a limit for API keys, about a new BUCKET, about too many patterns that are not
 // indexed, about prices that nothing counts, and about algorithms that clash.
 func (v *View) Conflicts(changes []Change) []Warning {
@@ -148,6 +148,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		}
 	}
 	crowds := newCrowds(v, func(name string) bool { return replaced[name] })
+	ties := newTieSearch(s.orders, maxCompared)
 	var twins, overlaps, others []Warning
 	gaveUp := false
 	for _, change := range changes {
@@ -160,6 +161,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		if len(twins) < maxWarnings {
 			twins = appendFirst(twins, firstFound(combinations, s.twinWarnings))
 		}
+		ties.add(combinations)
 		if !gaveUp && len(overlaps) < maxWarnings {
 			overlaps = appendFirst(overlaps, append(firstFound(combinations, s.blockConflicts), firstFound(combinations, s.overrides)...))
 			if gaveUp = s.compared > maxCompared; gaveUp {
@@ -184,7 +186,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	}
 	others = append(others, v.uncountedPriceWarnings(changes)...)
 	others = append(others, s.changedStackWarnings(changes, maxCompared)...)
-	return slices.Concat(twins, overlaps, others[:min(len(others), maxWarnings)])
+	return slices.Concat(twins, ties.found, overlaps, others[:min(len(others), maxWarnings)])
 }
 
 func appendFirst(all, found []Warning) []Warning { return append(all, found[:min(len(found), 1)]...) }
@@ -222,7 +224,7 @@ func (s *search) twinWarnings(c *combination) (all []Warning) {
 			result = "takes precedence, so this policy never applies"
 		}
 		text := fmt.Sprintf("policy %s matches the same requests in scope %s and %s%s",
-			other.rule.Name, r.ScopeName(), result, r.scopeAdvice(other.rule))
+			other.rule.Name, r.ScopeName(), result, s.twinAdvice(byPrecedence(c, other)))
 		if r.HasPrice {
 			text = fmt.Sprintf("the price %s matches the same requests and %s", other.rule.Name, result)
 		}
@@ -234,16 +236,12 @@ func (s *search) twinWarnings(c *combination) (all []Warning) {
 	return all
 }
 
-// scopeAdvice returns advice for two conflicting policies that are shadows or limit different things,
-// such as requests and tokens. It returns "" for other policies.
-func (r *Rule) scopeAdvice(other *Rule) string {
-	if r.Mode == Shadow {
-		return "; give each shadow policy its own SCOPE to count them all"
+// twinAdvice returns the end of the warning about two policies of which the second never applies.
+func (s *search) twinAdvice(first, second *combination) string {
+	if first.kind == kindPrice || first.kind == kindBlock {
+		return "" // no scope would make the second apply
 	}
-	if r.Cost == other.Cost && r.Months == other.Months && (r.Algorithm == limit.Concurrency) == (other.Algorithm == limit.Concurrency) {
-		return ""
-	}
-	return "; give each its own SCOPE to apply both"
+	return s.bothAdvice(first.rule, second.rule)
 }
 
 func byPrecedence(a, b *combination) (first, second *combination) {

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // explanation describes what find has found.
@@ -23,6 +24,7 @@ func (q *inquiry) explanation() adminapi.Explanation {
 		e.Rows = append(e.Rows, q.describe(&q.rows[i]))
 	}
 	q.noteMissingRecord(&e)
+	e.Notes = append(e.Notes, q.takeoverNotes()...)
 	if note := q.core.MissingNote(); note != "" {
 		e.Notes = append(e.Notes, note)
 	}
@@ -66,6 +68,20 @@ func (q *inquiry) noteMissingRecord(e *adminapi.Explanation) {
 	case records.Len() > 0:
 		e.Notes = append(e.Notes, missing+".")
 	}
+}
+
+// takeoverNotes names the policies that would apply in place of those of the rows, if the question had more attributes.
+func (q *inquiry) takeoverNotes() (notes []string) {
+	if q.client() == "" || q.kind == kindRange {
+		return nil
+	}
+	for _, scope := range q.view.Explain(q.identified(nil)) {
+		seen := slices.DeleteFunc(scope.Takeovers, func(t policy.NearMiss) bool { return !q.caller.SeesPolicy(t.Rule) })
+		for _, t := range seen[:min(len(seen), display.MaxTakeovers)] {
+			notes = append(notes, "With "+display.Readable(display.Takeover(t, scope.Rule))+".")
+		}
+	}
+	return notes
 }
 
 // wordNotes says how the subject's name was read, if that needs words.
@@ -215,7 +231,7 @@ func (q *inquiry) describeRule(r *foundRow) (text string) {
 	case r.Spec == limit.Spec{}:
 		text = "each request brings its limit"
 	default:
-		text = fmt.Sprintf("%s per %s, %s", display.Count(r.Spec.Limit), limit.FormatWindow(r.Spec.Window), r.Spec.Algorithm)
+		text = display.Spec(r.Spec)
 	}
 	if r.price != nil && !r.other {
 		text += fmt.Sprintf("; this request costs %s, by the price %s", display.Count(r.price.Price), r.price.Name)

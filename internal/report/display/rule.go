@@ -96,6 +96,23 @@ func Counting(r *policy.Rule) string {
 	return b.String()
 }
 
+// MaxTakeovers is how many of a scope's takeovers an explanation names.
+const MaxTakeovers = 3
+
+// Takeover describes an element of policy.Explanation.Takeovers. The text continues the word "with".
+func Takeover(t policy.NearMiss, winner *policy.Rule) string {
+	return fmt.Sprintf("%s, %s would apply in place of %s", t.Missed, t.Rule.Name, winner.Name)
+}
+
+// Spec describes the limit of a key of RL.ALLOW, or of a domain's rule.
+func Spec(s limit.Spec) string {
+	text := fmt.Sprintf("%s per %s", Count(s.Limit), limit.FormatWindow(s.Window))
+	if s.Burst != s.Limit {
+		text += ", burst " + Count(s.Burst)
+	}
+	return text + ", " + s.Algorithm.String()
+}
+
 // Overage returns the value of a policy's OVERAGE.
 func Overage(units int64) string {
 	if units == limit.UnlimitedOverage {

@@ -1,0 +1,143 @@
+package policy
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/yield"
+)
+
+// This file tells an operator which stored policies do not apply, and why.
+
+const (
+	maxReviewed = 10_000 // combinations that StoredWarnings examines
+	maxSampled  = 100    // combinations of a policy that HiddenBy examines
+)
+
+// StoredWarnings returns what a check of a file with the view's policies would print. It examines policies with
+// 10,000 combinations at most, and those without CLIENT first.
+func (v *View) StoredWarnings() (all []Warning) {
+	var changes []Change
+	var slice yield.Slice
+	room := maxReviewed
+	for _, forClients := range []bool{false, true} {
+		for r := range v.From("") {
+			slice.Check()
+			if (r.list(attrClient) != nil) != forClients || r.Mode == Off || r.countCombinations() > room {
+				continue
+			}
+			room -= r.countCombinations()
+			all = append(all, r.Warnings()...)
+			changes = append(changes, Change{Name: r.Name, Old: r, New: r})
+		}
+	}
+	return append(v.Conflicts(changes), all...)
+}
+
+// HiddenBy returns a policy that wins over r, or lifts it, for all requests of a proxy that r matches. It returns nil
+// if it knows none.
+func (v *View) HiddenBy(r *Rule, now int64) (by *Rule) {
+	if !r.takesScope() || r.Mode == Off || r.queryAttrs != nil || r.countCombinations() > maxSampled {
+		return nil
+	}
+	for c := range r.combinations() {
+		picks := v.Resolve(c.leastRequest(now), nil)
+		i := slices.IndexFunc(picks, func(pick Pick) bool { return pick.rival(r) != nil })
+		if i < 0 || unlessPicked(r, picks) == nil {
+			return nil
+		}
+		by = picks[i].rival(r)
+	}
+	return by
+}
+
+// rival returns the policy of the pick that has the place for which r competes, or that lifts r. It may be nil.
+func (pick *Pick) rival(r *Rule) *Rule {
+	switch {
+	case pick.Exempt != nil && pick.Exempt.Lifts(r):
+		return pick.Exempt
+	case pick.Scope != r.ScopeName():
+		return nil
+	case r.Mode == Shadow:
+		return pick.Shadow
+	}
+	return pick.Rule
+}
+
+// leastRequest returns a request of a proxy that matches c, and as little else as possible.
+func (c *combination) leastRequest(now int64) *Request {
+	const unnamed = "\x00" // no policy can have this value
+	req := c.sample(&Request{Client: []byte(unnamed), Now: now})
+	if client := c.client(); client != nil {
+		req.Client = []byte(client.text)
+	}
+	const anyRest = "/" + anySegments
+	tooDeep := strings.Repeat("/"+unnamed, MaxSegments+1) // only ** matches it
+	req.Endpoint = []byte(strings.Replace(cmp.Or(string(req.Endpoint), anyRest), anyRest, tooDeep, 1))
+	if req.Tier == nil && c.rule.CountsBy(attrTier) {
+		req.Tier = []byte(unnamed)
+	}
+	for _, name := range append([]string{address.Attr}, c.rule.Per...) {
+		req.Attrs = append(req.Attrs, RequestAttr{[]byte(name), []byte(unnamed)})
+	}
+	return req
+}
+
+// takeovers returns, by scope, the limits that would replace the winner if the request of p had attributes that it
+// lacks. Those that only count by such an attribute come first, because they surprise most.
+func (v *View) takeovers(p *lookup, winners map[string]*combination) map[string][]NearMiss {
+	var rivals []*combination
+	examined := 0
+	for c := range v.combinationsFor(p) {
+		if examined++; examined > maxNearScanned {
+			break
+		}
+		r, winner := c.rule, winners[c.rule.Scope]
+		competes := c.kind < kindBlock && winner != nil && winner.rule != r && r.queryAttrs == nil && !r.Expired(p.Now)
+		if competes && c.precedes(winner) && c.leftOut(p) != nil {
+			rivals = append(rivals, c)
+		}
+	}
+	slices.SortFunc(rivals, func(a, b *combination) int {
+		return cmp.Or(cmp.Compare(len(a.conditions), len(b.conditions)), compareSortKeys(a, b))
+	})
+	all := map[string][]NearMiss{}
+	for _, c := range firstPerPolicy(rivals) {
+		found := all[c.rule.Scope]
+		if len(found) == maxNear {
+			continue
+		}
+		missed := strings.Join(c.leftOut(p), " and ")
+		if !slices.ContainsFunc(found, func(earlier NearMiss) bool { return earlier.Missed == missed }) {
+			all[c.rule.Scope] = append(found, NearMiss{c.rule, missed})
+		}
+	}
+	return all
+}
+
+// leftOut names what the request of p would need to match c. It returns nil if the request has a value that fails c.
+func (c *combination) leftOut(p *lookup) (needed []string) {
+	for _, x := range c.conditions {
+		if x.matches(p) {
+			continue
+		}
+		if _, has := p.attr(x.field); has {
+			return nil
+		}
+		needed = append(needed, x.String())
+	}
+	for _, name := range c.rule.Per {
+		_, has := p.attr(name)
+		ofPath := starOf(name) > 0 && c.rule.FromTarget(name)
+		switch {
+		case has, ofPath, c.on(name) != nil, c.rule.derives(p.Request, name):
+		case name == PerAPIKey:
+			needed = append(needed, "a record's API key")
+		default:
+			needed = append(needed, "the attribute "+name)
+		}
+	}
+	return needed
+}
