@@ -33,7 +33,7 @@ func TotalsOf(node Node, now int64) activity.Report {
 		NotReady: errorText(node.Ready()), Stuck: errorText(node.Live()),
 		NoLeader: s.Cluster.Leader == "", NoLease: self != nil && !self.Lease.Held,
 		Keys: s.Keys, Memory: s.MemoryBuckets, MemoryLimit: s.MemoryLimit, Connections: s.Clients, Recent: totals,
-		Slowness: s.Cluster.Slowness,
+		Slowness: s.Cluster.Slowness, AllPolicies: true,
 	}
 	if s.Disk.Stopped {
 		h.Disk = "the disk is full or failing"
@@ -47,6 +47,10 @@ func TotalsOf(node Node, now int64) activity.Report {
 			Name: c.Name, Asked: float64(c.Decisions + c.Exempted), Denied: float64(c.Denied),
 			ShadowAsked: float64(c.Shadowed), ShadowDenied: float64(c.ShadowDenied),
 		})
+		if decided := c.Decisions + c.Exempted + c.Shadowed; decided > 0 {
+			use := activity.PolicyUse{Name: c.Name, Decided: decided, Denied: c.Denied + c.ShadowDenied}
+			r.Health[0].Policies = append(r.Health[0].Policies, use)
+		}
 	}
 	return r
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
-	"github.com/rlserver/rlserver/policy"
 )
 
 // fullMemory is the share of --max-memory from which a node needs attention, as in the alert
@@ -33,7 +32,7 @@ func (f *findings) add(topic, node, problem, action string) {
 
 // judgeCluster returns the findings, the most serious first. slots is the number of all slots.
 func judgeCluster(
-	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, policies *policy.View,
+	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, limits visibleLimits,
 ) []adminapi.Finding {
 	f := findings{}
 	f.judgeSeparate(report.Health)
@@ -49,8 +48,10 @@ func judgeCluster(
 		f.judgeNode(&report.Health[i], status.Leader != "")
 	}
 	f.judgeMistakes(report.Health)
+	f.judgeTwoLimits(report.Health, limits.caller)
 	f.judgePasswords(report.Health)
-	f.judgeLoad(status, report, policies)
+	f.judgePolicies(limits.warnings)
+	f.judgeLoad(status, report, limits.policies)
 	f.judgeSettings(report.Health)
 	f.judgeSecrets(report)
 	var unknown []string

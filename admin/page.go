@@ -127,15 +127,16 @@ type view struct {
 
 // view gathers the cluster's report, and builds the view that r asks for.
 func (s *Server) view(r *http.Request) *view {
-	caller, policies := s.caller(r), s.ops.View()
+	limits := s.limitsFor(s.caller(r))
+	caller, policies := limits.caller, limits.policies
 	snapshot, report := s.gather(r.Context())
-	v := &view{Status: newStatus(&snapshot, &report, policies, s.cfg.Now())}
+	v := &view{Status: newStatus(&snapshot, &report, limits, s.cfg.Now())}
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
 	switch name {
 	case "policies":
-		v.Policies = newPoliciesView(&report, policies, s.cfg.Now(), caller)
+		v.Policies = newPoliciesView(&report, limits, s.cfg.Now())
 	case "clients":
 		v.Clients = newClientsView(topRows(&report, byAsked, policies, caller))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone

@@ -3,9 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -19,78 +17,64 @@ const policiesShown = 100
 
 // policiesView lists the policies, Envoy's rules and the blocks.
 type policiesView struct {
-	Policies, Rules rateList
-	Blocks          ops.BlockList
-	WouldDeny       []keyRow // by shadow policies and rules
+	Groups    []policyGroup
+	More      int64    // policies that are not shown
+	Notes     []string // on the counts
+	Rules     []rateRow
+	MoreRules int64
+	Blocks    ops.BlockList
+	WouldDeny []keyRow // by shadow policies and rules
 }
 
-// rateList is a table of policies or Envoy rules, with their requests in the whole cluster.
-type rateList struct {
-	Rows []rateRow
-	More int64 // rows that are not shown
+// policyGroup is the policies of one scope, the prices or the exemptions.
+type policyGroup struct {
+	Title string
+	Rows  []rateRow
 }
 
+// rateRow is a policy or a rule of Envoy, with its requests in the whole cluster.
 type rateRow struct {
-	Name                      string
-	Domain                    string  // of a rule of Envoy
+	adminapi.PolicyRow // a rule has only Name and Mode
+
+	Domain                    string  // of a rule
 	Matches, Amount, Counting string  // of a policy
 	Link                      string  // URL of the policy's usage; may be empty
-	Mode                      string  // "off", "shadow" or ""; in shadow mode, Denied is what would be denied
-	Asked, Denied             float64 // per second
-	Uncounted                 bool    // a price decides nothing, so no node counts its requests
-
-	rule *policy.Rule // nil for a rule of Envoy
+	AskedRate, DeniedRate     float64 // per second
 }
 
-func newPoliciesView(report *activity.Report, policies *policy.View, now int64, caller ops.Caller) *policiesView {
+// Uncounted reports whether no node counts the requests of the row.
+func (row rateRow) Uncounted() bool { return row.Last == adminapi.LastUncounted }
+
+// Never reports whether the row's policy has applied on no node.
+func (row rateRow) Never() bool { return row.Last == adminapi.LastNever }
+
+func newPoliciesView(report *activity.Report, limits visibleLimits, now int64) *policiesView {
+	list := newPolicyList(report, limits, now, policiesShown)
+	isShadow := func(r adminapi.TopRow) bool { return r.Shadow }
+	v := &policiesView{
+		More: list.More, Notes: list.Notes, Blocks: ops.ListBlocks(limits.policies, now, limits.caller),
+		WouldDeny: keyRows(topRows(report, byDenied, limits.policies, limits.caller), isShadow),
+	}
 	rates := make(map[string]activity.PolicyRate, len(report.Policies))
 	for _, r := range report.Policies {
 		rates[r.Name] = r
 	}
-	var rows, rules []rateRow
-	for rule := range policies.From("") {
-		if ops.IsBlock(rule, now) || !caller.SeesPolicy(rule) {
-			continue
-		}
+	for i, rule := range list.rules {
 		r := rates[rule.Name]
-		row := rateRow{Name: rule.Name, Asked: r.Asked, Denied: r.Denied, Uncounted: rule.HasPrice, rule: rule}
-		switch rule.Mode {
-		case policy.Shadow:
-			row.Mode = "shadow"
-			row.Asked, row.Denied = r.ShadowAsked, r.ShadowDenied
-		case policy.Off:
-			row.Mode = "off"
-		case policy.Enforce:
-		}
-		rows = append(rows, row)
+		row := rateRow{PolicyRow: list.Rows[i], AskedRate: r.Asked + r.ShadowAsked, DeniedRate: r.Denied + r.ShadowDenied}
+		row.describe(rule)
+		v.addToGroup(titleOf(rule), row)
 	}
-	for _, r := range report.Rules {
-		row := rateRow{Name: r.Rule, Domain: display.Readable(r.Domain), Asked: r.Asked, Denied: r.Denied}
+	for _, r := range report.Rules[:min(len(report.Rules), policiesShown)] {
+		row := rateRow{Domain: display.Readable(r.Domain), AskedRate: r.Asked, DeniedRate: r.Denied}
+		row.Name = display.Readable(r.Rule)
 		if r.Shadow {
 			row.Mode = "shadow"
 		}
-		rules = append(rules, row)
+		v.Rules = append(v.Rules, row)
 	}
-	return &policiesView{
-		Policies: newRateList(rows), Rules: newRateList(rules), Blocks: ops.ListBlocks(policies, now, caller),
-		WouldDeny: keyRows(topRows(report, byDenied, policies, caller), func(r adminapi.TopRow) bool { return r.Shadow }),
-	}
-}
-
-// newRateList keeps and describes the policiesShown rows with the most denials, then with the most requests.
-func newRateList(rows []rateRow) rateList {
-	slices.SortFunc(rows, func(a, b rateRow) int {
-		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Asked, a.Asked), cmp.Compare(a.Name, b.Name))
-	})
-	shown := rows[:min(len(rows), policiesShown)]
-	for i := range shown {
-		row := &shown[i]
-		if row.rule != nil {
-			row.describe(row.rule)
-		}
-		row.Name = display.Readable(row.Name)
-	}
-	return rateList{shown, int64(len(rows) - len(shown))}
+	v.MoreRules = int64(len(report.Rules) - len(v.Rules))
+	return v
 }
 
 func (row *rateRow) describe(rule *policy.Rule) {
@@ -108,30 +92,21 @@ func (row *rateRow) describe(rule *policy.Rule) {
 	}
 }
 
-// policyGroup is the policies of one scope, the prices or the exemptions. It may be empty.
-type policyGroup struct {
-	Title string
-	Rows  []rateRow
+func titleOf(rule *policy.Rule) string {
+	switch {
+	case rule.HasPrice:
+		return "Prices"
+	case rule.Exempt:
+		return "Exemptions"
+	}
+	return "Scope " + display.Readable(rule.ScopeName())
 }
 
-// Groups returns the default scope, the other scopes by name, the prices and the exemptions.
-func (v *policiesView) Groups() []policyGroup {
-	var prices, exemptions []rateRow
-	scopes := map[string][]rateRow{}
-	for _, row := range v.Policies.Rows {
-		switch scope := row.rule.ScopeName(); {
-		case row.rule.HasPrice:
-			prices = append(prices, row)
-		case row.rule.Exempt:
-			exemptions = append(exemptions, row)
-		default:
-			scopes[scope] = append(scopes[scope], row)
-		}
+// addToGroup appends row to the last group, or to a new one if that has another title.
+func (v *policiesView) addToGroup(title string, row rateRow) {
+	if len(v.Groups) == 0 || v.Groups[len(v.Groups)-1].Title != title {
+		v.Groups = append(v.Groups, policyGroup{Title: title})
 	}
-	groups := []policyGroup{{"Scope " + policy.DefaultScope, scopes[policy.DefaultScope]}}
-	delete(scopes, policy.DefaultScope)
-	for _, name := range slices.Sorted(maps.Keys(scopes)) {
-		groups = append(groups, policyGroup{"Scope " + display.Readable(name), scopes[name]})
-	}
-	return append(groups, policyGroup{"Prices", prices}, policyGroup{"Exemptions", exemptions})
+	last := &v.Groups[len(v.Groups)-1]
+	last.Rows = append(last.Rows, row)
 }

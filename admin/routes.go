@@ -118,6 +118,7 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"GET", adminapi.HistoryPath, rights{role: RoleUser}, s.listHistory}, // each edit needs its own commands
 		{"POST", adminapi.UndoPath, rights{role: RoleUser}, s.undo},
 		{"POST", adminapi.ForgetPath, mayDo(ops.Forget).as(RoleAdmin), s.forget},
+		{"GET", adminapi.PolicyListPath, mayRun("rl.policy.list"), s.getPolicyList},
 		{"GET", "/v1/policies", mayRun("rl.policy.list"), s.listPolicies},
 		{"PUT", "/v1/policies", mayDo(ops.ApplyPolicies), s.applyPolicies},
 		{"GET", policy, mayRun("rl.policy.get"), s.getPolicy},

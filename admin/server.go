@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -111,6 +112,8 @@ type Server struct {
 	history samples
 	own     *ownActivity // nil if the caller has set Config.Activity
 	refused refusals
+
+	warnings atomic.Pointer[cachedWarnings]
 
 	ctx     context.Context // ends when Shutdown is called
 	stop    context.CancelFunc

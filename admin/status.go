@@ -9,12 +9,11 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
-	"github.com/rlserver/rlserver/policy"
 )
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
 	snapshot, report := s.gather(r.Context())
-	return respond(w, newStatus(&snapshot, &report, s.ops.View(), s.cfg.Now()), nil)
+	return respond(w, newStatus(&snapshot, &report, s.limitsFor(s.caller(r)), s.cfg.Now()), nil)
 }
 
 // gather returns this node's statistics, and the report of the whole cluster.
@@ -24,7 +23,7 @@ func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
 }
 
 // newStatus describes and judges the cluster, for /v1/status and the status page.
-func newStatus(snapshot *Snapshot, report *activity.Report, policies *policy.View, now int64) adminapi.Status {
+func newStatus(snapshot *Snapshot, report *activity.Report, limits visibleLimits, now int64) adminapi.Status {
 	c := &snapshot.Cluster
 	status := adminapi.Status{
 		Node: display.Readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: display.Readable(c.Leader),
@@ -46,7 +45,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, policies *policy.Vie
 		})
 		at = at.Add(activity.Step)
 	}
-	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks, policies)
+	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks, limits)
 	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
 	return status
 }

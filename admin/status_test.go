@@ -107,7 +107,7 @@ func TestClusterFindings(t *testing.T) {
 					report.Health = append(report.Health, activity.Health{Node: member.Name})
 				}
 				test.change(&snapshot.Cluster, &report)
-				status := newStatus(&snapshot, &report, &policy.View{}, start)
+				status := newStatus(&snapshot, &report, visibleLimits{policies: &policy.View{}}, start)
 				expectFindings(t, status, test.want != nil && name != "old nodes", test.want...)
 				for _, tile := range newOverview(&status, slices.Values([]adminapi.TopRow{})).Tiles {
 					bad := slices.ContainsFunc(test.want, func(s string) bool { return strings.HasPrefix(s, tile.Topic) })

@@ -15,6 +15,7 @@ func allowCommand() Command {
 		Args:  allowForm.declare(),
 		Reply: "array of 5 integers: allowed, limit, remaining, wait_ms, reset_ms",
 		Help: append(fieldHelp(decide.FieldsOf(decide.InAllow)),
+			"Each limit needs its own key, such as login:192.0.2.7 and api:192.0.2.7. A key has one bucket, so if it is asked with two limits, neither holds.",
 			"concurrency: at most limit units are in use at once. It needs ID, and window is the lease that each call renews. wait_ms is an upper bound, because a holder may end earlier.",
 			"allowed: 1 or 0. limit: the capacity. remaining: the whole units available now.",
 			"wait_ms of a denial: the time until the same request is allowed, or -1 if the cost exceeds the capacity.",

@@ -48,7 +48,9 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			stored := s.specs.at(e.bits)
 			if *stored == q.spec {
 				stored = &q.spec // so that further comparisons are of pointers
-			} else if q.kind != keyKind && !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
+			} else if q.kind == keyKind {
+				s.watchLimit(e, q)
+			} else if !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
 				sl.mu.Unlock()
 				s.memory.adjust(-reserved)
 				return s.decideAlone(q, d) // see useOwnWindows

@@ -17,6 +17,7 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 		s.memory.adjust(grown - reserved)
 		return err
 	}
+	s.watchLimit(e, q)
 	q.slot.mu.Unlock()
 	return s.decideAlone(q, d)
 }

@@ -106,6 +106,7 @@ type Store struct {
 	price        price
 	lastLoss     atomic.Int64 // the latest time that Lose has recorded for any slot
 	counters     counters
+	limits       limitWatch
 	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
 	seen         atomic.Pointer[account.Seen]             // set by FollowSchedules
 	plans        atomic.Pointer[[]account.Followed]       // set by FollowPlans

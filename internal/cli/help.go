@@ -104,6 +104,7 @@ const policiesHelp = `Example:
   # Edit the file, preview the changes, then apply them.
   rlserver policies apply --dry-run policies.yaml
   rlserver policies apply policies.yaml
+  rlserver policies list
 `
 
 const clientsHelp = `A record holds a client's tier, attributes, API keys and billing date.

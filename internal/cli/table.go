@@ -103,7 +103,11 @@ func commands() []*command { //nolint:funlen // a table
 		ifUnknown: "The undo was sent and may have taken effect. Check with rlserver history",
 		json:      true, asks: true, reassures: true, exact: true,
 	}, {
-		name: "policies", summary: "check, apply or export a policy file", help: policiesHelp, exits: writeExits,
+		name: "policies", summary: "list the policies; check, apply or export a file", help: policiesHelp, exits: writeExits,
+	}, {
+		name: "policies list", summary: "show what each policy does, and whether it applies",
+		help: policiesListHelp, exits: readExits, define: listPolicies, check: want(0, "only flags, such as --count"),
+		rights: "list needs the ACL category @read", json: true,
 	}, {
 		name: "policies check", args: "FILE", summary: "validate the file without a server",
 		help: checkHelp, exits: readExits, define: checkPolicies, check: oneInput,

@@ -36,6 +36,9 @@ type countShard struct {
 	others policyCounter             // of deleted policies, and of those for which byName has no room
 }
 
+// full needs mu.
+func (s *countShard) full() bool { return len(s.byName) >= maxCounted/countShards }
+
 type policyCounter struct {
 	decisions, denied, shadowed, shadowDenied, fallbacks, exempted atomic.Uint64
 	deleted                                                        atomic.Bool // the counter was removed from its shard
@@ -126,14 +129,14 @@ func (p *policyCounts) shard(name string) *countShard {
 func (p *policyCounts) counter(name string) *policyCounter {
 	s := p.shard(name)
 	s.mu.RLock()
-	counter, full := s.byName[name], len(s.byName) >= maxCounted/countShards
+	counter, full := s.byName[name], s.full()
 	s.mu.RUnlock()
 	if counter != nil || full {
 		return cmp.Or(counter, &s.others)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if counter = s.byName[name]; counter == nil && len(s.byName) < maxCounted/countShards {
+	if counter = s.byName[name]; counter == nil && !s.full() {
 		if s.byName == nil {
 			s.byName = map[string]*policyCounter{}
 		}
@@ -156,6 +159,20 @@ func (e *Engine) PolicyCounts() []PolicyCount {
 	}
 	slices.SortFunc(all, func(a, b PolicyCount) int { return strings.Compare(a.Name, b.Name) })
 	return all
+}
+
+// CountsAllPolicies reports whether there is room for the counters of every further policy that applies.
+func (e *Engine) CountsAllPolicies() bool {
+	for i := range e.policyCounts.shards {
+		s := &e.policyCounts.shards[i]
+		s.mu.RLock()
+		full := s.full()
+		s.mu.RUnlock()
+		if full {
+			return false
+		}
+	}
+	return true
 }
 
 // appendTo appends the counts of existing policies, and frees the counters of deleted ones.

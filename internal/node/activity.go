@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/denylog"
+	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
@@ -85,6 +86,10 @@ func (n *Node) health() activity.Health {
 	h.Secrets = append(n.cfg.Cluster.Secrets(), n.passwordHealth(h.Now)...)
 	h.GivenUpPast = n.stats.givenUp.past.Load()
 	h.WrongDates = n.wrongDates()
+	h.AllPolicies = n.engine.CountsAllPolicies()
+	if key, specs, found := n.buckets.KeyWithTwoLimits(h.Now); found {
+		h.TwoLimits = &activity.TwoLimits{Key: key, Limits: [2]string{display.Spec(specs[0]), display.Spec(specs[1])}}
+	}
 	if n.persister == nil {
 		return h
 	}

@@ -41,6 +41,17 @@ type Health struct {
 	WrongDates  []WrongDate
 	Separate    []string // where the node meets other clusters
 	GivenUpPast uint64   // the part of Risks.GivenUp that has been a finding for long enough
+
+	// Release 0.6.0 neither sends nor relays these.
+	TwoLimits   *TwoLimits  // nil if no key has had two
+	Policies    []PolicyUse // the busiest first
+	AllPolicies bool        // a policy that Policies lacks has not applied on this node
+}
+
+// TwoLimits is a key of RL.ALLOW that was asked with two limits in turn within the last minute.
+type TwoLimits struct {
+	Key    string
+	Limits [2]string // in words
 }
 
 // Counters holds the events that a node's health depends on.
@@ -67,14 +78,16 @@ type Recorder struct {
 	mu     sync.Mutex
 	step   int64      // number of the current step
 	starts []Counters // the counters when each step began, oldest first
+	uses   map[string]PolicyUse
 }
 
 // Record returns the node's health with its history. Call it every second. read must set Now, and
-// put the counters since the node's start into Recent.
+// put the counters since the node's start into Recent and Policies.
 func (r *Recorder) Record(read func() Health) Health {
 	r.mu.Lock()
 	defer r.mu.Unlock() // held during read, so that no counter goes backwards
 	h := read()
+	r.uses = datePolicies(h.Policies, r.uses, h.Now)
 	totals, step := h.Recent, h.Now/int64(Step)
 	if r.starts == nil || step < r.step-recentSteps { // a starting node may correct its date
 		r.step, r.starts = step, []Counters{{}}

@@ -32,11 +32,16 @@ func (r Report) Encode(size int) ([]byte, error) {
 	r.Rules = fit(r.Rules, 2*part, func(r RuleRate) int { return len(r.Domain) + len(r.Rule) + rateOverhead })
 	r.MostDenied, r.MostAsked = fitTops(r.MostDenied, 4*part), fitTops(r.MostAsked, 3*part)
 	r.DeniedKeys, r.AskedKeys = fitTops(r.DeniedKeys, part), fitTops(r.AskedKeys, part)
-	var b bytes.Buffer
-	if err := gob.NewEncoder(&b).Encode(r); err != nil {
-		return nil, fmt.Errorf("cannot encode the activity report: %w", err)
+	for {
+		var b bytes.Buffer
+		if err := gob.NewEncoder(&b).Encode(r); err != nil {
+			return nil, fmt.Errorf("cannot encode the activity report: %w", err)
+		}
+		// The uses of policies get the bytes that the lists leave free, which are usually most.
+		if b.Len() <= size || !cutPolicies(r.Health) {
+			return b.Bytes(), nil
+		}
 	}
-	return b.Bytes(), nil
 }
 
 // Decode reads the result of Encode.
@@ -70,6 +75,9 @@ func fitHealth(all []Health, size int) []Health {
 		}
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
+		}
+		if two := h.TwoLimits; two != nil {
+			size += len(two.Key) + len(two.Limits[0]) + len(two.Limits[1]) + topOverhead
 		}
 		for _, s := range h.Secrets {
 			size += s.size()

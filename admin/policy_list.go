@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file says what each policy does, for rlserver policies list and the status page.
+
+const maxPolicyRows = 10_000
+
+func (s *Server) getPolicyList(w http.ResponseWriter, r *http.Request) error {
+	count, err := countParameter(r, policiesShown, maxPolicyRows)
+	if err != nil {
+		return err
+	}
+	report := s.cfg.Activity.Gather(r.Context(), "")
+	return respond(w, newPolicyList(&report, s.limitsFor(s.caller(r)), s.cfg.Now(), int(count)).PolicyList, nil)
+}
+
+type policyList struct {
+	adminapi.PolicyList
+
+	rules []*policy.Rule // those of Rows
+}
+
+// newPolicyList describes at most count of the policies that the caller sees.
+func newPolicyList(report *activity.Report, limits visibleLimits, now int64, count int) policyList {
+	uses, incomplete := report.PolicyUses(now)
+	var list policyList
+	list.rules, list.More = choosePolicies(limits, uses, now, count)
+	list.Rows, list.Notes = []adminapi.PolicyRow{}, notesOnCounts(report.Health, incomplete)
+	warnings := map[string][]string{}
+	for _, w := range limits.warnings {
+		warnings[w.Policy] = append(warnings[w.Policy], asSentence(w.Text))
+	}
+	for _, rule := range list.rules {
+		use := uses[rule.Name]
+		row := adminapi.PolicyRow{
+			Name: display.Readable(rule.Name), Scope: display.Readable(scopeOf(rule)), Rule: display.Readable(display.Rule(rule)),
+			Mode: modeOf(rule), Decided: use.Decided, Denied: use.Denied, Warnings: warnings[rule.Name],
+		}
+		switch {
+		case use.Decided > 0:
+			row.LastMS, row.Last = use.LastAt/1e6, display.Duration(time.Duration(now-use.LastAt))+" ago"
+		case rule.HasPrice, rule.Mode == policy.Off:
+			row.Last = adminapi.LastUncounted
+		case len(incomplete) > 0:
+			row.Last = adminapi.LastUnknown
+		default:
+			row.Last = adminapi.LastNever
+		}
+		if use.Decided == 0 {
+			row.HiddenBy = limits.hiderOf(rule, now)
+		}
+		list.Rows = append(list.Rows, row)
+	}
+	return list
+}
+
+// choosePolicies returns count policies in the order of the list, and the number of the others. It prefers those
+// without CLIENT, so that thousands of overrides do not displace a limit for everybody, and then the busiest.
+func choosePolicies(limits visibleLimits, uses map[string]activity.PolicyUse, now int64, count int) ([]*policy.Rule, int64) {
+	type ranked struct {
+		rule            *policy.Rule
+		forClients      int
+		denied, decided uint64
+	}
+	var all []ranked
+	for rule := range limits.policies.From("") {
+		if !rule.Expired(now) && limits.caller.SeesPolicy(rule) {
+			use := uses[rule.Name]
+			all = append(all, ranked{rule, oneIf(rule.Client != "" || rule.Clients != nil), use.Denied, use.Decided})
+		}
+	}
+	slices.SortFunc(all, func(a, b ranked) int {
+		return cmp.Or(a.forClients-b.forClients, cmp.Compare(b.denied, a.denied), cmp.Compare(b.decided, a.decided),
+			cmp.Compare(a.rule.Name, b.rule.Name))
+	})
+	var chosen []*policy.Rule
+	for _, r := range all[:min(len(all), count)] {
+		chosen = append(chosen, r.rule)
+	}
+	slices.SortFunc(chosen, func(a, b *policy.Rule) int {
+		return cmp.Or(oneIf(a.Exempt)-oneIf(b.Exempt), oneIf(a.HasPrice)-oneIf(b.HasPrice),
+			cmp.Compare(a.Scope, b.Scope), cmp.Compare(a.Name, b.Name))
+	})
+	return chosen, int64(len(all) - len(chosen))
+}
+
+// hiderOf returns the name of the policy that applies in place of rule, or "".
+func (limits visibleLimits) hiderOf(rule *policy.Rule, now int64) string {
+	if by := limits.policies.HiddenBy(rule, now); by != nil && limits.caller.SeesPolicy(by) {
+		return display.Readable(by.Name)
+	}
+	return ""
+}
+
+// scopeOf returns the scope in which rule competes, or "".
+func scopeOf(rule *policy.Rule) string {
+	if rule.Exempt || rule.HasPrice {
+		return ""
+	}
+	return rule.ScopeName()
+}
+
+func modeOf(rule *policy.Rule) string {
+	return map[policy.Mode]string{policy.Shadow: "shadow", policy.Off: "off"}[rule.Mode]
+}
+
+// notesOnCounts says since when the nodes have counted, and whose counts are missing.
+func notesOnCounts(nodes []activity.Health, incomplete []string) []string {
+	notes := []string{}
+	var uptimes []time.Duration
+	for i := range nodes {
+		uptimes = append(uptimes, time.Duration(nodes[i].Now-nodes[i].StartedAt))
+	}
+	if uptimes != nil {
+		since := slices.Compact([]string{display.Duration(slices.Min(uptimes)), display.Duration(slices.Max(uptimes))})
+		notes = append(notes, "Each node has counted since its start, "+strings.Join(since, " to ")+" ago.")
+	}
+	if len(incomplete) > 0 {
+		notes = append(notes, "Counts are missing from "+display.Readable(display.List(incomplete, maxNamesShown))+
+			". Such a node has not answered, runs an older release, or has too many policies in use to report them all.")
+	}
+	return notes
+}
