@@ -15,7 +15,8 @@ import (
 // they have refilled or a request is allowed. Otherwise retries would extend the reported wait.
 
 // applyPenalty turns d, the result of a peek at p's bucket, into a denial if a penalty is running.
-// If d denies a real request, it starts the penalty first. The slot must be locked.
+// If d denies a real request, it starts the penalty first, unless only reserved units are in the way.
+// The slot must be locked.
 func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	p.penaltyEnded = false
 	if p.req.End || p.idState != limit.IDUnknown {
@@ -29,9 +30,13 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	*buf = append(append((*buf)[:0], kinds[penaltyKind].prefix...), p.key...)
 	q := s.locatePolicy(p.slot.number, *buf)
 	e := q.slot.find(&q)
-	if d.Allowed == 0 && p.startsPenalty() && (e == nil || s.fullIn(q.slot, e, p.now) == 0) {
-		s.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
-		e, t.penalized = q.slot.find(&q), true
+	if d.Allowed == 0 && !s.holdsOffPenalty(q.slot, e, p.now) {
+		if s.fitsWithoutReserved(p, d) {
+			d.WaitMS = min(d.WaitMS, account.ReservedWaitMS)
+		} else if p.startsPenalty() {
+			s.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
+			e, t.penalized = q.slot.find(&q), true
+		}
 	}
 	if e == nil {
 		return
@@ -50,6 +55,26 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	if d.WaitMS >= 0 {
 		d.WaitMS = max(d.WaitMS, leftMS)
 	}
+}
+
+// holdsOffPenalty reports whether the penalty e, which may be nil, still keeps a new one from starting.
+func (s *Store) holdsOffPenalty(sl *slot, e *entry, now int64) bool {
+	return e != nil && s.fullIn(sl, e, now) > 0
+}
+
+// fitsWithoutReserved reports whether p's bucket, which has returned the denial d, would allow the request without
+// the units that are only reserved.
+func (s *Store) fitsWithoutReserved(p *part, d *limit.Decision) bool {
+	if p.entry == nil || d.WaitMS < 0 {
+		return false
+	}
+	reserved := account.OnlyReserved(*s.specs.at(p.entry.bits), new(p.slot.bucket(p.entry)), p.now)
+	if reserved == 0 {
+		return false
+	}
+	larger := p.decideArgs
+	larger.spec.Burst += reserved
+	return s.peek(p.entry, &larger, p.req).Allowed > 0
 }
 
 // startsPenalty reports whether a denial by p's bucket starts its penalty. It does not while a strict

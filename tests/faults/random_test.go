@@ -110,6 +110,7 @@ func (r *randomRun) run(withTour bool) {
 	r.keepGreedy(r.Nodes[0])
 	crowd := r.startCrowd()
 	workers := r.startWorkers()
+	visitors := r.startLogins()
 	<-time.After(unsaved)
 	if !r.office.backup() {
 		r.t.Fatal("the first backup has failed")
@@ -144,6 +145,7 @@ func (r *randomRun) run(withTour bool) {
 	r.office.expectResetsRecorded(resets, listed)
 	r.auditCrowd(crowd)
 	r.auditWorkers(workers)
+	r.auditLogins(visitors)
 	wrong := r.ledger.audit(&r.history, r.results)
 	if len(wrong) > 0 {
 		slices.SortFunc(wrong, func(a, b string) int { return len(a) - len(b) })
