@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -81,6 +82,9 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 	}
 	if b.ref.Penalty != 0 && !b.ref.Trial {
 		return // a client's peek starts no penalty, so the next real request must reach the owner
+	}
+	if b.ref.Penalty != 0 && decision.WaitMS >= 0 && decision.WaitMS <= account.ReservedWaitMS {
+		return // reserved units may be the cause, and their settlement ends the denial or lets a penalty start
 	}
 	d := new(newDenial(b, req, decision, sent, now))
 	entries, set, tag := c.set(b.ref.Key)

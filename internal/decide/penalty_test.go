@@ -167,3 +167,64 @@ func TestResetClient(t *testing.T) {
 		}
 	})
 }
+
+// The reservations are settled through the other node, which cannot delete this node's cached denials.
+func TestReservationsStartNoPenaltyOnAnyOwner(t *testing.T) {
+	for owners := range 4 {
+		synctest.Test(t, func(t *testing.T) {
+			n := clusterWith(t, penalized(policy.Policy{Name: "client"}),
+				policy.Policy{Name: "tier", Limit: 100, Window: int64(time.Hour), Scope: "tier", Per: []string{"tier"}})
+			about := &policy.Request{Client: keyOn(owners%2, "c"), Tier: keyOn(owners/2, "t")}
+			denyAndSettle := func(id uint64, cost int64) {
+				expectWait(t, n.Engine, about, limit.Request{Cost: 1, ID: id}, 0)
+				expectWait(t, n.Engine, about, limit.Request{Cost: 1, ID: 99}, 100)
+				expectWait(t, n.Engine, about, oneUnit, 100)
+				expectWait(t, n.peer.Engine, about, limit.Request{Cost: cost, ID: id, End: true}, 0)
+			}
+			denyAndSettle(1, 0)
+			expectWait(t, n.Engine, about, oneUnit, 0)
+			<-time.After(time.Second)
+			denyAndSettle(2, 1)
+			expectWait(t, n.Engine, about, oneUnit, minuteMS)
+		})
+	}
+}
+
+// The fallback repeats neither the owner's last denial nor a penalty, if only a reservation was in the way.
+func TestFallbackForgetsDenialByReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := clusterWith(t, policy.Policy{Name: "client", Limit: 4, Window: int64(time.Hour), Penalty: int64(time.Hour)})
+		about := &policy.Request{Client: keyOn(1, "c")}
+		expectWait(t, n.Engine, about, limit.Request{Cost: 4, ID: 1}, 0)
+		expectWait(t, n.Engine, about, oneUnit, 100)
+		expectWait(t, n.peer.Engine, about, limit.Request{ID: 1, End: true}, 0)
+		n.cluster.Down[1] = decide.ErrNotExecuted
+		expectWait(t, n.Engine, about, oneUnit, 0)
+	})
+}
+
+func TestReservationsStartNoShadowPenalty(t *testing.T) {
+	for owner := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			n := clusterWith(t, penalized(policy.Policy{Name: "shadow", Mode: policy.Shadow}))
+			about := &policy.Request{Client: keyOn(owner, "c")}
+			penalizedAfter := func(requests ...limit.Request) bool {
+				for _, req := range requests {
+					expectWait(t, n.Engine, about, req, 0)
+					synctest.Wait()
+				}
+				all, err := n.Explain(t.Context(), about)
+				if err != nil || len(all) != 1 {
+					t.Fatalf("got %+v, %v", all, err)
+				}
+				return all[0].Penalized
+			}
+			if penalizedAfter(limit.Request{Cost: 1, ID: 1}, oneUnit) {
+				t.Errorf("owner %d: a reservation has started the penalty", owner)
+			}
+			if !penalizedAfter(limit.Request{Cost: 1, ID: 1, End: true}, oneUnit) {
+				t.Errorf("owner %d: no penalty has started after the settlement", owner)
+			}
+		})
+	}
+}
