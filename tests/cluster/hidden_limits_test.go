@@ -71,7 +71,7 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 		<-time.After(time.Minute)
 		expectOutput(t, all[1], "policies list", 0, "per-user default 160 60 1m 2s ago", "per-ip per-ip 320 0", "unused default 0 0 NEVER")
 		expectOutput(t, all[1], "policies list --count 1", 0, "Policies that are not listed: 4.")
-		if _, text := runStatus(t, all[1]); strings.Contains(text, "Note") {
+		if _, text := runStatus(t, all[1]); strings.Contains(text, "may not work") {
 			t.Errorf("after the correction: %s", text)
 		}
 

@@ -1,0 +1,171 @@
+package docs_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+// flood is a series of requests as a proxy reports them. In its texts, # is the request's number, and % that modulo 2.
+type flood struct {
+	address, key, uri string
+	every             time.Duration
+
+	passes   int
+	deniedBy string // the policy that denies the next request; empty if none does
+}
+
+func commonFloods() map[string][]flood {
+	return map[string][]flood{
+		"per-client.yaml": {
+			{passes: 20, deniedBy: "everybody"},
+			{address: "192.0.2.2", every: 600 * time.Millisecond, passes: 100},
+		},
+		"user-and-address.yaml": {
+			{key: "free-key", address: "2001:db8:#::1", passes: 100, deniedBy: "per-user"},
+			{key: "member-#", passes: 1000, deniedBy: "per-ip"},
+		},
+		"second-and-day.yaml": {
+			{passes: 10, deniedBy: "per-second"},
+			{address: "192.0.2.2", every: 100 * time.Millisecond, passes: 2000, deniedBy: "per-day"},
+		},
+		"logins.yaml": {
+			{address: "203.0.113.#", uri: "POST /login", passes: 10, deniedBy: "logins"},
+			{address: "2001:db8:1:#::1", uri: "POST /LOGIN/", passes: 10, deniedBy: "logins"},
+			{address: "203.0.113.200", passes: 100, deniedBy: "everybody"},
+			{address: "203.0.113.201", uri: "POST /login", every: 16 * time.Minute, deniedBy: "logins"},
+		},
+		"free-and-paid.yaml": {
+			{key: "invented-#", passes: 20, deniedBy: "anonymous"},
+			{key: "free-key", passes: 60, deniedBy: "free"},
+			{key: "pro-key-%", passes: 1000, deniedBy: "paid"},
+		},
+		"except-static.yaml": {
+			{uri: "GET /static/#/site.css", passes: 200},
+			{passes: 100, deniedBy: "everybody"},
+			{uri: "GET /favicon.ico", passes: 200},
+			{uri: "GET /static/../orders", deniedBy: "everybody"},
+		},
+		"except-office.yaml": {
+			{address: "198.51.100.9", passes: 200},
+			{address: "2001:db8:7:1::1", passes: 200},
+			{passes: 100, deniedBy: "everybody"},
+		},
+		"writes-and-searches.yaml": {
+			{uri: "DELETE /orders/#", passes: 30, deniedBy: "writes"},
+			{uri: "GET /search?q=#", passes: 10, deniedBy: "searches"},
+			{passes: 260, deniedBy: "everybody"},
+		},
+		"key-customer-org.yaml": {
+			{key: "pro-key-0", passes: 200, deniedBy: "per-key"},
+			{key: "pro-key-1", passes: 100, deniedBy: "per-customer"},
+			{key: "member-#", passes: 200, deniedBy: "per-org"},
+		},
+		"backend.yaml": {
+			{passes: 100, deniedBy: "everybody"},
+			{address: "2001:db8:#::1", passes: 1900, deniedBy: "backend"},
+		},
+	}
+}
+
+// TestCommonLimits uses up each limit of each file of the page. Simulated time stands still between the requests.
+func TestCommonLimits(t *testing.T) {
+	text, err := os.ReadFile("../../docs/guides/common-limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, floods := readTutorial(string(text)), commonFloods()
+	if len(files) != len(floods) {
+		t.Fatalf("the page has %d files, and the test %d", len(files), len(floods))
+	}
+	for _, file := range files {
+		t.Run(file.file, func(t *testing.T) {
+			servertest.Simulate(t, func(t *testing.T) { useUp(t, strings.Join(file.want, "\n"), floods[file.file]) })
+		})
+	}
+}
+
+func useUp(t *testing.T, policies string, floods []flood) {
+	t.Helper()
+	n := harness.NewNode(t, "n1").Start(t, "--bootstrap-expect", "1")
+	n.ExpectReady(t)
+	run := func(args ...string) string {
+		r := harness.Run(t, args...)
+		if r.Exit != 0 || r.Stderr != "" {
+			t.Fatalf("%s: %+v", args, r)
+		}
+		return r.Stdout
+	}
+	url, file := "--url=http://"+n.AdminAddr, servertest.WriteFile(t, "limits.yaml", policies)
+	customers := "client,tier,api_key,org\nada,free,free-key,\nacme,pro,pro-key-0,umbrella\nacme,pro,pro-key-1,umbrella\n"
+	for i := range 1001 {
+		customers += fmt.Sprintf("m%d,free,member-%[1]d,umbrella\n", i)
+	}
+	harness.Run(t, "clients", "import", url, servertest.WriteFile(t, "customers.csv", customers))
+	run("policies", "check", "--strict", file)
+	run("policies", "apply", url, file)
+
+	client := harness.Dial(t, n.Addr, nil)
+	for _, f := range floods {
+		for i := range f.passes {
+			if reply := f.send(t, client, i); !strings.HasPrefix(reply, "[:1 ") {
+				t.Fatalf("%+v: request %d got %s", f, i, reply)
+			}
+		}
+		if f.deniedBy == "" {
+			continue
+		}
+		if reply := f.send(t, client, f.passes); !strings.HasPrefix(reply, "[:0 ") || !strings.Contains(reply, " "+f.deniedBy+" ") {
+			t.Errorf("%+v: the last request got %s", f, reply)
+		}
+	}
+
+	var list adminapi.PolicyList
+	if err := json.Unmarshal([]byte(run("policies", "list", url, "--json")), &list); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range list.Rows {
+		isLimit := row.Scope != ""
+		if row.Decided == 0 || isLimit && row.Denied == 0 {
+			t.Errorf("the test has not used up %+v", row)
+		}
+	}
+}
+
+func (f flood) send(t *testing.T, c *harness.Client, i int) string {
+	t.Helper()
+	if f.every > 0 {
+		<-time.After(f.every) // in simulated time
+	}
+	numbered := strings.NewReplacer("#", strconv.Itoa(i), "%", strconv.Itoa(i%2))
+	address := cmp.Or(f.address, "192.0.2.1")
+	words := []string{"RL.CHECK", address, "ADDRESS", address, "URI", cmp.Or(f.uri, "GET /orders")}
+	if f.key != "" {
+		words = append(words, "APIKEY", f.key)
+	}
+	command := fmt.Sprintf("*%d\r\n", len(words))
+	for _, word := range words {
+		word = numbered.Replace(word)
+		command += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
+	}
+	if err := c.SetDeadline(time.Now().Add(servertest.Timeout)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Write([]byte(command)); err != nil {
+		t.Fatal(err)
+	}
+	reply, err := c.Reply()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply
+}
