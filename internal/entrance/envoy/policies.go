@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -27,7 +28,7 @@ type check struct {
 	seen    map[string]bool // the keys of the entries so far
 
 	// These entries are read after all others, because they depend on each other.
-	method, path, remoteAddress string
+	method, path, route, remoteAddress string
 }
 
 func (k *check) denied() bool { return k.made && k.result.Allowed == 0 }
@@ -101,6 +102,7 @@ func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
 		}
 	}
 	s.setClient(c)
+	k.useRoute()
 	if k.method != "" && !urlpath.IsMethod(k.method) {
 		return invalid("method", "must be the visitor's method, got %s", decide.Quote([]byte(k.method)))
 	}
@@ -111,6 +113,16 @@ func (s *Server) describe(c *call, request *rls.RateLimitRequest) error {
 		return nil
 	}
 	return k.request.SetTarget(k.method, k.path, true)
+}
+
+// useRoute takes the method and the path from a route such as "POST /charges", unless the call has a path.
+func (k *check) useRoute() {
+	method, path := urlpath.CutMethod(k.route)
+	if k.seen["path"] || method == "" || !strings.HasPrefix(path, "/") {
+		return
+	}
+	k.method, k.path = method, path
+	k.seen["method"], k.seen["path"] = true, true
 }
 
 func (s *Server) addEntry(c *call, key, value string) {
@@ -126,6 +138,9 @@ func (s *Server) addEntry(c *call, key, value string) {
 		k.method = value
 	case "path":
 		k.path = value
+	case "route":
+		k.route = value
+		s.addAttr(c, key, value)
 	case "remote_address":
 		k.remoteAddress = value
 	case urlpath.HostAttr:

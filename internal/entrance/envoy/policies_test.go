@@ -383,3 +383,29 @@ func FuzzCheck(f *testing.F) {
 		}
 	})
 }
+
+func TestRouteIsTheEndpointWithoutAPath(t *testing.T) {
+	const policies = `
+- {name: all, limit: 90, window: 1h}
+- {name: charges, endpoint: POST /charges, limit: 5, window: 1h}
+- {name: labelled, scope: labels, attr: {route: [checkout, "GET /cart"]}, limit: 3, window: 1h}
+`
+	const rule = "descriptors: [{key: route, value: PUT /rule, rate_limit: {name: rule, unit: hour, requests_per_unit: 2}}]"
+	runSteps(t, checked+rule, policies, []step{
+		{"client=ada|route=POST /charges", "200 charges 4"},
+		{"client=ada,method=GET,route=POST /%63harges?a", "200 charges 3"},
+		{"client=ada|route=GET /charges", "200 all 89"},
+		{"client=ada|route=POST /charges|method=POST,path=/other", "200 all 88"},
+		{"client=ada|route=GET /cart", "200 labelled 2"},
+		{"client=ada|route=PUT /rule", "200 rule 1"},
+		{"client=ada|route=POST /a/%2e%2e/charges", "429"},
+	}, func(t *testing.T, n *testNode) {
+		expectLogged(t, n, "lacks entries", 0)
+	})
+	runSteps(t, checked, policies, []step{
+		{"client=ada|route=checkout", "200 labelled 2"},
+		{"client=ada|route=new charges", "200 all 88"},
+		{"client=ada|method=POST,route=/charges", "200 all 87"},
+	}, nil)
+	runSteps(t, checked+"descriptor_keys: {tier: route}", policies, []step{{"client=ada|route=POST /charges", "200 all 89"}}, nil)
+}
