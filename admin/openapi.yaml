@@ -1068,7 +1068,8 @@ components:
         burst: {type: integer, format: int64, minimum: 0, maximum: 1000000000000}
         algo:
           type: string
-          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency]
+          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency, sliding-window-log, sliding-window-counter]
+          description: A response has sliding-log for sliding-window-log, and sliding-window for sliding-window-counter.
           example: fixed-window
         client: {$ref: "#/components/schemas/Condition"}
         tier: {$ref: "#/components/schemas/Condition"}
@@ -1077,7 +1078,10 @@ components:
         per: {$ref: "#/components/schemas/TextOrTexts"}
         scope: {type: string, minLength: 1, maxLength: 64}
         priority: {type: integer, format: int64, minimum: -1000000000, maximum: 1000000000}
-        on_error: {type: string, enum: [open, closed, local, error]}
+        on_error:
+          type: string
+          enum: [open, closed, local, error, fail_open, fail_closed]
+          description: fail_open means local, which can deny requests, and fail_closed means closed. A response has those words.
         on_loss: {type: string, enum: [keep, empty]}
         force: {type: boolean}
         mode: {type: string, enum: [enforce, shadow, "off"]}

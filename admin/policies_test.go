@@ -158,6 +158,10 @@ func TestPolicyAPI(t *testing.T) {
 		{"DELETE /v1/policies/free", "", 204, "", ""},
 		{"DELETE /v1/policies/free", "", 404, "", "no policy is named"},
 		{"DELETE /admin/policies/acme", "", 204, "", ""},
+		{
+			"PUT /v1/policies/spelled", `{"limit": 10, "window": "1m", "algo": "sliding-window-log", "on_error": "FAIL_CLOSED"}`, 201, `"7"`,
+			`"algo": "sliding-log", "on_error": "closed"`,
+		},
 		{"POST /v1/policies", "{}", 405, "", "this path allows only GET, HEAD, PUT requests"},
 		{"DELETE /v1/policies", "", 405, "", "this path allows only GET, HEAD, PUT requests"},
 		{"PATCH /v1/policies/login", "{}", 405, "", "this path allows only GET, HEAD, PUT, DELETE requests"},

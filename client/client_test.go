@@ -142,6 +142,22 @@ func TestOptions(t *testing.T) {
 	}
 }
 
+func TestOtherSpellingsOfAlgorithms(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, client.Options{Addrs: []string{newServer(t).addr}})
+	for other, usual := range map[client.Algorithm]client.Algorithm{
+		"sliding-window-log": client.SlidingLog, "sliding-window-counter": client.SlidingWindow,
+	} {
+		key := string(other)
+		if _, err := c.Allow(t.Context(), key, client.Limit{Units: 10, Window: time.Hour, Algorithm: other}); err != nil {
+			t.Fatal(err)
+		}
+		if usage, _, err := c.Inspect(t.Context(), client.Bucket{Key: key}); err != nil || usage.Limit.Algorithm != usual {
+			t.Errorf("%s: got %+v, %v", other, usage, err)
+		}
+	}
+}
+
 func TestKeys(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, client.Options{Addrs: []string{newServer(t).addr}})

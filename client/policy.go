@@ -255,7 +255,7 @@ func (p *Policy) arguments() ([]string, error) {
 	for _, w := range []struct{ name, value string }{
 		{"WINDOW", window},
 		{"BURST", formatNonZero(p.Limit.Burst)},
-		{"ALGO", string(p.Limit.Algorithm)},
+		{"ALGO", string(p.Limit.Algorithm.usual())},
 		{"PER", p.Per},
 		{"BUCKET", p.Bucket},
 		{"PREFIX4", formatNonZero(p.Prefix4)},

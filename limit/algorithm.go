@@ -1,6 +1,9 @@
 package limit
 
-import "strings"
+import (
+	"bytes"
+	"strings"
+)
 
 // algorithm holds the properties and functions of one rate limiting algorithm. The functions assume
 // a valid Spec. They must accept a now that is earlier than the times in the bucket.
@@ -81,8 +84,9 @@ func (a Algorithm) String() string {
 	return algorithms[a].name
 }
 
-// ParseAlgorithm returns the algorithm with the given name, ignoring case. For an unknown name it
-// returns an *ArgError that lists the valid names.
+// ParseAlgorithm returns the algorithm with the given name, ignoring case. It also takes sliding-window-log for
+// SlidingLog, and sliding-window-counter for SlidingWindow. For an unknown name it returns an *ArgError that lists
+// the usual names.
 func ParseAlgorithm(name []byte) (Algorithm, error) {
 	for i := range algorithms {
 		want := algorithms[i].name
@@ -90,6 +94,16 @@ func ParseAlgorithm(name []byte) (Algorithm, error) {
 		if len(name) == len(want) && strings.EqualFold(string(name), want) {
 			return Algorithm(i), nil
 		}
+	}
+	return parseLongName(name)
+}
+
+func parseLongName(name []byte) (Algorithm, error) {
+	switch {
+	case bytes.EqualFold(name, []byte("sliding-window-log")):
+		return SlidingLog, nil
+	case bytes.EqualFold(name, []byte("sliding-window-counter")):
+		return SlidingWindow, nil
 	}
 	return 0, errAlgorithm()
 }

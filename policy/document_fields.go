@@ -140,11 +140,6 @@ func (w *Word) read(p *Policy, value *yaml.Node) error {
 		if n, err := input.Int(text); err == nil {
 			text = strconv.FormatInt(n, 10)
 		}
-	// Accept fail_open and fail_closed as values of on_error, because API gateways commonly use them.
-	case w.Field == "on_error" && text == "fail_open":
-		text = "local"
-	case w.Field == "on_error" && text == "fail_closed":
-		text = "closed"
 	}
 	return w.Set(p, [][]byte{[]byte(text)})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -33,7 +34,8 @@ func Words() []Word {
 		limitWord(),
 		windowWord(),
 		numberWord("BURST", "units that can be used at once, 1 to 1000000000000; 0, the default, is LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
-		choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm }),
+		respelled(usualAlgorithm,
+			choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm })),
 		listWord("CLIENT", "applies only to this client, IP address or CIDR range", clientFields),
 		listWord("TIER", "applies only to requests of this tier", tierFields),
 		listWord("ENDPOINT", "applies only to requests that match `[METHOD ]/path`; * matches one path segment or the rest of one, "+
@@ -42,7 +44,8 @@ func Words() []Word {
 		perWord(),
 		textWord("SCOPE", "one policy applies in each scope, and all scopes must allow a request; the default is "+DefaultScope, func(p *Policy) *string { return &p.Scope }),
 		numberWord("PRIORITY", "the highest priority wins within a scope, -1000000000 to 1000000000; the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
-		choiceWord("ONERROR", "on_error", "the fallback when the bucket's owner does not answer", onErrors(), func(p *Policy) *OnError { return &p.OnError }),
+		respelled(input.UsualFallback,
+			choiceWord("ONERROR", "on_error", "the fallback when the bucket's owner does not answer", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
 		choiceWord("ONLOSS", "on_loss", "how a bucket starts after a possible data loss", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
 		flagWord("FORCE", "allows ONLOSS empty even if a refill takes more than an hour", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "whether the policy decides, only counts, or is ignored", modes(), func(p *Policy) *Mode { return &p.Mode }),
@@ -76,6 +79,21 @@ func algorithmNames() []string {
 		all = append(all, a.String())
 	}
 	return all
+}
+
+// usualAlgorithm returns the usual name of an algorithm, or an unknown name as it is.
+func usualAlgorithm(name string) string {
+	if a, err := limit.ParseAlgorithm([]byte(name)); err == nil {
+		return a.String()
+	}
+	return name
+}
+
+// respelled returns an option like w, whose only value first passes through usual.
+func respelled(usual func(string) string, w Word) Word {
+	set := w.Set
+	w.Set = func(p *Policy, values [][]byte) error { return set(p, [][]byte{[]byte(usual(string(values[0])))}) }
+	return w
 }
 
 // joinChoices joins names with commas for a message, and skips an empty first name.

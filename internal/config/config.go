@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp/server"
@@ -140,6 +141,7 @@ func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) erro
 	for _, word := range []*string{&c.LogFormat, &c.Cluster.role, &c.Cluster.onError} {
 		*word = strings.ToLower(strings.TrimSpace(*word))
 	}
+	c.Cluster.onError = input.UsualFallback(c.Cluster.onError)
 	if c.NodeName == "" {
 		var unnamed error
 		c.NodeName, unnamed = os.Hostname()

@@ -97,6 +97,8 @@ func TestSettingValues(t *testing.T) {
 		{"sync", "no", "off"},
 		{"log-level", "warning", "WARN"},
 		{"log-format", "JSON", "json"},
+		{"on-error", "fail_open", "local"},
+		{"on-error", "FAIL_CLOSED", "closed"},
 		{"huge-pages", "yes", "true"},
 		{"huge-pages", "Off", "false"},
 		{"max-clients", "1_000", "1000"},

@@ -25,6 +25,7 @@ func TestReplies(t *testing.T) {
 		{"allow", tenPerSecond + `,"cost":9,"at_most":true}`, `{"allowed":true,"granted":6,"limit":10,"remaining":0,`},
 		{"allow", tenPerSecond + `}`, `{"allowed":false,"granted":0,"limit":10,"remaining":0,"wait_ms":100,"reset_ms":1000}`},
 		{"refund", `{"key":"k","units":2}`, `{"refunded":2,"remaining":2}`},
+		{"allow", `{"key":"log","limit":3,"window":"1s","algo":"sliding-window-log"}`, `{"allowed":true,"granted":1,"limit":3,"remaining":2,`},
 		{"refund", `{"key":"unknown","units":2}`, `{"refunded":0,"remaining":null}`},
 		{"allow", `{"key":"\ud83d\ude00","limit":1,"window":"1s","burst":5}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,`},
 		{"refund", `{"key":"😀","units":9}`, `{"refunded":1,"remaining":5}`},

@@ -339,7 +339,8 @@ components:
           type: string
           nullable: true
           default: token-bucket
-          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency, null]
+          enum: [token-bucket, leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency, sliding-window-log, sliding-window-counter, null]
+          description: sliding-window-log means sliding-log, and sliding-window-counter means sliding-window.
         cost: {$ref: "#/components/schemas/Cost"}
         at_most: {$ref: "#/components/schemas/AtMost"}
         peek: {$ref: "#/components/schemas/Peek"}

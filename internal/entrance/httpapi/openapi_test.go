@@ -98,7 +98,7 @@ func TestOpenAPIRequests(t *testing.T) {
 		algorithms = append(algorithms, a.String())
 	}
 	described := strings.Fields(strings.Trim(fmt.Sprint(doc.Components.Schemas["AllowRequest"].Value.Properties["algo"].Value.Enum), "[]"))
-	expectSameNames(t, "algo", described, append(algorithms, "<nil>"))
+	expectSameNames(t, "algo", described, append(algorithms, "sliding-window-log", "sliding-window-counter", "<nil>"))
 	expectSameNames(t, "source", strings.Fields(strings.Trim(fmt.Sprint(doc.Components.Schemas["CheckReply"].Value.Properties["source"].Value.Enum), "[]")), slices.Clone(sourceNames[:]))
 
 	// The error for an unknown parameter lists the known ones.

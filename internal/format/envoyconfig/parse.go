@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -25,6 +26,13 @@ const noDomains = "[]"
 // Errors and warnings refer to lines of data as "line N", and begin with one. Any text of the user
 // in them is in double quotes. Parse returns at most 1,000 warnings (maxWarnings).
 func Parse(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []string, err error) {
+	if data, err = yamldoc.Normalize(data); err != nil {
+		return nil, nil, err
+	}
+	return parseAsWritten([]byte(respell(string(data))), bounds)
+}
+
+func parseAsWritten(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []string, err error) {
 	docs, err := yamldoc.ParseAll(data)
 	if err != nil {
 		return nil, nil, err
@@ -60,7 +68,7 @@ func Parse(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []stri
 // Compile compiles the Text of a domain again. It accepts the text of every domain that Parse has
 // returned, whatever the bounds were, so that all nodes get the same result.
 func Compile(text string) (*Domain, error) {
-	domains, _, err := Parse([]byte(text), limit.Bounds{MaxLog: limit.MaxUnits})
+	domains, _, err := parseAsWritten([]byte(text), limit.Bounds{MaxLog: limit.MaxUnits})
 	if err != nil {
 		return nil, err
 	}
@@ -141,11 +149,10 @@ func (p *parser) policies(f field) bool {
 
 // onError reads on_error with the values that a policy file allows.
 func (p *parser) onError(f field) policy.OnError {
-	switch p.text(f) {
-	case "fail_open":
-		return policy.OnErrorLocal
-	case "fail_closed":
-		return policy.OnErrorClosed
+	if word := p.text(f); word == strings.ToLower(word) { // see respell
+		usual := *f.value
+		usual.Value = input.UsualFallback(word)
+		f.value = &usual
 	}
 	values := []policy.OnError{policy.OnErrorOpen, policy.OnErrorClosed, policy.OnErrorLocal, policy.OnErrorError}
 	return values[p.choice(f, "open", "closed", "local", "error")]
