@@ -42,6 +42,8 @@ func (s *Server) guard(next *http.ServeMux) http.Handler {
 			writeText(w, http.StatusForbidden, "cross-origin requests are not allowed")
 		case len(r.URL.Query().Get("batch")) > maxBatch:
 			writeProblem(w, fmt.Errorf("batch must have at most %d bytes", maxBatch))
+		case splitsClient(r): // next might redirect to a cleaned path, which would show an API key
+			writeText(w, http.StatusNotFound, "not found; write each / in a client's name or API key as %2F")
 		case s.changesPolicies(r), s.postsAction(r), rejectsMethod(next, r):
 			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:

@@ -35,6 +35,9 @@ type Policies interface {
 	Bounds() limit.Bounds
 }
 
+// overridesPath and a client's name or API key form the path of its override.
+const overridesPath = "/admin/policies/"
+
 // Size limits of the policy API.
 const (
 	maxSetBody    = input.MaxFile // bytes in a request body with a policy or a policy set
@@ -51,7 +54,7 @@ const setTimeout = time.Minute
 // or HEAD. It checks neither permissions nor whether the method is supported.
 func (s *Server) changesPolicies(r *http.Request) bool {
 	return s.ops.Policies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead &&
-		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, "/admin/policies/") ||
+		(strings.HasPrefix(r.URL.Path, "/v1/policies") || strings.HasPrefix(r.URL.Path, overridesPath) ||
 			r.URL.Path == adminapi.UndoPath || r.URL.Path == adminapi.ForgetPath ||
 			s.ops.Domains != nil && r.URL.Path == envoyPath ||
 			s.ops.NodeChanges != nil && strings.HasPrefix(r.URL.Path, adminapi.NodesPath) ||
@@ -60,13 +63,27 @@ func (s *Server) changesPolicies(r *http.Request) bool {
 			s.ops.Records != nil && (strings.HasPrefix(r.URL.Path, recordsPath) || r.URL.Path == grantPath))
 }
 
-// policyOf returns the policy that the path of r refers to. /admin/policies/{client} means the policy named
-// "client:{client}", which overrides the limit for that one client.
-func policyOf(r *http.Request) ops.PolicyRef {
-	if client := r.PathValue("client"); client != "" {
-		return ops.PolicyRef{Name: "client:" + client, Client: client}
+// policyOf returns the policy that the path of r refers to. /admin/policies/{client} means the override of the
+// client with that name or API key. For any other path, only the result's Name is set.
+func (s *Server) policyOf(r *http.Request) (target ops.Override, err error) {
+	client := r.PathValue("client")
+	if client == "" {
+		target.Name = r.PathValue("name")
+		return target, nil
 	}
-	return ops.PolicyRef{Name: r.PathValue("name")}
+	view := s.ops.View()
+	if s.changesPolicies(r) { // another node may just have added the key
+		if view, err = ops.Wait(r.Context(), s.ops.Policies.Latest); err != nil {
+			return target, err
+		}
+	}
+	return ops.FindOverride(view, s.caller(r), client)
+}
+
+// splitsClient reports whether the client in /admin/policies/{client} has a slash that is not escaped.
+func splitsClient(r *http.Request) bool {
+	client, isOverride := strings.CutPrefix(r.URL.EscapedPath(), overridesPath)
+	return isOverride && strings.Contains(client, "/")
 }
 
 // listPolicies responds with one page of policies: {"policies": [...], "next": "..."}. The query parameter
@@ -88,7 +105,10 @@ func (s *Server) listPolicies(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) getPolicy(w http.ResponseWriter, r *http.Request) error {
-	ref := policyOf(r)
+	ref, err := s.policyOf(r)
+	if err != nil {
+		return err
+	}
 	rule := s.ops.View().Active(ref.Name, s.cfg.Now())
 	if rule == nil {
 		return withListHint(r, ref.Missing())
@@ -109,16 +129,20 @@ func withListHint(r *http.Request, err error) error {
 // putPolicy creates or updates one policy. The If-Match and If-None-Match headers make the write
 // conditional on the policy's current version.
 func (s *Server) putPolicy(w http.ResponseWriter, r *http.Request) error {
-	ref, caller := policyOf(r), s.caller(r)
-	rule, err := s.readPolicy(w, r, &ref)
+	caller := s.caller(r)
+	target, err := s.policyOf(r)
 	if err != nil {
-		return s.ops.Refuse(caller, ops.SetPolicy, ref.Name, err)
+		return s.ops.Refuse(caller, ops.SetPolicy, target.Name, err)
+	}
+	rule, warnings, err := s.readPolicy(w, r, &target)
+	if err != nil {
+		return s.ops.Refuse(caller, ops.SetPolicy, target.Name, err)
 	}
 	stored, err := ops.Wait(r.Context(), func(done func(ops.StoredPolicy, error)) {
-		s.ops.SetPolicy(caller, ref, rule, done)
+		s.ops.SetPolicy(caller, target.PolicyRef, rule, done)
 	})
 	if err == nil {
-		writePolicy(w, createdIf(stored.Created), stored.Rule, stored.Warnings)
+		writePolicy(w, createdIf(stored.Created), stored.Rule, append(stored.Warnings, warnings...))
 	}
 	return err
 }
@@ -130,35 +154,32 @@ func createdIf(created bool) int {
 	return http.StatusOK
 }
 
-// readPolicy returns the policy in the body of r, and adds the condition in its headers to ref.
-func (s *Server) readPolicy(w http.ResponseWriter, r *http.Request, ref *ops.PolicyRef) (_ *policy.Rule, err error) {
-	if ref.IfVersion, err = wantedVersion(r); err != nil {
-		return nil, err
+// readPolicy returns the policy in the body of r, and adds the condition in its headers to target.
+func (s *Server) readPolicy(w http.ResponseWriter, r *http.Request, target *ops.Override) (_ *policy.Rule, warnings []string, err error) {
+	if target.IfVersion, err = wantedVersion(r); err != nil {
+		return nil, nil, err
 	}
 	body, err := s.readBody(w, r, maxSetBody)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	rule, err := policy.ReadOne(body, ref.Name, s.ops.Policies.Bounds())
-	switch {
-	case err != nil, ref.Client == "":
-		return rule, err
-	case len(rule.Clients) > 0:
-		return nil, fmt.Errorf("client must be %q or left out, got a list of %d; PUT /v1/policies/{name} takes a list",
-			ref.Client, len(rule.Clients))
-	case rule.Client != "" && rule.Client != ref.Client:
-		return nil, fmt.Errorf("client must be %q or left out, got %q", ref.Client, rule.Client)
+	if target.Client != "" {
+		return target.Read(body, s.ops.Policies.Bounds())
 	}
-	override := rule.Policy
-	override.Client = ref.Client
-	return policy.Compile(override, s.ops.Policies.Bounds())
+	rule, err := policy.ReadOne(body, target.Name, s.ops.Policies.Bounds())
+	return rule, nil, err
 }
 
-func (s *Server) deletePolicy(w http.ResponseWriter, r *http.Request) (err error) {
-	ref, caller := policyOf(r), s.caller(r)
-	if ref.IfVersion, err = wantedVersion(r); err != nil {
-		return s.ops.Refuse(caller, ops.DeletePolicy, ref.Name, err)
+func (s *Server) deletePolicy(w http.ResponseWriter, r *http.Request) error {
+	caller := s.caller(r)
+	target, err := s.policyOf(r)
+	if err == nil {
+		target.IfVersion, err = wantedVersion(r)
 	}
+	if err != nil {
+		return s.ops.Refuse(caller, ops.DeletePolicy, target.Name, err)
+	}
+	ref := target.ToDelete()
 	if _, err := ops.Wait(r.Context(), func(done func(bool, error)) { s.ops.DeletePolicy(caller, ref, done) }); err != nil {
 		return withListHint(r, err)
 	}

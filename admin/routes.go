@@ -66,7 +66,7 @@ type route struct {
 
 // apiRoutes returns the routes for which the server has the ports. One with POST must refuse forms of other sites.
 func (s *Server) apiRoutes(page *page) []route {
-	const policy, override, record = "/v1/policies/{name}", "/admin/policies/{client}", recordsPath + "/{name}"
+	const policy, override, record = "/v1/policies/{name}", overridesPath + "{client}", recordsPath + "/{name}"
 	all := []route{
 		{"GET", "/v1/status", mayRun("rl.cluster.status"), s.getStatus},
 		{"GET", "/v1/top", mayRun("rl.top"), s.getTop},

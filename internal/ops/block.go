@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -179,7 +178,7 @@ func blockName(view *policy.View, p policy.Policy, value string) string {
 	const roomForNumber = 8 // bytes
 	base := p.Name + value
 	if len(base) > policy.MaxName-roomForNumber {
-		base = fmt.Sprintf("%s%.8x", p.Name, sha256.Sum256([]byte(value)))
+		base = digestName(p.Name, value)
 	}
 	p.Name = base
 	for n := 2; view.Get(p.Name) != nil; n++ {

@@ -62,23 +62,28 @@ func isOrdinary(word string) bool {
 	return len(word) <= longest && (strings.TrimFunc(word, unicode.IsLetter) == "" || strings.TrimFunc(word, unicode.IsDigit) == "")
 }
 
-// keys iterates over the API keys of records in t, each with its client. The name of a record is no key.
+// keys iterates over the API keys of records in t, each with its client.
 func (t clearText) keys(records *policy.Records) iter.Seq2[string, string] {
 	return func(yield func(key, client string) bool) {
 		if records.Len() == 0 {
 			return
 		}
 		for word := range t.words {
-			hash, err := policy.HashKey([]byte(word))
-			client, isKey := records.Owner(hash)
-			if err != nil || !isKey {
-				continue
-			}
-			if _, isName := records.Get(word); !isName && !yield(word, client) {
+			if client, isKey := ownerOfKey(records, word); isKey && !yield(word, client) {
 				return
 			}
 		}
 	}
+}
+
+// ownerOfKey returns the client that has exactly word as an API key, unless word is also the name of a record.
+func ownerOfKey(records *policy.Records, word string) (client string, isKey bool) {
+	hash, err := policy.HashKey([]byte(word))
+	if client, isKey = records.Owner(hash); err != nil || !isKey {
+		return "", false
+	}
+	_, isName := records.Get(word)
+	return client, !isName
 }
 
 // withoutRecordKeys returns a value for the log, with a hash in place of each API key of a record.

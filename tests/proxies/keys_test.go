@@ -123,3 +123,24 @@ func (s keyedSite) checkHiddenKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitSetByAPIKeyHolds(t *testing.T) {
+	t.Parallel()
+	servertest.Need(t, nginx().probe...)
+	node := startWithCustomer(t)
+	put, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+node.AdminAddr+"/admin/policies/s3cret-1",
+		strings.NewReader(`{"limit": 2, "window": "366d"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	put.Close = true
+	reply, err := http.DefaultClient.Do(put)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reply.Body.Close()
+	s := keyedSite{nginx().start(t, node.HTTPAddr), "X-Api-Key", ""}
+	s.expectRemaining(t, s.with("s3cret-1"), "client:acme", 1)
+	s.expectRemaining(t, s.with("s3cret-2"), "client:acme", 0)
+	s.expect(t, s.with("s3cret-1"), http.StatusTooManyRequests)
+}
