@@ -38,6 +38,19 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Status"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/status/policies:
+    get:
+      operationId: getPolicyList
+      summary: Show what each policy has decided in the whole cluster, as rlserver policies list does.
+      parameters:
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+      responses:
+        "200":
+          description: The policies that the user's key patterns allow. Limits and blocks come first, by scope.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PolicyUses"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/top:
     get:
       operationId: getTop
@@ -952,6 +965,30 @@ components:
             connections: {type: integer}
             disk: {type: string, enum: [ok, failing, none]}
             fallbacks: {type: integer, description: In about the last minute.}
+    PolicyUses:
+      type: object
+      additionalProperties: false
+      required: [rows, more, notes]
+      properties:
+        more: {type: integer, description: The number of policies that are left out.}
+        notes: {type: array, items: {type: string}, description: "Since when the nodes have counted, and whose counts are missing."}
+        rows:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, rule, decided, denied, last]
+            properties:
+              name: {type: string, description: Backslashes are doubled.}
+              scope: {type: string, description: Absent for a price or an exemption.}
+              rule: {type: string, description: The limit and its conditions in words.}
+              mode: {type: string, enum: [shadow, "off"]}
+              decided: {type: integer, format: int64}
+              denied: {type: integer, format: int64, description: "In shadow mode, what the policy would have denied."}
+              last_ms: {type: integer, format: int64, description: "When the policy last applied, in Unix milliseconds."}
+              last: {type: string, description: 'That in words, or "never", "unknown" or "not counted".'}
+              hidden_by: {type: string, description: "A policy that applies in its place, if it has not applied."}
+              warnings: {$ref: "#/components/schemas/Texts"}
     Top:
       type: object
       additionalProperties: false

@@ -77,6 +77,7 @@ func probes() []probe {
 
 		{"PUT /v1/policies?dry_run=false&keep=true", `{"policies": [{"name": "a", "limit": 0}]}`, 200},
 		{"PUT /v1/policies", "policies: 1", 400},
+		{"GET /v1/status/policies?count=5", "", 200},
 		{"PUT /v1/policies/monthly | If-None-Match: *", monthly, 201},
 		{"PUT /v1/policies/monthly | If-None-Match: *", monthly, 412},
 		{"PUT /v1/policies/monthly", monthly, 200},
