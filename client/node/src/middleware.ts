@@ -5,7 +5,7 @@ import { type Costs, flag, present, refuseUnknown } from "./commands.js";
 import { Denials } from "./denials.js";
 import type { Limiter } from "./limiter.js";
 import { type Identified, Question } from "./question.js";
-import { isUpgrade, type Request, uriOf } from "./request.js";
+import { hasLeft, isUpgrade, type Request, uriOf } from "./request.js";
 import type { Response } from "./response.js";
 import { type Decision, InvalidError } from "./results.js";
 import { matcher } from "./routes.js";
@@ -118,7 +118,7 @@ function admission<R extends Admitted, Reply>(
     try {
       const response = await visit.decide();
       // The address of a visitor who is gone may have been unknown, so a block may have missed it.
-      if (request.socket?.destroyed ?? true) return; // HTTP/2 removes the socket
+      if (hasLeft(request)) return;
       if (response.status) return await refuse(request, reply, raw, response, visit.decision);
       const { headers } = response;
       const tighter = Number(raw.getHeader("x-ratelimit-remaining")) <= Number(headers["x-ratelimit-remaining"]);

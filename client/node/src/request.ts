@@ -32,6 +32,15 @@ export function isUpgrade(request: Request): boolean {
   return (request.raw?.upgrade ?? request.upgrade) === true;
 }
 
+/**
+ * Reports whether the visitor has disconnected. HTTP/2 then removes the socket, and keeps the stream. Tests and
+ * serverless adapters have a stand-in for the socket or none, and their visitor stays.
+ */
+export function hasLeft(request: Request): boolean {
+  const { stream } = (request.raw ?? request) as { stream?: Writable };
+  return (request.socket ?? stream)?.destroyed === true;
+}
+
 /** Returns the method and the whole path, as the visitor has spelled it. */
 export function uriOf({ method, originalUrl }: Request): string {
   return `${method} ${utf8(before("?", originalUrl))}`;

@@ -76,7 +76,8 @@ export class Ticket {
     return new Promise((resolve) => {
       const ended = () => this.#lastCall === "end" || response.writableEnded;
       const timer = setInterval(() => {
-        if (!socket.destroyed) return;
+        if (ended() && response.writableFinished) return finish(); // a mock may emit no events
+        if (!socket?.destroyed && !response.destroyed) return;
         this.#silentMs += POLL_MS;
         const silentAfterMs = this.#handlerCost ? SILENT_AFTER_MS : 0;
         const patienceMs = response.headersSent || this.#lastCall ? silentAfterMs : SILENT_BEFORE_MS;
@@ -113,10 +114,10 @@ export class Ticket {
   }
 
   /** After a disconnect, no event shows that the handler still writes, or that it has ended. */
-  #watch(socket: Writable, response: Outgoing, method: "write" | "end"): void {
+  #watch(socket: Writable | undefined, response: Outgoing, method: "write" | "end"): void {
     const original = response[method].bind(response);
     response[method] = (...args: unknown[]): never => {
-      if (!socket.destroyed) this.#status ??= response.statusCode;
+      if (!socket?.destroyed) this.#status ??= response.statusCode;
       if (this.#lastCall !== "end") this.#lastCall = method;
       this.#silentMs = 0;
       return Reflect.apply(original, response, args) as never;

@@ -346,6 +346,62 @@ test("over HTTP/2, a request lasts until its handler ends", async (t) => {
   }
 });
 
+/** Calls a middleware with a mock, whose response ends without an event. */
+function withMock(socket, options) {
+  const limit = expressLimit(limiter, options);
+  return (method, originalUrl, headers) => new Promise((resolve, reject) => {
+    const nothing = () => {};
+    const response = { getHeader: nothing, setHeader: nothing, once: nothing, write: nothing };
+    response.end = () => resolve(Object.assign(response, { writableFinished: true }));
+    const handle = () => Object.assign(response, { statusCode: Number(headers.status) }).end();
+    limit({ method, originalUrl, headers, socket }, response, (error) => (error ? reject(error) : handle()));
+  });
+}
+
+// Tests and the adapters for serverless platforms have no connection. Each returns a function that sends a request.
+const standIns = {
+  "inject of Fastify": (options) => (method, url, headers) => frameworks.Fastify([options]).inject({ method, url, headers }),
+  "a plain object as the socket": (options) => withMock({}, options),
+  "no socket": (options) => withMock(undefined, options),
+  "null as the socket": (options) => withMock(null, options),
+};
+
+for (const [name, build] of Object.entries(standIns)) {
+  test(`${name}: requests are limited and settled`, { timeout: 60_000 }, async () => {
+    const limited = build({ identify: newClient({ cost: 500 }).identify });
+    for (const want of [200, 200, 429]) assert.equal((await limited("GET", "/", { status: 200 })).statusCode, want);
+
+    const { identify, expectUsed } = newClient();
+    const send = build({ identify, countIf: { failures } });
+    for (const status of [200, 401, 200]) await send("POST", "/signin", { status });
+    await send("GET", "/slot", { status: 200 });
+    await expectUsed({ requests: 4, logins: 1, slots: 0 });
+  });
+}
+
+test("an injected request whose response is destroyed frees its unit", { timeout: 60_000 }, async () => {
+  const { identify, expectUsed } = newClient();
+  const app = frameworks.Fastify([{ identify }], (_, { raw }) => void raw.writeHead(200).destroy());
+  await assert.rejects(app.inject("/slot"));
+  await expectUsed({ requests: 1, slots: 0 });
+});
+
+test("over HTTP/2, no handler runs for a visitor who has left before the decision", async (t) => {
+  const { identify, expectUsed } = newClient();
+  const leave = async (request) => {
+    leaving.close(http2.constants.NGHTTP2_CANCEL);
+    await once(request.raw, "close");
+    return identify();
+  };
+  const handler = t.mock.fn(ok);
+  const app = fastify({ http2: true }).get("/slot", { onRequest: fastifyLimit(limiter, { identify: leave }) }, handler);
+  const session = http2.connect(`http://127.0.0.1:${(await serve(t, app)).port}`);
+  t.after(() => session.destroy());
+  const leaving = session.request({ ":path": "/slot" });
+  await expectUsed({ requests: 1, slots: 0 });
+  assert.equal(handler.mock.callCount(), 0);
+});
+
 // Each serves WebSockets with GET /slot, and the handler with POST /slot.
 const withWebSockets = {
   async Express(t, options, connected, handler = ok) {
