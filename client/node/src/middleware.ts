@@ -25,7 +25,10 @@ export interface MiddlewareOptions<R, Reply = unknown> {
   handlerCost?: boolean;
   /** Which responses count, by the name in a policy's COST. The name `cost` stands for the request's own cost. */
   countIf?: Record<string, (status: number) => boolean>;
-  /** Writes the response to a denied request. Status 429 and the rate limit headers are already set. */
+  /**
+   * Writes the response to a denied request, or with Fastify returns its body. Status 429 and the rate limit headers
+   * are already set.
+   */
   denied?: (request: R, response: Reply, decision: Decision) => unknown;
   /** Whether a denied visitor stays denied while no node answers. The default is true. */
   repeatDenials?: boolean;
@@ -42,6 +45,7 @@ interface RawResponse extends Writable {
 
 interface FastifyReply {
   raw: RawResponse;
+  sent?: boolean;
   send(body: never): unknown;
 }
 
@@ -63,10 +67,18 @@ export function fastifyLimit<R extends Request, Reply extends FastifyReply = Fas
   limiter: Limiter,
   options: MiddlewareOptions<R, Reply> = {},
 ): Handler<NoInfer<R>, FastifyReply> {
-  const admit = admission(limiter, options, (reply, body) => reply.send(body as never));
+  const admit = admission(limiter, options, (reply, body) => reply.send(body as never), sendReturned);
   return (request, reply, next) => {
     admit(request, reply as Reply, reply.raw, next).catch(next);
   };
+}
+
+/** Sends what `denied` has returned, as Fastify does for a handler, unless `denied` answers by itself. */
+function sendReturned(reply: FastifyReply, returned: unknown): void {
+  const answered = reply.sent || reply.raw.headersSent;
+  const isTimer = "hasRef" in Object(returned);
+  const answersLater = returned === undefined || returned === reply.raw || isTimer; // pipe() returns raw
+  if (!answered && !answersLater) reply.send(returned as never);
 }
 
 /**
@@ -91,6 +103,7 @@ function admission<R extends Admitted, Reply>(
   limiter: Limiter,
   options: MiddlewareOptions<R, Reply>,
   send: (reply: Reply, body?: Buffer) => unknown,
+  afterDenied: (reply: Reply, returned: unknown) => void = () => {},
 ) {
   const rule = ruleOf(limiter, options);
   const { apiKeyHeader = "", identify, denied, exclude = [] } = present(options);
@@ -104,7 +117,7 @@ function admission<R extends Admitted, Reply>(
     for (const [name, value] of Object.entries(refusal.headers)) {
       if (!own || name !== "content-type") raw.setHeader(name, value);
     }
-    if (own) await denied(request, reply, { ...decision });
+    if (own) afterDenied(reply, await denied(request, reply, { ...decision }));
     else send(reply, request.method === "HEAD" ? undefined : refusal.body); // rejectNonStandardBodyWrites would throw
   };
 

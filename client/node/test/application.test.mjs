@@ -5,6 +5,7 @@ import { EventEmitter, once } from "node:events";
 import http from "node:http";
 import http2 from "node:http2";
 import net from "node:net";
+import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import test from "node:test";
 import websocket from "@fastify/websocket";
@@ -271,6 +272,22 @@ for (const [name, build] of Object.entries(frameworks)) {
     }
   });
 }
+
+test("Fastify sends what denied returns, unless denied answers by itself", { timeout: 60_000 }, async (t) => {
+  for (const denied of [
+    () => ({ own: true }),
+    async () => '{"own":true}',
+    () => Readable.from(['{"own":true}']),
+    (_, reply) => reply.send({ own: true }),
+    (_, reply) => Readable.from(['{"own":true}']).pipe(reply.raw),
+    (_, reply) => setImmediate(() => reply.send({ own: true })),
+    (_, reply) => void setImmediate(() => reply.send({ own: true })),
+  ]) {
+    const { send } = await serve(t, frameworks.Fastify([{ identify: newClient({ cost: 1001 }).identify, denied }]));
+    const { status, body, headers } = await send("GET /");
+    assert.deepEqual([status, body, headers["x-ratelimit-limit"]], [429, '{"own":true}', "1000"], `${denied}`);
+  }
+});
 
 test("the memory of denials is bounded", async (t) => {
   t.mock.method(performance, "now", () => 0);

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import sys
 from collections.abc import Awaitable, Callable, MutableMapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
@@ -34,7 +35,7 @@ class RateLimitMiddleware:
         handler_cost: bool = False,
         exclude: Sequence[str] = (),
         count_if: CountIf | None = None,
-        denied: Callable[[Scope, Decision], App | Awaitable[App]] | None = None,
+        denied: Callable[[Scope, Decision], object] | None = None,
         repeat_denials: bool = True,
     ) -> None:
         """With handler_cost, the costs from identify are estimates, which the handler replaces with set_cost.
@@ -73,7 +74,7 @@ class RateLimitMiddleware:
         elif scope["type"] == "websocket" and kind not in (scope.get("extensions") or ()):
             await send({"type": "websocket.close"})  # the visitor gets status 403
         elif response.status == 429 and self._denied:
-            await exchange.serve(await result_of(self._denied(scope, admission.decision)), scope)
+            await exchange.serve(denial_of(await result_of(self._denied(scope, admission.decision))), scope)
         else:
             await send({"type": f"{kind}.start", "status": response.status, "headers": encode(response.headers)})
             await send({"type": f"{kind}.body", "body": response.body})
@@ -157,6 +158,14 @@ class Exchange:
         if not self._concluded:
             self._concluded = True
             self._admission.status = status
+
+
+def denial_of(returned: Any) -> Any:
+    """Return the application that sends what denied has returned. With FastAPI, that may be data, as from a route."""
+    fastapi = sys.modules.get("fastapi")
+    if callable(returned) or not fastapi:
+        return returned
+    return fastapi.responses.JSONResponse(fastapi.encoders.jsonable_encoder(returned), 429)
 
 
 def below(prefix: str, path: str) -> str:

@@ -1,14 +1,15 @@
 """Middleware that runs among Django's own, under WSGI and ASGI."""
 
+import inspect
 import weakref
-from collections.abc import AsyncIterable, AsyncIterator, Callable
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeAlias, Unpack
 from wsgiref.types import WSGIEnvironment
 
-from asgiref.sync import sync_to_async
+from asgiref.sync import async_to_sync, sync_to_async
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, StreamingHttpResponse
 
 from ._blocking import BlockingAdmission, HeldBody
@@ -17,17 +18,19 @@ from ._limiter import Limiter
 from ._options import AdapterOptions, Options
 from ._results import Decision
 from ._threads import in_thread
+from .asgi import result_of
 
 __all__ = ["rate_limit"]
 
 View: TypeAlias = Callable[[HttpRequest], HttpResponseBase]
+Returned: TypeAlias = HttpResponseBase | Awaitable[HttpResponseBase]
 
 
 def rate_limit(
     limiter: Limiter,
     *,
     identify: Callable[[HttpRequest], Identified] = lambda _: None,
-    denied: Callable[[HttpRequest, Decision], HttpResponseBase] | None = None,
+    denied: Callable[[HttpRequest, Decision], Returned] | None = None,
     **options: Unpack[AdapterOptions],
 ) -> Callable[[View], View]:
     """Return a middleware with the options of rlserver.wsgi.RateLimitMiddleware. MIDDLEWARE takes its dotted name.
@@ -42,10 +45,21 @@ def rate_limit(
         if not ours.status:
             return serve(admission, partial(get_response, request))
         if ours.status == 429 and denied:
-            return serve(admission, partial(denied, request, admission.decision))
+            return serve(admission, lambda: rendered(denied(request, admission.decision)))
         return HttpResponse(ours.body, status=ours.status, headers=dict(ours.headers))
 
     return lambda get_response: partial(middleware, get_response)
+
+
+def rendered(returned: Returned) -> HttpResponseBase:
+    """Finish a response as Django does that of a view. It does not do so for a middleware's."""
+    response = awaited(returned)
+    render = getattr(response, "render", None)
+    return awaited(render()) if callable(render) else response
+
+
+def awaited(returned: Returned) -> HttpResponseBase:
+    return async_to_sync(result_of)(returned) if inspect.isawaitable(returned) else returned
 
 
 def environ_of(request: HttpRequest) -> WSGIEnvironment:

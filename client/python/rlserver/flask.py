@@ -1,6 +1,6 @@
 """Middleware that runs inside Flask's request context."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Unpack
 from wsgiref.types import StartResponse, WSGIEnvironment
 
@@ -29,7 +29,7 @@ class RateLimit:
         limiter: Limiter,
         *,
         identify: Callable[[Request], Identified] = lambda _: None,
-        denied: Callable[[Request, Decision], ResponseReturnValue] | None = None,
+        denied: Callable[[Request, Decision], ResponseReturnValue | Awaitable[ResponseReturnValue]] | None = None,
         **options: Unpack[AdapterOptions],
     ) -> None:
         self._options = Options(limiter, Limiter, identify, denied, **options)
@@ -51,5 +51,6 @@ class RateLimit:
             return None
         response = admission.enter(request, request.environ, self._identify)
         if response.status == 429 and self._denied:
-            return self._app.make_response(self._denied(request, admission.decision))  # None must not let it pass
+            own = self._app.ensure_sync(self._denied)(request, admission.decision)
+            return self._app.make_response(own)  # None must not let it pass
         return (response.body, response.status, response.headers) if response.status else None

@@ -1,6 +1,7 @@
 """What only one framework or interface has."""
 
 import asyncio
+import datetime
 import gc
 import threading
 from contextlib import suppress
@@ -12,6 +13,8 @@ import pytest
 from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.wsgi import WSGIHandler
 from django.http import HttpResponse
+from django.template.backends.django import DjangoTemplates
+from django.template.response import SimpleTemplateResponse
 from django.utils.asyncio import async_unsafe
 from sites import with_django
 from starlette.responses import Response
@@ -174,6 +177,56 @@ def test_django_may_use_the_database_and_decodes_paths(settings, key):
     limit = rate_limit(Limiter(**settings), identify=async_unsafe(lambda _: key))
     assert TestClient(with_django(ASGIHandler, lambda _: 200, [limit])).get("/café").status_code == 200
     assert Client(with_django(WSGIHandler, lambda _: 200, [limit])).get("/café").status_code == 429
+
+
+def template_response(_, decision):
+    engine = DjangoTemplates({"NAME": "own", "DIRS": [], "APP_DIRS": False, "OPTIONS": {}})
+    return SimpleTemplateResponse(engine.from_string("{{ policy }}"), {"policy": decision.policy}, status=429)
+
+
+def replaced_when_rendered(request, decision):
+    response = template_response(request, decision)
+    response.status_code = 200
+    response.add_post_render_callback(lambda rendered: HttpResponse(rendered.content, status=429))
+    return response
+
+
+def rendered_asynchronously(_, decision):
+    async def render():
+        return HttpResponse(decision.policy, status=429)
+
+    response = HttpResponse()
+    response.render = render
+    return response
+
+
+async def async_template_response(request, decision):
+    return template_response(request, decision)
+
+
+@pytest.mark.parametrize("build", ["django-wsgi", "django-asgi"], indirect=True)
+@pytest.mark.parametrize(
+    "denied", [template_response, replaced_when_rendered, rendered_asynchronously, async_template_response]
+)
+def test_django_denial_is_rendered(build, who, denied):
+    response = build(who("inner", cost=4) | {"denied": denied}).post()
+    assert (response.status_code, response.text, response.headers["x-ratelimit-limit"]) == (429, "inner", "3")
+
+
+@pytest.mark.parametrize("build", ["flask"], indirect=True)
+def test_flask_denial_may_be_asynchronous(build, who):
+    async def denied(request, decision):
+        return {decision.policy: request.path}, 429
+
+    response = build(who("inner", cost=4) | {"denied": denied}).post()
+    assert (response.status_code, response.json()) == (429, {"inner": "/any"})
+
+
+@pytest.mark.parametrize("build", ["asgi"], indirect=True)
+def test_fastapi_denial_may_be_data(build, who):
+    response = build(who("inner", cost=4) | {"denied": lambda *_: {"until": datetime.date(2030, 1, 2)}}).post()
+    assert (response.status_code, response.json()) == (429, {"until": "2030-01-02"})
+    assert (response.headers["content-type"], response.headers["x-ratelimit-limit"]) == ("application/json", "3")
 
 
 async def leave_django(app, begun):
