@@ -94,6 +94,7 @@ type Client struct {
 	policyCache policyCache
 	local       localLimiter
 	prefetched  *lossyCache[*prefetched]
+	probes      queryProbes
 	holds       *reservation.Group
 	olderUntil  atomic.Int64 // Client.now until which the servers are taken not to know WITHALGO
 
@@ -205,6 +206,7 @@ func (c *Client) askServer(ctx context.Context, q *decisionKey, opts callOptions
 	if err != nil {
 		return Decision{}, err
 	}
+	c.probeOmittedQuery(ctx, q, opts, now)
 	c.updateDenials(q, opts, now, decision)
 	c.remember(q, opts, now, &decision)
 	if key := credential(opts.apiKey); key != "" {

@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"log/slog"
+	"time"
+)
 
 // Events holds optional callbacks for metrics and logs. They run concurrently, often on the
 // goroutine of a request, and must return quickly.
@@ -15,6 +18,17 @@ type Events struct {
 	// ReservationFailed is called when the client cannot renew a reservation, or gives up ending it.
 	// key is the key of Reserve, or the Request.Client of ReserveCheck.
 	ReservationFailed func(key string, cause error)
+	// Warning is called once if a policy reads the query, and a rule of httplimit does not send it. If Warning
+	// is nil, the text goes to the default logger of slog, because the limit would otherwise fail unnoticed.
+	Warning func(text string)
+}
+
+func (e *Events) warning(text string) {
+	if e.Warning == nil {
+		slog.Warn("a rate limit does not apply", "warning", text)
+		return
+	}
+	e.Warning(text)
 }
 
 func (e *Events) reservationFailed(key string, cause error) {

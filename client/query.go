@@ -42,7 +42,12 @@ func (r *policyCache) deniesAnyQuery(q *decisionKey, denied *Decision) bool {
 	if policy == nil || policy.cost != "" {
 		return false
 	}
-	return !policy.selectedByQuery(q) && !strings.Contains(policy.per, queryPrefix)
+	return !policy.readsQuery(q)
+}
+
+// readsQuery reports whether the query of q can choose the policy or its bucket.
+func (r *cachedPolicy) readsQuery(q *decisionKey) bool {
+	return r.selectedByQuery(q) || strings.Contains(r.per, queryPrefix)
 }
 
 // recordSelected remembers a policy that the query of q has selected. It is kept apart, because a

@@ -41,7 +41,7 @@ type Rule struct {
 
 	// URI makes policies match the request's path as in forward-auth: also in another case, with a
 	// final slash or with ;parameters. A path that applications read in different ways gets status
-	// 400. Policies that read the query need URI. Endpoint and Limit must be zero.
+	// 400. Policies that read the query need URI; see client.Events.Warning. Endpoint and Limit must be zero.
 	URI bool
 	// Address, if set, sends the visitor's IP address, as seen through these proxies. Policies then
 	// have the attribute "address", and ranges see all bits of an IPv6 address. The default Key uses
@@ -246,7 +246,11 @@ func (rule *Rule) check(
 		_, _, ambiguous = uri.Parse(sentURI(r))
 	}
 	if ambiguous == nil {
-		return shared.Admit(r.Context(), origin(r), request, cost)
+		ctx := r.Context()
+		if request.URI == "" && r.URL.RawQuery != "" {
+			ctx = uri.WithOmittedQuery(ctx, r.URL.RawQuery)
+		}
+		return shared.Admit(ctx, origin(r), request, cost)
 	}
 	decision, err := shared.Peek(r.Context(), request, cost)
 	if err == nil && decision.Allowed {
