@@ -143,8 +143,9 @@ func (c *call) passwordVariable(ofServer string) string {
 	return ofServer
 }
 
-func (r *adminClient) readPasswordFile() (string, error) {
-	password, err := config.ReadSecret(r.passwordFile)
+func (r *adminClient) readPasswordFile(c *call) (string, error) {
+	password, warnings, err := config.ReadSecret(r.passwordFile)
+	c.warn("--password-file: ", warnings)
 	if err != nil {
 		return "", fmt.Errorf("--password-file: %w", err)
 	}
@@ -155,7 +156,7 @@ func (r *adminClient) readPassword() (err error) {
 	variable := r.call.passwordVariable(adminPasswordVariable)
 	if r.passwordFile != "" {
 		r.passwords = make([]string, 1)
-		r.passwords[0], err = r.readPasswordFile()
+		r.passwords[0], err = r.readPasswordFile(r.call)
 		r.passwordFrom = "--password-file"
 	} else if text := r.call.getenv(variable); text != "" {
 		r.passwords = config.PasswordForms(text)

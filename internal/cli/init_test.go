@@ -163,6 +163,15 @@ func TestInitCarriesBothPasswords(t *testing.T) {
 	}
 }
 
+func TestInitWarnsOfAnIgnoredPassword(t *testing.T) {
+	dir := t.TempDir()
+	mustInit(t, dir, "--proxy envoy node")
+	servertest.ReplaceFile(t, dir+"/operator/proxy.secret", []byte("new\nalso accept old\n"))
+	if got := runInit(t, dir, ""); got.code != 0 || !strings.Contains(got.stderr, "proxy.secret: line 2: the line is ignored") {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestInitRefuses(t *testing.T) {
 	for _, c := range []struct{ lost, args, want string }{
 		{"", "", "want one HOST, or three and more"},

@@ -61,7 +61,7 @@ func (r *redisClient) login(ctx context.Context, c *call) (err error) {
 	variable := c.passwordVariable(defaultPasswordVariable)
 	passwords := config.PasswordForms(c.getenv(variable))
 	if c.server.passwordFile != "" {
-		password, err := c.server.readPasswordFile()
+		password, err := c.server.readPasswordFile(c)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -12,6 +13,15 @@ const hidden = "(hidden)"
 
 // maxSecret is the longest secret in bytes.
 const maxSecret = 4096
+
+// commentMark is what begins a comment in the usual formats. A secret's file has no comments beside a value.
+const commentMark = `(#|//|/\*|;|--)`
+
+var (
+	commentLine = regexp.MustCompile(`^` + commentMark)
+	// A mark alone is no comment, because generated passwords have such characters. They have no white space.
+	commentInSecret = regexp.MustCompile(`^\x{feff}?` + commentMark + `.*\s|\s` + commentMark + `|\s\(|#\s`)
+)
 
 // secretValue is a flag value that is never printed.
 type secretValue string
@@ -51,6 +61,8 @@ func secretWarnings(secret, where string) []string {
 		return []string{where + ": the secret starts or ends with white space or a quote, which counts as part of it"}
 	case input.IsTemplate(secret):
 		return []string{where + ": the secret looks like a template variable that was not replaced"}
+	case commentInSecret.MatchString(secret):
+		return []string{where + ": the secret seems to have a comment, which counts as part of it"}
 	}
 	return nil
 }

@@ -24,19 +24,20 @@ type secretFile struct {
 	warnings []string
 }
 
-// ReadSecret returns the first line of a password file.
-func ReadSecret(name string) (string, error) {
-	values, err := ReadSecrets(name)
+// ReadSecret returns the first line of a password file, and the file's probable mistakes.
+func ReadSecret(name string) (value string, warnings []string, err error) {
+	values, warnings, err := ReadSecrets(name)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	return values[0], nil
+	return values[0], warnings, nil
 }
 
 // ReadSecrets returns the first line of a password file, and then the values of its lines `also-accept VALUE`.
-func ReadSecrets(name string) ([]string, error) {
+// It also returns the file's probable mistakes.
+func ReadSecrets(name string) (values, warnings []string, err error) {
 	file, err := readPasswordFile(name)
-	return file.values, err
+	return file.values, file.warnings, err
 }
 
 func readPasswordFile(name string) (secretFile, error) {
@@ -53,10 +54,11 @@ func readPasswordFile(name string) (secretFile, error) {
 func parseSecrets(text, name string, check func(value, where string) error) (secretFile, error) {
 	var file secretFile
 	for i, line := range strings.Split(text, "\n") {
+		where := fmt.Sprintf("%s: line %d", name, i+1)
 		if i > 0 && !strings.HasPrefix(simplified(line), alsoAccept) {
+			file.ignore(line, where)
 			continue
 		}
-		where := fmt.Sprintf("%s: line %d", name, i+1)
 		value, exact := line, true
 		if i > 0 {
 			value, exact = strings.CutPrefix(line, alsoAccept+" ")
@@ -75,10 +77,30 @@ func parseSecrets(text, name string, check func(value, where string) error) (sec
 		if err := check(value, where); err != nil {
 			return secretFile{}, err
 		}
-		file.values = append(file.values, value)
-		file.warnings = append(file.warnings, secretWarnings(value, where)...)
+		file.add(value, where)
 	}
 	return file, nil
+}
+
+// add appends a value, and warns of what probably does not belong to it.
+func (f *secretFile) add(value, where string) {
+	f.values = append(f.values, value)
+	warnings := secretWarnings(value, where)
+	moreWords := len(strings.Fields(value)) > 1 && len(strings.Fields(f.values[0])) == 1
+	if warnings == nil && moreWords {
+		warnings = []string{where + ": the value has several words, unlike that in line 1; all of them count as one secret"}
+	}
+	f.warnings = append(f.warnings, warnings...)
+}
+
+// ignore warns of a later line that may be meant as a value.
+func (f *secretFile) ignore(line, where string) {
+	line = strings.TrimSpace(simplified(line))
+	isText := line != "" && !commentLine.MatchString(line)
+	if isText && len(f.warnings) < maxValues { // a wrong file may have thousands of lines
+		f.warnings = append(f.warnings, where+": the line is ignored, because the secret is line 1; "+
+			"write `also-accept VALUE` to accept a further value, or begin a comment with #")
+	}
 }
 
 // simplified undoes what may hide the word also-accept: its case, indentation, an underscore, and UTF-16.
@@ -89,7 +111,7 @@ func simplified(line string) string {
 
 // accepted returns the values, and further forms of the later ones. An editor leaves a byte order mark at the start of
 // the file when the values swap places, so whoever takes the first line as it is gets the mark with either value.
-func (f secretFile) accepted() []string {
+func (f *secretFile) accepted() []string {
 	all := slices.Clone(f.values)
 	if strings.HasPrefix(f.written, byteOrderMark) {
 		for _, value := range f.values[1:] {

@@ -23,7 +23,7 @@ func TestReadSecrets(t *testing.T) {
 		"old\nalso-accept a b\nalso-accept c\n":            {"old", "a b", "c"},
 		"\xff\xfe" + inUTF16("old\r\nalso-accept new\r\n"): {"old", "new"},
 	} {
-		if got, err := ReadSecrets(servertest.WriteFile(t, "secret", text)); err != nil || !slices.Equal(got, want) {
+		if got, _, err := ReadSecrets(servertest.WriteFile(t, "secret", text)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestReadSecretsRefuses(t *testing.T) {
 		"old\n" + inUTF16("also-accept hunter2\r\n"):                   "line 2: want exactly",
 		strings.Join(strings.Split("123456789", ""), "\nalso-accept "): "line 9: a file may have at most 8 values",
 	} {
-		_, err := ReadSecrets(servertest.WriteFile(t, "secret", text))
+		_, _, err := ReadSecrets(servertest.WriteFile(t, "secret", text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: got %v, want %q and no secret", text, err, want)
 		}
@@ -100,4 +100,62 @@ func FuzzBusSecretIsTheFirstLine(f *testing.F) {
 			t.Errorf("got %q", got.values)
 		}
 	})
+}
+
+func TestSecretFilesWarnOfCommentsAndIgnoredLines(t *testing.T) {
+	const comment, ignored, words = ": the secret seems to have a comment", ": the line is ignored", ": the value has several words"
+	for text, want := range map[string][]string{
+		"# changed in January\nSECRET\n":            {"line 1" + comment, "line 2" + ignored},
+		"# changed in January\n":                    {"line 1" + comment},
+		"\ufeff#changed in January\r\n":             {"line 1" + comment},
+		"// changed in January":                     {"line 1" + comment},
+		"; changed in January":                      {"line 1" + comment},
+		"#SECRET\nSECRET2\n":                        {"line 2" + ignored},
+		"Changed in January\n\nSECRET\n":            {"line 3" + ignored},
+		"SECRET # since January\n":                  {"line 1" + comment},
+		"SECRET\t#January\n":                        {"line 1" + comment},
+		"SECRET# since January\n":                   {"line 1" + comment},
+		"SECRET (since January)\n":                  {"line 1" + comment},
+		"SECRET\nalso-accept SECRET2 # until March": {"line 2" + comment},
+		"SECRET\nalso-accept SECRET2 -- old":        {"line 2" + comment},
+		"SECRET\nalso-accept SECRET2 until March":   {"line 2" + words},
+		"SECRET\nalso accept SECRET2\n":             {"line 2" + ignored},
+		"SECRET\nalso\u2013accept SECRET2\n":        {"line 2" + ignored},
+		"SECRET\naccept SECRET2\nSECRET3":           {"line 2" + ignored, "line 3" + ignored},
+
+		"SECRET\n\n \t\r\n# also-accept SECRET2\n  // a note\n": nil,
+		"#SECRET;a//b--c(d#\n":                       nil,
+		"SECRET of words\nalso-accept SECRET2 too\n": nil,
+	} {
+		text = strings.ReplaceAll(text, "SECRET", "hunter2-0123456789")
+		for _, flag := range []string{"--password-file", "--admin-password-file", "--cluster-secret-file", "--gateway-secret-file"} {
+			name := servertest.WriteFile(t, "secret", text)
+			args := []string{flag, name}
+			if flag == "--gateway-secret-file" {
+				args = append(args, "--cluster-secret-file", servertest.WriteFile(t, "other", "another-secret-of-the-bus"))
+			}
+			got := slices.DeleteFunc(mustParse(t, args...).warnings(), func(w string) bool { return strings.Contains(w, "byte order") })
+			fits := func(got, want string) bool {
+				return strings.Contains(got, name+": "+want) && !strings.Contains(got, "hunter2") && !strings.Contains(got, "January")
+			}
+			if !slices.EqualFunc(got, want, fits) {
+				t.Errorf("%s %q: got %q, want %q", flag, text, got, want)
+			}
+		}
+	}
+}
+
+func TestReloadWarnsOfAComment(t *testing.T) {
+	password, secret := servertest.WriteFile(t, "a", "hunter2"), servertest.WriteFile(t, "b", "0123456789abcdef")
+	c := mustParse(t, "--password-file", password, "--cluster-secret-file", secret)
+	servertest.ReplaceFile(t, password, []byte("hunter2 # since January"))
+	servertest.ReplaceFile(t, secret, []byte("0123456789abcdef\nalso accept fedcba9876543210"))
+	users := NewUsers(c)
+	warnings, err := c.Cluster.ReloadSecrets()
+	if err := errors.Join(err, users.Reload()); err != nil || len(warnings) != 1 || len(users.Warnings()) != 1 {
+		t.Errorf("got %q and %q, %v", warnings, users.Warnings(), err)
+	}
+	if _, ok := (*acl.Users)(users.Current()).Authenticate([]byte("default"), []byte("hunter2 # since January")); !ok {
+		t.Error("the whole line is not the password")
+	}
 }

@@ -23,7 +23,7 @@ func TestReadSecret(t *testing.T) {
 		{"endless", strings.Repeat("x", 1<<20), "", "the password has more than 4096 bytes"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			got, err := ReadSecret(servertest.WriteFile(t, "secret", test.text))
+			got, _, err := ReadSecret(servertest.WriteFile(t, "secret", test.text))
 			if test.err != "" {
 				if err == nil || !strings.Contains(err.Error(), test.err) || strings.Contains(err.Error(), "hunter2") {
 					t.Fatalf("got error %v, want %s", err, test.err)
@@ -35,7 +35,7 @@ func TestReadSecret(t *testing.T) {
 			}
 		})
 	}
-	if _, err := ReadSecret("/nonexistent/secret"); err == nil {
+	if _, _, err := ReadSecret("/nonexistent/secret"); err == nil {
 		t.Error("no error for a missing file")
 	}
 }

@@ -42,6 +42,8 @@ type output struct {
 	record  record
 	pending map[string]string
 	edited  []string
+
+	warnings []string // about the files that were read
 }
 
 func openOutput(dir string, rand io.Reader) (*output, error) {

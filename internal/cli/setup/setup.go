@@ -62,7 +62,7 @@ func Run(r Request) (Result, error) {
 		}
 	}
 
-	result := Result{Expiry: expiry}
+	result := Result{Expiry: expiry, Warnings: out.warnings}
 	if earlierProxy != base.Proxy {
 		if result.Steps, err = operator.render("steps"); err != nil {
 			return Result{}, err

@@ -76,11 +76,12 @@ func readUsers(out *output, rand io.Reader) ([]user, error) {
 	}
 	users := allUsers()
 	for i := range users {
-		passwords, err := config.ReadSecrets(out.path(operatorFolder + "/" + users[i].Name + secretSuffix))
+		passwords, warnings, err := config.ReadSecrets(out.path(operatorFolder + "/" + users[i].Name + secretSuffix))
 		if err != nil {
 			return nil, explainMissing(err)
 		}
 		users[i].passwords = passwords
+		out.warnings = append(out.warnings, warnings...)
 	}
 	return users, nil
 }
