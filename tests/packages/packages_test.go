@@ -4,6 +4,7 @@ package packages_test
 
 import (
 	"crypto/x509"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,10 +72,7 @@ func TestNode(t *testing.T) {
 	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--lib", "esnext",
 		"app.mts", "metered-app.mts", old.dir+"/app.mts", old.dir+"/metered-app.mts")
 
-	t.Run("ioredis", func(t *testing.T) {
-		p.runSuite(t, "node", "--test", "--test-reporter=spec",
-			"limiter.test.mjs", "middleware.test.mjs", "application.test.mjs", "waiting.test.mjs")
-	})
+	t.Run("ioredis", p.runNodeSuite)
 	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
 	t.Run("Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
@@ -158,6 +156,16 @@ func (p *project) runSuite(t *testing.T, command ...string) {
 		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),
 		"CASES=" + filepath.Join(p.source, "client/testdata/responses.json"),
 	}, command...)...)
+}
+
+// runNodeSuite runs every test file of the project. Node.js itself would also search the folders below it.
+func (p *project) runNodeSuite(t *testing.T) {
+	t.Helper()
+	files, err := fs.Glob(os.DirFS(p.dir), "*.test.mjs")
+	if len(files) == 0 {
+		t.Fatalf("%s has no test files (%v)", p.dir, err)
+	}
+	p.runSuite(t, append([]string{"node", "--test", "--test-reporter=spec"}, files...)...)
 }
 
 // runManual runs the manual's examples in a language as one program, which is the last argument of command.

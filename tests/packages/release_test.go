@@ -30,11 +30,11 @@ func testPythonRelease(t *testing.T, p *project, python string) {
 	})
 	inParallel(t, "tests", func(t *testing.T) { p.runSuite(t, python, "-m", "pytest", "--quiet") })
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
-	inParallel(t, "FastAPI", func(t *testing.T) { testMiddleware(t, p.serve(serveFastAPI)) })
-	inParallel(t, "Flask", func(t *testing.T) { testMiddleware(t, p.serve(serveFlask)) })
+	inParallel(t, "FastAPI", func(t *testing.T) { testPackage(t, p.serve(serveFastAPI)) })
+	inParallel(t, "Flask", func(t *testing.T) { testPackage(t, p.serve(serveFlask)) })
 	for name, script := range map[string]string{"FastAPI": serveFastAPI, "Flask": serveFlask} {
 		script = strings.Replace(script, "app:with", "metered_app:with", 1)
-		inParallel(t, name+" settles", func(t *testing.T) { testSettling(t, p.serve(script)) })
+		inParallel(t, name+" settles", func(t *testing.T) { testPackageSettles(t, p.serve(script)) })
 	}
 }
 
@@ -45,14 +45,12 @@ func testNodeRelease(t *testing.T, p *project) {
 		old, now, _ := strings.Cut(lists, "\n\n")
 		checkNames(t, old, now, "Limiter.allow(3: options).peek")
 	})
-	inParallel(t, "tests", func(t *testing.T) {
-		p.runSuite(t, "node", "--test", "--test-reporter=spec", "limiter.test.mjs", "middleware.test.mjs")
-	})
+	inParallel(t, "tests", p.runNodeSuite)
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
-	inParallel(t, "Express", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs express")) })
-	inParallel(t, "Fastify", func(t *testing.T) { testMiddleware(t, p.serve("node app.mjs fastify")) })
-	inParallel(t, "Express settles", func(t *testing.T) { testSettling(t, p.serve("node metered-app.mjs express")) })
-	inParallel(t, "Fastify settles", func(t *testing.T) { testSettling(t, p.serve("node metered-app.mjs fastify")) })
+	inParallel(t, "Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
+	inParallel(t, "Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
+	inParallel(t, "Express settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs express")) })
+	inParallel(t, "Fastify settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs fastify")) })
 }
 
 func inParallel(t *testing.T, name string, test func(*testing.T)) {

@@ -10,6 +10,8 @@ const options = { module: ts.ModuleKind.Node16, lib: ["lib.es2022.d.ts"], types:
 const program = ts.createProgram(ownFiles, options);
 const checker = program.getTypeChecker();
 const isOwn = (symbol) => ownFiles.includes(symbol.declarations?.[0].getSourceFile().fileName);
+// A member whose name is one of the package's symbols is private too. TypeScript gives that name a changing number.
+const isPublic = ({ name }) => !name.startsWith("#") && !name.startsWith("__@");
 
 /** Prints name, and what its type has down to a depth. */
 function print(name, type, depth) {
@@ -18,7 +20,7 @@ function print(name, type, depth) {
   for (const { parameters } of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
     parameters.forEach((parameter, i) => print(`${name}(${i}: ${parameter.name})`, checker.getTypeOfSymbol(parameter), 1));
   }
-  for (const member of type.getProperties().filter((member) => isOwn(member) && !member.name.startsWith("#"))) {
+  for (const member of type.getProperties().filter((member) => isOwn(member) && isPublic(member))) {
     print(`${name}.${member.name}`, checker.getTypeOfSymbol(member), depth - 1);
   }
 }
