@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -77,7 +78,7 @@ func commonFloods() map[string][]flood {
 	}
 }
 
-// TestCommonLimits uses up each limit of each file of the page. Simulated time stands still between the requests.
+// TestCommonLimits uses up each limit of each file of the page.
 func TestCommonLimits(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/common-limits.md")
 	if err != nil {
@@ -106,26 +107,28 @@ func useUp(t *testing.T, policies string, floods []flood) {
 		return r.Stdout
 	}
 	url, file := "--url=http://"+n.AdminAddr, servertest.WriteFile(t, "limits.yaml", policies)
-	customers := "client,tier,api_key,org\nada,free,free-key,\nacme,pro,pro-key-0,umbrella\nacme,pro,pro-key-1,umbrella\n"
+	client := harness.Dial(t, n.Addr, nil)
+	client.Expect(t, "RL.CLIENT.SET ada TIER free APIKEY free-key", ":")
+	client.Expect(t, "RL.CLIENT.SET acme TIER pro ATTR org umbrella APIKEY pro-key-0 APIKEY pro-key-1", ":")
+	members := "client,api_key,attr.org\n"
 	for i := range 1001 {
-		customers += fmt.Sprintf("m%d,free,member-%[1]d,umbrella\n", i)
+		members += fmt.Sprintf("m%d,member-%[1]d,umbrella\n", i)
 	}
-	harness.Run(t, "clients", "import", url, servertest.WriteFile(t, "customers.csv", customers))
+	if r := harness.Run(t, "clients", "import", url, servertest.WriteFile(t, "members.csv", members)); r.Exit != 0 {
+		t.Fatalf("%+v", r)
+	}
 	run("policies", "check", "--strict", file)
 	run("policies", "apply", url, file)
 
-	client := harness.Dial(t, n.Addr, nil)
 	for _, f := range floods {
-		for i := range f.passes {
-			if reply := f.send(t, client, i); !strings.HasPrefix(reply, "[:1 ") {
+		for i, reply := range f.send(t, client) {
+			allowed := strings.HasPrefix(reply, "[:1 ")
+			denied := strings.HasPrefix(reply, "[:0 ") && strings.Contains(reply, " "+f.deniedBy+" ")
+			if i < f.passes && !allowed {
 				t.Fatalf("%+v: request %d got %s", f, i, reply)
+			} else if i == f.passes && !denied {
+				t.Fatalf("%+v: the last request got %s", f, reply)
 			}
-		}
-		if f.deniedBy == "" {
-			continue
-		}
-		if reply := f.send(t, client, f.passes); !strings.HasPrefix(reply, "[:0 ") || !strings.Contains(reply, " "+f.deniedBy+" ") {
-			t.Errorf("%+v: the last request got %s", f, reply)
 		}
 	}
 
@@ -141,31 +144,35 @@ func useUp(t *testing.T, policies string, floods []flood) {
 	}
 }
 
-func (f flood) send(t *testing.T, c *harness.Client, i int) string {
+// send returns the replies to the flood. Without f.every, its requests arrive at the same time.
+func (f flood) send(t *testing.T, c *harness.Client) []string {
 	t.Helper()
-	if f.every > 0 {
-		<-time.After(f.every) // in simulated time
+	replies := make([]string, f.passes+min(len(f.deniedBy), 1))
+	if err := c.SetDeadline(time.Time{}); err != nil {
+		t.Fatal(err)
 	}
-	numbered := strings.NewReplacer("#", strconv.Itoa(i), "%", strconv.Itoa(i%2))
-	address := cmp.Or(f.address, "192.0.2.1")
-	words := []string{"RL.CHECK", address, "ADDRESS", address, "URI", cmp.Or(f.uri, "GET /orders")}
+	for i := range replies {
+		if f.every > 0 {
+			<-time.After(f.every) // in simulated time
+		}
+		if _, err := io.WriteString(c, f.command(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range replies {
+		var err error
+		if replies[i], err = c.Reply(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return replies
+}
+
+// command returns the check for a request, as an inline command.
+func (f flood) command(i int) string {
+	text := fmt.Sprintf("RL.CHECK %s ADDRESS %[1]s URI %q", cmp.Or(f.address, "192.0.2.1"), cmp.Or(f.uri, "GET /orders"))
 	if f.key != "" {
-		words = append(words, "APIKEY", f.key)
+		text += " APIKEY " + f.key
 	}
-	command := fmt.Sprintf("*%d\r\n", len(words))
-	for _, word := range words {
-		word = numbered.Replace(word)
-		command += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
-	}
-	if err := c.SetDeadline(time.Now().Add(servertest.Timeout)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Write([]byte(command)); err != nil {
-		t.Fatal(err)
-	}
-	reply, err := c.Reply()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return reply
+	return strings.NewReplacer("#", strconv.Itoa(i), "%", strconv.Itoa(i%2)).Replace(text) + "\r\n"
 }
