@@ -7,6 +7,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
 // A hint is a warning about a policy that is right in some setups, mostly if the application sends an attribute.
@@ -48,7 +49,7 @@ func (r *Rule) plusHints(list conditionList) []Warning {
 	for _, x := range list {
 		if strings.Contains(x.text, "+") && x.typo() == "" {
 			return []Warning{r.hint(x.word(), x.text, fmt.Sprintf(
-				"%s %s matches only a + that is sent as %%2B; did you mean %s?", x.word(), quote(x.text), quote(decodeValue(x.text))))}
+				"%s %s matches only a + that is sent as %%2B; did you mean %s?", x.word(), quote(x.text), quote(urlpath.DecodeLeniently(x.text))))}
 		}
 	}
 	return nil

@@ -137,7 +137,7 @@ func TestPerQuery(t *testing.T) {
 func TestSpellingsOfAParameter(t *testing.T) {
 	for parameter, names := range map[string][]string{
 		"email":      {"email%00%", "%65mail%00%zz", "+email%00%0", "%u0065mail", "email[0]", "email[0]%", "email%5B%5D%"},
-		"user.email": {"user[email]x", "user[email]%", "user[email]x[y]", "user[email]%u005by", "user]email", "user[email][]"},
+		"user.email": {"user[email]x", "user[email]%", "user[email]x[y]", "user[email][x", "[user]%00[email]", "user[email]%u005by", "user]email", "user[email][]"},
 		"a.b.c":      {"a[b][c]", "a[b]x[c]", "a%5Bb%5D%5Bc%5D"},
 		"from_":      {"from+", "from[", "from."},
 		"a__b":       {"a[[b", "a+.b"},

@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -78,8 +77,8 @@ func (x *condition) typo() string {
 		return x.endpoint.pathTypo()
 	case x.field == attrTier:
 		return exactTypo("TIER", x.text)
-	case parameterOf(x.field) != "" && escaped.MatchString(x.text):
-		return "is compared with the decoded value; did you mean " + quote(decodeValue(x.text)) + "?"
+	case parameterOf(x.field) != "" && hasEscape(x.text):
+		return "is compared with the decoded value; did you mean " + quote(urlpath.DecodeLeniently(x.text)) + "?"
 	case x.field == urlpath.HostAttr && x.form != rangeForm:
 		return cmp.Or(patternTypo(x.text), hostTypo(x.text))
 	case x.form == rangeForm, looksLikeRange(x.text):
@@ -90,14 +89,8 @@ func (x *condition) typo() string {
 	return patternTypo(x.text)
 }
 
-var escaped = regexp.MustCompile(`%[[:xdigit:]]{2}`)
-
-// decodeValue returns what a policy sees of a parameter's value.
-func decodeValue(text string) string {
-	if decoded, err := url.QueryUnescape(text); err == nil {
-		return decoded
-	}
-	return text
+func hasEscape(text string) bool {
+	return urlpath.DecodeLeniently(text) != strings.ReplaceAll(text, "+", " ")
 }
 
 const useList = "repeat the option (a list in a file), or set one policy for each value"

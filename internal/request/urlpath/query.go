@@ -27,6 +27,7 @@ const softSeparators = ";#"
 // One may repeat.
 func Parameters(query string) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
+		names := make([]string, 0, 4)
 		for pair := range strings.SplitSeq(query, "&") {
 			for pair != "" {
 				end := strings.IndexAny(pair, softSeparators)
@@ -35,7 +36,8 @@ func Parameters(query string) iter.Seq2[string, string] {
 				}
 				name, _, _ := strings.Cut(pair[:end], "=")
 				value := strings.TrimPrefix(pair[len(name):], "=")
-				for name := range readName(name) {
+				names = appendNames(names[:0], name)
+				for _, name := range names {
 					if !yield(name, value) {
 						return
 					}

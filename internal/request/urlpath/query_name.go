@@ -1,28 +1,13 @@
 package urlpath
 
 import (
-	"iter"
-	"net/url"
-	"regexp"
-	"strconv"
 	"strings"
 	"unicode"
 )
 
 // This file lists the ways in which applications read the name of a parameter. A policy must see every parameter
 // that its application sees, or a visitor could show the policy one value and the application another.
-
-var (
-	escape     = regexp.MustCompile(`%[[:xdigit:]]{2}`)
-	wideEscape = regexp.MustCompile(`%u00[[:xdigit:]]{2}|%[[:xdigit:]]{2}`) // ASP.NET also reads %u0071 as q
-)
-
-// Some applications ignore these parts of a name with brackets.
-var (
-	afterKeys   = regexp.MustCompile(`(?s)\][^\[].*`)             // PHP reads a[b]x[c] as a[b]
-	betweenKeys = regexp.MustCompile(`\][^\[]+`)                  // qs, for Node.js, reads it as a[b][c]
-	finalIndex  = regexp.MustCompile(`(?s)(\[\d+\])+([^\[].*)?$`) // q[0] is an item of the list q
-)
+// A query can have thousands of names, so regular expressions would let a visitor waste much CPU time.
 
 // FoldName returns what the spellings of a decoded name have in common. Some applications take Q for q, and
 // PHP reads a dot, a space or a lone [ as _.
@@ -35,44 +20,103 @@ func FoldName(name string) string {
 	}, name)
 }
 
-// readName yields the folded names that applications may find in an escaped name. One may repeat.
-func readName(escaped string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		if name, err := url.QueryUnescape(escaped); err == nil {
-			yieldReadings(name, yield)
-		} else if yieldReadings(decodeOnly(escape, escaped), yield) {
-			yieldReadings(decodeOnly(wideEscape, escaped), yield)
+// DecodeLeniently decodes a part of a query, and leaves a bad escape as it is, as most applications do.
+func DecodeLeniently(escaped string) string {
+	if !strings.ContainsAny(escaped, "%+") {
+		return escaped
+	}
+	var decoded strings.Builder
+	decoded.Grow(len(escaped))
+	for i := 0; i < len(escaped); i++ {
+		c := escaped[i]
+		if c == '+' {
+			c = ' '
+		} else if c == '%' && i+2 < len(escaped) {
+			if high, low := hexValue(escaped[i+1]), hexValue(escaped[i+2]); high >= 0 && low >= 0 {
+				c = byte(high<<4 | low)
+				i += 2
+			}
 		}
+		decoded.WriteByte(c)
 	}
+	return decoded.String()
 }
 
-// decodeOnly decodes the given escapes, and leaves any other % as it is, as most applications do.
-func decodeOnly(escapes *regexp.Regexp, escaped string) string {
-	return escapes.ReplaceAllStringFunc(strings.ReplaceAll(escaped, "+", " "), func(found string) string {
-		code, _ := strconv.ParseUint(found[len(found)-2:], 16, 8)
-		return string([]byte{byte(code)})
-	})
+// hexValue returns -1 if c is no hexadecimal digit.
+func hexValue(c byte) int { return strings.IndexRune("0123456789abcdef", unicode.ToLower(rune(c))) }
+
+// appendNames appends the folded names that applications may find in an escaped name. One may repeat.
+func appendNames(all []string, escaped string) []string {
+	if strings.Contains(escaped, "%u00") { // ASP.NET reads %u0071 as q
+		all = appendReadings(all, DecodeLeniently(strings.ReplaceAll(escaped, "%u00", "%")))
+	}
+	return appendReadings(all, DecodeLeniently(escaped))
 }
 
-// yieldReadings is readName for a decoded name. It reports whether yield wants more.
-func yieldReadings(name string, yield func(string) bool) bool {
-	name, _, _ = strings.Cut(strings.TrimLeft(name, " "), "\x00") // as PHP does
-	if !yield(FoldName(name)) {
-		return false
+// appendReadings is appendNames for a decoded name.
+func appendReadings(all []string, name string) []string {
+	if start, _, isCut := strings.Cut(name, "\x00"); isCut { // PHP ends a name at a zero byte
+		all = appendReadings(all, start)
 	}
+	all = append(all, FoldName(strings.TrimLeft(name, " ")))
 	if !strings.ContainsAny(name, " []") {
-		return true
+		return all
 	}
-	for _, ignored := range []*regexp.Regexp{afterKeys, betweenKeys, finalIndex} {
-		if !yield(joinKeys(ignored.ReplaceAllString(name, "]"))) {
-			return false
-		}
+	name = strings.Trim(name, " ")
+	all = append(all, joinKeys(name, true))
+	keys := leadingKeys(name)
+	if len(keys) < len(name) {
+		all = append(all, joinKeys(keys, true), joinKeys(name, false))
 	}
-	return yield(joinKeys(name))
+	if list := withoutIndexes(keys); len(list) < len(strings.TrimSuffix(keys, "[]")) {
+		all = append(all, joinKeys(list, true))
+	}
+	return all
 }
 
-// joinKeys returns the folded name a_b for a[b], [a][b] and a[b][].
-func joinKeys(name string) string {
-	keys := strings.FieldsFunc(strings.Trim(name, " []"), func(c rune) bool { return c == '[' || c == ']' })
+// joinKeys returns the folded name a_b for a[b], [a][b] and a[b][]. Unless strays is set, it drops the text
+// between two keys, so that a[b]x[c] is a[b][c], as for the library qs.
+func joinKeys(name string, strays bool) string {
+	keys := make([]string, 0, 4)
+	for name != "" {
+		end := strings.IndexAny(name, "[]")
+		if end < 0 {
+			end = len(name)
+		}
+		if end > 0 {
+			keys = append(keys, name[:end])
+		}
+		isClosed := strings.HasPrefix(name[end:], "]")
+		name = name[min(end+1, len(name)):]
+		if isClosed && !strays {
+			_, name, _ = strings.Cut(name, "[")
+		}
+	}
 	return FoldName(strings.Join(keys, "_"))
+}
+
+// leadingKeys returns a[b] for a[b]x[c] and a[b][c, because PHP ignores the rest.
+func leadingKeys(name string) string {
+	last := strings.LastIndexByte(name, ']')
+	for i := range last {
+		if name[i] == ']' && name[i+1] != '[' {
+			return name[:i+1]
+		}
+	}
+	if last < 0 {
+		return name
+	}
+	return name[:last+1]
+}
+
+// withoutIndexes returns q for q[0], which is an item of the list q.
+func withoutIndexes(name string) string {
+	for {
+		open, isClosed := strings.CutSuffix(name, "]")
+		list, isIndex := strings.CutSuffix(strings.TrimRight(open, "0123456789"), "[")
+		if !isClosed || !isIndex {
+			return name
+		}
+		name = list
+	}
 }
