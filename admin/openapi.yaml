@@ -987,7 +987,7 @@ components:
               denied: {type: integer, format: int64, description: "In shadow mode, what the policy would have denied."}
               last_ms: {type: integer, format: int64, description: "When the policy last applied, in Unix milliseconds."}
               last: {type: string, description: 'That in words, or "never", "unknown" or "not counted".'}
-              hidden_by: {type: string, description: "A policy that applies in its place, if it has not applied."}
+              hidden_by: {type: string, description: A policy that applies in its place.}
               warnings: {$ref: "#/components/schemas/Texts"}
     Top:
       type: object

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
@@ -49,10 +48,10 @@ func (row rateRow) Uncounted() bool { return row.Last == adminapi.LastUncounted 
 func (row rateRow) Never() bool { return row.Last == adminapi.LastNever }
 
 func newPoliciesView(report *activity.Report, limits visibleLimits, now int64) *policiesView {
-	list := newPolicyList(report, limits, now, policiesShown)
+	list := newPolicyList(report, limits, listQuery{now: now, count: policiesShown})
 	isShadow := func(r adminapi.TopRow) bool { return r.Shadow }
 	v := &policiesView{
-		More: list.More, Notes: list.Notes, Blocks: ops.ListBlocks(limits.policies, now, limits.caller),
+		More: list.More, Notes: list.Notes, Blocks: ops.ListBlocks(limits.policies, list.uses, now, limits.caller),
 		WouldDeny: keyRows(topRows(report, byDenied, limits.policies, limits.caller), isShadow),
 	}
 	rates := make(map[string]activity.PolicyRate, len(report.Policies))
@@ -82,9 +81,7 @@ func (row *rateRow) describe(rule *policy.Rule) {
 	if rule.Expires != 0 {
 		row.Matches += ", until " + display.Time(rule.Expires)
 	}
-	if rule.Priority != 0 {
-		row.Matches += fmt.Sprintf("; priority %d", rule.Priority)
-	}
+	row.Matches += display.Priority(rule)
 	row.Amount = display.Readable(display.Amount(rule))
 	if rule.HasBuckets() {
 		row.Counting = display.Readable(display.Counting(rule))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
@@ -23,20 +24,28 @@ func (s *Server) getPolicyList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	report := s.cfg.Activity.Gather(r.Context(), "")
-	return respond(w, newPolicyList(&report, s.limitsFor(s.caller(r)), s.cfg.Now(), int(count)).PolicyList, nil)
+	list := newPolicyList(&report, s.limitsFor(s.caller(r)), listQuery{now: s.cfg.Now(), count: int(count), blocks: true})
+	return respond(w, list.PolicyList, nil)
+}
+
+type listQuery struct {
+	now    int64
+	count  int  // the most rows
+	blocks bool // the page has a table of its own for them
 }
 
 type policyList struct {
 	adminapi.PolicyList
 
 	rules []*policy.Rule // those of Rows
+	uses  map[string]activity.PolicyUse
 }
 
-// newPolicyList describes at most count of the policies that the caller sees.
-func newPolicyList(report *activity.Report, limits visibleLimits, now int64, count int) policyList {
-	uses, incomplete := report.PolicyUses(now)
-	var list policyList
-	list.rules, list.More = choosePolicies(limits, uses, now, count)
+// newPolicyList describes the policies that the caller sees.
+func newPolicyList(report *activity.Report, limits visibleLimits, q listQuery) policyList {
+	uses, incomplete := report.PolicyUses(q.now)
+	list := policyList{uses: uses}
+	list.rules, list.More = choosePolicies(limits, uses, q)
 	list.Rows, list.Notes = []adminapi.PolicyRow{}, notesOnCounts(report.Health, incomplete)
 	warnings := map[string][]string{}
 	for _, w := range limits.warnings {
@@ -50,7 +59,7 @@ func newPolicyList(report *activity.Report, limits visibleLimits, now int64, cou
 		}
 		switch {
 		case use.Decided > 0:
-			row.LastMS, row.Last = use.LastAt/1e6, display.Duration(time.Duration(now-use.LastAt))+" ago"
+			row.LastMS, row.Last = use.LastAt/1e6, display.Ago(use.LastAt, q.now)
 		case rule.HasPrice, rule.Mode == policy.Off:
 			row.Last = adminapi.LastUncounted
 		case len(incomplete) > 0:
@@ -58,35 +67,35 @@ func newPolicyList(report *activity.Report, limits visibleLimits, now int64, cou
 		default:
 			row.Last = adminapi.LastNever
 		}
-		if use.Decided == 0 {
-			row.HiddenBy = limits.hiderOf(rule, now)
-		}
+		row.HiddenBy = limits.hiderOf(rule, uses, q.now)
 		list.Rows = append(list.Rows, row)
 	}
 	return list
 }
 
-// choosePolicies returns count policies in the order of the list, and the number of the others. It prefers those
-// without CLIENT, so that thousands of overrides do not displace a limit for everybody, and then the busiest.
-func choosePolicies(limits visibleLimits, uses map[string]activity.PolicyUse, now int64, count int) ([]*policy.Rule, int64) {
+// choosePolicies returns the policies in the order of the list, and the number of those that do not fit. It prefers the
+// busiest, but thousands of overrides or blocks do not displace a limit for everybody.
+func choosePolicies(limits visibleLimits, uses map[string]activity.PolicyUse, q listQuery) ([]*policy.Rule, int64) {
 	type ranked struct {
 		rule            *policy.Rule
-		forClients      int
+		forFew          int // 0 or 1
 		denied, decided uint64
 	}
 	var all []ranked
 	for rule := range limits.policies.From("") {
-		if !rule.Expired(now) && limits.caller.SeesPolicy(rule) {
+		isBlock := ops.IsBlock(rule, q.now)
+		wanted := q.blocks || !isBlock
+		if wanted && !rule.Expired(q.now) && limits.caller.SeesPolicy(rule) {
 			use := uses[rule.Name]
-			all = append(all, ranked{rule, oneIf(rule.Client != "" || rule.Clients != nil), use.Denied, use.Decided})
+			all = append(all, ranked{rule, oneIf(isBlock || rule.Client != "" || rule.Clients != nil), use.Denied, use.Decided})
 		}
 	}
 	slices.SortFunc(all, func(a, b ranked) int {
-		return cmp.Or(a.forClients-b.forClients, cmp.Compare(b.denied, a.denied), cmp.Compare(b.decided, a.decided),
+		return cmp.Or(a.forFew-b.forFew, cmp.Compare(b.denied, a.denied), cmp.Compare(b.decided, a.decided),
 			cmp.Compare(a.rule.Name, b.rule.Name))
 	})
 	var chosen []*policy.Rule
-	for _, r := range all[:min(len(all), count)] {
+	for _, r := range all[:min(len(all), q.count)] {
 		chosen = append(chosen, r.rule)
 	}
 	slices.SortFunc(chosen, func(a, b *policy.Rule) int {
@@ -96,12 +105,17 @@ func choosePolicies(limits visibleLimits, uses map[string]activity.PolicyUse, no
 	return chosen, int64(len(all) - len(chosen))
 }
 
-// hiderOf returns the name of the policy that applies in place of rule, or "".
-func (limits visibleLimits) hiderOf(rule *policy.Rule, now int64) string {
-	if by := limits.policies.HiddenBy(rule, now); by != nil && limits.caller.SeesPolicy(by) {
-		return display.Readable(by.Name)
+// hiderOf returns the name of the policy that applies in place of rule, or "". If rule has applied, the other policy
+// must have done so a minute later, because it may need an address that the callers do not send.
+func (limits visibleLimits) hiderOf(rule *policy.Rule, uses map[string]activity.PolicyUse, now int64) string {
+	by := limits.policies.HiddenBy(rule, now)
+	if by == nil || !limits.caller.SeesPolicy(by) {
+		return ""
 	}
-	return ""
+	if use, applied := uses[rule.Name]; applied && uses[by.Name].LastAt < use.LastAt+int64(time.Minute) {
+		return ""
+	}
+	return display.Readable(by.Name)
 }
 
 // scopeOf returns the scope in which rule competes, or "".

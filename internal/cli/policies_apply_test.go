@@ -88,8 +88,8 @@ func TestApplyBadFile(t *testing.T) {
 
 func TestPolicyCommandLine(t *testing.T) {
 	for words, want := range map[string]string{
-		"":                                      "want check, apply or export",
-		"aply":                                  `want check, apply or export, got "aply"`,
+		"":                                      "want list, check, apply or export",
+		"aply":                                  `want list, check, apply or export, got "aply"`,
 		"apply":                                 "want one FILE",
 		"apply a b":                             "want one FILE, or - for standard input, got 2",
 		"apply --dryrun -":                      "rlserver policies apply --help lists the flags",
@@ -116,9 +116,10 @@ func TestPolicyCommandLine(t *testing.T) {
 	}
 }
 
-const policiesUsage = `rlserver policies: check, apply or export a policy file
+const policiesUsage = `rlserver policies: list the policies; check, apply or export a file
 
 Usage:
+  rlserver policies list [flags]         show what each policy has decided
   rlserver policies check [flags] FILE   validate the file without a server
   rlserver policies apply [flags] FILE   replace the server's policies
   rlserver policies export [flags]       print the server's policies
@@ -130,6 +131,7 @@ Example:
   # Edit the file, preview the changes, then apply them.
   rlserver policies apply --dry-run policies.yaml
   rlserver policies apply policies.yaml
+  rlserver policies list
 ` + writeExits
 
 func TestPolicyHelp(t *testing.T) {

@@ -169,7 +169,7 @@ func (o outcome) expect(t *testing.T, code int, stdout, stderr string) {
 	if o.code != code || !has(o.stdout, stdout) || !has(o.stderr, stderr) {
 		t.Errorf("exit %d\nstdout: %s\nstderr: %s\nwant %d\nstdout: %s\nstderr: %s", o.code, o.stdout, o.stderr, code, stdout, stderr)
 	}
-	if code == 1 && strings.Contains(o.stderr, "apply") != strings.Contains(strings.ToLower(o.stderr), "nothing was changed") {
+	if code == 1 && strings.Contains(o.stderr, ": apply") != strings.Contains(strings.ToLower(o.stderr), "nothing was changed") {
 		t.Errorf("this does not say whether something was changed: %s", o.stderr)
 	}
 }

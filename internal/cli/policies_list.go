@@ -12,7 +12,7 @@ import (
 
 const policiesListHelp = `The counts are for the whole cluster, and each node counts from its start.
 NEVER marks a policy that has applied to no request in that time. If there are
-more policies than --count, those of single clients are left out first.
+more policies than --count, blocks and clients' policies are left out first.
 
 Examples:
   rlserver policies list

@@ -105,7 +105,7 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "policies", summary: "list the policies; check, apply or export a file", help: policiesHelp, exits: writeExits,
 	}, {
-		name: "policies list", summary: "show what each policy does, and whether it applies",
+		name: "policies list", summary: "show what each policy has decided",
 		help: policiesListHelp, exits: readExits, define: listPolicies, check: want(0, "only flags, such as --count"),
 		rights: "list needs the ACL category @read", json: true,
 	}, {

@@ -76,6 +76,9 @@ func TestBlockOfARange(t *testing.T) {
 	if !strings.Contains(page, "block:10.2.0.0/16") || strings.Contains(page, "block-address:") {
 		t.Errorf("the page does not list each block once:\n%s", page)
 	}
+	if !strings.Contains(page, `block:10.0.0.0/8</bdi></td><td class="number">2<span`) {
+		t.Errorf("the page does not add up the denials of a block's two policies:\n%s", page)
+	}
 
 	expectJSON(t, n, "/v1/unblock?client=10.2.0.1", "{}", `"changed":0`,
 		"The policy block:10.2.0.0/16 still blocks", "The policy block-address:10.0.0.0/8 still blocks")

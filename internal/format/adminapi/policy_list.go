@@ -22,7 +22,7 @@ type PolicyRow struct {
 	LastMS  int64  `json:"last_ms,omitempty"` // when it last applied, in Unix milliseconds
 	Last    string `json:"last"`              // that in words, such as "3s ago", or one of the constants below
 
-	HiddenBy string   `json:"hidden_by,omitempty"` // a policy that applies in its place, if it has not applied
+	HiddenBy string   `json:"hidden_by,omitempty"` // a policy that applies in its place
 	Warnings []string `json:"warnings,omitempty"`
 }
 

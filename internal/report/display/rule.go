@@ -22,12 +22,18 @@ func Rule(r *policy.Rule) string {
 	if r.Scope != "" && !r.Exempt {
 		fmt.Fprintf(&b, "; scope %s", r.Scope)
 	}
-	if r.Priority == policy.MaxPriority {
-		b.WriteString("; highest priority")
-	} else if r.Priority != 0 {
-		fmt.Fprintf(&b, "; priority %d", r.Priority)
+	return b.String() + Priority(r)
+}
+
+// Priority returns the end of a policy's description, which is empty for the default priority.
+func Priority(r *policy.Rule) string {
+	switch r.Priority {
+	case 0:
+		return ""
+	case policy.MaxPriority:
+		return "; highest priority"
 	}
-	return b.String()
+	return fmt.Sprintf("; priority %d", r.Priority)
 }
 
 // Limit describes a policy's limit and how it assigns buckets.

@@ -96,6 +96,9 @@ func Duration(d time.Duration) string {
 	return "0s"
 }
 
+// Ago says how long before now a time was. Both are Unix nanoseconds.
+func Ago(at, now int64) string { return Duration(time.Duration(now-at)) + " ago" }
+
 // Time formats Unix nanoseconds as a date and time in UTC.
 func Time(at int64) string { return time.Unix(0, at).UTC().Format(time.DateTime) + " UTC" }
 

@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+)
+
+func TestPolicyThatBecomesHidden(t *testing.T) {
+	set, err := policy.ReadSet(strings.NewReader(`policies:
+- {name: per-ip, per: address, limit: 1000, window: 1m}
+- {name: per-user, limit: 100, window: 1m}`), limit.DefaultBounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	const nodeAhead = int64(time.Hour)
+	for ago, want := range map[time.Duration]string{30 * time.Second: "30s ago", 2 * time.Minute: "2m 0s ago per-ip"} {
+		now := start + nodeAhead
+		report := activity.Report{Nodes: []string{"a"}, Health: []activity.Health{{
+			Node: "a", Now: now, AllPolicies: true,
+			Policies: []activity.PolicyUse{{Name: "per-ip", Decided: 1, LastAt: now}, {Name: "per-user", Decided: 1, LastAt: now - int64(ago)}},
+		}}}
+		row := newPolicyList(&report, visibleLimits{policies: new(policy.View).Set(set...)}, listQuery{now: start, count: 10}).Rows[1]
+		if got := strings.TrimSpace(row.Last + " " + row.HiddenBy); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestFindingsRespectKeyPatterns(t *testing.T) {
+	health := []activity.Health{
+		{TwoLimits: &activity.TwoLimits{Key: "acme\x1b", Limits: [2]string{"5", "100"}}},
+		{TwoLimits: &activity.TwoLimits{Key: "other", Limits: [2]string{"100", "5"}}},
+	}
+	for want, caller := range map[string]ops.Caller{
+		`got the key "acme\x1b" with`: {},
+		"got a key with":              {Patterns: func(key string) bool { return key == "own" }},
+		"got a key with two":          {Commands: func(command string) bool { return command != "rl.top" }},
+	} {
+		var f findings
+		if f.judgeTwoLimits(health, caller); len(f) != 1 || !strings.Contains(f[0].Problem, want) {
+			t.Errorf("got %+v, want %s", f, want)
+		}
+	}
+}
