@@ -12,28 +12,33 @@ import (
 // This file tells an operator which stored policies do not apply, and why.
 
 const (
-	maxReviewed = 10_000 // combinations that StoredWarnings examines
-	maxSampled  = 100    // combinations of a policy that HiddenBy examines
+	maxReviewed = 10_000 // combinations whose conflicts StoredWarnings searches
+	maxSampled  = 1000   // combinations of one policy, for that search and for HiddenBy
 )
 
-// StoredWarnings returns what a check of a file with the view's policies would print. It examines policies with
-// 10,000 combinations at most, and those without CLIENT first.
-func (v *View) StoredWarnings() (all []Warning) {
+// StoredWarnings returns what a check of a file with the view's policies would print. It searches the conflicts of
+// 10,000 combinations at most, first those of policies without CLIENT, and none of a policy with over 1,000.
+func (v *View) StoredWarnings() []Warning {
+	var own []Warning
 	var changes []Change
 	var slice yield.Slice
 	room := maxReviewed
 	for _, forClients := range []bool{false, true} {
 		for r := range v.From("") {
 			slice.Check()
-			if (r.list(attrClient) != nil) != forClients || r.Mode == Off || r.countCombinations() > room {
+			if hasClient := r.list(attrClient) != nil; hasClient != forClients || r.Mode == Off {
 				continue
 			}
-			room -= r.countCombinations()
-			all = append(all, r.Warnings()...)
-			changes = append(changes, Change{Name: r.Name, Old: r, New: r})
+			if len(own) < maxWarnings {
+				own = append(own, r.Warnings()...)
+			}
+			if n := r.countCombinations(); n <= min(room, maxSampled) {
+				room -= n
+				changes = append(changes, Change{Name: r.Name, Old: r, New: r})
+			}
 		}
 	}
-	return append(v.Conflicts(changes), all...)
+	return append(v.Conflicts(changes), own...)
 }
 
 // HiddenBy returns a policy that wins over r, or lifts it, for all requests of a proxy that r matches. It returns nil
@@ -54,16 +59,16 @@ func (v *View) HiddenBy(r *Rule, now int64) (by *Rule) {
 }
 
 // rival returns the policy of the pick that has the place for which r competes, or that lifts r. It may be nil.
-func (pick *Pick) rival(r *Rule) *Rule {
+func (p *Pick) rival(r *Rule) *Rule {
 	switch {
-	case pick.Exempt != nil && pick.Exempt.Lifts(r):
-		return pick.Exempt
-	case pick.Scope != r.ScopeName():
+	case p.Exempt != nil && p.Exempt.Lifts(r):
+		return p.Exempt
+	case p.Scope != r.ScopeName():
 		return nil
 	case r.Mode == Shadow:
-		return pick.Shadow
+		return p.Shadow
 	}
-	return pick.Rule
+	return p.Rule
 }
 
 // leastRequest returns a request of a proxy that matches c, and as little else as possible.

@@ -203,7 +203,7 @@ func TestForeignSpellings(t *testing.T) {
 		"PER uri" + limited:                                  hint + "PER endpoint counts",
 		"PER arg_q" + limited:                                hint + "is named query.q",
 		"PER query_q" + limited:                              hint + "is named query.q",
-		"PER adress" + limited:                               hint + "is named address",
+		"PER addrses" + limited:                              hint + "is named address",
 		"ATTR query.q a+b" + limited:                         hint + `did you mean "a b"?`,
 		"ATTR query.q a%20b" + limited:                       `did you mean "a b"?`,
 		"ATTR query.q ada%40*" + limited:                     `did you mean "ada@*"?`,

@@ -42,7 +42,10 @@ func (c *combination) tiesWith(other *combination) bool {
 	}
 	return !slices.ContainsFunc(c.conditions, func(x *condition) bool {
 		y := other.on(x.field)
-		return y != nil && (x.narrows(y) || y.narrows(x))
+		if y == nil {
+			return false
+		}
+		return x.narrows(y) || y.narrows(x)
 	})
 }
 

@@ -58,7 +58,8 @@ func (w *limitWatch) add(key []byte, c specChange) {
 	oldReturns := c.asked == first.stored
 	// This also holds if the new limit is always denied, and so is never stored.
 	newReturns := c.asked == first.asked && c.charged != first.charged
-	if c.hash == first.hash && (oldReturns || newReturns) {
+	returns := oldReturns || newReturns
+	if c.hash == first.hash && returns {
 		w.key, w.specs, w.foundAt = append(w.key[:0], key...), [2]limit.Spec{c.stored, c.asked}, c.at
 		*first = c
 	}
