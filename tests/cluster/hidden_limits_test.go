@@ -56,7 +56,7 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 			if got := n.Do(t, "RL.EXPLAIN ada"); !strings.Contains(got, takeover) {
 				t.Errorf("RL.EXPLAIN: %s", got)
 			}
-			for path, want := range map[string]string{"/": advice, "/policies": ">never</strong>"} {
+			for path, want := range map[string]string{"/": advice, "/policies": ">never applied</strong>"} {
 				status, page := servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
 				if status != http.StatusOK || !strings.Contains(page, want) {
 					t.Errorf("%s lacks %s: %s", path, want, page)
