@@ -78,6 +78,7 @@ func newNode(addr string, options *Options, upCount *atomic.Int32) (*node, error
 		// A request whose reply was lost may have been charged, so a retry could charge twice.
 		DisableRetry:     true,
 		Dialer:           net.Dialer{Timeout: connectTimeout},
+		DialCtxFn:        dial,
 		ConnWriteTimeout: 5 * time.Second,
 	})
 	if conn == nil {
