@@ -40,7 +40,8 @@ func (c *askFirstConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
+// Close also makes a read fail that still waits for the first write.
 func (c *askFirstConn) Close() error {
-	defer c.startReading() // a read that waits then fails
+	defer c.startReading()
 	return c.Conn.Close()
 }
