@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/http"
 
@@ -17,7 +18,8 @@ func (s *Server) changeNode(verb string, change ops.NodeChange) apiHandler {
 		if err := cmp.Or(err, refuseConditions(r), refuseQuery(r)); err != nil {
 			return s.ops.Refuse(s.caller(r), ops.NodeAction(verb), "", err)
 		}
-		_, err = ops.Wait(r.Context(), func(done func(struct{}, error)) {
+		// A node that removes itself begins to stop, and must still send the result. The change has its own timeout.
+		_, err = ops.Wait(context.WithoutCancel(r.Context()), func(done func(struct{}, error)) {
 			s.ops.ChangeNode(s.caller(r), verb, q.Name, change, func(err error) { done(struct{}{}, err) })
 		})
 		return respond(w, q, err)

@@ -137,7 +137,13 @@ func (n *Node) Promote(ctx context.Context, name string) error {
 // Remove asks the leader to remove the named member from the cluster. For a node that never
 // registered, pass its id as the name.
 func (n *Node) Remove(ctx context.Context, name string) error {
-	_, err := n.askLeader(ctx, appendText([]byte{requestRemove}, name))
+	request := appendText([]byte{requestRemove}, name)
+	if self, _ := n.View().Member(n.id); name == self.Name || name == n.id {
+		// The leader stops sending its log to a removed node, so this one may never apply its own removal.
+		_, err := n.retryLeader(ctx, n.scaled(writeTimeout), request)
+		return err
+	}
+	_, err := n.askLeader(ctx, request)
 	return err
 }
 

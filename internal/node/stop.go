@@ -69,9 +69,7 @@ func (n *Node) drain() {
 	n.finishRequests(ctx)
 	endDeciding()
 	n.settleWithOwners(ctx)
-	if err := n.admin.shutdown(ctx); err != nil {
-		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
-	}
+	n.finishAdminRequests(ctx)
 	n.saveAndLeave()
 	allowed, denied := n.engine.Stats().Decisions()
 	n.log.Info("stopped", "keys", n.buckets.Len(), "allowed", allowed, "denied", denied)
@@ -102,6 +100,12 @@ func (n *Node) finishRequests(ctx context.Context) {
 	others.Wait()
 }
 
+func (n *Node) finishAdminRequests(ctx context.Context) {
+	if err := n.admin.shutdown(ctx); err != nil {
+		n.log.Warn("aborted HTTP requests that did not finish in time", "err", err)
+	}
+}
+
 // settleWithOwners follows the last decision. It returns the units that this node has charged but not used, and
 // charges those that its fallback has allowed.
 func (n *Node) settleWithOwners(ctx context.Context) {
@@ -123,6 +127,7 @@ func (n *Node) drainRemoved() {
 	defer endCallers()
 	n.finishRequests(callers)
 	n.settleWithOwners(ctx)
+	n.finishAdminRequests(ctx) // one of them may be the removal itself
 }
 
 func (n *Node) callDrainHook(ctx context.Context) {

@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -71,6 +73,37 @@ func TestRemoveSubcommand(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The request that removes a node may be one of those that the node itself is still answering.
+func TestRemovedNodeFinishesAdminRequests(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		leader, others := harness.WaitLeader(t, harness.BalancedNodes(t)...)
+		gone := others[0]
+		body, send := io.Pipe()
+		go func() {
+			defer send.Close()
+			for _, err := gone.Try("PING"); err == nil; _, err = gone.Try("PING") {
+				<-time.After(50 * time.Millisecond) // in simulated time
+			}
+			_, _ = io.WriteString(send, "{}")
+		}()
+		go func() {
+			<-time.After(time.Second)
+			_, _ = leader.Try("RL.NODE.REMOVE " + gone.Name)
+		}()
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+gone.AdminAddr+"/v1/nodes/remove", body)
+		request.Header.Set("Content-Type", "application/json")
+		response, err := servertest.HTTPClient(t).Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusBadRequest {
+			t.Errorf("a request without a name got the status %d", response.StatusCode)
+		}
+		gone.ExpectExit(t, "removed")
+	})
 }
 
 func TestLastBackupMetric(t *testing.T) {
