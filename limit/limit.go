@@ -6,7 +6,8 @@
 // not fit an int64 saturate.
 //
 // Each algorithm has its own file, a constant in this file and a line in the table in algorithm.go.
-// decide.go holds the logic that all algorithms share, and settle.go adds requests with an ID.
+// decide.go holds the logic that all algorithms share, settle.go adds requests with an ID, and
+// fair.go divides a token bucket among clients.
 package limit
 
 // Algorithm identifies a rate limiting algorithm. The zero value, TokenBucket, is the default.

@@ -1,0 +1,120 @@
+package limit
+
+import "math/bits"
+
+// This file lets several clients share a token bucket fairly. A request must leave a margin in the bucket, which
+// grows with what its client was lately given. So as the bucket drains, those who take most are denied first.
+//
+// A client that was given the part p of the burst must leave sqrt(p)/2 of the burst. With a burst of 1,000:
+//
+//	lately given   0   2    45  250  1,000
+//	margin        0  22   106  250    500
+//
+// A client alone thus gets the whole rate from a bucket that stays half full. Twenty greedy clients keep it at a
+// tenth. Without the root they would keep it at a fortieth, and a quiet client's larger request would never fit.
+
+const (
+	rootBits   = 30
+	wholeBurst = 1 << (2 * rootBits) // the whole burst as a Given.Part
+
+	// A denial has a wait of at least 1/restParts of the refill time, up to maxRest nanoseconds. The bucket saves
+	// the units of that time, and other nodes can repeat the denial meanwhile. A longer rest would favor the
+	// clients that ask the bucket's owner directly.
+	restParts = 16
+	maxRest   = 100_000_000
+)
+
+// Given is what a client was lately given from a fair bucket. It fades evenly to nothing within the time in which
+// the whole burst refills, and each charge starts that time anew. The zero value is nothing.
+type Given struct {
+	Part  int64 // of the burst, after the last charge; 2^60 is all of it, and the maximum
+	Until int64 // when it has faded, in Unix nanoseconds
+}
+
+// Plus returns g after a charge of units under spec. Negative units were returned.
+func (g Given) Plus(spec Spec, now, units int64) Given {
+	part := product(min(max(units, -units), spec.Burst), wholeBurst).ceilQuo(spec.Burst)
+	if units < 0 {
+		part = -part
+	}
+	part += g.partAt(&spec, now)
+	return Given{Part: min(max(part, 0), wholeBurst), Until: addSat(now, spec.refillTime())}
+}
+
+// partAt returns what is left of g.Part at now.
+func (g Given) partAt(spec *Spec, now int64) int64 {
+	if now >= g.Until {
+		return 0
+	}
+	fading := spec.refillTime()
+	part, _ := product(g.Part, min(g.Until-now, fading)).quoRem(fading)
+	return part
+}
+
+// margin returns the units that a request of g's client must leave in the bucket, at most half of the burst.
+func (g Given) margin(spec *Spec, now int64) int64 {
+	units, _ := product(spec.Burst, squareRoot(g.partAt(spec, now))).quoRem(2 << rootBits)
+	return units
+}
+
+// refillTime returns the nanoseconds in which an empty token bucket becomes full.
+func (s *Spec) refillTime() int64 { return product(s.Burst, s.Window).ceilQuo(s.Limit) }
+
+// squareRoot returns the root of n >= 0, rounded down.
+func squareRoot(n int64) int64 {
+	root := int64(1) << ((bits.Len64(uint64(n)) + 1) / 2) // not too low, so Newton's method descends
+	for root*root > n {
+		root = (root + n/root) / 2
+	}
+	return root
+}
+
+// PeekFair is a peek of DecideSince at a token bucket, for a new request with a cost above 0. given belongs to the
+// request's client. Remaining is the highest cost that the client's next request may have.
+func PeekFair(stored, spec Spec, b *Bucket, charged, now int64, req Request, given Given) Decision {
+	req = Request{Cost: req.Cost, AtMost: req.AtMost, Peek: true}
+	peek := func(at, margin int64) (d Decision) {
+		smaller := spec
+		smaller.Burst -= margin
+		d.Make(&stored, &smaller, b, charged, at, &req)
+		d.Limit = spec.Burst
+		return d
+	}
+	margin := given.margin(&spec, now)
+	d := peek(now, margin)
+	if d.Allowed > 0 {
+		granted := req.Cost
+		if req.AtMost {
+			granted = d.Allowed
+		}
+		nextMargin := given.Plus(spec, now, granted).margin(&spec, now)
+		d.Remaining = max(d.Remaining+margin-nextMargin, 0)
+		return d
+	}
+	if d.WaitMS == never {
+		if req.Cost > spec.Burst {
+			return d
+		}
+		d.WaitMS = max(peek(now, 0).WaitMS, toMS(given.Until-now)) // the cost fits only beside a smaller margin
+	}
+	// That wait is enough, but the margin fades meanwhile.
+	rest := max(toMS(min(spec.refillTime()/restParts, maxRest)), 1)
+	d.WaitMS = firstTrue(rest, d.WaitMS, func(waitMS int64) bool {
+		at := addSat(now, waitMS*1_000_000)
+		return peek(at, given.margin(&spec, at)).Allowed > 0
+	})
+	d.ResetMS = max(d.ResetMS, d.WaitMS)
+	return d
+}
+
+// firstTrue returns the lowest number from low on for which holds is true. It must be true from high on.
+func firstTrue(low, high int64, holds func(int64) bool) int64 {
+	for low < high {
+		if middle := low + (high-low)/2; holds(middle) {
+			high = middle
+		} else {
+			low = middle + 1
+		}
+	}
+	return low
+}
