@@ -73,6 +73,7 @@ func (s *Server) Policies() (all []policy.Policy) {
 func clonePolicy(p *policy.Policy) policy.Policy {
 	clone := *p
 	clone.Attrs, clone.Per = slices.Clone(p.Attrs), slices.Clone(p.Per)
+	clone.Fair = slices.Clone(p.Fair)
 	clone.Clients, clone.Tiers, clone.Endpoints = slices.Clone(p.Clients), slices.Clone(p.Tiers), slices.Clone(p.Endpoints)
 	return clone
 }

@@ -1136,6 +1136,7 @@ components:
         prefix6: {type: integer, minimum: 1, maximum: 128}
         bucket: {type: string, minLength: 1, maxLength: 128}
         prefetch: {type: boolean}
+        fair: {$ref: "#/components/schemas/TextOrTexts"}
         overage:
           oneOf:
             - {type: integer, format: int64, minimum: 0, maximum: 1000000000000}

@@ -20,6 +20,7 @@ func checkCommand() Command {
 			"The reply describes the denial with the longest wait, or else the scope with the smallest share remaining.",
 			"policy, version, per_window, window_ms: the name, version, LIMIT and WINDOW of that scope's policy.",
 			"WITHALGO adds that policy's ALGO to the reply, or null if no limit applies.",
+			"With WITHALGO, the word busy follows if a policy with FAIR denies the request for now, unless its PER has client.",
 			"If no policy matches, allowed is 1 (with ATMOST, the cost), policy is null and the other numbers are 0.",
 			"If only an exemption applies, the reply is the same, but has its name and version.",
 			"source: 0 for the owner's decision, 1 for a cached denial, 2 for a fallback; the highest value of all scopes.",
@@ -68,12 +69,16 @@ func writeCheck(c *Call, result *decide.Result) {
 }
 
 func writeCheckWithAlgo(c *Call, result *decide.Result) {
-	writeDecision(c.W, 11, &result.Decision)
+	busy := result.Busy()
+	writeDecision(c.W, 11+int(bit(busy)), &result.Decision)
 	writeRule(c, result)
 	if rule := result.Rule; rule != nil && rule.Limit > 0 {
 		c.W.BulkString(rule.Algorithm.String())
 	} else {
 		c.W.Null()
+	}
+	if busy {
+		c.W.BulkString("busy")
 	}
 }
 

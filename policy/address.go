@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/address"
@@ -37,7 +38,7 @@ func (q *Request) networkOf(name string, value []byte) netip.Prefix {
 	return network
 }
 
-// NeedingAddress returns a policy that matches only requests with the attribute address, or nil if
+// NeedingAddress returns a policy that works only for requests with the attribute address, or nil if
 // there is none. It ignores policies with MODE off.
 func (v *View) NeedingAddress() *Rule {
 	if v.needAddress == nil {
@@ -48,11 +49,12 @@ func (v *View) NeedingAddress() *Rule {
 }
 
 func (r *Rule) needsAddress() bool {
-	return r.Mode != Off && (r.list(address.Attr) != nil || r.CountsBy(address.Attr))
+	needs := r.list(address.Attr) != nil || r.CountsBy(address.Attr) || slices.Contains(r.Fair, address.Attr)
+	return needs && r.Mode != Off
 }
 
 func prefixWord(name, version string, bits int64, field func(*Policy) *int64) Word {
-	help := fmt.Sprintf("PER values that are %s addresses share a bucket if they agree in this many bits, 1 to %d", version, bits)
+	help := fmt.Sprintf("PER and FAIR values that are %s addresses count as one if they agree in this many bits, 1 to %d", version, bits)
 	return numberWord(name, help, 1, bits, field)
 }
 
@@ -77,7 +79,7 @@ func compilePrefixes(r *Rule) error {
 		return invalidf("PREFIX4", "must be an integer between 1 and %d, got %d", ipv4Bits, r.Prefix4)
 	case r.Prefix6 < 0 || r.Prefix6 > ipv6Bits:
 		return invalidf("PREFIX6", "must be an integer between 1 and %d, got %d", ipv6Bits, r.Prefix6)
-	case r.Groups() && r.Per != nil && len(r.Per) == 0:
+	case r.Groups() && r.Per != nil && len(r.Per)+len(r.Fair) == 0:
 		return invalidf(r.prefixWord(), "cannot be used with PER -, which has one bucket for all requests")
 	}
 	return nil

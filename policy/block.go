@@ -77,6 +77,7 @@ func (p *Policy) bucketWord() string {
 		{"BUCKET", p.Bucket != ""},
 		{"PREFETCH", p.Prefetch},
 		{"OVERAGE", p.Overage != 0},
+		{"FAIR", p.Fair != nil},
 	} {
 		if option.given {
 			return option.word

@@ -12,19 +12,24 @@ import (
 // buckets have a separate namespace from the keys of RL.ALLOW. A given Key must always be used
 // with the same Slot.
 type Ask struct {
-	Slot   uint16 // hash slot of the bytes that Rule.Home returns
-	Key    []byte // bucket key from Rule.Bucket; a receiver must copy it to retain it
-	Spec   limit.Spec
-	Strict bool // the bucket is never evicted while in use, and starts empty after a data loss
+	Key  []byte // bucket key from Rule.Bucket; a receiver must copy it to retain it
+	Spec limit.Spec
 
-	// If HasCost is set, Cost replaces the request's cost for this bucket.
-	HasCost bool
-	Cost    int64
+	// Share is the result of Rule.Share if the policy has FAIR, and otherwise nil. A receiver must copy it to retain it.
+	Share []byte
+
+	// Cost replaces the request's cost for this bucket if HasCost is set.
+	Cost int64
 
 	// Penalty is the policy's PENALTY in nanoseconds, or 0. While a penalty runs, the bucket denies
 	// every new request, even one with a cost of 0. A denied request starts the penalty, unless it is
 	// a peek. If Trial is set, a peek stands for a real request, and starts it too.
 	Penalty int64
+
+	// The small fields share one word, because each check copies its Asks several times.
+	Slot    uint16 // hash slot of the bytes that Rule.Home returns
+	Strict  bool   // the bucket is never evicted while in use, and starts empty after a data loss
+	HasCost bool
 	Trial   bool
 
 	// Guess tells a preload that another policy may well decide, so that a missing bucket will probably
@@ -70,14 +75,18 @@ func (r *Rule) CountsBy(name string) bool {
 	return r.Per == nil && name == attrClient || slices.Contains(r.Per, name)
 }
 
-// bucketKeyPrefix encodes the BucketName and its PER attribute names. All keys of the rule's
-// buckets start with this prefix, so changing PER starts new buckets.
-func (r *Rule) bucketKeyPrefix() string {
-	b := wire.AppendBytes(nil, r.BucketName())
-	per := r.Per
-	if per == nil {
-		per = []string{attrClient}
+// perNames returns the attributes that select the rule's bucket.
+func (r *Rule) perNames() []string {
+	if r.Per == nil {
+		return []string{attrClient}
 	}
+	return r.Per
+}
+
+// keyPrefixOf encodes the BucketName and the names of attributes. All keys of the rule's
+// buckets start with the prefix of its PER, so changing PER starts new buckets.
+func (r *Rule) keyPrefixOf(per []string) string {
+	b := wire.AppendBytes(nil, r.BucketName())
 	b = binary.AppendUvarint(b, uint64(len(per)))
 	for _, name := range per {
 		b = wire.AppendBytes(b, name)

@@ -85,16 +85,19 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		return nil, fromArgError(err)
 	}
 	for _, step := range []func(*Rule) error{
-		compileCalendar, compileCost, compileConditions, compilePer, compileTarget, compilePrefixes,
+		compileCalendar, compileCost, compileConditions, compilePer, compileFair, compileTarget, compilePrefixes,
 		compileScope, compileFailure, compilePenalty, compileExpires, compileBucket, compilePrefetch, compileOverage,
 	} {
 		if err := step(r); err != nil {
 			return nil, err
 		}
 	}
-	r.keyPrefix = r.bucketKeyPrefix()
+	r.keyPrefix = r.keyPrefixOf(r.perNames())
+	if r.Fair != nil {
+		r.sharePrefix = []byte(r.keyPrefixOf(r.ShareNames()))
+	}
 	r.countsBy = r.counting()
-	r.typos = append(r.findTypos(), r.findHints()...)
+	r.typos = slices.Concat(r.findTypos(), r.findHints(), r.fairWarnings())
 	return r, nil
 }
 
@@ -121,16 +124,20 @@ func compilePer(r *Rule) error {
 		r.Per = nil
 		return nil
 	}
-	if len(r.Per) > MaxAttrs {
-		return invalidf("PER", "may name at most %d attributes, got %d", MaxAttrs, len(r.Per))
-	}
 	r.Per = slices.Clone(r.Per)
-	for i, name := range r.Per {
-		if err := checkAttrName("PER", name); err != nil {
+	return checkAttrNames("PER", r.Per)
+}
+
+func checkAttrNames(word string, names []string) error {
+	if len(names) > MaxAttrs {
+		return invalidf(word, "may name at most %d attributes, got %d", MaxAttrs, len(names))
+	}
+	for i, name := range names {
+		if err := checkAttrName(word, name); err != nil {
 			return err
 		}
-		if slices.Contains(r.Per[:i], name) {
-			return invalidf("PER", "names %s twice", name)
+		if slices.Contains(names[:i], name) {
+			return invalidf(word, "names %s twice", name)
 		}
 	}
 	return nil
@@ -227,7 +234,7 @@ func spellingOfName(word, name string) string {
 	if dotted := strings.Join(parts, "."); isAttrName(dotted) {
 		return "; did you mean " + dotted + "?"
 	}
-	if word == "PER" && strings.ContainsAny(name, " +&;|") {
+	if isOneOf(word, "PER", "FAIR") && strings.ContainsAny(name, " +&;|") {
 		return "; separate several names with commas"
 	}
 	return ""
@@ -237,7 +244,7 @@ func spellingOfName(word, name string) string {
 // than MaxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
-	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)))
+	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)), v.checkFairBursts(r))
 }
 
 func (v *View) checkRoom(r *Rule) error {

@@ -144,8 +144,7 @@ func (w *Word) read(p *Policy, value *yaml.Node) error {
 	return w.Set(p, [][]byte{[]byte(text)})
 }
 
-// readNames sets the PER option from a YAML list of attribute names. An empty list means that all
-// requests share one bucket.
+// readNames sets PER or FAIR from a YAML list of attribute names. An empty list stands for -.
 func (w *Word) readNames(p *Policy, list *yaml.Node) error {
 	var names []string
 	for _, item := range list.Content {

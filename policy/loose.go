@@ -178,7 +178,9 @@ func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 		dst = append(append(dst, method...), ' ')
 	}
 	list := r.list(attrEndpoint)
-	if (len(list) > 1 || r.perTarget != nil) && !slices.ContainsFunc(r.Per, func(name string) bool { return builtinName(name) == attrEndpoint }) {
+	isEndpoint := func(name string) bool { return builtinName(name) == attrEndpoint }
+	byEndpoint := slices.ContainsFunc(r.Per, isEndpoint) || slices.ContainsFunc(r.Fair, isEndpoint)
+	if (len(list) > 1 || r.perTarget != nil) && !byEndpoint {
 		return append(dst, path...) // saves a search of the list; path.N reads all forms of the path itself
 	}
 	filled, found := list.appendMatch(dst, method, req)

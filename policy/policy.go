@@ -99,7 +99,10 @@ type Policy struct {
 	// Per lists the attributes that select the bucket. If it is nil, each client has its own
 	// bucket. If it is empty but not nil, all requests share one bucket.
 	Per []string
-	// Prefix4 and Prefix6 make Per values that are IPv4 or IPv6 addresses share a bucket if they agree in
+	// Fair lists the attributes that tell apart those who share a bucket. If the bucket runs low, those who take
+	// most are denied first. Requests that lack an attribute count as having the empty value.
+	Fair []string
+	// Prefix4 and Prefix6 make Per and Fair values that are IPv4 or IPv6 addresses count as one if they agree in
 	// that many bits. 0 keeps the values as they are.
 	Prefix4, Prefix6 int64
 	// Bucket replaces Name in the keys of the policy's buckets. Policies with the same BucketName share
@@ -133,7 +136,7 @@ func (p *Policy) Equal(o *Policy) bool {
 		slices.Equal(p.Tiers, o.Tiers) && slices.Equal(p.Endpoints, o.Endpoints) &&
 		p.Exempt == o.Exempt && p.Prefix4 == o.Prefix4 && p.Prefix6 == o.Prefix6 && p.Bucket == o.Bucket &&
 		p.HasPrice == o.HasPrice && p.Price == o.Price &&
-		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) &&
+		slices.Equal(p.Per, o.Per) && (p.Per == nil) == (o.Per == nil) && slices.Equal(p.Fair, o.Fair) &&
 		p.Scope == o.Scope && p.Priority == o.Priority && p.Prefetch == o.Prefetch &&
 		p.OnError == o.OnError && p.OnLoss == o.OnLoss && p.Force == o.Force && p.Mode == o.Mode
 }
@@ -226,6 +229,8 @@ type Rule struct {
 	keyPrefix string          // common prefix of the keys of this rule's buckets
 	countsBy  string          // see counting
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
+
+	sharePrefix []byte // keyPrefix for the results of Share
 
 	perTarget  []targetPart
 	queryAttrs []string // the names of the ATTRs that stand for parameters of the query

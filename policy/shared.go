@@ -111,9 +111,15 @@ func (r *Rule) checkSharing(other *Rule) error {
 			"A file can change all permanent policies of a bucket at once",
 			quote(other.Name), quote(r.BucketName()), other.option(word), r.option(word))
 	}
+	if r.Fair != nil && other.Fair != nil { // the promise of tiers needs one rate
+		if err := differing("LIMIT", r.Limit, other.Limit); err != nil {
+			return err
+		}
+	}
 	return cmp.Or(
 		differing("SCOPE", r.Scope, other.Scope),
 		differing("PER", r.keyPrefix, other.keyPrefix),
+		differing("FAIR", string(r.sharePrefix), string(other.sharePrefix)),
 		differing("PREFIX4", r.Prefix4, other.Prefix4),
 		differing("PREFIX6", r.Prefix6, other.Prefix6),
 		differing("COST", r.Cost, other.Cost),
@@ -139,6 +145,9 @@ func (v *View) checkShared(changes []Change) error {
 			if err := r.checkSharing(other); err != nil {
 				return fmt.Errorf("policy %s: %w", r.Name, err)
 			}
+		}
+		if err := v.checkFairBursts(r); err != nil {
+			return fmt.Errorf("policy %s: %w", r.Name, err)
 		}
 	}
 	return nil

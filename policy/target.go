@@ -21,7 +21,7 @@ const (
 // the key of a bucket too long.
 const maxTargetValue = 128
 
-// targetPart is a name in PER that stands for a part of the target.
+// targetPart is a name in PER or FAIR that stands for a part of the target.
 type targetPart struct {
 	name      string
 	star      int    // N of path.N, or 0
@@ -46,9 +46,9 @@ func starOf(attr string) int {
 	return 0
 }
 
-// compileTarget finds the names in PER and ATTR that stand for parts of the target.
+// compileTarget finds the names in PER, FAIR and ATTR that stand for parts of the target.
 func compileTarget(r *Rule) error {
-	for _, name := range r.Per {
+	for _, name := range r.ShareNames() {
 		part := targetPart{name: name, star: starOf(name), parameter: parameterOf(name), secret: input.IsSecret(name)}
 		hasStar := func(x condition) bool { return x.endpoint.star(part.star) >= 0 }
 		if part.parameter != "" || part.star > 0 && slices.ContainsFunc(r.list(attrEndpoint), hasStar) {
@@ -63,13 +63,13 @@ func compileTarget(r *Rule) error {
 	return nil
 }
 
-// FromTarget reports whether a name in the rule's PER or ATTR stands for a part of the path or the query, so
+// FromTarget reports whether a name in the rule's PER, FAIR or ATTR stands for a part of the path or the query, so
 // that a request need not have an attribute of that name.
 func (r *Rule) FromTarget(name string) bool {
 	return r.targetPart(name) != nil || slices.Contains(r.queryAttrs, name)
 }
 
-// ReadsQuery reports whether the rule has query.NAME in its PER or ATTR. An exemption never reads the query.
+// ReadsQuery reports whether the rule has query.NAME in its PER, FAIR or ATTR. An exemption never reads the query.
 func (r *Rule) ReadsQuery() bool {
 	return r.queryAttrs != nil || slices.ContainsFunc(r.perTarget, func(part targetPart) bool { return part.star == 0 })
 }

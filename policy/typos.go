@@ -187,7 +187,13 @@ func perTypo(name string) string {
 		return needsAttribute + "use PER - (per: [] in a file) for one shared bucket"
 	case isOneOf(name, "second", "minute", "hour", "day"):
 		return needsAttribute + "use WINDOW for the time"
-	case name != PerAPIKey && input.SecrecyOf(name) == input.Refused:
+	}
+	return countedTypo(name)
+}
+
+// countedTypo is nameTypo for a name in PER or FAIR, whose values are listed with the busiest buckets.
+func countedTypo(name string) string {
+	if name != PerAPIKey && input.SecrecyOf(name) == input.Refused {
 		return needsAttribute + "did you mean " + PerAPIKey + "?"
 	}
 	return nameTypo(name)

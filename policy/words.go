@@ -64,6 +64,7 @@ func Words() []Word {
 			"so that few requests go to its owner", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
 		priceWord(),
+		fairWord(),
 	}
 }
 
@@ -212,13 +213,7 @@ func perWord() Word {
 		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint, path.1, query.NAME or any other), " +
 			"or - for one shared bucket; the default is client",
 		Set: func(p *Policy, values [][]byte) error {
-			p.Per = []string{}
-			if string(values[0]) == sharedBucket {
-				return nil
-			}
-			for name := range strings.SplitSeq(string(values[0]), ",") {
-				p.Per = append(p.Per, strings.TrimSpace(name))
-			}
+			p.Per = splitNames(values[0])
 			return nil
 		},
 		Get: func(p *Policy) [][]string {
@@ -231,6 +226,17 @@ func perWord() Word {
 			return [][]string{{strings.Join(p.Per, ",")}}
 		},
 	}
+}
+
+// splitNames reads the value of PER or FAIR. The result is never nil.
+func splitNames(value []byte) []string {
+	names := []string{}
+	if string(value) != sharedBucket {
+		for name := range strings.SplitSeq(string(value), ",") {
+			names = append(names, strings.TrimSpace(name))
+		}
+	}
+	return names
 }
 
 func flagWord(name, help string, field func(*Policy) *bool) Word {

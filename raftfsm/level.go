@@ -40,10 +40,12 @@ const (
 	scopesLevel = 9
 	// targetLevel is the first feature level at which policies read path.N and query.NAME from a request's target.
 	targetLevel = 9
+	// fairLevel is the first feature level that supports policies with FAIR.
+	fairLevel = 10
 	// MaxLevel is the feature level of release 0.2.0.
 	MaxLevel = DomainLevel
 	// BuildLevel is the feature level of this build. Unlike the other constants, it rises in later releases.
-	BuildLevel = slowLevel
+	BuildLevel = fairLevel
 )
 
 // The names of features in error messages.
@@ -137,6 +139,9 @@ func requires(c Command, ofPolicy policyLevel) (level uint64, feature string) {
 // that needs it. It returns 0 if every release can read r. To give a new option a level, add a case
 // here; higher levels come first.
 func policyRequires(r *policy.Rule) (level uint64, word string) {
+	if r.Fair != nil {
+		return fairLevel, "FAIR"
+	}
 	if r.Prefetch {
 		return prefetchLevel, "PREFETCH"
 	}

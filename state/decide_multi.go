@@ -28,6 +28,8 @@ type part struct {
 	charges bool          // the bucket changes if the request is allowed
 	idState limit.IDState // whether the request ID was unknown, in flight or ended before this call
 
+	share uint64 // the hash of Ask.Share with its highest bit set, or 0 without one
+
 	penalty      int64 // Ask.Penalty
 	trial        bool  // Ask.Trial
 	penaltyEnded bool  // the bucket has a penalty that has ended; a charge deletes it
@@ -62,6 +64,9 @@ func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Requ
 		p := &t.parts[i]
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
 		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
+		if share := asks[i].Share; share != nil {
+			p.share = s.hash(share) | 1<<63
+		}
 		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(p.key) }
 		if slices.ContainsFunc(asks[:i], isSame) {
 			return false, errSameBucket
@@ -172,10 +177,12 @@ func (s *Store) peekAll(
 			p.idState = limit.StateOf(*s.specs.at(p.entry.bits), p.spec, new(p.slot.bucket(p.entry)), p.now, p.req.ID)
 			p.charges = p.charges && p.idState != limit.IDEnded
 		}
-		// A call that ends its request is never denied. Skip its peek, which would copy the bucket.
-		if p.charges && p.req.End {
+		switch {
+		case p.charges && p.req.End: // it is never denied, and its peek would copy the bucket
 			out[i] = limit.Decision{Allowed: 1}
-		} else {
+		case p.mustLeaveMargin():
+			out[i] = s.peekFair(p)
+		default:
 			out[i] = s.peek(p.entry, &p.decideArgs, p.req)
 		}
 		if p.penalty != 0 {
@@ -222,7 +229,11 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			since = s.since(p.slot, p.entry, stored, &p.spec, p.now)
 		}
 		grown += s.apply(&p.change, p.entry, func() bool {
-			d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)
+			if p.share != 0 {
+				s.chargeFair(p, stored, since, d)
+			} else {
+				d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)
+			}
 			p.fullIn = fullInAtLeast(d)
 			return true
 		})

@@ -2,6 +2,7 @@ package state
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unique"
@@ -30,6 +31,10 @@ type specTable struct {
 	ids  map[specKey]uint32
 	free []uint32 // released IDs, available for reuse
 	peak int      // largest size of the ids map since it was last rebuilt
+
+	// released has the last records that were removed, the newest first. A bucket that tiers share changes its spec
+	// with nearly every charge, and would otherwise allocate a record each time.
+	released [8]*specRecord
 }
 
 // specKey is a spec with the terms of a bill. The buckets of one plan share both.
@@ -121,13 +126,23 @@ func (t *specTable) add(spec specKey) (id uint32, added int64, ok bool) {
 	if *chunk == nil {
 		*chunk = new([specChunk]*specRecord)
 	}
-	r := &specRecord{specKey: spec}
+	r := t.recordFor(spec)
 	r.refs.Store(1)
 	(*chunk)[id%specChunk] = r
 	t.ids[spec] = id
 	t.count.Add(1)
 	t.peak = max(t.peak, len(t.ids))
 	return id, spec.bytes(), true
+}
+
+// recordFor returns a released record of spec, or else a new one. It needs the write lock.
+func (t *specTable) recordFor(spec specKey) *specRecord {
+	for _, r := range t.released {
+		if r != nil && r.specKey == spec {
+			return r
+		}
+	}
+	return &specRecord{specKey: spec}
 }
 
 // release drops a reference to a spec, and returns the bytes that are freed if it was the last.
@@ -149,6 +164,10 @@ func (t *specTable) release(id uint32) (freed int64) {
 	delete(t.ids, r.specKey)
 	t.count.Add(-1)
 	t.free = append(t.free, id)
+	if !slices.Contains(t.released[:], r) {
+		copy(t.released[1:], t.released[:])
+		t.released[0] = r
+	}
 	return r.bytes()
 }
 

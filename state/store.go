@@ -37,7 +37,7 @@ const (
 // Config configures a Store. Hash and Rand are required.
 type Config struct {
 	// MaxMemory limits the memory for buckets, in bytes; 0 means DefaultMaxMemory. The store itself
-	// needs another 4 MB.
+	// needs another 4 MB, and 3 MB more from the first decision with Ask.Share.
 	MaxMemory int64
 	// MaxIDs limits the request IDs in flight on one bucket; 0 means 100,000.
 	MaxIDs int64
@@ -117,6 +117,7 @@ type Store struct {
 	noPolicies   policy.View                              // the view without KeepCounts
 	tidiedAt     int64                                    // the time of TidyKept's last search
 	tidiedUndo   uint64                                   // the last undo that it has seen
+	shares       func() *shareTable                       // allocates the table at its first call
 	changes      changes
 	batches      sync.Pool // reusable *batch values
 }
@@ -140,6 +141,7 @@ func New(c Config) (*Store, error) {
 		s.slots[i].tree, s.slots[i].number = newTree(), uint16(i)
 	}
 	s.store = s
+	s.shares = sync.OnceValue(func() *shareTable { return new(shareTable) })
 	s.SetMaxMemory(c.MaxMemory)
 	return s, s.SetSweepIdle(c.SweepIdle)
 }

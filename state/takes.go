@@ -34,6 +34,7 @@ type takeRecord struct {
 	at      int64
 	taken   limit.Taken
 	request uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
+	share   uint64 // as in part
 
 	earlyUnits earlyUnits // of the bucket, up to this charge
 }
@@ -92,6 +93,9 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		if !undone {
 			return t.early && hasExpired(t.at, c.spec, now)
 		}
+		if t.share != 0 {
+			s.shares().add(t.share, c.spec, now, -t.taken.Units())
+		}
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {
 				takes[j].taken.Without(&t.taken, now)
@@ -130,7 +134,7 @@ func (t *multiDecide) recordTake(p *part) {
 	}
 	record := takeRecord{
 		taking: t.taking, entry: sl.find(&p.address), hash: p.hash, at: p.now,
-		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID,
+		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID, share: p.share,
 	}
 	list, most := sl.takes, maxTakes
 	if t.early {

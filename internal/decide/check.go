@@ -258,6 +258,10 @@ func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, 
 	*keys = rule.Bucket(*keys, about)
 	key := slices.Clip((*keys)[from:])
 	fillBucket(bucket, rule, slot, key)
+	if rule.Fair != nil {
+		*keys = rule.Share(*keys, about)
+		bucket.Share = slices.Clip((*keys)[from+len(key):])
+	}
 	if err := rule.CheckBucket(about); err != nil {
 		return &kindError{ErrInvalid, err}
 	}
@@ -334,7 +338,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		if i == len(p.lastCounters) {
 			p.lastCounters = append(p.lastCounters, cachedCounter{})
 		}
-		p.e.countPolicy(p.lastCounters[i].get(rule, counts), rule, k.buckets[i].Key, k.decisions[i].Allowed == 0, now)
+		p.e.countPolicy(p.lastCounters[i].get(rule, counts), rule, shareOrKey(&k.buckets[i]), k.decisions[i].Allowed == 0, now)
 	}
 	for _, rule := range k.exemptions {
 		counts.countExempted(rule.Name)
@@ -368,6 +372,9 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 		}
 		p.check.answers = answers
 		i := policy.Tightest(answers)
+		if k.rules[i].Fair != nil && !isDenial(k.decisions[i]) {
+			i = fewestRemaining(k.decisions)
+		}
 		r.Decision, r.Rule, r.Source = k.decisions[i], k.rules[i], source
 		if r.Allowed > 0 {
 			r.WaitMS = longestWait
@@ -392,11 +399,18 @@ func (k *check) copyFrom(src *check) {
 	k.stocked = append(k.stocked, src.stocked...)
 }
 
-// ownKey replaces the key of bucket with a copy in k.keys.
+// ownKey replaces the key and the share of bucket with copies in k.keys.
 func (k *check) ownKey(bucket *policy.Ask) {
+	bucket.Key = k.own(bucket.Key)
+	if bucket.Share != nil {
+		bucket.Share = k.own(bucket.Share)
+	}
+}
+
+func (k *check) own(key []byte) []byte {
 	from := len(k.keys)
-	k.keys = append(k.keys, bucket.Key...)
-	bucket.Key = slices.Clip(k.keys[from:])
+	k.keys = append(k.keys, key...)
+	return slices.Clip(k.keys[from:])
 }
 
 // resize returns s with length n. Reused elements keep their old values.

@@ -60,7 +60,7 @@ func (p *Pipeline) PreloadClients(clients [][]byte) {
 // add starts to count the uses of rule, unless its buckets depend on more than the client's name.
 func (f *preloaded) add(rule *policy.Rule, uses int) {
 	n := len(f.policies)
-	if n == maxPreloaded || rule.Per != nil || rule.Groups() || rule.Blocks() {
+	if n == maxPreloaded || rule.Per != nil || rule.Fair != nil || rule.Groups() || rule.Blocks() {
 		return
 	}
 	f.policies = slices.Grow(f.policies, 1)[:n+1]

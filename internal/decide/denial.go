@@ -20,12 +20,13 @@ type remoteBucket struct {
 // denial is a cached "denied" reply from a bucket's owner. Until it expires, this node denies
 // matching requests without forwarding them. It is immutable.
 type denial struct {
-	ref           policy.Ask // the denied bucket; holds its own copy of the key
+	ref           policy.Ask // the denied bucket; holds its own copies of the key and the share
 	policyVersion uint64
 	slotVersion   uint64
 	units         int64          // how many units the denied request needed
 	decision      limit.Decision // the owner's reply
 
+	sent      int64
 	expires   int64
 	allowedAt int64 // when the owner would allow the request; 0 for never
 	fullAt    int64
@@ -44,7 +45,7 @@ type deniedTraffic struct {
 func newDenial(b remoteBucket, req limit.Request, decision limit.Decision, sent, now int64) denial {
 	d := denial{
 		ref: *b.ref, policyVersion: b.policyVersion, slotVersion: b.slotVersion, units: unitsNeeded(b.ref.Request(req)),
-		decision: decision, expires: sent + denialTime, fullAt: now + decision.ResetMS*millisecond,
+		decision: decision, sent: sent, expires: sent + denialTime, fullAt: now + decision.ResetMS*millisecond,
 	}
 	if wait := decision.WaitMS * millisecond; wait >= 0 {
 		d.expires, d.allowedAt = sent+min(denialTime, wait), now+wait
@@ -54,7 +55,8 @@ func newDenial(b remoteBucket, req limit.Request, decision limit.Decision, sent,
 
 func (d *denial) matches(b *remoteBucket) bool {
 	return d.policyVersion == b.policyVersion && d.slotVersion == b.slotVersion && d.ref.Slot == b.ref.Slot &&
-		d.ref.Spec == b.ref.Spec && d.ref.Strict == b.ref.Strict && bytes.Equal(d.ref.Key, b.ref.Key)
+		d.ref.Spec == b.ref.Spec && d.ref.Strict == b.ref.Strict && bytes.Equal(d.ref.Key, b.ref.Key) &&
+		bytes.Equal(d.ref.Share, b.ref.Share)
 }
 
 // covers reports whether d can answer a request for the given number of units. If that is more than
@@ -89,6 +91,8 @@ func (d *denial) decide(req limit.Request, now int64) limit.Decision {
 // because the owner's reply does not say when each used unit becomes available again.
 func (d *denial) remaining(now int64) int64 {
 	switch {
+	case d.ref.Share != nil: // the client may not take all of them
+		return d.decision.Remaining
 	case now >= d.fullAt:
 		return d.decision.Limit
 	case refillsSteadily(&d.ref):

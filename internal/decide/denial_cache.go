@@ -53,7 +53,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 	if req.ID != 0 { // only the bucket's owner knows whether this ID already has a reservation
 		return found
 	}
-	entries, set, tag := c.set(b.ref.Key)
+	entries, set, tag := c.set(shareOrKey(b.ref))
 	all := c.tags[set].Load()
 	for i := range entries {
 		if uint8(all>>(8*i)) != tag {
@@ -61,6 +61,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 		}
 		switch d := entries[i].Load(); {
 		case d == nil || arrived >= d.expires+denialTime || !d.matches(&b):
+		case d.ref.Share != nil && d.sent <= c.lastReturn(d.ref.Key).Load(): // deleteKey does not find the sets of shares
 		case !d.covers(unitsNeeded(b.ref.Request(*req))):
 			found.otherCosts = true
 		case arrived >= d.expires:
@@ -77,7 +78,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 // decision.WaitMS, but at most one second (denialTime), counted from when the request was sent. So
 // the cache never denies a client that has waited as long as it was told to.
 func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.Decision, sent, now int64) {
-	if len(b.ref.Key) > maxDenialKey || req.ID != 0 || b.ref.Spec.Algorithm == limit.Concurrency {
+	if len(shareOrKey(b.ref)) > maxDenialKey || req.ID != 0 || b.ref.Spec.Algorithm == limit.Concurrency {
 		return
 	}
 	if b.ref.Penalty != 0 && !b.ref.Trial {
@@ -87,7 +88,7 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 		return // reserved units may be the cause, and their settlement ends the denial or lets a penalty start
 	}
 	d := new(newDenial(b, req, decision, sent, now))
-	entries, set, tag := c.set(b.ref.Key)
+	entries, set, tag := c.set(shareOrKey(b.ref))
 	if sent < c.returnedAt[set].Load() {
 		return
 	}
@@ -95,7 +96,8 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 	for i := range entries {
 		old := entries[i].Load()
 		if old != nil && old.units == d.units && old.matches(&b) {
-			way, d.ref.Key, d.traffic = i, old.ref.Key, old.traffic
+			way, d.traffic = i, old.traffic
+			d.ref.Key, d.ref.Share = old.ref.Key, old.ref.Share
 			break
 		}
 		if expiry(old) < expiry(entries[way].Load()) {
@@ -108,7 +110,8 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 			// for this reply, and requests wait only if the bucket has an earlier cache entry.
 			return
 		}
-		d.ref.Key, d.traffic = bytes.Clone(b.ref.Key), &deniedTraffic{gate: gate{permits: 1}}
+		d.traffic = &deniedTraffic{gate: gate{permits: 1}}
+		d.ref.Key, d.ref.Share = bytes.Clone(b.ref.Key), bytes.Clone(b.ref.Share)
 	}
 	entries[way].Store(d)
 	if sent < c.returnedAt[set].Load() { // deleteKey ran meanwhile, and may have missed d
@@ -129,7 +132,7 @@ func expiry(d *denial) int64 {
 // deleteCostlier deletes the bucket's cached denials of requests that needed more than the given
 // units. The caller is about to charge the bucket, which would make their cached waits too short.
 func (c *denialCache) deleteCostlier(b remoteBucket, units int64) {
-	c.deleteFunc(b.ref.Key, func(d *denial) bool { return d.units > units && d.matches(&b) })
+	c.deleteFunc(shareOrKey(b.ref), func(d *denial) bool { return d.units > units && d.matches(&b) })
 }
 
 func (c *denialCache) deleteFunc(key []byte, del func(*denial) bool) {
@@ -143,9 +146,14 @@ func (c *denialCache) deleteFunc(key []byte, del func(*denial) bool) {
 
 // deleteKey deletes the cached denials of a key, and keeps those in flight from being cached.
 func (c *denialCache) deleteKey(key []byte, now int64) {
-	_, set, _ := c.set(key)
-	c.returnedAt[set].Store(now)
+	c.lastReturn(key).Store(now)
 	c.deleteFunc(key, func(d *denial) bool { return bytes.Equal(d.ref.Key, key) })
+}
+
+// lastReturn returns the element of returnedAt for the key of a bucket.
+func (c *denialCache) lastReturn(key []byte) *atomic.Int64 {
+	_, set, _ := c.set(key)
+	return &c.returnedAt[set]
 }
 
 // DeleteAllDenials empties the denial cache, and forgets the last denials.

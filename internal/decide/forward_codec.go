@@ -55,6 +55,7 @@ const (
 	bucketCalendar
 	bucketPenalty
 	bucketTrial // only with bucketPenalty, because older nodes know neither
+	bucketShare
 	bucketFlagsEnd
 )
 
@@ -278,6 +279,9 @@ func appendSpec(b []byte, bucket *policy.Ask) []byte {
 	if bucket.Penalty != 0 {
 		flags |= bucketPenalty | flagIf(bucket.Trial, bucketTrial)
 	}
+	if bucket.Share != nil {
+		flags |= bucketShare
+	}
 	b = append(b, byte(bucket.Spec.Algorithm), flags)
 	for _, n := range []int64{bucket.Spec.Limit, bucket.Spec.Window, bucket.Spec.Burst} {
 		b = binary.AppendUvarint(b, uint64(n))
@@ -290,6 +294,9 @@ func appendSpec(b []byte, bucket *policy.Ask) []byte {
 	}
 	if bucket.Penalty != 0 {
 		b = binary.AppendUvarint(b, uint64(bucket.Penalty))
+	}
+	if flags&bucketShare != 0 {
+		b = wire.AppendBytes(b, bucket.Share)
 	}
 	return b
 }
@@ -318,5 +325,10 @@ func readSpec(r *wire.Reader, bucket *policy.Ask) {
 	if flags&(bucketPenalty|bucketTrial) != 0 {
 		bucket.Penalty = r.AtMost(limit.MaxWindow)
 		r.Require(flags&bucketPenalty != 0 && limit.ValidWindow(bucket.Penalty))
+	}
+	bucket.Share = nil
+	if flags&bucketShare != 0 {
+		bucket.Share = r.Bytes()
+		r.Require(len(bucket.Share) > 0 && spec.Algorithm == limit.TokenBucket && bucket.Penalty == 0)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// crowd uses one bucket with PREFETCH through all nodes. It comes in waves, and reads the bucket between them, when
-// no node has a stock. The bucket earns only one unit per minute, so its count shows every unit.
+// crowd uses one bucket with PREFETCH or FAIR through all nodes. It comes in waves, and reads the bucket between them,
+// when no node has a stock. The bucket earns only one unit per minute, so its count shows every unit.
 type crowd struct {
 	mu       sync.Mutex
 	passed   int64
@@ -35,9 +35,12 @@ const (
 
 // startCrowd sets the policies and starts the waves. One client in them floods beyond its own limit.
 func (r *randomRun) startCrowd() *crowd {
-	nodes := r.processes()
+	nodes, word := r.processes(), "PREFETCH"
+	if r.seed%3 == 0 {
+		word = "FAIR client"
+	}
 	for _, words := range []string{
-		fmt.Sprintf("%s LIMIT 1 WINDOW 1m BURST %d PER - PREFETCH SCOPE crowd", crowdBucket, crowdBurst),
+		fmt.Sprintf("%s LIMIT 1 WINDOW 1m BURST %d PER - %s SCOPE crowd", crowdBucket, crowdBurst, word),
 		"flooder LIMIT 1 WINDOW 1m CLIENT flooder",
 		"visitor LIMIT 1000 WINDOW 1s",
 	} {

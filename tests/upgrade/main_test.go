@@ -63,6 +63,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.5.0/scopes", testScopes)
 	add("0.5.0/target", testTarget)
 	add("0.6.0/backup", backup)
+	add("0.6.0/fair", testFair)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
 		add(version+"/standalone/stop", directories(1, false))

@@ -84,6 +84,9 @@ func Amount(r *policy.Rule) string {
 func Counting(r *policy.Rule) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s", r.Algorithm, describePer(r.Per))
+	if r.Fair != nil {
+		fmt.Fprintf(&b, ", fair by %s", strings.Join(r.Fair, " and "))
+	}
 	if name := r.BucketName(); name != r.Name {
 		fmt.Fprintf(&b, ", bucket %s", name)
 	}
