@@ -234,9 +234,12 @@ func parseDecision(reply rueidis.RedisMessage, q *decisionKey, opts callOptions)
 	if q.policies {
 		want = 10
 	}
-	var algorithm string
+	var algorithm, reason string
 	if opts.withAlgo && len(fields) > want {
 		algorithm, _ = fields[want].ToString() // null if no limit applies
+		if len(fields) > want+1 {
+			reason, _ = fields[want+1].ToString()
+		}
 		fields = fields[:want]
 	}
 	if err != nil || len(fields) != want {
@@ -261,6 +264,7 @@ func parseDecision(reply rueidis.RedisMessage, q *decisionKey, opts callOptions)
 		Units:     q.limit.Units,
 		Window:    q.limit.Window,
 		Algorithm: Algorithm(algorithm),
+		Busy:      reason == "busy",
 	}
 	if d.Allowed && !opts.atMost {
 		d.Granted = opts.cost

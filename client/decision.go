@@ -53,6 +53,9 @@ type Decision struct {
 	Version int64
 	// Algorithm is that of the policy that decided; see WithAlgorithm.
 	Algorithm Algorithm
+	// Busy says that a policy with Fair has denied the request for now, so the caller has exceeded no limit of its
+	// own. It needs WithAlgorithm.
+	Busy bool
 
 	Source Source
 	Cause  error // why a fallback decided; wraps ErrUnavailable

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -66,6 +67,7 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 	default:
 		charge = c.local.charge(&d, q, &policy, opts, now)
 	}
+	d.Busy = opts.withAlgo && policy.isFairAmongClients() && !d.Allowed && d.Wait != Never
 	return d, charge, nil
 }
 
@@ -184,6 +186,7 @@ type cachedPolicy struct {
 	scope      string
 	bucket     string // empty for the policy's name
 	per        string
+	fair       string
 	prefix4    int
 	prefix6    int
 	cost       string // name of the attribute that holds the cost; may be empty
@@ -192,6 +195,12 @@ type cachedPolicy struct {
 }
 
 func (r *cachedPolicy) expired(now time.Duration) bool { return r.expires != 0 && now >= r.expires }
+
+// isFairAmongClients reports whether the server calls the policy's denials busy.
+func (r *cachedPolicy) isFairAmongClients() bool {
+	perClient := r.per == "" || slices.Contains(strings.Split(r.per, ","), "client")
+	return r.fair != "" && !perClient
+}
 
 // bucketKey returns the key of the local bucket to charge for q. For a policy, the key consists of
 // the bucket's name and the values of its PER attributes. It never depends on the API key: the client

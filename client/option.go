@@ -57,7 +57,8 @@ func Peek() Option {
 	return func(opts callOptions) callOptions { opts.peek = true; return opts }
 }
 
-// WithAlgorithm makes Check and ReserveCheck set Decision.Algorithm. A server before 0.4.0 leaves it empty.
+// WithAlgorithm makes Check and ReserveCheck set Decision.Algorithm and Decision.Busy. A server before 0.4.0
+// leaves them empty.
 func WithAlgorithm() Option {
 	return func(opts callOptions) callOptions { opts.withAlgo = true; return opts }
 }

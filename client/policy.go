@@ -44,6 +44,10 @@ type Policy struct {
 	// share their used units, so that a change of plan does not start the window again.
 	Bucket string
 
+	// Fair has the comma-separated attributes, such as "client", that tell apart those who share a TokenBucket.
+	// If the bucket runs low, those who take most are denied first.
+	Fair string
+
 	// Overage is the units that a FixedWindow of a day or more passes beyond Limit.Units, so that they can be
 	// billed. It may be UnlimitedOverage.
 	Overage int64
@@ -52,7 +56,7 @@ type Policy struct {
 	// owner. The option Prefetch does the same in this client, for Allow.
 	Prefetch bool
 
-	// Prefix4 and Prefix6 group the Per values that are IP addresses into networks of that many bits.
+	// Prefix4 and Prefix6 group the Per and Fair values that are IP addresses into networks of that many bits.
 	Prefix4 int64
 	Prefix6 int64
 
@@ -257,6 +261,7 @@ func (p *Policy) arguments() ([]string, error) {
 		{"BURST", formatNonZero(p.Limit.Burst)},
 		{"ALGO", string(p.Limit.Algorithm.usual())},
 		{"PER", p.Per},
+		{"FAIR", p.Fair},
 		{"BUCKET", p.Bucket},
 		{"PREFIX4", formatNonZero(p.Prefix4)},
 		{"PREFIX6", formatNonZero(p.Prefix6)},
@@ -360,7 +365,7 @@ func parsePolicy(reply rueidis.RedisMessage) (Policy, error) {
 		Exempt: text("exempt") == "1", Prefix4: integer("prefix4"), Prefix6: integer("prefix6"),
 		Per: text("per"), Bucket: text("bucket"), Scope: text("scope"), Priority: integer("priority"),
 		OnLoss: text("onloss"), Force: text("force") == "1", Mode: text("mode"),
-		Cost: text("cost"), Anchor: text("anchor"), Zone: text("zone"),
+		Cost: text("cost"), Anchor: text("anchor"), Zone: text("zone"), Fair: text("fair"),
 		Attrs: fields.attrs(), Prefetch: text("prefetch") == "1", Version: integer("version"),
 	}
 	for _, f := range p.listFields() {

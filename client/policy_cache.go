@@ -216,7 +216,7 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 		name: name, version: policy.Version, limit: policy.Limit,
 		exempt: policy.Exempt, reach: reachOf(&policy), fallback: policy.OnError, cost: policy.Cost,
 		conditions: conditionsOf(&policy), scope: policy.Scope, bucket: policy.Bucket,
-		per: policy.Per, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
+		per: policy.Per, fair: policy.Fair, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
 	}
 	if policy.Exempt {
 		cached.fallback = Open // like the server, which needs no bucket to allow the request

@@ -45,9 +45,9 @@ func (r *policyCache) deniesAnyQuery(q *decisionKey, denied *Decision) bool {
 	return !policy.readsQuery(q)
 }
 
-// readsQuery reports whether the query of q can choose the policy or its bucket.
+// readsQuery reports whether the query of q can choose the policy, its bucket or a share of that.
 func (r *cachedPolicy) readsQuery(q *decisionKey) bool {
-	return r.selectedByQuery(q) || strings.Contains(r.per, queryPrefix)
+	return r.selectedByQuery(q) || strings.Contains(r.per, queryPrefix) || strings.Contains(r.fair, queryPrefix)
 }
 
 // recordSelected remembers a policy that the query of q has selected. It is kept apart, because a

@@ -20,6 +20,7 @@ func withQueryPolicies(t *testing.T) (*server, *client.Client) {
 	full := []client.Attr{{Name: "query.full", Value: "1"}}
 	return withPolicies(t, nil,
 		client.Policy{Name: "search", Endpoint: "/search", Per: "query.q", Limit: yearly(1)},
+		client.Policy{Name: "feed", Endpoint: "/feed", Per: "-", Fair: "query.app", Limit: yearly(10)},
 		client.Policy{Name: "repos", Endpoint: "/repos/*/**", Per: "path.1", Limit: yearly(1)},
 		client.Policy{Name: "list", Endpoint: "/list", Limit: yearly(3)},
 		client.Policy{Name: "full", Endpoints: []string{"/list", "/export"}, Attrs: full, Limit: yearly(1)},
@@ -35,6 +36,7 @@ func TestDenialServesNoOtherQuery(t *testing.T) {
 	for _, tc := range []struct{ denied, by, other, otherBy string }{
 		{"/search?q=a", "search", "/search?q=b", "search"},
 		{"/search", "search", "/search?q=c", "search"},
+		{"/feed?app=a", "feed", "/feed?app=b", "feed"},
 		{"/list?full=1", "full", "/list?full=0", "list"},
 		{"/debug?full=1", "closed", "/debug", ""},
 		{"/report?full=1", "credits", "/report", "credits"},

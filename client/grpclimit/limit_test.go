@@ -161,6 +161,17 @@ func TestPolicies(t *testing.T) {
 	if named != "hourly" {
 		t.Errorf("a denial names the policy %q, want hourly", named)
 	}
+
+	if _, err := operator.SetPolicy(t.Context(), client.Policy{Name: "hourly", Limit: client.PerHour(10), Per: "-", Fair: "client"}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := operator.Check(t.Context(), client.Request{Client: "another"}, client.Cost(10)); err != nil {
+		t.Fatal(err)
+	}
+	busy := status.Convert(check(t.Context(), serveWith(t, limits, grpclimit.Rule{})))
+	if busy.Code() != codes.ResourceExhausted || busy.Message() != "the service is busy" || len(busy.Details()) != 1 {
+		t.Errorf("a ceiling's denial is %v with %v, want only a RetryInfo", busy, busy.Details())
+	}
 }
 
 func TestClient(t *testing.T) {

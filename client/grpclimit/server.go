@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -105,7 +106,7 @@ func Metadata(name string) func(ctx context.Context) string {
 
 // UnaryServer returns an interceptor that enforces rule. A denied call fails with
 // ResourceExhausted. Its details hold the wait in a RetryInfo and, if a policy denied the call, the
-// policy name in a QuotaFailure.
+// policy name in a QuotaFailure. A policy with FAIR sends no QuotaFailure, and says that the service is busy.
 //
 // A call holds its units of concurrency limits until the handler returns or panics. A disconnect
 // cancels the call's context, so it frees them as soon as the handler stops.
@@ -134,7 +135,7 @@ func SetCost(ctx context.Context, units int64) bool { return admission.SetCost(c
 
 func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 	return &admission.Rule{
-		Limiter: limiter, Limit: rule.Limit, Options: rule.Options,
+		Limiter: limiter, Limit: rule.Limit, Options: append(slices.Clip(rule.Options), client.WithAlgorithm()),
 		CostAttr: rule.CostAttr, HandlerCost: rule.HandlerCost, ResponseCost: rule.ResponseCost != nil,
 	}
 }
@@ -224,11 +225,14 @@ func (rule *Rule) request(ctx context.Context, key, method string) client.Reques
 
 func denied(decision *client.Decision) error {
 	s := status.New(codes.ResourceExhausted, "too many calls")
+	if decision.Busy {
+		s = status.New(codes.ResourceExhausted, "the service is busy")
+	}
 	var details []protoadapt.MessageV1
 	if decision.Wait != client.Never {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(decision.Wait)})
 	}
-	if decision.Policy != "" {
+	if decision.Policy != "" && !decision.Busy {
 		violation := &errdetails.QuotaFailure_Violation{QuotaId: decision.Policy, QuotaValue: decision.Units}
 		details = append(details, &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{violation}})
 	}

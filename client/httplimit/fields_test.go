@@ -68,6 +68,7 @@ func decisionOf(reply []any) client.Decision {
 		algorithm, _ := reply[10].(string)
 		d.Algorithm = client.Algorithm(algorithm)
 	}
+	d.Busy = len(reply) > 11
 	if number(9) == 2 {
 		d.Source = client.FellBack
 	}

@@ -326,7 +326,11 @@ func Denial(r *http.Request) client.Decision {
 // tooManyRequests is the default Denied handler.
 func tooManyRequests(w http.ResponseWriter, r *http.Request) {
 	decision := Denial(r)
-	httprate.Denied(decision.Policy, decision.Units, decision.Wait).Write(w)
+	problem := httprate.Denied(decision.Policy, decision.Units, decision.Wait)
+	if decision.Busy {
+		problem = httprate.Busy(decision.Policy, decision.Wait)
+	}
+	problem.Write(w)
 }
 
 // resetRounding is more than the servers add to a Reset by rounding it up.

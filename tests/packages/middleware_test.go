@@ -93,6 +93,7 @@ func testMiddleware(t *testing.T, start application, more ...func(visitor)) {
 	v.testPaths()
 	v.testIdentities()
 	v.testWindows()
+	v.testBusy(connect(t, server.Addr()))
 	for _, test := range more {
 		test(v)
 	}
@@ -144,6 +145,30 @@ func (v visitor) testPaths() {
 	if got := v.ask("GET /teams/../other"); got != "400" && got != "307" { // Go's router redirects
 		v.t.Errorf("a dot segment reached the handler: %s", got)
 	}
+}
+
+// testBusy checks that a ceiling's denial says why, and is not repeated to another client.
+func (v visitor) testBusy(operator *client.Client) {
+	ceiling := client.Policy{
+		Name: "backend", Limit: client.Limit{Units: 10, Window: 300 * 24 * time.Hour},
+		Tier: "shared", Per: "-", Fair: "client", Priority: 1000,
+	}
+	_, err := operator.SetPolicy(v.t.Context(), ceiling)
+	noError(v.t, err)
+	for range 7 {
+		v.ask("GET /other", "Tier: shared", "User: noisy")
+	}
+	conn := v.send("GET /other", "Tier: shared", "User: noisy")
+	defer func() { _ = conn.Close() }()
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	noError(v.t, err)
+	defer func() { _ = response.Body.Close() }()
+	var problem struct{ Title string }
+	noError(v.t, json.NewDecoder(response.Body).Decode(&problem))
+	if response.StatusCode != http.StatusTooManyRequests || problem.Title != "The service is busy" {
+		v.t.Errorf("a noisy client got %s with the title %q", response.Status, problem.Title)
+	}
+	v.expect("200 backend 1", "GET /other", "Tier: shared", "User: quiet")
 }
 
 func (v visitor) testIdentities() {

@@ -12,7 +12,10 @@ import (
 func TestOwnDenial(t *testing.T) {
 	t.Parallel()
 	const body = `{"error":"slow down"}`
-	nginxEdit := []string{"if ($rl_status ~ 403$) { return 429; }", denialExample(t, "nginx", "return", 0)}
+	nginxEdit := []string{
+		"default_type application/problem+json", "default_type application/json", "if ($rl_busy)", "#",
+		"if ($rl_status ~ 403$) { return 429; }", denialExample(t, "nginx", "return", 0),
+	}
 	caddyEdit := []string{"header_up Authorization", denialExample(t, "caddyfile", "respond", 0) + "header_up Authorization"}
 	envoyEdit := []string{"use_remote_address: true", "use_remote_address: true" + denialExample(t, "yaml", "local_reply", 16)}
 	traefikEdit := []string{

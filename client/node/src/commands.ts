@@ -217,9 +217,10 @@ export interface VisitDecision extends Decision {
 
 export function readDecision(reply: unknown): VisitDecision {
   const [granted, limit, remaining, waitMs, resetMs, policy = null, ...aboutPolicy] = reply as DecisionReply;
-  const [, perWindow = 0, windowMs = 0, source, algorithm] = aboutPolicy;
+  const [, perWindow = 0, windowMs = 0, source, algorithm, reason] = aboutPolicy;
   const fallback = source === SOURCE_FALLBACK;
   const decision = { allowed: granted > 0, limit, remaining, waitMs, resetMs, policy, perWindow, windowMs, fallback };
+  if (String(reason) === "busy") Object.assign(decision, { busy: true });
   return typeof algorithm === "string" ? Object.assign(decision, { algorithm }) : decision;
 }
 

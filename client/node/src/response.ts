@@ -6,6 +6,10 @@ const MINUTE_MS = 60_000;
 const RESET_ROUNDING_MS = 3; // more than the server adds to resetMs by rounding it up
 const MAX_INTEGER = 999_999_999_999_999; // of a structured field (RFC 9651)
 
+const PROBLEM_TYPES = "https://iana.org/assignments/http-problem-types";
+const OVER_QUOTA = { type: `${PROBLEM_TYPES}#quota-exceeded`, title: "Too many requests" };
+const BUSY = { type: `${PROBLEM_TYPES}#temporary-reduced-capacity`, title: "The service is busy" };
+
 type Headers = Record<string, string>;
 
 /** A refusal, or without a status the headers to add to the application's response. */
@@ -38,8 +42,7 @@ export function respond(decision: Decision, askedMs: number, arrivedMs: number):
     detail = "The cost of this request exceeds the capacity of the limit.";
   }
   return problem(headers, {
-    type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
-    title: "Too many requests",
+    ...(decision.busy ? BUSY : OVER_QUOTA),
     status: 429,
     detail,
     "violated-policies": [policy],

@@ -18,6 +18,8 @@ export interface Decision {
   fallback: boolean;
   /** Why failOpen decided. */
   error?: UnavailableError;
+  /** Only in the middleware: a policy with FAIR has denied the request for now. */
+  busy?: boolean;
 }
 
 /** How much of one policy's limit a client has used. */

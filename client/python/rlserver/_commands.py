@@ -194,7 +194,9 @@ def read_decision(reply: list[Any]) -> Decision:
     limit, remaining, wait_ms, reset_ms = reply[1:5]
     fallback = source == SOURCE_FALLBACK
     values = (reply[0] > 0, limit, remaining, wait_ms, reset_ms, policy, per_window, window_ms, fallback)
-    return VisitDecision(*values, algorithm=reply[10]) if reply[10:] else Decision(*values)
+    if not reply[10:]:
+        return Decision(*values)
+    return VisitDecision(*values, algorithm=reply[10], busy=reply[11:12] == ["busy"])
 
 
 def read_map(reply: list[Any]) -> dict[str, Any]:

@@ -64,6 +64,9 @@ def respond(decision: Decision, asked_ms: float, arrived_ms: float) -> Response:
         "detail": detail,
         "violated-policies": [policy],
     }
+    if decision.busy:
+        fields["type"] = "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity"
+        fields["title"] = "The service is busy"
     return problem(headers, fields)
 
 

@@ -33,6 +33,7 @@ class Decision:
     window_ms: int = 0  # the policy's WINDOW
     fallback: bool = False  # the bucket was unreachable, so fail_open or the policy's ONERROR decided
     error: UnavailableError | None = None  # why fail_open decided
+    busy: bool = False  # only in the middleware: a policy with FAIR has denied the request for now
 
     def __bool__(self) -> bool:
         return self.allowed

@@ -39,12 +39,12 @@ func optionalHeaders(units, remaining, resetSeconds int64) []*core.HeaderValue {
 	}
 }
 
-// policyHeaders returns the headers of a call in a domain with policies. They are those of forward-auth,
-// except with shadow, which visitors must not notice. over says that the call is over its limits.
-func (c *call) policyHeaders(over bool, now time.Time) (headers []*core.HeaderValue) {
+// policyReply returns the headers of a call in a domain with policies, and the body of a busy denial. They are
+// those of forward-auth, except with shadow, which visitors must not notice. over says that the call is over its limits.
+func (c *call) policyReply(over bool, now time.Time) (headers []*core.HeaderValue, body []byte) {
 	result := c.tightest(over)
 	if result.Rule == nil {
-		return nil
+		return nil, nil
 	}
 	d, from := httpresult.Decision(&result, now)
 	if !c.domain.Shadow {
@@ -53,7 +53,11 @@ func (c *call) policyHeaders(over bool, now time.Time) (headers []*core.HeaderVa
 	if d.Units > 0 && c.domain.Headers {
 		headers = append(headers, optionalHeaders(d.Units, d.Remaining, seconds(result.ResetMS))...)
 	}
-	return headers
+	if result.Busy() && !c.domain.Shadow {
+		headers = append(headers, &core.HeaderValue{Key: "Content-Type", Value: httprate.ProblemType})
+		body = httprate.Busy(d.Policy, d.Wait).JSON()
+	}
+	return headers, body
 }
 
 // forwardAuthHeaders returns the headers that httprate.WriteFields sets.

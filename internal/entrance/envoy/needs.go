@@ -186,7 +186,7 @@ func keysOf(rule *policy.Rule, add func(key string)) {
 			addAttr(attr.Name)
 		}
 	}
-	for _, name := range rule.Per {
+	for _, name := range rule.ShareNames() {
 		addAttr(name)
 	}
 }

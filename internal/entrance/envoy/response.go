@@ -51,7 +51,7 @@ func (c *call) response(now func() time.Time) *rls.RateLimitResponse {
 	}
 	switch {
 	case c.domain.Policies:
-		response.ResponseHeadersToAdd = c.policyHeaders(over, now())
+		response.ResponseHeadersToAdd, response.RawBody = c.policyReply(over, now())
 	case c.domain.Headers:
 		response.ResponseHeadersToAdd = statusHeaders(response.GetStatuses())
 	}

@@ -83,6 +83,9 @@ func (s *Server) check(c *call, b []byte) ([]byte, error) {
 		b = appendInt(b, `,"per_window":`, rule.PerWindow())
 		b = appendInt(b, `,"window_ms":`, time.Duration(rule.Window).Milliseconds())
 	}
+	if result.Busy() {
+		b = append(b, `,"busy":true`...)
+	}
 	b = append(append(b, `,"source":"`...), sourceNames[result.Source]...)
 	return append(b, '"'), nil
 }

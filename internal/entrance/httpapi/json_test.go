@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 func TestReplies(t *testing.T) {
@@ -35,6 +37,29 @@ func TestReplies(t *testing.T) {
 	} {
 		if got := summary(s.do(newRequest("POST", "/v1/"+c.route, c.body))); !strings.HasPrefix(got, "200 "+c.want) {
 			t.Errorf("%s %s:\n got %s\nwant 200 %s", c.route, c.body, got, c.want)
+		}
+	}
+}
+
+func TestBusyReply(t *testing.T) {
+	s := newTestServer(t)
+	rule, err := policy.Compile(
+		policy.Policy{Name: "backend", Limit: 100, Window: 100e9, Per: []string{}, Fair: []string{"client"}}, limit.DefaultBounds())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.view = s.view.Set(rule)
+	for _, want := range []string{`"window_ms":100000,"source"`, `"window_ms":100000,"busy":true,"source"`} {
+		if got := summary(s.do(newRequest("POST", "/v1/check", `{"client":"c","cost":50}`))); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	for deny, want := range map[string]string{"429": "", "403": `"title":"The service is busy","status":429`} {
+		w := s.do(newRequest("GET", "/v1/forward-auth?client=header:X-User&cost=50&deny="+deny, "",
+			"X-User: c", "X-Forwarded-For: 192.0.2.1", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /"))
+		got := w.Header().Get("X-RateLimit-Busy")
+		if strconv.Itoa(w.Code) != deny || !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("deny=%s: got %s with the header %q, want %q", deny, summary(w), got, want)
 		}
 	}
 }

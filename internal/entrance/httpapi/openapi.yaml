@@ -305,6 +305,9 @@ components:
       description: Denied. Retry-After is absent if the cost exceeds the bucket's capacity.
       headers:
         X-RateLimit-Denied-By: {description: The name of the policy that denies., schema: {type: string}}
+        X-RateLimit-Busy:
+          description: The body for the visitor, if a policy with FAIR denies the request and deny is not 429.
+          schema: {type: string}
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
         X-RateLimit-Limit: {$ref: "#/components/headers/Limit"}
         X-RateLimit-Remaining: {$ref: "#/components/headers/Remaining"}
@@ -470,6 +473,7 @@ components:
         version: {type: integer, format: int64, description: The policy's version.}
         per_window: {type: integer, format: int64, description: The policy's limit.}
         window_ms: {type: integer, format: int64, description: The policy's window.}
+        busy: {type: boolean, description: Present and true if a policy with FAIR denies the request for now.}
         source:
           type: string
           enum: [counted, remembered, fallback]

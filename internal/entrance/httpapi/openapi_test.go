@@ -181,7 +181,7 @@ func TestOpenAPIReplies(t *testing.T) {
 				if media := op.Responses.Value(status).Value.Content["application/json"]; media != nil && path != "/json" {
 					var reply map[string]any
 					_ = json.Unmarshal(w.Body.Bytes(), &reply)
-					expectSameNames(t, path+", reply", keys(media.Schema.Value.Properties), keys(reply))
+					expectSameNames(t, path+", reply", withoutBusy(keys(media.Schema.Value.Properties)), keys(reply))
 				}
 			}
 		}
@@ -194,9 +194,14 @@ func TestOpenAPIReplies(t *testing.T) {
 			sent := slices.DeleteFunc(headers[status], func(name string) bool {
 				return name == "Content-Type" || name == "Cache-Control" || name == "Connection"
 			})
-			expectSameNames(t, path+", headers of "+status, described, sent)
+			expectSameNames(t, path+", headers of "+status, withoutBusy(described), sent)
 		}
 	}
+}
+
+// withoutBusy leaves out the names that only a busy denial has; see TestBusyReply.
+func withoutBusy(names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return name == "busy" || name == "X-Ratelimit-Busy" })
 }
 
 // Tools fill in every example and default, so these must not exclude each other.

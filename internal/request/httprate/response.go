@@ -25,7 +25,7 @@ func NewProblem(status int, detail string) Problem {
 // type of the IETF rate limit headers draft. wait is negative if the request can never be allowed.
 // units is the policy's limit, which is 0 for a block.
 func Denied(policy string, units int64, wait time.Duration) Problem {
-	detail := "Come back in " + inWords(seconds(wait)) + "."
+	detail := comeBack(wait)
 	switch {
 	case wait >= 0:
 	case units == 0:
@@ -42,6 +42,20 @@ func Denied(policy string, units int64, wait time.Duration) Problem {
 	}
 }
 
+// Busy returns the Problem of a request that a policy with FAIR denied for the time wait. It has the draft's type for
+// a service that lacks capacity. The status is 429, because proxies take a 503 for a failure of the limiter.
+func Busy(policy string, wait time.Duration) Problem {
+	return Problem{
+		Type:     "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
+		Title:    "The service is busy",
+		Status:   http.StatusTooManyRequests,
+		Detail:   comeBack(wait),
+		Violated: []string{policy},
+	}
+}
+
+func comeBack(wait time.Duration) string { return "Come back in " + inWords(seconds(wait)) + "." }
+
 // inWords rounds a wait in seconds down to the largest unit of which it has at least two.
 func inWords(wait int64) string {
 	for _, unit := range []struct {
@@ -55,11 +69,19 @@ func inWords(wait int64) string {
 	return strconv.FormatInt(wait, 10) + " s"
 }
 
+// ProblemType is the media type of a Problem.
+const ProblemType = "application/problem+json"
+
+// JSON returns p in one line.
+func (p Problem) JSON() []byte {
+	body, _ := json.Marshal(p) // encoding strings and an int cannot fail
+	return body
+}
+
 // Write sends p as the response.
 func (p Problem) Write(w http.ResponseWriter) {
-	body, _ := json.Marshal(p) // encoding strings and an int cannot fail
-	w.Header().Set("Content-Type", "application/problem+json")
+	w.Header().Set("Content-Type", ProblemType)
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(p.Status)
-	_, _ = w.Write(append(body, '\n')) // a write error means that the client has disconnected
+	_, _ = w.Write(append(p.JSON(), '\n')) // a write error means that the client has disconnected
 }
