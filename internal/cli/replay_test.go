@@ -169,3 +169,27 @@ func TestReplayReadsPathAndQuery(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayShowsWhoTakesACeiling(t *testing.T) {
+	var log strings.Builder
+	for second := range 300 {
+		for turn := range 25 {
+			host := 1
+			if turn == second%25 {
+				host = 2 + second%50
+			}
+			fmt.Fprintf(&log, `{"ts":%d.%02d,"ip":"192.0.2.%d","method":"GET","url":"/"}`+"\n", 1769850000+second, 4*turn, host)
+		}
+	}
+	for fair, want := range map[string]string{
+		"":               "denied clients 31 ",
+		", fair: client": "denied clients 1 (2.0%)",
+		", fair: user":   `no request has its FAIR "user"`,
+	} {
+		limits := servertest.WriteFile(t, "limits.yaml", "policies: [{name: backend, per: [], limit: 600, window: 1m"+fair+"}]")
+		stdout, stderr, code := replayWith(t, "- --policies "+limits, log.String())
+		if text := strings.Join(strings.Fields(stdout), " "); code != 0 || !strings.Contains(text, want) || !strings.Contains(text, "BY 192.0.2.1 7200 ") {
+			t.Errorf("with %q, want %q:\n%s%s", fair, want, stdout, stderr)
+		}
+	}
+}

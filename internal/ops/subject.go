@@ -172,6 +172,10 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	if !ok {
 		values = nil
 	}
+	if share, isShare := q.bucket.ShareValues(rule); isShare {
+		values = share
+		q.bucket = bucketname.Of(rule, bucketname.With(policy.Request{}, share))
+	}
 	if !rule.HasBuckets() {
 		q.bucket, q.bucketless = bucketname.Name{}, rule
 	}

@@ -236,6 +236,9 @@ func (q *inquiry) describeRule(r *foundRow) (text string) {
 	if r.price != nil && !r.other {
 		text += fmt.Sprintf("; this request costs %s, by the price %s", display.Count(r.price.Price), r.price.Name)
 	}
+	if r.rule != nil && r.rule.Fair != nil && r.denies() && r.Decision.Remaining > 0 {
+		text += "; the units that are left are kept for those who took less"
+	}
 	if r.lifted {
 		text += "; lifted by an exemption"
 	}

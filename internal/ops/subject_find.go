@@ -77,6 +77,7 @@ func (q *inquiry) find(ctx context.Context, report *activity.Report) error {
 	for i := range q.rows {
 		q.rows[i].recent = slices.Contains(recent, q.rows[i].Name)
 	}
+	q.notes = append(q.notes, q.fairNotes(report)...)
 	q.noticeSecret()
 	return err
 }

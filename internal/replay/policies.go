@@ -73,7 +73,7 @@ func (p *policyRun) restart() {
 	p.buckets, _ = state.New(state.Config{ // it fails only for an invalid Config
 		MaxMemory: bucketMemory,
 		Hash:      func(key []byte) uint64 { return maphash.Bytes(seed, key) },
-		Rand:      rand.Uint64, // neither this nor the seed affects a decision
+		Rand:      rand.Uint64, // only evictions use it
 	})
 	p.engine = decide.New(decide.Config{
 		Keys: p.buckets, PolicyBuckets: p.buckets, Policies: p, Ownership: decide.Standalone{},
@@ -183,6 +183,11 @@ func (p *policyRun) obstacle(rule *policy.Rule) string {
 			}
 		case p.byName[rule.Name].Requests == 0:
 			return fmt.Sprintf("no request has %q; see --field and --clients", name)
+		}
+	}
+	for _, name := range rule.Fair {
+		if !p.available[name] && !rule.FromTarget(name) {
+			return fmt.Sprintf("no request has its FAIR %q, so all count as one client; see --field and --clients", name)
 		}
 	}
 	if rule.Cost != "" && rule.Cost != policy.PriceAttr && !p.available[rule.Cost] {

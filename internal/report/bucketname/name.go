@@ -2,6 +2,7 @@
 package bucketname
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -68,6 +69,20 @@ func (n Name) Values(rule *policy.Rule) (values []input.Pair, ok bool) {
 	about := With(policy.Request{}, values)
 	cut := strings.HasSuffix(n.Bucket, cutMark) && len(rule.NamedKey(rule.Bucket(nil, about))) >= MaxListedKey
 	return values, ok && !cut && len(values) == max(len(rule.Per), 1) && rule.Lacks(about) == ""
+}
+
+// ShareValues returns the values of rule's PER and FAIR if the name is that of a share of a fair bucket, as RL.TOP
+// lists it.
+func (n Name) ShareValues(rule *policy.Rule) (values []input.Pair, ok bool) {
+	names := rule.ShareNames()
+	switch {
+	case rule.Fair == nil, n.Bucket == onlyBucket, n.Bucket == "":
+		return nil, false
+	case slices.Equal(names, []string{"client"}):
+		return []input.Pair{{Key: "client", Value: n.Bucket}}, true
+	}
+	values, ok = input.ParsePairs(n.Bucket)
+	return values, ok && slices.EqualFunc(values, names, func(value input.Pair, name string) bool { return value.Key == name })
 }
 
 // With returns a request in which values replace the client, the tier, the endpoint or attributes of about.
