@@ -73,20 +73,28 @@ func commonFloods() map[string][]flood {
 		},
 		"backend.yaml": {
 			{passes: 100, deniedBy: "everybody"},
-			{address: "2001:db8:#::1", passes: 1900, deniedBy: "backend"},
+			{address: "2001:db8:#::1", passes: 900, deniedBy: "backend"},
+		},
+		"paying-first.yaml": {
+			{address: "2001:db8:#::1", passes: 500, deniedBy: "backend"},
+			{key: "pro-key-0", passes: 250, deniedBy: "backend-paid"},
 		},
 	}
 }
 
-// TestCommonLimits uses up each limit of each file of the page.
+// TestCommonLimits uses up each limit of each file of two pages.
 func TestCommonLimits(t *testing.T) {
-	text, err := os.ReadFile("../../docs/guides/common-limits.md")
-	if err != nil {
-		t.Fatal(err)
+	var files []step
+	for _, page := range []string{"common-limits.md", "protect-a-backend.md"} {
+		text, err := os.ReadFile("../../docs/guides/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, readTutorial(string(text))...)
 	}
-	files, floods := readTutorial(string(text)), commonFloods()
+	floods := commonFloods()
 	if len(files) != len(floods) {
-		t.Fatalf("the page has %d files, and the test %d", len(files), len(floods))
+		t.Fatalf("the pages have %d files, and the test %d", len(files), len(floods))
 	}
 	for _, file := range files {
 		t.Run(file.file, func(t *testing.T) {
