@@ -8,7 +8,7 @@ import "math/bits"
 // A client that was given the part p of the burst must leave sqrt(p)/2 of the burst. With a burst of 1,000:
 //
 //	lately given   0   2    45  250  1,000
-//	margin        0  22   106  250    500
+//	margin         0  22   106  250    500
 //
 // A client alone thus gets the whole rate from a bucket that stays half full. Twenty greedy clients keep it at a
 // tenth. Without the root they would keep it at a fortieth, and a quiet client's larger request would never fit.

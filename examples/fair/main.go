@@ -51,7 +51,9 @@ func run(ctx context.Context, out io.Writer, ticks int) (err error) {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%-12s  quiet clients: %s  noisy client: %s\n", ceiling.Name, quiet, noisy)
+		if _, err := fmt.Fprintf(out, "%-12s  quiet clients: %s  noisy client: %s\n", ceiling.Name, quiet, noisy); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func testLevel(t *testing.T, bin binaries) {
 
 	t.Log("an old node joins a cluster of new nodes")
 	restart(t, bin.current, n1)
-	awaitStatus(t, n2, "feature_level", "9")
+	awaitStatus(t, n2, "feature_level", "10")
 	start(t, bin.released, n3)
 	settle(t, nodes)
 	checkOldMember("n3", n1, n2, newGateway)
@@ -95,7 +95,7 @@ func testLevel(t *testing.T, bin binaries) {
 	restart(t, bin.current, n3)
 	restart(t, bin.released, oldGateway) // it is now connected, even if it followed n3
 	for _, n := range nodes {
-		awaitStatus(t, n, "feature_level", "9")
+		awaitStatus(t, n, "feature_level", "10")
 		checkPoliciesRefused(t, bin, n, "gateway old")
 	}
 	chargeAll(t, n3, buckets)
