@@ -1,6 +1,9 @@
 package limit
 
-import "math/bits"
+import (
+	"math/bits"
+	"sort"
+)
 
 // This file lets several clients share a token bucket fairly. A request must leave a margin in the bucket, which
 // grows with what its client was lately given. So as the bucket drains, those who take most are denied first.
@@ -99,22 +102,11 @@ func PeekFair(stored, spec Spec, b *Bucket, charged, now int64, req Request, giv
 	}
 	// That wait is enough, but the margin fades meanwhile.
 	rest := max(toMS(min(spec.refillTime()/restParts, maxRest)), 1)
-	d.WaitMS = firstTrue(rest, d.WaitMS, func(waitMS int64) bool {
-		at := addSat(now, waitMS*1_000_000)
+	beyondRest := sort.Search(int(max(d.WaitMS-rest, 0)), func(moreMS int) bool {
+		at := addSat(now, (rest+int64(moreMS))*1_000_000)
 		return peek(at, given.margin(&spec, at)).Allowed > 0
 	})
+	d.WaitMS = rest + int64(beyondRest)
 	d.ResetMS = max(d.ResetMS, d.WaitMS)
 	return d
-}
-
-// firstTrue returns the lowest number from low on for which holds is true. It must be true from high on.
-func firstTrue(low, high int64, holds func(int64) bool) int64 {
-	for low < high {
-		if middle := low + (high-low)/2; holds(middle) {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return low
 }
