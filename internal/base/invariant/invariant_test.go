@@ -1,0 +1,20 @@
+package invariant_test
+
+import (
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/base/invariant"
+)
+
+func TestHold(t *testing.T) {
+	for ok, want := range map[bool]any{true: nil, false: "broken invariant: the term falls from 3 to 2"} {
+		func() {
+			defer func() {
+				if got := recover(); got != want {
+					t.Errorf("Hold(%t) panics with %v, want %v", ok, got, want)
+				}
+			}()
+			invariant.Hold(ok, "the term falls from %d to %d", 3, 2)
+		}()
+	}
+}
