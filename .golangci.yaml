@@ -4,7 +4,7 @@ version: "2"
 
 run:
   relative-path-mode: cfg
-  build-tags: [faultinject]
+  build-tags: [faultinject, repeat]
 
 formatters:
   enable: [gofumpt, gci]

@@ -15,6 +15,7 @@ ARGS ?=
 VERSION ?= $(shell sed -n 's/^[[:space:]]*version = "\(.*\)"$$/\1/p' cmd/rlserver/version.go)
 FUZZTIME ?=
 SOAK ?= 5m
+SEED ?= 1
 SEEDS ?= 2000
 # What make dist builds, and the directory that it writes to.
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
@@ -89,13 +90,29 @@ test-deploy: ## run the image, the Compose file and the Helm chart without a con
 	@CI=true scripts/install-test-deps --deploy
 	CI=true RLSERVER_TEST_DEPLOY=1 go test ./tests/deploy -count=1 -timeout 30m -v $(ARGS)
 
+# The tests of faults, with the product's assertions and a runtime that repeats; see scripts/repeat.
+REPEAT := $(CURDIR)/.cache/repeat
+RUN_REPEATABLE = cd tests/faults && RLSERVER_TEST_SEED=$(SEED) RLSERVER_TEST_SEEDS=$(SEEDS) $(REPEAT)/faults.test $(ARGS) -test.run
+
+.PHONY: repeat-build
+repeat-build:
+	go run ./scripts/repeat $(REPEAT)
+	go test -c -vet=off -tags repeat,invariants -overlay $(REPEAT)/overlay.json -o $(REPEAT)/faults.test ./tests/faults
+
 .PHONY: soak
-soak: ## run SEEDS=2000 random schedules of faults in simulated time (RLSERVER_TEST_SEED sets the first)
-	RLSERVER_TEST_SEEDS=$(SEEDS) GOGC=400 go test ./tests/faults -count=1 -timeout 0 -run TestRandomFaults $(ARGS)
+soak: repeat-build ## run SEEDS=2000 random schedules of faults in simulated time, from SEED=1 on
+	$(RUN_REPEATABLE) TestRepeatableFaults
+
+.PHONY: repeat repeat-check
+repeat repeat-check: override SEEDS = 1
+repeat: soak ## run the schedule SEED=1 of make soak again, in exactly the same way, and print its hash
+
+repeat-check: repeat-build ## fail unless a seed takes the same course twice
+	$(RUN_REPEATABLE) TestSeedRepeats
 
 .PHONY: release-check
 release-check: export TEST_RELEASE_CHECK = 1
-release-check: test-failover test-flood fuzz-short test-all test-faults ## before a release: also run the slow suites that CI leaves out
+release-check: test-failover test-flood fuzz-short repeat-check test-all test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)

@@ -25,5 +25,5 @@ jobs:
           check-latest: true # make vuln also checks the standard library
       - run: make ${{ matrix.target }}
         env:
-          RLSERVER_TEST_SEED: ${{ github.run_id }} # each soak tries new schedules
+          SEED: ${{ github.run_id }} # each soak tries new schedules
           SEEDS: 500 # GitHub ends a job after six hours

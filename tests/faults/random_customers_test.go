@@ -27,6 +27,8 @@ type office struct {
 	open     []*mistake // not undone yet
 	backups  []*savedBackup
 	serial   int // makes names unique
+
+	reservations int // how many it has asked for
 }
 
 // openOffice sets the plans and the records, and lets every client use some units.
@@ -146,13 +148,11 @@ func (o *office) reserve() bool {
 	defer maps.DeleteFunc(o.reserved, func(_ *account, e *entry) bool { return e.outcome != executed })
 	return o.ask(o.entrance(true), free, func(a *account) (string, *entry) {
 		command, e := chargeOf(a, o.cost())
-		o.reserved[a] = e
-		return fmt.Sprint(command, " ID ", requestID(a, e)), e
+		o.reservations++
+		o.reserved[a], e.id = e, fmt.Sprint("request-", o.reservations)
+		return fmt.Sprint(command, " ID ", e.id), e
 	})
 }
-
-// requestID names a reservation, which need not be in the ledger yet.
-func requestID(a *account, e *entry) string { return fmt.Sprintf("%s-%p", a.name, e) }
 
 // settle ends reservations, and first makes some if there are none.
 func (o *office) settle() bool {
@@ -164,7 +164,7 @@ func (o *office) settle() bool {
 	return o.ask(o.entrance(true), due, func(a *account) (string, *entry) {
 		e := &entry{action: settlement, units: o.cost(), reservation: o.reserved[a]}
 		delete(o.reserved, a)
-		return fmt.Sprintf("RL.CHECK %s %s ID %s END", a.name, costWords(e.units), requestID(a, e.reservation)), e
+		return fmt.Sprintf("RL.CHECK %s %s ID %s END", a.name, costWords(e.units), e.reservation.id), e
 	})
 }
 

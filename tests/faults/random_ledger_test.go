@@ -66,6 +66,7 @@ type entry struct {
 	action action
 	units  int
 
+	id          string   // of a charge that is a reservation
 	atDoor      bool     // of a charge: the request has a second limit, which may deny it
 	returned    bool     // of a charge: its node reports that all its give-backs have arrived
 	refunded    int      // of a refund: the units that its reply names

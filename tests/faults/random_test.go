@@ -18,6 +18,7 @@ import (
 const (
 	seedCount    = "RLSERVER_TEST_SEEDS" // how many seeds TestRandomFaults runs, from RLSERVER_TEST_SEED on
 	eventsPerRun = 8
+	tourEvery    = 100 // seeds
 	healsWithin  = time.Minute
 	surveyEvery  = 400 * time.Millisecond
 
@@ -31,24 +32,35 @@ const (
 // owners, no strict limit may be exceeded, no acknowledged write may be lost, every count must be within the
 // bounds of the ledger, and the cluster must heal.
 //
-// A seed fixes the draws, but neither Raft's timeouts nor the order of goroutines, so a failure may need
-// -count to show again.
-func TestRandomFaults(t *testing.T) {
-	number := func(variable, otherwise string) uint64 {
-		n, err := strconv.ParseUint(cmp.Or(os.Getenv(variable), otherwise), 10, 64)
-		if err != nil {
-			t.Fatalf("%s: %v", variable, err)
-		}
-		return n
-	}
-	first, results := number(soakSeed, "1"), newResults()
+// Here a seed fixes the events, but neither Raft's timeouts nor the order of goroutines. TestRepeatableFaults fixes those too.
+func TestRandomFaults(t *testing.T) { forEachSeed(t, simulateSeed) }
+
+// forEachSeed runs the seeds that the environment names, side by side.
+func forEachSeed(t *testing.T, run func(t *testing.T, seed uint64, results *results)) {
+	t.Helper()
+	first, results := numberIn(t, soakSeed, "1"), newResults()
 	t.Cleanup(func() { results.check(t) })
-	for i := range number(seedCount, "3") {
+	for i := range numberIn(t, seedCount, "3") {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 			t.Parallel()
-			servertest.Simulate(t, func(t *testing.T) { newRandomRun(t, first+i, results).run(i == 0) })
+			run(t, first+i, results)
 		})
 	}
+}
+
+// numberIn returns the number in an environment variable.
+func numberIn(t *testing.T, variable, otherwise string) uint64 {
+	t.Helper()
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv(variable), otherwise), 10, 64)
+	if err != nil {
+		t.Fatalf("%s must be a whole number: %v", variable, err)
+	}
+	return n
+}
+
+func simulateSeed(t *testing.T, seed uint64, results *results) {
+	t.Helper()
+	servertest.Simulate(t, func(t *testing.T) { newRandomRun(t, seed, results).run() })
 }
 
 // randomRun is the cluster of one seed.
@@ -84,7 +96,7 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("%s=%d %s=1 draws these events:\n%s", soakSeed, seed, seedCount, strings.Join(r.events, "\n"))
+			t.Logf("make repeat SEED=%d draws these events:\n%s", seed, strings.Join(r.events, "\n"))
 		}
 	})
 	r.flags = []string{
@@ -100,7 +112,7 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 }
 
 // run causes the events, heals the cluster, and checks it. A tour then does everything once that can be refused.
-func (r *randomRun) run(withTour bool) {
+func (r *randomRun) run() {
 	r.traffic = startTraffic(r.t, r.processes())
 	r.traffic.every(surveyEvery, r.survey)
 	r.keepKnocking()
@@ -138,7 +150,7 @@ func (r *randomRun) run(withTour bool) {
 		r.t.Error("the healed cluster has no history")
 	}
 	listed := time.Now()
-	if withTour {
+	if r.seed%tourEvery == 1 {
 		r.tour(members)
 	}
 	r.history.served = harness.ReadServed(r.t, r.served)

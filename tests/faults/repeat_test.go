@@ -1,0 +1,98 @@
+//go:build repeat
+
+package faults_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"testing"
+	"testing/cryptotest"
+)
+
+// These tests need the runtime that scripts/repeat writes. make soak, make repeat and make repeat-check build them with it.
+
+// repeatSeed is the variable from which that runtime takes its seed.
+const repeatSeed = "REPEAT_SEED"
+
+// TestRepeatableFaults is TestRandomFaults with a process for each seed, in which the seed decides everything.
+func TestRepeatableFaults(t *testing.T) {
+	forEachSeed(t, func(t *testing.T, seed uint64, sum *results) {
+		t.Helper()
+		course, counted := runAlone(t, seed)
+		sum.add(counted)
+		if t.Failed() {
+			fmt.Printf("seed %d FAILS after %s. To repeat it, run: make repeat SEED=%d\n", seed, course, seed)
+		} else {
+			fmt.Printf("seed %d passes after %s\n", seed, course)
+		}
+	})
+}
+
+func TestSeedRepeats(t *testing.T) {
+	seed := numberIn(t, soakSeed, "1")
+	describe := func(seed uint64) string {
+		course, counted := runAlone(t, seed)
+		return fmt.Sprint(course, "\n", counted)
+	}
+	first := describe(seed)
+	if again := describe(seed); again != first {
+		t.Errorf("seed %d ends after %s\nand then after %s", seed, first, again)
+	}
+}
+
+// runAlone runs a seed in a process of its own. It returns the runtime's description of the run, and its results.
+func runAlone(t *testing.T, seed uint64) (course string, counted *results) {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestOneSeed$", "-test.timeout=20m")
+	cmd.Env = append(os.Environ(), fmt.Sprint(repeatSeed, "=", seed), "GOMAXPROCS=1", "GOGC=off", "TMPDIR="+t.TempDir())
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%v:\n%s", err, output)
+	}
+	counted = newResults()
+	report := regexp.MustCompile(`(?m)^repeat: (.*)\nresults: (.*)$`).FindSubmatch(output)
+	if report == nil {
+		t.Error("the run has no hash: it has panicked, or was built without the overlay")
+		return "a panic", counted
+	}
+	if err := json.Unmarshal(report[2], counted); err != nil {
+		t.Error(err)
+	}
+	return string(report[1]), counted
+}
+
+// TestOneSeed is the process that runAlone starts.
+func TestOneSeed(t *testing.T) {
+	seed, counted := numberIn(t, repeatSeed, ""), newResults()
+	defer func() {
+		text, err := json.Marshal(counted)
+		if err != nil {
+			t.Error(err)
+		}
+		fmt.Printf("results: %s\n", text)
+	}()
+	cryptotest.SetGlobalRandom(t, seed)
+	simulateSeed(t, seed, counted)
+}
+
+// add adds the results of one seed.
+func (r *results) add(other *results) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for kind, drawn := range other.Drawn {
+		r.Drawn[kind] += drawn
+		r.Accepted[kind] += other.Accepted[kind]
+	}
+	for rule, needed := range other.Needed {
+		r.Needed[rule] += needed
+	}
+	r.Readings += other.Readings
+	r.Exact += other.Exact
+}
