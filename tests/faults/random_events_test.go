@@ -69,16 +69,24 @@ func (r *randomRun) commands() []eventKind {
 	}
 }
 
-// spoilLinks notes that some link is bad from now on.
-func (r *randomRun) spoilLinks() {
-	r.history.record(func() { r.history.badLinks = append(r.history.badLinks, period{time.Now(), never()}) })
+// spoilLinks notes that the links between some nodes and the others are bad from now on.
+func (r *randomRun) spoilLinks(some []*harness.Node, others ...*harness.Node) {
+	bad := badLinks{period{time.Now(), never()}, namesOf(some), namesOf(others)}
+	r.history.record(func() { r.history.badLinks = append(r.history.badLinks, bad) })
+}
+
+func namesOf(nodes []*harness.Node) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	return names
 }
 
 func (r *randomRun) cutLink() {
 	from := pick(r.random, r.processes())
 	to := pick(r.random, r.Others(from))
 	r.note("cut the link from %s to %s", from.Name, to.Name)
-	r.spoilLinks()
+	r.spoilLinks([]*harness.Node{from}, to)
 	cut(r.t, to, from)
 }
 
@@ -86,14 +94,14 @@ func (r *randomRun) cutLink() {
 func (r *randomRun) isolateNode() {
 	n := pick(r.random, r.Nodes)
 	r.note("isolate %s", n.Name)
-	r.spoilLinks()
+	r.spoilLinks([]*harness.Node{n}, r.Nodes...)
 	r.isolate(r.t, n)
 }
 
 func (r *randomRun) partition() {
 	all := shuffled(r.random, r.processes())
 	r.note("cut %s and %s off from the others", all[0].Name, all[1].Name)
-	r.spoilLinks()
+	r.spoilLinks(all[:2], all[2:]...)
 	for _, n := range all[:2] {
 		n.Isolate(r.t, all[2:]...)
 	}
@@ -102,7 +110,7 @@ func (r *randomRun) partition() {
 func (r *randomRun) delayLinks() {
 	longest := pick(r.random, []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second})
 	r.note("delay each link by up to %s", longest)
-	r.spoilLinks()
+	r.spoilLinks(r.Nodes, r.Nodes...)
 	r.delayAll(r.t, func() time.Duration { return 1 + time.Duration(r.random.Int64N(int64(longest))) })
 }
 

@@ -15,11 +15,11 @@ import (
 // history is what has happened to the cluster of a run. The rules decide from it which requests a fault has met.
 type history struct {
 	mu        sync.Mutex
-	crashes   []stay   // each is the instant of a crash
-	absences  []stay   // from a signal until the node's next start
-	longStops []stay   // from SIGTERM until an exit that took all of --drain-timeout
-	removals  []stay   // each is the instant at which a node's removal was asked for
-	badLinks  []period // some link was cut or slow
+	crashes   []stay // each is the instant of a crash
+	absences  []stay // from a signal until the node's next start
+	longStops []stay // from SIGTERM until an exit that took all of --drain-timeout
+	removals  []stay // each is the instant at which a node's removal was asked for
+	badLinks  []badLinks
 	surveys   []survey
 
 	removed []string              // the members that the healed cluster lacks
@@ -32,6 +32,22 @@ type stay struct {
 	period
 
 	node string
+}
+
+// badLinks is a period in which the links between some nodes and the others were cut or slow.
+type badLinks struct {
+	period
+
+	some, others []string // without others, it concerns all links of some
+}
+
+// connect reports whether one of the links is between the nodes a and b.
+func (l badLinks) connect(a, b string) bool {
+	leads := func(from, to string) bool {
+		isOther := l.others == nil || slices.Contains(l.others, to)
+		return isOther && slices.Contains(l.some, from)
+	}
+	return a != b && (leads(a, b) || leads(b, a))
 }
 
 // survey is what the running members said at a moment in which they served and replicated all slots.
@@ -124,7 +140,23 @@ const reconnectsWithin = 3 * time.Second
 
 // linksBad reports whether a link was cut or slow during p, or has not recovered from that.
 func (h *history) linksBad(p period) bool {
-	return slices.ContainsFunc(h.badLinks, period{p.from.Add(-reconnectsWithin), p.to}.overlaps)
+	return slices.ContainsFunc(h.badLinks, func(bad badLinks) bool { return bad.affect(p) })
+}
+
+// linkBad is linksBad for the links between a node and any of the others.
+func (h *history) linkBad(p period, node string, others []string) bool {
+	return slices.ContainsFunc(h.badLinks, func(bad badLinks) bool {
+		return bad.affect(p) && slices.ContainsFunc(others, func(other string) bool { return bad.connect(node, other) })
+	})
+}
+
+func (l badLinks) affect(p period) bool {
+	return p.overlaps(period{l.from, l.to.Add(reconnectsWithin)})
+}
+
+// removedBy reports whether a node's removal was asked for by t, and has succeeded.
+func (h *history) removedBy(node string, t time.Time) bool {
+	return slices.Contains(h.removed, node) && slices.Contains(nodesDuring(h.removals, period{to: t}), node)
 }
 
 // linksGoodFrom returns t, or if the links are bad then, the time at which they have recovered.

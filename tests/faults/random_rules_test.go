@@ -229,7 +229,7 @@ func (s step) only(r rule) step {
 func (j *judge) isUncertain(e *entry) bool {
 	waited := e.to.Sub(e.from) > roundTrip || len(nodesDuring(j.crashes, e.period)) > 0 ||
 		slices.ContainsFunc(j.service, func(s stay) bool { return e.overlaps(instant(s.to)) }) ||
-		slices.ContainsFunc(j.badLinks, func(bad period) bool { return e.overlaps(period{bad.from, bad.from.Add(givesUpLink)}) })
+		slices.ContainsFunc(j.badLinks, func(bad badLinks) bool { return e.overlaps(period{bad.from, bad.from.Add(givesUpLink)}) })
 	return e.outcome == unanswered || e.outcome != executed && e.outcome != turnedAway && waited
 }
 
@@ -342,8 +342,7 @@ func (j *judge) withLosses(e *entry, s step) step {
 	if e.outcome == fellBack {
 		stored.to = j.paidAfter(e.to)
 		s = s.delayed(unpaidUnits, stored.to)
-		gone := slices.Concat(nodesDuring(j.crashes, stored), nodesDuring(j.longStops, stored), j.removed)
-		if slices.Contains(gone, e.via) || j.linksBad(stored) {
+		if j.mayLoseUnpaid(e.via, stored) {
 			s = s.doubted(lostUnpaidUnits)
 		}
 	}
@@ -360,12 +359,22 @@ func (j *judge) withLosses(e *entry, s step) step {
 	if s.operator != add && s.operator != raiseTo && (j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored)) {
 		s = s.doubted(outdatedCopy)
 	}
-	for _, node := range nodesDuring(j.service, period{stored.from, never()}) {
-		if slices.Contains(j.removed, node) && j.troubled(period{stored.from, never()}) {
-			return s.doubted(removedNode)
-		}
+	if slices.ContainsFunc(j.service, func(served stay) bool { return !served.to.Before(stored.from) && j.removedWithCopy(served) }) {
+		s = s.doubted(removedNode)
 	}
 	return s
+}
+
+// mayLoseUnpaid reports whether a node with unpaid units during p has ended, or has had a bad link to their owner.
+func (j *judge) mayLoseUnpaid(node string, p period) bool {
+	ended := slices.Concat(nodesDuring(j.crashes, p), nodesDuring(j.longStops, p))
+	owners := nodesDuring(j.service, period{p.from.Add(-reconnectsWithin), p.to})
+	return slices.Contains(ended, node) || j.removedBy(node, p.to) || j.linkBad(p, node, owners)
+}
+
+// removedWithCopy reports whether a fault has ended an owner's service, and that owner was removed while its copy was awaited.
+func (j *judge) removedWithCopy(served stay) bool {
+	return j.troubled(instant(served.to)) && j.removedBy(served.node, j.completeAfter(served.to))
 }
 
 // ownerCrashed reports whether a node has crashed during p that had served the slot since the beginning of p.

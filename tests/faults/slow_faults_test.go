@@ -71,7 +71,7 @@ func (r *randomRun) sicken(what string, sick ailment) func() {
 		r.awaitSurvey()
 		n := pick(r.random, r.wanted())
 		r.note("%s %s", n.Name, what)
-		r.spoilLinks()
+		r.spoilLinks([]*harness.Node{n})
 		r.cure = sick(r.t, n, append(r.Others(n), r.gateway))
 		<-time.After(12*time.Second + time.Duration(r.random.Int64N(int64(8*time.Second))))
 	}
