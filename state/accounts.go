@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -15,6 +16,7 @@ import (
 type loaded struct {
 	*account.Account
 	places []place
+	assert func() // nil unless invariant.Checked
 }
 
 // place connects an entry with its count in an account.
@@ -49,6 +51,9 @@ func (s *Store) load(at *address, now int64) *loaded {
 	sl, key := at.slot, bytes.Clone(at.key)
 	facts := s.facts(sl, at.kind, key, now)
 	a := &loaded{places: make([]place, 0, 4)}
+	if invariant.Checked {
+		defer func() { a.assert = a.Watch() }()
+	}
 	add := func(at address, count **account.Count, restarted *bool) {
 		if e := sl.find(&at); e != nil {
 			*count = new(s.countOf(sl, e, now))
@@ -104,6 +109,9 @@ func (s *Store) edit(at *address, now int64, change func(a *loaded)) {
 
 // save writes the counts that have changed. It ignores the memory limit.
 func (s *Store) save(a *loaded) {
+	if invariant.Checked {
+		a.assert()
+	}
 	for i := range a.places {
 		p := &a.places[i]
 		switch restarted := p.stored != nil && p.restarted != nil && *p.restarted; {

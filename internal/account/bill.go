@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -164,6 +165,13 @@ func (f *Facts) Charged(key []byte, old, next *Count) Terms {
 // FollowPlan stores the plan of the node's policies in the account's current windows. An ended one gets the name of its
 // plan, before the policies no longer tell that.
 func (a *Account) FollowPlan() {
+	a.followPlan()
+	if invariant.Checked {
+		a.assertRepeatable("FollowPlan", a.followPlan)
+	}
+}
+
+func (a *Account) followPlan() {
 	b := a.Own()
 	for _, t := range a.withKept(b) {
 		if ended := a.Ended(t.Key, t.Current); ended != nil {

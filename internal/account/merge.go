@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -120,6 +121,9 @@ func (a *Account) MergePenalty(c *Count, version uint64) {
 func (a *Account) merge(t *Tally, c *Count, version uint64) {
 	a.combine(t, c, func(own, other *Count) bool {
 		reset := a.resetSince(a.Own(), other)
+		if invariant.Checked && other.merges() {
+			a.assertMergesOnce(own, other, version, reset)
+		}
 		added := other.merges() && own.merge(other, a.Gaps.Versions, version, reset, a.Now)
 		paused := reset <= version && own.joinPause(other, a.Now)
 		return added || paused

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -35,6 +36,9 @@ func (a *Account) reset(b *Bucket, spec limit.Spec, strict bool) (used bool) {
 		a.put(&b.Tally, &Count{Spec: spec, Strict: true})
 	} else {
 		a.Drop(&b.Tally)
+	}
+	if invariant.Checked && !spent {
+		a.assertReset(b)
 	}
 	return used
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -21,6 +22,9 @@ func (a *Account) Undo(detours []policy.Detour) {
 		} else {
 			a.convertBack(&d, detours)
 		}
+	}
+	if invariant.Checked {
+		a.assertReturned(undone)
 	}
 }
 

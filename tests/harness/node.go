@@ -81,7 +81,7 @@ func (n *Node) Start(t *testing.T, more ...string) *Node {
 	if n.SecretFile != "" {
 		more = append([]string{"--cluster-secret-file", n.SecretFile, "--bus-addr", anyPort}, more...)
 	}
-	l := launch{ip: n.IP, env: slices.Clone(n.Env), namespace: n.Namespace}
+	l := launch{name: n.Name, served: n.Served, ip: n.IP, env: slices.Clone(n.Env), namespace: n.Namespace}
 	l.args = append([]string{
 		"--dir", n.Dir, "--node-name", n.Name, "--addr", anyPort, "--admin-addr", anyPort,
 		"--log-format", "json", "--log-level", "info",

@@ -76,6 +76,8 @@ type launch struct {
 	args, env []string
 	ip        string     // the source of a simulated server's connections
 	namespace *Namespace // nil for the host
+	name      string     // of the node
+	served    string     // its ServedFolder, or ""
 	atEnd     []func()   // called when the server has ended
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/entrance/envoy"
@@ -59,6 +60,9 @@ func (l launch) simulate(t *testing.T) *Server {
 		value, _ := l.lookupEnv(name)
 		return value
 	})
+	if invariant.Checked && l.served != "" {
+		l.atEnd = append(l.atEnd, assertOneOwner(p.Serving, l.served, l.name, p.Boottime))
+	}
 	sim.node, s.Err = node.Start(t.Context(), cfg, node.Options{
 		Logger: log, Version: "simulated", Platform: p,
 		NewEnvoy: func(c node.EnvoyConfig) node.Envoy { return envoy.New(envoy.Config(c)) },
