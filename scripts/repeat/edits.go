@@ -49,6 +49,11 @@ func edits() []edit {
 		replace("runtime/select.go", "cheaprandn(uint32(norder + 1))", "repeatSelectCase(uint32(norder + 1))"),
 		replace("runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(repeatDraw(repeatTimers))"),
 
+		// A select starts the timers of its channels in the order of their addresses. It gets their numbers instead.
+		insert("runtime/chan.go", "bubble   *synctestBubble", "repeatNumber uintptr"),
+		insert("runtime/chan.go", "c.dataqsiz = uint(size)", "c.repeatNumber = repeat.channels.Add(1)"),
+		insert("runtime/select.go", "func (c *hchan) sortkey() uintptr {", "return c.repeatNumber"),
+
 		// A mutex changes its order when a goroutine has waited for a millisecond, which must be simulated time.
 		insert("runtime/sema.go", "func internal_sync_nanotime() int64 {", "if repeats(getg()) { return getg().bubble.now }"),
 

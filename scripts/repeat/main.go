@@ -6,7 +6,9 @@
 //
 // The test must run alone in its process, with GOMAXPROCS=1, GOGC=off, an empty TMPDIR, and a number in REPEAT_SEED. It
 // must also seed crypto/rand with package cryptotest. At its end, the runtime prints a hash of all switches between
-// goroutines. Nothing is preempted in such a run, so it replaces neither ordinary runs nor the race detector.
+// goroutines. With REPEAT_TRACE=1, it prints each switch, which shows where two runs part.
+//
+// Nothing is preempted in such a run, so it replaces neither ordinary runs nor the race detector.
 package main
 
 import (

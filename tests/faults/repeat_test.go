@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"testing/cryptotest"
@@ -31,26 +32,26 @@ func TestRepeatableFaults(t *testing.T) {
 	})
 }
 
+// TestSeedRepeats profiles its second run, which gives that other addresses and interrupts it at other moments.
 func TestSeedRepeats(t *testing.T) {
-	seed := numberIn(t, soakSeed, "1")
-	describe := func(seed uint64) string {
-		course, counted := runAlone(t, seed)
+	describe := func(flags ...string) string {
+		course, counted := runAlone(t, numberIn(t, soakSeed, "1"), flags...)
 		return fmt.Sprint(course, "\n", counted)
 	}
-	first := describe(seed)
-	if again := describe(seed); again != first {
-		t.Errorf("seed %d ends after %s\nand then after %s", seed, first, again)
+	first, second := describe(), describe("-test.cpuprofile="+filepath.Join(t.TempDir(), "profile"))
+	if first != second {
+		t.Errorf("the first run ends after %s\nand the second after %s", first, second)
 	}
 }
 
 // runAlone runs a seed in a process of its own. It returns the runtime's description of the run, and its results.
-func runAlone(t *testing.T, seed uint64) (course string, counted *results) {
+func runAlone(t *testing.T, seed uint64, flags ...string) (course string, counted *results) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestOneSeed$", "-test.timeout=20m")
+	cmd := exec.CommandContext(t.Context(), self, append(flags, "-test.run=^TestOneSeed$", "-test.timeout=20m")...)
 	cmd.Env = append(os.Environ(), fmt.Sprint(repeatSeed, "=", seed), "GOMAXPROCS=1", "GOGC=off", "TMPDIR="+t.TempDir())
 	output, err := cmd.CombinedOutput()
 	if err != nil {
