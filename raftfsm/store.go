@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/internal/base/system"
 )
 
@@ -38,6 +39,9 @@ type store struct {
 	lastCheck time.Time // time of the last checkHung call; zero before the first
 	broken    error
 }
+
+// termKey is the key under which Raft stores its term.
+const termKey = "CurrentTerm"
 
 func logPath(dir string) string { return filepath.Join(dir, "raft", "log.db") }
 
@@ -168,7 +172,7 @@ func (s *store) checkHung(timeout time.Duration) error {
 // term 1, which no election uses, and then the first entry. If only the term was written, Raft
 // would refuse to bootstrap again.
 func (s *store) undoPartialBootstrap() error {
-	key := []byte("CurrentTerm") // the key under which Raft stores its term
+	key := []byte(termKey)
 	last, err := s.LastIndex()
 	if err != nil || last != 0 {
 		return err
@@ -180,7 +184,8 @@ func (s *store) undoPartialBootstrap() error {
 	case err != nil || term != 1:
 		return err
 	}
-	return s.SetUint64(key, 0)
+	// This is the only write that may lower the term, so it avoids the assertion in SetUint64.
+	return s.write(func() (bool, error) { return false, s.bolt.SetUint64(key, 0) })
 }
 
 // write runs the modification f, unless the store has already failed. f also reports whether Raft can
@@ -285,7 +290,13 @@ func (s *store) Set(key, value []byte) error {
 
 // SetUint64 implements raft.StableStore. It writes a number to disk under key.
 func (s *store) SetUint64(key []byte, value uint64) error {
-	return s.write(func() (bool, error) { return false, s.bolt.SetUint64(key, value) })
+	return s.write(func() (bool, error) {
+		if invariant.Checked && string(key) == termKey {
+			stored, _ := s.bolt.GetUint64(key) // 0 before the first write
+			invariant.Hold(value >= stored, "the term of node %s falls from %d to %d", s.room.node, stored, value)
+		}
+		return false, s.bolt.SetUint64(key, value)
+	})
 }
 
 // Get implements raft.StableStore. It returns the value stored under key, or
