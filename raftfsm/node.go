@@ -137,7 +137,7 @@ func (n *Node) open() (err error) {
 	if n.raft, err = raft.NewRaft(conf, n.fsm, recent, n.store, snapshots, n.trans); err != nil {
 		return damagedLogError(logPath(n.cfg.Dir), err)
 	}
-	n.trans.raft.Store(n.raft)
+	n.trans.attach(n.raft)
 	return nil
 }
 

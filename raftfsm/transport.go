@@ -35,6 +35,7 @@ type pausingTransport struct {
 	now  func() time.Time
 
 	received chan raft.RPC // see receive
+	beside   writeLock     // shared by the heartbeats beside Raft's main loop; a new candidate waits for them
 
 	newest atomic.Uint64     // index of the last entry that this node has begun to write
 	news   background.Signal // follows each change of newest, and each failed heartbeat
@@ -56,7 +57,7 @@ type heartbeat struct {
 
 func newPausingTransport(ctx context.Context, t transport, now func() time.Time) *pausingTransport {
 	return &pausingTransport{
-		transport: t, ctx: ctx, now: now, received: make(chan raft.RPC),
+		transport: t, ctx: ctx, now: now, received: make(chan raft.RPC), beside: newWriteLock(),
 		silent: map[raft.ServerID]chan struct{}{}, beats: map[raft.ServerID]heartbeat{},
 		told: map[raft.ServerID]commit{},
 	}
@@ -93,14 +94,24 @@ func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	return err
 }
 
+// attach tells the transport that r has started.
+func (t *pausingTransport) attach(r *raft.Raft) {
+	// Raft calls the filter from its main loop, after it has become a candidate and before it writes the next term.
+	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if o.Data == raft.Candidate && t.beside.lock(t.ctx) == nil {
+			t.beside.unlock()
+		}
+		return false
+	}))
+	t.raft.Store(r)
+}
+
 // SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats beside its main loop, so that a slow disk
-// does not delay them. But one that raises the term must go through that loop. A deposed leader could otherwise write
-// an entry with its successor's term, and would then take it for the successor's entry at that index.
+// does not delay them. But one that changes the term or the role must go through that loop. A deposed leader could
+// otherwise write an entry with its successor's term, and a candidate could overwrite its new term with the old one.
 func (t *pausingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if r := t.raft.Load(); ok && r != nil && beat.Term <= r.CurrentTerm() {
-			handle(rpc)
+		if t.handleBeside(rpc, handle) {
 			return
 		}
 		select {
@@ -109,6 +120,21 @@ func (t *pausingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 		}
 	})
+}
+
+// handleBeside calls handle if the heartbeat changes neither the term nor the role, and reports whether it did.
+func (t *pausingTransport) handleBeside(rpc raft.RPC, handle func(raft.RPC)) bool {
+	r := t.raft.Load()
+	if r == nil || t.beside.share(t.ctx) != nil {
+		return false
+	}
+	defer t.beside.unshare()
+	beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || r.State() != raft.Follower || beat.Term > r.CurrentTerm() {
+		return false
+	}
+	handle(rpc)
+	return true
 }
 
 // awaitNews blocks while the follower knows that the whole Raft log is committed. Raft would repeat that
