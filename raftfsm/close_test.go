@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // mustReturn fails the test if f blocks. The peers and disks of these tests block until the test
@@ -129,4 +131,18 @@ func TestProposeKeepsDeadline(t *testing.T) {
 	if err == nil {
 		t.Error("Propose succeeded")
 	}
+}
+
+// unblockOn relies on a field that the library does not promise.
+func TestAbandonedWaitEnds(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := newNetwork(t).bootstrap(1)[0]
+		n.delayWrites(func() { <-time.After(time.Second) })
+		future, abandoned := n.raft.Barrier(0), make(chan struct{})
+		unblockOn(future, abandoned)
+		close(abandoned)
+		if future.Error() == nil {
+			t.Error("the wait lasted until the entry was applied")
+		}
+	})
 }

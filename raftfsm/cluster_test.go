@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,7 +97,12 @@ type testNode struct {
 	name  string
 	addr  string
 	fatal chan error
+
+	beforeWrite atomic.Pointer[func()] // see delayWrites
 }
+
+// delayWrites makes the node call wait before each write to its Raft log.
+func (tn *testNode) delayWrites(wait func()) { tn.beforeWrite.Store(&wait) }
 
 // start opens the node in its directory, at a new address.
 func (w *network) start(dir, name string) *testNode {
@@ -105,6 +111,8 @@ func (w *network) start(dir, name string) *testNode {
 	tn := &testNode{w: w, dir: dir, name: name, addr: ln.Addr().String(), fatal: make(chan error, 1)}
 	cfg := testConfig(dir, name, tn.fatal)
 	cfg.BusAddr = tn.addr
+	tn.delayWrites(func() {})
+	cfg.StoreDelay = func() { (*tn.beforeWrite.Load())() }
 	id := ""
 	cfg.Stream = func(own string) (Stream, error) {
 		id = own

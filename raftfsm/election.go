@@ -14,7 +14,7 @@ func (t *pausingTransport) receive() {
 	for {
 		select {
 		case rpc := <-t.transport.Consumer():
-			rpc.Command = t.admitCandidate(rpc.Command)
+			rpc.Command = limitCommit(t.admitCandidate(rpc.Command))
 			if _, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
 				t.answerPreVote(rpc)
 			} else {
@@ -24,6 +24,21 @@ func (t *pausingTransport) receive() {
 			return
 		}
 	}
+}
+
+// limitCommit lowers the leader's commit index to the last entry that the request has or follows. It returns
+// other requests unchanged.
+//
+// hashicorp/raft lowers it only to the end of this node's Raft log. If a request ends at entry 8 and commits 9,
+// this node would apply its own entry 9, which may be the uncommitted entry of a deposed leader.
+func limitCommit(request any) any {
+	original, ok := request.(*raft.AppendEntriesRequest)
+	if !ok {
+		return request
+	}
+	limited := *original
+	limited.LeaderCommitIndex = min(original.LeaderCommitIndex, original.PrevLogEntry+uint64(len(original.Entries)))
+	return &limited
 }
 
 // deliver passes a request to Raft, unless this node closes first.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,12 +104,17 @@ func TestLeaderWithoutVoteStepsDown(t *testing.T) {
 		}))
 		eventually(t, "the non-voter to lead", func() bool {
 			if len(won) == 0 && nonvoter.Leader() != "" && nonvoter.raft.State() == raft.Follower {
-				nonvoter.trans.startElection(raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax})
+				nonvoter.runForElection()
 			}
 			return len(won) == 1
 		})
 		eventually(t, "a voter to lead", func() bool { return nonvoter.View().Votes(nonvoter.Leader()) })
 	})
+}
+
+// runForElection makes the node a candidate, as a transfer of the leadership does.
+func (tn *testNode) runForElection() {
+	tn.trans.startElection(raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax})
 }
 
 // logState is what one node has of the leader's Raft log.
@@ -233,7 +239,21 @@ func awaitVotingLeader(nodes map[string]testRaft) (leader testRaft, ok bool) {
 type testRaft struct {
 	*raft.Raft
 
-	store *raft.InmemStore
+	store *memoryStore
+}
+
+// memoryStore is a Raft log in memory. While full is set, it refuses deletions as a full disk does.
+type memoryStore struct {
+	*raft.InmemStore
+
+	full atomic.Bool
+}
+
+func (s *memoryStore) DeleteRange(lo, hi uint64) error {
+	if s.full.Load() {
+		return errors.New("the disk is full")
+	}
+	return s.InmemStore.DeleteRange(lo, hi)
 }
 
 // survivors describes how startSurvivors runs the nodes.
@@ -268,7 +288,7 @@ func startSurvivors(t *testing.T, log []string, states map[string]logState, how 
 		// The leader's last request tells the node its commit index.
 		last := &raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("x"), Addr: []byte("x")},
-			Term:      1, LeaderCommitIndex: uint64(state.commit),
+			Term:      1, PrevLogEntry: uint64(state.length), PrevLogTerm: 1, LeaderCommitIndex: uint64(state.commit),
 		}
 		must(t, transports[id].AppendEntries("", raft.ServerAddress(id), last, &raft.AppendEntriesResponse{}))
 	}
@@ -290,7 +310,7 @@ func receiveAsOldRelease(trans *pausingTransport) {
 // startWithLog starts one node. It has a Raft snapshot of the first saved entries, unless saved is 0.
 func startWithLog(t *testing.T, trans *pausingTransport, log []string, saved int) testRaft {
 	t.Helper()
-	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	store, snapshots := &memoryStore{InmemStore: raft.NewInmemStore()}, raft.NewInmemSnapshotStore()
 	must(t, store.SetUint64([]byte("CurrentTerm"), 1))
 	var latest raft.Configuration
 	var latestIndex uint64
@@ -312,7 +332,7 @@ func startWithLog(t *testing.T, trans *pausingTransport, log []string, saved int
 	conf.ShutdownOnRemove = false
 	r, err := raft.NewRaft(conf, statelessFSM{}, store, store, snapshots, trans)
 	must(t, err)
-	trans.raft.Store(r)
+	trans.attach(r)
 	t.Cleanup(func() { must(t, r.Shutdown().Error()) })
 	return testRaft{r, store}
 }

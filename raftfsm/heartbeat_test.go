@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // beatingTransport keeps the handler of heartbeats.
@@ -34,5 +36,95 @@ func TestOnlyTheMainLoopRaisesTheTerm(t *testing.T) {
 				t.Errorf("the main loop got the heartbeat of term %d: %t", term, inLoop)
 			}
 		}
+	})
+}
+
+// A delayed heartbeat of the failed leader reaches a candidate while that writes its next term.
+func TestTermNeverFalls(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		const writeTime = 100 * time.Millisecond
+		leader, others := awaitLeader(t, newNetwork(t).bootstrap(3))
+		beat := &raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID()), Addr: []byte(leader.addr)},
+			Term:      leader.Term(),
+		}
+		synctest.Wait()
+		leader.kill()
+		candidates := make(chan int, 1)
+		for i, tn := range others {
+			tn.delayWrites(func() {
+				if tn.raft.State() == raft.Candidate && len(candidates) == 0 {
+					candidates <- i
+				}
+				<-time.After(writeTime)
+			})
+		}
+		i := <-candidates
+		candidate, sender := others[i], others[1-i]
+		<-time.After(writeTime / 2)
+		go func() {
+			_ = sender.trans.transport.AppendEntries(raft.ServerID(candidate.ID()), "", beat, &raft.AppendEntriesResponse{})
+		}()
+		highest := beat.Term
+		for range 20 {
+			<-time.After(writeTime / 5)
+			if term := candidate.Term(); term < highest {
+				t.Fatalf("the term fell from %d to %d", highest, term)
+			}
+			highest = candidate.Term()
+		}
+		for _, tn := range others {
+			tn.delayWrites(func() {})
+		}
+		awaitLeader(t, others)
+	})
+}
+
+// A follower may become a candidate just after a heartbeat has been let past the main loop.
+func TestCandidateWaitsForHeartbeats(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		leader, others := awaitLeader(t, newNetwork(t).bootstrap(3))
+		follower, term := others[0], leader.Term()
+		entered, release := make(chan struct{}, 1), make(chan struct{})
+		follower.trans.SetHeartbeatHandler(func(rpc raft.RPC) {
+			if len(entered) == 0 {
+				entered <- struct{}{}
+			}
+			<-release
+			rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: true}, nil)
+		})
+		<-entered
+		follower.runForElection()
+		synctest.Wait()
+		if follower.Term() != term {
+			t.Error("the term rose while a heartbeat was being handled")
+		}
+		close(release)
+		eventually(t, "the next term", func() bool { return follower.Term() > term })
+	})
+}
+
+// In an idle cluster, only the answers to heartbeats tell the leader that a follower has a higher term.
+func TestLeaderLearnsOfAHigherTerm(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		all := newNetwork(t).bootstrap(3)
+		leader, others := awaitLeader(t, all)
+		follower, term := others[0], leader.Term()
+		<-time.After(time.Second) // the cluster becomes idle
+		closed := servertest.ListenOn(t, "127.0.0.1:0")
+		must(t, closed.Close())
+		for _, tn := range all {
+			follower.Heard(tn.ID(), closed.Addr().String()) // its vote requests get lost
+		}
+		follower.runForElection()
+		<-time.After(electionTimeout / 2)
+		if leader.Leading() && leader.Term() == term {
+			t.Errorf("the leader goes on in term %d, although a follower is in term %d", term, follower.Term())
+		}
+		for _, tn := range all {
+			follower.Heard(tn.ID(), tn.addr)
+		}
+		eventually(t, "the follower to know a leader", func() bool { return follower.Leader() != "" })
+		follower.mustSet("p", 1)
 	})
 }

@@ -44,12 +44,15 @@ func (n *Node) maintenanceLoop() {
 // maintain runs one round of the leader's duties: it gives a new cluster its id, adjusts the
 // voters, and deletes expired policies.
 func (n *Node) maintain() error {
+	if n.transferring.Load() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(writeTimeout))
 	defer cancel()
 	if !hasVote(n.raft, raft.ServerID(n.id)) {
 		// A non-voter has won the election; see answerPreVote. Raft makes it step down only if it
 		// did not know that its demotion is committed.
-		return await(ctx, n.raft.LeadershipTransfer())
+		return n.transfer(n.otherVoters())
 	}
 	if !n.leading.Load() {
 		// A new leader first applies all entries that earlier leaders committed.

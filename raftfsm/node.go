@@ -35,6 +35,8 @@ type Node struct {
 	membersMu  writeLock              // serializes changes of the Raft configuration
 	registerMu writeLock              // blocks registrations during useLevel and retire
 
+	transferring atomic.Bool // set during transfer, while the leader takes no requests
+
 	note levelNote
 
 	downSince map[raft.ServerID]time.Time // when this leader first saw each server down; used only by maintain
@@ -329,15 +331,6 @@ func (n *Node) watchStore() {
 			}
 		}
 	}
-}
-
-// TransferLeadership makes another voter the leader if this node is the leader. Call it during
-// shutdown, after the node's last request.
-func (n *Node) TransferLeadership(ctx context.Context) error {
-	if n.raft.State() != raft.Leader || len(n.View().Voters) < 2 {
-		return nil
-	}
-	return await(ctx, n.raft.LeadershipTransfer())
 }
 
 // Snapshot writes a Raft snapshot now.

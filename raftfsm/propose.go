@@ -320,6 +320,9 @@ func (n *Node) serve(ctx context.Context, request []byte) (Result, error) {
 	if n.raft.State() != raft.Leader {
 		return Result{}, errNotLeader
 	}
+	if n.transferring.Load() {
+		return Result{}, raft.ErrLeadershipTransferInProgress
+	}
 	if len(request) == 0 {
 		return Result{}, &RefusedError{"the request is empty"}
 	}

@@ -26,8 +26,7 @@ type transport interface {
 // returning follower would wait that long for new entries. Heartbeats continue at least twice per
 // heartbeat timeout, so they detect the return quickly.
 //
-// It also keeps elections from getting stuck (see admitCandidate and answerPreVote), and lets an idle
-// cluster rest (see awaitNews).
+// It also lets an idle cluster rest (see awaitNews), and holds several of the workarounds that DESIGN.md lists.
 type pausingTransport struct {
 	transport
 	raft atomic.Pointer[raft.Raft] // nil until Raft has started
@@ -38,10 +37,10 @@ type pausingTransport struct {
 	beside   writeLock     // shared by the heartbeats beside Raft's main loop; a new candidate waits for them
 
 	newest atomic.Uint64     // index of the last entry that this node has begun to write
-	news   background.Signal // follows each change of newest, and each failed heartbeat
+	news   background.Signal // follows each change of newest, and each repeatCommit
 
 	mu     sync.Mutex
-	told   map[raft.ServerID]commit        // what each follower has confirmed since its last failed heartbeat
+	told   map[raft.ServerID]commit        // what each follower has confirmed since its last repeatCommit
 	silent map[raft.ServerID]chan struct{} // per unresponsive follower; closed when it answers
 	beats  map[raft.ServerID]heartbeat     // per responsive follower
 }
@@ -75,6 +74,9 @@ func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
 		err := t.transport.AppendEntries(id, target, args, resp)
 		t.recordHeartbeat(id, err == nil, resp.LastLog)
+		if err != nil || resp.Term > args.Term {
+			t.repeatCommit(id)
+		}
 		return err
 	}
 	c := commit{args.Term, args.LeaderCommitIndex}
@@ -153,6 +155,15 @@ func (t *pausingTransport) awaitNews(id raft.ServerID, c commit) {
 	}
 }
 
+// repeatCommit ends the wait of awaitNews for a follower. One that restarts has forgotten what is committed.
+// One in a higher term must depose this leader, and Raft ignores the term in the answer to a heartbeat.
+func (t *pausingTransport) repeatCommit(id raft.ServerID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.told, id)
+	t.news.Notify()
+}
+
 // appending ends the waits of awaitNews. It precedes the write, so that their calls end while the disk works.
 func (t *pausingTransport) appending(last uint64) {
 	t.newest.Store(last)
@@ -176,9 +187,6 @@ func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool, last
 	delete(t.beats, id)
 	if answered {
 		t.beats[id] = heartbeat{t.now(), last}
-	} else {
-		delete(t.told, id) // a follower that restarts has forgotten what is committed
-		t.news.Notify()
 	}
 	resumed := t.silent[id]
 	switch {
@@ -197,6 +205,13 @@ func (t *pausingTransport) lastIndex(id raft.ServerID, since time.Time) (last ui
 	defer t.mu.Unlock()
 	b := t.beats[id]
 	return b.last, b.at.After(since)
+}
+
+// canSucceed reports whether a follower has confirmed c, and has answered a heartbeat at since or later.
+func (t *pausingTransport) canSucceed(id raft.ServerID, c commit, since time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.told[id] == c && !t.beats[id].at.Before(since)
 }
 
 // await blocks until the follower answers heartbeats. It fails if this node closes or is no longer

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // fakeTransport records the AppendEntries calls that are not heartbeats. All calls fail while cut
@@ -96,5 +98,14 @@ func TestRepeatedCommitWaitsForNews(t *testing.T) {
 			call(raft.AppendEntriesRequest{Term: 2})
 		}
 		expectSent(6, "after a failed heartbeat")
+	})
+}
+
+func TestNoPipelining(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := newNetwork(t).start(t.TempDir(), "n1")
+		if _, err := n.trans.AppendEntriesPipeline("other", ""); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+			t.Errorf("a request for a pipeline: %v", err)
+		}
 	})
 }

@@ -67,7 +67,7 @@ func (n *Node) trimLog() error {
 // While a node is down, trailingEntries returns trailingLogs, so that the node can catch up from
 // the log instead of a Raft snapshot. The node may be a former leader with uncommitted entries. If
 // they reach beyond a Raft snapshot that it receives, raft v1.8.0 keeps them and rejects all later
-// entries.
+// entries (hashicorp/raft #697).
 func (n *Node) trailingEntries(bytes int64) (count uint64) {
 	if slices.ContainsFunc(n.View().Members(), func(m Member) bool { return m.Epoch == 0 }) {
 		return trailingLogs

@@ -45,7 +45,7 @@ func (n *Node) adjustVoters(ctx context.Context) error {
 		return await(ctx, n.raft.DemoteVoter(s.ID, index, n.scaled(writeTimeout)))
 	default:
 		n.cfg.Log.Info("transferring the Raft leadership, to give up this node's vote", "id", s.ID, "node", m.Name)
-		return await(ctx, n.raft.LeadershipTransferToServer(s.ID, s.Address))
+		return n.transfer([]raft.Server{s})
 	}
 }
 
