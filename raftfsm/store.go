@@ -29,6 +29,8 @@ type store struct {
 
 	appending func(last uint64) // called before entries are written, with the index of the last
 
+	voteTerm uint64 // of the vote that Raft's main loop is writing; see Set
+
 	writing sync.Mutex // held during a write; guards cutBack
 	cutBack bool       // the last write deleted the newest entries
 
@@ -40,8 +42,12 @@ type store struct {
 	broken    error
 }
 
-// termKey is the key under which Raft stores its term.
-const termKey = "CurrentTerm"
+// The keys under which Raft stores its term and its last vote.
+const (
+	termKey          = "CurrentTerm"
+	voteTermKey      = "LastVoteTerm"
+	voteCandidateKey = "LastVoteCand"
+)
 
 func logPath(dir string) string { return filepath.Join(dir, "raft", "log.db") }
 
@@ -284,12 +290,23 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 }
 
 // Set implements raft.StableStore. It writes value to disk under key.
+//
+// Raft sets the term of a vote, and then its candidate. The store writes them in the other order. Otherwise a crash
+// between the two would give this term's vote to the previous candidate, however old its Raft log is.
 func (s *store) Set(key, value []byte) error {
-	return s.write(func() (bool, error) { return false, s.bolt.Set(key, value) })
+	err := s.write(func() (bool, error) { return false, s.bolt.Set(key, value) })
+	if err != nil || string(key) != voteCandidateKey {
+		return err
+	}
+	return s.write(func() (bool, error) { return false, s.bolt.SetUint64([]byte(voteTermKey), s.voteTerm) })
 }
 
-// SetUint64 implements raft.StableStore. It writes a number to disk under key.
+// SetUint64 implements raft.StableStore. It writes a number to disk under key, except the term of a vote; see Set.
 func (s *store) SetUint64(key []byte, value uint64) error {
+	if string(key) == voteTermKey {
+		s.voteTerm = value
+		return nil
+	}
 	return s.write(func() (bool, error) {
 		if invariant.Checked && string(key) == termKey {
 			stored, _ := s.bolt.GetUint64(key) // 0 before the first write

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -211,6 +212,31 @@ func TestInterruptedBootstrap(t *testing.T) {
 		if err := errors.Join(n.Register(t.Context(), 1, 1e9), n.Close()); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// No crash leaves the term of a vote beside the candidate of an earlier one.
+func TestVoteIsWrittenWithItsTermLast(t *testing.T) {
+	bolt, err := openStore(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bolt.Close()
+	s := newStore(bolt, time.Now, func(err error) { t.Error(err) })
+	var onDisk []string
+	s.delay = func() { // it runs before each write
+		term, _ := bolt.GetUint64([]byte("LastVoteTerm"))
+		candidate, _ := bolt.Get([]byte("LastVoteCand"))
+		onDisk = append(onDisk, fmt.Sprintf("%d:%s", term, candidate))
+	}
+	for i, candidate := range []string{"a", "b"} {
+		if err := errors.Join(s.SetUint64([]byte("LastVoteTerm"), uint64(2+i)), s.Set([]byte("LastVoteCand"), []byte(candidate))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.delay()
+	if got, want := strings.Join(onDisk, " "), "0: 0:a 2:a 2:b 3:b"; got != want {
+		t.Errorf("the disk has had the votes %q, want %q", got, want)
 	}
 }
 
