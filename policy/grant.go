@@ -2,12 +2,16 @@ package policy
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 	"iter"
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -18,6 +22,15 @@ type Grant struct {
 	Units  int64  // 0 removes a grant
 	From   int64  // when it was set, in Unix nanoseconds
 	End    int64  // the end of the client's window at From
+}
+
+// hash returns the grant's part of Records.Checksum.
+func (g *Grant) hash() uint64 {
+	b := wire.AppendBytes(wire.AppendBytes(make([]byte, 0, 256), g.Client), g.Bucket)
+	for _, number := range []int64{g.Units, g.From, g.End} {
+		b = binary.AppendVarint(b, number)
+	}
+	return xxhash.Sum64(b)
 }
 
 func lessByEnd(a, b Grant) bool {
@@ -144,6 +157,7 @@ func (r *Records) deleteGrant(g Grant) {
 	list := r.grantList([]byte(g.Client))
 	r.grants.set(list, slices.DeleteFunc(slices.Clone(r.grants.at(list)), func(other Grant) bool { return other == g }))
 	grantsIn(r.grantsByEnd).Delete(g)
+	r.checksum -= g.hash()
 }
 
 // SetGrant stores g in place of the client's grant for the same bucket. previous is the amount of that
@@ -160,6 +174,7 @@ func (r *Records) SetGrant(g Grant) (previous int64, err error) {
 		list := r.grantList([]byte(g.Client))
 		r.grants.set(list, slices.Concat(r.grants.at(list), []Grant{g}))
 		grantsIn(r.grantsByEnd).Set(g)
+		r.checksum += g.hash()
 	}
 	r.changedAt = max(r.changedAt, g.From)
 	if old.End <= g.From {

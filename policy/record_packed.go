@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
@@ -46,6 +48,14 @@ func probe(name string) packedRecord { return wire.AppendBytes(nil, name) }
 func (p packedRecord) name() []byte {
 	r := wire.NewReader(p)
 	return r.Bytes()
+}
+
+// hash returns the record's part of Records.Checksum, which is 0 for nil.
+func (p packedRecord) hash() uint64 {
+	if p == nil {
+		return 0
+	}
+	return xxhash.Sum64(p)
 }
 
 // fields returns the record's fields, which are empty for nil.

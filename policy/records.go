@@ -28,6 +28,8 @@ type Records struct {
 	grants      pagedArray[[]Grant] // immutable lists, by the hash of the client
 	grantsByEnd grantTree
 
+	checksum uint64 // the sum of the hashes of all records and grants
+
 	// These times are not saved.
 	changedAt     int64 // of the last call of Apply or SetGrant
 	grantsExpired int64 // of the last call of ExpireGrants
@@ -53,7 +55,7 @@ func (r *Records) Copy() *Records {
 	defer r.copying.Unlock()
 	return &Records{
 		names: recordsIn(r.names).Copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
-		seed: r.seed, anchored: r.anchored, anchorDeleted: r.anchorDeleted,
+		seed: r.seed, anchored: r.anchored, anchorDeleted: r.anchorDeleted, checksum: r.checksum,
 		grants: r.grants.copy(), grantsByEnd: grantsIn(r.grantsByEnd).Copy(), changedAt: r.changedAt, grantsExpired: r.grantsExpired,
 	}
 }
@@ -64,6 +66,15 @@ func (r *Records) Len() int {
 		return 0
 	}
 	return recordsIn(r.names).Len()
+}
+
+// Checksum is equal for sets with the same records and grants, in whatever order they were stored. It takes constant
+// time. Its value may change between releases.
+func (r *Records) Checksum() uint64 {
+	if r == nil {
+		return 0
+	}
+	return r.checksum
 }
 
 // Get returns the record of a client.
@@ -184,7 +195,9 @@ func (r *Records) delete(name []byte) {
 
 // store replaces the record that has a number, and indexes its keys. Either record may be nil.
 func (r *Records) store(number uint32, packed packedRecord) {
-	before, after := r.numbered.at(number).fields(), packed.fields()
+	old := r.numbered.at(number)
+	before, after := old.fields(), packed.fields()
+	r.checksum += packed.hash() - old.hash()
 	r.numbered.set(number, packed)
 	r.anchored += min(len(after.anchor), 1) - min(len(before.anchor), 1)
 	if bytes.Equal(before.keys, after.keys) {

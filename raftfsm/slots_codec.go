@@ -8,13 +8,16 @@ import "fmt"
 // appendRuns run-length encodes all slots. A run is a range of slots for which write produces the
 // same bytes, and is stored as its last slot followed by those bytes.
 func appendRuns(b []byte, write func(b []byte, slot uint16) []byte) []byte {
-	var runs []byte
+	var runs, next []byte
 	n := uint64(0)
 	for first := 0; first < Slots; {
 		encoded := write(nil, uint16(first))
 		last := first
-		for last+1 < Slots && string(write(nil, uint16(last+1))) == string(encoded) {
-			last++
+		for ; last+1 < Slots; last++ {
+			next = write(next[:0], uint16(last+1))
+			if string(next) != string(encoded) {
+				break
+			}
 		}
 		runs = append(appendNumber(runs, uint64(last)), encoded...)
 		n++
