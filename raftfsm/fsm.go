@@ -132,6 +132,9 @@ type FSM struct {
 	replacedAt         atomic.Uint64
 	bytesSinceSnapshot atomic.Int64 // size of the entries applied since the last Snapshot or Restore
 
+	sampler sampler
+	hasher  hasher // used only by SampleHash
+
 	mu      sync.Mutex
 	applied uint64 // copy of View().Index that Reached reads under mu
 	waiting map[chan struct{}]uint64
@@ -167,6 +170,7 @@ func (f *FSM) publish() {
 		f.raised(s.level)
 	}
 	f.view.Store(view)
+	f.sampler.observe(view)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.applied = s.index

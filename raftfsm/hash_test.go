@@ -90,3 +90,27 @@ func TestHashFindsEachDifference(t *testing.T) {
 		seen[hash] = i
 	}
 }
+
+// Two members whose samples are due at different times keep finding a common index, at any rate of entries.
+func TestSamplesMeet(t *testing.T) {
+	for _, perSample := range []uint64{1, 3, 64, 100, 5000} {
+		var samplers [2]sampler
+		chosen, lastMet := map[uint64]int{}, uint64(1000)
+		for index := lastMet; index < 1000+30*perSample; index++ {
+			view := &View{Index: index}
+			for i := range samplers {
+				samplers[i].observe(view)
+				if (index+uint64(i)*perSample/3)%perSample != 0 {
+					continue
+				}
+				at := samplers[i].next().Index
+				if chosen[at] |= 1 << i; chosen[at] == 3 {
+					lastMet = index
+				}
+			}
+			if index-lastMet > 3*perSample {
+				t.Fatalf("%d entries for each sample: no common index from %d to %d", perSample, lastMet, index)
+			}
+		}
+	}
+}
