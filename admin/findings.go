@@ -36,6 +36,7 @@ func judgeCluster(
 ) []adminapi.Finding {
 	f := findings{}
 	f.judgeSeparate(report.Health)
+	f.judgeStates(report.Health)
 	f.judgeDates(report.Health)
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
@@ -126,7 +127,7 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 			f.add(topic, name, problem+" ("+display.Count(n)+" in the last minute)", action)
 		}
 	}
-	if h.Slowness.Drained != h.Node {
+	if h.Slowness.Drained != h.Node && !h.Difference.Outvoted { // both have findings of their own
 		state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
 	}
 	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")

@@ -559,6 +559,11 @@ func metrics() []metric {
 			},
 		},
 		{
+			name: "rlserver_cluster_state_conflicts", kind: gauge,
+			help: "Members whose copy of the cluster state differs from this node's. It is 0 on a node that agrees with a majority.",
+			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
+		},
+		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
 			help:   "Maximum age of unreplicated changes, which are lost if this node fails. Usually below 0.1.",
 			labels: []label{{"node", "replica node"}},

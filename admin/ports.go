@@ -175,8 +175,9 @@ type Cluster struct {
 	Lapses    uint64      // times that this node's lease (its right to serve its slots) expired
 	Drift     float64     // largest relative difference between this node's clock rate and a member's
 
-	Risks    activity.Risks
-	Slowness activity.Slowness
+	Risks      activity.Risks
+	Slowness   activity.Slowness
+	Difference activity.Difference
 }
 
 // SlotRange is a range of consecutive hash slots with the same owner.

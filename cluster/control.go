@@ -48,6 +48,7 @@ type statusReply struct {
 	Gateways  []string          `json:"gateways"`        // IDs of gateways that recently subscribed to the replying node
 	Lease     LeaseInfo         `json:"lease"`
 	Date      *dateReply        `json:"date,omitempty"`
+	Hashes    []stateHash       `json:"hashes,omitempty"` // members before 0.7.0 omit them
 
 	// NameTaken means that the caller was a member, and that another node has its name now.
 	NameTaken bool `json:"name_taken,omitempty"`
@@ -191,6 +192,7 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 	}
 	g := statusReply{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Clock: n.cfg.Boottime(), InCluster: n.raft.InCluster(), BusAddrs: n.busAddrs(), Gateways: n.subscribers.ids(n.now()), Lease: n.Lease()}
 	g.Date = n.ownDate()
+	g.Hashes = n.ownHashes()
 	g.OldGateways = n.oldGateways()
 	g.OldGateway = g.OldGateways[raftfsm.Level]
 	if name, removed := n.raft.View().Removed(from.Node); removed {

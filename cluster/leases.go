@@ -34,7 +34,7 @@ type leaseLoop struct {
 	waiters      slotWaiters   // requests that wait for a handover
 	moving       chan struct{} // semaphore for the one running handover
 	lapses       atomic.Uint64 // how often the lease expired unintentionally
-	stopped      atomic.Bool   // set by Cease: the node gives up its lease
+	stopped      atomic.Bool   // the node gives up its lease, because it stops or is damaged
 	margins      *margins
 	notifier     servingNotifier
 	watch        *slowWatch // shares the lease lane
@@ -300,6 +300,9 @@ func (l *leaseLoop) updateLeadership(now int64) {
 // takeovers and sends messages, as out demands. If another node's request caused the step, the
 // first message for that node becomes the reply to its call.
 func (l *leaseLoop) perform(out lease.Output, cause leaseMessage) {
+	if l.n.damaged() {
+		out = asVoterOnly(out)
+	}
 	if out.Register != nil && l.registering.CompareAndSwap(false, true) {
 		r := *out.Register
 		l.n.spawn(func() { l.register(r) })
@@ -322,6 +325,16 @@ func (l *leaseLoop) perform(out lease.Output, cause leaseMessage) {
 	if cause.reply != nil {
 		cause.reply.Refuse("this node cannot answer lease requests yet")
 	}
+}
+
+// asVoterOnly returns out without what keeps this node's own lease. The voters then take its slots over, as after a crash.
+func asVoterOnly(out lease.Output) lease.Output {
+	out.Register = nil
+	out.Send = slices.DeleteFunc(out.Send, func(e lease.Envelope) bool {
+		_, renews := e.Message.(lease.Request)
+		return renews
+	})
+	return out
 }
 
 // send sends a lease request. The reply arrives in the inbox.

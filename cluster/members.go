@@ -194,6 +194,10 @@ func (n *Node) write(do func(context.Context), refuse func(error)) {
 	}
 	go func() {
 		defer func() { <-n.writes }()
+		if n.damaged() {
+			refuse(fmt.Errorf("%w: %w", errStateDiffers, policy.ErrNotWritten))
+			return
+		}
 		if err := n.vouchForDate(); err != nil {
 			refuse(fmt.Errorf("%w: %w", err, policy.ErrNotWritten))
 			return

@@ -244,7 +244,7 @@ const (
 // have replaced it as a replica and as a voter, or until ctx ends. After an error some slots remain,
 // and other members may take them over as after a crash.
 func (n *Node) Drain(ctx context.Context) error {
-	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 {
+	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 || n.damaged() {
 		return nil
 	}
 	n.stops.Store(true)

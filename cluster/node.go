@@ -44,6 +44,7 @@ type Node struct {
 	leases     atomic.Pointer[leaseLoop]                    // nil until the node has registered
 	losses     lossTracker
 	dates      dateWatch
+	hashes     hashWatch
 	separate   separateNodes
 	replicas   atomic.Pointer[replicator] // nil until the node has registered, and without Config.Counts
 
@@ -94,6 +95,8 @@ func Open(cfg Config) (*Node, error) {
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.resets = newResetQueue(n.writeResets)
 	n.dates.last.Store(&dateState{})
+	n.hashes.own.Store(new([]stateHash))
+	n.hashes.difference.Store(&activity.Difference{})
 	var err error
 	if n.raft, err = raftfsm.Open(n.raftConfig()); err != nil {
 		n.Disconnect()
@@ -109,6 +112,7 @@ func Open(cfg Config) (*Node, error) {
 	if n.bus != nil {
 		n.serveBus()
 		n.loops.Go(n.probeSeeds)
+		n.loops.Go(n.sampleHashes)
 	}
 	n.loops.Go(n.run)
 	n.loops.Go(n.recordLevels)
@@ -149,10 +153,14 @@ func (n *Node) step() bool {
 		n.keepPeers()
 		statuses = n.pollPeers()
 		n.countSharers()
+		n.checkHashes(statuses)
 	}
 	if err := n.fatalReason(statuses); err != nil {
 		n.fail(err)
 		return true
+	}
+	if n.damaged() {
+		return true // whatever it proposed would rest on a wrong state
 	}
 	n.checkDate(statuses)
 	if n.raft.Epoch() == 0 || n.bus != nil && n.leases.Load() == nil {
@@ -326,7 +334,7 @@ func (n *Node) Ready() error {
 	if n.ready.Load() {
 		return nil
 	}
-	if err := n.outvotedError(); err != nil {
+	if err := cmp.Or(n.outvotedError(), n.Fit()); err != nil {
 		return err
 	}
 	if refusal := n.refusal.Load(); refusal != nil {

@@ -169,8 +169,12 @@ func (w *slowWatch) measure() *condition {
 
 var errDrainedSlow = errors.New("this node is drained, because it was slow for the other members")
 
-// Fit returns an error if callers should ask another member, because this one is drained for being slow.
+// Fit returns an error if callers should ask another member, because this one is drained for being slow, or its state
+// differs from that of the majority.
 func (n *Node) Fit() error {
+	if n.damaged() {
+		return errStateDiffers
+	}
 	if n.drainedSlow.Load() {
 		return errDrainedSlow
 	}

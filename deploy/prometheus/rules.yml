@@ -330,6 +330,13 @@ groups:
           summary: "the leader has drained {{ $labels.node }}, because it was slow"
           description: The other members have its slots. Repair its machine, network or firewall. It gets slots again when it has been well for some minutes.
 
+      - alert: RlserverStateDiffers
+        expr: rlserver_cluster_state_conflicts > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the cluster state of {{ $labels.instance }} differs from that of other members"
+          description: The nodes may apply different policies, or disagree about the owners of slots. rlserver status says what to do.
+
       - alert: RlserverCallersGiveUp
         expr: >-
           sum by (job, instance) (increase(rlserver_abandoned_requests_total[5m])) >= 50

@@ -99,6 +99,7 @@ tests:
       - { series: 'rlserver_conversions_total{job="rlserver",instance="b"}', values: "0+600x60" }
       - { series: 'rlserver_abandoned_requests_total{job="rlserver",instance="b",door="grpc-addr"}', values: "0+50x60" }
       - { series: 'rlserver_member_late{job="rlserver",instance="b",node="n3"}', values: "1x60" }
+      - { series: 'rlserver_cluster_state_conflicts{job="rlserver",instance="b"}', values: "2x60" }
       - { series: 'rlserver_member_auto_drained{job="rlserver",instance="b",node="n3"}', values: "1x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="200"}', values: "0+500x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="b",route="envoy-grpc",status="403"}', values: "0+100x60" }
@@ -149,6 +150,7 @@ tests:
           - { labels: '{alertname="RlserverAuthFails"}', value: 1 }
           - { labels: '{alertname="RlserverMemberIsLate"}', value: 1 }
           - { labels: '{alertname="RlserverSlowMemberDrained"}', value: 1 }
+          - { labels: '{alertname="RlserverStateDiffers"}', value: 1 }
           - { labels: '{alertname="RlserverCallersGiveUp"}', value: 1 }
           - { labels: '{alertname="RlserverRequestsFail"}', value: 1 }
           - { labels: '{alertname="RlserverRulesDisagree"}', value: 1 }

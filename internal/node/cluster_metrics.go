@@ -14,7 +14,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	s := n.Standing()
 	c := admin.Cluster{
 		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
-		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Slowness: n.Slowness(),
+		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Slowness: n.Slowness(), Difference: n.Difference(),
 	}
 	for _, m := range n.Members() {
 		this := m.ID == n.ID()

@@ -154,8 +154,8 @@ func (ns *nodeStats) PolicyCounts() []admin.PolicyCount {
 
 var errNotServing = errors.New("the node is starting or shutting down")
 
-// Ready implements admin.Node. It returns nil if the node is serving, has loaded its buckets and is not drained
-// for being slow, and otherwise the reason why not.
+// Ready implements admin.Node. It returns nil if the node is serving, has loaded its buckets and is fit for
+// callers, and otherwise the reason why not.
 func (ns *nodeStats) Ready() error {
 	if !ns.serving.Load() {
 		return errNotServing

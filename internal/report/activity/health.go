@@ -46,6 +46,7 @@ type Health struct {
 	TwoLimits   *TwoLimits  // nil if no key has had two
 	Policies    []PolicyUse // the busiest first
 	AllPolicies bool        // a policy that Policies lacks has not applied on this node
+	Difference  Difference
 }
 
 // TwoLimits is a key of RL.ALLOW that was asked with two limits in turn within the last minute.

@@ -67,8 +67,8 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
 		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + h.Slowness.size() + healthOverhead
-		for _, addr := range h.Separate {
-			size += len(addr) + nameOverhead
+		for _, name := range slices.Concat(h.Separate, h.Difference.From) {
+			size += len(name) + nameOverhead
 		}
 		for _, w := range h.WrongDates {
 			size += len(w.Node) + dateOverhead

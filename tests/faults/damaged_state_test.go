@@ -1,0 +1,166 @@
+package faults_test
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+const (
+	damagedFinding  = " has a damaged copy of the cluster state"
+	disputedFinding = ", and no majority agrees"
+)
+
+// damageLog replaces commands in the Raft log of a stopped node, and gives their entries valid checksums.
+func damageLog(t *testing.T, n *harness.Node, replace func(raftfsm.Command) raftfsm.Command) {
+	t.Helper()
+	check := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	store, err := raftboltdb.NewBoltStore(filepath.Join(n.Dir, "raft", "log.db"))
+	check(err)
+	defer store.Close()
+	last, err := store.LastIndex()
+	check(err)
+	for index := uint64(1); index <= last; index++ {
+		var entry raft.Log
+		check(store.GetLog(index, &entry))
+		if entry.Type != raft.LogCommand {
+			continue
+		}
+		id, command, err := raftfsm.Decode(entry.Data)
+		check(err)
+		entry.Data = raftfsm.Encode(id, replace(command))
+		head := append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, index), entry.Term), byte(entry.Type))
+		sum := crc32.Checksum(append(head, entry.Data...), crc32.MakeTable(crc32.Castagnoli))
+		entry.Extensions = binary.BigEndian.AppendUint32(nil, sum)
+		check(store.StoreLog(&entry))
+	}
+}
+
+// withRecord replaces the entry of RL.NODE.ADD with one that adds a record.
+func withRecord(name string) func(raftfsm.Command) raftfsm.Command {
+	return func(c raftfsm.Command) raftfsm.Command {
+		if _, ok := c.(raftfsm.NodeAdd); ok {
+			return raftfsm.RecordsChange{Changes: []policy.RecordChange{{Name: name}}}
+		}
+		return c
+	}
+}
+
+func withoutSlots(c raftfsm.Command) raftfsm.Command {
+	if _, ok := c.(raftfsm.Assign); ok {
+		return raftfsm.NodeAdd{Name: "nobody"}
+	}
+	return c
+}
+
+func mustRun(t *testing.T, through *harness.Node, args ...string) {
+	t.Helper()
+	if result := harness.Run(t, append(args, "--url", "http://"+through.AdminAddr)...); result.Exit != 0 {
+		t.Fatalf("%q: %+v", args, result)
+	}
+}
+
+func startEmpty(t *testing.T, n *harness.Node) {
+	t.Helper()
+	if err := os.RemoveAll(n.Dir); err != nil {
+		t.Fatal(err)
+	}
+	n.Start(t).ExpectReady(t)
+}
+
+func isReady(t *testing.T, n *harness.Node) bool {
+	t.Helper()
+	code, _ := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/readyz", "", "")
+	return code == http.StatusOK
+}
+
+func TestDamagedNodeLeavesUntilCured(t *testing.T) {
+	servertest.Long(t)
+	for name, damage := range map[string]func(raftfsm.Command) raftfsm.Command{"record": withRecord("ghost"), "slots": withoutSlots} {
+		t.Run(name, func(t *testing.T) {
+			servertest.Simulate(t, func(t *testing.T) {
+				s, q := clusterWithMonths(t, 3)
+				bad, good := s.Nodes[0], s.Nodes[1:]
+				bad.Do(t, "RL.NODE.ADD nobody")
+				bad.Kill(t)
+				damageLog(t, bad, damage)
+				bad.Start(t)
+				<-time.After(20 * time.Second)
+				expectAllServed(t, good...)
+				expectFinding(t, good[0], bad.Name+damagedFinding)
+				q.expectExact(good[0])
+				if _, why := servertest.HTTPGet(t, "http://"+bad.Host+":8379/readyz", "", ""); !strings.Contains(why, "differs") {
+					t.Errorf("/readyz says %q", why)
+				}
+
+				bad.Stop(t)
+				mustRun(t, good[0], "cluster", "remove", bad.Name)
+				startEmpty(t, bad)
+				s.expectHealed(t)
+				q.expectExact(bad)
+				expectHealthyAfter(t, 11*time.Second, s.Nodes...)
+			})
+		})
+	}
+}
+
+func TestDisputedStateKeepsServingUntilCured(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s, q := clusterWithMonths(t, 3)
+		right, wrong := s.Nodes[0], s.Nodes[1:]
+		right.Do(t, "RL.NODE.ADD nobody")
+		settle(t, s.Nodes...)
+		killAll(t, wrong...)
+		for _, n := range wrong {
+			damageLog(t, n, withRecord("ghost-of-"+n.Name))
+		}
+		startTogether(t, wrong...)
+		<-time.After(45 * time.Second)
+		for _, n := range s.Nodes {
+			expectFinding(t, n, disputedFinding)
+			if !isReady(t, n) || n.SlotsOwned(t) == 0 || !strings.Contains(adminGet(t, n, "/metrics"), "\nrlserver_cluster_state_conflicts 2\n") {
+				t.Errorf("%s has stopped serving, or lacks the metric", n.Name)
+			}
+		}
+
+		backup := filepath.Join(t.TempDir(), "backup")
+		mustRun(t, right, "backup", backup)
+		killAll(t, s.Nodes...)
+		if result := harness.Run(t, "cluster", "recover", "--dir", right.Dir); result.Exit != 0 {
+			t.Fatalf("%+v", result)
+		}
+		right.Start(t).ExpectReady(t)
+		servertest.Within(t, servedWithin, "the takeover", func() bool { return right.SlotsOwned(t) == raftfsm.Slots })
+		for _, n := range wrong {
+			mustRun(t, right, "cluster", "remove", n.Name)
+		}
+		for _, n := range wrong {
+			startEmpty(t, n)
+		}
+		harness.WaitBalanced(t, s.Nodes)
+		mustRun(t, right, "restore", "--only", "buckets", backup)
+		q.expectExact(right)
+		<-time.After(45 * time.Second)
+		if status := adminGet(t, right, "/v1/status"); strings.Contains(status, "cluster state") {
+			t.Error(status)
+		}
+	})
+}
