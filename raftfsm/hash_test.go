@@ -33,10 +33,10 @@ func TestHashIsEqualAfterReplayAndRestore(t *testing.T) {
 	rng, m := rand.New(rand.NewPCG(1, 2)), newMachine(t)
 	var kept hasher
 	for i := range 60 {
-		switch {
-		case i%20 == 10:
+		switch i % 20 {
+		case 10:
 			m.must(byAda(loadList(t, m.View(), scattered(uint32(i), 2*policy.MinPacked), 0)))
-		case i%20 == 19:
+		case 19:
 			m.must(grantsExpire{2e18})
 		default:
 			m.do(byAda(randomChange(t, rng, samples)))
@@ -73,13 +73,21 @@ func TestHashFindsEachDifference(t *testing.T) {
 	listOf := func(end uint32) Command { return loadList(t, base.View(), scattered(0, end), 0) }
 	saved, seen := base.bytes(), map[uint64]int{}
 	for i, c := range []Command{
-		NodeAdd{"nobody"}, UseLevel{BuildLevel}, Found{nodeID(9)},
+		NodeAdd{"nobody"},
+		UseLevel{BuildLevel},
+		Found{nodeID(9)},
 		limitOf(2), limitOf(10), byAda(limitOf(2)), listOf(2 * policy.MinPacked), listOf(2*policy.MinPacked + 1),
-		tierOf("free"), tierOf("pro"), grantOf(1), grantOf(2), DomainReplace{Domains: domains(t, "domain: d\n")},
-		Assign{nodeID(0), []Range{{10, 10}}}, Assign{nodeID(1), []Range{{10, 10}}},
+		tierOf("free"), tierOf("pro"), grantOf(1), grantOf(2),
+		DomainReplace{Domains: domains(t, "domain: d\n")},
+		Assign{nodeID(0), []Range{{10, 10}}},
+		Assign{nodeID(1), []Range{{10, 10}}},
 		SetReplica{nodeID(0), 1, nodeID(1), 2, []SlotVersion{{0, base.index}}},
-		TakeOver{Node: nodeID(0), Epoch: 1, Forced: true}, NodeRemove{nodeID(1)}, NodeDrain{nodeID(1), true, false},
-		SetSlow{nodeID(1), true}, SetZone{nodeID(1), "a"}, SetBalance{BalancePaused},
+		TakeOver{Node: nodeID(0), Epoch: 1, Forced: true},
+		NodeRemove{nodeID(1)},
+		NodeDrain{nodeID(1), true, false},
+		SetSlow{nodeID(1), true},
+		SetZone{nodeID(1), "a"},
+		SetBalance{BalancePaused},
 	} {
 		m := restored(t, saved, base.index)
 		m.must(c)
