@@ -69,7 +69,7 @@ func (r *Records) Len() int {
 }
 
 // Checksum is equal for sets with the same records and grants, in whatever order they were stored. It takes constant
-// time. Its value may change between releases.
+// time. Nodes of different releases compare it.
 func (r *Records) Checksum() uint64 {
 	if r == nil {
 		return 0

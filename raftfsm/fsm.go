@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
@@ -132,6 +133,8 @@ type FSM struct {
 	replacedAt         atomic.Uint64
 	bytesSinceSnapshot atomic.Int64 // size of the entries applied since the last Snapshot or Restore
 
+	ofGateway bool // its state lacks what only members need
+
 	sampler sampler
 	hasher  hasher // used only by SampleHash
 
@@ -213,6 +216,9 @@ func (f *FSM) Apply(log *raft.Log) any {
 		f.err = err
 		f.halt(err)
 		return errHalted
+	}
+	if invariant.Checked {
+		defer f.assertAgreement()
 	}
 	defer f.publish()
 	f.state.index = log.Index
@@ -315,5 +321,8 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.configurationIndex.Store(0)
 	f.keepRecent(indexedEntry{index: s.index}, true)
 	f.publish()
+	if invariant.Checked {
+		f.assertAgreement()
+	}
 	return nil
 }

@@ -195,7 +195,9 @@ type Follower struct {
 
 // NewFollower returns a Follower with an empty state for the gateway with the given id.
 func NewFollower(id string) *Follower {
-	return &Follower{id: id, fsm: NewFSM(func(error) {})}
+	fsm := NewFSM(func(error) {})
+	fsm.ofGateway = true
+	return &Follower{id: id, fsm: fsm}
 }
 
 // Hear reads and applies one message from a member. If TellNews wrote the message, Hear returns its

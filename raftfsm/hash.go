@@ -1,18 +1,27 @@
 package raftfsm
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // Hash is equal for members with the same state at the same Index, whether they have replayed the Raft log or restored
 // a Raft snapshot. It leaves out the results of requests, whose texts differ between releases, and whatever Raft
 // snapshots do not store. It also leaves out detours, the pieces of incomplete entries, and all of the history but its
-// latest ID, which may take many megabytes. Its value may change between releases.
+// latest ID, which may take many megabytes. Members of different releases compare it.
 func (v *View) Hash() uint64 { return new(hasher).hash(v) }
+
+// assertAgreement asserts that each member in this process has had the same state at this index.
+func (f *FSM) assertAgreement() {
+	if v := f.View(); !f.ofGateway && v.Cluster != "" {
+		invariant.Same(fmt.Sprintf("the hash of the state of cluster %s at index %d", v.Cluster, v.Index), v.Hash())
+	}
+}
 
 // hasher computes View.Hash. It remembers the policies of the last view, because encoding them takes most of the time.
 type hasher struct{ policies map[*policy.Rule]uint64 }
