@@ -13,7 +13,7 @@ import (
 )
 
 // Call kinds on the stream lane, the connection that carries buckets between members. See also
-// callCopy and callReturn.
+// callCopy, callReturn and callSafeguard.
 const (
 	// callChanges sends changed buckets to a replica. The request is the replication lag in ms and
 	// data for Counts.Follow. The reply lists the slots that must be sent again in full.
@@ -34,6 +34,8 @@ func (n *Node) handleStream(from *bus.Conn, kind byte, payload []byte, reply bus
 		n.receiveCopy(from, kind, payload, reply)
 	case kind == callReturn && n.cfg.Copies != nil:
 		n.receiveReturn(from, payload, reply)
+	case kind == callSafeguard, kind == callSave:
+		n.handleSave(from, kind, payload, reply)
 	case kind == callChanges && n.cfg.Counts != nil:
 		n.applyChanges(from.Peer().Node, payload, reply)
 	case kind == callNewer && n.cfg.Counts != nil:

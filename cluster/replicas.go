@@ -137,6 +137,7 @@ type replicaStream struct {
 	client *bus.Client
 	ctx    context.Context
 	stop   context.CancelFunc
+	turn   chan struct{} // semaphore for round and sendNow
 
 	changed    []raftfsm.SlotVersion       // reused list of the slots with unsent changes
 	payload    []byte                      // buffer reused by send
@@ -157,7 +158,7 @@ func (r *replicator) newStream(id string, epoch uint64) *replicaStream {
 	if err != nil {
 		return nil
 	}
-	s := &replicaStream{r: r, peer: id, epoch: epoch, client: p.stream}
+	s := &replicaStream{r: r, peer: id, epoch: epoch, client: p.stream, turn: make(chan struct{}, 1)}
 	s.ctx, s.stop = context.WithCancel(r.ctx)
 	s.syncedAt.Store(r.n.cfg.Boottime())
 	r.running.Go(s.run)
@@ -172,7 +173,7 @@ func (s *replicaStream) run() {
 		case <-s.ctx.Done():
 			return
 		case <-s.r.finishing:
-			s.round(s.r.plan.Load())
+			s.takeTurn()
 			return
 		case <-tick.C:
 			s.roundOrRest(tick.C)
@@ -187,7 +188,7 @@ func (s *replicaStream) roundOrRest(tick <-chan time.Time) {
 		changed = counts.NextChange()
 	}
 	planned := s.r.planned.Next()
-	if idle := s.round(s.r.plan.Load()); !idle || changed == nil {
+	if idle := s.takeTurn(); !idle || changed == nil {
 		return
 	}
 	s.restsUntil.Store(&changed)
@@ -217,6 +218,13 @@ func (s *replicaStream) lag() time.Duration {
 	default:
 		return 0
 	}
+}
+
+// takeTurn runs a round for the current plan.
+func (s *replicaStream) takeTurn() (idle bool) {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	return s.round(s.r.plan.Load())
 }
 
 // round updates the replica once: it sends the changed buckets, copies whole slots that the replica
@@ -260,7 +268,7 @@ func (s *replicaStream) round(p *replicaPlan) (idle bool) {
 // The plan must assign the slot to this stream. If inSync is true, the replica must already have
 // the slot's data; otherwise the slot must need a full copy (a resync).
 func (s *replicaStream) claim(p *replicaPlan, slot uint16, inSync bool) bool {
-	if n := p.replicaOf[slot]; n == 0 || p.streams[n-1] != s {
+	if p.stream(slot) != s {
 		return false
 	}
 	f := &s.r.syncs[slot]
@@ -368,7 +376,12 @@ func (s *replicaStream) commitReplica(p *replicaPlan, now int64) {
 	}
 	s.r.n.loops.Go(func() {
 		defer s.committing.Store(false)
-		_, err := s.r.n.raft.Propose(s.ctx, c)
+		// The replica's disk may still have an old copy. One that cannot write is named too, for the copy in its memory.
+		err := s.saveReplica(s.ctx)
+		if _, cannotWrite := errors.AsType[*bus.CallRefusedError](err); err != nil && !cannotWrite {
+			return // the next round tries again
+		}
+		_, err = s.r.n.raft.Propose(s.ctx, c)
 		// A refusal only means that the plan is outdated, and the next one should not wait.
 		if _, refused := errors.AsType[*raftfsm.RefusedError](err); err != nil && !refused && s.ctx.Err() == nil {
 			s.r.n.cfg.Log.Debug("cannot record the replica in the Raft log; retrying", "slots", len(c.Slots), "err", err)

@@ -71,6 +71,14 @@ func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 	return p
 }
 
+// stream returns the stream to a slot's replica, or nil. A node's first plan has no streams.
+func (p *replicaPlan) stream(slot uint16) *replicaStream {
+	if n := p.replicaOf[slot]; n != 0 && p.streams != nil {
+		return p.streams[n-1]
+	}
+	return nil
+}
+
 // version returns the slot version in the plan's Raft view.
 func (p *replicaPlan) version(slot uint16) uint64 {
 	_, version := p.view.OwnerNumber(slot)

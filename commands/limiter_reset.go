@@ -4,6 +4,7 @@ import (
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -22,6 +23,7 @@ func resetKeyCommand() Command {
 			domainFormHelp,
 			"The user's key patterns must match the bucket's client, and be ~* for a bucket without one.",
 			"A full bucket counts too if an undo or a failed node might have brought units back to it. The reset prevents that.",
+			"In a cluster, the reset of a quota replies when the owner and the replica have saved it. After the error outcome unknown, repeat it.",
 			"A block (LIMIT 0) is a policy and has no bucket, so no reset lifts it. Delete it with RL.POLICY.DEL.",
 			"Other nodes may repeat a cached denial for up to one second.",
 		},
@@ -88,11 +90,43 @@ func (c *Call) reset(
 		if c.forwarded == nil {
 			c.ops().RecordReset(caller, client, refilled, err)
 		}
-		if err == nil {
+		if err != nil {
+			return err
+		}
+		if wait := reset.Safeguard(); wait != nil {
+			c.S.Defer(&pendingReset{c: c, entry: c.entry, wait: wait, refilled: len(refilled)})
+		} else {
 			c.W.Int(int64(len(refilled)))
 		}
-		return err
+		return nil
 	})
+}
+
+// pendingReset is a reset whose reply waits until no failure can undo it.
+type pendingReset struct {
+	c        *Call
+	entry    *entry
+	wait     func(done func(error))
+	refilled int
+	err      error
+}
+
+// Start implements resp.Pending.
+func (p *pendingReset) Start(wake func()) {
+	p.wait(func(err error) {
+		p.err = err
+		wake()
+	})
+}
+
+// Finish implements resp.Pending.
+func (p *pendingReset) Finish(_ *resp.Session, w *resp.Writer, now int64) {
+	p.c.resume(p.entry, w, now)
+	if p.err != nil {
+		p.c.fail(p.err)
+		return
+	}
+	w.Int(int64(p.refilled))
 }
 
 func (c *Call) inspectLocal(b *decide.NamedBucket) state.Info {

@@ -37,6 +37,9 @@ func (e *Engine) ResetBucket(ctx context.Context, name bucketname.Name) (changed
 		return false, err
 	}
 	refilled, err := r.Result()
+	if err == nil {
+		err = r.awaitSafeguard(ctx)
+	}
 	return len(refilled) > 0, err
 }
 

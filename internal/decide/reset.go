@@ -28,6 +28,9 @@ func (e *Engine) ResetClient(ctx context.Context, about *policy.Request) (int64,
 		return 0, err
 	}
 	refilled, err := r.ClientResult()
+	if err == nil {
+		err = r.awaitSafeguard(ctx)
+	}
 	return int64(len(refilled)), err
 }
 
@@ -45,13 +48,14 @@ func (e *Engine) ClientBuckets(view *policy.View, about *policy.Request) (all []
 	return all
 }
 
-// Reset fills buckets and ends their penalties. Call Start, then Result or ClientResult.
+// Reset fills buckets and ends their penalties. Call Start, then Result or ClientResult, and then Safeguard.
 type Reset struct {
 	// Inspect describes a bucket of this node. If it is set, each bucket is read before it is filled.
 	Inspect func(*NamedBucket) state.Info
 
-	p       *Pipeline
-	buckets []resetBucket
+	p         *Pipeline
+	buckets   []resetBucket
+	safeguard func(slots []uint16, done func(error)) // see Config.Safeguard
 }
 
 type resetBucket struct {
@@ -76,6 +80,9 @@ func (p *Pipeline) NewReset(buckets ...NamedBucket) *Reset {
 // caller must complete Pipeline.Send before it reads the result. After an error, nothing is changed.
 func (r *Reset) Start(now int64) (queued bool, err error) {
 	p := r.p
+	if begin := p.e.cfg.Safeguard; begin != nil && !p.LocalOnly { // or else the sender waits
+		r.safeguard = begin()
+	}
 	for i := range r.buckets {
 		b := &r.buckets[i]
 		if b.local, err = p.locateNamed(&b.NamedBucket); err != nil {
@@ -98,6 +105,47 @@ func (r *Reset) Start(now int64) (queued bool, err error) {
 		b.changed = b.changed || p.e.slotLacksCopy(b.Ref.Slot)
 	}
 	return queued, nil
+}
+
+// Safeguard returns a function that waits until no failure can undo the reset of its quotas, or nil if the caller may
+// reply at once. Shorter windows do not wait, because an application may reset one after each login.
+func (r *Reset) Safeguard() func(done func(error)) {
+	if r.safeguard == nil {
+		return nil
+	}
+	var slots []uint16
+	for i := range r.buckets {
+		if before := r.buckets[i].before(); before.IsQuota() {
+			slots = append(slots, r.buckets[i].Ref.Slot)
+		}
+	}
+	if len(slots) == 0 {
+		return nil
+	}
+	return func(done func(error)) {
+		r.safeguard(slices.Compact(slots), func(err error) {
+			if err != nil {
+				err = errorf(ErrOutcomeUnknown, "outcome unknown: the reset was made, but a failure could still undo it; repeat it (%v)", err)
+			}
+			done(err)
+		})
+	}
+}
+
+// awaitSafeguard is Safeguard for a blocking method.
+func (r *Reset) awaitSafeguard(ctx context.Context) error {
+	wait := r.Safeguard()
+	if wait == nil {
+		return nil
+	}
+	result := make(chan error, 1)
+	wait(func(err error) { result <- err })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return canceled(ctx, true)
+	}
 }
 
 // Detoured reports whether a detour that has not been undone leads to a bucket.

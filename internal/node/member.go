@@ -68,6 +68,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	owned := memberBuckets{store, member}
 	r.engine.Ownership = clusterOwnership{member}
 	r.engine.LacksCopy = func(slot uint16) bool { return member.LacksCopy(slot) && !copies.Fills(slot) }
+	r.engine.Safeguard = member.Safeguard
 	r.engine.Keys, r.commands.Buckets = owned, owned
 	r.engine.Forwarding = n.forwarding(member, n.fallback)
 	r.engine.Forwarding.InHandover = member.Moves

@@ -346,18 +346,20 @@ func (j *judge) withLosses(e *entry, s step) step {
 			s = s.doubted(lostUnpaidUnits)
 		}
 	}
-	if j.ownerCrashed(period{stored.from, stored.to.Add(unsaved)}) {
+	// A reset is acknowledged only when the owner and the replica have saved it.
+	if e.action != reset && j.ownerCrashed(period{stored.from, stored.to.Add(unsaved)}) {
 		s = s.doubted(lastMoments)
 	}
-	switch {
-	case !j.mayBeOnOneCopy(stored):
-	case s.operator == add || s.operator == raiseTo:
-		s = s.delayed(awaitedUnits, j.completeAfter(j.copiedAfter(stored.to)))
-	default:
-		s = s.doubted(outdatedCopy)
-	}
-	if s.operator != add && s.operator != raiseTo && (j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored)) {
-		s = s.doubted(outdatedCopy)
+	switch s.operator {
+	case add, raiseTo:
+		if j.mayBeOnOneCopy(stored) {
+			s = s.delayed(awaitedUnits, j.completeAfter(j.copiedAfter(stored.to)))
+		}
+	case subtract:
+		if j.mayBeOnOneCopy(stored) || j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored) {
+			s = s.doubted(outdatedCopy)
+		}
+	case setTo:
 	}
 	if slices.ContainsFunc(j.service, func(served stay) bool { return !served.to.Before(stored.from) && j.removedWithCopy(served) }) {
 		s = s.doubted(removedNode)
