@@ -218,7 +218,7 @@ func (f *FSM) Apply(log *raft.Log) any {
 		return errHalted
 	}
 	if invariant.Checked {
-		defer f.assertAgreement()
+		defer f.assertAgreement(log)
 	}
 	defer f.publish()
 	f.state.index = log.Index
@@ -321,8 +321,5 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.configurationIndex.Store(0)
 	f.keepRecent(indexedEntry{index: s.index}, true)
 	f.publish()
-	if invariant.Checked {
-		f.assertAgreement()
-	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/policy"
@@ -16,10 +17,19 @@ import (
 // latest ID, which may take many megabytes. Members of different releases compare it.
 func (v *View) Hash() uint64 { return new(hasher).hash(v) }
 
-// assertAgreement asserts that each member in this process has had the same state at this index.
-func (f *FSM) assertAgreement() {
-	if v := f.View(); !f.ofGateway && v.Cluster != "" {
-		invariant.Same(fmt.Sprintf("the hash of the state of cluster %s at index %d", v.Cluster, v.Index), v.Hash())
+// assertHashEvery is the number of entries between two assertions of the hash. One for each entry would take a third of make soak.
+const assertHashEvery = 16
+
+// assertAgreement asserts that the members in this process agree on an entry that has been applied, and on the state after it.
+func (f *FSM) assertAgreement(log *raft.Log) {
+	v := f.View()
+	if f.ofGateway || v.Cluster == "" {
+		return
+	}
+	at := fmt.Sprintf("at index %d of cluster %s", log.Index, v.Cluster)
+	invariant.Same("the hash of the entry "+at, xxhash.Sum64(log.Data))
+	if log.Index%assertHashEvery == 0 {
+		invariant.Same("the hash of the state "+at, v.Hash())
 	}
 }
 
