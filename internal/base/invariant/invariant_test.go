@@ -18,3 +18,16 @@ func TestHold(t *testing.T) {
 		}()
 	}
 }
+
+func TestSame(t *testing.T) {
+	key := t.TempDir() // no earlier run has used it
+	invariant.Same(key, 1)
+	invariant.Same(key, 1)
+	invariant.Same(key+"/other", 2)
+	defer func() {
+		if got, want := recover(), "broken invariant: "+key+" is 2 here, but was 1 before"; got != want {
+			t.Errorf("got the panic %v, want %s", got, want)
+		}
+	}()
+	invariant.Same(key, 2)
+}
