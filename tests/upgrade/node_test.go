@@ -83,6 +83,9 @@ func launch(t *testing.T, bin string, nodes ...*node) {
 	for _, n := range nodes {
 		server := servertest.New(bin, n.dir, n.flags...)
 		t.Cleanup(func() {
+			if strings.Contains(server.Log(), "the cluster state differs") {
+				t.Errorf("%s has found that the members' states differ", n.name)
+			}
 			if t.Failed() {
 				t.Logf("server log of %s (%s):\n%s", n.name, bin, server.Log())
 			}

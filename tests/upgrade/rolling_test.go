@@ -25,6 +25,7 @@ func testRolling(t *testing.T, bin binaries) {
 	start(t, bin.released, all[1:]...)
 	settle(t, nodes)
 	setPolicies(t, nodes[0], "released")
+	nodes[0].retry(t, "RL.POLICY.SET", "resets", "TIER", "resets", "LIMIT", "1", "WINDOW", "48h")
 	// The "wide" buckets keep spare units, so a lost charge is visible. The "tight" ones run empty
 	// early, so they test that the limit holds.
 	wide := newBuckets(t, nodes[0], "wide", 1000)
@@ -62,6 +63,8 @@ func testRolling(t *testing.T, bin binaries) {
 		}
 		for _, n := range all {
 			chargeAll(t, n, buckets)
+			// The reset of a quota waits for its owner and its replica, but not for those of a release.
+			n.retry(t, "RL.RESET", fmt.Sprint("step", step, "-", n.name), "POLICY", "resets")
 		}
 		used.check(t, all)
 		mistaken.useMore(t, nodes)
