@@ -54,6 +54,10 @@ func runAlone(t *testing.T, seed uint64, flags ...string) (course string, counte
 	cmd := exec.CommandContext(t.Context(), self, append(flags, "-test.run=^TestOneSeed$", "-test.timeout=20m")...)
 	cmd.Env = append(os.Environ(), fmt.Sprint(repeatSeed, "=", seed), "GOMAXPROCS=1", "GOGC=off", "TMPDIR="+t.TempDir())
 	output, err := cmd.CombinedOutput()
+	// A node recovers from the panic of a command, so the cause may be deep in its log.
+	if broken := regexp.MustCompile(`broken invariant: .{0,300}`).Find(output); broken != nil {
+		t.Errorf("%s", broken)
+	}
 	if err != nil {
 		t.Errorf("%v:\n%s", err, output)
 	}

@@ -1,4 +1,4 @@
-// Package invariant stops a server at the place where one of its invariants breaks, so that a test shows the cause of a
+// Package invariant panics at the place where one of the server's invariants breaks, so that a test shows the cause of a
 // wrong result and not only its effect. Only builds with -tags invariants check them, such as that of make soak.
 //
 // Put each check inside "if invariant.Checked", so that the compiler leaves it out of all other builds.
