@@ -113,6 +113,19 @@ func TestRefundMeetsAFailure(t *testing.T) {
 	}
 }
 
+// This is the case "stray refund" of docs/reference/guarantees.md, which random faults seldom meet.
+func TestRefundAfterAResetTakesOtherUnits(t *testing.T) {
+	c, client := memcluster.NewPair(t, policy.OnErrorClosed), memcluster.KeyOn(1, "c")
+	c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1d ALGO fixed-window")
+	c.Link = func(m *memcluster.Message) { answerLate(c, m) }
+	c.Nodes[0].Send("RL.CHECK " + client + " COST 3")
+	c.Nodes[1].MustSend("RL.RESET "+client+" POLICY p", "RL.CHECK "+client+" COST 5")
+	pass(c, time.Second)
+	if remaining := numberAfter(c.Nodes[1], "RL.INSPECT "+client+" POLICY p", "remaining", 10); remaining != 8 {
+		t.Errorf("%d units remain, want 8; with 5, delete the case from the manual and from the ledger", remaining)
+	}
+}
+
 // The owner charges the first request, and denies the second.
 func TestLateAllowedFallbackCountsOnce(t *testing.T) {
 	o := newOutage(t)
