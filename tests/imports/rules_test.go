@@ -92,6 +92,7 @@ func restrictions() []restriction {
 		{
 			imports: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb", "go.etcd.io/bbolt"},
 			only:    []string{"raftfsm"},
+			except:  map[string]string{"tests/faults/damaged_state_test.go": "it damages the Raft log of a stopped node"},
 			tests:   true,
 			why:     "only raftfsm proposes and applies Raft log entries",
 		},
