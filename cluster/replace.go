@@ -32,20 +32,21 @@ func (n *Node) checkName(ctx context.Context, from bus.Hello, q statusRequest, r
 	}
 	reply.Refused = fmt.Sprintf("the name %s belongs to node %s: use another --node-name or, if that node will not "+
 		"return, run RL.NODE.REMOVE %s or start with --auto-replace and an empty directory", old.Name, old.ID, old.Name)
-	// The refusal is final only if this node is ready. A starting node may not know yet that the
-	// previous holder of the name was removed.
-	reply.Final = n.ready.Load()
-	if from.Cluster == "" || !reply.Final {
+	// A starting node may not know yet that the previous holder of the name was removed.
+	if !n.ready.Load() {
 		return
 	}
-	// The caller has been a member. Only the latest state shows which of the two nodes came last.
+	// Only the latest state shows whether that node has just been removed, or which of two former members came last.
+	wasMember := from.Cluster != ""
 	if n.raft.Leader() != "" {
 		if view, err := n.raft.Latest(ctx); err == nil {
 			holder, taken := view.Named(from.Name)
-			reply.NameTaken = taken && holder.ID != from.Node
+			reply.Final = taken && holder.ID != from.Node
+			reply.NameTaken = reply.Final && wasMember
+			return
 		}
 	}
-	reply.Final = reply.NameTaken
+	reply.Final = !wasMember
 }
 
 // replace removes the member old to free its name for the node newID. It returns why that is not

@@ -164,3 +164,18 @@ func TestDisputedStateKeepsServingUntilCured(t *testing.T) {
 		}
 	})
 }
+
+// The last step of the cure meets a follower that has not yet applied the removal.
+func TestEmptyNodeJoinsRightAfterItsRemoval(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestClusterOf(t, 5, nil)
+		leader := s.leader(t)
+		_, nonvoters := split(t, s.Nodes)
+		late, removed := nonvoters[0], nonvoters[1]
+		removed.Stop(t)
+		servertest.Network(t).Delay(leader.IP, late.IP, 400*time.Millisecond)
+		leader.Do(t, "RL.NODE.REMOVE "+removed.Name)
+		startEmpty(t, removed)
+	})
+}
