@@ -60,11 +60,11 @@ func testRolling(t *testing.T, bin binaries) {
 		step++
 		for _, n := range nodes {
 			setPolicies(t, n, fmt.Sprint("step", step, "-", n.name))
+			// The reset of a quota waits for its owner and its replica, but not for those of a release.
+			n.retry(t, "RL.RESET", fmt.Sprint("step", step, "-", n.name), "POLICY", "resets")
 		}
 		for _, n := range all {
 			chargeAll(t, n, buckets)
-			// The reset of a quota waits for its owner and its replica, but not for those of a release.
-			n.retry(t, "RL.RESET", fmt.Sprint("step", step, "-", n.name), "POLICY", "resets")
 		}
 		used.check(t, all)
 		mistaken.useMore(t, nodes)
