@@ -101,8 +101,13 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 				bad.Do(t, "RL.NODE.ADD nobody")
 				bad.Kill(t)
 				damageLog(t, bad, damage)
-				bad.Start(t)
+				// Until its first comparison, a wrong table of slots can make the node a second owner.
+				bad.RecordServed("").Start(t)
 				<-time.After(20 * time.Second)
+				bad.RecordServed(s.served)
+				if lease := statusOf(t, bad)["lease"]; !strings.HasPrefix(lease, "none") {
+					t.Errorf("the damaged node has the lease %q", lease)
+				}
 				expectAllServed(t, good...)
 				expectFinding(t, good[0], bad.Name+damagedFinding)
 				q.expectExact(good[0])
