@@ -45,7 +45,7 @@ type saveRequest struct {
 // undo that in the given slots, and calls done. The result is nil if this node is the only member.
 func (n *Node) Safeguard() func(slots []uint16, done func(error)) {
 	before := n.raft.View()
-	if len(before.Members()) == 1 {
+	if before.Size() == 1 {
 		return nil
 	}
 	return func(slots []uint16, done func(error)) {
