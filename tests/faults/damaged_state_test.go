@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -70,19 +69,10 @@ func withoutSlots(c raftfsm.Command) raftfsm.Command {
 	return c
 }
 
-func mustRun(t *testing.T, through *harness.Node, args ...string) {
-	t.Helper()
-	if result := harness.Run(t, append(args, "--url", "http://"+through.AdminAddr)...); result.Exit != 0 {
-		t.Fatalf("%q: %+v", args, result)
-	}
-}
-
 func startEmpty(t *testing.T, n *harness.Node) {
 	t.Helper()
-	if err := os.RemoveAll(n.Dir); err != nil {
-		t.Fatal(err)
-	}
-	n.Start(t).ExpectReady(t)
+	wipe(t, n)
+	n.ExpectReady(t)
 }
 
 func isReady(t *testing.T, n *harness.Node) bool {
@@ -116,7 +106,7 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 				}
 
 				bad.Stop(t)
-				mustRun(t, good[0], "cluster", "remove", bad.Name)
+				runOn(t, good[0], "cluster remove "+bad.Name)
 				startEmpty(t, bad)
 				s.expectHealed(t)
 				q.expectExact(bad)
@@ -147,7 +137,7 @@ func TestDisputedStateKeepsServingUntilCured(t *testing.T) {
 		}
 
 		backup := filepath.Join(t.TempDir(), "backup")
-		mustRun(t, right, "backup", backup)
+		runOn(t, right, "backup "+backup)
 		killAll(t, s.Nodes...)
 		if result := harness.Run(t, "cluster", "recover", "--dir", right.Dir); result.Exit != 0 {
 			t.Fatalf("%+v", result)
@@ -155,13 +145,13 @@ func TestDisputedStateKeepsServingUntilCured(t *testing.T) {
 		right.Start(t).ExpectReady(t)
 		servertest.Within(t, servedWithin, "the takeover", func() bool { return right.SlotsOwned(t) == raftfsm.Slots })
 		for _, n := range wrong {
-			mustRun(t, right, "cluster", "remove", n.Name)
+			runOn(t, right, "cluster remove "+n.Name)
 		}
 		for _, n := range wrong {
 			startEmpty(t, n)
 		}
 		harness.WaitBalanced(t, s.Nodes)
-		mustRun(t, right, "restore", "--only", "buckets", backup)
+		runOn(t, right, "restore --only buckets "+backup)
 		q.expectExact(right)
 		<-time.After(45 * time.Second)
 		if status := adminGet(t, right, "/v1/status"); strings.Contains(status, "cluster state") {
