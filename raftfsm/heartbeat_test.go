@@ -128,3 +128,38 @@ func TestLeaderLearnsOfAHigherTerm(t *testing.T) {
 		follower.mustSet("p", 1)
 	})
 }
+
+// stallingTransport stalls Raft where it has accepted a heartbeat, and has yet to note the sender as its leader.
+type stallingTransport struct {
+	*beatingTransport
+	resume chan struct{}
+}
+
+func (s stallingTransport) DecodePeer(addr []byte) raft.ServerAddress {
+	<-s.resume
+	return raft.ServerAddress(addr)
+}
+
+// The leader's last heartbeat is still being handled when its successor starts the election.
+func TestCandidateNamesNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, memory := raft.NewInmemTransport("x")
+		inner := stallingTransport{&beatingTransport{transport: memory}, make(chan struct{})}
+		trans := newPausingTransport(t.Context(), inner, time.Now)
+		go trans.receive()
+		n := &Node{raft: startWithLog(t, trans, []string{"a b x"}, 0).Raft}
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")}
+		go inner.handle(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: 1}, RespChan: make(chan raft.RPCResponse, 1)})
+		synctest.Wait()
+		trans.startElection(header)
+		synctest.Wait()
+		close(inner.resume)
+		synctest.Wait()
+		if _, id := n.raft.LeaderWithID(); id != "a" || n.raft.State() != raft.Candidate {
+			t.Fatalf("Raft is a %s with the leader %q: is the workaround still needed?", n.raft.State(), id)
+		}
+		if leader := n.Leader(); leader != "" {
+			t.Errorf("the candidate names the leader %q", leader)
+		}
+	})
+}
