@@ -310,7 +310,9 @@ func (r *randomRun) operate(command string) bool {
 	n := pick(r.random, r.wanted())
 	r.note("%s through %s", command, n.Name)
 	accepted := make(chan bool, 1)
+	r.unanswered.Add(1)
 	r.traffic.running.Go(func() {
+		defer r.unanswered.Done()
 		replies, err := exchange(r.t, n, command)
 		r.note("%s is answered with %q, %v", command, replies, err)
 		accepted <- outcomeOf(replies, err) == executed

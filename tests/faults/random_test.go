@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,6 +59,25 @@ func numberIn(t *testing.T, variable, otherwise string) uint64 {
 	return n
 }
 
+// The cluster looks whole until a removal has begun to drain its node.
+func TestRepairAwaitsARemoval(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		r := newRandomRun(t, 2, newResults())
+		r.traffic = startTraffic(t, r.processes())
+		_, followers := harness.WaitLeader(t, r.Nodes...)
+		removed := followers[0]
+		r.unwanted[removed] = true
+		for _, n := range r.Nodes {
+			servertest.Network(t).Delay("127.0.0.1", n.IP, 200*time.Millisecond)
+		}
+		r.operate("RL.NODE.REMOVE " + removed.Name)
+		if slices.Contains(r.repair(), removed) {
+			t.Errorf("%s counts as a member of the healed cluster", removed.Name)
+		}
+	})
+}
+
 func simulateSeed(t *testing.T, seed uint64, results *results) {
 	t.Helper()
 	servertest.Simulate(t, func(t *testing.T) { newRandomRun(t, seed, results).run() })
@@ -82,7 +102,8 @@ type randomRun struct {
 	healed  bool
 	cure    func() // ends the last ailment
 
-	gatewayStart time.Time // of its present process
+	gatewayStart time.Time      // of its present process
+	unanswered   sync.WaitGroup // the commands that operate has sent
 
 	down     map[*harness.Node]bool // crashed, or told to stop
 	unwanted map[*harness.Node]bool // its removal was asked for, with whatever result
@@ -247,10 +268,11 @@ func shuffled[T any](random *rand.Rand, all []T) []T {
 	return all
 }
 
-// repair ends all faults, waits until the cluster has healed, and returns its members.
+// repair ends all faults, waits until the operator's commands have ended and the cluster has healed, and returns its members.
 func (r *randomRun) repair() (members []*harness.Node) {
 	r.healLinks()
 	r.restartAll()
+	r.unanswered.Wait()
 	<-time.After(time.Until(r.history.linksGoodFrom(time.Now()))) // a command that a cut has held back may still take effect
 	for begun := time.Now(); ; <-time.After(time.Second / 2) {
 		members, flaw := r.inspect()
