@@ -241,25 +241,25 @@ func (s *testCluster) expiredLeases(t *testing.T) (sum int) {
 }
 
 // TestFaultOldBuckets kills a node, charges its keys on their new owners, and restarts it with its
-// outdated bucket files: intact, truncated or corrupted. The charges made while the node was down
-// survive, whichever node owns the slots afterwards.
+// outdated bucket files: intact, truncated or corrupted. Every charge counts exactly once, whichever
+// node owns the slots afterwards.
 func TestFaultOldBuckets(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		const keys, limit = 200, 1000
 		s := newTestCluster(t, nil)
 		victim := s.Nodes[0]
-		take := func(through *harness.Node, cost int) (left []int) {
+		left := limit
+		take := func(through *harness.Node, cost int) {
+			t.Helper()
+			left -= cost
 			c := harness.Dial(t, through.Addr, nil)
 			for i := range keys {
 				reply := c.Do(t, fmt.Sprintf("RL.ALLOW old-%d %d 366d COST %d", i, limit, cost))
-				var allowed, capacity, remaining int
-				if _, err := fmt.Sscanf(reply, "[:%d :%d :%d ", &allowed, &capacity, &remaining); err != nil || allowed != 1 || capacity != limit {
-					t.Fatalf("old-%d: %s", i, reply)
+				if !strings.HasPrefix(reply, fmt.Sprintf("[:1 :%d :%d ", limit, left)) {
+					t.Fatalf("old-%d: %s, want %d remaining", i, reply, left)
 				}
-				left = append(left, remaining)
 			}
-			return left
 		}
 		random := rand.New(rand.NewPCG(1, 2))
 		for _, damage := range []struct {
@@ -275,14 +275,18 @@ func TestFaultOldBuckets(t *testing.T) {
 				return b
 			}},
 		} {
+			t.Log("the files are", damage.name)
 			take(victim, 5)
 			victim.Do(t, "RL.SAVE")
-			take(victim, 1) // not in the snapshot: these charges reach the journal, or the kill loses them
+			// These charges are not in the snapshot. The journal and the replicas both get them before the kill.
+			take(victim, 1)
+			<-time.After(2 * time.Second)
+			harness.WaitReplicated(t, servedWithin, s.Nodes...)
 			slots := s.SlotsOf(t, victim)
 			since := s.failNode(t, victim, syscall.SIGKILL)
 			s.expectServed(t, victim, since, slots)
 			servertest.Eventually(t, "the other nodes own all slots", func() bool { return s.Nodes[1].Status(t)["members_alive"] == "2" })
-			left := take(s.Nodes[1], 10)
+			take(s.Nodes[1], 10)
 
 			files, err := filepath.Glob(filepath.Join(victim.Dir, "buckets", "*"))
 			if err != nil || len(files) < 2 {
@@ -299,11 +303,7 @@ func TestFaultOldBuckets(t *testing.T) {
 			}
 			victim.Start(t).ExpectReady(t)
 			harness.WaitBalanced(t, s.Nodes)
-			for i, now := range take(victim, 0) {
-				if now != left[i] {
-					t.Errorf("files %s: of old-%d %d remain, and %d did before", damage.name, i, now, left[i])
-				}
-			}
+			take(victim, 0)
 		}
 	})
 }
