@@ -91,8 +91,11 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 				bad.Do(t, "RL.NODE.ADD nobody")
 				bad.Kill(t)
 				damageLog(t, bad, damage)
-				// Until its first comparison, a wrong table of slots can make the node a second owner.
-				bad.RecordServed("").Start(t)
+				if name == "slots" {
+					// Until its first comparison, a wrong table of slots can make the node a second owner.
+					bad.RecordServed("")
+				}
+				bad.Start(t)
 				<-time.After(20 * time.Second)
 				bad.RecordServed(s.served)
 				if lease := statusOf(t, bad)["lease"]; !strings.HasPrefix(lease, "none") {
