@@ -13,13 +13,20 @@ var errTransferTimeout = errors.New("no other voter took over the leadership in 
 
 // TransferLeadership makes another voter the leader if this node is the leader. Call it during
 // shutdown, after the node's last request.
-func (n *Node) TransferLeadership(ctx context.Context) error {
+func (n *Node) TransferLeadership(ctx context.Context) error { return n.PassLeadership(ctx, nil) }
+
+// PassLeadership is TransferLeadership to a voter whose ID is not in avoid. If all are, it takes any.
+func (n *Node) PassLeadership(ctx context.Context, avoid []string) error {
 	if n.raft.State() != raft.Leader || len(n.View().Voters) < 2 {
 		return nil
 	}
+	voters := slices.DeleteFunc(n.otherVoters(), func(s raft.Server) bool { return slices.Contains(avoid, string(s.ID)) })
+	if len(voters) == 0 {
+		voters = n.otherVoters()
+	}
 	// The transfer goes on when ctx ends. Otherwise a leader with a slow disk might never complete one.
 	done := make(chan error, 1)
-	go func() { done <- n.transfer(n.otherVoters()) }()
+	go func() { done <- n.transfer(voters) }()
 	select {
 	case err := <-done:
 		return err
