@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -92,7 +93,10 @@ func TestDashboard(t *testing.T) {
 // dashboard or an alert.
 func TestDeployedMetricsExist(t *testing.T) {
 	node := newFakeNode()
-	node.set(func(n *fakeNode) { n.snapshot.Cluster.Risks = someRisks() })
+	node.set(func(n *fakeNode) {
+		n.snapshot.Cluster.Risks = someRisks()
+		n.snapshot.Cluster.Verdicts = []activity.Verdict{{Node: "gone", Cause: activity.Drained}}
+	})
 	body, _ := get(t, serve(t, withPolicies(node, PolicyCount{Name: "login"}))+"/metrics")
 	exported := make(map[string]bool)
 	for _, line := range strings.Split(body, "\n") {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -36,12 +37,10 @@ func judgeCluster(
 ) []adminapi.Finding {
 	f := findings{}
 	f.judgeSeparate(report.Health)
-	f.judgeStates(report.Health)
-	f.judgeDates(report.Health)
+	f.showVerdicts(fitness.Collect(report.Health))
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	if status.Mode != "standalone" && status.Cluster != "" {
 		f.judgeFallbacks(status, slots)
-		f.judgeSlow(status, report.Health)
 		f.judgeMembers(status, report)
 		f.judgeCounts(risks, report)
 	}
@@ -127,7 +126,8 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 			f.add(topic, name, problem+" ("+display.Count(n)+" in the last minute)", action)
 		}
 	}
-	if h.Slowness.Drained != h.Node && !h.Difference.Outvoted { // both have findings of their own
+	explained := func(v activity.Verdict) bool { return v.Node == h.Node && v.Do.Has(activity.Unready) }
+	if !slices.ContainsFunc(h.Verdicts, explained) {
 		state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
 	}
 	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")

@@ -539,6 +539,18 @@ func metrics() []metric {
 			read: scalar(func(r *reading) uint64 { return r.Handovers.Failed }),
 		},
 		{
+			name: "rlserver_unfit", kind: gauge,
+			help:   "1 for each ailment of a node that this node knows of, unless it is only a note.",
+			labels: []label{{"node", "member or gateway"}, {"cause", "such as slow_disk"}},
+			read: func(r *reading, yield func(float64, ...string)) {
+				for _, v := range r.Cluster.Verdicts {
+					if !v.Note {
+						yield(1, v.Node, string(v.Cause))
+					}
+				}
+			},
+		},
+		{
 			name: "rlserver_member_late", kind: gauge,
 			help:   "1 for each member that keeps answering this node late or not at all, so that its clients get the fallback here.",
 			labels: []label{{"node", "member"}},

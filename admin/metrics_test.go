@@ -86,6 +86,7 @@ func TestScrape(t *testing.T) {
 		n.snapshot.Cluster = Cluster{ID: "c1", Leader: "b", Applied: 12345, Members: []Member{
 			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true},
 		}, Followers: []Follower{{"c", 0.05}}, Slowness: activity.Slowness{Late: []string{"c"}, Drained: "c"}}
+		n.snapshot.Cluster.Verdicts = []activity.Verdict{{Node: "c", Cause: activity.Drained}}
 		n.snapshot.Cluster.Risks = someRisks()
 	})
 	url := serve(t, withPolicies(node, PolicyCount{Name: "login"}))

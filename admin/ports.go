@@ -178,6 +178,7 @@ type Cluster struct {
 	Risks      activity.Risks
 	Slowness   activity.Slowness
 	Difference activity.Difference
+	Verdicts   []activity.Verdict
 }
 
 // SlotRange is a range of consecutive hash slots with the same owner.

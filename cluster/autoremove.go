@@ -11,19 +11,26 @@ type downRun struct {
 	nonce, count uint64
 }
 
+// downWatch knows since when each member is down. Only the run goroutine uses it.
+type downWatch struct {
+	n     *Node
+	since map[downRun]time.Time
+}
+
 // removeDown removes the members that have been down for Config.AutoRemove, if this node is the
 // leader. It removes no voter, and no member while a slot lacks an owner or awaits all its counts from that
 // member, because its disk may hold the only copy of the slot.
 //
 // Every node measures the time on its own clock, from when it first saw the member both declared
 // down and silent. So a new leader continues the count, and never removes a member early.
-func (n *Node) removeDown() {
+func (w *downWatch) removeDown() {
+	n := w.n
 	if n.cfg.AutoRemove == 0 || n.bus == nil {
 		return
 	}
 	view, now := n.raft.View(), n.now()
-	before := n.downSince
-	n.downSince = map[downRun]time.Time{}
+	before := w.since
+	w.since = map[downRun]time.Time{}
 	for _, m := range view.Members() {
 		if m.Epoch != 0 || n.Alive(m.ID) {
 			continue
@@ -33,7 +40,7 @@ func (n *Node) removeDown() {
 		if !known {
 			since = now
 		}
-		n.downSince[run] = since
+		w.since[run] = since
 		if now.Sub(since) < n.cfg.AutoRemove || !n.raft.Leading() || view.Votes(m.ID) || len(freeSlots(view)) > 0 {
 			continue
 		}

@@ -32,9 +32,12 @@ type Config struct {
 	// AutoRemove is the time after which the leader removes a member that is down and has neither
 	// slots nor a vote. 0 means never.
 	AutoRemove time.Duration
-	// AutoDrain returns what this node uses. If it is nil on any member, the leader drains no member for being slow.
-	// Its type is internal and may change.
+	// AutoDrain returns what this node uses, and whether it agrees to automatic drains. If it is nil on any member,
+	// the leader drains no member for being slow. Its type is internal and may change.
 	AutoDrain func() activity.Resources
+	// Syncs, if not nil, returns how long this node has lately waited for its disk. It must not block. Its type is
+	// internal and may change.
+	Syncs func() activity.Syncs
 	// Observe, if not nil, gets the state of all members about five times a second, and returns what they should know
 	// about this node's service for Redis clients. Its type is internal and may change.
 	Observe func([]discovery.Member) discovery.Contact

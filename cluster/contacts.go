@@ -27,7 +27,8 @@ func (p *pulse) record(err error) {
 }
 
 // observeContacts passes the state of all members to Config.Observe, and returns what to tell them.
-func (n *Node) observeContacts() (own discovery.Contact) {
+func (w *slowWatch) observeContacts() (own discovery.Contact) {
+	n := w.n
 	if n.cfg.Observe == nil {
 		return own
 	}

@@ -75,7 +75,7 @@ func (n *Node) openBus(id string) (raftfsm.Stream, error) {
 	b := n.cfg.Bus
 	cfg.Credentials, cfg.Dial, cfg.Events, cfg.Announce, cfg.Now = b.Credentials, b.Dial, b.Events, b.Addr, n.cfg.Now
 	cfg.Adopt = b.Adopt
-	cfg.Events.Refused = n.busRefused
+	cfg.Events.Refused = n.separate.busRefused
 	var err error
 	if n.bus, err = bus.New(cfg); err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (n *Node) serveBus() {
 		}
 	})
 	n.serveLane("the control lane", n.control, n.handleControl, callLimits())
-	n.serveSubscribers(n.subscribeLane)
+	n.subscribers.serveSubscribers(n.subscribeLane)
 }
 
 // serveLane handles the calls on a lane in the background until the bus closes.
@@ -191,8 +191,8 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 		return nil, fmt.Errorf("cannot decode the request: %w", err)
 	}
 	g := statusReply{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Clock: n.cfg.Boottime(), InCluster: n.raft.InCluster(), BusAddrs: n.busAddrs(), Gateways: n.subscribers.ids(n.now()), Lease: n.Lease()}
-	g.Date = n.ownDate()
-	g.Hashes = n.ownHashes()
+	g.Date = n.dates.ownDate()
+	g.Hashes = n.hashes.ownHashes()
 	g.OldGateways = n.oldGateways()
 	g.OldGateway = g.OldGateways[raftfsm.Level]
 	if name, removed := n.raft.View().Removed(from.Node); removed {
@@ -200,10 +200,10 @@ func (n *Node) handleStatus(ctx context.Context, from bus.Hello, payload []byte)
 		return json.Marshal(g)
 	}
 	if n.cfg.AutoReplace && !g.InCluster && from.Cluster != "" {
-		n.calledBy.Store(&memberCall{q.Addr, n.now()})
+		n.joiner.calledBy.Store(&memberCall{q.Addr, n.now()})
 	}
 	if g.Refused, g.Final = n.rejectReason(from, q); g.Refused == "" {
-		n.checkName(ctx, from, q, &g)
+		n.replacer.checkName(ctx, from, q, &g)
 	}
 	if g.Refused == "" && from.Node != n.raft.ID() {
 		n.raft.Heard(from.Node, q.Addr)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,11 +12,8 @@ import (
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
-// Both times are multiplied by Config.Multiplier.
-const (
-	dateWait    = 3 * time.Second  // how long a starting node waits for silent members that could settle its date
-	outvotedFor = 10 * time.Second // how long a majority must contradict a running node before it gives up its slots
-)
+// dateWait is how long a starting node waits for silent members that could settle its date, times the multiplier.
+const dateWait = 3 * time.Second
 
 // dateReply is the part of a status reply about the date. Nodes before 0.6.0 omit it.
 type dateReply struct {
@@ -27,68 +25,72 @@ type dateReply struct {
 
 // dateWatch compares the node's date with those of the other members.
 type dateWatch struct {
+	n    *Node
 	last atomic.Pointer[dateState] // never nil
 
 	// Only the run goroutine uses these fields.
-	compared  bool
-	ledSince  time.Time // when the starting node first knew a leader
-	lastSound time.Time // when no majority last contradicted the node
+	compared bool
+	ledSince time.Time // when the starting node first knew a leader
 }
 
 // dateState is the result of one round of status calls.
 type dateState struct {
 	date.Comparison
 
-	own     activity.WrongDate
-	waiting []activity.WrongDate // other nodes, which nobody asks for their health if they have never registered
+	own      activity.WrongDate
+	outvoted bool                 // a majority contradicts the node, which does not have --trust-clock
+	waiting  []activity.WrongDate // other nodes, which nobody asks for their health if they have never registered
 
 	answered, members int // both include this node
 }
 
-func (n *Node) ownDate() *dateReply {
-	clock := n.cfg.Clock
-	return &dateReply{Now: clock.Now(), System: clock.SystemOffset(), Ready: n.ready.Load(), Waits: n.dates.last.Load().own.Waits}
+func newDateWatch(n *Node) *dateWatch {
+	w := &dateWatch{n: n}
+	w.last.Store(&dateState{})
+	return w
 }
 
-// checkDate compares the dates in statuses with this node's. It sets n.dates.compared once the node may register.
-func (n *Node) checkDate(statuses []peerStatus) {
-	w, clock := &n.dates, n.cfg.Clock
+// own describes this node's date.
+func (w *dateWatch) own() activity.WrongDate {
+	own := w.last.Load().own
+	own.Node, own.System = w.n.cfg.Name, w.n.cfg.Clock.SystemOffset()
+	return own
+}
+
+func (w *dateWatch) ownDate() *dateReply {
+	clock := w.n.cfg.Clock
+	return &dateReply{Now: clock.Now(), System: clock.SystemOffset(), Ready: w.n.ready.Load(), Waits: w.last.Load().own.Waits}
+}
+
+// check compares the dates in statuses with this node's. It sets w.compared once the node may register.
+func (w *dateWatch) check(statuses []peerStatus) {
+	clock := w.n.cfg.Clock
 	if offset := clock.SystemOffset(); offset != 0 && !w.compared {
 		clock.Shift(offset)
 		w.last.Store(&dateState{})
 		return // the statuses were measured with the former date
 	}
-	s, last := n.compareDates(statuses), w.last.Load()
-	outvoted := s.Outvoted() && !clock.Trusted
-	if !outvoted {
-		w.lastSound = n.now()
-	}
+	s, last := w.compareDates(statuses), w.last.Load()
+	s.outvoted = s.Outvoted() && !clock.Trusted
 	switch {
-	case last.own.Left:
-		s.own = last.own
 	case w.compared:
-		if outvoted && n.now().Sub(w.lastSound) >= n.scaled(outvotedFor) {
-			s.own.Left = true
-			n.stops.Store(true) // correctStop announces it, and the slots move as before a stop
-		}
-	case outvoted:
+	case s.outvoted:
 		s.own.Waits = true
-		n.passLeadership()
 	case last.own.Waits && s.answered < last.answered:
-		n.cfg.Log.Warn("a member has failed, so this node joins with the date of the majority", "shift", last.Majority.String())
+		w.n.cfg.Log.Warn("a member has failed, so this node joins with the date of the majority", "shift", last.Majority.String())
 		clock.Shift(last.Majority)
 		s = dateState{Comparison: date.Comparison{Confirmed: true}}
 		fallthrough
-	case n.heardEnough(&s):
+	case w.heardEnough(&s):
 		w.compared = true
 		clock.EndComparison(s.Comparison)
 	}
 	w.last.Store(&s)
 }
 
-func (n *Node) compareDates(statuses []peerStatus) (s dateState) {
-	members, answered := map[string]bool{n.raft.ID(): true}, map[string]bool{n.raft.ID(): true}
-	for _, server := range n.raft.Servers() {
+func (w *dateWatch) compareDates(statuses []peerStatus) (s dateState) {
+	members, answered := map[string]bool{w.n.raft.ID(): true}, map[string]bool{w.n.raft.ID(): true}
+	for _, server := range w.n.raft.Servers() {
 		members[server.ID] = true
 	}
 	var readings []date.Reading
@@ -119,43 +121,28 @@ func (n *Node) compareDates(statuses []peerStatus) (s dateState) {
 }
 
 // heardEnough reports whether a starting node can go on without the dates of the silent members.
-func (n *Node) heardEnough(s *dateState) bool {
+func (w *dateWatch) heardEnough(s *dateState) bool {
+	n := w.n
 	if n.bus == nil || n.cfg.Clock.Trusted || s.HasMajority && s.answered > 1 {
 		return true
 	}
 	if n.raft.Leader() == "" {
 		return false // it cannot register anyway
 	}
-	if n.dates.ledSince.IsZero() {
-		n.dates.ledSince = n.now()
+	if w.ledSince.IsZero() {
+		w.ledSince = n.now()
 	}
 	alone := slices.Equal(n.raft.View().Voters, []string{n.raft.ID()})
 	complete := s.answered > 1 && (s.answered >= s.members || !s.Disputed)
-	return alone || complete || n.now().Sub(n.dates.ledSince) >= n.scaled(dateWait)
+	return alone || complete || n.now().Sub(w.ledSince) >= n.scaled(dateWait)
 }
 
-// passLeadership lets another voter lead, because a leader that has not registered takes no slots over.
-func (n *Node) passLeadership() {
-	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(statusTimeout))
-	defer cancel()
-	_ = n.raft.TransferLeadership(ctx) // the next step tries again
-}
-
-// outvotedError returns an error if this node has no slots because of its date.
-func (n *Node) outvotedError() error {
-	own := n.dates.last.Load().own
-	if !own.Waits && !own.Left {
-		return nil
-	}
-	problem, _ := own.Describe()
-	return errors.New("this node " + problem)
-}
-
-// vouchForDate returns nil if a change that was just given this node's date may enter the Raft log. Expiries, billing
+// vouch returns nil if a change that was just given this node's date may enter the Raft log. Expiries, billing
 // dates and undos count from that date on all nodes.
-func (n *Node) vouchForDate() error {
-	if err := n.outvotedError(); err != nil || n.ready.Load() {
-		return err
+func (w *dateWatch) vouch() error {
+	n := w.n
+	if n.ready.Load() {
+		return nil
 	}
 	clock := n.cfg.Clock
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(statusTimeout))
@@ -172,31 +159,29 @@ func (n *Node) vouchForDate() error {
 }
 
 // pastDate implements raftfsm.Config.Past with the earliest date that this node knows.
-func (n *Node) pastDate() int64 {
-	s := n.dates.last.Load()
+func (w *dateWatch) pastDate() int64 {
+	s := w.last.Load()
 	unchecked := s.answered < 2 && s.members > 2
-	if !n.ready.Load() || unchecked {
+	if !w.n.ready.Load() || unchecked {
 		return 0
 	}
-	return n.cfg.Clock.Now() + int64(min(s.Earliest, n.cfg.Clock.SystemOffset()))
+	return w.n.cfg.Clock.Now() + int64(min(s.Earliest, w.n.cfg.Clock.SystemOffset()))
 }
 
 // majorityDate returns the date for gateways, or 0 if this node knows none that it can vouch for.
-func (n *Node) majorityDate() int64 {
-	s := n.dates.last.Load()
-	if s.Disputed && !s.HasMajority || !s.Outvoted() && n.cfg.Clock.SystemOffset().Abs() >= date.Far {
+func (w *dateWatch) majorityDate() int64 {
+	s := w.last.Load()
+	if s.Disputed && !s.HasMajority || !s.Outvoted() && w.n.cfg.Clock.SystemOffset().Abs() >= date.Far {
 		return 0
 	}
-	return n.cfg.Clock.Now() + int64(s.Majority)
+	return w.n.cfg.Clock.Now() + int64(s.Majority)
 }
 
 // Dates describes the date of this node, and then those of the nodes that wait because of theirs. Its type is internal
 // and may change.
 func (n *Node) Dates() []activity.WrongDate {
-	s := n.dates.last.Load()
-	own := s.own
-	own.Node, own.System = n.cfg.Name, n.cfg.Clock.SystemOffset()
-	return append([]activity.WrongDate{own}, s.waiting...)
+	own := cmp.Or(n.verdicts.load().LeftWith, n.dates.own())
+	return append([]activity.WrongDate{own}, n.dates.last.Load().waiting...)
 }
 
 // checkDate compares the gateway's date with that of the members, if they have sent one. A gateway has no slots to

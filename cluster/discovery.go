@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
@@ -28,8 +29,18 @@ type peerStatus struct {
 	offset time.Duration // how far its date is ahead, if it has sent one
 }
 
+// joiner polls the other nodes, and finds or creates the node's cluster.
+type joiner struct {
+	n *Node
+
+	peerHasCluster  atomic.Bool                // one of --peers already has a cluster, which this node should join
+	calledBy        atomic.Pointer[memberCall] // the last call from a member while this node had no cluster
+	peersEmptySince time.Time                  // since when all of --peers report no cluster; used only by run
+}
+
 // pollPeers sends a status call to all known members in parallel, and to the addresses of seeds.
-func (n *Node) pollPeers() []peerStatus {
+func (j *joiner) pollPeers() []peerStatus {
+	n := j.n
 	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(statusTimeout))
 	defer cancel()
 	var (
@@ -39,7 +50,7 @@ func (n *Node) pollPeers() []peerStatus {
 	)
 	ask := func(from string, connect func() (*bus.Client, *peer, error)) {
 		wait.Go(func() {
-			m := n.pollPeer(ctx, from, connect)
+			m := j.pollPeer(ctx, from, connect)
 			mu.Lock()
 			defer mu.Unlock()
 			statuses = append(statuses, m)
@@ -50,7 +61,7 @@ func (n *Node) pollPeers() []peerStatus {
 		ask(n.nameOf(id), func() (*bus.Client, *peer, error) { return p.control, p, nil })
 	}
 	n.mu.Unlock()
-	for _, addr := range n.seeds() {
+	for _, addr := range j.seeds() {
 		ask(addr, func() (*bus.Client, *peer, error) {
 			c, err := n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: addr} })
 			return c, nil, err
@@ -58,7 +69,7 @@ func (n *Node) pollPeers() []peerStatus {
 	}
 	wait.Wait()
 	for _, m := range statuses {
-		n.learnAddrs(m)
+		j.learnAddrs(m)
 	}
 	slices.SortFunc(statuses, func(a, b peerStatus) int { return strings.Compare(a.from, b.from) })
 	return statuses
@@ -66,15 +77,16 @@ func (n *Node) pollPeers() []peerStatus {
 
 // seeds returns the addresses to call besides those of the known members. While this node is
 // unregistered or knows no leader, these are --join and --peers. See bootstrapWait for the others.
-func (n *Node) seeds() (addrs []string) {
+func (j *joiner) seeds() (addrs []string) {
+	n := j.n
 	b := n.cfg.Bus
 	switch {
 	case n.raft.Epoch() == 0 || n.raft.Leader() == "":
 		addrs = slices.Concat(b.Join, b.Peers)
-	case n.cfg.AutoReplace && n.missesMember():
+	case n.cfg.AutoReplace && j.missesMember():
 		addrs = slices.Clone(b.Peers)
 	}
-	if call := n.calledBy.Load(); call != nil && !n.raft.InCluster() && !slices.Contains(addrs, call.addr) {
+	if call := j.calledBy.Load(); call != nil && !n.raft.InCluster() && !slices.Contains(addrs, call.addr) {
 		addrs = append(addrs, call.addr)
 	}
 	return slices.DeleteFunc(addrs, func(addr string) bool { return addr == b.Addr })
@@ -82,7 +94,8 @@ func (n *Node) seeds() (addrs []string) {
 
 // pollPeer sends a status call to one node. If connect returns no peer, the client is temporary and
 // pollPeer closes it.
-func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.Client, *peer, error)) peerStatus {
+func (j *joiner) pollPeer(ctx context.Context, from string, connect func() (*bus.Client, *peer, error)) peerStatus {
+	n := j.n
 	m := peerStatus{from: from}
 	c, p, err := connect()
 	if err != nil {
@@ -92,7 +105,7 @@ func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.C
 	if p == nil {
 		defer c.Close()
 	}
-	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: n.wantsToJoin(), IsMember: n.isMember(), Replace: n.mayReplace()})
+	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: j.wantsToJoin(), IsMember: j.isMember(), Replace: j.mayReplace()})
 	if err != nil {
 		m.err = err
 		return m
@@ -130,7 +143,8 @@ func (n *Node) pollPeer(ctx context.Context, from string, connect func() (*bus.C
 }
 
 // learnAddrs records the bus addresses from a status reply.
-func (n *Node) learnAddrs(m peerStatus) {
+func (j *joiner) learnAddrs(m peerStatus) {
+	n := j.n
 	if m.err != nil || m.id == n.raft.ID() {
 		return
 	}
@@ -144,12 +158,12 @@ func (n *Node) learnAddrs(m peerStatus) {
 
 // wantsToJoin reports whether status calls should ask to join the cluster. A registered node never
 // asks. A node with --peers asks only after it or one of the peers has a cluster.
-func (n *Node) wantsToJoin() bool {
-	return n.raft.Epoch() == 0 && (len(n.cfg.Bus.Peers) == 0 || n.raft.InCluster() || n.peerHasCluster.Load())
+func (j *joiner) wantsToJoin() bool {
+	return j.n.raft.Epoch() == 0 && (len(j.n.cfg.Bus.Peers) == 0 || j.n.raft.InCluster() || j.peerHasCluster.Load())
 }
 
 // isMember reports whether this node's own Raft log lists it as a member.
-func (n *Node) isMember() bool { return hasServer(n.raft.Servers(), n.raft.ID()) }
+func (j *joiner) isMember() bool { return hasServer(j.n.raft.Servers(), j.n.raft.ID()) }
 
 func hasServer(servers []raftfsm.Server, id string) bool {
 	return slices.ContainsFunc(servers, func(s raftfsm.Server) bool { return s.ID == id })
@@ -157,7 +171,8 @@ func hasServer(servers []raftfsm.Server, id string) bool {
 
 // bootstrap creates the cluster if this node is configured to. With --peers, it does so only when
 // all peers have replied and none of them has a cluster.
-func (n *Node) bootstrap(statuses []peerStatus) error {
+func (j *joiner) bootstrap(statuses []peerStatus) error {
+	n := j.n
 	b := n.cfg.Bus
 	if b.Found {
 		return n.raft.Found([]raftfsm.Server{{ID: n.raft.ID(), BusAddr: b.Addr}})
@@ -176,8 +191,8 @@ func (n *Node) bootstrap(statuses []peerStatus) error {
 	}
 	for _, m := range statuses {
 		if m.InCluster {
-			n.peerHasCluster.Store(true)
-			n.peersEmptySince = time.Time{}
+			j.peerHasCluster.Store(true)
+			j.peersEmptySince = time.Time{}
 			return nil
 		}
 		if m.err != nil || !slices.Contains(b.Peers, m.from) {
@@ -191,7 +206,7 @@ func (n *Node) bootstrap(statuses []peerStatus) error {
 		initial[m.id] = raftfsm.Server{ID: m.id, BusAddr: m.Addr}
 	}
 	if asked < len(b.Peers) {
-		n.peersEmptySince = time.Time{}
+		j.peersEmptySince = time.Time{}
 		return nil
 	}
 	if _, included := initial[n.raft.ID()]; !included {
@@ -201,7 +216,7 @@ func (n *Node) bootstrap(statuses []peerStatus) error {
 		}
 		return fmt.Errorf("--peers does not name this node: add %s, or set --auto-replace to wait for their cluster", b.Addr)
 	}
-	if !n.mayBootstrap() {
+	if !j.mayBootstrap() {
 		return nil
 	}
 	servers := slices.Collect(maps.Values(initial))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -38,8 +39,7 @@ type forwarder struct {
 	callPool sync.Pool // unused *ownerCall values
 
 	lastAwaited atomic.Pointer[awaitedAt] // see Risks
-	verdict     atomic.Pointer[verdict]   // of the last round; nil on a gateway
-	drainedSlow atomic.Bool               // the leader or an operator has drained this node for being slow
+	verdicts    verdicts
 
 	mu     sync.Mutex
 	peers  map[string]*peer // by node ID
@@ -68,7 +68,7 @@ func (n *forwarder) scaled(d time.Duration) time.Duration { return d * time.Dura
 // forwardTimeout returns how long a forwarded request waits for the owner's reply. A node that is drained for being
 // slow waits longer, or every caller that ignores its health check would get the fallback.
 func (n *forwarder) forwardTimeout() time.Duration {
-	if n.drainedSlow.Load() {
+	if n.must(activity.Patient) {
 		return max(n.usualTimeout(), n.scaled(handoverWait))
 	}
 	return n.usualTimeout()

@@ -88,6 +88,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 		log: g.follower, bus: gatewayBus, gateway: true, peers: map[string]*peer{}, multiplier: cfg.Multiplier,
 		now: func() time.Time { return time.Unix(0, cfg.Boottime()) }, timeout: cfg.ForwardTimeout,
 	}
+	g.verdicts.know = g.knowledge
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.loops.Go(g.run)
 	g.loops.Go(g.watchOwners)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -24,51 +23,48 @@ type stateHash struct {
 
 // hashWatch compares the node's replicated state with that of the other members.
 type hashWatch struct {
+	n          *Node
 	own        atomic.Pointer[[]stateHash]         // the latest ones, oldest first; never nil
 	difference atomic.Pointer[activity.Difference] // never nil; it no longer changes once it is Outvoted
 }
 
-var errStateDiffers = errors.New("this node's copy of the cluster state differs from that of the majority")
+func newHashWatch(n *Node) *hashWatch {
+	w := &hashWatch{n: n}
+	w.own.Store(new([]stateHash))
+	w.difference.Store(&activity.Difference{})
+	return w
+}
 
 // Difference returns how this node's state compares with that of the other members. Its type is internal and may change.
 func (n *Node) Difference() activity.Difference { return *n.hashes.difference.Load() }
 
-// damaged reports whether a majority has contradicted this node's state.
-func (n *Node) damaged() bool { return n.Difference().Outvoted }
-
 // sampleHashes hashes the state until the node closes.
-func (n *Node) sampleHashes() {
-	background.Every(n.ctx, hashEvery, func() {
-		index, hash := n.raft.SampleHash()
-		own := slices.Concat(*n.hashes.own.Load(), []stateHash{{index, hash}})
+func (w *hashWatch) sampleHashes() {
+	background.Every(w.n.ctx, hashEvery, func() {
+		index, hash := w.n.raft.SampleHash()
+		own := slices.Concat(*w.own.Load(), []stateHash{{index, hash}})
 		own = own[max(len(own)-keptHashes, 0):]
-		n.hashes.own.Store(&own)
+		w.own.Store(&own)
 	})
 }
 
 // ownHashes returns the hashes for a status reply. A damaged node sends none, so that it cannot outvote another one.
-func (n *Node) ownHashes() []stateHash {
-	if n.damaged() {
+func (w *hashWatch) ownHashes() []stateHash {
+	if w.difference.Load().Outvoted {
 		return nil
 	}
-	return *n.hashes.own.Load()
+	return *w.own.Load()
 }
 
-// checkHashes compares the hashes in statuses with this node's. A damaged node gives up its lease and the leadership.
-func (n *Node) checkHashes(statuses []peerStatus) {
-	if !n.damaged() {
-		n.noteDifference(n.compareHashes(statuses))
+// check compares the hashes in statuses with this node's, until a majority has contradicted it.
+func (w *hashWatch) check(statuses []peerStatus) {
+	if !w.difference.Load().Outvoted {
+		w.noteDifference(w.compareHashes(statuses))
 	}
-	if !n.damaged() {
-		return
-	}
-	if l := n.leases.Load(); l != nil {
-		l.stopped.Store(true)
-	}
-	n.passLeadership()
 }
 
-func (n *Node) compareHashes(statuses []peerStatus) activity.Difference {
+func (w *hashWatch) compareHashes(statuses []peerStatus) activity.Difference {
+	n := w.n
 	servers := n.raft.Servers() // unlike the members of the view, these do not come from the state in question
 	c := comparison{members: len(servers), voters: n.raft.View().Voters, hashes: map[string][]stateHash{}}
 	for _, m := range statuses {
@@ -76,7 +72,7 @@ func (n *Node) compareHashes(statuses []peerStatus) activity.Difference {
 			c.hashes[m.id] = m.Hashes
 		}
 	}
-	c.hashes[n.ID()] = n.ownHashes()
+	c.hashes[n.ID()] = w.ownHashes()
 	ids, outvoted := c.judge(n.ID())
 	d := activity.Difference{Outvoted: outvoted}
 	for _, id := range ids {
@@ -86,13 +82,13 @@ func (n *Node) compareHashes(statuses []peerStatus) activity.Difference {
 	return d
 }
 
-func (n *Node) noteDifference(d activity.Difference) {
-	before := n.hashes.difference.Swap(&d)
+func (w *hashWatch) noteDifference(d activity.Difference) {
+	before := w.difference.Swap(&d)
 	switch {
 	case d.Outvoted:
-		n.cfg.Log.Error("the cluster state differs from that of the majority, so this node gives up its slots", "from", d.From)
+		w.n.cfg.Log.Error("the cluster state differs from that of the majority, so this node gives up its slots", "from", d.From)
 	case len(d.From) > 0 && len(before.From) == 0:
-		n.cfg.Log.Error("the cluster state differs between members, and no majority agrees", "from", d.From)
+		w.n.cfg.Log.Error("the cluster state differs between members, and no majority agrees", "from", d.From)
 	}
 }
 

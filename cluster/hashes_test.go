@@ -51,7 +51,7 @@ func TestDamagedLeaderStepsAside(t *testing.T) {
 		all := startThree(t)
 		bad, good := waitLeader(t, all)
 		<-time.After(3 * hashEvery)
-		wrong := slices.Clone(bad.ownHashes())
+		wrong := slices.Clone(bad.hashes.ownHashes())
 		for i := range wrong {
 			wrong[i].Hash++
 		}
@@ -65,7 +65,7 @@ func TestDamagedLeaderStepsAside(t *testing.T) {
 			t.Error("it has registered again, has a lease, or leads")
 		}
 		for _, err := range []error{bad.Fit(), bad.set("p", 1)} {
-			if !errors.Is(err, errStateDiffers) {
+			if err == nil || !strings.Contains(err.Error(), "has a damaged copy of the cluster state") {
 				t.Errorf("the damaged node: %v", err)
 			}
 		}

@@ -63,19 +63,29 @@ func (n *forwarder) endCallRound() {
 	}
 }
 
+// lateForRequests returns the IDs of the members that keep answering this node's requests late or not at all.
+func (n *forwarder) lateForRequests() (ids []string) {
+	for _, m := range n.log.View().Members() {
+		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && p.breaker.late.lasts() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // watchOwners runs until the gateway closes. A member has slowWatch instead.
 func (g *Gateway) watchOwners() {
 	for g.ctx.Err() == nil {
 		background.Sleep(g.ctx, g.scaled(time.Second))
 		g.endCallRound()
+		g.judge()
 	}
 }
 
 // Slowness returns what this node knows about slow members. Its type is internal and may change.
 func (n *forwarder) Slowness() (s activity.Slowness) {
-	if v := n.verdict.Load(); v != nil {
-		s.Suspect, s.Obstacle = v.suspect.Name, v.obstacle
-	}
+	j := n.verdicts.load()
+	s.Suspect, s.Obstacle = j.Suspect, j.Obstacle
 	for _, m := range n.log.View().Members() {
 		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && (p.breaker.late.lasts() || p.pings.lasts()) {
 			s.Late = append(s.Late, m.Name)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/lease"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -37,7 +38,6 @@ type leaseLoop struct {
 	stopped      atomic.Bool   // the node gives up its lease, because it stops or is damaged
 	margins      *margins
 	notifier     servingNotifier
-	watch        *slowWatch // shares the lease lane
 }
 
 // slotMarks records whether one slot is ready to be served here, and how far its handover has
@@ -82,7 +82,7 @@ const maxTakeOvers = 16
 func newLeaseLoop(n *Node) *leaseLoop {
 	l := &leaseLoop{n: n, cfg: n.leaseConfig(), inbox: make(chan leaseMessage, inboxSize), slotsChanged: make(chan struct{}, 1), margins: newMargins()}
 	l.notifier.observer, l.waiters.bySlot = n.cfg.Serving, map[uint16]chan struct{}{}
-	l.moving, l.watch = make(chan struct{}, 1), newSlowWatch(n)
+	l.moving = make(chan struct{}, 1)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
 	l.current.Store(l.withLatestView(leaseState{}))
@@ -236,7 +236,7 @@ func (l *leaseLoop) prepare() {
 				l.waiters.wake(slot)
 			}
 		}
-		l.n.reportLosses(lost, dead)
+		l.n.losses.report(l.n.cfg.Log, lost, dead)
 		before, visited = s.view.view, s.view.view
 	}
 }
@@ -300,7 +300,7 @@ func (l *leaseLoop) updateLeadership(now int64) {
 // takeovers and sends messages, as out demands. If another node's request caused the step, the
 // first message for that node becomes the reply to its call.
 func (l *leaseLoop) perform(out lease.Output, cause leaseMessage) {
-	if l.n.damaged() {
+	if l.n.must(activity.Quit) {
 		out = asVoterOnly(out)
 	}
 	if out.Register != nil && l.registering.CompareAndSwap(false, true) {
@@ -373,14 +373,14 @@ func (l *leaseLoop) enqueue(m leaseMessage) bool {
 // handle queues a lease request from another node, or answers its ping.
 func (l *leaseLoop) handle(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
 	if kind == callPing {
-		l.watch.handlePing(from, payload, reply)
+		l.n.pings.handlePing(from, payload, reply)
 		return
 	}
 	m, err := lease.Decode(payload)
 	switch {
 	case kind != callLease || err != nil:
 		reply.Refuse("not a valid lease request")
-	case l.n.cannotDrain(from.Peer().Node):
+	case l.n.verdicts.load().Demands(from.Peer().Name, activity.RefuseLease) != nil:
 		reply.Refuse("the caller is drained, and cannot be reached")
 	case !l.enqueue(leaseMessage{lease.NodeID(from.Peer().Node), m, &reply}):
 		reply.Refuse("too many lease requests are queued")

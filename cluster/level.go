@@ -122,7 +122,7 @@ func (n *Node) checkReaders(c raftfsm.Command) error {
 		return nil
 	}
 	found := []map[uint64]string{n.oldGateways()}
-	for _, status := range n.pollPeers() {
+	for _, status := range n.joiner.pollPeers() {
 		found = append(found, status.OldGateways, map[uint64]string{raftfsm.Level: status.OldGateway})
 	}
 	name := ""

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -85,9 +86,9 @@ func (n *Node) Losses() Losses {
 	return Losses{n.losses.takenOver.Load(), n.losses.forgotten.Load(), n.losses.units.Load()}
 }
 
-// reportLosses counts and logs the data lost in a takeover. slots holds the number of slots for
+// report counts and logs the data lost in a takeover. slots holds the number of slots for
 // each Loss, and dead the IDs of their previous owners.
-func (n *Node) reportLosses(slots [LostAll + 1]int, dead map[string]bool) {
+func (l *lossTracker) report(log *slog.Logger, slots [LostAll + 1]int, dead map[string]bool) {
 	takenOver, forgotten := slots[LostLast], slots[LostAll]
 	if takenOver+forgotten == 0 {
 		return
@@ -95,14 +96,14 @@ func (n *Node) reportLosses(slots [LostAll + 1]int, dead map[string]bool) {
 	var lag time.Duration
 	var lost News
 	for id := range dead {
-		late, news := n.losses.takeEstimate(id)
+		late, news := l.takeEstimate(id)
 		lag = max(lag, late)
 		lost.Buckets += news.Buckets
 		lost.Units += news.Units
 	}
-	n.losses.takenOver.Add(uint64(takenOver))
-	n.losses.forgotten.Add(uint64(forgotten))
-	n.losses.units.Add(uint64(lost.Units))
-	n.cfg.Log.Warn("took over slots of a dead node; its last changes are lost",
+	l.takenOver.Add(uint64(takenOver))
+	l.forgotten.Add(uint64(forgotten))
+	l.units.Add(uint64(lost.Units))
+	log.Warn("took over slots of a dead node; its last changes are lost",
 		"slots", takenOver, "without-counts", forgotten, "lost-time", lag.String(), "lost-buckets", lost.Buckets, "lost-units", lost.Units)
 }

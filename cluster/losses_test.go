@@ -13,7 +13,7 @@ func TestLossesOfRestartedNode(t *testing.T) {
 		all := startThree(t)
 		back := all[1].ID()
 		all[0].losses.record(back, time.Now(), time.Second, News{Buckets: 1, Units: 7})
-		all[0].reportLosses([LostAll + 1]int{LostLast: 3}, map[string]bool{back: true})
+		all[0].losses.report(all[0].cfg.Log, [LostAll + 1]int{LostLast: 3}, map[string]bool{back: true})
 		if got := all[0].Losses(); got != (Losses{TakenOver: 3, Units: 7}) {
 			t.Errorf("%+v", got)
 		}

@@ -194,11 +194,11 @@ func (n *Node) write(do func(context.Context), refuse func(error)) {
 	}
 	go func() {
 		defer func() { <-n.writes }()
-		if n.damaged() {
-			refuse(fmt.Errorf("%w: %w", errStateDiffers, policy.ErrNotWritten))
-			return
+		err := n.fitness.refusal(activity.RefuseChanges)
+		if err == nil {
+			err = n.dates.vouch()
 		}
-		if err := n.vouchForDate(); err != nil {
+		if err != nil {
 			refuse(fmt.Errorf("%w: %w", err, policy.ErrNotWritten))
 			return
 		}

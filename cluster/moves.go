@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/lease"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -244,7 +245,7 @@ const (
 // have replaced it as a replica and as a voter, or until ctx ends. After an error some slots remain,
 // and other members may take them over as after a crash.
 func (n *Node) Drain(ctx context.Context) error {
-	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 || n.damaged() {
+	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 || n.must(activity.Quit) {
 		return nil
 	}
 	n.stops.Store(true)

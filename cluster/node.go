@@ -43,24 +43,27 @@ type Node struct {
 	bufferPool sync.Pool                                    // unused *callBuffers values
 	leases     atomic.Pointer[leaseLoop]                    // nil until the node has registered
 	losses     lossTracker
-	dates      dateWatch
-	hashes     hashWatch
-	separate   separateNodes
 	replicas   atomic.Pointer[replicator] // nil until the node has registered, and without Config.Counts
 
-	writes         chan struct{} // semaphore for Raft writes of clients
-	served         chan struct{} // semaphore for calls in handleAsync
-	ready          atomic.Bool   // stays true once the node has become ready
-	registered     chan struct{} // closed once the node is ready
-	peerHasCluster atomic.Bool   // one of --peers already has a cluster, which this node should join
-	stable         stableMembers // used only by the run goroutine
-	warnings       repeatFilter  // suppresses repeated warnings about a delayed start
+	joiner   joiner
+	replacer replacer
 
-	refusal         atomic.Pointer[string]     // why a member refused this node in the last step; nil if none did
-	calledBy        atomic.Pointer[memberCall] // the last call from a member while this node had no cluster
-	peersEmptySince time.Time                  // since when all of --peers report no cluster; used only by run
-	downSince       map[downRun]time.Time      // since when each member is down; used only by run
-	replaceAsked    sync.Map                   // by a member's ID, since when its successor has waited for replicas
+	// The watchers measure, and fitness has the judge decide what follows.
+	pings    *slowWatch
+	dates    *dateWatch
+	hashes   *hashWatch
+	separate *separateWatch
+	down     downWatch
+	fitness  fitnessWatch
+
+	writes     chan struct{} // semaphore for Raft writes of clients
+	served     chan struct{} // semaphore for calls in handleAsync
+	ready      atomic.Bool   // stays true once the node has become ready
+	registered chan struct{} // closed once the node is ready
+	stable     stableMembers // used only by the run goroutine
+	warnings   repeatFilter  // suppresses repeated warnings about a delayed start
+
+	refusal atomic.Pointer[string] // why a member refused this node in the last step; nil if none did
 
 	manualMoves atomic.Int64 // slots that running calls of Move still have to move
 	stops       atomic.Bool  // Drain has been called, or the node gives up its slots because of its date
@@ -86,7 +89,6 @@ func Open(cfg Config) (*Node, error) {
 		registered: make(chan struct{}),
 		leaving:    make(chan struct{}),
 		levelNoted: make(chan struct{}, 1),
-		separate:   separateNodes{dialed: map[string]time.Time{}, callers: map[string]time.Time{}},
 	}
 	n.forwarder = forwarder{
 		now: n.monotonicNow, multiplier: cfg.Multiplier, timeout: cfg.ForwardTimeout,
@@ -94,9 +96,10 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.resets = newResetQueue(n.writeResets)
-	n.dates.last.Store(&dateState{})
-	n.hashes.own.Store(new([]stateHash))
-	n.hashes.difference.Store(&activity.Difference{})
+	n.pings, n.dates, n.hashes = newSlowWatch(n), newDateWatch(n), newHashWatch(n)
+	n.separate = &separateWatch{n: n, dialed: map[string]time.Time{}, callers: map[string]time.Time{}}
+	n.joiner.n, n.replacer.n, n.subscribers.n, n.down.n, n.fitness.n = n, n, n, n, n
+	n.verdicts.know = n.fitness.knowledge
 	var err error
 	if n.raft, err = raftfsm.Open(n.raftConfig()); err != nil {
 		n.Disconnect()
@@ -111,8 +114,8 @@ func Open(cfg Config) (*Node, error) {
 	close(n.opened)
 	if n.bus != nil {
 		n.serveBus()
-		n.loops.Go(n.probeSeeds)
-		n.loops.Go(n.sampleHashes)
+		n.loops.Go(n.separate.probeSeeds)
+		n.loops.Go(n.hashes.sampleHashes)
 	}
 	n.loops.Go(n.run)
 	n.loops.Go(n.recordLevels)
@@ -123,7 +126,7 @@ func Open(cfg Config) (*Node, error) {
 func (n *Node) raftConfig() raftfsm.Config {
 	c := raftfsm.Config{
 		Dir: n.cfg.Dir, Name: n.cfg.Name, Addr: n.cfg.Addr, Voters: n.cfg.Voters, Multiplier: n.cfg.Multiplier,
-		Now: n.cfg.Now, Past: n.pastDate, Rand: n.cfg.Rand, Log: n.cfg.Log, Fatal: n.fail, StoreDelay: n.cfg.Storing,
+		Now: n.cfg.Now, Past: n.dates.pastDate, Rand: n.cfg.Rand, Log: n.cfg.Log, Fatal: n.fail, StoreDelay: n.cfg.Storing,
 	}
 	if n.cfg.Bus != nil {
 		c.BusAddr = n.cfg.Bus.Addr
@@ -151,25 +154,28 @@ func (n *Node) step() bool {
 	var statuses []peerStatus
 	if n.bus != nil {
 		n.keepPeers()
-		statuses = n.pollPeers()
-		n.countSharers()
-		n.checkHashes(statuses)
+		statuses = n.joiner.pollPeers()
+		n.subscribers.countSharers()
+		n.hashes.check(statuses)
 	}
 	if err := n.fatalReason(statuses); err != nil {
 		n.fail(err)
 		return true
 	}
-	if n.damaged() {
+	if !n.Difference().Outvoted { // a damaged node must not go on to open its bucket files
+		n.dates.check(statuses)
+	}
+	n.fitness.step()
+	if n.must(activity.Quit) {
 		return true // whatever it proposed would rest on a wrong state
 	}
-	n.checkDate(statuses)
 	if n.raft.Epoch() == 0 || n.bus != nil && n.leases.Load() == nil {
 		n.start(statuses)
 	}
 	n.recordZone()
 	n.correctStop()
 	n.assign()
-	n.removeDown()
+	n.down.removeDown()
 	if !n.ready.Load() {
 		if n.notReadyReason() != nil {
 			return false
@@ -222,7 +228,7 @@ func removedError(name, id string) error {
 // registers.
 func (n *Node) start(statuses []peerStatus) {
 	if !n.raft.InCluster() {
-		if err := n.bootstrap(statuses); err != nil {
+		if err := n.joiner.bootstrap(statuses); err != nil {
 			n.fail(err)
 			return
 		}
@@ -274,7 +280,7 @@ func (n *Node) startLeases() {
 	n.leases.Store(l)
 	n.loops.Go(l.run)
 	n.loops.Go(l.prepare)
-	n.loops.Go(l.watch.run)
+	n.loops.Go(n.pings.run)
 	n.loops.Go(func() { n.moveLoop(l) })
 	if n.cfg.Counts != nil {
 		r := newReplicator(n)
@@ -334,7 +340,7 @@ func (n *Node) Ready() error {
 	if n.ready.Load() {
 		return nil
 	}
-	if err := cmp.Or(n.outvotedError(), n.Fit()); err != nil {
+	if err := n.Fit(); err != nil {
 		return err
 	}
 	if refusal := n.refusal.Load(); refusal != nil {

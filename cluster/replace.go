@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
@@ -13,19 +14,26 @@ import (
 // mayReplace reports whether this node asks to replace a member that has its name. Only a node that
 // started with an empty directory does, and only until it has registered. So a replaced node never
 // replaces its successor.
-func (n *Node) mayReplace() bool {
-	return n.cfg.AutoReplace && !n.hadCluster && n.raft.Epoch() == 0
+func (j *joiner) mayReplace() bool {
+	return j.n.cfg.AutoReplace && !j.n.hadCluster && j.n.raft.Epoch() == 0
+}
+
+// replacer frees the names of members that are down for their successors.
+type replacer struct {
+	n     *Node
+	asked sync.Map // by a member's ID, since when its successor has waited for replicas
 }
 
 // checkName refuses the caller, in reply, if another member has its name. If the caller asks for
 // that and the member is down, checkName removes the member instead.
-func (n *Node) checkName(ctx context.Context, from bus.Hello, q statusRequest, reply *statusReply) {
+func (r *replacer) checkName(ctx context.Context, from bus.Hello, q statusRequest, reply *statusReply) {
+	n := r.n
 	old, ok := n.raft.View().Named(from.Name)
 	if !ok || old.ID == from.Node || from.Node == n.raft.ID() {
 		return
 	}
 	if q.Replace {
-		if why := n.replace(ctx, old, from.Node); why != "" {
+		if why := r.replace(ctx, old, from.Node); why != "" {
 			reply.Refused = fmt.Sprintf("waiting to replace node %s (%s): %s", old.Name, old.ID, why)
 		}
 		return
@@ -51,7 +59,8 @@ func (n *Node) checkName(ctx context.Context, from bus.Hello, q statusRequest, r
 
 // replace removes the member old to free its name for the node newID. It returns why that is not
 // possible yet, or "".
-func (n *Node) replace(ctx context.Context, old raftfsm.Member, newID string) (why string) {
+func (r *replacer) replace(ctx context.Context, old raftfsm.Member, newID string) (why string) {
+	n := r.n
 	switch {
 	case n.Alive(old.ID):
 		return "it is still running at " + n.raft.BusAddr(old.ID)
@@ -59,7 +68,7 @@ func (n *Node) replace(ctx context.Context, old raftfsm.Member, newID string) (w
 		return "the cluster has no leader"
 	case old.Epoch != 0:
 		return "it has not been declared down"
-	case n.awaitsReplicas(old):
+	case r.awaitsReplicas(old):
 		return "the other nodes are still making a second copy of each slot"
 	}
 	if err := n.raft.Replace(ctx, old.Name, newID); err != nil {
@@ -73,7 +82,8 @@ const replicaWait = time.Minute
 
 // awaitsReplicas reports whether the successor of old should wait, because a slot has only one copy. As soon as
 // the successor is ready, whoever replaces the nodes in turn may destroy that copy.
-func (n *Node) awaitsReplicas(old raftfsm.Member) bool {
+func (r *replacer) awaitsReplicas(old raftfsm.Member) bool {
+	n := r.n
 	view := n.raft.View()
 	up, single := 0, 0
 	for _, m := range view.Members() {
@@ -83,10 +93,10 @@ func (n *Node) awaitsReplicas(old raftfsm.Member) bool {
 		}
 	}
 	if n.cfg.Counts == nil || up < 2 || single == 0 {
-		n.replaceAsked.Delete(old.ID)
+		r.asked.Delete(old.ID)
 		return false
 	}
-	since, _ := n.replaceAsked.LoadOrStore(old.ID, n.now())
+	since, _ := r.asked.LoadOrStore(old.ID, n.now())
 	return n.now().Sub(since.(time.Time)) < n.scaled(replicaWait)
 }
 
@@ -111,21 +121,22 @@ type memberCall struct {
 }
 
 // missesMember reports whether any member has not responded recently.
-func (n *Node) missesMember() bool {
-	return slices.ContainsFunc(n.raft.View().Members(), func(m raftfsm.Member) bool { return !n.Alive(m.ID) })
+func (j *joiner) missesMember() bool {
+	return slices.ContainsFunc(j.n.raft.View().Members(), func(m raftfsm.Member) bool { return !j.n.Alive(m.ID) })
 }
 
 // mayBootstrap reports whether all nodes in --peers have been without a cluster for bootstrapWait,
 // and no member of a cluster has called in that time. Call it while they all report no cluster.
-func (n *Node) mayBootstrap() bool {
+func (j *joiner) mayBootstrap() bool {
+	n := j.n
 	if !n.cfg.AutoReplace {
 		return true
 	}
-	if n.peersEmptySince.IsZero() {
-		n.peersEmptySince = n.now()
+	if j.peersEmptySince.IsZero() {
+		j.peersEmptySince = n.now()
 	}
-	quiet := n.now().Sub(n.peersEmptySince)
-	if call := n.calledBy.Load(); call != nil {
+	quiet := n.now().Sub(j.peersEmptySince)
+	if call := j.calledBy.Load(); call != nil {
 		quiet = min(quiet, n.now().Sub(call.at))
 	}
 	return quiet >= n.scaled(bootstrapWait)

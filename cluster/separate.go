@@ -21,27 +21,30 @@ const (
 	maxSeparate = 16
 )
 
-// separateNodes remembers where nodes of other clusters were met.
-type separateNodes struct {
+// separateWatch remembers where nodes of other clusters were met.
+type separateWatch struct {
+	n *Node
+
 	mu      sync.Mutex
 	dialed  map[string]time.Time // by address
 	callers map[string]time.Time // by host
 }
 
-func (n *Node) noteSeparate(in map[string]time.Time, where string) {
-	n.separate.mu.Lock()
-	defer n.separate.mu.Unlock()
+func (w *separateWatch) noteSeparate(in map[string]time.Time, where string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if _, known := in[where]; known || len(in) < maxSeparate {
-		in[where] = n.now()
+		in[where] = w.n.now()
 	}
 }
 
 // Separate returns the addresses in --peers and --join that belong to other clusters. If there are none, it returns
 // the hosts from which other clusters have lately called this node.
 func (n *Node) Separate() []string {
-	n.separate.mu.Lock()
-	defer n.separate.mu.Unlock()
-	for _, met := range []map[string]time.Time{n.separate.dialed, n.separate.callers} {
+	w := n.separate
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, met := range []map[string]time.Time{w.dialed, w.callers} {
 		maps.DeleteFunc(met, func(_ string, at time.Time) bool { return n.now().Sub(at) > n.scaled(separateFor) })
 		if len(met) > 0 {
 			return slices.Sorted(maps.Keys(met))
@@ -51,7 +54,8 @@ func (n *Node) Separate() []string {
 }
 
 // probeSeeds keeps greeting those addresses of --peers and --join that no member has.
-func (n *Node) probeSeeds() {
+func (w *separateWatch) probeSeeds() {
+	n := w.n
 	background.Every(n.ctx, n.scaled(seedsEvery), func() {
 		ctx, cancel := context.WithTimeout(n.ctx, n.scaled(statusTimeout))
 		defer cancel()
@@ -59,28 +63,28 @@ func (n *Node) probeSeeds() {
 		var probes sync.WaitGroup
 		for _, addr := range slices.Concat(n.cfg.Bus.Join, n.cfg.Bus.Peers) {
 			if !slices.Contains(members, addr) {
-				probes.Go(func() { n.probeSeed(ctx, addr) })
+				probes.Go(func() { w.probeSeed(ctx, addr) })
 			}
 		}
 		probes.Wait()
 	})
 }
 
-func (n *Node) probeSeed(ctx context.Context, addr string) {
-	c, err := n.bus.Dial(ctx, bus.Target{Addr: addr}, bus.LaneControl)
+func (w *separateWatch) probeSeed(ctx context.Context, addr string) {
+	c, err := w.n.bus.Dial(ctx, bus.Target{Addr: addr}, bus.LaneControl)
 	if err == nil {
 		_ = c.Close()
 	} else if bus.OtherCluster(err) {
-		n.noteSeparate(n.separate.dialed, addr)
+		w.noteSeparate(w.dialed, addr)
 	}
 }
 
 // busRefused implements bus.Events.Refused.
-func (n *Node) busRefused(addr string, why bus.Reason, err error) {
+func (w *separateWatch) busRefused(addr string, why bus.Reason, err error) {
 	if host, _, invalid := net.SplitHostPort(addr); why == bus.ReasonCluster && invalid == nil {
-		n.noteSeparate(n.separate.callers, host)
+		w.noteSeparate(w.callers, host)
 	}
-	if report := n.cfg.Bus.Events.Refused; report != nil {
+	if report := w.n.cfg.Bus.Events.Refused; report != nil {
 		report(addr, why, err)
 	}
 }

@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"encoding/json"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/discovery"
+	"github.com/rlserver/rlserver/internal/fitness"
+	"github.com/rlserver/rlserver/raftfsm"
 )
 
 // callPing is a call on the lease lane, where it does not queue behind requests. Request and reply are each a
@@ -20,35 +21,29 @@ const (
 	pingsPerRound = 5
 )
 
-// condition is what a member tells the others in each round, so that all of them can judge who is slow.
+// condition is what a member tells the others in each round.
 type condition struct {
-	Slow   []string `json:"slow,omitempty"`   // IDs of the members that run, but keep answering pings late or not at all
-	Silent []string `json:"silent,omitempty"` // IDs of the members from which it hears nothing
-
-	AutoDrain bool   `json:"auto_drain"`
-	CPU       cpuUse `json:"cpu"`
-	Memory    int64  `json:"memory"`
-	MaxMemory int64  `json:"max_memory"`
-
-	// A member that nobody can call gets no Raft log, and learns of its drain from these fields.
-	Applied uint64 `json:"applied"`
-	Drained string `json:"drained,omitempty"` // an ID
+	fitness.Report
 
 	Contact discovery.Contact `json:"contact,omitzero"` // members before 0.7.0 omit it
 
 	heard time.Time // by the receiver's forwarder.now
 }
 
-// slowWatch pings the other members, and passes their conditions to an autoDrain.
+// slowWatch pings the other members, and exchanges conditions with them.
 type slowWatch struct {
-	n     *Node
-	cpu   cpuMeter
-	drain autoDrain
-	own   atomic.Pointer[[]byte] // this node's encoded condition; empty in the first round
+	n        *Node
+	measured atomic.Pointer[fitness.Report] // in the last round; never nil
+	own      atomic.Pointer[[]byte]         // this node's encoded condition; empty in the first round
+
+	// Only run uses these fields.
+	cpu      fitness.CPUMeter
+	policies *raftfsm.View // the first view seen with the current policies, records and domains
 }
 
 func newSlowWatch(n *Node) *slowWatch {
-	w := &slowWatch{n: n, drain: autoDrain{n: n}}
+	w := &slowWatch{n: n}
+	w.measured.Store(&fitness.Report{})
 	w.own.Store(new([]byte))
 	return w
 }
@@ -57,13 +52,17 @@ func (w *slowWatch) run() {
 	n := w.n
 	for tick, due := 1, n.now(); n.ctx.Err() == nil; tick++ {
 		delay := n.now().Sub(due)
-		w.cpu.woke(delay)
+		w.cpu.Woke(delay)
 		if delay.Abs() > n.scaled(time.Second) {
 			due = n.now() // the ticks of a long pause are not made up for
 		}
-		contact := n.observeContacts()
-		if tick%pingsPerRound == 0 {
+		contact := w.observeContacts()
+		endsRound := tick%pingsPerRound == 0
+		if endsRound {
 			w.endRound(contact)
+		}
+		if endsRound || n.raft.Leader() == "" { // without a leader, only conditions tell of new policies
+			n.fitness.step()
 			w.ping(*w.own.Load())
 		} else {
 			w.ping(nil)
@@ -119,11 +118,17 @@ func (w *slowWatch) hear(p *peer, payload []byte) {
 	}
 }
 
+// recent returns the peer's report, or nil if it has sent none lately.
+func (w *slowWatch) recent(p *peer) *fitness.Report {
+	if c := p.condition.Load(); c != nil && w.n.now().Sub(c.heard) < w.n.scaled(aliveFor) {
+		return &c.Report
+	}
+	return nil
+}
+
 func (w *slowWatch) endRound(contact discovery.Contact) {
 	n, view := w.n, w.n.raft.View()
-	own := w.measure()
-	own.Applied, own.Contact = view.Index, contact
-	conditions, newest := map[string]*condition{n.ID(): own}, &condition{}
+	own := w.measureLoad()
 	for _, m := range view.Members() {
 		if m.Slow {
 			own.Drained = m.ID
@@ -135,11 +140,8 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 		if p.pings.endRound(); m.Leaves {
 			p.pings.forget()
 		}
-		if c := p.condition.Load(); c != nil && n.now().Sub(c.heard) < n.scaled(aliveFor) {
-			if conditions[m.ID] = c; c.Applied > newest.Applied {
-				newest = c
-			}
-		} else if m.Epoch == 0 || !n.alive(p) { // a member before 0.6.0 never sends a condition
+		unreachable := m.Epoch == 0 || !n.alive(p)
+		if unreachable && w.recent(p) == nil { // a member before 0.6.0 never sends a condition
 			own.Silent = append(own.Silent, m.ID)
 			p.breaker.late.note()
 			p.pings.forget() // or it would be slow when it returns
@@ -149,34 +151,46 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 		}
 	}
 	n.endCallRound()
-	if text, err := json.Marshal(own); err == nil {
+	own.Late = n.lateForRequests()
+	if last := w.policies; last == nil || last.Policies != view.Policies || last.Domains != view.Domains {
+		w.policies = view
+	}
+	own.Policies = w.policies.Index
+	w.measured.Store(own)
+	if text, err := json.Marshal(condition{Report: *w.report(view), Contact: contact}); err == nil {
 		w.own.Store(&text)
 	}
-	suspect := w.drain.step(view, conditions)
-	// Only the others say so, because a node that hears none has nowhere to send its callers.
-	n.drainedSlow.Store(newest.Drained == n.ID() || suspect.ID == n.ID() && suspect.Drains)
 }
 
-// measure returns the part of this node's condition that is about itself.
-func (w *slowWatch) measure() *condition {
-	cfg := &w.n.cfg
-	if cfg.AutoDrain == nil {
-		return &condition{}
+func (w *slowWatch) measureLoad() *fitness.Report {
+	if w.n.cfg.AutoDrain == nil {
+		return &fitness.Report{}
 	}
-	use := cfg.AutoDrain()
-	return &condition{AutoDrain: true, Memory: use.Memory, MaxMemory: use.MaxMemory, CPU: w.cpu.endRound(w.n.now(), use.CPU, use.Cores)}
+	use := w.n.cfg.AutoDrain()
+	return &fitness.Report{
+		AutoDrain: use.AutoDrain, Memory: use.Memory, MaxMemory: use.MaxMemory, CPU: w.cpu.EndRound(w.n.now(), use.CPU, use.Cores),
+	}
 }
 
-var errDrainedSlow = errors.New("this node is drained, because it was slow for the other members")
+// report returns this node's report. It has these fields also on a node that sends no pings.
+func (w *slowWatch) report(view *raftfsm.View) *fitness.Report {
+	own := *w.measured.Load()
+	own.Applied, own.HasLeader = view.Index, w.n.raft.Leader() != ""
+	if syncs := w.n.cfg.Syncs; syncs != nil {
+		own.Syncs = syncs()
+	}
+	return &own
+}
 
-// Fit returns an error if callers should ask another member, because this one is drained for being slow, or its state
-// differs from that of the majority.
-func (n *Node) Fit() error {
-	if n.damaged() {
-		return errStateDiffers
+// reports returns the recent reports by ID, with this node's.
+func (w *slowWatch) reports(view *raftfsm.View) map[string]*fitness.Report {
+	all := map[string]*fitness.Report{w.n.ID(): w.report(view)}
+	for _, m := range view.Members() {
+		if p := w.n.knownPeer(m.ID); p != nil {
+			if r := w.recent(p); r != nil {
+				all[m.ID] = r
+			}
+		}
 	}
-	if n.drainedSlow.Load() {
-		return errDrainedSlow
-	}
-	return nil
+	return all
 }

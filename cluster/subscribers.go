@@ -20,6 +20,8 @@ import (
 
 // subscribers tracks the gateways that have recently subscribed to this node.
 type subscribers struct {
+	n *Node
+
 	mu   sync.Mutex
 	seen map[string]time.Time // when each gateway ID was last connected, by forwarder.now
 
@@ -75,14 +77,15 @@ func (n *Node) Sharers() int { return max(int(n.subscribers.sharers.Load()), n.S
 
 // countSharers updates the number of members and gateways. The gateways of other members are known
 // from their status replies.
-func (n *Node) countSharers() {
+func (s *subscribers) countSharers() {
+	n := s.n
 	gateways := map[string]bool{}
 	add := func(ids []string) {
 		for _, id := range ids {
 			gateways[id] = true
 		}
 	}
-	add(n.subscribers.ids(n.now()))
+	add(s.ids(n.now()))
 	n.mu.Lock()
 	for _, p := range n.peers {
 		if ids := p.gateways.Load(); ids != nil {
@@ -90,11 +93,12 @@ func (n *Node) countSharers() {
 		}
 	}
 	n.mu.Unlock()
-	n.subscribers.sharers.Store(int64(n.Size() + len(gateways)))
+	s.sharers.Store(int64(n.Size() + len(gateways)))
 }
 
 // serveSubscribers accepts gateway subscriptions in the background until the bus closes.
-func (n *Node) serveSubscribers(l *bus.Listener) {
+func (s *subscribers) serveSubscribers(l *bus.Listener) {
+	n := s.n
 	n.loops.Go(func() {
 		for {
 			c, err := l.AcceptConn()
@@ -106,9 +110,9 @@ func (n *Node) serveSubscribers(l *bus.Listener) {
 				return
 			}
 			n.loops.Go(func() {
-				err := n.serveGateway(c)
+				err := s.serveGateway(c)
 				_ = c.Close()
-				if refused, ok := errors.AsType[*raftfsm.RefusedError](err); ok && n.subscribers.warnings.allow(refused.Reason, n.now()) {
+				if refused, ok := errors.AsType[*raftfsm.RefusedError](err); ok && s.warnings.allow(refused.Reason, n.now()) {
 					n.cfg.Log.Warn("refused a gateway that is too old; upgrade it", "gateway", c.Peer().Name, "err", refused)
 				}
 				n.cfg.Log.Debug("a gateway's subscription ended", "gateway", c.Peer().Name, "err", err)
@@ -118,7 +122,8 @@ func (n *Node) serveSubscribers(l *bus.Listener) {
 }
 
 // serveGateway streams the Raft log to a gateway until the connection fails.
-func (n *Node) serveGateway(c *bus.Conn) error {
+func (s *subscribers) serveGateway(c *bus.Conn) error {
+	n := s.n
 	conn := timeoutConn{Conn: c, now: n.cfg.Now, timeout: n.scaled(serveTimeout)}
 	var lastIndex [8]byte
 	if _, err := io.ReadFull(conn, lastIndex[:]); err != nil {
@@ -130,23 +135,26 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 		return errors.New("this node is starting")
 	}
 	w := bufio.NewWriterSize(conn, 32<<10)
-	n.subscribers.record(c.Peer().Node, n.now())
-	n.countSharers()
+	s.record(c.Peer().Node, n.now())
+	s.countSharers()
 	defer n.gatewayReports.subscribe(c.Peer())()
 	for {
-		n.subscribers.record(c.Peer().Node, n.now())
-		var err error
+		err := n.Outdated()
+		if err != nil {
+			return err // the gateway tries another member
+		}
+		s.record(c.Peer().Node, n.now())
 		if index, err = n.raft.TellLevel(w, index, uint64(c.Peer().Level)); err != nil {
 			return err
 		}
 		if level := c.Peer().Level; level < raftfsm.BuildLevel {
-			n.subscribers.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
+			s.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
 		}
-		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader(), Date: n.majorityDate()})
+		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader(), Date: n.dates.majorityDate()})
 		if err := errors.Join(err, raftfsm.TellNews(w, text), w.Flush()); err != nil {
 			return err
 		}
-		if !n.awaitUpdate(index + 1) {
+		if !s.awaitUpdate(index + 1) {
 			return n.ctx.Err()
 		}
 	}
@@ -154,13 +162,13 @@ func (n *Node) serveGateway(c *bus.Conn) error {
 
 // awaitUpdate waits until the Raft log reaches index, or for updateEvery at most. It returns false
 // if the node closes.
-func (n *Node) awaitUpdate(index uint64) bool {
-	reached, cancelWait := n.raft.Reached(index)
+func (s *subscribers) awaitUpdate(index uint64) bool {
+	reached, cancelWait := s.n.raft.Reached(index)
 	defer cancelWait()
 	select {
 	case <-reached:
 	case <-time.After(updateEvery):
-	case <-n.ctx.Done():
+	case <-s.n.ctx.Done():
 		return false
 	}
 	return true

@@ -315,6 +315,14 @@ groups:
           summary: "logins fail on the {{ $labels.door }} listener of {{ $labels.instance }}"
           description: A client uses an old password, or an attacker is guessing. The server log has user names and addresses.
 
+      - alert: RlserverNodeIsUnfit
+        expr: rlserver_unfit{cause=~"hanging_disk|slow_disk|old_policies|wrong_date"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} is unfit: {{ $labels.cause }}"
+          description: Limits may not hold, or counts are at risk. rlserver status says what to do.
+
       - alert: RlserverMemberIsLate
         expr: rlserver_member_late == 1
         for: 2m

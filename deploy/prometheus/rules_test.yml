@@ -98,6 +98,7 @@ tests:
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="b",door="http"}', values: "0+7x60" }
       - { series: 'rlserver_conversions_total{job="rlserver",instance="b"}', values: "0+600x60" }
       - { series: 'rlserver_abandoned_requests_total{job="rlserver",instance="b",door="grpc-addr"}', values: "0+50x60" }
+      - { series: 'rlserver_unfit{job="rlserver",instance="b",node="n2",cause="slow_disk"}', values: "1x60" }
       - { series: 'rlserver_member_late{job="rlserver",instance="b",node="n3"}', values: "1x60" }
       - { series: 'rlserver_cluster_state_conflicts{job="rlserver",instance="b"}', values: "2x60" }
       - { series: 'rlserver_member_auto_drained{job="rlserver",instance="b",node="n3"}', values: "1x60" }
@@ -148,6 +149,7 @@ tests:
           - { labels: '{alertname="RlserverHandshakesFail"}', value: 1 }
           - { labels: '{alertname="RlserverCertificateEnds"}', value: 1 }
           - { labels: '{alertname="RlserverAuthFails"}', value: 1 }
+          - { labels: '{alertname="RlserverNodeIsUnfit"}', value: 1 }
           - { labels: '{alertname="RlserverMemberIsLate"}', value: 1 }
           - { labels: '{alertname="RlserverSlowMemberDrained"}', value: 1 }
           - { labels: '{alertname="RlserverStateDiffers"}', value: 1 }

@@ -35,6 +35,8 @@ type Config struct {
 	// Starting returns why the node cannot decide yet, and Loading why it has not
 	// loaded all keys yet. Neither is called again after it has returned nil.
 	Starting, Loading func() error
+	// Outdated returns why the node must not decide now, although it has started. It is called for each request.
+	Outdated func() error
 
 	// EnableIDs is called before each request with an ID. If it fails, the request is refused.
 	EnableIDs func() error

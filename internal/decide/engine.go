@@ -99,12 +99,18 @@ func (e *Engine) Serves(slot uint16) bool {
 	return ok
 }
 
-// Ready returns ErrStarting, with the reason, until the node can decide.
+// Ready returns ErrStarting, with the reason, until the node can decide, and while its policies are outdated.
 func (e *Engine) Ready() error {
-	if e.starting.done.Load() {
+	if !e.starting.done.Load() {
+		return e.starting.check()
+	}
+	if e.cfg.Outdated == nil {
 		return nil
 	}
-	return e.starting.check()
+	if err := e.cfg.Outdated(); err != nil {
+		return errorf(ErrStarting, "%v", err)
+	}
+	return nil
 }
 
 // Loaded returns ErrStarting, with the reason, until the node has loaded all keys.

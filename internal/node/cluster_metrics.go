@@ -15,6 +15,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	c := admin.Cluster{
 		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
 		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Slowness: n.Slowness(), Difference: n.Difference(),
+		Verdicts: n.Verdicts(),
 	}
 	for _, m := range n.Members() {
 		this := m.ID == n.ID()
@@ -49,7 +50,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 // gatewaySnapshot describes a gateway's cluster for the admin server.
 func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	view := g.View()
-	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Slowness: g.Slowness()}
+	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Slowness: g.Slowness(), Verdicts: g.Verdicts()}
 	for _, m := range g.Members() {
 		if m.Leads {
 			c.Leader = m.Name

@@ -68,6 +68,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	owned := memberBuckets{store, member}
 	r.engine.Ownership = clusterOwnership{member}
 	r.engine.LacksCopy = func(slot uint16) bool { return member.LacksCopy(slot) && !copies.Fills(slot) }
+	r.engine.Outdated = member.Outdated
 	r.engine.Safeguard = member.Safeguard
 	r.engine.Keys, r.commands.Buckets = owned, owned
 	r.engine.Forwarding = n.forwarding(member, n.fallback)
@@ -104,10 +105,10 @@ func (n *Node) openCluster(
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
 		Clock: n.clock, Fatal: n.Fail, Observe: n.observeMembers,
 	}
-	if cfg.Cluster.AutoDrain {
-		c.AutoDrain = func() activity.Resources {
-			buckets := n.buckets.Stats()
-			return activity.Resources{Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU(), Cores: cores}
+	c.AutoDrain = func() activity.Resources {
+		buckets := n.buckets.Stats()
+		return activity.Resources{
+			Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU(), Cores: cores, AutoDrain: cfg.Cluster.AutoDrain,
 		}
 	}
 	if c.Shared {

@@ -104,7 +104,7 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 				expectAllServed(t, good...)
 				expectFinding(t, good[0], bad.Name+damagedFinding)
 				q.expectExact(good[0])
-				if _, why := servertest.HTTPGet(t, "http://"+bad.Host+":8379/readyz", "", ""); !strings.Contains(why, "differs") {
+				if _, why := servertest.HTTPGet(t, "http://"+bad.Host+":8379/readyz", "", ""); !strings.Contains(why, "has a damaged copy") {
 					t.Errorf("/readyz says %q", why)
 				}
 

@@ -153,12 +153,20 @@ func TestSlowNodeHandsOverInLargeSteps(t *testing.T) {
 func (s *slowCluster) expectNamed() {
 	s.t.Helper()
 	s.expectShown(s.other, "/metrics", `rlserver_member_late{node="`+s.sick.Name+`"} 1`)
+	s.expectShown(s.other, "/metrics", `rlserver_unfit{cause="`, `node="`+s.sick.Name+`"} 1`)
 	s.expectShown(s.other, "/", s.sick.Name+" answers ")
 	for _, n := range []*harness.Node{s.other, s.sick} {
 		status := s.expectShown(n, "/v1/status", s.sick.Name+" answers ", "the leader drains it")
 		if strings.Count(status, "late or not at all") != 1 {
 			s.t.Errorf("%s blames more than one node:\n%s", n.Name, status)
 		}
+	}
+}
+
+func (s *slowCluster) expectNoDrainAdvised() {
+	s.t.Helper()
+	if status := s.expectShown(s.other, "/v1/status", s.sick.Name+" answers "); strings.Contains(status, "cluster drain") {
+		s.t.Errorf("the status advises a drain:\n%s", status)
 	}
 }
 
@@ -272,6 +280,7 @@ func TestSlowNodeKeepsItsSlots(t *testing.T) {
 			s.other.Do(t, "RL.NODE.DRAIN "+s.sick.Name)
 			s.expectDrainedAfter(servedWithin, true)
 			s.expectLimitsHold(s.Nodes...)
+			s.expectNoDrainAdvised()
 		}, "--auto-drain=false")
 	})
 	t.Run("until the others have the memory", func(t *testing.T) {
@@ -282,6 +291,7 @@ func TestSlowNodeKeepsItsSlots(t *testing.T) {
 			s.sicken(delayed(slowLink))
 			s.expectDrainedAfter(drainedWithin, false)
 			s.expectShown(s.other, "/v1/status", "lacks the memory")
+			s.expectNoDrainAdvised()
 			s.first.Do(t, "CONFIG SET maxmemory 2mb")
 			s.other.Do(t, "CONFIG SET maxmemory 2mb")
 			s.expectDrainedAfter(drainedWithin, true)

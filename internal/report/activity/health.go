@@ -47,6 +47,8 @@ type Health struct {
 	Policies    []PolicyUse // the busiest first
 	AllPolicies bool        // a policy that Policies lacks has not applied on this node
 	Difference  Difference
+	Verdicts    []Verdict // on any node
+	Judged      bool      // Verdicts is set, so it replaces Slowness, WrongDates and Difference
 }
 
 // TwoLimits is a key of RL.ALLOW that was asked with two limits in turn within the last minute.

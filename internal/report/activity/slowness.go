@@ -20,12 +20,10 @@ func (s *Slowness) size() int {
 	return size
 }
 
-// MostPeers reports whether so many of a member's peers find it slow that it is the cause, and not a single link.
-func MostPeers(complaining, peers int) bool { return complaining > 1 && 2*complaining > peers }
-
 // Resources is what a member uses of its machine.
 type Resources struct {
 	Memory, MaxMemory int64         // for buckets, in bytes
 	CPU               time.Duration // since the start
 	Cores             int           // that the process may use
+	AutoDrain         bool          // --auto-drain
 }

@@ -70,6 +70,9 @@ func fitHealth(all []Health, size int) []Health {
 		for _, name := range slices.Concat(h.Separate, h.Difference.From) {
 			size += len(name) + nameOverhead
 		}
+		for _, v := range h.Verdicts {
+			size += v.size()
+		}
 		for _, w := range h.WrongDates {
 			size += len(w.Node) + dateOverhead
 		}

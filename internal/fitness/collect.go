@@ -1,0 +1,69 @@
+package fitness
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/report/activity"
+)
+
+// Collect returns the verdicts of all nodes, with each ailment once. Where nodes see a late member differently, the
+// verdict that explains most wins, and names all that wait for the member.
+func Collect(all []activity.Health) (verdicts []activity.Verdict) {
+	for i := range all {
+		for _, v := range verdictsOf(&all[i]) {
+			at := slices.IndexFunc(verdicts, func(known activity.Verdict) bool { return sameAilment(&known, &v) })
+			if at < 0 {
+				verdicts = append(verdicts, v)
+				continue
+			}
+			known := &verdicts[at]
+			waiting := slices.Concat(known.Waiting, v.Waiting)
+			if lateRank(v.Cause) > lateRank(known.Cause) {
+				*known = v
+			}
+			if len(known.Waiting) > 0 {
+				slices.Sort(waiting)
+				known.Waiting = slices.Compact(waiting)
+			}
+		}
+	}
+	slices.SortStableFunc(verdicts, func(a, b activity.Verdict) int {
+		return cmp.Compare(min(lateRank(a.Cause), 1), min(lateRank(b.Cause), 1)) // lateness may follow from the rest
+	})
+	return verdicts
+}
+
+// lateRank orders the causes for which a member answers late by how much they explain. It is 0 for other causes.
+func lateRank(cause activity.Cause) int {
+	order := []activity.Cause{activity.LateRequests, activity.BadLink, activity.SlowNode, activity.ClosedPort, activity.Drained}
+	return slices.Index(order, cause) + 1
+}
+
+func sameAilment(a, b *activity.Verdict) bool {
+	if a.Cause == activity.DisputedState { // all members report the same dispute
+		return b.Cause == a.Cause
+	}
+	bothLate := lateRank(a.Cause) > 0 && lateRank(b.Cause) > 0
+	sameKind := a.Cause == b.Cause || bothLate
+	return a.Node == b.Node && sameKind
+}
+
+// verdictsOf returns a node's verdicts. A node before 0.7.0 sends only facts, which Judge gets here. Its late members
+// are notes, and newer members have better verdicts on them.
+func verdictsOf(h *activity.Health) []activity.Verdict {
+	if h.Judged {
+		return h.Verdicts
+	}
+	c := &Cluster{ID: h.Node, Name: h.Node, Multiplier: 1, Difference: h.Difference}
+	c.Reports = map[string]*Report{c.ID: {Late: h.Slowness.Late}}
+	c.WaitForDate = h.WrongDates
+	for _, name := range h.Slowness.Late {
+		c.Members = append(c.Members, Member{ID: name, Name: name, Alive: true})
+	}
+	if name := h.Slowness.Drained; name != "" {
+		c.Members = append(c.Members, Member{ID: name, Name: name, Slow: true})
+	}
+	return Judge(c, &Judgment{}, time.Time{}).Verdicts
+}

@@ -1,0 +1,33 @@
+package fitness
+
+import (
+	"time"
+
+	"github.com/rlserver/rlserver/internal/report/activity"
+)
+
+// unreachedFor is how long a member may know no leader while another one does, times the multiplier. After an
+// election, that is so for a moment.
+const unreachedFor = time.Second
+
+// judgePolicies finds out whether the judging node has missed a change of policies, records or domains, because the
+// leader cannot call it. A node that is only behind goes on deciding, and so does one that hears no other member.
+func (j *Judgment) judgePolicies(c *Cluster, before *Judgment, now time.Time) {
+	own, othersHaveLeader, missed := c.own(), false, false
+	for id, r := range c.Reports {
+		if id != c.ID {
+			othersHaveLeader = othersHaveLeader || r.HasLeader
+			missed = missed || r.Policies > own.Applied
+		}
+	}
+	unreached := j.unreached.observe(Member{}, othersHaveLeader && !own.HasLeader, now) >= c.scaled(unreachedFor)
+	refuses := unreached || before.Demands(c.Name, activity.RefuseCallers) != nil // until it has caught up
+	if refuses && missed {
+		j.add(activity.Verdict{
+			Node: c.Name, Cause: activity.OldPolicies, Do: activity.Unready | activity.RefuseCallers,
+			Problem: "refuses its callers, because the leader cannot call it and it has missed a change of the policies or clients",
+			Advice: "Open its bus port to the other members, or stop it. " +
+				"Until then, the requests of callers that know no other node fail, or pass without a limit.",
+		})
+	}
+}

@@ -1,0 +1,63 @@
+package faults_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+const refusesWithin = 1500 * time.Millisecond
+
+// expectReplies asks 20 times for a client that has no count, and expects the same beginning of each reply.
+func (s *slowCluster) expectReplies(via *harness.Node, client, want string) {
+	s.t.Helper()
+	for range 20 {
+		replies, err := exchange(s.t, via, "RL.CHECK "+client)
+		if err != nil || !strings.HasPrefix(replies[0], want) {
+			s.t.Fatalf("%s replies %q, %v; want %q", via.Name, replies, err, want)
+		}
+	}
+}
+
+func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
+	for name, test := range map[string]struct {
+		sick ailment
+		wait time.Duration
+	}{
+		"closed port, before the drain": {firewalled, 3 * time.Second},
+		"closed port, after the drain":  {firewalled, drainedWithin},
+		"no link to the leader": {func(t *testing.T, n *harness.Node, others []*harness.Node) func() {
+			t.Helper()
+			leader, _ := harness.WaitLeader(t, others...)
+			n.Isolate(t, leader)
+			return servertest.Network(t).Heal
+		}, 3 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+				s.first.Do(t, "RL.POLICY.SET plenty CLIENT mallory LIMIT 1000 WINDOW 1s ONERROR open")
+				harness.WaitPolicy(t, s.Nodes, "plenty")
+				<-time.After(time.Second)
+				cure := s.sicken(test.sick)
+				<-time.After(test.wait)
+				s.expectReplies(s.sick, "mallory", "[:1 ")
+
+				s.first.Do(t, "RL.POLICY.SET stop SCOPE stop CLIENT mallory LIMIT 0 WINDOW 1s")
+				<-time.After(refusesWithin)
+				s.expectReplies(s.sick, "mallory", "-LOADING this node refuses its callers")
+				if code, why := s.get(s.sick, "/readyz"); code == http.StatusOK {
+					t.Errorf("the node is ready: %s", why)
+				}
+				s.expectShown(s.sick, "/v1/status", s.sick.Name+" refuses its callers")
+
+				cure()
+				<-time.After(15 * time.Second)
+				s.expectReplies(s.sick, "mallory", "[:0 ")
+			})
+		})
+	}
+}
