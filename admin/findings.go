@@ -25,11 +25,20 @@ const (
 // findings collects what is wrong with a cluster. No other code judges its health.
 type findings []adminapi.Finding
 
-// add adds a finding. The problem of a node continues a sentence that begins with its name.
+// add adds a finding that needs attention, because limits do not hold or data is at risk.
+// The problem of a node continues a sentence that begins with its name.
 func (f *findings) add(topic, node, problem, action string) {
 	problem = strings.TrimPrefix(node+" "+problem, " ") + "."
 	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action})
 }
+
+// note is add for a finding that needs no attention.
+func (f *findings) note(topic, node, problem, action string) {
+	f.add(topic, node, problem, action)
+	(*f)[len(*f)-1].Note = true
+}
+
+func isRed(f adminapi.Finding) bool { return !f.Note }
 
 // judgeCluster returns the findings, the most serious first. slots is the number of all slots.
 func judgeCluster(
@@ -67,6 +76,7 @@ func judgeCluster(
 			Action:  "Upgrade nodes that run 0.2.0 or older. If a gateway stays unknown, check its network.",
 		})
 	}
+	slices.SortStableFunc(f, func(a, b adminapi.Finding) int { return oneIf(a.Note) - oneIf(b.Note) })
 	return f
 }
 

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
@@ -13,7 +14,8 @@ import (
 // maxNamesShown is the number of addresses or nodes that a finding lists.
 const maxNamesShown = 3
 
-// judgeRefusals adds a finding for each user that a node has refused, with all of its addresses.
+// judgeRefusals adds a finding for each user that a node has refused, with all of its addresses. It is
+// a note unless a caller that needs decisions keeps being refused.
 func (f *findings) judgeRefusals(h *activity.Health) {
 	var order []activity.Caller
 	groups := map[activity.Caller][]activity.Refusal{}
@@ -27,8 +29,13 @@ func (f *findings) judgeRefusals(h *activity.Health) {
 	}
 	for _, caller := range order {
 		cure := cmp.Or(display.Readable(caller.Cure), "Correct the caller's login or its rights.")
-		f.add(adminapi.TopicServer, display.Readable(h.Node), describeRefusals(groups[caller], h.Now),
-			cure+" Until then, its requests may pass without a limit.")
+		name, problem := display.Readable(h.Node), describeRefusals(groups[caller], h.Now)
+		lasts := slices.ContainsFunc(groups[caller], func(r activity.Refusal) bool { return !r.Brief })
+		if lasts && caller.Entrance != activity.OnAdminAddr {
+			f.add(adminapi.TopicServer, name, problem, cure+" Until then, its requests may pass without a limit.")
+		} else {
+			f.note(adminapi.TopicServer, name, problem, cure+" If somebody has only mistyped, this note ends after five minutes.")
+		}
 	}
 }
 

@@ -46,7 +46,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, limits visibleLimits
 		at = at.Add(activity.Step)
 	}
 	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks, limits)
-	status.NeedsAttention = slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return !f.Note })
+	status.NeedsAttention = slices.ContainsFunc(status.Findings, isRed)
 	return status
 }
 

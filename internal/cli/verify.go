@@ -140,15 +140,16 @@ func (v *verification) skip(checks ...string) {
 	}
 }
 
-// printFindings prints the problems of rlserver status, which can name a refused login or certificate. If that
-// cannot be read, the causes stand alone.
+// printFindings prints the problems of rlserver status, and its notes about a node's callers, because the few refused
+// logins that this command causes are only a note. If the status cannot be read, the causes stand alone.
 func (v *verification) printFindings(ctx context.Context) {
 	var s adminapi.Status
 	if _, err := v.server.decode(ctx, getRequest(statusPath, nil), "needs_attention", &s); err != nil {
 		return
 	}
 	for _, f := range s.Findings {
-		if !f.Note {
+		aboutCallers := f.Topic == adminapi.TopicServer && f.Node != ""
+		if !f.Note || aboutCallers {
 			printWrapped(v.Stdout, "      Found: ", f.Problem+" "+f.Action)
 		}
 	}

@@ -35,12 +35,12 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		Log:      log,
 		Activity: n.activity,
 		Ops:      n.ops,
-		Access:   httpAccess(n.users.Current, n.spareLoginsAt("on --admin-addr")),
+		Access:   httpAccess(n.users.Current, n.spareLoginsAt(activity.OnAdminAddr)),
 		Hosts:    cfg.AdminHosts(),
 
 		ClientUsage: n.clientUsage,
 		AuthFailed: func(user, addr string) {
-			n.noteRefusal("on --admin-addr", addr, failedLogin(n.users.Current(), user))
+			n.noteRefusal(activity.OnAdminAddr, addr, failedLogin(n.users.Current(), user))
 		},
 	})
 	if err != nil {

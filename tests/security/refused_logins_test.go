@@ -70,7 +70,7 @@ user proxy   on >pw ~other +@decide -rl.refund
 
 	askAs(t, "proxy", "GET "+s.HTTPAddr+"/v1/forward-auth?client=text:c")
 	status := get("/v1/status")
-	for _, want := range []string{`"needs_attention":true`, "on --http-addr: none of its key patterns matches (2 times"} {
+	for _, want := range []string{`"needs_attention":false`, "on --http-addr: none of its key patterns matches (2 times"} {
 		if !strings.Contains(status, want) {
 			t.Errorf("%q is missing from %.5000s", want, status)
 		}

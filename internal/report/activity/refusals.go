@@ -13,8 +13,8 @@ const (
 	// maxRefusals is the number of callers that a node remembers.
 	maxRefusals = 32
 
-	// Doubtful refusals are reported once there have been doubtCount of them over doubtTime. A pause of doubtfulAge
-	// ends them. nginx asks a failed node only every ten seconds.
+	// Refusals last once there have been doubtCount of them over doubtTime. A pause of doubtfulAge ends that.
+	// nginx asks a failed node only every ten seconds.
 	doubtCount  = 3
 	doubtTime   = 20 * time.Second
 	doubtfulAge = 30 * time.Second
@@ -29,11 +29,15 @@ type Caller struct {
 	Cure     string // "" for a login or a right; release 0.5.0 neither sends nor relays it
 }
 
+// OnAdminAddr is the Entrance of the admin server, whose callers ask for no decisions.
+const OnAdminAddr = "on --admin-addr"
+
 // Refusal counts the connections, logins or commands that a node has refused one caller.
 type Refusal struct {
 	Caller
 	Count uint64
 	Last  int64 // Unix nanoseconds by the node's clock
+	Brief bool  // they do not last, as with a mistyped password; release 0.6.0 neither sends nor relays it
 }
 
 // Refusals remembers the callers that a node has refused lately. The zero value is ready, and safe for
@@ -47,13 +51,24 @@ type remembered struct {
 	Refusal
 
 	doubtful bool
-	first    int64
+	first    int64  // of the refusals since the latest pause
+	series   uint64 // their number
 	probes   uint64 // from the same host at the same entrance, since first
 }
 
+func (r remembered) paused(now int64) bool { return time.Duration(now-r.Last).Abs() >= doubtfulAge }
+
+// lasts reports whether the caller keeps being refused.
+func (r remembered) lasts(now int64) bool {
+	return !r.paused(now) && r.Last-r.first >= int64(doubtTime) && r.series >= doubtCount
+}
+
 // reported is false while the caller may be a port scanner, which soon moves on, or mostly tries other things.
-func (r remembered) reported() bool {
-	return !r.doubtful || r.Last-r.first >= int64(doubtTime) && r.Count >= doubtCount && r.Count > 2*r.probes
+func (r remembered) reported(now int64) bool {
+	if !r.doubtful {
+		return true
+	}
+	return r.lasts(now) && r.Count > 2*r.probes
 }
 
 // Add counts a refusal, and reports it at once. If there is no room for its caller, that replaces the least
@@ -68,6 +83,10 @@ func (r *Refusals) add(caller Caller, doubtful bool, now int64) {
 	defer r.mu.Unlock()
 	r.expire(now)
 	if i := slices.IndexFunc(r.all, func(known remembered) bool { return known.Caller == caller }); i >= 0 {
+		if r.all[i].paused(now) {
+			r.all[i].first, r.all[i].series = now, 0
+		}
+		r.all[i].series++
 		r.all[i].Count++
 		r.all[i].Last = now
 		r.all[i].doubtful = r.all[i].doubtful && doubtful
@@ -77,7 +96,7 @@ func (r *Refusals) add(caller Caller, doubtful bool, now int64) {
 		slices.SortFunc(r.all, byImportance)
 		r.all = r.all[:maxRefusals-1]
 	}
-	r.all = append(r.all, remembered{Refusal: Refusal{Caller: caller, Count: 1, Last: now}, doubtful: doubtful, first: now})
+	r.all = append(r.all, remembered{Refusal: Refusal{Caller: caller, Count: 1, Last: now}, doubtful: doubtful, first: now, series: 1})
 }
 
 // AddProbe counts a connection that has sent what no caller of the entrance would.
@@ -105,7 +124,8 @@ func (r *Refusals) Recent(now int64) (all []Refusal) {
 	r.expire(now)
 	slices.SortFunc(r.all, byImportance)
 	for _, one := range r.all {
-		if one.reported() {
+		if one.reported(now) {
+			one.Brief = !one.lasts(now)
 			all = append(all, one.Refusal)
 		}
 	}

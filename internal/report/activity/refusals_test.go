@@ -18,11 +18,32 @@ func TestRefusals(t *testing.T) {
 		r.Add(Caller{Host: fmt.Sprint("scanner ", i/3)}, 3)
 	}
 	got := r.Recent(4)
-	if want := (Refusal{Caller: proxy, Count: 2, Last: 2}); len(got) != maxRefusals || got[0] != want {
+	if want := (Refusal{Caller: proxy, Count: 2, Last: 2, Brief: true}); len(got) != maxRefusals || got[0] != want {
 		t.Errorf("got %d refusals, first %+v", len(got), got[0])
 	}
 	if got := r.Recent(3 + int64(refusalAge)); len(got) != 0 {
 		t.Errorf("old refusals remain: %+v", got)
+	}
+}
+
+func TestBriefRefusals(t *testing.T) {
+	// In a story, r is a refusal, and a dot ten seconds.
+	for story, brief := range map[string]bool{
+		"r": true, "rrrr.rrrr": true, "r.r.r": false, "r.r.r..": false, "r.r.r...": true,
+		"r...r...r": true, "r.r.r...r": true, "r...r.r.r": false,
+	} {
+		var r Refusals
+		var now int64
+		for _, step := range story {
+			if step == 'r' {
+				r.Add(Caller{}, now)
+			} else {
+				now += int64(10 * time.Second)
+			}
+		}
+		if got := r.Recent(now); len(got) != 1 || got[0].Brief != brief {
+			t.Errorf("%s: got %+v", story, got)
+		}
 	}
 }
 

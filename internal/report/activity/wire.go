@@ -14,7 +14,7 @@ const (
 	topOverhead  = 20
 	rateOverhead = 48
 
-	refusalOverhead = 40
+	refusalOverhead = 42
 	mistakeOverhead = 32
 	dateOverhead    = 32
 	healthOverhead  = 230 + 2*5*(HistorySteps+2)
