@@ -15,7 +15,7 @@ import (
 // RlserverMemoryFillsUp.
 const fullMemory = 0.9
 
-// Abandoned requests need attention from this number in a minute, if they are also this share of the decisions, as
+// Abandoned requests are reported from this number in a minute, if they are also this share of the decisions, as
 // in the alert RlserverCallersGiveUp.
 const (
 	manyAbandoned  = 10
@@ -133,7 +133,7 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 	}
 	recent := func(topic string, n uint64, problem, action string) {
 		if n > 0 {
-			f.add(topic, name, problem+" ("+display.Count(n)+" in the last minute)", action)
+			f.add(topic, name, problem+inLastMinute(n), action)
 		}
 	}
 	explained := func(v activity.Verdict) bool { return v.Node == h.Node && v.Do.Has(activity.Unready) }
@@ -161,9 +161,25 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Look for leaks with CLIENT LIST, or raise --max-clients.")
 	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
 		"Read its log, and raise the limit of file descriptors.")
-	if n := h.Recent.Abandoned; n >= manyAbandoned && float64(n) >= abandonedShare*float64(h.Recent.Allowed+h.Recent.Denied) {
-		recent(adminapi.TopicServer, n, "had callers that gave up before the answer, so requests may pass unchecked",
-			"Look for a flood with rlserver top. Give the node and the proxy more CPU, or raise the proxy's timeout as in the examples.")
-	}
+	f.judgeAbandoned(name, &h.Recent)
 	f.judgeRefusals(h)
 }
+
+// judgeAbandoned reports callers that left before the answer. That is a note if their visitors may have left.
+func (f *findings) judgeAbandoned(name string, recent *activity.Counters) {
+	many := func(n uint64) bool {
+		return n >= manyAbandoned && float64(n) >= abandonedShare*float64(recent.Allowed+recent.Denied)
+	}
+	switch {
+	case many(recent.TimedOut):
+		f.add(adminapi.TopicServer, name,
+			"had callers that timed out before the answer, so requests may pass unchecked"+inLastMinute(recent.TimedOut),
+			"Look for a flood with rlserver top. Give the node and the proxy more CPU, or raise the proxy's timeout as in the examples.")
+	case many(recent.Abandoned):
+		f.note(adminapi.TopicServer, name, "had callers that gave up before the answer"+inLastMinute(recent.Abandoned),
+			"That is harmless if their visitors have left, as after a flood. "+
+				"If the proxy's log shows timeouts or unchecked requests, raise its timeout as in the examples.")
+	}
+}
+
+func inLastMinute(n uint64) string { return " (" + display.Count(n) + " in the last minute)" }

@@ -73,11 +73,11 @@ func TestClusterFindings(t *testing.T) {
 		},
 		"callers give up": {
 			func(_ *Cluster, r *activity.Report) {
-				r.Health[0].Recent = activity.Counters{Abandoned: 9}
-				r.Health[1].Recent = activity.Counters{Abandoned: 10, Allowed: 500, Denied: 500}
-				r.Health[2].Recent = activity.Counters{Abandoned: 10, Allowed: 500, Denied: 501}
+				r.Health[0].Recent = activity.Counters{Abandoned: 9, TimedOut: 9}
+				r.Health[1].Recent = activity.Counters{Abandoned: 10, TimedOut: 10, Allowed: 500, Denied: 500}
+				r.Health[2].Recent = activity.Counters{Abandoned: 10, TimedOut: 10, Allowed: 500, Denied: 501}
 			},
-			[]string{"server: b had callers that gave up before the answer"},
+			[]string{"server: b had callers that timed out before the answer"},
 		},
 		"silent": {
 			func(_ *Cluster, r *activity.Report) { r.Health, r.Missing = r.Health[:2], []string{"c"} },

@@ -353,7 +353,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "callers of {{ $labels.instance }} give up before the answer, so requests may pass unchecked"
-          description: The node or the proxy is overloaded, or has stalled. Look for a flood with rlserver top. Give both more CPU, or raise the proxy's timeout as in the examples.
+          description: Visitors have left a flood, or the node or the proxy is overloaded or has stalled. Look for a flood with rlserver top. Give both more CPU, or raise the proxy's timeout as in the examples.
 
       - alert: RlserverRequestsFail
         # In forward-auth and ext-authz, 403 is a denial (deny=403) and no error.

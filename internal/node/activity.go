@@ -86,6 +86,7 @@ func (n *Node) health() activity.Health {
 	h.Secrets = append(n.cfg.Cluster.Secrets(), n.passwordHealth(h.Now)...)
 	h.GivenUpPast = n.stats.givenUp.past.Load()
 	h.WrongDates = n.wrongDates()
+	h.Recent.TimedOut = n.timedOutRequests()
 	h.AllPolicies = n.engine.CountsAllPolicies()
 	if key, specs, found := n.buckets.KeyWithTwoLimits(h.Now); found {
 		h.TwoLimits = &activity.TwoLimits{Key: key, Limits: [2]string{display.Spec(specs[0]), display.Spec(specs[1])}}

@@ -22,6 +22,14 @@ func (ns *nodeStats) addProxyStats(s *admin.Snapshot) {
 	}
 }
 
+// timedOutRequests returns the number of requests whose callers have run into their timeouts.
+func (n *Node) timedOutRequests() (sum uint64) {
+	for _, port := range n.proxies.ports() {
+		sum += port.intake.TimedOut()
+	}
+	return sum
+}
+
 // replyCounts counts HTTP and gRPC replies. The zero value is ready to use.
 type replyCounts struct {
 	mu sync.Mutex

@@ -48,8 +48,11 @@ func TestAbandonedRequests(t *testing.T) {
 
 	servertest.Eventually(t, "the finding", func() bool {
 		_, status := servertest.HTTPGet(t, "http://"+s.AdminAddr+"/v1/status", "", "")
-		return strings.Contains(status, "gave up before the answer, so requests may pass unchecked (12 in the last minute)")
+		return strings.Contains(status, "gave up before the answer (12 in the last minute)")
 	})
+	if got := harness.Run(t, "status", "--url", "http://"+s.AdminAddr); got.Exit != 0 {
+		t.Errorf("visitors who leave need attention: %+v", got)
+	}
 	servertest.Eventually(t, "only the refund and the settlement are executed", func() bool {
 		return strings.HasPrefix(c.Do(t, "RL.CHECK ada COST 0"), "[:1 :100 :86 ")
 	})

@@ -15,6 +15,9 @@ const (
 	// late is the wait from which a caller that leaves has given up. Before it, a proxy's visitor has left, or a
 	// caller such as netcat has closed only its sending side.
 	late = 50 * time.Millisecond
+	// httpTimeout is the wait from which an HTTP caller that leaves has run into its own timeout. It is the shortest
+	// timeout of the example configurations.
+	httpTimeout = 10 * time.Second
 	// idle is the time after a request from which a reset says nothing about its answer. Some load balancers
 	// reset each connection that they no longer need.
 	idle = 3 * time.Second
@@ -162,8 +165,13 @@ func (c *Conn) lastPeer() system.Peer {
 
 // abandon counts a request that its caller has left after the given time, unless only a visitor has left.
 func (c *Conn) abandon(waited time.Duration) {
-	if int64(waited) >= c.patience.Load() || c.lastPeer().Closed {
-		c.intake.abandoned.Add(1)
+	patience := time.Duration(c.patience.Load())
+	if waited < patience && !c.lastPeer().Closed {
+		return
+	}
+	c.intake.abandoned.Add(1)
+	if patience > 0 || waited >= httpTimeout {
+		c.intake.timedOut.Add(1)
 	}
 }
 

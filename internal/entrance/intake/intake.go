@@ -26,7 +26,7 @@ const (
 type Intake struct {
 	accepts, reads, decisions *queue
 	multiplexed               bool
-	abandoned                 atomic.Uint64
+	abandoned, timedOut       atomic.Uint64
 }
 
 // New returns an Intake. multiplexed says that a connection carries many requests at once, as with gRPC.
@@ -50,3 +50,7 @@ func (in *Intake) AwaitAccept() { in.accepts.wait(context.Background()) }
 
 // Abandoned returns the number of requests whose callers gave up before the answer.
 func (in *Intake) Abandoned() uint64 { return in.abandoned.Load() }
+
+// TimedOut returns the part of Abandoned that visitors who leave do not explain: gRPC calls with a timeout, and other
+// requests that have waited for httpTimeout.
+func (in *Intake) TimedOut() uint64 { return in.timedOut.Load() }

@@ -73,6 +73,15 @@ func TestHTTPCallers(t *testing.T) {
 	}
 }
 
+func TestOnlyALongWaitIsATimeoutOverHTTP(t *testing.T) {
+	for waited, want := range map[time.Duration]uint64{9 * time.Second: 0, 10 * time.Second: 1} {
+		c := connTo(&system.Peer{Closed: true, Silent: waited})
+		if c.Admit(); c.intake.Abandoned() != 1 || c.intake.TimedOut() != want {
+			t.Errorf("after %s: %d abandoned, and %d timed out", waited, c.intake.Abandoned(), c.intake.TimedOut())
+		}
+	}
+}
+
 func TestBusyConnectionIsStillWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var peer system.Peer
@@ -141,6 +150,9 @@ func TestGRPCCallers(t *testing.T) {
 			})
 			if decided != tc.decided || ran != decided || c.intake.Abandoned() != tc.abandoned {
 				t.Errorf("%s: decided %t (%t), and %d abandoned", name, decided, ran, c.intake.Abandoned())
+			}
+			if got := c.intake.TimedOut(); got != tc.abandoned {
+				t.Errorf("%s: %d timed out", name, got)
 			}
 		})
 	}

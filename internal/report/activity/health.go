@@ -64,6 +64,7 @@ type Counters struct {
 	Panics, Refused, NoAccepts uint64
 	EvictedCustomers           uint64 // release 0.4.0 neither sends nor relays it
 	Abandoned                  uint64 // by their callers; release 0.5.0 neither sends nor relays it
+	TimedOut                   uint64 // the part of Abandoned that is due to timeouts; release 0.6.0 neither sends nor relays it
 }
 
 func (c Counters) since(old Counters) Counters {
@@ -72,7 +73,7 @@ func (c Counters) since(old Counters) Counters {
 		NoRoom: c.NoRoom - old.NoRoom, Evicted: c.Evicted - old.Evicted, Damaged: c.Damaged - old.Damaged,
 		Panics: c.Panics - old.Panics, Refused: c.Refused - old.Refused,
 		NoAccepts: c.NoAccepts - old.NoAccepts, EvictedCustomers: c.EvictedCustomers - old.EvictedCustomers,
-		Abandoned: c.Abandoned - old.Abandoned,
+		Abandoned: c.Abandoned - old.Abandoned, TimedOut: c.TimedOut - old.TimedOut,
 	}
 }
 
