@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
@@ -42,7 +43,7 @@ func isRed(f adminapi.Finding) bool { return !f.Note }
 
 // judgeCluster returns the findings, the most serious first. slots is the number of all slots.
 func judgeCluster(
-	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, limits visibleLimits,
+	status *adminapi.Status, report *activity.Report, slots int64, risks *activity.Risks, limits visibleLimits, now int64,
 ) []adminapi.Finding {
 	f := findings{}
 	f.judgeSeparate(report.Health)
@@ -59,6 +60,7 @@ func judgeCluster(
 	f.judgeMistakes(report.Health)
 	f.judgeTwoLimits(report.Health, limits.caller)
 	f.judgePasswords(report.Health)
+	f.judgeCertificates(report.Health, time.Unix(0, now))
 	f.judgePolicies(limits.warnings)
 	f.judgeLoad(status, report, limits.policies)
 	f.judgeSettings(report.Health)

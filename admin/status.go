@@ -45,7 +45,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, limits visibleLimits
 		})
 		at = at.Add(activity.Step)
 	}
-	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks, limits)
+	status.Findings = judgeCluster(&status, report, snapshot.Slots, &c.Risks, limits, now)
 	status.NeedsAttention = slices.ContainsFunc(status.Findings, isRed)
 	return status
 }

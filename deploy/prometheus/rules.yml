@@ -300,7 +300,7 @@ groups:
           description: A certificate is expired or untrusted, or a client does not use TLS. The server log has reasons and addresses.
 
       - alert: RlserverCertificateEnds
-        expr: rlserver_certificate_not_after_seconds - time() < 7 * 86400
+        expr: rlserver_certificate_not_after_seconds - time() < 30 * 86400
         for: 15m
         labels: { severity: warning }
         annotations:

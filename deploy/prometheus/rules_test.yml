@@ -36,7 +36,7 @@ tests:
       - { series: 'rlserver_keys_too_long_total{job="rlserver",instance="a"}', values: "7x60" }
       - { series: 'rlserver_logs_too_large_total{job="rlserver",instance="a"}', values: "7x60" }
       - { series: 'rlserver_tls_handshake_failures_total{job="rlserver",instance="a",door="redis"}', values: "0+5x60" }
-      - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="a",shown_to="clients"}', values: "2000000x60" }
+      - { series: 'rlserver_certificate_not_after_seconds{job="rlserver",instance="a",shown_to="clients"}', values: "3000000x60" }
       - { series: 'rlserver_auth_failures_total{job="rlserver",instance="a",door="http"}', values: "0+5x60" }
       - { series: 'rlserver_abandoned_requests_total{job="rlserver",instance="a",door="http-addr"}', values: "0+5x60" }
       - { series: 'rlserver_replies_total{job="rlserver",instance="a",route="forward-auth",status="200"}', values: "0+500x60" }

@@ -86,6 +86,7 @@ func (n *Node) health() activity.Health {
 	h.Secrets = append(n.cfg.Cluster.Secrets(), n.passwordHealth(h.Now)...)
 	h.GivenUpPast = n.stats.givenUp.past.Load()
 	h.WrongDates = n.wrongDates()
+	h.Certificates = certificatesOf(n.cfg)
 	h.Recent.TimedOut = n.timedOutRequests()
 	h.AllPolicies = n.engine.CountsAllPolicies()
 	if key, specs, found := n.buckets.KeyWithTwoLimits(h.Now); found {

@@ -13,6 +13,7 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp/server"
@@ -122,6 +123,15 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 func certificateExpiries(cfg *config.Config) (all []admin.Count) {
 	for name, cert := range cfg.Certificates {
 		all = append(all, admin.Count{Name: name, N: uint64(cert.Expires().Unix())})
+	}
+	return all
+}
+
+// certificatesOf returns the certificates in use, for the node's health.
+func certificatesOf(cfg *config.Config) (all []activity.Certificate) {
+	flags := map[string]string{"clients": "--tls-cert", "nodes": "--bus-cert"}
+	for name, cert := range cfg.Certificates {
+		all = append(all, activity.Certificate{Flag: flags[name], End: cert.Expires().Unix()})
 	}
 	return all
 }

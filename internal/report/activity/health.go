@@ -43,12 +43,19 @@ type Health struct {
 	GivenUpPast uint64   // the part of Risks.GivenUp that has been a finding for long enough
 
 	// Release 0.6.0 neither sends nor relays these.
-	TwoLimits   *TwoLimits  // nil if no key has had two
-	Policies    []PolicyUse // the busiest first
-	AllPolicies bool        // a policy that Policies lacks has not applied on this node
-	Difference  Difference
-	Verdicts    []Verdict // on any node
-	Judged      bool      // Verdicts is set, so it replaces Slowness, WrongDates and Difference
+	TwoLimits    *TwoLimits  // nil if no key has had two
+	Policies     []PolicyUse // the busiest first
+	AllPolicies  bool        // a policy that Policies lacks has not applied on this node
+	Difference   Difference
+	Certificates []Certificate
+	Verdicts     []Verdict // on any node
+	Judged       bool      // Verdicts is set, so it replaces Slowness, WrongDates and Difference
+}
+
+// Certificate is a TLS certificate that a node presents.
+type Certificate struct {
+	Flag string // that names its file
+	End  int64  // Unix seconds
 }
 
 // TwoLimits is a key of RL.ALLOW that was asked with two limits in turn within the last minute.

@@ -76,6 +76,9 @@ func fitHealth(all []Health, size int) []Health {
 		for _, w := range h.WrongDates {
 			size += len(w.Node) + dateOverhead
 		}
+		for _, c := range h.Certificates {
+			size += len(c.Flag) + dateOverhead
+		}
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}
