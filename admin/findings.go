@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// fullMemory is the share of --max-memory from which a node needs attention, as in the alert
+// fullMemory is the share of --max-memory from which a node gets a note, as in the alert
 // RlserverMemoryFillsUp.
 const fullMemory = 0.9
 
@@ -21,6 +20,12 @@ const fullMemory = 0.9
 const (
 	manyAbandoned  = 10
 	abandonedShare = 0.01
+)
+
+// Fallbacks need attention from this number in a second, if they are also this share of the decisions.
+const (
+	manyFallbacks = 1
+	fallbackShare = 0.05
 )
 
 // findings collects what is wrong with a cluster. No other code judges its health.
@@ -49,13 +54,18 @@ func judgeCluster(
 	f.judgeSeparate(report.Health)
 	f.showVerdicts(fitness.Collect(report.Health))
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
-	if status.Mode != "standalone" && status.Cluster != "" {
-		f.judgeFallbacks(status, slots)
+	inCluster := status.Mode != "standalone" && status.Cluster != ""
+	outage := newOutage(status, slots, risks.Awaited)
+	if inCluster {
+		if outage.unserved == 0 {
+			f.judgeFallbacks(status.Rates)
+		}
+		f.judgeVoters(outage)
 		f.judgeMembers(status, report)
 		f.judgeCounts(risks, report)
 	}
 	for i := range report.Health {
-		f.judgeNode(&report.Health[i], status.Leader != "")
+		f.judgeNode(&report.Health[i], status)
 	}
 	f.judgeMistakes(report.Health)
 	f.judgeTwoLimits(report.Health, limits.caller)
@@ -65,9 +75,12 @@ func judgeCluster(
 	f.judgeLoad(status, report, limits.policies)
 	f.judgeSettings(report.Health)
 	f.judgeSecrets(report)
+	if inCluster {
+		f.judgeOutage(outage)
+	}
 	var unknown []string
 	for _, n := range status.Nodes {
-		if n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {
+		if n.Alive && n.Figures == nil && !slices.ContainsFunc(f, func(f adminapi.Finding) bool { return f.Node == n.Name }) {
 			unknown = append(unknown, n.Name)
 		}
 	}
@@ -82,42 +95,43 @@ func judgeCluster(
 	return f
 }
 
-func (f *findings) judgeFallbacks(status *adminapi.Status, slots int64) {
-	unserved := slots
-	for _, n := range status.Nodes {
-		if n.Serves {
-			unserved -= n.Slots
-		}
+// judgeFallbacks reports the fallbacks of a cluster whose slots are all served.
+func (f *findings) judgeFallbacks(rates adminapi.Rates) {
+	if rates.Fallbacks == 0 {
+		return
 	}
-	const action = "Limits are not exact. Start or reconnect the members, or undrain one."
-	switch {
-	case unserved == slots:
-		f.add(adminapi.TopicFallbacks, "", "Every decision is a fallback: "+status.Node+
-			" reaches no owner that can serve its slots", action)
-	case unserved > 0:
-		f.add(adminapi.TopicFallbacks, "", fmt.Sprintf("Decisions for %s of %s slots are fallbacks: no owner can serve them",
-			display.Count(unserved), display.Count(slots)), action)
-	case status.Rates.Fallbacks > 0:
-		f.add(adminapi.TopicFallbacks, "", "Some decisions of the last 10 seconds were fallbacks",
-			"If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause.")
+	share := rates.Fallbacks / max(rates.Allowed+rates.Denied, rates.Fallbacks)
+	problem := display.Percent(share) + " % of the decisions of the last 10 seconds were fallbacks"
+	const action = "If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause."
+	if rates.Fallbacks >= manyFallbacks && share >= fallbackShare {
+		f.add(adminapi.TopicFallbacks, "", problem, action)
+	} else {
+		f.note(adminapi.TopicFallbacks, "", problem, action)
 	}
 }
 
-func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report) {
-	revive := "Start it, repair its network, or remove it with rlserver cluster remove."
-	if status.Leader == "" {
-		revive = "Start it, or repair its network." // only a leader can remove a member
-		f.add(adminapi.TopicLeader, "", "There is no leader, so slots, policies and members cannot change",
-			"Start a majority of the voters, or repair their network.")
+// judgeVoters reports a cluster without a leader, and one with too few voters although none is down.
+func (f *findings) judgeVoters(o *outage) {
+	const noLeader = "There is no leader, so slots, policies and members cannot change"
+	switch spare := o.status.SpareVoters(); {
+	case o.status.Leader == "" && spare < 0:
+		f.add(adminapi.TopicLeader, "", noLeader, "Bring a majority of the voters back.")
+	case o.status.Leader == "":
+		f.add(adminapi.TopicLeader, "", noLeader, "Wait some seconds for the election. If this lasts, read the logs of the voters.")
+	case spare == 0 && !o.voterDown:
+		f.note(adminapi.TopicLeader, "", "The cluster has fewer than three voters, so it cannot lose one",
+			"To survive the failure of a node, run at least three nodes, with --voters 3 or more.")
 	}
+}
+
+// judgeMembers reports the members that run, but do not do their part.
+func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report) {
 	for _, n := range status.Nodes {
 		silent := slices.ContainsFunc(report.Missing, func(name string) bool { return display.Readable(name) == n.Name })
 		switch {
-		case n.Role == adminapi.RoleGateway:
-		case !n.Alive:
-			f.add(adminapi.TopicMembers, n.Name, "is down or unreachable", revive)
+		case n.Role == adminapi.RoleGateway || !n.Alive:
 		case silent:
-			f.add(adminapi.TopicMembers, n.Name, "did not report in time",
+			f.note(adminapi.TopicMembers, n.Name, "did not report in time",
 				"Check its load and its network, or upgrade it if it runs 0.1.0.")
 		case !n.Serves && n.Slots > 0 && status.Leader != "": // without a leader, no member has a lease for long
 			f.add(adminapi.TopicMembers, n.Name, "has no lease, so it cannot serve its slots",
@@ -126,7 +140,7 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 	}
 }
 
-func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
+func (f *findings) judgeNode(h *activity.Health, status *adminapi.Status) {
 	name := display.Readable(h.Node)
 	state := func(topic, why, problem, action string) {
 		if why != "" {
@@ -140,10 +154,10 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 	}
 	explained := func(v activity.Verdict) bool { return v.Node == h.Node && v.Do.Has(activity.Unready) }
 	if !slices.ContainsFunc(h.Verdicts, explained) {
-		state(adminapi.TopicMembers, h.NotReady, "is not ready", "If this lasts, read its log.")
+		f.judgeReadiness(name, h.NotReady, status)
 	}
 	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")
-	if h.NoLeader && hasLeader && h.NotReady == "" {
+	if h.NoLeader && status.Leader != "" && h.NotReady == "" {
 		f.add(adminapi.TopicLeader, name, "knows no leader", "Check its network to the other members.")
 	}
 	state(adminapi.TopicDisk, h.Disk, "cannot save its buckets",
@@ -156,7 +170,7 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
 	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)
 	if share := display.Share(h.Memory, h.MemoryLimit); share >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
-		f.add(adminapi.TopicMemory, name, "uses "+display.Percent(share)+" % of its memory for keys", moreMemory)
+		f.note(adminapi.TopicMemory, name, "uses "+display.Percent(share)+" % of its memory for keys", moreMemory)
 	}
 	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
 	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
@@ -165,6 +179,20 @@ func (f *findings) judgeNode(h *activity.Health, hasLeader bool) {
 		"Read its log, and raise the limit of file descriptors.")
 	f.judgeAbandoned(name, &h.Recent)
 	f.judgeRefusals(h)
+}
+
+// judgeReadiness reports why a node is not ready. That is a note if it has no slots, as a gateway that stops. But the
+// node that was asked cannot vouch for the cluster before it is ready.
+func (f *findings) judgeReadiness(name, why string, status *adminapi.Status) {
+	if why == "" {
+		return
+	}
+	add := f.note
+	ownsSlots := slices.ContainsFunc(status.Nodes, func(n adminapi.Node) bool { return n.Name == name && n.Slots > 0 })
+	if ownsSlots || name == status.Node {
+		add = f.add
+	}
+	add(adminapi.TopicMembers, name, "is not ready: "+display.Readable(why), "If this lasts, read its log.")
 }
 
 // judgeAbandoned reports callers that left before the answer. That is a note if their visitors may have left.

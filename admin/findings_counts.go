@@ -8,18 +8,8 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// judgeCounts reports the counts that are missing, and those that one zone could take with it.
+// judgeCounts reports the counts that were given up, and those that one zone could take with it.
 func (f *findings) judgeCounts(r *activity.Risks, report *activity.Report) {
-	for _, a := range r.Awaited {
-		const action = "Start it with its directory, and its counts are added. If it runs, read its log. rlserver cluster remove gives them up."
-		if a.All > 0 {
-			f.add(adminapi.TopicMembers, display.Readable(a.Node), "has the counts of "+display.Plural(a.All, "slot")+
-				", whose clients can use their units again meanwhile", action)
-		} else {
-			f.add(adminapi.TopicMembers, display.Readable(a.Node), "may have the last counts of "+display.Plural(a.Last, "slot")+
-				", which go on from another copy", action)
-		}
-	}
 	if past := report.GivenUpPast(); r.GivenUp > past {
 		f.add(adminapi.TopicMembers, "", fmt.Sprintf("The counts of %s were given up, because %s was removed or had lost them",
 			display.Plural(int(r.GivenUp-past), "slot"), display.Readable(r.GivenUpFrom)),
@@ -27,11 +17,11 @@ func (f *findings) judgeCounts(r *activity.Risks, report *activity.Report) {
 	}
 	for _, z := range r.Zones {
 		if z.BothCopies > 0 {
-			f.add(adminapi.TopicMembers, "", "Zone "+display.Readable(z.Name)+" holds both copies of "+display.Plural(z.BothCopies, "slot"),
+			f.note(adminapi.TopicMembers, "", "Zone "+display.Readable(z.Name)+" holds both copies of "+display.Plural(z.BothCopies, "slot"),
 				"If this lasts, start or undrain a member with another --failure-zone.")
 		}
 		if z.Majority {
-			f.add(adminapi.TopicLeader, "", "Without zone "+display.Readable(z.Name)+", the voters have no majority",
+			f.note(adminapi.TopicLeader, "", "Without zone "+display.Readable(z.Name)+", the voters have no majority",
 				"If this lasts, run members in at least three zones, each with its --failure-zone.")
 		}
 	}

@@ -44,10 +44,13 @@ func newOverview(status *adminapi.Status, denied iter.Seq[adminapi.TopRow]) *ove
 	}
 	o.Unknown = strings.Join(unknown, ", ")
 	o.Tiles = slices.Concat(clusterTiles(status), resourceTiles(status.Nodes))
+	someDown := slices.ContainsFunc(status.Nodes, func(n adminapi.Node) bool { return !n.Alive })
 	for i := range o.Tiles {
 		t := &o.Tiles[i]
 		switch {
 		case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == t.Topic && !f.Note }):
+			t.State = "bad"
+		case t.Topic == adminapi.TopicMembers && someDown && status.NeedsAttention:
 			t.State = "bad"
 		case len(unknown) > 0 && t.Topic != adminapi.TopicLeader && t.Topic != adminapi.TopicMembers:
 			t.State, t.About = "unknown", fmt.Sprintf("unknown on %d of %d nodes", len(unknown), len(status.Nodes))

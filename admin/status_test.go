@@ -44,11 +44,14 @@ func expectFindings(t *testing.T, status adminapi.Status, attention bool, want .
 }
 
 func TestClusterFindings(t *testing.T) {
-	const unknown = "members: Disk, memory, fallbacks and history are unknown for "
 	down := func(c *Cluster, r *activity.Report, i int) {
 		c.Members[i].Alive = false
 		r.Missing = append(r.Missing, c.Members[i].Name)
 		r.Health = r.Health[:i]
+	}
+	takeOver := func(c *Cluster, r *activity.Report) {
+		down(c, r, 2)
+		c.Members[1].Slots, c.Members[2].Slots = 8192, 0
 	}
 	for name, test := range map[string]struct {
 		change func(*Cluster, *activity.Report)
@@ -57,7 +60,7 @@ func TestClusterFindings(t *testing.T) {
 		"healthy": {func(*Cluster, *activity.Report) {}, nil},
 		"one down": {
 			func(c *Cluster, r *activity.Report) { down(c, r, 2) },
-			[]string{"fallbacks: Decisions for 4,096 of 16,384 slots are fallbacks", "members: c is down"},
+			[]string{"fallbacks: c is down or unreachable, and limits are not exact, because no node serves 4,096 of 16,384 slots."},
 		},
 		"two down, without traffic": {
 			func(c *Cluster, r *activity.Report) {
@@ -65,11 +68,43 @@ func TestClusterFindings(t *testing.T) {
 				down(c, r, 1)
 				c.Leader, r.Health[0].NoLease = "", true
 			},
-			[]string{"fallbacks: Every decision is a fallback", "leader: There is no", "members: b is", "members: c is"},
+			[]string{"fallbacks: b, c are down or unreachable, and limits are not exact, because the other nodes cannot", "leader: There is no"},
+		},
+		"taken over": {
+			func(c *Cluster, r *activity.Report) {
+				takeOver(c, r)
+				c.Risks.Awaited = []activity.Awaited{{Node: "b", Last: 9}, {Node: "c", Last: 4096}}
+			},
+			[]string{"members: c is down or unreachable, but limits hold, because"},
+		},
+		"taken over with fallbacks": {
+			func(c *Cluster, r *activity.Report) {
+				takeOver(c, r)
+				r.Allowed, r.Fallbacks = 100, 5
+			},
+			[]string{"members: c is down or unreachable, and limits were not exact", "fallbacks: 5 % of the decisions"},
+		},
+		"taken over with another problem": {
+			func(c *Cluster, r *activity.Report) {
+				takeOver(c, r)
+				r.Health[0].Recent.Evicted = 1
+			},
+			[]string{"members: c is down or unreachable, but that does not affect the limits", "memory: a evicted"},
+		},
+		"taken over without counts": {
+			func(c *Cluster, r *activity.Report) {
+				takeOver(c, r)
+				c.Risks.Awaited = []activity.Awaited{{Node: "c", All: 4096}}
+			},
+			[]string{"members: c is down or unreachable, and limits are not exact, because counts are missing."},
+		},
+		"returned": {
+			func(c *Cluster, _ *activity.Report) { c.Risks.Awaited = []activity.Awaited{{Node: "c", Last: 4096}} },
+			[]string{"members: c has yet to report"},
 		},
 		"no lease": {
 			func(_ *Cluster, r *activity.Report) { r.Health[1].NoLease, r.Health[1].NoLeader = true, true },
-			[]string{"fallbacks: Decisions for 4,096", "members: b has no lease", "leader: b knows no leader"},
+			[]string{"fallbacks: Limits are not exact, because no node serves 4,096", "members: b has no lease", "leader: b knows no leader"},
 		},
 		"callers give up": {
 			func(_ *Cluster, r *activity.Report) {
@@ -79,46 +114,81 @@ func TestClusterFindings(t *testing.T) {
 			},
 			[]string{"server: b had callers that timed out before the answer"},
 		},
-		"silent": {
-			func(_ *Cluster, r *activity.Report) { r.Health, r.Missing = r.Health[:2], []string{"c"} },
-			[]string{"members: c did not report"},
-		},
-		"fallbacks": {func(_ *Cluster, r *activity.Report) { r.Fallbacks = 0.1 }, []string{"fallbacks: Some decisions"}},
 		"other nodes": {
 			func(_ *Cluster, r *activity.Report) {
-				r.Health[1].Disk, r.Health[2].Memory, r.Health[2].MemoryLimit = "full", 95, 100
+				r.Health[1].Disk, r.Health[2].NotReady = "full", "loading"
 				r.Health = append(r.Health, activity.Health{Node: "g", Gateway: true, Recent: activity.Counters{Panics: 1}})
 			},
-			[]string{"disk: b cannot save its buckets: full", "memory: c uses 95 %", "server: g failed commands"},
-		},
-		"old nodes": {
-			func(_ *Cluster, r *activity.Report) { r.Health, r.Nodes = r.Health[:2], append(r.Nodes, "g") },
-			[]string{unknown + "c, g."},
+			[]string{"disk: b cannot save its buckets: full", "members: c is not ready", "server: g failed commands"},
 		},
 	} {
 		for _, mode := range []string{"cluster", "gateway"} {
 			t.Run(name+" "+mode, func(t *testing.T) {
-				snapshot := Snapshot{Node: "a", Slots: 16384, Cluster: Cluster{Mode: mode, ID: "c1", Leader: "a"}}
-				report := activity.Report{Nodes: []string{"a", "b", "c"}}
-				for i, slots := range []int64{8192, 4096, 4096} {
-					lease := Lease{Known: mode == "cluster", Held: mode == "cluster"}
-					member := Member{Name: report.Nodes[i], Alive: true, Votes: true, Slots: slots, Lease: lease}
-					snapshot.Cluster.Members = append(snapshot.Cluster.Members, member)
-					report.Health = append(report.Health, activity.Health{Node: member.Name})
-				}
-				test.change(&snapshot.Cluster, &report)
-				status := newStatus(&snapshot, &report, visibleLimits{policies: &policy.View{}}, start)
-				expectFindings(t, status, test.want != nil && name != "old nodes", test.want...)
+				status := statusOfThree(mode, test.change)
+				expectFindings(t, status, test.want != nil, test.want...)
 				for _, tile := range newOverview(&status, slices.Values([]adminapi.TopRow{})).Tiles {
-					bad := slices.ContainsFunc(test.want, func(s string) bool { return strings.HasPrefix(s, tile.Topic) })
-					if name == "old nodes" && tile.Topic == adminapi.TopicDisk && tile.State != "unknown" ||
-						name != "old nodes" && bad != (tile.State == "bad") {
+					bad := slices.ContainsFunc(test.want, func(s string) bool {
+						return strings.HasPrefix(s, tile.Topic) || tile.Topic == adminapi.TopicMembers && strings.Contains(s, " down ")
+					})
+					if bad != (tile.State == "bad") {
 						t.Errorf("the tile %+v", tile)
 					}
 				}
 			})
 		}
 	}
+}
+
+func TestNotes(t *testing.T) {
+	for want, change := range map[string]func(*Cluster, *activity.Report){
+		"fallbacks: 0.1 % of the decisions":               func(_ *Cluster, r *activity.Report) { r.Denied, r.Fallbacks = 50_000, 50 },
+		"fallbacks: 50 % of the decisions":                func(_ *Cluster, r *activity.Report) { r.Allowed, r.Fallbacks = 1, 0.5 },
+		"server: a had callers that gave up":              func(_ *Cluster, r *activity.Report) { r.Health[0].Recent.Abandoned = 700 },
+		"memory: c uses 95 %":                             func(_ *Cluster, r *activity.Report) { r.Health[2].Memory, r.Health[2].MemoryLimit = 95, 100 },
+		"members: c did not report":                       func(_ *Cluster, r *activity.Report) { r.Health, r.Missing = r.Health[:2], []string{"c"} },
+		"leader: The cluster has fewer than three voters": func(c *Cluster, _ *activity.Report) { c.Members[2].Votes = false },
+		"members: d is down or unreachable, but limits hold": func(c *Cluster, _ *activity.Report) {
+			c.Members = append(c.Members, Member{Name: "d"})
+		},
+		"members: g is not ready": func(_ *Cluster, r *activity.Report) {
+			r.Health = append(r.Health, activity.Health{Node: "g", Gateway: true, NotReady: "stopping"})
+		},
+		"members: Zone z holds both": func(c *Cluster, _ *activity.Report) { c.Risks.Zones = []activity.Zone{{Name: "z", BothCopies: 1}} },
+		"leader: Without zone z":     func(c *Cluster, _ *activity.Report) { c.Risks.Zones = []activity.Zone{{Name: "z", Majority: true}} },
+	} {
+		expectFindings(t, statusOfThree("cluster", change), false, want)
+	}
+}
+
+func TestNotesComeLast(t *testing.T) {
+	status := statusOfThree("cluster", func(_ *Cluster, r *activity.Report) { r.Fallbacks, r.Health[2].Disk = 0.1, "full" })
+	expectFindings(t, status, true, "disk: c cannot save", "fallbacks: ")
+}
+
+func TestOldNodesAreUnknown(t *testing.T) {
+	for _, mode := range []string{"cluster", "gateway"} {
+		status := statusOfThree(mode, func(_ *Cluster, r *activity.Report) { r.Health, r.Nodes = r.Health[:2], append(r.Nodes, "g") })
+		expectFindings(t, status, false, "members: Disk, memory, fallbacks and history are unknown for c, g.")
+		for _, tile := range newOverview(&status, slices.Values([]adminapi.TopRow{})).Tiles {
+			if tile.Topic == adminapi.TopicDisk && tile.State != "unknown" {
+				t.Errorf("the tile %+v", tile)
+			}
+		}
+	}
+}
+
+// statusOfThree returns the status of the healthy voters a, b and c after a change.
+func statusOfThree(mode string, change func(*Cluster, *activity.Report)) adminapi.Status {
+	snapshot := Snapshot{Node: "a", Slots: 16384, Cluster: Cluster{Mode: mode, ID: "c1", Leader: "a"}}
+	report := activity.Report{Nodes: []string{"a", "b", "c"}}
+	for i, slots := range []int64{8192, 4096, 4096} {
+		lease := Lease{Known: mode == "cluster", Held: mode == "cluster"}
+		member := Member{Name: report.Nodes[i], Alive: true, Votes: true, Slots: slots, Lease: lease}
+		snapshot.Cluster.Members = append(snapshot.Cluster.Members, member)
+		report.Health = append(report.Health, activity.Health{Node: member.Name})
+	}
+	change(&snapshot.Cluster, &report)
+	return newStatus(&snapshot, &report, visibleLimits{policies: &policy.View{}}, start)
 }
 
 // A counter needs attention for about a minute after it rose, and a state while it lasts.

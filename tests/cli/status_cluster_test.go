@@ -51,7 +51,7 @@ func TestStatusOfThreeNodes(t *testing.T) {
 
 		all[1].Kill(t)
 		all[2].Kill(t)
-		await(1, "NEEDS ATTENTION", "Every decision is a fallback", "There is no leader", "Do: ",
+		await(1, "NEEDS ATTENTION", "n2, n3 are down or unreachable, and limits are not exact", "There is no leader", "Do: ",
 			"n2 voter DOWN", "n3 voter DOWN")
 		var status struct {
 			NeedsAttention bool `json:"needs_attention"`

@@ -81,7 +81,7 @@ func TestDashboardInBrowser(t *testing.T) {
 
 	all[1].Kill(t)
 	all[2].Kill(t)
-	d.shows("#findings .bad", "Every decision is a fallback")
+	d.shows("#findings .bad", "limits are not exact")
 	d.shows("#health.bad", "Needs attention")
 	d.shows("#tile-leader.bad", "none")
 	d.shows("#tile-members.bad", "1 of 3 up")
@@ -91,7 +91,7 @@ func TestDashboardInBrowser(t *testing.T) {
 	showsTraffic("broken")
 	servertest.Eventually(t, "the gateway says the same", func() bool {
 		status := statusOf(t, gateway)
-		return status.NeedsAttention && strings.HasPrefix(status.Findings[0].Problem, "Every decision is a fallback")
+		return status.NeedsAttention && strings.Contains(status.Findings[0].Problem, "limits are not exact")
 	})
 	if code, _ := servertest.HTTPGet(t, "http://"+all[0].AdminAddr+"/readyz", "", ""); code != 200 {
 		t.Errorf("/readyz answers %d, although the node still decides", code)

@@ -22,6 +22,20 @@ type Status struct {
 	Rebalance   string `json:"rebalance,omitempty"`
 }
 
+// SpareVoters returns how many more voters can fail before the others are no majority. It is negative if they are none.
+func (s *Status) SpareVoters() int {
+	voters, alive := 0, 0
+	for _, n := range s.Nodes {
+		if n.Votes {
+			voters++
+		}
+		if n.Votes && n.Alive {
+			alive++
+		}
+	}
+	return alive - (voters/2 + 1)
+}
+
 // The topics of findings.
 const (
 	TopicLeader    = "leader"
@@ -36,9 +50,9 @@ const (
 type Finding struct {
 	Topic   string `json:"topic"`
 	Node    string `json:"node,omitempty"` // empty if it concerns the cluster
-	Problem string `json:"problem"`        // a sentence, which names the node
+	Problem string `json:"problem"`        // whole sentences, which name the node
 	Action  string `json:"action"`         // what to do, in whole sentences
-	Note    bool   `json:"note,omitempty"` // it needs no attention, as an older version during an upgrade
+	Note    bool   `json:"note,omitempty"` // it needs no attention, because limits hold and no data is at risk
 }
 
 // Node is a member or a gateway.
