@@ -182,14 +182,19 @@ func (c *call) show(ctx context.Context, q request, proof string, result any, as
 	if err != nil {
 		return err
 	}
+	c.printResponse(response, asText)
+	return nil
+}
+
+// printResponse prints a decoded response with asText, or as JSON.
+func (c *call) printResponse(response []byte, asText func()) {
 	if !c.json {
 		asText()
-		return nil
+		return
 	}
 	var indented bytes.Buffer
 	_ = json.Indent(&indented, bytes.TrimSpace(response), "", "  ") // decode has checked the syntax
 	for line := range strings.SplitSeq(indented.String(), "\n") {
 		fmt.Fprintln(c.Stdout, escapeUnprintable(line))
 	}
-	return nil
 }

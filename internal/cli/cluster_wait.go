@@ -33,19 +33,28 @@ func waitForCluster(c *call) action {
 		if patience <= 0 {
 			return fmt.Errorf("--for must be a positive time, such as 2m, got %s", patience)
 		}
-		for deadline := time.Now().Add(patience); ; {
-			err := c.checkSettled(ctx)
-			if err == nil {
-				return nil
-			}
-			if time.Now().After(deadline) {
-				return fmt.Errorf("the cluster has not settled within %s: %w", patience, err)
-			}
-			select {
-			case <-c.tick(watchEvery):
-			case <-ctx.Done():
-				return fmt.Errorf("interrupted: %w", err)
-			}
+		err := c.poll(ctx, patience, c.checkSettled)
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return fmt.Errorf("interrupted: %w", err)
+		}
+		return fmt.Errorf("the cluster has not settled within %s: %w", patience, err)
+	}
+}
+
+// poll calls check at least once, and again until it succeeds, the patience is over or ctx ends. It returns the last result.
+func (c *call) poll(ctx context.Context, patience time.Duration, check func(context.Context) error) error {
+	for deadline := time.Now().Add(patience); ; {
+		err := check(ctx)
+		if err == nil || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-c.tick(watchEvery):
+		case <-ctx.Done():
+			return err
 		}
 	}
 }

@@ -9,35 +9,64 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
-const statusHelp = `Any node or gateway answers for the whole cluster.
+const statusHelp = `Any node or gateway answers for the whole cluster. The cluster needs attention
+if limits do not hold or data is at risk. Other findings are notes.
 
-Example:
+Examples:
   rlserver status --url https://10.0.0.1:8379 --password-file admin.secret
+  rlserver status --wait 2m
 `
 
 const statusExits = `
 Exit codes:
-  0  healthy
+  0  healthy, perhaps with notes
   1  the cluster needs attention, or the node cannot be asked
 `
 
 const statusPath = "/v1/status"
 
-func status(ctx context.Context, c *call) error {
+func status(c *call) action {
+	var patience time.Duration
+	c.flags.Var((*config.Duration)(&patience), "wait", "maximum `time` to wait until the node answers and the cluster is healthy")
+	return func(ctx context.Context) error {
+		if patience < 0 {
+			return fmt.Errorf("--wait must be a positive time, such as 2m, got %s", patience)
+		}
+		return c.showStatus(ctx, patience)
+	}
+}
+
+// showStatus prints the first status that is healthy, or the last one.
+func (c *call) showStatus(ctx context.Context, patience time.Duration) error {
 	var s adminapi.Status
-	err := c.show(ctx, getRequest(statusPath, nil), "needs_attention", &s, func() { printStatus(c.Stdout, &s) })
+	var response []byte
+	var err error
+	verdict := c.poll(ctx, patience, func(ctx context.Context) error {
+		s = adminapi.Status{}
+		response, err = c.server.decode(ctx, getRequest(statusPath, nil), "needs_attention", &s)
+		switch {
+		case isRefusal(err):
+			return nil // waiting does not cure a wrong password
+		case s.NeedsAttention:
+			return errPrinted
+		}
+		return err
+	})
 	if _, silent := errors.AsType[noResponseError](err); silent {
 		return fmt.Errorf("%w\nIf this node is down, start it, or ask another one with --url", err)
 	}
-	if err == nil && s.NeedsAttention {
-		return errPrinted
+	if err != nil {
+		return err
 	}
-	return err
+	c.printResponse(response, func() { printStatus(c.Stdout, &s) })
+	return verdict
 }
 
 func printStatus(w io.Writer, s *adminapi.Status) {

@@ -56,7 +56,7 @@ func commands() []*command { //nolint:funlen // a table
 		help: healthHelp, define: withoutFlags(checkHealth), rawArgs: true, plainErrors: true,
 	}, {
 		name: "status", summary: "show whether the cluster is healthy, and what to do",
-		help: statusHelp, exits: statusExits, define: withoutFlags(status), check: want(0, "only flags, such as --url"),
+		help: statusHelp, exits: statusExits, define: status, check: want(0, "only flags, such as --url"),
 		rights: "status needs the ACL category @read", json: true,
 	}, {
 		name: "verify", args: "URL", summary: "prove from outside that your site is limited",
