@@ -31,6 +31,7 @@ Example:
 const removeHelp = `NODE is a name from rlserver status. A running node hands its slots over and
 exits, but the leader must be stopped first. Counts that only the disk of a
 stopped node has are given up. Remove dead nodes first, to keep a majority.
+The command warns first if the remaining cluster cannot lose another voter.
 
 Example:
   rlserver cluster remove n3
@@ -63,6 +64,9 @@ func undrainNode(ctx context.Context, c *call) error {
 }
 
 func removeNode(ctx context.Context, c *call) error {
+	if err := c.confirmRemoval(ctx); err != nil {
+		return err
+	}
 	err := c.changeNode(ctx, "remove")
 	if hasStatus(err, http.StatusServiceUnavailable) && !c.server.unknown {
 		err = c.finishRemoval(ctx, err)
@@ -71,6 +75,33 @@ func removeNode(ctx context.Context, c *call) error {
 		fmt.Fprintf(c.Stdout, "%s is removed.\n", c.words[0])
 	}
 	return err
+}
+
+// confirmRemoval warns if the cluster will have no voter to spare. It asks only about a running node, because the
+// cluster already does without a dead one.
+func (c *call) confirmRemoval(ctx context.Context) error {
+	var s adminapi.Status
+	if _, err := c.server.decode(ctx, getRequest(statusPath, nil), "nodes", &s); err != nil {
+		return nil //nolint:nilerr // a user may remove nodes without the right to read the status
+	}
+	i := slices.IndexFunc(s.Nodes, func(n adminapi.Node) bool { return n.Name == display.Readable(c.words[0]) && n.Votes })
+	if i < 0 || s.Nodes[i].Name == s.Leader { // the server refuses to remove the leader
+		return nil
+	}
+	node := s.Nodes[i]
+	s.Nodes = slices.Delete(s.Nodes, i, i+1)
+	getsTheVote := func(n adminapi.Node) bool { return n.Role != adminapi.RoleGateway && n.Alive && !n.Votes }
+	if heir := slices.IndexFunc(s.Nodes, getsTheVote); heir >= 0 {
+		s.Nodes[heir].Votes = true
+	}
+	if s.SpareVoters() > 0 {
+		return nil
+	}
+	c.warn("", []string{"without " + node.Name + ", the cluster cannot lose another voter until you add a node"})
+	if !node.Alive {
+		return nil
+	}
+	return c.confirm(ctx, "Remove "+node.Name+"?")
 }
 
 // finishRemoval follows a refusal to remove the node for now. If the cluster has begun to drain it, that may only

@@ -172,7 +172,7 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "cluster remove", args: "NODE", summary: "take a node out of the cluster",
 		help: removeHelp, exits: writeExits, define: withoutFlags(removeNode), check: want(1, "the name of one node"),
-		rights: "remove needs the ACL category @admin", ifUnknown: mayDrain,
+		rights: "remove needs the ACL category @admin", ifUnknown: mayDrain, asks: true,
 	}, {
 		name: "cluster watch", summary: "show the progress of slot moves",
 		help: watchHelp, exits: readExits, define: watchCluster, check: noArguments, plainErrors: true,
