@@ -261,7 +261,7 @@ func (r *runner) runStep(t *testing.T, page string, s step) {
 		return
 	}
 	if command == killFirstNode {
-		r.killFirstNode(t)
+		r.killFirstNode(t, s)
 		return
 	}
 	want := s.pattern()
@@ -279,17 +279,23 @@ func (r *runner) runStep(t *testing.T, page string, s step) {
 
 const killFirstNode = "scripts/cluster kill 1"
 
-// killFirstNode runs that step on the nodes of make cluster. It waits for what happens while a reader types.
-func (r *runner) killFirstNode(t *testing.T) {
+// killFirstNode runs that step on the nodes of make cluster. It waits for what happens while a reader types, and
+// runs the command that the step prints.
+func (r *runner) killFirstNode(t *testing.T, s step) {
 	t.Helper()
 	node := func(port string) *harness.Node { return harness.OtherNode(t, r.address+":"+port) }
 	all := []*harness.Node{node("7379"), node("7380"), node("7381")}
 	harness.WaitReplicated(t, servertest.Timeout, all...)
-	if output := r.run(t, killFirstNode); output != "" {
+	output := r.run(t, killFirstNode)
+	if !s.pattern().MatchString(output) {
 		t.Fatal(output)
 	}
 	for _, n := range all[1:] {
 		servertest.Eventually(t, "the takeover", func() bool { return !strings.Contains(n.Do(t, "CLUSTER SLOTS"), ":7379") })
+	}
+	_, command, _ := strings.Cut(strings.ReplaceAll(output, "127.0.0.1", r.address), ": ")
+	if status := r.run(t, command); !strings.Contains(status, "node1 is down") {
+		t.Errorf("%s%s", command, status)
 	}
 }
 
