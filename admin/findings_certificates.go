@@ -28,7 +28,7 @@ func (f *findings) judgeCertificates(all []activity.Health, now time.Time) {
 		subject := display.Readable("The certificate in " + c.Flag + " of " + display.List(nodes[c], maxNamesShown))
 		switch end := time.Unix(c.End, 0); {
 		case now.After(end):
-			f.add(adminapi.TopicServer, "", subject+" has expired on "+display.Time(end.UnixNano())+", so new connections fail", renew)
+			f.add(adminapi.TopicServer, "", subject+" expired on "+display.Time(end.UnixNano())+", so new connections fail", renew)
 		case end.Sub(now) < renewalTime:
 			f.note(adminapi.TopicServer, "", subject+" expires on "+display.Time(end.UnixNano()), renew)
 		}

@@ -60,7 +60,7 @@ func verdictsOf(h *activity.Health) []activity.Verdict {
 	c.Reports = map[string]*Report{c.ID: {Late: h.Slowness.Late}}
 	c.WaitForDate = h.WrongDates
 	for _, name := range h.Slowness.Late {
-		c.Members = append(c.Members, Member{ID: name, Name: name, Alive: true})
+		c.Members = append(c.Members, Member{ID: name, Name: name, Up: true, Alive: true})
 	}
 	if name := h.Slowness.Drained; name != "" {
 		c.Members = append(c.Members, Member{ID: name, Name: name, Slow: true})

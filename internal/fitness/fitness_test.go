@@ -95,6 +95,7 @@ func TestJudge(t *testing.T) {
 		{"with a multiplier", "a", []change{slowX, func(c *Cluster) { c.Multiplier = 2 }}, 23 * s, "x slow_node"},
 		{"a closed port", "a", []change{slowX, silentX}, 12 * s, "x closed_port HandOver Drain"},
 		{"a dead node, and no leader", "a", []change{slowX, silentX, func(c *Cluster) { c.own().HasLeader = false }}, 0, ""},
+		{"a node that was declared down", "a", []change{slowX, silentX, func(c *Cluster) { c.Members[2].Up = false }}, 0, ""},
 		{"one bad link", "a", []change{func(c *Cluster) {
 			c.Reports["b"].Slow, c.Reports["x"].Slow = []string{"x"}, []string{"b"}
 		}}, time.Hour, "b bad_link; x bad_link"},

@@ -98,7 +98,7 @@ func (c *Cluster) lateVerdict(m Member) activity.Verdict {
 		})
 	}
 	mayBeDead := !m.Alive && !c.own().HasLeader // only a leader can declare a dead member down
-	if len(waiting) == 0 || mayBeDead {
+	if len(waiting) == 0 || !m.Up || mayBeDead {
 		return activity.Verdict{}
 	}
 	v := activity.Verdict{Node: m.Name, Note: m.Slots == 0}

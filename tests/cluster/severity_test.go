@@ -121,7 +121,7 @@ func TestStatusReportsCertificates(t *testing.T) {
 
 		end = renew(5 * time.Second)
 		<-time.After(3 * time.Second) // in simulated time
-		expectStatus(t, member, 1, "Problem: The certificate in --tls-cert of g1 has expired on "+end)
+		expectStatus(t, member, 1, "Problem: The certificate in --tls-cert of g1 expired on "+end)
 
 		renew(31 * day)
 		if exit, status := runStatus(t, member); exit != 0 || strings.Contains(status, "certificate") {

@@ -12,7 +12,7 @@ import (
 
 const refusesWithin = 1500 * time.Millisecond
 
-// expectReplies asks 20 times for a client that has no count, and expects the same beginning of each reply.
+// expectReplies asks 20 times, and expects the same beginning of each reply.
 func (s *slowCluster) expectReplies(via *harness.Node, client, want string) {
 	s.t.Helper()
 	for range 20 {
@@ -23,6 +23,25 @@ func (s *slowCluster) expectReplies(via *harness.Node, client, want string) {
 	}
 }
 
+func cutFromLeader(t *testing.T, n *harness.Node, others []*harness.Node) func() {
+	t.Helper()
+	leader, _ := harness.WaitLeader(t, others...)
+	n.Isolate(t, leader)
+	return servertest.Network(t).Heal
+}
+
+func (s *slowCluster) allowMallory() {
+	s.t.Helper()
+	s.first.Do(s.t, "RL.POLICY.SET plenty CLIENT mallory LIMIT 1000 WINDOW 1s ONERROR open")
+	harness.WaitPolicy(s.t, s.Nodes, "plenty")
+	<-time.After(time.Second)
+}
+
+func (s *slowCluster) blockMallory() {
+	s.t.Helper()
+	s.first.Do(s.t, "RL.POLICY.SET stop SCOPE stop CLIENT mallory LIMIT 0 WINDOW 1s")
+}
+
 func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
 	for name, test := range map[string]struct {
 		sick ailment
@@ -30,23 +49,16 @@ func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
 	}{
 		"closed port, before the drain": {firewalled, 3 * time.Second},
 		"closed port, after the drain":  {firewalled, drainedWithin},
-		"no link to the leader": {func(t *testing.T, n *harness.Node, others []*harness.Node) func() {
-			t.Helper()
-			leader, _ := harness.WaitLeader(t, others...)
-			n.Isolate(t, leader)
-			return servertest.Network(t).Heal
-		}, 3 * time.Second},
+		"no link to the leader":         {cutFromLeader, 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
-				s.first.Do(t, "RL.POLICY.SET plenty CLIENT mallory LIMIT 1000 WINDOW 1s ONERROR open")
-				harness.WaitPolicy(t, s.Nodes, "plenty")
-				<-time.After(time.Second)
+				s.allowMallory()
 				cure := s.sicken(test.sick)
 				<-time.After(test.wait)
 				s.expectReplies(s.sick, "mallory", "[:1 ")
 
-				s.first.Do(t, "RL.POLICY.SET stop SCOPE stop CLIENT mallory LIMIT 0 WINDOW 1s")
+				s.blockMallory()
 				<-time.After(refusesWithin)
 				s.expectReplies(s.sick, "mallory", "-LOADING this node refuses its callers")
 				if code, why := s.get(s.sick, "/readyz"); code == http.StatusOK {
@@ -60,4 +72,19 @@ func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGatewayLeavesNodeWithOldPolicies(t *testing.T) {
+	secret := []string{"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32))}
+	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.allowMallory()
+		gateway := &harness.Node{Name: "edge", Dir: t.TempDir(), Host: s.Nodes[0].Host + "00", Flags: secret}
+		gateway.Start(t, "--role", "gateway", "--join", s.sick.BusAddr).ExpectReady(t)
+		s.sicken(cutFromLeader)
+		<-time.After(3 * time.Second)
+		s.expectReplies(gateway, "mallory", "[:1 ")
+		s.blockMallory()
+		<-time.After(refusesWithin + 2*time.Second)
+		s.expectReplies(gateway, "mallory", "[:0 ")
+	}, secret...)
 }
