@@ -52,10 +52,11 @@ func judgeCluster(
 ) []adminapi.Finding {
 	f := findings{}
 	f.judgeSeparate(report.Health)
-	f.showVerdicts(fitness.Collect(report.Health))
+	verdicts := fitness.Collect(report.Health)
+	f.showVerdicts(verdicts)
 	// A node that has not joined knows no members. It decides nothing, and is judged as not ready.
 	inCluster := status.Mode != "standalone" && status.Cluster != ""
-	outage := newOutage(status, slots, risks.Awaited)
+	outage := newOutage(status, slots, risks.Awaited, verdicts)
 	if inCluster {
 		if outage.unserved == 0 {
 			f.judgeFallbacks(status.Rates)

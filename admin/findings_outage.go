@@ -13,12 +13,13 @@ import (
 type outage struct {
 	status          *adminapi.Status
 	down            []string // the members that are down
+	uncalled        []string // the members that run behind a closed port
 	voterDown       bool
 	unserved, slots int64
 	awaited         []activity.Awaited
 }
 
-func newOutage(status *adminapi.Status, slots int64, awaited []activity.Awaited) *outage {
+func newOutage(status *adminapi.Status, slots int64, awaited []activity.Awaited, verdicts []activity.Verdict) *outage {
 	o := &outage{status: status, unserved: slots, slots: slots, awaited: awaited}
 	for _, n := range status.Nodes {
 		if n.Serves {
@@ -27,6 +28,11 @@ func newOutage(status *adminapi.Status, slots int64, awaited []activity.Awaited)
 		if !n.Alive {
 			o.down = append(o.down, n.Name)
 			o.voterDown = o.voterDown || n.Votes
+		}
+	}
+	for _, v := range verdicts {
+		if v.Cause == activity.ClosedPort {
+			o.uncalled = append(o.uncalled, display.Readable(v.Node))
 		}
 	}
 	return o
@@ -114,7 +120,11 @@ func (o *outage) cure() string {
 	if len(o.down) == 0 {
 		return "If this lasts, read the logs of the nodes, and check their network. If all nodes are drained, undrain one."
 	}
-	start := "Start " + display.List(o.down, maxNamesShown) + " again, or repair the network."
+	stopped := slices.DeleteFunc(slices.Clone(o.down), func(name string) bool { return slices.Contains(o.uncalled, name) })
+	if len(stopped) == 0 {
+		return "Open the bus port of " + display.List(o.down, maxNamesShown) + " to the other members."
+	}
+	start := "Start " + display.List(stopped, maxNamesShown) + " again, or repair the network."
 	if o.status.Leader == "" { // only a leader can remove a member
 		return start
 	}

@@ -37,7 +37,7 @@ func Collect(all []activity.Health) (verdicts []activity.Verdict) {
 
 // lateRank orders the causes for which a member answers late by how much they explain. It is 0 for other causes.
 func lateRank(cause activity.Cause) int {
-	order := []activity.Cause{activity.LateRequests, activity.BadLink, activity.SlowNode, activity.ClosedPort, activity.Drained}
+	order := []activity.Cause{activity.LateRequests, activity.BadLink, activity.SlowNode, activity.Drained, activity.ClosedPort}
 	return slices.Index(order, cause) + 1
 }
 

@@ -105,33 +105,53 @@ func TestJudge(t *testing.T) {
 
 		{"drained, with slots left", "a", []change{slowX, drainedX}, time.Hour, "x drained HandOver"},
 		{"drained, with none left", "x", []change{slowX, drainedX, emptyX}, 0, "x drained Unready Patient (note)"},
-		{"drained, and not to be called", "a", []change{slowX, drainedX, silentX}, 0, "x drained RefuseLease"},
-		{"drained, as only the others know", "x", []change{drainedX, func(c *Cluster) { c.Members[2].Slow = false }}, time.Hour,
-			"x drained Unready Patient"},
+		{"drained, and not to be called", "a", []change{slowX, drainedX, silentX}, 0, "x closed_port RefuseLease"},
+		{
+			"drained, as only the others know", "x",
+			[]change{drainedX, func(c *Cluster) { c.Members[2].Slow = false }},
+			time.Hour,
+			"x drained Unready Patient",
+		},
 		{"drained, and alone", "x", []change{drainedX, emptyX, func(c *Cluster) {
 			delete(c.Reports, "a")
 			delete(c.Reports, "b")
 		}}, 0, "x drained (note)"},
 		{"on probation", "a", []change{drainedX, emptyX}, firstProbation - s, "x drained (note)"},
 		{"after it", "a", []change{drainedX, emptyX}, firstProbation, "x drained Undrain (note)"},
-		{"on the second one", "a", []change{drainedX, emptyX, func(c *Cluster) { c.Members[2].TimesSlow = 2 }}, 2*firstProbation - s,
-			"x drained (note)"},
-		{"better than none", "a", []change{drainedX, emptyX, func(c *Cluster) { c.Members[0].Takes, c.Members[1].Takes = false, false }}, 0,
-			"x drained Undrain (note)"},
+		{
+			"on the second one", "a",
+			[]change{drainedX, emptyX, func(c *Cluster) { c.Members[2].TimesSlow = 2 }},
+			2*firstProbation - s,
+			"x drained (note)",
+		},
+		{
+			"better than none", "a",
+			[]change{drainedX, emptyX, func(c *Cluster) { c.Members[0].Takes, c.Members[1].Takes = false, false }},
+			0,
+			"x drained Undrain (note)",
+		},
 		{"drained by hand", "x", []change{slowX, drainedByHand, emptyX}, 0, "x slow_node Unready Patient (note)"},
 
 		{"a date that differs", "x", []change{func(c *Cluster) { c.Date.Peers = 10 * s }}, time.Hour, "x wrong_date"},
 		{"an outvoted date", "x", []change{outvoted}, 9 * s, "x wrong_date"},
 		{"that lasts", "x", []change{outvoted}, 10 * s, "x wrong_date RefuseChanges Leave"},
-		{"at the start", "x", []change{outvoted, func(c *Cluster) { c.Date.Waits = true }}, time.Hour,
-			"x wrong_date HandOver Unready RefuseChanges"},
+		{
+			"at the start", "x",
+			[]change{outvoted, func(c *Cluster) { c.Date.Waits = true }},
+			time.Hour,
+			"x wrong_date HandOver Unready RefuseChanges",
+		},
 		{"of a successor with the same name", "x", []change{func(c *Cluster) {
 			c.WaitForDate = []activity.WrongDate{{Node: "x", Peers: time.Hour, Waits: true}}
 		}}, 0, "x wrong_date"},
 
 		{"a disputed state", "x", []change{func(c *Cluster) { c.Difference.From = []string{"a"} }}, 0, "x disputed_state"},
-		{"a damaged state", "x", []change{func(c *Cluster) { c.Difference.Outvoted = true }}, 0,
-			"x damaged_state HandOver Unready RefuseChanges Quit"},
+		{
+			"a damaged state", "x",
+			[]change{func(c *Cluster) { c.Difference.Outvoted = true }},
+			0,
+			"x damaged_state HandOver Unready RefuseChanges Quit",
+		},
 
 		{"behind, with current policies", "x", []change{uncalledX}, time.Hour, ""},
 		{"old policies during an election", "x", []change{uncalledX, newPolicy}, 0, ""},

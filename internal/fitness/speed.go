@@ -181,10 +181,14 @@ func (c *Cluster) drainedVerdict(m Member, do activity.Actions, wellFor time.Dur
 	if mayReturn := needed || recovered; m.Slow && mayReturn {
 		do |= activity.Undrain
 	}
-	return activity.Verdict{
+	v := activity.Verdict{
 		Node: m.Name, Cause: activity.Drained, Do: do, Note: m.Slots == 0,
 		Problem: "is drained, because it answered the other members late or not at all",
 		Advice: "Repair its machine, network or firewall, or stop it. It gets slots again when it has been well for some minutes, " +
 			"or after a restart or rlserver cluster undrain " + m.Name + ".",
 	}
+	if !m.Alive && c.Reports[m.ID] != nil {
+		v.Cause, v.Problem = activity.ClosedPort, "is drained, because it runs but the other members cannot call it"
+	}
+	return v
 }

@@ -88,3 +88,16 @@ func TestGatewayLeavesNodeWithOldPolicies(t *testing.T) {
 		s.expectReplies(gateway, "mallory", "[:0 ")
 	}, secret...)
 }
+
+func TestUncalledNodeNeedsNoStart(t *testing.T) {
+	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.sicken(firewalled)
+		for _, wait := range []time.Duration{namedWithin, drainedWithin} {
+			<-time.After(wait)
+			status := s.expectShown(s.other, "/v1/status", "Open the bus port of "+s.sick.Name, `"needs_attention":true`)
+			if strings.Contains(status, "Start ") {
+				t.Errorf("the status advises a start:\n%s", status)
+			}
+		}
+	})
+}
