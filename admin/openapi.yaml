@@ -963,7 +963,7 @@ components:
             memory_bytes: {type: integer, description: Of buckets.}
             memory_limit: {type: integer}
             connections: {type: integer}
-            disk: {type: string, enum: [ok, failing, none]}
+            disk: {type: string, enum: [ok, slow, failing, none]}
             fallbacks: {type: integer, description: In about the last minute.}
     PolicyUses:
       type: object

@@ -94,19 +94,21 @@ func clusterTiles(status *adminapi.Status) []tile {
 func resourceTiles(nodes []adminapi.Node) []tile {
 	disk := tile{Topic: adminapi.TopicDisk, Value: "ok", About: "buckets are saved"}
 	memory := tile{Topic: adminapi.TopicMemory, Value: "–"}
-	failing, fullest := 0, -1.0
+	disks, fullest := map[string]int{}, -1.0
 	for _, n := range nodes {
 		if n.Figures == nil {
 			continue
 		}
-		if n.Figures.Disk == adminapi.DiskFailing {
-			failing++
-			disk.Value, disk.About = "full or failing", "on "+display.Plural(failing, "node")
-		}
+		disks[n.Figures.Disk]++
 		if share := display.Share(n.Figures.MemoryBytes, n.Figures.MemoryLimit); share > fullest {
 			fullest = share
 			memory.Value, memory.About = display.Percent(share)+" %", "on the fullest node"
 		}
+	}
+	if failing, slow := disks[adminapi.DiskFailing], disks[adminapi.DiskSlow]; failing > 0 {
+		disk.Value, disk.About = "full or failing", "on "+display.Plural(failing, "node")
+	} else if slow > 0 {
+		disk.Value, disk.About = "slow", "on "+display.Plural(slow, "node")
 	}
 	return []tile{disk, memory}
 }

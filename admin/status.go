@@ -88,11 +88,16 @@ func figuresOf(h *activity.Health) *adminapi.Figures {
 		Keys: h.Keys, MemoryBytes: h.Memory, MemoryLimit: h.MemoryLimit, Connections: h.Connections,
 		Disk: adminapi.DiskOK, Fallbacks: h.Recent.Fallbacks,
 	}
+	has := func(cause activity.Cause) bool {
+		return slices.ContainsFunc(h.Verdicts, func(v activity.Verdict) bool { return v.Node == h.Node && v.Cause == cause })
+	}
 	switch {
 	case h.Gateway:
 		f.Disk = adminapi.DiskNone
-	case h.Disk != "":
+	case h.Disk != "" || has(activity.HangingDisk):
 		f.Disk = adminapi.DiskFailing
+	case has(activity.SlowDisk):
+		f.Disk = adminapi.DiskSlow
 	}
 	return f
 }

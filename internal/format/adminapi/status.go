@@ -77,14 +77,15 @@ type Figures struct {
 	MemoryBytes   int64  `json:"memory_bytes"` // of buckets
 	MemoryLimit   int64  `json:"memory_limit"` // --max-memory
 	Connections   int64  `json:"connections"`
-	Disk          string `json:"disk"`      // DiskOK, DiskFailing or DiskNone
+	Disk          string `json:"disk"`      // DiskOK, DiskSlow, DiskFailing or DiskNone
 	Fallbacks     uint64 `json:"fallbacks"` // decisions in the last minute
 }
 
 // The values of Figures.Disk.
 const (
 	DiskOK      = "ok"
-	DiskFailing = "failing" // or full
+	DiskSlow    = "slow"
+	DiskFailing = "failing" // or full, or it hangs
 	DiskNone    = "none"    // the node stores no buckets
 )
 
