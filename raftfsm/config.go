@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/base/disktime"
 )
 
 // Stream accepts and dials the Raft connections between nodes. Targets are "id@host:port".
@@ -49,6 +51,8 @@ type Config struct {
 	// StoreDelay, if not nil, is called before each write to the Raft log. Tests use it to simulate
 	// a slow or hung disk.
 	StoreDelay func()
+	// Timer, if not nil, times the calls to the Raft log. Its type is internal and may change.
+	Timer *disktime.Timer
 	// Past returns a date, in Unix nanoseconds, that has certainly passed. The leader deletes the policies and grants that
 	// have ended by then. If Past is nil, the leader believes Now.
 	Past func() int64

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -102,6 +103,7 @@ func (n *Node) open() (err error) {
 	}
 	n.closers = append([]io.Closer{bolt}, n.closers...)
 	n.store = newStore(bolt, n.cfg.Now, n.reportFatal)
+	n.store.timer = cmp.Or(n.cfg.Timer, n.store.timer)
 	n.store.delay, n.store.leads = n.cfg.StoreDelay, n.isLeader
 	n.store.room.path, n.store.room.node = logPath(n.cfg.Dir), n.cfg.Name
 	n.store.room.measure(bolt)

@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/internal/base/system"
 )
@@ -22,6 +23,7 @@ import (
 // that a full disk has refused; see write.
 type store struct {
 	bolt  *raftboltdb.BoltStore
+	timer *disktime.Timer
 	delay func()
 	fatal func(error)
 	room  room
@@ -34,12 +36,8 @@ type store struct {
 	writing sync.Mutex // held during a write; guards cutBack
 	cutBack bool       // the last write deleted the newest entries
 
-	mu        sync.Mutex
-	calls     map[uint64]time.Time // start times of the calls in progress
-	next      uint64
-	now       func() time.Time
-	lastCheck time.Time // time of the last checkHung call; zero before the first
-	broken    error
+	mu     sync.Mutex
+	broken error
 }
 
 // The keys under which Raft stores its term and its last vote.
@@ -48,6 +46,9 @@ const (
 	voteTermKey      = "LastVoteTerm"
 	voteCandidateKey = "LastVoteCand"
 )
+
+// syncsPerWrite is how often bbolt syncs in one write: for the data, and for the page that points to it.
+const syncsPerWrite = 2
 
 func logPath(dir string) string { return filepath.Join(dir, "raft", "log.db") }
 
@@ -116,27 +117,25 @@ func recoverDamage(path string, err *error) {
 
 func newStore(bolt *raftboltdb.BoltStore, now func() time.Time, fatal func(error)) *store {
 	return &store{
-		bolt: bolt, fatal: fatal, calls: map[uint64]time.Time{}, now: now,
+		bolt: bolt, fatal: fatal, timer: disktime.New(now),
 		leads: func() bool { return false }, appending: func(uint64) {},
 	}
 }
 
-// begin records the start of a disk call for checkHung. The caller must pass the call's error to
+// begin records the start of a disk call that makes so many syncs. The caller must pass the call's error to
 // end, which reports the first failure as fatal. If the store has already failed, end returns that
 // earlier error.
-func (s *store) begin() (end func(error) error) {
+func (s *store) begin(syncs int) (end func(error) error) {
 	s.mu.Lock()
 	if s.broken != nil {
 		s.mu.Unlock()
 		return func(error) error { return s.broken }
 	}
-	s.next++
-	id := s.next
-	s.calls[id] = s.now()
 	s.mu.Unlock()
+	endCall := s.timer.Begin()
 	return func(err error) error {
+		endCall(syncs)
 		s.mu.Lock()
-		delete(s.calls, id)
 		first := err != nil && s.broken == nil
 		if first {
 			s.broken = fmt.Errorf("the Raft log failed: %w", err)
@@ -149,27 +148,14 @@ func (s *store) begin() (end func(error) error) {
 	}
 }
 
-// pauseThreshold is the longest normal gap between two checkHung calls. A longer gap means that the
-// process or its machine was suspended.
-const pauseThreshold = time.Second
-
-// checkHung returns an error the first time that a disk call has run for longer than timeout. It
-// restarts the timing after the process was suspended, because the disk did not cause that delay.
+// checkHung returns an error the first time that a disk call has run for longer than timeout. Call it at least
+// every disktime.LookEvery.
 func (s *store) checkHung(timeout time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.now()
-	if gap := now.Sub(s.lastCheck); !s.lastCheck.IsZero() && gap > pauseThreshold {
-		for id := range s.calls {
-			s.calls[id] = now
-		}
-	}
-	s.lastCheck = now
-	for _, since := range s.calls {
-		if took := now.Sub(since); took > timeout && s.broken == nil {
-			s.broken = fmt.Errorf("the Raft log hangs: the disk has not answered for %s", took.Round(time.Millisecond))
-			return s.broken
-		}
+	if took := s.timer.Waiting(); took > timeout && s.broken == nil {
+		s.broken = fmt.Errorf("the Raft log hangs: the disk has not answered for %s", took.Round(time.Millisecond))
+		return s.broken
 	}
 	return nil
 }
@@ -197,7 +183,7 @@ func (s *store) undoPartialBootstrap() error {
 // write runs the modification f, unless the store has already failed. f also reports whether Raft can
 // go on without it. If so, a disk that has no space for it is not fatal.
 func (s *store) write(f func() (optional bool, err error)) error {
-	end := s.begin()
+	end := s.begin(syncsPerWrite)
 	s.mu.Lock()
 	broken := s.broken
 	s.mu.Unlock()
@@ -226,7 +212,7 @@ func (s *store) write(f func() (optional bool, err error)) error {
 // FirstIndex implements raft.LogStore. It returns the index of the oldest stored entry, or 0 if
 // there is none.
 func (s *store) FirstIndex() (uint64, error) {
-	end := s.begin()
+	end := s.begin(0)
 	i, err := s.bolt.FirstIndex()
 	return i, end(err)
 }
@@ -234,14 +220,14 @@ func (s *store) FirstIndex() (uint64, error) {
 // LastIndex implements raft.LogStore. It returns the index of the newest stored entry, or 0 if
 // there is none.
 func (s *store) LastIndex() (uint64, error) {
-	end := s.begin()
+	end := s.begin(0)
 	i, err := s.bolt.LastIndex()
 	return i, end(err)
 }
 
 // GetLog implements raft.LogStore. It reads the entry at index into log and verifies its checksum.
 func (s *store) GetLog(index uint64, log *raft.Log) error {
-	end := s.begin()
+	end := s.begin(0)
 	err := s.bolt.GetLog(index, log)
 	if errors.Is(err, raft.ErrLogNotFound) {
 		_ = end(nil)
@@ -325,7 +311,7 @@ func (s *store) Get(key []byte) ([]byte, error) { return readKey(s, key, s.bolt.
 func (s *store) GetUint64(key []byte) (uint64, error) { return readKey(s, key, s.bolt.GetUint64) }
 
 func readKey[T any](s *store, key []byte, get func([]byte) (T, error)) (T, error) {
-	end := s.begin()
+	end := s.begin(0)
 	value, err := get(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		_ = end(nil)
