@@ -37,6 +37,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	dir := filepath.Join(cfg.Cluster.Dir, "buckets")
 	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
 		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
+		Probed: n.opts.Platform.Files(cfg.Cluster.Dir), Now: n.opts.Platform.Now,
 		MayOpen: n.clock.Compared(), BeforeLoad: n.fitDateToFiles,
 	})
 	copies := slotstore.NewCopies(persister)

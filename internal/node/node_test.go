@@ -190,7 +190,7 @@ func TestFatalErrorWhileTheDiskHangs(t *testing.T) {
 	hangs, result := make(chan struct{}), make(chan error)
 	files := func(dir string) snapshot.FS {
 		return hookedDir{snapshot.Dir(dir), func() error {
-			if !broken.Swap(false) {
+			if filepath.Base(dir) != "buckets" || !broken.Swap(false) {
 				return nil
 			}
 			close(hangs)

@@ -1,6 +1,7 @@
 package slotstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/snapshot"
 )
 
@@ -22,6 +24,10 @@ type DiskConfig struct {
 	Reserve int64 // bytes that must stay free on the disk
 	Log     *slog.Logger
 
+	// Probed, if not nil, is a directory on the same disk, in which a small file is synced while the journal is idle.
+	Probed snapshot.FS
+	// Now is the monotonic clock that times the disk. If it is nil, the Store's date is used.
+	Now func() time.Time
 	// MayOpen, if not nil, keeps the files untouched until it is closed.
 	MayOpen <-chan struct{}
 	// BeforeLoad, if not nil, learns when buckets were last written, if there are any. It may correct the clock.
@@ -37,6 +43,11 @@ type Persister struct {
 	now   func() int64
 	log   *slog.Logger
 	disk  atomic.Pointer[snapshot.Disk] // nil until the files are indexed
+
+	timer     *disktime.Timer
+	probed    snapshot.FS
+	writing   atomic.Bool  // the step in progress began with changed buckets
+	savedUpTo atomic.Int64 // the journal has all changes before this time, in Unix nanoseconds; 0 before the first step
 
 	mayOpen    <-chan struct{}
 	beforeLoad func(written int64)
@@ -64,14 +75,18 @@ const diskInterval = 50 * time.Millisecond
 
 // NewPersister returns a Persister for slots. It touches no file before Start.
 func NewPersister(slots *Store, cfg DiskConfig) *Persister {
+	if cfg.Now == nil {
+		cfg.Now = func() time.Time { return time.Unix(0, slots.now()) }
+	}
 	p := &Persister{
 		dir: cfg.Dir, slots: slots, now: slots.now, log: cfg.Log, mayOpen: cfg.MayOpen, beforeLoad: cfg.BeforeLoad,
+		timer: disktime.New(cfg.Now), probed: cfg.Probed,
 		opened: make(chan error, 1), loaded: make(chan struct{}),
 		saves: make(chan func(error)), flushes: make(chan chan struct{}),
 		stop: make(chan bool), done: make(chan struct{}),
 	}
 	p.cfg = snapshot.Config{
-		FS: cfg.FS, Store: slots.buckets, Meta: slots.meta, Node: cfg.Node, Sync: cfg.Sync, Events: p.events(),
+		FS: timedFS{cfg.FS, p.timer}, Store: slots.buckets, Meta: slots.meta, Node: cfg.Node, Sync: cfg.Sync, Events: p.events(),
 		Reserve: max(cfg.Reserve, 1), // package snapshot would replace 0 with its default
 	}
 	return p
@@ -99,6 +114,9 @@ func (p *Persister) run(restarted bool) {
 	}
 	p.disk.Store(disk)
 	close(p.opened)
+	ctx, stopWatching := context.WithCancel(context.Background())
+	defer stopWatching()
+	p.watchDisk(ctx)
 	loaded := p.loaded // nil after disk.Loaded was called
 	finishLoading := func() {
 		if loaded != nil {
@@ -116,7 +134,7 @@ func (p *Persister) run(restarted bool) {
 			finishLoading()
 		case <-tick.C:
 			begun := p.now()
-			disk.Tick(begun)
+			p.timed(disk, disk.Tick)
 			pause := max(time.Duration(disk.Due(begun)-begun), diskInterval)
 			tick.Reset(pause - max(time.Duration(p.now()-begun), 0)) // the clock may have stepped back
 		case <-s.next():
@@ -125,12 +143,13 @@ func (p *Persister) run(restarted bool) {
 			// A client can see that all slots are loaded, and request a save, before this loop has
 			// handled the end of loading.
 			finishLoading()
-			s.begin(disk, p.now(), func(err error) {
+			report := func(err error) {
 				if err != nil {
 					p.recordSave(err)
 				}
 				done(err)
-			})
+			}
+			p.timed(disk, func(now int64) { s.begin(disk, now, report) })
 		case first := <-p.flushes:
 			p.flushWaiting(disk, first)
 		case save := <-p.stop:
@@ -246,7 +265,7 @@ func (p *Persister) flushWaiting(disk *snapshot.Disk, waiting ...chan struct{}) 
 	if len(waiting) == 0 {
 		return
 	}
-	disk.Write(p.now())
+	p.timed(disk, disk.Write)
 	for _, w := range waiting {
 		close(w)
 	}

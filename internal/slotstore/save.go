@@ -30,7 +30,7 @@ func (p *Persister) Save(done func(error)) {
 // the disk.
 func (p *Persister) continueSave(disk *snapshot.Disk) {
 	p.flushWaiting(disk)
-	disk.GoOn(p.now())
+	p.timed(disk, disk.GoOn)
 }
 
 // pendingSave tracks a snapshot that Save has requested. The snapshot is written in small pieces,

@@ -30,11 +30,12 @@ func openTestDisk(t *testing.T, dir string, now int64) (*state.Store, *snapshot.
 // A waiting flush runs before the next piece of a snapshot.
 func TestFlushRunsBeforeSave(t *testing.T) {
 	now := int64(1e18)
-	_, disk := openTestDisk(t, t.TempDir(), now)
+	store, disk := openTestDisk(t, t.TempDir(), now)
 	if err := disk.BeginSave(now); err != nil {
 		t.Fatal(err)
 	}
-	k := &Persister{now: func() int64 { return now }, flushes: make(chan chan struct{}, 1)}
+	k := NewPersister(New(store, func() int64 { return now }), DiskConfig{})
+	k.flushes = make(chan chan struct{}, 1)
 	for disk.Stats().Saves == 0 {
 		synced := make(chan struct{})
 		k.flushes <- synced

@@ -6,5 +6,5 @@ import "time"
 type Syncs struct {
 	Usual   time.Duration `json:"usual,omitempty"`   // what most of the latest syncs have taken, so that one long sync does not count
 	Waiting time.Duration `json:"waiting,omitempty"` // how long the oldest unfinished one has run
-	Unsaved time.Duration `json:"unsaved,omitempty"` // the age of the oldest count that a power cut would lose
+	Unsaved time.Duration `json:"unsaved,omitempty"` // the age of the oldest count that the journal may lack; 0 if it has all
 }

@@ -2,6 +2,7 @@ package faultinject
 
 import (
 	"os"
+	"strings"
 
 	"github.com/rlserver/rlserver/snapshot"
 )
@@ -48,6 +49,9 @@ type killFS struct {
 // the test selects.
 func (f killFS) Create(name string) (snapshot.File, error) {
 	file, err := f.FS.Create(name)
+	if !strings.HasPrefix(name, "buckets-") {
+		return file, err
+	}
 	return killFile{file, f.kill}, err
 }
 
