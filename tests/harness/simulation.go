@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -25,11 +26,13 @@ import (
 
 var errKilled = errors.New("killed by the test")
 
-// simulation takes the place of the process around a whole node. Only its clock and its network are
-// simulated: Raft, bbolt, TLS and the journal are real.
+// simulation takes the place of the process around a whole node. Only its clock, its network and the speed of
+// its disk are simulated: Raft, bbolt, TLS and the journal are real.
 type simulation struct {
 	node     *node.Node // nil if it did not start
 	host     *memnet.Host
+	disk     *SimulatedDisk
+	end      context.CancelFunc // ends the waits for the disk
 	killed   atomic.Bool
 	exitCode int // valid when the node has ended
 }
@@ -37,7 +40,8 @@ type simulation struct {
 // simulate starts a server as cmd/rlserver does, in this process.
 func (l launch) simulate(t *testing.T) *Server {
 	t.Helper()
-	sim := &simulation{host: servertest.Network(t).Host(l.ip)}
+	process, end := context.WithCancel(context.Background())
+	sim := &simulation{host: servertest.Network(t).Host(l.ip), disk: &SimulatedDisk{process: process}, end: end}
 	s := &Server{
 		Process:   &servertest.Process{Cmd: &exec.Cmd{Path: "a simulated server"}, Exited: make(chan struct{})},
 		Log:       NewServerLog(),
@@ -51,8 +55,9 @@ func (l launch) simulate(t *testing.T) *Server {
 	log, stopLog := node.LimitRepeats(slog.NewJSONHandler(s.Log, &slog.HandlerOptions{Level: &cfg.LogLevel}))
 	p := node.Platform{
 		Now: time.Now, Boottime: Clock(t), Listen: sim.host.Listen, Dial: sim.host.Dial,
-		CPU:   func() time.Duration { return 0 }, // work takes no simulated time
-		Files: func(dir string) snapshot.FS { return mortalFS{snapshot.Dir(dir), &sim.killed} },
+		CPU:     func() time.Duration { return 0 }, // work takes no simulated time
+		Files:   func(dir string) snapshot.FS { return mortalFS{simulatedFS{snapshot.Dir(dir), sim.disk}, &sim.killed} },
+		Storing: sim.disk.storing,
 	}
 	ended := faultinject.Install(faultinject.Hooks{
 		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, Simulated: true,
@@ -72,6 +77,7 @@ func (l launch) simulate(t *testing.T) *Server {
 		if sim.node != nil {
 			s.Err = sim.node.Wait()
 			sim.host.Close()
+			sim.end()
 			_ = sim.node.Close() // the log has its errors
 		}
 		stopLog()
@@ -114,6 +120,7 @@ func (s *simulation) signal(t *testing.T, sig syscall.Signal) {
 		s.host.Close()
 		s.killed.Store(true)
 		s.node.Fail(errKilled)
+		s.end()
 	default:
 		t.Fatalf("the signal %q needs a real process", sig)
 	}
