@@ -71,6 +71,29 @@ func (t *pausingTransport) answerPreVote(rpc raft.RPC) {
 	}
 }
 
+// adjustElectionTimeout lets a candidate wait as long as a call may take, once an election has begun and until there is
+// a leader. Raft reads the timeout when an attempt begins, so the first attempt keeps the short one. ledTerm is the
+// last term in which this node knew a leader; the result is its new value.
+//
+// A vote takes three writes. With syncs of 0.3 s, that is 1.8 s, and every vote would arrive after its election.
+func (n *Node) adjustElectionTimeout(ledTerm uint64) uint64 {
+	c, term := n.raft.ReloadableConfig(), n.Term()
+	if n.Leader() != "" {
+		ledTerm = term
+	}
+	want := c.HeartbeatTimeout
+	if term > ledTerm {
+		want = n.scaled(rpcTimeout)
+	}
+	if c.ElectionTimeout != want {
+		c.ElectionTimeout = want
+		if err := n.raft.ReloadConfig(c); err != nil {
+			n.cfg.Log.Warn("cannot change the Raft election timeout", "err", err)
+		}
+	}
+	return ledTerm
+}
+
 // mayBlockElection reports whether this node is a non-voter that knows no leader, and has entries that
 // may not have reached any voter.
 func (t *pausingTransport) mayBlockElection(self raft.ServerID) bool {

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -275,14 +276,19 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 	})
 }
 
-// Set implements raft.StableStore. It writes value to disk under key.
+// Set implements raft.StableStore. It writes value to disk under key, unless it is there already. So a slow disk
+// needs less time to vote for a candidate that tries again.
 //
 // Raft sets the term of a vote, and then its candidate. The store writes them in the other order. Otherwise a crash
 // between the two would give this term's vote to the previous candidate, however old its Raft log is.
 func (s *store) Set(key, value []byte) error {
-	err := s.write(func() (bool, error) { return false, s.bolt.Set(key, value) })
-	if err != nil || string(key) != voteCandidateKey {
-		return err
+	if stored, err := s.Get(key); err != nil || !bytes.Equal(stored, value) {
+		if err := s.write(func() (bool, error) { return false, s.bolt.Set(key, value) }); err != nil {
+			return err
+		}
+	}
+	if string(key) != voteCandidateKey {
+		return nil
 	}
 	return s.write(func() (bool, error) { return false, s.bolt.SetUint64([]byte(voteTermKey), s.voteTerm) })
 }

@@ -215,7 +215,7 @@ func TestInterruptedBootstrap(t *testing.T) {
 	}
 }
 
-// No crash leaves the term of a vote beside the candidate of an earlier one.
+// No crash leaves the term of a vote beside the candidate of an earlier one. A second vote for a candidate takes one write.
 func TestVoteIsWrittenWithItsTermLast(t *testing.T) {
 	bolt, err := openStore(t.TempDir())
 	if err != nil {
@@ -229,13 +229,13 @@ func TestVoteIsWrittenWithItsTermLast(t *testing.T) {
 		candidate, _ := bolt.Get([]byte("LastVoteCand"))
 		onDisk = append(onDisk, fmt.Sprintf("%d:%s", term, candidate))
 	}
-	for i, candidate := range []string{"a", "b"} {
+	for i, candidate := range []string{"a", "b", "b"} {
 		if err := errors.Join(s.SetUint64([]byte("LastVoteTerm"), uint64(2+i)), s.Set([]byte("LastVoteCand"), []byte(candidate))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s.delay()
-	if got, want := strings.Join(onDisk, " "), "0: 0:a 2:a 2:b 3:b"; got != want {
+	if got, want := strings.Join(onDisk, " "), "0: 0:a 2:a 2:b 3:b 4:b"; got != want {
 		t.Errorf("the disk has had the votes %q, want %q", got, want)
 	}
 }

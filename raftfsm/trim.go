@@ -16,12 +16,13 @@ const snapshotBytes = 4 << 20
 
 // boundLog limits the Raft log by bytes until the node closes. Raft's own
 // thresholds count entries, but one entry can hold all policies. It also refills
-// the log's spare disk space.
+// the log's spare disk space, and is the only goroutine that changes Raft's settings.
 func (n *Node) boundLog() {
-	wasFull := false
+	wasFull, ledTerm := false, n.Term()
 	background.Every(n.ctx, maintenanceInterval, func() {
 		wasFull = n.refillSpare(wasFull)
 		n.adjustSnapshotThreshold()
+		ledTerm = n.adjustElectionTimeout(ledTerm)
 		if err := n.trimLog(); err != nil && n.ctx.Err() == nil {
 			n.cfg.Log.Warn("cannot trim the Raft log", "err", err)
 		}
