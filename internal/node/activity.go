@@ -13,7 +13,6 @@ import (
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/denylog"
 	"github.com/rlserver/rlserver/internal/report/display"
-	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -105,13 +104,15 @@ func (n *Node) health() activity.Health {
 	return h
 }
 
-// checkDiskSpace notices a full disk even while the node has nothing to write.
+// checkDiskSpace notices a full disk even while the node has nothing to write. It may wait for a disk that hangs.
 func (n *Node) checkDiskSpace() {
-	low := func(dir string) bool {
-		free, err := snapshot.Dir(dir).Free()
-		return err == nil && free < max(int64(n.cfg.DiskReserve), leastFree)
+	isLow := func(free int64, err error) bool { return err == nil && free < max(int64(n.cfg.DiskReserve), leastFree) }
+	files, dir := n.opts.Platform.Files, n.cfg.Cluster.Dir
+	free, err := files(filepath.Join(dir, "buckets")).Free()
+	if err == nil {
+		n.persister.NoteFree(free)
 	}
-	n.stats.diskLow.Store(low(n.cfg.Cluster.Dir) || low(filepath.Join(n.cfg.Cluster.Dir, "buckets")))
+	n.stats.diskLow.Store(isLow(free, err) || isLow(files(dir).Free()))
 }
 
 // activityTotals returns the counters from which n.meter calculates rates.
@@ -155,7 +156,6 @@ func (n *Node) trackActivity(ctx context.Context) {
 				n.gateway.SendDenials(&n.denials)
 				continue
 			}
-			n.checkDiskSpace()
 			n.recorder.Record(n.health)
 		case <-ctx.Done():
 			return

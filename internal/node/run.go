@@ -116,6 +116,9 @@ func (n *Node) startSweeps(ctx context.Context) {
 // startMaintenance starts the periodic tasks other than the sweeps. They run until ctx ends.
 func (n *Node) startMaintenance(ctx context.Context) {
 	n.tasks.Go(func() { n.trackActivity(ctx) })
+	if n.persister != nil {
+		n.tasks.Go(func() { background.Every(ctx, reportInterval, n.checkDiskSpace) })
+	}
 	n.tasks.Go(func() { n.chargeFallbacks(ctx) })
 	n.tasks.Go(func() { n.logWrongDates(ctx) })
 	n.tasks.Go(func() {

@@ -3,6 +3,7 @@ package slotstore
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/rlserver/rlserver/snapshot"
 )
@@ -27,6 +28,17 @@ func (p *Persister) Stats() (s Stats) {
 	s.LastSave, s.RecordsSinceSave = p.lastSave, s.JournalRecords-p.recordsAtSave
 	s.SaveErr, s.JournalErr = p.saveErr, p.journalErr
 	return s
+}
+
+// NoteFree puts the current free bytes of the disk into the errors of Stats that name them.
+func (p *Persister) NoteFree(free int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, why := range []*error{&p.journalErr, &p.saveErr} {
+		if errors.Is(*why, snapshot.ErrReserve) {
+			*why = fmt.Errorf("%w: %d bytes are free", snapshot.ErrReserve, free)
+		}
+	}
 }
 
 // Opened returns a channel that is closed when the files are indexed, so that slots
