@@ -46,6 +46,8 @@ func (r *randomRun) faults() []eventKind {
 		fault("slow a node down", 1, r.sicken("is slow", delayed(slowLink))),
 		fault("stall a node", 1, r.sicken("keeps stalling", stalling(300*time.Millisecond, time.Second))),
 		fault("close a bus port", 1, r.sicken("has its bus port closed", firewalled)),
+		fault("slow a disk down", 1, r.slowDisk),
+		fault("let a disk hang", 1, r.hangDisk),
 		fault("heal the links", 6, r.healLinks),
 		fault("crash a node", 2, r.crashNode),
 		fault("crash and restart a node", 2, r.bounceNode),

@@ -20,6 +20,7 @@ type history struct {
 	longStops []stay // from SIGTERM until an exit that took all of --drain-timeout
 	removals  []stay // each is the instant at which a node's removal was asked for
 	badLinks  []badLinks
+	badDisks  []badDisk
 	surveys   []survey
 
 	removed []string              // the members that the healed cluster lacks
@@ -117,7 +118,7 @@ func (h *history) replicatedAfter(t time.Time) time.Time {
 // copiedAfter is replicatedAfter, unless a replica may have crashed before it has saved what it got.
 func (h *history) copiedAfter(t time.Time) time.Time {
 	t = h.replicatedAfter(t)
-	if saved := t.Add(unsaved); len(nodesDuring(h.crashes, period{t, saved})) > 0 {
+	if saved := h.savedAfter(t); len(nodesDuring(h.crashes, period{t, saved})) > 0 {
 		return h.copiedAfter(saved)
 	}
 	return t
@@ -189,6 +190,7 @@ func (h *history) spreading(change request) period {
 	if h.disturbed(p) || change.outcome == unanswered {
 		p.to = h.replicatedAfter(h.linksGoodFrom(p.to))
 	}
+	p.to = h.loggedAfter(p.to)
 	return p
 }
 

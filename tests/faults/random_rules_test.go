@@ -182,7 +182,7 @@ func (j *judge) mayChangeBeforeRefund(e *entry) bool {
 		inEffect := period{other.from, j.linksGoodFrom(other.to)}
 		return (other.action == reset || other.action == refund || other.action == restore) && inEffect.overlaps(p)
 	}
-	return j.ownerCrashed(period{p.from, p.to.Add(unsaved)}) || j.mayBeOnOneCopy(p) || j.oldCopyMayReturn(p) ||
+	return j.ownerCrashed(period{p.from, j.savedAfter(p.to)}) || j.mayBeOnOneCopy(p) || j.oldCopyMayReturn(p) ||
 		j.windowAt(p.from) != j.windowAt(p.to) || j.mayMissDate() || j.mistakeDuring(p) != nil || slices.ContainsFunc(j.entries, lowers)
 }
 
@@ -347,7 +347,7 @@ func (j *judge) withLosses(e *entry, s step) step {
 		}
 	}
 	// A reset is acknowledged only when the owner and the replica have saved it.
-	if e.action != reset && j.ownerCrashed(period{stored.from, stored.to.Add(unsaved)}) {
+	if e.action != reset && j.ownerCrashed(period{stored.from, j.savedAfter(stored.to)}) {
 		s = s.doubted(lastMoments)
 	}
 	switch s.operator {
@@ -389,7 +389,7 @@ func (j *judge) ownerCrashed(p period) bool {
 // oldCopyMayReturn reports whether a node that was away during p, or left before it had saved the changes of p, may
 // have been the slot's replica again, without a new copy yet, when the owner failed.
 func (j *judge) oldCopyMayReturn(p period) bool {
-	p.to = j.replicatedAfter(p.to).Add(unsaved)
+	p.to = j.savedAfter(j.replicatedAfter(p.to))
 	return slices.ContainsFunc(j.absences, func(away stay) bool { return away.overlaps(p) && j.ownerCrashedAtReturn(away) })
 }
 
@@ -398,7 +398,7 @@ func (j *judge) oldCopyMayReturn(p period) bool {
 func (j *judge) ownerCrashedAtReturn(away stay) bool {
 	copied := j.replicatedAfter(away.to)
 	return j.ownerCrashed(period{away.to.Add(-reconnectsWithin), copied}) || slices.ContainsFunc(j.absences, func(next stay) bool {
-		return next.node == away.node && next.from.After(away.from) && next.from.Before(copied.Add(unsaved)) && j.ownerCrashedAtReturn(next)
+		return next.node == away.node && next.from.After(away.from) && next.from.Before(j.savedAfter(copied)) && j.ownerCrashedAtReturn(next)
 	})
 }
 
@@ -406,7 +406,7 @@ func (j *judge) ownerCrashedAtReturn(away stay) bool {
 // may just have replaced an absent replica. That copy can be from an earlier time as the replica, before p.
 func (j *judge) newReplicaCrashed(p period) bool {
 	return slices.ContainsFunc(j.crashes, func(crash stay) bool {
-		before := period{crash.from.Add(-unsaved), crash.from.Add(-time.Millisecond)}
+		before := period{j.unsavedAt(crash).from, crash.from.Add(-time.Millisecond)}
 		if crash.from.Before(p.from) || !j.troubled(before) || slices.Contains(nodesDuring(j.service, before), crash.node) {
 			return false
 		}
