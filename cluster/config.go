@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/base/discovery"
+	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
@@ -38,6 +39,8 @@ type Config struct {
 	// Syncs, if not nil, returns how long this node has lately waited for its disk. It must not block. Its type is
 	// internal and may change.
 	Syncs func() activity.Syncs
+	// LogTimer, if not nil, times the calls to the Raft log. Its type is internal and may change.
+	LogTimer *disktime.Timer
 	// Observe, if not nil, gets the state of all members about five times a second, and returns what they should know
 	// about this node's service for Redis clients. Its type is internal and may change.
 	Observe func([]discovery.Member) discovery.Contact

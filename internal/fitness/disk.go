@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/report/activity"
@@ -8,7 +9,10 @@ import (
 )
 
 const (
-	slowSync    = 100 * time.Millisecond // times the multiplier
+	slowSync = 200 * time.Millisecond // times the multiplier
+	// votingSync, times the multiplier, is the longest sync with which a voter surely helps to elect a leader. Its vote
+	// takes four syncs, and must arrive within 2 s times the multiplier.
+	votingSync  = 400 * time.Millisecond
 	hangingSync = 10 * time.Second
 )
 
@@ -32,6 +36,12 @@ func (j *Judgment) judgeDisks(c *Cluster) {
 	if hasSuccessor {
 		v.Do = activity.HandOver
 	}
+	votesWithOthers := len(c.Members) > 1 && c.member(c.ID).Votes
+	if v.Cause == activity.SlowDisk && !v.Note && votesWithOthers {
+		needed := int((c.own().Syncs.Usual + votingSync - 1) / votingSync)
+		v.Advice += fmt.Sprintf(" Until then, start all nodes with --raft-multiplier %d, "+
+			"or the cluster may elect no leader after a failure.", needed)
+	}
 	j.add(v)
 }
 
@@ -41,11 +51,16 @@ func (c *Cluster) diskVerdict(s activity.Syncs) (v activity.Verdict) {
 	case s.Waiting >= hangingSync:
 		v.Cause, v.Problem = activity.HangingDisk, "has a disk that has not answered for "+display.Duration(s.Waiting.Truncate(time.Second))
 	case s.Usual >= c.scaled(slowSync):
-		v.Cause, v.Problem = activity.SlowDisk, "has a slow disk, whose syncs take "+display.Duration(s.Usual.Round(time.Millisecond))
+		v.Cause, v.Problem = activity.SlowDisk, "has a slow disk, whose syncs take "+s.Usual.Round(10*time.Millisecond).String()
+		v.Note = s.Usual <= c.scaled(votingSync)
 	default:
 		return v
 	}
-	v.Problem += ". The counts of the last " + display.Duration(s.Unsaved.Round(time.Second)) + " are unsaved"
+	if roundedUp := (s.Unsaved + time.Second - 1).Truncate(time.Second); roundedUp > 0 {
+		v.Problem += ". The counts of the last " + display.Duration(roundedUp) + " are unsaved"
+	} else {
+		v.Problem += ". No counts are unsaved yet"
+	}
 	v.Advice = "Repair the disk, or move the node to a faster one."
 	return v
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/base/disktime"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/slotstore"
 )
 
@@ -25,6 +27,16 @@ func (d diskAdapter) Saved() commands.SaveInfo {
 		info.Stopped = s.JournalErr.Error()
 	}
 	return info
+}
+
+// syncsOf returns a function that reports the longer waits of the journal and the Raft log, which may be on two disks.
+func syncsOf(journal *slotstore.Persister, raftLog *disktime.Timer) func() activity.Syncs {
+	return func() activity.Syncs {
+		s := journal.Syncs()
+		s.Usual = max(s.Usual, raftLog.Usual())
+		s.Waiting = max(s.Waiting, raftLog.Waiting())
+		return s
+	}
 }
 
 // diskMetrics describes the disk for the admin server.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
@@ -112,6 +113,8 @@ func (n *Node) openCluster(
 			Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU(), Cores: cores, AutoDrain: cfg.Cluster.AutoDrain,
 		}
 	}
+	c.LogTimer = disktime.New(platform.Now)
+	c.Syncs = syncsOf(persister, c.LogTimer)
 	if c.Shared {
 		if c.Bus, err = n.openBus(ctx); err != nil {
 			return nil, err

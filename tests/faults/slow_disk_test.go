@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -22,17 +23,21 @@ func withSingleNode(t *testing.T, test func(*testing.T, *harness.Node), flags ..
 	})
 }
 
-// expectStatus checks that /v1/status has all the texts. Without any, nothing may need attention.
+// expectStatus checks that /v1/status has all the texts.
 func expectStatus(t *testing.T, n *harness.Node, texts ...string) {
 	t.Helper()
-	if len(texts) == 0 {
-		texts = []string{`"needs_attention":false`}
-	}
 	_, body := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/v1/status", "", "")
 	for _, text := range texts {
 		if !strings.Contains(body, text) {
 			t.Fatalf("the status on %s lacks %q:\n%s", n.Name, text, body)
 		}
+	}
+}
+
+func expectSoundDisks(t *testing.T, n *harness.Node) {
+	t.Helper()
+	if _, body := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/v1/status", "", ""); strings.Contains(body, `"topic":"disk"`) {
+		t.Fatalf("the status on %s names a disk:\n%s", n.Name, body)
 	}
 }
 
@@ -70,4 +75,128 @@ func TestElectionWithASlowFollower(t *testing.T) {
 			})
 		})
 	}
+}
+
+const diskNamedWithin = 15 * time.Second
+
+func TestSingleNodeNamesItsDisk(t *testing.T) {
+	for _, c := range []struct {
+		sync    string
+		each    time.Duration
+		idle    bool
+		problem string
+	}{
+		{"1s", harness.Hangs, false, "The counts of the last 1"},
+		{"1s", harness.Hangs, true, "No counts are unsaved"},
+		{"off", harness.Hangs, true, "has not answered for"},
+		{"1h", 300 * time.Millisecond, false, "syncs take 300ms"},
+		{"always", 300 * time.Millisecond, false, "syncs take 300ms"},
+		{"1s", 9 * time.Second, true, "has a slow disk"},
+	} {
+		t.Run(fmt.Sprintf("sync %s, each %s, idle %t", c.sync, c.each, c.idle), func(t *testing.T) {
+			withSingleNode(t, func(t *testing.T, n *harness.Node) {
+				<-time.After(10 * time.Second)
+				n.Disk().SetSyncTime(c.each)
+				for begun := time.Now(); time.Since(begun) < diskNamedWithin-time.Second; <-time.After(time.Second / 2) {
+					if !c.idle {
+						n.Do(t, "RL.ALLOW key 1000 1d")
+					}
+				}
+				expectStatus(t, n, `"topic":"disk"`, c.problem)
+				n.Do(t, "INFO")
+				servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
+
+				n.Disk().SetSyncTime(0)
+				<-time.After(diskNamedWithin)
+				expectSoundDisks(t, n)
+			}, "--sync", c.sync)
+		})
+	}
+}
+
+func TestOneLongSyncRaisesNothing(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *harness.Node) {
+		watch := func(seconds int, command string) {
+			for range 2 * seconds {
+				n.Do(t, command)
+				<-time.After(time.Second / 2)
+				expectSoundDisks(t, n)
+			}
+		}
+		for _, command := range []string{"RL.ALLOW key 1000 1d", "PING"} {
+			n.Disk().SetSyncTime(harness.Hangs)
+			watch(8, command)
+			n.Disk().SetSyncTime(0)
+			watch(4, command)
+		}
+
+		n.Disk().SetSnapshotSyncTime(time.Second / 2)
+		saver, saved := harness.Dial(t, n.Addr, nil), make(chan error, 1)
+		go func() {
+			_, err := saver.Try("RL.SAVE")
+			saved <- err
+		}()
+		watch(8, "RL.ALLOW key 1000 1d")
+		if made := harness.Run(t, "backup", "--url", "http://"+n.AdminAddr, filepath.Join(t.TempDir(), "backup")); made.Exit != 0 {
+			t.Fatalf("%+v", made)
+		}
+		watch(12, "RL.ALLOW key 1000 1d")
+		if err := <-saved; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// No policy changes, so the Raft log does not notice the disk.
+func TestHangingDiskOfAFollowerIsNamed(t *testing.T) {
+	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.sick.Disk().SetSyncTime(harness.Hangs)
+		<-time.After(diskNamedWithin)
+		for _, n := range s.Nodes {
+			expectStatus(t, n, s.sick.Name+" has a disk that has not answered", `"needs_attention":true`)
+		}
+		s.expectLimitsHold(s.Nodes...)
+		s.sick.Disk().SetSyncTime(0)
+		<-time.After(3 * time.Second)
+		expectSoundDisks(t, s.first)
+	})
+}
+
+func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
+	for _, command := range []string{"PING", "RL.POLICY.SET other TIER other LIMIT 1 WINDOW 1s"} {
+		t.Run(command, func(t *testing.T) {
+			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+				s.first.Disk().SetSyncTime(2 * time.Second)
+				for begun := time.Now(); time.Since(begun) < diskNamedWithin; <-time.After(time.Second / 2) {
+					_, _ = s.other.Try(command) // a change gets no answer in time from the first leader
+				}
+				expectStatus(t, s.other, s.first.Name+" has a slow disk")
+				for i := range 20 {
+					s.other.Do(t, fmt.Sprint("RL.CLIENT.SET c", i, " TIER gold"))
+					if leader := s.other.Status(t)["leader"]; leader == s.first.Name {
+						t.Fatalf("%s leads", leader)
+					}
+					<-time.After(time.Second)
+				}
+				s.expectLimitsHold(s.other, s.sick)
+			})
+		})
+	}
+}
+
+func TestAdvisedMultiplierElectsALeader(t *testing.T) {
+	const each, advised = 1200 * time.Millisecond, "3"
+	t.Run("advice", func(t *testing.T) {
+		withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+			s.sick.Disk().SetSyncTime(each)
+			<-time.After(diskNamedWithin)
+			expectStatus(t, s.first, "--raft-multiplier "+advised)
+		})
+	})
+	t.Run("election", func(t *testing.T) {
+		withSlowCluster(t, func(_ *testing.T, s *slowCluster) {
+			s.sick.Disk().SetSyncTime(each)
+			s.expectTakeover(3 * time.Minute)
+		}, "--raft-multiplier", advised)
+	})
 }

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,9 +17,10 @@ const Hangs = 24 * time.Hour
 type SimulatedDisk struct {
 	process context.Context // ends with the process, which then waits for no sync
 
-	syncTime atomic.Int64
-	changed  background.Signal
-	free     atomic.Pointer[int64] // nil for the real space
+	syncTime     atomic.Int64
+	snapshotTime atomic.Int64
+	changed      background.Signal
+	free         atomic.Pointer[int64] // nil for the real space
 }
 
 // Disk returns the disk of a simulated server.
@@ -29,6 +31,9 @@ func (d *SimulatedDisk) SetSyncTime(each time.Duration) {
 	d.syncTime.Store(int64(each))
 	d.changed.Notify()
 }
+
+// SetSnapshotSyncTime sets how much longer each sync of a snapshot of buckets takes.
+func (d *SimulatedDisk) SetSnapshotSyncTime(more time.Duration) { d.snapshotTime.Store(int64(more)) }
 
 // SetFree sets the free space that the disk reports. No write fails for that.
 func (d *SimulatedDisk) SetFree(bytes int64) { d.free.Store(&bytes) }
@@ -65,7 +70,7 @@ type simulatedFS struct {
 // Create implements snapshot.FS.
 func (f simulatedFS) Create(name string) (snapshot.File, error) {
 	file, err := f.FS.Create(name)
-	return simulatedFile{file, f.disk}, err
+	return simulatedFile{file, f.disk, strings.Contains(name, ".snapshot")}, err
 }
 
 // Sync implements snapshot.FS.
@@ -87,11 +92,15 @@ func (f simulatedFS) Free() (int64, error) {
 type simulatedFile struct {
 	snapshot.File
 
-	disk *SimulatedDisk
+	disk       *SimulatedDisk
+	isSnapshot bool
 }
 
 // Sync implements snapshot.File.
 func (f simulatedFile) Sync() error {
+	if more := time.Duration(f.disk.snapshotTime.Load()); f.isSnapshot && more > 0 {
+		background.Sleep(f.disk.process, more)
+	}
 	if err := f.disk.sync(); err != nil {
 		return err
 	}
