@@ -177,7 +177,7 @@ func (o *office) expectResetsRecorded(changes []adminapi.Change, listed time.Tim
 		j := o.history.judge(a)
 		var due []period
 		for _, e := range a.entries {
-			queued := period{e.from, e.to.Add(reconnectsWithin)}
+			queued := period{e.from, later(e.to.Add(reconnectsWithin), j.savedAfter(e.to))}
 			if e.action != reset || e.outcome != executed || e.to.After(listed) || j.disturbed(queued) {
 				continue
 			}
