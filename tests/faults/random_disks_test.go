@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -84,6 +85,12 @@ func (r *randomRun) spoilDisk(syncTime time.Duration) *harness.Node {
 		}
 	})
 	return n
+}
+
+// diskBad reports whether a disk was slow or hanging during p, or its node may not have caught up with the Raft log.
+func (h *history) diskBad(p period) bool {
+	p.from = p.from.Add(-reconnectsWithin)
+	return slices.ContainsFunc(h.badDisks, func(bad badDisk) bool { return bad.overlaps(p) })
 }
 
 // unsavedAt returns the time whose changes a crash may have taken from the node's disk.

@@ -109,7 +109,7 @@ func (r *randomRun) auditCrowd(c *crowd) {
 		case extra > 0 && to.doubtful == from.doubtful && r.isCalm(j, p):
 			r.t.Errorf("from %s to %s, %d unused units of the crowd stayed charged", clockTime(p.from), clockTime(p.to), extra)
 		}
-		if !j.linksBad(to.period) { // no earlier return can arrive later
+		if !j.linksBad(to.period) && !j.diskBad(to.period) { // no earlier return can arrive later
 			from = to
 		}
 	}
