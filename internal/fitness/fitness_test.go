@@ -157,6 +157,7 @@ func TestJudge(t *testing.T) {
 		{"old policies during an election", "x", []change{uncalledX, newPolicy}, 0, ""},
 		{"old policies", "x", []change{uncalledX, newPolicy}, s, "x old_policies Unready RefuseCallers"},
 		{"old policies, and the leader is sending", "x", []change{newPolicy, func(c *Cluster) { c.own().Applied = 7 }}, time.Hour, ""},
+		{"old policies, and a long sync", "x", []change{uncalledX, newPolicy, func(c *Cluster) { c.own().Syncs.Waiting = s }}, 3 * s, ""},
 		{"old policies, and nobody has a leader", "x", []change{uncalledX, newPolicy, func(c *Cluster) {
 			c.Reports["a"].HasLeader, c.Reports["b"].HasLeader = false, false
 		}}, time.Hour, ""},

@@ -20,7 +20,10 @@ func (j *Judgment) judgePolicies(c *Cluster, before *Judgment, now time.Time) {
 			missed = missed || r.Policies > own.Applied
 		}
 	}
-	unreached := j.unreached.observe(Member{}, othersHaveLeader && !own.HasLeader, now) >= c.scaled(unreachedFor)
+	// A node also knows no leader while it writes its vote.
+	waitsForDisk := own.Syncs.Waiting >= c.scaled(slowSync) || c.diskVerdict(own.Syncs).Cause != ""
+	uncalled := othersHaveLeader && !own.HasLeader && !waitsForDisk
+	unreached := j.unreached.observe(Member{}, uncalled, now) >= c.scaled(unreachedFor)
 	refuses := unreached || before.Demands(c.Name, activity.RefuseCallers) != nil // until it has caught up
 	if refuses && missed {
 		j.add(activity.Verdict{

@@ -178,7 +178,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 					}
 					<-time.After(time.Second)
 				}
-				s.expectLimitsHold(s.other, s.sick)
+				s.expectLimitsHold(s.Nodes...)
 			})
 		})
 	}
