@@ -307,7 +307,7 @@ function resolveTo(t, hosts) {
 
 test("a name with several addresses", async (t) => {
   // The certificate has the name localhost, but none of these addresses. The last one is dead.
-  const hosts = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
+  const hosts = ["127.0.42.2", "127.0.42.3", "127.0.42.4"];
   const reached = new Set();
   const serve = (client) => {
     reached.add(client.localAddress);
@@ -337,7 +337,7 @@ function fillThreadPool(t) {
 
 const named = (address, name = "localhost") => address.replace(/.*:/, `${name}:`);
 
-for (const hosts of [["127.0.0.1"], ["127.0.0.1", "127.0.0.2"]]) {
+for (const hosts of [["127.0.0.1"], ["127.0.0.1", "127.0.42.2"]]) {
   test(`a lost connection is reopened while the thread pool is full: ${hosts}`, async (t) => {
     const key = randomUUID();
     const lookup = resolveTo(t, hosts);
@@ -380,7 +380,7 @@ test("a call follows a name that appears or moves", async (t) => {
   resolveTo(t, hosts);
   const byName = connect({}, named((await relay(t)).address));
   assert.match((await byName.check("k")).error.message, /localhost.*no address/);
-  hosts[0] = "127.0.0.2";
+  hosts[0] = "127.0.42.2";
   assert.match((await byName.check("k")).error.message, /localhost.*ECONNREFUSED/);
   hosts[0] = "127.0.0.1";
   assert.ifError((await byName.check("k")).error);

@@ -56,13 +56,13 @@ def test_settlement_is_retried_on_another_server(connect, relays, key):
 
 def test_name_with_several_addresses(connect, relays, key, monkeypatch):
     # The certificate has the name localhost, but none of these addresses. The last one is dead.
-    first = relays("127.0.0.2", 0, "RLSERVER_TLS")
+    first = relays("127.0.42.2", 0, "RLSERVER_TLS")
     port = first.server_address[1]
-    second = relays("127.0.0.3", port, "RLSERVER_TLS")
+    second = relays("127.0.42.3", port, "RLSERVER_TLS")
     real = socket.getaddrinfo
 
     def getaddrinfo(host, *args, **options):
-        hosts = ["127.0.0.2", "127.0.0.3", "127.0.0.4"] if host == "localhost" else [host]
+        hosts = ["127.0.42.2", "127.0.42.3", "127.0.42.4"] if host == "localhost" else [host]
         return [found for host in hosts for found in real(host, *args, **options)]
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
@@ -116,8 +116,8 @@ def test_last_known_address_is_used_until_the_name_has_another(connect, relay, r
     names["localhost"] = None
     relay.faults = ["lose"]
     assert [limiter.check("k").fallback for _ in range(2)] == [True, False]
-    relays("127.0.0.2", port)
-    names["localhost"] = "127.0.0.2"
+    relays("127.0.42.2", port)
+    names["localhost"] = "127.0.42.2"
     relay.loading = True
     eventually(lambda: not limiter.check("k").fallback)
 
