@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"strings"
-
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -11,11 +9,11 @@ import (
 // showVerdicts adds a finding for each verdict of package fitness.
 func (f *findings) showVerdicts(verdicts []activity.Verdict) {
 	for _, v := range verdicts {
-		*f = append(*f, adminapi.Finding{
-			Topic: topicOf(v.Cause), Node: display.Readable(v.Node), Note: v.Note,
-			Problem: display.Readable(strings.TrimPrefix(v.Node+" "+v.Describe(), " ")) + ".",
-			Action:  display.Readable(v.Advice),
-		})
+		add := f.add
+		if v.Note {
+			add = f.note
+		}
+		add(topicOf(v.Cause), display.Readable(v.Node), display.Readable(v.Describe()), display.Readable(v.Advice))
 	}
 }
 
