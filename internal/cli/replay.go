@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/cli/replay"
 	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/replay"
 	"github.com/rlserver/rlserver/limit"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/replay"
+	"github.com/rlserver/rlserver/internal/cli/replay"
 )
 
 // replayOf writes files into a new folder, and returns the report of a replay there.

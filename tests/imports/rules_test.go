@@ -36,7 +36,7 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{module + "/raftfsm", module + "/cluster"},
-			not:     []string{"internal/ops", "internal/replay", "internal/entrance", "commands", "admin"},
+			not:     []string{"internal/ops", "internal/cli/replay", "internal/entrance", "commands", "admin"},
 			why:     "it declares the interfaces that it needs, so that it works without a cluster",
 		},
 		{
