@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/request/attrcost"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -162,8 +163,8 @@ func (s *Server) Pause(ctx context.Context, key string, l Limit, length time.Dur
 		return Decision{}, ErrClosed
 	}
 	defer s.calls.end()
-	d, err := s.engine.Pause(ctx, []byte(key), l.spec(), int64(max(length, 0)))
-	return newDecision(&decide.Result{Decision: d}, decide.NoPause()), err
+	d, err := s.buckets.Pause(ctx, []byte(key), l.spec(), int64(max(length, 0)))
+	return newDecision(&decide.Result{Decision: d}, buckets.NoPause()), err
 }
 
 // Check is like Allow, but uses the policies that match r, as RL.CHECK does. It charges
@@ -228,7 +229,7 @@ func (s *Server) usage(ctx context.Context, r *Request, options decide.UsageOpti
 	if err := b.fill(r, nil); err != nil {
 		return nil, err
 	}
-	rows, err := s.engine.Usage(ctx, &b.request.About, options)
+	rows, err := s.buckets.Usage(ctx, &b.request.About, options)
 	var all []Usage
 	for _, u := range rows {
 		row := Usage{

@@ -16,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/request/reservation"
 )
 
@@ -51,6 +52,7 @@ type Options struct {
 type Server struct {
 	node       *node.Node
 	engine     *decide.Engine
+	buckets    *buckets.Service
 	dispatcher *commands.Dispatcher
 	log        *slog.Logger
 	stopLog    func() // writes the last summary of repeated messages
@@ -116,6 +118,7 @@ func (s *Server) start(ctx context.Context, options *Options, platform node.Plat
 		return err
 	}
 	s.engine, s.dispatcher = s.node.Engine(), s.node.Dispatcher()
+	s.buckets = buckets.New(s.engine, nil)
 	return s.node.WaitReady(ctx)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/late"
 	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -36,6 +37,7 @@ const (
 	decideNotOwner   byte = 2 // the receiver does not serve the slot; its slot version follows
 	decideRefused    byte = 3 // not executed; the length-prefixed reason follows
 	decideInHandover byte = 4 // the slot is moving: retry in a separate call, so that other slots do not wait
+	decideFailed     byte = 5 // decideRefused for a sender with owner.CodesLevel; the reason begins with its code
 )
 
 // Limits for forwarded requests.
@@ -302,7 +304,7 @@ func (p *ownerCall) read(answer []byte) {
 		var text []byte
 		var version uint64
 		switch kind {
-		case decideAnswer, decideRefused:
+		case decideAnswer, decideRefused, decideFailed:
 			text = r.Bytes()
 		case decideNotOwner, decideInHandover:
 			version = r.Uvarint()
@@ -320,6 +322,8 @@ func (p *ownerCall) read(answer []byte) {
 			a.complete(q, text, nil)
 		case decideRefused:
 			a.complete(q, nil, notExecuted(p.node, errors.New(string(text))))
+		case decideFailed:
+			a.complete(q, nil, notExecuted(p.node, owner.ReadRefusal(text)))
 		default:
 			p.markUnserved(q, version, kind == decideInHandover)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/owner"
 )
 
 // Answerer executes the requests that another node forwarded in one call, in order. Just before the
@@ -115,11 +116,11 @@ func (n *Node) handleDecide(from *bus.Conn, payload []byte, reply bus.Reply, wai
 		reply.Refuse("cannot decode the forwarded requests: upgrade this node or the sender")
 		return
 	}
-	member, first := from.Peer().Role == bus.RoleMember, buf.headers[0]
+	first := buf.headers[0]
 	_, serves := n.Serve(first.slot)
 	moves := !serves && buf.oneSlot() && n.mayServeSoon(first)
 	if !wait && !moves {
-		n.executeCall(member, buf, false, reply)
+		n.executeCall(from.Peer(), buf, false, reply)
 		return
 	}
 	payload = bytes.Clone(payload)
@@ -134,7 +135,7 @@ func (n *Node) handleDecide(from *bus.Conn, payload []byte, reply bus.Reply, wai
 		buf := n.getBuffers()
 		defer n.bufferPool.Put(buf)
 		buf.read(payload)
-		n.executeCall(member, buf, timedOut, reply)
+		n.executeCall(from.Peer(), buf, timedOut, reply)
 	})
 }
 
@@ -152,8 +153,8 @@ const foreseeBatch = 16
 // not serve gets decideNotOwner, or decideInHandover if waiting may help and has not timed out.
 // Later requests for that slot are rejected too, even if the slot has arrived meanwhile, so that
 // they stay in order.
-func (n *Node) executeCall(member bool, buf *callBuffers, timedOut bool, reply bus.Reply) {
-	a := n.handler.Load().begin(member, len(buf.headers))
+func (n *Node) executeCall(from bus.Hello, buf *callBuffers, timedOut bool, reply bus.Reply) {
+	a := n.handler.Load().begin(from.Role == bus.RoleMember, len(buf.headers))
 	out, unserved := buf.out[:0], buf.unserved[:0]
 	for i, q := range buf.headers {
 		if i%foreseeBatch == 0 {
@@ -180,7 +181,9 @@ func (n *Node) executeCall(member bool, buf *callBuffers, timedOut bool, reply b
 			continue
 		}
 		kind := decideAnswer
-		if err != nil {
+		if err != nil && from.Level >= owner.CodesLevel {
+			kind, text = decideFailed, owner.AppendRefusal(text[:0], err)
+		} else if err != nil {
 			kind, text = decideRefused, append(text[:0], err.Error()...)
 		}
 		out = wire.AppendBytes(append(out, kind), text)

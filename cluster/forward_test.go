@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )
@@ -29,7 +30,7 @@ func (e echo) Answer(b, request []byte) ([]byte, error) {
 	}
 	switch string(request) {
 	case "no":
-		return b, errors.New("not this one")
+		return b, &owner.Refusal{Code: owner.TryAgain, Err: errors.New("not this one")}
 	case "panic":
 		panic("test panic")
 	}
@@ -61,6 +62,9 @@ func (a *testRequests) Answered(i int, answer []byte, err error) {
 		a.answers[i] = "unknown"
 		if errors.Is(err, ErrNotAsked) {
 			a.answers[i] = "not executed"
+		}
+		if owner.CodeOf(err) == owner.TryAgain {
+			a.answers[i] += ", with its code"
 		}
 	}
 	a.done <- i
@@ -119,7 +123,7 @@ func TestAsk(t *testing.T) {
 			want = append(want, all[i%2].name+text)
 			many, texts = append(many, slots[i%2]), append(texts, text)
 		}
-		texts[7], want[7] = "no", "not executed"
+		texts[7], want[7] = "no", "not executed, with its code"
 		a := newRequests(many, texts...)
 		sender.Ask(a)
 		for i, got := range a.wait(t) {
@@ -208,7 +212,7 @@ func TestBreaker(t *testing.T) {
 // Each forwarded request gets exactly one result, whatever bytes the owner replies.
 func FuzzAnswer(f *testing.F) {
 	answer := append([]byte{decideAnswer, 2}, "ab"...)
-	answer = append(answer, decideRefused, 1, 'x')
+	answer = append(answer, decideRefused, 1, 'x', decideFailed, 0)
 	f.Add(answer)
 	f.Add([]byte{decideAnswer, 200, 1})
 	f.Add([]byte{9})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -84,7 +85,7 @@ func (c *Call) resume(e *entry, w *resp.Writer, now int64) { c.entry, c.W, c.Now
 // unless it has refused as the owner.
 func (c *Call) fail(err error) {
 	c.entry.stats.failed.Add(1)
-	if c.forwarded != nil && errors.Is(err, decide.ErrNotExecuted) && !errors.Is(err, decide.ErrNoCopy) {
+	if c.forwarded != nil && errors.Is(err, decide.ErrNotExecuted) && owner.CodeOf(err) != owner.TryAgain {
 		c.forwarded.notOwner = true
 	}
 	c.writeError(err)
@@ -102,47 +103,27 @@ func (c *Call) writeError(err error) {
 type transaction struct {
 	slots  []uint16 // the slots of the queued commands' keys
 	writes bool     // a queued command may change a bucket
-
-	// keys and policies give access to the buckets in slots. They are nil unless EXEC has locked
-	// those slots.
-	keys     Held
-	policies PolicyKeyed
+	locked bool     // EXEC has locked the slots
 }
 
 // isolate locks the slots of the running transaction, so that no other client uses their buckets
 // between its commands. It does nothing if they are already locked, or if no command has keys.
 func (c *Call) isolate() {
 	tx := &c.tx
-	if tx.keys != nil || len(tx.slots) == 0 {
+	if tx.locked || len(tx.slots) == 0 {
 		return
 	}
 	slices.Sort(tx.slots)
-	tx.keys = c.d.cfg.Buckets.Hold(tx.slots)
+	keys := c.d.cfg.Buckets.Hold(tx.slots)
+	var policies PolicyKeyed
 	if c.d.cfg.PolicyBuckets != nil {
-		tx.policies = c.d.cfg.PolicyBuckets.Within(tx.keys)
+		policies = c.d.cfg.PolicyBuckets.Within(keys)
 	}
-	c.pipeline.UseLocked(tx.slots, tx.keys, tx.policies)
+	tx.locked = true
+	c.pipeline.UseLocked(tx.slots, owner.Access{Keys: keys, Policies: policies, Inspector: inspectorPort{keys, policies}})
 	c.S.Isolate(func() {
-		tx.keys.Release()
-		tx.keys, tx.policies = nil, nil
+		keys.Release()
+		tx.locked = false
 		c.pipeline.UseUnlocked()
 	})
-}
-
-// keyOps returns the operations on the buckets of RL.ALLOW keys. If a transaction has locked slots,
-// the operations use its locks.
-func (c *Call) keyOps() Keyed {
-	if c.tx.keys != nil {
-		return c.tx.keys
-	}
-	return c.d.cfg.Buckets
-}
-
-// policyOps returns the operations on the buckets of policies. If a transaction has locked slots,
-// the operations use its locks.
-func (c *Call) policyOps() PolicyKeyed {
-	if c.tx.policies != nil {
-		return c.tx.policies
-	}
-	return c.d.cfg.PolicyBuckets
 }

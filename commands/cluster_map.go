@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
@@ -95,7 +95,7 @@ func clusterSlots(c *Call, a *clusterMap) {
 	owned := a.owned
 	if len(owned) == 0 {
 		first := a.nodes[max(slices.IndexFunc(a.nodes, func(n *mapNode) bool { return n.alive }), 0)]
-		owned = []ownedRange{{0, decide.MaxSlot, first}}
+		owned = []ownedRange{{0, owner.MaxSlot, first}}
 	}
 	w := c.W
 	w.Array(len(owned))
@@ -185,7 +185,7 @@ func clusterInfo(c *Call, a *clusterMap) {
 		}
 	}
 	state := "ok"
-	if assigned <= decide.MaxSlot {
+	if assigned <= owner.MaxSlot {
 		state = "fail"
 	}
 	c.W.Verbatim(fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%d\r\ncluster_slots_pfail:%d\r\ncluster_slots_fail:0\r\n"+

@@ -1,6 +1,6 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/decide"
+import "github.com/rlserver/rlserver/internal/owner"
 
 // This file implements CLUSTER, READONLY, READWRITE and ASKING. To clients, a cluster looks like a
 // Redis Cluster without replicas. A standalone node returns the exact error of a Redis without
@@ -88,7 +88,7 @@ func (c *Call) slotArg() (slot uint16, inRange bool, err error) {
 	if !ok {
 		return 0, false, errNotInteger
 	}
-	return uint16(n), n >= 0 && n <= decide.MaxSlot, nil
+	return uint16(n), n >= 0 && n <= owner.MaxSlot, nil
 }
 
 func clusterCountKeys(c *Call) error {

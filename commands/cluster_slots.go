@@ -1,6 +1,6 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/decide"
+import "github.com/rlserver/rlserver/internal/owner"
 
 func slotListCommand() Command {
 	return Command{
@@ -69,8 +69,8 @@ func slotRebalanceCommand() Command {
 
 func runSlotMove(c *Call) error {
 	r := c.reader()
-	first := r.integer("first", 0, decide.MaxSlot)
-	last := r.integer("last", first, decide.MaxSlot)
+	first := r.integer("first", 0, owner.MaxSlot)
+	last := r.integer("last", first, owner.MaxSlot)
 	name := string(r.text("name", 1, r.maxKey))
 	if err := r.end(); err != nil {
 		return err

@@ -3,7 +3,7 @@ package commands
 import (
 	"errors"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
@@ -23,7 +23,7 @@ func (a standalone) Nodes() []NodeInfo {
 	info := a.server.Describe()
 	return []NodeInfo{{
 		Name: info.Node, ID: info.RunID, Addr: info.Addr, Role: "leader", State: activity.StateAlive,
-		Slots: decide.MaxSlot + 1, Epoch: standaloneVersion,
+		Slots: owner.MaxSlot + 1, Epoch: standaloneVersion,
 	}}
 }
 
@@ -32,7 +32,7 @@ func (standalone) Change(_ NodeChange, _ string, done func(error)) { done(errSta
 
 // Slots returns one range with all slots, owned by this server.
 func (a standalone) Slots() []SlotRange {
-	return []SlotRange{{First: 0, Last: decide.MaxSlot, Owner: a.server.Describe().Node, Version: standaloneVersion}}
+	return []SlotRange{{First: 0, Last: owner.MaxSlot, Owner: a.server.Describe().Node, Version: standaloneVersion}}
 }
 
 // Move always fails with errStandalone.

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -20,13 +21,14 @@ func (c *Config) copyFromEngine() {
 func newEngine(cfg *Config) *decide.Engine {
 	c := decide.Config{
 		Keys: cfg.Buckets, Policies: cfg.Policies, Ownership: cfg.Ownership, Disk: cfg.Persistence,
-		Clock: cfg.Clock, After: cfg.After, Bounds: cfg.Bounds, MaxKey: cfg.MaxKey,
+		Inspector: inspectorPort{cfg.Buckets, cfg.PolicyBuckets},
+		Clock:     cfg.Clock, After: cfg.After, Bounds: cfg.Bounds, MaxKey: cfg.MaxKey,
 		Starting: cfg.Starting, Loading: cfg.Loading, EnableIDs: cfg.EnableIDs,
 		OnFallback: cfg.Events.Fallback, OnConfirmed: cfg.Events.Decided,
 	}
 	if cfg.PolicyBuckets != nil {
 		c.PolicyBuckets = &policyPort{cfg.PolicyBuckets}
-		c.Scanner, _ = cfg.PolicyBuckets.(decide.PolicyScanner)
+		c.Scanner, _ = cfg.PolicyBuckets.(owner.PolicyScanner)
 	}
 	if s := cfg.Sharing; s != nil {
 		c.Forwarding = &decide.Forwarding{
@@ -42,22 +44,38 @@ func newEngine(cfg *Config) *decide.Engine {
 // Deprecated: To decide without RESP, use package rlserver.
 func (d *Dispatcher) Engine() *decide.Engine { return d.engine }
 
-// remotePort and policyPort let an engine call the ports whose methods have types of this package.
+// These types let an engine call the ports whose methods have types of this package.
 // Those types cannot be aliases, because apidiff reports that as an incompatible change.
 type (
-	remotePort struct{ Remote }
-	policyPort struct{ PolicyBuckets }
+	remotePort    struct{ Remote }
+	policyPort    struct{ PolicyBuckets }
+	inspectorPort struct {
+		Keyed
+		policies PolicyKeyed
+	}
 )
+
+// Inspect implements owner.Inspector.
+func (p inspectorPort) Inspect(key []byte, now int64) (state.Info, bool) {
+	info, found := p.Keyed.Inspect(key, now)
+	return state.Info(info), found
+}
+
+// InspectPolicy implements owner.Inspector.
+func (p inspectorPort) InspectPolicy(slot uint16, key []byte, now int64) (state.Info, bool) {
+	info, found := p.policies.InspectPolicy(slot, key, now)
+	return state.Info(info), found
+}
 
 // Ask implements decide.Forwarder.
 func (p remotePort) Ask(q decide.Questions) { p.Remote.Ask(q) }
 
-// Take implements decide.PolicyStore.
+// Take implements owner.PolicyStore.
 func (p *policyPort) Take(id state.TakeID, asks []policy.Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
 	return p.PolicyBuckets.Take(TakeID(id), asks, req, now, out)
 }
 
-// TakeEarly implements decide.PolicyStore. It only peeks, unless the store has this method of state.Store.
+// TakeEarly implements owner.PolicyStore. It only peeks, unless the store has this method of state.Store.
 func (p *policyPort) TakeEarly(id state.TakeID, asks []policy.Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
 	type earlyTaker interface {
 		TakeEarly(state.TakeID, []policy.Ask, limit.Request, int64, []limit.Decision) (bool, error)
@@ -69,7 +87,7 @@ func (p *policyPort) TakeEarly(id state.TakeID, asks []policy.Ask, req limit.Req
 	return false, err
 }
 
-// GiveBack implements decide.PolicyStore.
+// GiveBack implements owner.PolicyStore.
 func (p *policyPort) GiveBack(id state.TakeID, slot uint16, key []byte, now int64) bool {
 	return p.PolicyBuckets.GiveBack(TakeID(id), slot, key, now)
 }

@@ -7,6 +7,9 @@ import (
 	"sync"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -18,6 +21,7 @@ type Dispatcher struct {
 	byName  map[string]*entry // by name and alias
 	entries []*entry          // all runnable commands and subcommands, sorted by name
 	engine  *decide.Engine
+	buckets *buckets.Service
 
 	errorStats     errorStats
 	rate           rate
@@ -52,7 +56,11 @@ func New(cfg Config) (*Dispatcher, error) {
 	if cfg.Engine == nil {
 		cfg.Engine = newEngine(&cfg)
 	}
-	d := &Dispatcher{cfg: cfg, table: Table(), engine: cfg.Engine}
+	var domains func() *envoyconfig.Set
+	if cfg.Ops != nil && cfg.Ops.Domains != nil {
+		domains = cfg.Ops.Domains.View
+	}
+	d := &Dispatcher{cfg: cfg, table: Table(), engine: cfg.Engine, buckets: buckets.New(cfg.Engine, domains)}
 	d.byName = d.compile(d.table, nil)
 	slices.SortFunc(d.entries, func(a, b *entry) int { return strings.Compare(a.fullName, b.fullName) })
 	d.slow.threshold.Store(DefaultSlow)
@@ -103,7 +111,7 @@ func (d *Dispatcher) Command(s *resp.Session, w *resp.Writer, args [][]byte, now
 		err = c.authorize(e)
 	}
 	if err == nil && d.cfg.Sharing != nil && d.cfg.Sharing.Gateway && e.Category == CategoryAdmin && e.namesBuckets() {
-		err = errGateway
+		err = owner.ErrGateway
 	}
 	if err == nil {
 		err = d.ready(e)
@@ -153,9 +161,8 @@ func (c *Call) reject(e *entry, err error) {
 	c.writeError(err)
 }
 
-// run counts and executes the command e, and replies with the handler's error, if any. Two errors
-// are handled differently: if another node owns the slot, run redirects the client or forwards the
-// command, and after decide.ErrFlushFirst the command waits for the earlier replies.
+// run counts and executes the command e, and replies with the handler's error, if any. After
+// decide.ErrFlushFirst, the command waits for the earlier replies instead.
 func (c *Call) run(e *entry) {
 	c.entry = e
 	c.S.Ran(&e.fullName)
@@ -184,12 +191,6 @@ func (c *Call) run(e *entry) {
 	if errors.Is(err, decide.ErrFlushFirst) {
 		c.S.AfterDeferred()
 		return
-	}
-	if remote, ok := errors.AsType[*notOwnerError](err); ok {
-		if err = c.redirect(e, c.Args); err == nil {
-			c.forward(remote.Target, c.Args)
-			return
-		}
 	}
 	c.fail(err)
 }

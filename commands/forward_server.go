@@ -2,11 +2,12 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/resp"
 )
 
-// Answered executes the requests of one call that another node forwarded. It runs RESP
-// commands itself, and passes decisions to the engine.
+// Answered executes the requests of one call that another node forwarded. It passes them to the engine,
+// except the RESP commands of nodes before 0.7.0.
 type Answered struct {
 	d      *Dispatcher
 	call   decide.ForwardedCall
@@ -23,7 +24,7 @@ func (d *Dispatcher) Answering(member bool, requests int, now int64) *Answered {
 		a = &Answered{d: d}
 	}
 	a.member, a.now = member, now
-	d.engine.BeginForwarded(&a.call, requests, now)
+	d.engine.BeginForwarded(&a.call, member, requests, now)
 	return a
 }
 
@@ -33,7 +34,7 @@ func (a *Answered) Foresee(requests [][]byte) { a.call.Preload(requests) }
 // Answer executes one request and appends its reply to b. After an error, nothing was
 // executed.
 func (a *Answered) Answer(b, request []byte) ([]byte, error) {
-	if decide.IsCommand(request) {
+	if owner.IsCommand(request) {
 		return a.runCommand(b, request)
 	}
 	return a.call.Execute(b, request)
@@ -52,44 +53,45 @@ func (a *Answered) Holds() bool {
 
 // forwardedCommand is the state of a session that runs a command for another node.
 type forwardedCommand struct {
-	target   decide.Target // the slot and bucket that the sending node determined
-	notOwner bool          // the command failed, because this node does not serve its slot
+	owner.Command
+
+	notOwner bool // the command failed, because this node does not serve its slot
 }
 
 // runCommand runs a forwarded command in a new session, and appends its RESP reply to b. It returns
 // an error instead if the request is malformed, if the sender is a gateway that may not run the
 // command, or if this node does not serve the command's slot.
 func (a *Answered) runCommand(b, request []byte) ([]byte, error) {
-	cmd, err := decide.ReadCommand(request)
+	cmd, err := owner.ReadCommand(request)
 	if err != nil {
 		return b, err
 	}
 	e, err := a.d.find(cmd.Args)
 	if err != nil || e.Category != Category(cmd.Category) || !e.namesBuckets() || !arityFits(e.arity, len(cmd.Args)) {
-		return b, decide.ErrMalformed
+		return b, owner.ErrMalformed
 	}
 	if !a.member && e.Category != CategoryDecide && e.Category != CategoryRead {
-		return b, errGateway
+		return b, owner.ErrGateway
 	}
-	if err := a.call.UseSlot(cmd.Slot); err != nil {
-		return b, err
+	if !a.call.UseSlot(cmd.Slot) {
+		return b, owner.ErrNotOwner
 	}
 
 	limits := resp.DefaultLimits()
 	s := resp.NewSession(resp.ClientInfo{CreatedAt: a.now}, a.d.As(OpenUsers().Initial()), &limits, nil)
 	s.SetProto(cmd.Proto)
 	c := s.Context.(*Call)
-	c.forwarded, c.pipeline.LocalOnly = &forwardedCommand{target: cmd.Target}, true
+	c.forwarded, c.pipeline.LocalOnly = &forwardedCommand{Command: cmd}, true
 	for frame := resp.AppendCommand(nil, cmd.Args); len(frame) > 0; {
 		n := copy(s.Buffer(), frame)
 		s.Received(n)
 		frame = frame[n:]
 		if status := s.Process(a.now); status == resp.StatusWait || status == resp.StatusClose {
-			return b, decide.ErrMalformed
+			return b, owner.ErrMalformed
 		}
 	}
 	if c.forwarded.notOwner {
-		return b, decide.ErrNotOwner
+		return b, owner.ErrNotOwner
 	}
 	return append(b, s.Output()...), nil
 }

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp"
 )
@@ -60,25 +61,14 @@ func (c *Call) pauseKey(req *decide.Request, spec *limit.Spec) error {
 		return err
 	}
 	if req.Pause == 0 {
-		req.Charge = decide.NoPause()
+		req.Charge = buckets.NoPause()
 		return c.allow(req.About.Client, spec, &req.Charge, writeAllow)
 	}
-	if c.slotLost {
-		return decide.ErrSlotLost
-	}
-	d, reply, err := c.pipeline.Pause(req.About.Client, *spec, req.Pause, c.Now)
-	if reply == nil {
-		return c.writePause(d, err)
-	}
-	c.afterForwarding(func() error { return c.writePause(reply.Paused()) })
-	return nil
-}
-
-func (c *Call) writePause(d limit.Decision, err error) error {
-	if err == nil {
-		writeDecision(c.W, 5, &d)
-	}
-	return err
+	op := c.d.buckets.NewPause(req.About.Client, *spec, req.Pause)
+	return c.askOne(op, func() error {
+		writeDecision(c.W, 5, &op.Decision)
+		return nil
+	})
 }
 
 func writeAllow(c *Call, result *decide.Result) { writeDecision(c.W, 5, &result.Decision) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -67,7 +68,7 @@ func runExplain(c *Call) error {
 			*record = string(request.Client)
 		}
 	}
-	scopes, x := view.Explain(&request), c.pipeline.NewExplanation(req)
+	scopes, x := view.Explain(&request), c.d.buckets.NewExplanation(req)
 	for i := range scopes {
 		if rule := scopes[i].Rule; rule != nil {
 			if err := x.AddPick(view, &scopes[i].Pick, rule, &request); err != nil {
@@ -75,23 +76,29 @@ func runExplain(c *Call) error {
 			}
 		}
 	}
-	return c.startAndReply(x.Start, func() error {
+	peeks := x.Operations(c.Now)
+	return c.ask(func() error {
+		for _, peek := range peeks {
+			if outcome := peek.Result(); outcome.Local && outcome.Err != nil {
+				return outcome.Err
+			}
+		}
 		results := x.Results()
 		c.W.Array(len(scopes))
 		for i := range scopes {
-			result := &decide.Explained{Unknown: true}
+			result := &buckets.Explained{Unknown: true}
 			if scopes[i].Rule != nil {
 				result, results = &results[0], results[1:]
 			}
 			c.writeScope(view, &scopes[i], result, record)
 		}
 		return nil
-	})
+	}, peeks...)
 }
 
 // writeScope writes the RL.EXPLAIN map of one scope. result is for the scope's deciding policy. record
 // is nil if no record applies, and "" if the user may not see its name.
-func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *decide.Explained, record *string) {
+func (c *Call) writeScope(view *policy.View, s *policy.Explanation, result *buckets.Explained, record *string) {
 	w := c.W
 	w.Map(8 + int(bit(record != nil)+bit(s.Exempt != nil)+bit(result.Penalized)+2*bit(result.LossMS > 0)+2*bit(result.Price != nil)))
 	c.field("scope").BulkString(s.Scope)

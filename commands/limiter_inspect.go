@@ -1,11 +1,9 @@
 package commands
 
 import (
-	"errors"
+	"bytes"
 
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/internal/owner"
 )
 
 func inspectCommand() Command {
@@ -35,55 +33,25 @@ func runInspect(c *Call) error {
 	if !c.user.Reaches(bucket.Name) {
 		bucket.Name = c.Args[1] // APIKEY has selected a record whose name the user may not see
 	}
-	ref := &bucket.Ref
-	c.pipeline.AvoidDeadlock(ref.Slot)
-	err = c.requireLocal(bucket.Target())
-	if remote, ok := errors.AsType[*notOwnerError](err); ok && bucket.Rule != nil {
-		// The target identifies the bucket, so the owner needs no other option, and gets no API key.
-		c.forward(remote.Target, [][]byte{c.Args[0], bucket.Name, []byte("POLICY"), []byte(bucket.Rule.Name)})
+	op := &owner.Inspect{Bucket: bucket}
+	op.Name = bytes.Clone(op.Name)
+	return c.askOne(op, func() error {
+		c.writeInspect(op)
 		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if bucket.Rule == nil {
-		info, found := c.keyOps().Inspect(bucket.Name, c.Now)
-		c.writeInspect(&bucket, &info, found, 0)
-		return nil
-	}
-	info, found := c.policyOps().InspectPolicy(ref.Slot, ref.Key, c.Now)
-	penaltyMS := c.penaltyMS(*ref)
-	if !found && penaltyMS > 0 {
-		info, found = BucketInfo{Spec: ref.Spec, Remaining: ref.Spec.Capacity()}, true
-	}
-	c.writeInspect(&bucket, &info, found, penaltyMS)
-	return nil
-}
-
-// penaltyMS returns the milliseconds until the penalty of a local bucket ends, or 0 if none is running.
-func (c *Call) penaltyMS(bucket policy.Ask) int64 {
-	if bucket.Penalty == 0 {
-		return 0
-	}
-	// Only a penalty denies a cost of 0.
-	var d [1]limit.Decision
-	if allowed, err := c.policyOps().DecideAll([]policy.Ask{bucket}, limit.Request{Peek: true}, c.Now, d[:]); allowed || err != nil {
-		return 0
-	}
-	return d[0].WaitMS
+	})
 }
 
 // writeInspect writes the reply to RL.INSPECT.
-func (c *Call) writeInspect(bucket *decide.NamedBucket, info *BucketInfo, found bool, penaltyMS int64) {
-	w, rule := c.W, bucket.Rule
+func (c *Call) writeInspect(bucket *owner.Inspect) {
+	w, rule, info := c.W, bucket.Rule, &bucket.Info
 	switch {
-	case !found:
+	case !bucket.Found:
 		w.Null()
 		return
 	case rule == nil:
 		w.Map(11)
 	default:
-		w.Map(13 + int(bit(penaltyMS > 0)))
+		w.Map(13 + int(bit(bucket.PenaltyMS > 0)))
 		c.field("policy").BulkString(rule.Name)
 		c.field("version").Int(int64(rule.Version))
 	}
@@ -98,8 +66,8 @@ func (c *Call) writeInspect(bucket *decide.NamedBucket, info *BucketInfo, found 
 	c.field("reset_ms").Int(info.ResetMS)
 	c.field("idle_ms").Int(info.IdleMS)
 	c.field("bytes").Int(info.Bytes)
-	if penaltyMS > 0 {
-		c.field("penalty_ms").Int(penaltyMS)
+	if bucket.PenaltyMS > 0 {
+		c.field("penalty_ms").Int(bucket.PenaltyMS)
 	}
 }
 

@@ -1,8 +1,8 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -21,29 +21,29 @@ const domainFormHelp = "With POLICY envoy:DOMAIN, key is a bucket of that domain
 
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.
-func (c *Call) namedBucket(r *reader, key []byte) (decide.NamedBucket, error) {
+func (c *Call) namedBucket(r *reader, key []byte) (owner.Bucket, error) {
 	request := policy.Request{Client: key, Now: c.Now}
 	name := r.policyRequest(&request)
 	if err := r.end(); err != nil {
-		return decide.NamedBucket{}, err
+		return owner.Bucket{}, err
 	}
 	return c.bucketOf(name, &request)
 }
 
 // bucketOf returns the bucket for request in the policy with the given name. If name is nil, the client
 // is a key of RL.ALLOW.
-func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucket, error) {
+func (c *Call) bucketOf(name []byte, request *policy.Request) (owner.Bucket, error) {
 	if name == nil {
-		return c.d.engine.KeyBucket(request.Client), nil
+		return c.d.buckets.KeyBucket(request.Client), nil
 	}
-	if c.forwarded == nil || len(c.forwarded.target.Bucket) == 0 {
-		if domain := c.d.engine.Domain(name); domain != nil {
+	if c.forwarded == nil || len(c.forwarded.Bucket) == 0 {
+		if domain := c.d.buckets.Domain(name); domain != nil {
 			return c.ruleBucket(domain, request)
 		}
-		return c.d.engine.PolicyBucket(name, request)
+		return c.d.buckets.PolicyBucket(name, request)
 	}
 	// Use the bucket that the forwarding node determined, because this node may not know the policy yet.
-	target := c.forwarded.target
+	target := c.forwarded
 	rule := &policy.Rule{Policy: policy.Policy{Name: string(name), Version: target.PolicyVersion}}
 	bucket := policy.Ask{Slot: target.Slot, Key: target.Bucket}
 	if view, err := c.d.engine.Policies(); err == nil {
@@ -55,17 +55,17 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (decide.NamedBucke
 			view.Personalize(&bucket, known, request)
 		}
 	}
-	return decide.NamedBucket{Name: request.Client, Rule: rule, Ref: bucket}, nil
+	return owner.Bucket{Name: request.Client, Rule: rule, Ref: bucket}, nil
 }
 
 // ruleBucket returns the bucket of a domain's rule that the client of request names.
-func (c *Call) ruleBucket(domain *envoyconfig.Domain, request *policy.Request) (decide.NamedBucket, error) {
+func (c *Call) ruleBucket(domain *envoyconfig.Domain, request *policy.Request) (owner.Bucket, error) {
 	switch {
 	case !c.user.rights().ReachesAll(): // such a bucket has no client that a pattern could match
-		return decide.NamedBucket{}, errorCode("NOPERM", "the buckets of an Envoy domain need the key pattern ~*")
+		return owner.Bucket{}, errorCode("NOPERM", "the buckets of an Envoy domain need the key pattern ~*")
 	case len(request.Tier)+len(request.Endpoint)+len(request.APIKey)+len(request.Attrs) > 0:
-		return decide.NamedBucket{}, errorf("TIER, ENDPOINT, URI, ADDRESS, APIKEY and ATTR cannot be used with an Envoy domain")
+		return owner.Bucket{}, errorf("TIER, ENDPOINT, URI, ADDRESS, APIKEY and ATTR cannot be used with an Envoy domain")
 	}
 	c.S.EndIsolation()
-	return c.d.engine.RuleBucket(domain, request.Client, c.Now)
+	return c.d.buckets.RuleBucket(domain, request.Client, c.Now)
 }

@@ -1,6 +1,6 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/decide"
+import "github.com/rlserver/rlserver/internal/owner"
 
 func refundCommand() Command {
 	return Command{
@@ -32,27 +32,15 @@ func runRefund(c *Call) error {
 	if err != nil {
 		return err
 	}
-	if c.slotLost {
-		return decide.ErrSlotLost
-	}
-	refunded, reply, err := c.pipeline.Refund(&bucket, n, c.Now)
-	if reply == nil {
-		return c.writeRefund(refunded, err)
-	}
-	c.afterForwarding(func() error { return c.writeRefund(reply.Refunded()) })
-	return nil
-}
-
-func (c *Call) writeRefund(refunded decide.Refunded, err error) error {
-	if err != nil {
-		return err
-	}
-	c.W.Array(2)
-	c.W.Int(refunded.Units)
-	if refunded.Found {
-		c.W.Int(refunded.Remaining)
-	} else {
-		c.W.Null()
-	}
-	return nil
+	op := &owner.Refund{Bucket: bucket, Units: n}
+	return c.askOne(op, func() error {
+		c.W.Array(2)
+		c.W.Int(op.Returned)
+		if op.Found {
+			c.W.Int(op.Remaining)
+		} else {
+			c.W.Null()
+		}
+		return nil
+	})
 }

@@ -2,10 +2,10 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
-	"github.com/rlserver/rlserver/resp"
-	"github.com/rlserver/rlserver/state"
 )
 
 func resetKeyCommand() Command {
@@ -61,7 +61,7 @@ func (c *Call) resetNamed(name []byte, request *policy.Request) error {
 		if _, err := decide.Identify(view, request); err != nil {
 			return c.logRefusal(c.entry, err)
 		}
-		return c.reset(string(request.Client), c.d.engine.ClientBuckets(view, request), (*decide.Reset).ClientResult)
+		return c.reset(string(request.Client), c.d.buckets.ClientBuckets(view, request), (*buckets.Reset).ClientResult)
 	}
 	bucket, err := c.bucketOf(name, request)
 	if err != nil {
@@ -71,71 +71,48 @@ func (c *Call) resetNamed(name []byte, request *policy.Request) error {
 	if name != nil {
 		client = string(bucket.Name)
 	}
-	return c.reset(client, []decide.NamedBucket{bucket}, (*decide.Reset).Result)
+	return c.reset(client, []owner.Bucket{bucket}, (*buckets.Reset).Result)
 }
 
-// reset fills buckets, and replies with the number of those that result returns. client is "" for keys.
-func (c *Call) reset(
-	client string, buckets []decide.NamedBucket, result func(*decide.Reset) ([]bucketname.State, error),
-) error {
-	reset, caller := c.pipeline.NewReset(buckets...), c.caller()
-	if err := c.ops().CheckReset(caller, client, buckets); err != nil {
+// reset fills all, and replies with the number of the buckets that result returns. client is "" for keys.
+func (c *Call) reset(client string, all []owner.Bucket, result func(*buckets.Reset) ([]bucketname.State, error)) error {
+	caller := c.caller()
+	if err := c.ops().CheckReset(caller, client, all); err != nil {
 		return errorCode("NOPERM", "%s", err)
 	}
-	if c.forwarded == nil { // otherwise the sender records the reset
-		reset.Inspect = c.inspectLocal
-	}
-	return c.startAndReply(reset.Start, func() error {
+	own := c.forwarded == nil // otherwise the sender records the reset, and waits until it is safe
+	reset := c.d.buckets.NewReset(all, own, c.Now)
+	return c.ask(func() error {
 		refilled, err := result(reset)
-		if c.forwarded == nil {
+		if own {
 			c.ops().RecordReset(caller, client, refilled, err)
 		}
 		if err != nil {
 			return err
 		}
-		if wait := reset.Safeguard(); wait != nil {
-			c.S.Defer(&pendingReset{c: c, entry: c.entry, wait: wait, refilled: len(refilled)})
+		if wait := reset.Safeguard(); own && wait != nil {
+			c.replyWhenSafe(wait, len(refilled))
 		} else {
 			c.W.Int(int64(len(refilled)))
 		}
 		return nil
+	}, reset.Operations...)
+}
+
+// replyWhenSafe replies to a reset once no failure can undo it.
+func (c *Call) replyWhenSafe(wait func(done func(error)), refilled int) {
+	var failure error
+	c.replyAfter(func(wake func()) {
+		wait(func(err error) {
+			failure = err
+			wake()
+		})
+	}, func() error {
+		if failure == nil {
+			c.W.Int(int64(refilled))
+		}
+		return failure
 	})
-}
-
-// pendingReset is a reset whose reply waits until no failure can undo it.
-type pendingReset struct {
-	c        *Call
-	entry    *entry
-	wait     func(done func(error))
-	refilled int
-	err      error
-}
-
-// Start implements resp.Pending.
-func (p *pendingReset) Start(wake func()) {
-	p.wait(func(err error) {
-		p.err = err
-		wake()
-	})
-}
-
-// Finish implements resp.Pending.
-func (p *pendingReset) Finish(_ *resp.Session, w *resp.Writer, now int64) {
-	p.c.resume(p.entry, w, now)
-	if p.err != nil {
-		p.c.fail(p.err)
-		return
-	}
-	w.Int(int64(p.refilled))
-}
-
-func (c *Call) inspectLocal(b *decide.NamedBucket) state.Info {
-	if b.Rule == nil {
-		info, _ := c.keyOps().Inspect(b.Name, c.Now)
-		return state.Info(info)
-	}
-	info, _ := c.policyOps().InspectPolicy(b.Ref.Slot, b.Ref.Key, c.Now)
-	return state.Info(info)
 }
 
 func bit(b bool) int64 {

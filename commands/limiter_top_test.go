@@ -11,7 +11,7 @@ import (
 )
 
 func (w *testNode) topBuckets() activity.Report {
-	return activity.Merge(w.handler.Engine().TopBuckets(w.now))
+	return activity.Merge(w.handler.Engine().Top().Report(w.now))
 }
 
 // A policy that denies thousands of clients hides neither its own worst client nor that of a quiet

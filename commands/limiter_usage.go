@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
@@ -40,7 +41,7 @@ func usageCommand() Command {
 
 func runUsage(c *Call) error {
 	if c.slotLost {
-		return decide.ErrUsageLost
+		return buckets.ErrUsageLost
 	}
 	var req decide.Request
 	if err := c.readForm(usageForm, &req); err != nil {
@@ -54,20 +55,20 @@ func runUsage(c *Call) error {
 	if _, err := decide.Identify(view, &req.About); err != nil {
 		return err
 	}
-	query, err := c.pipeline.NewUsageQuery(view, &req.About, req.Usage)
+	query, err := c.d.buckets.NewUsageQuery(view, &req.About, req.Usage)
 	if err != nil {
 		return err
 	}
-	return c.startAndReply(query.Start, func() error {
+	return c.ask(func() error {
 		all, err := query.Results()
 		if err == nil {
 			c.writeUsage(all, req.Usage.Previous)
 		}
 		return err
-	})
+	}, query.Operations(c.Now)...)
 }
 
-func (c *Call) writeUsage(all []decide.Usage, previous bool) {
+func (c *Call) writeUsage(all []buckets.Usage, previous bool) {
 	c.W.Array(len(all))
 	for _, u := range all {
 		c.W.Map(6 + int(periodFields*bit(u.Period != nil)+bit(u.Per != "")+bit(u.Price != nil)+bit(previous)))

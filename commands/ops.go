@@ -23,7 +23,7 @@ func (c *Call) ops() *ops.Core {
 		core.Policies = policiesPort{cfg.Policies, cfg.Bounds}
 	}
 	if cfg.Activity == nil {
-		core.Activity = func(done func(activity.Report)) { done(activity.Merge(cfg.Engine.TopBuckets(now))) }
+		core.Activity = func(done func(activity.Report)) { done(activity.Merge(cfg.Engine.Top().Report(now))) }
 	}
 	return core
 }

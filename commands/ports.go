@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 )
@@ -9,7 +10,7 @@ import (
 // Keyed holds the operations on the bucket of one key. An implementation retains a key only if it
 // creates a bucket for it. Times are Unix nanoseconds.
 type Keyed interface {
-	decide.KeyOps // Decide, Refund and Reset
+	owner.KeyOps // Decide, Refund and Reset
 	// Inspect describes key's bucket. It returns false if the key is unknown or full.
 	Inspect(key []byte, now int64) (BucketInfo, bool)
 	// FullIn returns the nanoseconds until key's bucket is full, or false if it is already full.
@@ -25,7 +26,7 @@ type Held interface {
 // Buckets is the store of buckets. It must be safe for concurrent use.
 type Buckets interface {
 	Keyed
-	decide.KeyStore // Expect and NoteDenied
+	owner.KeyStore // Expect and NoteDenied
 	// Hold locks slots for a transaction. It blocks until they are free.
 	Hold(slots []uint16) Held
 	// Len returns the number of keys, including full keys that are not yet swept.

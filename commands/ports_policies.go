@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -33,7 +33,7 @@ type PolicyAsk = policy.Ask
 // PolicyKeyed holds the operations on the buckets of policies. The methods work like those of
 // Keyed, but address a bucket by slot and key. Times are Unix nanoseconds.
 type PolicyKeyed interface {
-	decide.PolicyOps // DecideAll, RefundPolicy and ResetPolicy
+	owner.PolicyOps // DecideAll, RefundPolicy and ResetPolicy
 	InspectPolicy(slot uint16, key []byte, now int64) (BucketInfo, bool)
 }
 

@@ -1,8 +1,6 @@
 package commands
 
 import (
-	"errors"
-
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -18,9 +16,6 @@ type Questions decide.Questions
 
 // ErrNotAsked means that the owner certainly did not execute a forwarded request.
 var ErrNotAsked = decide.ErrNotExecuted
-
-// errGateway refuses an administrative command on a gateway, or from one.
-var errGateway = errors.New("a gateway may decide and read only; send this command to a cluster member")
 
 // Sharing configures forwarding, fallbacks and redirects on a cluster node or a gateway. Without
 // it, a request for a slot that this node does not serve fails.

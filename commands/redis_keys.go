@@ -1,9 +1,10 @@
 package commands
 
 import (
-	"errors"
+	"cmp"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 )
 
@@ -48,16 +49,23 @@ func delCommand() Command {
 	}
 }
 
-func runDel(c *Call) error {
-	var keys []decide.NamedBucket
+const errSomeKeys = replyError("TRYAGAIN the owners of some keys are unavailable; the command was executed for the other keys")
+
+// keyBuckets returns the buckets of all arguments, which are keys.
+func (c *Call) keyBuckets() (keys []owner.Bucket, _ error) {
 	r := c.reader()
 	for r.more() {
-		keys = append(keys, c.d.engine.KeyBucket(r.key()))
+		keys = append(keys, c.d.buckets.KeyBucket(r.key()))
 	}
-	if err := r.end(); err != nil {
+	return keys, r.end()
+}
+
+func runDel(c *Call) error {
+	keys, err := c.keyBuckets()
+	if err != nil {
 		return err
 	}
-	return c.reset("", keys, func(reset *decide.Reset) ([]bucketname.State, error) {
+	return c.reset("", keys, func(reset *buckets.Reset) ([]bucketname.State, error) {
 		refilled, err := reset.Result()
 		if err != nil && len(keys) > 1 {
 			err = errSomeKeys
@@ -66,41 +74,38 @@ func runDel(c *Call) error {
 	})
 }
 
-func (c *Call) exists(key []byte) bool {
-	_, found := c.keyOps().FullIn(key, c.Now)
-	return found
-}
-
-// runExists validates all keys first. Those of other nodes are forwarded or redirected.
 func runExists(c *Call) error {
-	r := c.reader()
-	remote := false
-	for r.more() {
-		if key := r.key(); r.err == nil {
-			err := c.requireOwner(key)
-			if _, ok := errors.AsType[*notOwnerError](err); ok && len(c.Args) > 2 {
-				remote = true
+	keys, err := c.keyBuckets()
+	if err != nil {
+		return err
+	}
+	ops := make([]owner.Operation, len(keys))
+	for i, key := range keys {
+		ops[i] = &owner.Inspect{Bucket: key}
+	}
+	return c.ask(func() error {
+		var n int64
+		for _, op := range ops {
+			if err := op.Result().Err; err != nil && len(ops) > 1 {
+				return errSomeKeys
 			} else if err != nil {
 				return err
 			}
+			n += bit(op.(*owner.Inspect).Found)
 		}
-	}
-	if err := r.end(); err != nil {
-		return err
-	}
-	if remote {
-		if err := c.redirect(c.entry, c.Args); err != nil {
-			return err
-		}
-		c.countRemoteKeys(c.Args[1:])
+		c.W.Int(n)
 		return nil
+	}, ops...)
+}
+
+// inspectKey calls write with the bucket of the key in c.Args[index].
+func (c *Call) inspectKey(index int, write func(*owner.Inspect) error) error {
+	r := reader{args: c.Args, next: index, maxKey: c.d.cfg.MaxKey}
+	op := &owner.Inspect{Bucket: c.d.buckets.KeyBucket(r.key())}
+	if r.err != nil {
+		return r.err
 	}
-	n := int64(0)
-	for _, key := range c.Args[1:] {
-		n += bit(c.exists(key))
-	}
-	c.W.Int(n)
-	return nil
+	return c.askOne(op, func() error { return write(op) })
 }
 
 func typeCommand() Command {
@@ -112,16 +117,14 @@ func typeCommand() Command {
 		Args:  []Arg{{Name: "key", Type: TypeKey}},
 		Reply: "ratelimit or none",
 		Run: func(c *Call) error {
-			_, found, err := c.fullIn()
-			if err != nil {
-				return err
-			}
-			if found {
-				c.W.Simple(typeName)
-			} else {
-				c.W.Simple("none")
-			}
-			return nil
+			return c.inspectKey(1, func(bucket *owner.Inspect) error {
+				if bucket.Found {
+					c.W.Simple(typeName)
+				} else {
+					c.W.Simple("none")
+				}
+				return nil
+			})
 		},
 	}
 }
@@ -131,12 +134,12 @@ const typeName = "ratelimit"
 
 func ttlCommand() Command {
 	return lifetimeCommand("ttl", "Returns the seconds until the bucket is full, rounded up.",
-		func(_ *Call, ns int64) int64 { return roundUp(ns, second) })
+		func(_ *Call, bucket *owner.Inspect) int64 { return roundUp(bucket.FullIn, second) })
 }
 
 func pttlCommand() Command {
 	return lifetimeCommand("pttl", "Returns the milliseconds until the bucket is full, rounded up.",
-		func(_ *Call, ns int64) int64 { return roundUp(ns, millisecond) })
+		func(_ *Call, bucket *owner.Inspect) int64 { return roundUp(bucket.FullIn, millisecond) })
 }
 
 func expiretimeCommand() Command {
@@ -148,12 +151,14 @@ func pexpiretimeCommand() Command {
 }
 
 func fulltimeCommand(name, summary string, unit int64) Command {
-	return lifetimeCommand(name, summary, func(c *Call, ns int64) int64 { return roundUp(c.Now+ns, unit) })
+	return lifetimeCommand(name, summary, func(c *Call, bucket *owner.Inspect) int64 {
+		return roundUp(cmp.Or(bucket.FullAt, c.Now+bucket.FullIn), unit)
+	})
 }
 
 func roundUp(ns, unit int64) int64 { return (ns-1)/unit + 1 }
 
-func lifetimeCommand(name, summary string, show func(c *Call, ns int64) int64) Command {
+func lifetimeCommand(name, summary string, show func(*Call, *owner.Inspect) int64) Command {
 	return Command{
 		Name: name, Group: GroupGeneric, Since: "0.1.0",
 		Summary:    summary,
@@ -162,33 +167,16 @@ func lifetimeCommand(name, summary string, show func(c *Call, ns int64) int64) C
 		Args:  []Arg{{Name: "key", Type: TypeKey}},
 		Reply: "integer; -2 for an unknown or full key",
 		Run: func(c *Call) error {
-			ns, found, err := c.fullIn()
-			switch {
-			case err != nil:
-				return err
-			case !found:
-				c.W.Int(-2)
-			default:
-				c.W.Int(show(c, ns))
-			}
-			return nil
+			return c.inspectKey(1, func(bucket *owner.Inspect) error {
+				if bucket.Found {
+					c.W.Int(show(c, bucket))
+				} else {
+					c.W.Int(-2)
+				}
+				return nil
+			})
 		},
 	}
-}
-
-// fullIn parses the command's only key, and returns the nanoseconds until its bucket is full. found
-// is false if the key is unknown or its bucket is already full.
-func (c *Call) fullIn() (ns int64, found bool, err error) {
-	r := c.reader()
-	key := r.key()
-	if err := r.end(); err != nil {
-		return 0, false, err
-	}
-	if err := c.requireOwner(key); err != nil {
-		return 0, false, err
-	}
-	ns, found = c.keyOps().FullIn(key, c.Now)
-	return ns, found, nil
 }
 
 func getCommand() Command {
@@ -200,15 +188,13 @@ func getCommand() Command {
 		Args:  []Arg{{Name: "key", Type: TypeKey}},
 		Reply: "null, or an error",
 		Run: func(c *Call) error {
-			_, found, err := c.fullIn()
-			if err != nil {
-				return err
-			}
-			if found {
-				return replyError("WRONGTYPE Operation against a key holding the wrong kind of value")
-			}
-			c.W.Null()
-			return nil
+			return c.inspectKey(1, func(bucket *owner.Inspect) error {
+				if bucket.Found {
+					return replyError("WRONGTYPE Operation against a key holding the wrong kind of value")
+				}
+				c.W.Null()
+				return nil
+			})
 		},
 	}
 }
@@ -228,7 +214,7 @@ func flushCommand() Command {
 			// A gateway refuses FLUSHALL, because it owns no keys. Its only buckets are those for fallback
 			// decisions while an owner is unavailable.
 			if s := c.d.cfg.Sharing; s != nil && s.Gateway {
-				return errGateway
+				return owner.ErrGateway
 			}
 			c.ops().RecordFlush(c.caller(), c.d.cfg.Buckets.Flush())
 			// With --sync always, wait until the deletions are on disk. Dispatcher.Settle normally waits

@@ -3,6 +3,8 @@ package commands
 import (
 	"fmt"
 	"strings"
+
+	"github.com/rlserver/rlserver/state"
 )
 
 func memoryCommand() Command {
@@ -44,16 +46,10 @@ func runMemoryUsage(c *Call) error {
 			return errSyntax
 		}
 	}
-	info, found, err := c.inspect(2)
-	switch {
-	case err != nil:
-		return err
-	case !found:
-		c.W.Null()
-	default:
+	return c.describeKey(func(c *Call, info state.Info) error {
 		c.W.Int(info.Bytes)
-	}
-	return nil
+		return nil
+	})
 }
 
 func runMemoryStats(c *Call) error {

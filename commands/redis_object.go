@@ -1,22 +1,17 @@
 package commands
 
+import (
+	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/state"
+)
+
 func objectCommand() Command {
-	sub := func(name, summary, reply string, run func(*Call, BucketInfo) error) Command {
+	sub := func(name, summary, reply string, run func(*Call, state.Info) error) Command {
 		return Command{
 			Name: name, Since: "0.1.0", Summary: summary, Complexity: "O(log n) in the keys of one slot",
 			Flags: FlagReadOnly, Keys: Keys{2, 2, 1}, Category: CategoryRead,
 			Args: []Arg{{Name: "key", Type: TypeKey}}, Reply: reply,
-			Run: func(c *Call) error {
-				info, found, err := c.inspect(2)
-				if err != nil {
-					return err
-				}
-				if !found {
-					c.W.Null()
-					return nil
-				}
-				return run(c, info)
-			},
+			Run: func(c *Call) error { return c.describeKey(run) },
 		}
 	}
 	return withHelp(Command{
@@ -24,18 +19,18 @@ func objectCommand() Command {
 		Summary: "Describes a key's bucket. Its encoding is the algorithm.", Complexity: "O(log n) in the keys of one slot",
 		Flags: FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
 		Sub: []Command{
-			sub("encoding", "Returns the algorithm of the key's bucket.", "bulk string, or null", func(c *Call, info BucketInfo) error {
+			sub("encoding", "Returns the algorithm of the key's bucket.", "bulk string, or null", func(c *Call, info state.Info) error {
 				c.W.BulkString(info.Spec.Algorithm.String())
 				return nil
 			}),
-			sub("freq", "Returns an error: access frequency is not tracked.", "error", func(*Call, BucketInfo) error {
+			sub("freq", "Returns an error: access frequency is not tracked.", "error", func(*Call, state.Info) error {
 				return replyError("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
 			}),
-			sub("idletime", "Returns the seconds since the key's last allowed request.", "integer, or null", func(c *Call, info BucketInfo) error {
+			sub("idletime", "Returns the seconds since the key's last allowed request.", "integer, or null", func(c *Call, info state.Info) error {
 				c.W.Int(info.IdleMS / 1000)
 				return nil
 			}),
-			sub("refcount", "Returns 1.", "integer, or null", func(c *Call, _ BucketInfo) error {
+			sub("refcount", "Returns 1.", "integer, or null", func(c *Call, _ state.Info) error {
 				c.W.Int(1)
 				return nil
 			}),
@@ -43,16 +38,13 @@ func objectCommand() Command {
 	})
 }
 
-// inspect describes the bucket of the key in c.Args[index].
-func (c *Call) inspect(index int) (info BucketInfo, found bool, err error) {
-	r := reader{args: c.Args, next: index, maxKey: c.d.cfg.MaxKey}
-	key := r.key()
-	if r.err != nil {
-		return info, false, r.err
-	}
-	if err := c.requireOwner(key); err != nil {
-		return info, false, err
-	}
-	info, found = c.keyOps().Inspect(key, c.Now)
-	return info, found, nil
+// describeKey calls write with the bucket of a subcommand's key, or replies with null if the key is unknown or full.
+func (c *Call) describeKey(write func(*Call, state.Info) error) error {
+	return c.inspectKey(2, func(bucket *owner.Inspect) error {
+		if !bucket.Found {
+			c.W.Null()
+			return nil
+		}
+		return write(c, bucket.Info)
+	})
 }

@@ -218,8 +218,8 @@ func (a *agreement) runSession(batch []request) {
 
 // runCall runs a blocking method that never uses the denial cache.
 func (a *agreement) runCall(c call) {
-	want := c.run(a.single.Engine)
-	got := await(a, func() string { return c.run(a.node().Engine) })
+	want := c.run(a.single)
+	got := await(a, func() string { return c.run(a.node()) })
 	a.history = append(a.history, c.name+": "+got)
 	if got != want {
 		a.fail("want %s", want)

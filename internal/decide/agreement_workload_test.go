@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
 const (
@@ -313,7 +315,7 @@ func describe(err error) string {
 // call is a blocking method with its arguments. run returns all results as text.
 type call struct {
 	name string
-	run  func(*decide.Engine) string
+	run  func(*memcluster.Node) string
 }
 
 // call returns an Envoy call, a refund, an explanation or, if resets is set, a reset.
@@ -328,7 +330,7 @@ func (w *workload) call(ctx context.Context, resets bool) call {
 		return refundCall(ctx, w.refund())
 	case n == 8 && resets:
 		r := w.check()
-		return call{"ResetClient of " + r.String(), func(e *decide.Engine) string {
+		return call{"ResetClient of " + r.String(), func(e *memcluster.Node) string {
 			count, err := e.ResetClient(ctx, r.about())
 			return fmt.Sprint(count, describe(err))
 		}}
@@ -356,9 +358,9 @@ func (w *workload) hits(algorithms ...limit.Algorithm) []decide.Hit {
 type chargeMethod = func(*decide.Engine, context.Context, []decide.Hit, policy.OnError) error
 
 func hitsCall(ctx context.Context, name string, charge chargeMethod, hits []decide.Hit) call {
-	return call{name, func(e *decide.Engine) string {
+	return call{name, func(e *memcluster.Node) string {
 		own := slices.Clone(hits)
-		text := describe(charge(e, ctx, own, policy.OnErrorDefault))
+		text := describe(charge(e.Engine, ctx, own, policy.OnErrorDefault))
 		for _, h := range own {
 			key := h.Key
 			h.Key = nil
@@ -369,18 +371,25 @@ func hitsCall(ctx context.Context, name string, charge chargeMethod, hits []deci
 }
 
 func refundCall(ctx context.Context, r request) call {
-	return call{r.String(), func(e *decide.Engine) string {
+	return call{r.String(), func(e *memcluster.Node) string {
 		if r.policy == "" {
 			refunded, err := e.Refund(ctx, []byte(r.key), r.cost)
-			return fmt.Sprint(refunded, describe(err))
+			return describeRefund(refunded, err)
 		}
 		refunded, err := e.RefundPolicy(ctx, r.policy, r.about(), r.cost)
-		return fmt.Sprint(refunded, describe(err))
+		return describeRefund(refunded, err)
 	}}
 }
 
+func describeRefund(refund *owner.Refund, err error) string {
+	if err != nil {
+		return describe(err)
+	}
+	return fmt.Sprint(refund.Returned, refund.Remaining, refund.Found)
+}
+
 func explainCall(ctx context.Context, r request) call {
-	return call{"Explain of " + r.String(), func(e *decide.Engine) string {
+	return call{"Explain of " + r.String(), func(e *memcluster.Node) string {
 		all, err := e.Explain(ctx, r.about())
 		text := describe(err)
 		for _, x := range all {

@@ -27,7 +27,7 @@ func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int
 		result, pending := p.checkRemote(k, now, now)
 		return result, pending, nil
 	}
-	if p.result.Decision, err = p.keys.Decide(key, spec, req, now); err != nil {
+	if p.result.Decision, err = p.access.Keys.Decide(key, spec, req, now); err != nil {
 		return nil, nil, err
 	}
 	if isDenial(p.result.Decision) && counted(&req) {

@@ -14,7 +14,7 @@ import (
 // If ctx ends first, the error wraps ctx.Err(). Its kind is ErrOutcomeUnknown if a
 // charge was in flight, and otherwise ErrNotExecuted. Stats does not count such a call.
 func (e *Engine) Allow(ctx context.Context, key []byte, spec limit.Spec, req limit.Request) (Result, error) {
-	spec, err := e.validateAllow(key, spec, req)
+	spec, err := e.ValidateAllow(key, spec, req)
 	if err != nil {
 		e.CountError(err)
 		return Result{}, err
@@ -30,7 +30,7 @@ func (e *Engine) Allow(ctx context.Context, key []byte, spec limit.Spec, req lim
 func (e *Engine) Check(ctx context.Context, about *policy.Request, req limit.Request) (Result, error) {
 	c := e.beginCall()
 	defer c.end()
-	if err := e.validateCheck(&c.about, about, req); err != nil {
+	if err := e.ValidateCheck(&c.about, about, req); err != nil {
 		e.CountError(err)
 		return Result{}, err
 	}
@@ -100,7 +100,7 @@ func (c *blockingCall) runAdmitted(
 	result, pending, err := decide(now)
 	for pending != nil {
 		if !c.wait(ctx, pending) {
-			return Result{}, canceled(ctx, (req.Charges() || len(c.about.Attrs) > 0 && !req.Peek) && !pending.Blocks())
+			return Result{}, Canceled(ctx, (req.Charges() || len(c.about.Attrs) > 0 && !req.Peek) && !pending.Blocks())
 		}
 		now = e.cfg.Clock()
 		result, pending, err = pending.Finish(now)
@@ -132,7 +132,7 @@ func (e *Engine) admit(ctx context.Context) error {
 		return err
 	}
 	if ctx.Err() != nil {
-		return canceled(ctx, false)
+		return Canceled(ctx, false)
 	}
 	return nil
 }
@@ -151,12 +151,12 @@ func (c *blockingCall) confirm(decided int64) bool {
 	return owned
 }
 
-// canceled returns the error of a call after its context has ended.
-func canceled(ctx context.Context, chargeInFlight bool) error {
+// Canceled returns the error of a call after its context has ended.
+func Canceled(ctx context.Context, chargeInFlight bool) error {
 	if !chargeInFlight {
-		return errorf(ErrNotExecuted, "%w; nothing was charged", ctx.Err())
+		return Errorf(ErrNotExecuted, "%w; nothing was charged", ctx.Err())
 	}
-	return errorf(ErrOutcomeUnknown, "outcome unknown: %w; the request may have been charged", ctx.Err())
+	return Errorf(ErrOutcomeUnknown, "outcome unknown: %w; the request may have been charged", ctx.Err())
 }
 
 // ID implements Caller. It returns the number that selects a shard of the statistics counters.

@@ -3,6 +3,7 @@ package decide
 import (
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -95,7 +96,7 @@ func (p *Pipeline) decideCheck(k *check, now int64) (*Result, Pending, error) {
 		return result, pending, nil
 	}
 	if len(k.buckets) > 0 {
-		if _, err := p.policies.DecideAll(k.buckets, k.req, now, k.decisions); err != nil {
+		if _, err := p.access.Policies.DecideAll(k.buckets, k.req, now, k.decisions); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -132,7 +133,7 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 			}
 			if rule.Cost != "" || k.req.ID != 0 || rule.Spec.Algorithm == limit.Concurrency {
 				bucket := &k.buckets[len(k.buckets)-1]
-				if _, err := applyRule(bucket, view, rule, about, req); err != nil {
+				if _, err := ApplyRule(bucket, view, rule, about, req); err != nil {
 					return nil, err
 				}
 				k.charges = k.charges || bucket.Request(req).Charges()
@@ -152,9 +153,9 @@ func (p *Pipeline) match(about *policy.Request, req limit.Request) (*check, erro
 // atMostError returns the error for ATMOST in a request to which two policies apply.
 func atMostError(a, b *policy.Rule) error {
 	if a.Scope == b.Scope {
-		return errorf(ErrInvalid, "ATMOST needs a single policy, but %s applies to this URI loosely, beside %s", Quote([]byte(b.Name)), Quote([]byte(a.Name)))
+		return Errorf(ErrInvalid, "ATMOST needs a single policy, but %s applies to this URI loosely, beside %s", Quote([]byte(b.Name)), Quote([]byte(a.Name)))
 	}
-	return errorf(ErrInvalid, "ATMOST needs a single scope, but both %s and %s apply", Quote([]byte(a.ScopeName())), Quote([]byte(b.ScopeName())))
+	return Errorf(ErrInvalid, "ATMOST needs a single scope, but both %s and %s apply", Quote([]byte(a.ScopeName())), Quote([]byte(b.ScopeName())))
 }
 
 // looseRequest is memory for the request of a policy that matches loosely.
@@ -173,6 +174,11 @@ func (l *looseRequest) of(pick *policy.Pick, rule *policy.Rule, about *policy.Re
 	l.about = *about
 	l.about.Endpoint = l.endpoint
 	return &l.about
+}
+
+// LooseRequest is looseRequest.of with memory of its own.
+func LooseRequest(pick *policy.Pick, rule *policy.Rule, about *policy.Request) *policy.Request {
+	return new(looseRequest).of(pick, rule, about)
 }
 
 // beginCheck returns the pipeline's check, without any buckets.
@@ -207,7 +213,7 @@ func (k *matcher) addShadow(e *Engine, view *policy.View, pick *policy.Pick, sen
 	if e.setBucket(&bucket, &k.keys, rule, about) != nil {
 		return
 	}
-	if _, err := applyRule(&bucket, view, rule, sent, k.req); err == nil {
+	if _, err := ApplyRule(&bucket, view, rule, sent, k.req); err == nil {
 		view.Personalize(&bucket, rule, about)
 		k.shadowRules, k.shadowBuckets = append(k.shadowRules, rule), append(k.shadowBuckets, bucket)
 	}
@@ -266,14 +272,14 @@ func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, 
 		return &kindError{ErrInvalid, err}
 	}
 	if len(key) > maxBucketKey {
-		return errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
+		return Errorf(ErrInvalid, "the bucket key of policy %s is %d bytes long, at most %d are allowed", Quote([]byte(rule.Name)), len(key), maxBucketKey)
 	}
 	return nil
 }
 
 func fillBucket(bucket *policy.Ask, rule *policy.Rule, slot uint16, key []byte) {
-	bucket.Slot, bucket.Key, bucket.Spec, bucket.Strict = slot, key, rule.Spec, rule.Strict()
-	bucket.Penalty = rule.Penalty
+	bucket.Slot, bucket.Key = slot, key
+	owner.UseRule(bucket, rule)
 }
 
 // locateBuckets sets k.remoteVersions, and reports whether this node owns all of k.buckets.
@@ -357,7 +363,7 @@ func (p *Pipeline) combine(k *check, source Source) *Result {
 	r := &p.result
 	switch len(k.rules) {
 	case 0:
-		*r = Result{Decision: limit.Decision{Allowed: unlimited(k.req)}}
+		*r = Result{Decision: limit.Decision{Allowed: Unlimited(k.req)}}
 		if len(k.exemptions) > 0 {
 			r.Rule = k.exemptions[0]
 		}

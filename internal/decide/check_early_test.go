@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
@@ -347,7 +348,7 @@ func TestMovedSlotKeepsEarlyCharges(t *testing.T) {
 	}{"1": {"[1 ", 1}, "6": {"[0 ", 0}} {
 		c.restart(t, "LIMIT 5 WINDOW 1h", "COST n LIMIT 1000 "+perMonth)
 		s := c.start(firstGateway, c.check("client")+" ATTR n 1 COST "+cost)
-		c.Down[0] = fmt.Errorf("%w: %w", decide.ErrNotExecuted, decide.ErrNotOwner)
+		c.Down[0] = fmt.Errorf("%w: %w", decide.ErrNotExecuted, owner.ErrNotOwner)
 		c.deliver()
 		c.Down[0] = nil
 		c.Advance(20 * millisecond)
@@ -370,7 +371,7 @@ func TestMovedSlotKeepsTheIDOfALostCharge(t *testing.T) {
 	c.inFlight = nil
 	_, _ = toClient.Execute(c.Now())
 	toClient.Answer(nil, memcluster.ErrTimedOut)
-	toTeam.Answer(nil, fmt.Errorf("%w: %w", decide.ErrNotExecuted, decide.ErrNotOwner))
+	toTeam.Answer(nil, fmt.Errorf("%w: %w", decide.ErrNotExecuted, owner.ErrNotOwner))
 	c.Advance(20 * millisecond)
 
 	// Another client takes the team's units between the peek and the charge.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -131,23 +132,23 @@ func (m *remoteCheck) prepareFirstRound() []*ownerPart {
 // partFor returns the part for bucket i, which is none of the first kept parts. An owner gets a further part if
 // its buckets do not fit in one request.
 func (m *remoteCheck) partFor(i, kept int) *ownerPart {
-	slot, owner := m.buckets[i].Slot, ""
+	slot, node := m.buckets[i].Slot, ""
 	// On the first attempt, a bucket that Locate reported as remote is forwarded even if this
 	// node now serves its slot. Otherwise it could overtake earlier requests of the pipeline.
 	remote := m.remoteVersions[i] != 0 && m.attempts == 0 || !m.e.Serves(slot)
 	if remote {
-		owner = m.e.cfg.Ownership.Owner(slot)
+		node = m.e.cfg.Ownership.Owner(slot)
 	}
 	for _, part := range m.parts.inUse()[kept:] {
-		if part.remote == remote && part.owner == owner && len(part.buckets) < maxWireBuckets {
+		if part.remote == remote && part.owner == node && len(part.buckets) < owner.MaxBuckets {
 			return part
 		}
 	}
 	part := m.parts.next()
 	part.indexes = part.indexes[:0]
-	part.placement = placement{m: m, remote: remote, owner: owner, lowestSlot: slot}
+	part.placement = placement{m: m, remote: remote, owner: node, lowestSlot: slot}
 	part.exchange = exchange{
-		e: m.e, next: part, op: opDecide, slot: slot, sent: m.sent,
+		e: m.e, next: part, op: owner.OpDecide, slot: slot, sent: m.sent,
 		fallsBack: true, retries: m.attempts < handoverRetries,
 	}
 	part.reset(m.checkOptions)
@@ -177,7 +178,7 @@ func (part *ownerPart) execute() {
 		part.alone.sendAlone(&part.ownerRequest)
 		return
 	}
-	err := part.e.execute(opDecide, part.message(), part.sent, part.decisions)
+	err := part.e.execute(owner.OpDecide, part.message(), part.sent, part.decisions)
 	part.confirmed = part.e.readLease().stillOwnsAll(part.usedSlots)
 	part.complete(classify(err, false)) // the store changes nothing if it fails
 }

@@ -3,6 +3,7 @@ package decide
 import (
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -30,7 +31,7 @@ func (p *Pipeline) checkRemote(k *check, arrived, now int64) (*Result, Pending) 
 	}
 	m.p, m.attempts = p, 0
 	m.exchange = exchange{
-		e: p.e, next: m, op: opDecide, slot: k.buckets[0].Slot, sent: now,
+		e: p.e, next: m, op: owner.OpDecide, slot: k.buckets[0].Slot, sent: now,
 		fallsBack: true, retries: !k.keyed, gate: g, gated: gated,
 	}
 	if k.inOneSlot() {
@@ -51,7 +52,7 @@ func (k *check) inOneSlot() bool {
 			return false
 		}
 	}
-	return len(k.buckets) <= maxWireBuckets
+	return len(k.buckets) <= owner.MaxBuckets
 }
 
 // denyFromCache reports whether the denial cache denies one of k's buckets. It stores such denials
@@ -118,7 +119,7 @@ func (p *Pipeline) peekLocalBuckets(k *check, now int64) {
 		if k.remoteVersions[i] != 0 || !p.e.Serves(k.buckets[i].Slot) {
 			continue
 		}
-		if _, err := p.policies.DecideAll(k.buckets[i:i+1], req, now, p.check.one[:]); err == nil {
+		if _, err := p.access.Policies.DecideAll(k.buckets[i:i+1], req, now, p.check.one[:]); err == nil {
 			k.decisions[i] = p.check.one[0]
 		}
 	}

@@ -20,9 +20,9 @@ func PriceOf(view *policy.View, about *policy.Request, req limit.Request) *polic
 	return view.Price(about)
 }
 
-// applyRule sets the cost of rule's bucket, if the rule takes it from an attribute or a price, and returns that
+// ApplyRule sets the cost of rule's bucket, if the rule takes it from an attribute or a price, and returns that
 // price or nil. It fails with ErrInvalid if the rule cannot decide req.
-func applyRule(
+func ApplyRule(
 	bucket *policy.Ask, view *policy.View, rule *policy.Rule, about *policy.Request, req limit.Request,
 ) (price *policy.Rule, _ error) {
 	if rule.Cost == policy.PriceAttr {
@@ -35,7 +35,10 @@ func applyRule(
 		if string(attr.Name) != rule.Cost {
 			continue
 		}
-		least := uint64(flagIf(req.AtMost, 1))
+		least := uint64(0)
+		if req.AtMost {
+			least = 1
+		}
 		cost, err := strconv.ParseUint(string(attr.Value), 10, 64)
 		if err != nil || cost < least || cost > limit.MaxUnits {
 			return nil, fieldErrorf(ErrInvalid, "ATTR", "%s is the cost for policy %s and must be an integer between %d and %d, got %s",

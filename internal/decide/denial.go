@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -141,10 +142,7 @@ func (e *Engine) reportDenial(d *denial) {
 		return
 	}
 	e.cfg.After(denialReportDelay, func() {
-		report := denialReport{slot: d.ref.Slot, key: d.ref.Key, count: d.traffic.unreported.Swap(0)}
-		new(ownerRequests).sendAlone(&ownerRequest{
-			exchange: exchange{e: e, next: continueWith(func() {}), op: opReportDenials, slot: report.slot},
-			data:     report.append(nil),
-		})
+		report := &owner.NoteDenied{Bucket: owner.Bucket{Ref: d.ref}, Count: d.traffic.unreported.Swap(0)}
+		new(ownerRequests).sendAlone(new(ownerRequest).carry(e, report, continueWith(func() {})))
 	})
 }

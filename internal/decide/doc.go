@@ -6,6 +6,7 @@
 // for another node, so the RESP server can run many commands in one batch.
 //
 // [Engine.ChargeEach] and [Engine.ChargeAll] decide the descriptors of an Envoy call.
+// [Engine.Ask] and [Pipeline.Ask] take all other work to the owners, as the operations of package owner.
 //
 // A request takes these steps:
 //

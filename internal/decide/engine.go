@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/base/topk"
+	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/internal/report/top"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -41,7 +42,7 @@ type Engine struct {
 	starting, loading startupStep
 	denials           *denialCache // nil on a standalone node
 	caution           *caution     // nil on a standalone node
-	id                uint64       // random nonzero ID of this Engine, used as TakeID.By
+	node              owner.Node   // its ID is also TakeID.By
 
 	stocks *stocks // nil on a standalone node
 
@@ -53,23 +54,29 @@ type Engine struct {
 
 	counters        counters
 	policyCounts    policyCounts
-	tops            policyTops
+	tops            *top.Tables
 	lastCharge      atomic.Uint64 // the last TakeID.N that was assigned
 	correcting      atomic.Int64  // bytes; see beginCorrection
 	shadowsInFlight atomic.Int64
 
 	blockingCalls sync.Pool // idle *blockingCall values
-	listings      sync.Pool // idle *listing values
 	lastCaller    atomic.Int64
 }
 
 // New returns an Engine. The caller must have validated cfg.
 func New(cfg Config) *Engine {
 	seed := maphash.MakeSeed()
-	e := &Engine{cfg: cfg, id: maphash.String(seed, "engine") | 1}
+	if cfg.LacksCopy == nil {
+		cfg.LacksCopy = func(uint16) bool { return false }
+	}
+	e := &Engine{cfg: cfg, tops: top.New(seed)}
+	e.node = owner.Node{
+		ID:      maphash.String(seed, "engine") | 1,
+		AllKeys: cfg.Keys, AllPolicies: cfg.PolicyBuckets, Scanner: cfg.Scanner,
+		SlotOf: func(key []byte) uint16 { return cfg.Ownership.Slot(key) },
+		View:   e.Policies, LacksCopy: cfg.LacksCopy, Loaded: e.Loaded, RequireIDs: e.RequireIDs, Forget: e.forget,
+	}
 	e.policyCounts.seed = seed
-	e.tops.seed, e.tops.shared = seed, &topTable{Table: topk.New(topk.MaxShards, e.id)}
-	e.tops.rules = &topTable{Table: topk.New(topk.MaxShards, e.id)}
 	e.starting.pending, e.loading.pending = cfg.Starting, cfg.Loading
 	if cfg.Forwarding != nil {
 		e.denials = &denialCache{seed: maphash.MakeSeed()}
@@ -84,6 +91,9 @@ func New(cfg Config) *Engine {
 
 // Config returns the argument of New.
 func (e *Engine) Config() Config { return e.cfg }
+
+// Top returns the tables of the buckets for which this node has answered most often.
+func (e *Engine) Top() *top.Tables { return e.tops }
 
 // Policies returns the policies as this node knows them.
 func (e *Engine) Policies() (*policy.View, error) {
@@ -108,7 +118,7 @@ func (e *Engine) Ready() error {
 		return nil
 	}
 	if err := e.cfg.Outdated(); err != nil {
-		return errorf(ErrStarting, "%v", err)
+		return Errorf(ErrStarting, "%v", err)
 	}
 	return nil
 }
@@ -129,7 +139,7 @@ func (s *startupStep) check() error {
 	}
 	if s.pending != nil {
 		if err := s.pending(); err != nil {
-			return errorf(ErrStarting, "%v: %v", ErrStarting, err)
+			return Errorf(ErrStarting, "%v: %v", ErrStarting, err)
 		}
 	}
 	s.done.Store(true)
@@ -140,8 +150,8 @@ func (s *startupStep) check() error {
 // nothing, and requests with END, which cannot be denied.
 func counted(req *limit.Request) bool { return req.Charges() && !req.End }
 
-// unlimited returns the Decision.Allowed of a request that gets all its units.
-func unlimited(req limit.Request) int64 {
+// Unlimited returns the Decision.Allowed of a request that gets all its units.
+func Unlimited(req limit.Request) int64 {
 	if req.AtMost {
 		return req.Cost
 	}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state"
 )
 
 // The kinds of errors, for errors.Is. Each transport maps them to its own codes.
@@ -25,7 +27,7 @@ var (
 )
 
 // ErrSlotLost means that this node lost a slot between a decision and its reply.
-var ErrSlotLost = errorf(ErrOutcomeUnknown, "outcome unknown: this node lost the key's slot while it decided; the request may have been charged")
+var ErrSlotLost = Errorf(ErrOutcomeUnknown, "outcome unknown: this node lost the key's slot while it decided; the request may have been charged")
 
 // ErrTooManyAttrs is the ErrInvalid for more than MaxAttrs attributes.
 var ErrTooManyAttrs = fieldErrorf(ErrInvalid, "ATTR", "may be given at most %d times", MaxAttrs)
@@ -44,23 +46,14 @@ func (e *RuleError) Error() string {
 // Unwrap lets errors.Is find the kind and the cause.
 func (e *RuleError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
 
-// Errors that an owner returns for a forwarded request.
 var (
-	// ErrNotOwner means that the request reached a node that does not serve its slot. Its text must
-	// not change, because other nodes compare it.
-	ErrNotOwner = errors.New("this node does not serve the slot")
-	// ErrMalformed means that a forwarded request or its reply cannot be decoded.
-	ErrMalformed = errors.New("cannot decode the forwarded request: upgrade this node or the sending node")
-)
-
-var (
-	errNoPolicies = errorf(ErrInvalid, "this server has no policies; RL.ALLOW takes its limits with the request")
-	errNoReply    = errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not answer; the request may have been charged")
+	errNoPolicies = Errorf(ErrInvalid, "this server has no policies; RL.ALLOW takes its limits with the request")
+	errNoReply    = Errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not answer; the request may have been charged")
 
 	// CountError counts these two errors, because they come from bounds that the operator can
 	// change.
-	errKeyTooLong  = errorf(ErrInvalid, "key too long")
-	errLogTooLarge = errorf(ErrInvalid, "sliding log too large")
+	errKeyTooLong  = Errorf(ErrInvalid, "key too long")
+	errLogTooLarge = Errorf(ErrInvalid, "sliding log too large")
 )
 
 // kindError attaches a kind, such as ErrInvalid, to an error so that errors.Is matches both. Its
@@ -73,7 +66,8 @@ func (e *kindError) Error() string { return e.err.Error() }
 // Unwrap lets errors.Is find the kind and the cause.
 func (e *kindError) Unwrap() []error { return []error{e.kind, e.err} }
 
-func errorf(kind error, format string, a ...any) error {
+// Errorf returns an error of the given kind, whose text does not name that kind.
+func Errorf(kind error, format string, a ...any) error {
 	return &kindError{kind, fmt.Errorf(format, a...)}
 }
 
@@ -85,7 +79,7 @@ func fieldErrorf(kind error, word, format string, a ...any) error {
 
 // NotServed returns the error for a slot that this node neither serves nor forwards.
 func NotServed(slot uint16) error {
-	return errorf(ErrNotExecuted, "slot %d is not served by this node at the moment; nothing was charged", slot)
+	return Errorf(ErrNotExecuted, "slot %d is not served by this node at the moment; nothing was charged", slot)
 }
 
 // forwardError returns the client's error for a forwarded request that failed with cause.
@@ -94,6 +88,26 @@ func forwardError(cause error) error {
 		return fmt.Errorf("%w; nothing was charged", cause)
 	}
 	return errNoReply
+}
+
+// operationError returns the client's error for an operation that has failed with cause, on this node or another.
+func operationError(cause error, local bool) error {
+	refusal, _ := errors.AsType[*owner.Refusal](cause)
+	switch owner.CodeOf(cause) {
+	case owner.NoRoom:
+		return state.ErrNoRoom
+	case owner.Invalid:
+		return &kindError{ErrInvalid, refusal}
+	case owner.TryAgain:
+		return &kindError{ErrNotExecuted, refusal}
+	case owner.Starting:
+		return &kindError{ErrStarting, refusal}
+	default:
+		if local || cause == nil {
+			return cause
+		}
+		return forwardError(cause)
+	}
 }
 
 // classify adds ErrNotExecuted to the error of a request that writes nothing, because

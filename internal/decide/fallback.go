@@ -77,7 +77,7 @@ func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause e
 	denied := limit.Decision{Limit: capacity, WaitMS: closedWaitMS, ResetMS: closedWaitMS}
 	switch mode {
 	case policy.OnErrorOpen:
-		return limit.Decision{Allowed: unlimited(req), Limit: capacity, Remaining: capacity}, nil
+		return limit.Decision{Allowed: Unlimited(req), Limit: capacity, Remaining: capacity}, nil
 	case policy.OnErrorClosed:
 		return denied, nil
 	case policy.OnErrorError:

@@ -1,14 +1,12 @@
 package decide
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
-	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 )
@@ -43,8 +41,8 @@ func (e *Engine) ChargeFallbacks(ctx context.Context) (paid bool) {
 	})
 	byOwner := map[string][]bucketID{}
 	for _, id := range all {
-		owner := e.cfg.Ownership.Owner(id.slot)
-		byOwner[owner] = append(byOwner[owner], id)
+		node := e.cfg.Ownership.Owner(id.slot)
+		byOwner[node] = append(byOwner[node], id)
 	}
 	for _, ids := range byOwner {
 		// A charge without a reply is never repeated. So an empty one first shows whether the owner answers.
@@ -77,14 +75,11 @@ func (e *Engine) sendCharges(charges []charge) (all bool) {
 	answered.Add(len(charges))
 	sent := e.cfg.Clock()
 	for _, c := range charges {
-		section := snapshot.Slot{Slot: c.slot, Written: sent}
+		op := &owner.Charge{Bucket: owner.InSlot(c.slot), Section: snapshot.Slot{Slot: c.slot, Written: sent}}
 		if c.units != nil {
-			section.Records = []state.Record{c.units.Record}
+			op.Section.Records = []state.Record{c.units.Record}
 		}
-		r := &ownerRequest{data: encodeCharge(&section)}
-		r.exchange = exchange{e: e, next: continueWith(answered.Done), op: opCharge, slot: c.slot}
-		r.charges = true
-		requests.add(r)
+		requests.add(new(ownerRequest).carry(e, op, continueWith(answered.Done)))
 	}
 	e.cfg.Forwarding.Forwarder.Ask(&requests)
 	answered.Wait()
@@ -93,11 +88,8 @@ func (e *Engine) sendCharges(charges []charge) (all bool) {
 			requests[i].afterLateReply(func(final *ownerRequest) { e.finishCharge(c, sent, final.err) })
 		}
 	}
-	return !slices.ContainsFunc(requests, func(r *ownerRequest) bool { return r.err != nil && !hasNoRoom(r.err) })
+	return !slices.ContainsFunc(requests, func(r *ownerRequest) bool { return r.err != nil && owner.CodeOf(r.err) != owner.NoRoom })
 }
-
-// hasNoRoom reports whether an owner has refused a request for lack of memory. Its error arrives as text.
-func hasNoRoom(err error) bool { return strings.Contains(err.Error(), state.ErrNoRoom.Error()) }
 
 func (e *Engine) finishCharge(c charge, sent int64, err error) {
 	switch {
@@ -107,46 +99,11 @@ func (e *Engine) finishCharge(c charge, sent int64, err error) {
 		if f := e.cfg.Forwarding; f.hasCopy(c.slot) {
 			f.FallbackKeys.Reset(c.units.Key, e.cfg.Clock())
 		}
-	case hasNoRoom(err):
+	case owner.CodeOf(err) == owner.NoRoom:
 		e.countUnits(UnitsDropped, c.units, sent)
 	case errors.Is(err, ErrNotExecuted):
 		e.addUnpaid(c.slot, c.units.Key, *c.units, e.cfg.Clock())
 	default:
 		e.countUnits(UnitsUnknown, c.units, sent)
 	}
-}
-
-// encodeCharge returns an opCharge. After an error, it is incomplete, and the owner refuses it.
-func encodeCharge(section *snapshot.Slot) []byte {
-	b := bytes.NewBuffer([]byte{opCharge})
-	if w, err := snapshot.NewWriter(b, snapshot.Header{Written: section.Written}); err == nil {
-		_ = w.Slot(section)
-	}
-	return b.Bytes()
-}
-
-// charge executes an opCharge.
-func (f *ForwardedCall) charge(body []byte) error {
-	var section *snapshot.Slot
-	r, err := snapshot.NewReader(bytes.NewReader(body), snapshot.At(f.now))
-	if err == nil {
-		section, err = r.Next()
-	}
-	forwarding := f.e.cfg.Forwarding
-	if err != nil || len(section.Records) > 1 || forwarding == nil || forwarding.Copies == nil {
-		return ErrMalformed
-	}
-	if err := f.UseSlot(section.Slot); err != nil || len(section.Records) == 0 {
-		return err
-	}
-	record := &section.Records[0]
-	if record.Gone || record.Spec.Algorithm == limit.Concurrency || !record.Policy && f.e.cfg.Ownership.Slot(record.Key) != section.Slot {
-		return ErrMalformed
-	}
-	if record.Spec.Algorithm <= limit.LeakyBucket { // a node without IDs cannot read their debt
-		if err := f.e.RequireIDs(); err != nil {
-			return err
-		}
-	}
-	return forwarding.Copies.Add(section.Slot, record, f.now)
 }

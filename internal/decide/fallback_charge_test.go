@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/snapshot"
@@ -49,7 +50,8 @@ func TestOnceIsChargedAfterAFallback(t *testing.T) {
 // The encoding is part of the bus protocol. An owner refuses every part of it.
 func TestChargeBytes(t *testing.T) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: 5, Burst: 5, Window: second}
-	request := encodeCharge(&snapshot.Slot{Slot: 7, Records: []state.Record{{Key: []byte("k"), Policy: true, Spec: spec, Bucket: limit.Bucket{B: 9}}}})
+	charge := &owner.Charge{Section: snapshot.Slot{Slot: 7, Records: []state.Record{{Key: []byte("k"), Policy: true, Spec: spec, Bucket: limit.Bucket{B: 9}}}}}
+	request := owner.AppendRequest(nil, charge, 0)
 	if got := fmt.Sprintf("%x", request); got != "08524c534e41500101030000007fe12295021407000000000104058094ebdc030501016b00000914896bc6" {
 		t.Errorf("the request is %s", got)
 	}
@@ -58,7 +60,7 @@ func TestChargeBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var call ForwardedCall
-	New(Config{Ownership: Standalone{}, Forwarding: &Forwarding{Copies: store}}).BeginForwarded(&call, 1, 0)
+	New(Config{Ownership: Standalone{}, Forwarding: &Forwarding{Copies: store}}).BeginForwarded(&call, true, 1, 0)
 	for n := range len(request) + 1 {
 		_, err := call.Execute(nil, request[:n])
 		if whole := n == len(request); (err == nil) != whole || (store.Stats().PolicyKeys == 1) != whole {

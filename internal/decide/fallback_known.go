@@ -1,9 +1,9 @@
 package decide
 
 import (
-	"bytes"
 	"errors"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -46,6 +46,9 @@ func allowedUnits(req limit.Request, d limit.Decision) int64 {
 // rememberDenials keeps the owner's denials that outlast the denial cache, and forgets a bucket's denial
 // once the owner has units again.
 func (r *ownerRequest) rememberDenials() {
+	if pause, ok := r.operation.(*owner.Pause); ok {
+		r.e.rememberDenial(r.remoteBucket(0), false, limit.Request{Cost: 1}, pause.Decision, r.sent)
+	}
 	for i := range r.decisions {
 		switch bucket, d := &r.buckets[i], &r.decisions[i]; {
 		case bucket.Share != nil: // its denial is only for one client, and the table has one row for all
@@ -72,21 +75,25 @@ func (e *Engine) rememberDenial(b remoteBucket, ofPolicy bool, req limit.Request
 // forgetIfUnitsReturned forgets what a completed request may have made wrong. One that was not executed
 // changes nothing, or the first call with an ID would end what the fallback knows.
 func (r *ownerRequest) forgetIfUnitsReturned(err error) {
-	refused := errors.Is(err, ErrNotExecuted) || r.op == opCommand && bytes.HasPrefix(r.reply, []byte("-"))
-	if !r.req.End && (r.op != opCommand || !r.charges) || refused {
+	effect := r.effect()
+	if r.req.End {
+		effect = owner.Refunds
+	}
+	if effect < owner.Refunds || errors.Is(err, ErrNotExecuted) {
 		return
 	}
 	for i := range r.buckets {
-		r.e.forget(&r.buckets[i], r.resets)
+		r.e.forget(&r.buckets[i], effect)
 	}
 }
 
 // forget deletes the last denial of a bucket. After a reset, the fallback's units are not charged either.
-func (e *Engine) forget(bucket *policy.Ask, reset bool) {
+func (e *Engine) forget(bucket *policy.Ask, effect owner.Effect) {
 	if e.cfg.Forwarding == nil {
 		return
 	}
-	if e.lastDenials.delete(bucket.Slot, bucket.Key); reset {
+	e.lastDenials.delete(bucket.Slot, bucket.Key)
+	if effect == owner.Fills {
 		e.cancelUnpaid(bucket)
 	}
 }

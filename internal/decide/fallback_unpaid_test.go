@@ -11,6 +11,7 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -20,7 +21,7 @@ import (
 // outage is two members. Node 0 uses the fallback for the keys of node 1, and the test sees the charges that arrive.
 type outage struct {
 	*memcluster.Cluster
-	decide.CopyStore
+	owner.CopyStore
 
 	sender   *memcluster.Node
 	received []state.Record
@@ -108,6 +109,7 @@ func TestOutcomesOfFallbackUnits(t *testing.T) {
 					o.Down[1] = nil
 					o.sender.MustSend("RL.RESET " + client + " POLICY p")
 				case step == "refused reset":
+					o.Older = true
 					o.Link = func(m *memcluster.Message) { m.Answer([]byte("-LOADING rlserver is starting\r\n"), nil) }
 					o.Expect(0, "RL.RESET "+client+" POLICY p", "(error) LOADING ")
 					o.Link = nil
@@ -276,4 +278,31 @@ func TestStrangersDoNotEvictCustomersFromFallback(t *testing.T) {
 	if text, sum := o.outcomes(); passed != 0 || charged != customers || sum != customers+30_000 || !strings.Contains(text, "dropped") {
 		t.Errorf("%d used-up customers passed, %d were charged, and the outcomes are %q", passed, charged, text)
 	}
+}
+
+func TestFallbackSharesTheOverage(t *testing.T) {
+	o := newOutage(t)
+	o.sender.MustSend("RL.POLICY.SET pro LIMIT 10 OVERAGE 30 ONERROR local WINDOW 1d ALGO fixed-window",
+		"RL.POLICY.SET scale TIER scale LIMIT 10 OVERAGE unlimited ONERROR local"+monthly)
+	client := memcluster.KeyOn(1, "k")
+	o.Expect(0, "RL.CHECK "+client+" COST 20", "[1 20 0 ")
+	o.Expect(0, "RL.CHECK "+client, "[0 ")
+	o.Expect(0, "RL.CHECK "+client+" TIER scale COST 1000000", "[1 ")
+	o.end(t, "charged 1000020")
+	for _, r := range o.received {
+		if r.Spec.Limit != 10 || r.Spec.Overage() == 0 {
+			t.Errorf("the owner got %+v", r)
+		}
+	}
+}
+
+// A customer who looks at its usage must not get new units from the fallback.
+func TestReadingUsageKeepsTheLastDenial(t *testing.T) {
+	pair, client := memcluster.NewPair(t, policy.OnErrorLocal), memcluster.KeyOn(1, "c")
+	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10"+monthly, "RL.CHECK "+client+" COST 10")
+	pair.Expect(0, "RL.CHECK "+client, "[0 ")
+	pair.Nodes[0].MustSend("RL.USAGE " + client)
+	pair.Advance(10 * second)
+	pair.Down[1] = commands.ErrNotAsked
+	pair.Expect(0, "RL.CHECK "+client, "[0 ")
 }

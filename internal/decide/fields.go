@@ -11,6 +11,12 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// UsageOptions selects what a reading of usage lists.
+type UsageOptions struct {
+	Previous bool // also read the previous windows, which fails if an owner is too old
+	All      bool // list the request's blocks and all of the client's own buckets; see View.OwnBuckets
+}
+
 // Request holds the values of a request's fields, as a parser has read them.
 type Request struct {
 	About  policy.Request // Client is also the key of an allow or a refund
@@ -224,7 +230,7 @@ func parsePause(r *Request, text []byte) error {
 
 func parseAlgorithm(r *Request, text []byte) (err error) {
 	if r.Spec.Algorithm, err = limit.ParseAlgorithm(text); err != nil {
-		return errorf(ErrInvalid, "%w, got %s", err, Quote(text))
+		return Errorf(ErrInvalid, "%w, got %s", err, Quote(text))
 	}
 	return nil
 }

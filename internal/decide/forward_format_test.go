@@ -14,6 +14,7 @@ import (
 // replies does not change. Nodes of different versions exchange them during an upgrade.
 func TestForwardedBytes(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorError)
+	pair.Older = true
 	var lines []string // the requests of node 0 and their replies, in hexadecimal
 	pair.Link = func(m *memcluster.Message) {
 		reply, err := m.Execute(pair.Now())

@@ -1,11 +1,11 @@
 package decide_test
 
 import (
-	"bytes"
 	"errors"
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
@@ -30,7 +30,7 @@ func TestReleaseThroughAnotherNode(t *testing.T) {
 	pair.Expect(0, reset, "(error) ERR outcome unknown: the client's owner did not confirm the reset")
 	pair.Down[1] = nil
 	pair.BeforeExecute = func(request []byte) []byte {
-		if bytes.Contains(request, []byte("RL.RESET")) {
+		if request[0] == owner.AppendRequest(nil, &owner.Reset{}, owner.CodesLevel)[0] {
 			pair.Down[1] = commands.ErrNotAsked // for the later requests
 		}
 		return request

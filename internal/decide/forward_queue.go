@@ -3,8 +3,6 @@ package decide
 import (
 	"slices"
 	"sync/atomic"
-
-	"github.com/rlserver/rlserver/policy"
 )
 
 // forwardQueue holds the requests of one batch for other nodes. They are sent
@@ -78,17 +76,6 @@ func (q *forwardQueue) clear() {
 	q.requests, q.localParts = q.requests[:0], q.localParts[:0]
 	q.checks.used, q.others.used = 0, 0
 	clear(q.slots[:])
-}
-
-// newRequest begins a task that is one request for one bucket. It uses neither the denial cache nor the
-// fallback. The caller encodes the request and adds it.
-func (p *Pipeline) newRequest(op byte, bucket *policy.Ask, options checkOptions) *ownerRequest {
-	p.queue.beginTask()
-	r := p.queue.others.next()
-	r.exchange = exchange{e: p.e, next: &p.queue, op: op, slot: bucket.Slot}
-	r.reset(options)
-	r.add(noPolicy, bucket, 0)
-	return r
 }
 
 // add queues r, whose data must be encoded.

@@ -333,6 +333,7 @@ func TestGatewaysOnlyDecideAndRead(t *testing.T) {
 // owner's table requires, even if the sender is a member.
 func TestOwnerChecksCategory(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorLocal)
+	pair.Older = true
 	key := memcluster.KeyOn(1, "k")
 	pair.Expect(0, "RL.ALLOW "+key+" 5 1h", "[1 5 4")
 	pair.BeforeExecute = func(request []byte) []byte {

@@ -1,10 +1,9 @@
 package decide
 
 import (
-	"bytes"
 	"errors"
-	"strconv"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -30,7 +29,7 @@ type giveBack struct {
 }
 
 // newTakeID returns an ID under which an owner records a charge.
-func (e *Engine) newTakeID() state.TakeID { return state.TakeID{By: e.id, N: e.lastCharge.Add(1)} }
+func (e *Engine) newTakeID() state.TakeID { return state.TakeID{By: e.node.ID, N: e.lastCharge.Add(1)} }
 
 // nameReservation gives a TakeID to the only request of a check with a request ID. A refund cannot replace that,
 // because only the owner knows whether this is the ID's first and only call.
@@ -86,14 +85,14 @@ func (g *giveBack) undo() {
 		g.ifCharged(g.refund)
 		return
 	}
-	message := g.charge.message()
-	message.buckets = message.buckets[g.index : g.index+1]
-	message.req.Peek = false // an early charge without a reply is still at stageEarly
-	g.send(message.append(nil, opGiveBack), func(r *ownerRequest) {
+	undo := &owner.GiveBack{Bucket: owner.InSlot(g.charge.buckets[g.index].Slot), Message: *g.charge.message()}
+	undo.Message.Buckets = undo.Message.Buckets[g.index : g.index+1]
+	undo.Message.Request.Peek = false // an early charge without a reply is still at stageEarly
+	g.send(undo, func() {
 		switch {
-		case r.err != nil:
-			g.ifCharged(func() { g.retry(r.err, g.undo) })
-		case bytes.Equal(r.reply, []byte{0}): // no bucket stays charged
+		case undo.Err != nil:
+			g.ifCharged(func() { g.retry(undo.Err, g.undo) })
+		case undo.Lost == 0:
 			g.finish(GiveBackReturned)
 		default:
 			g.ifCharged(g.refund)
@@ -124,9 +123,13 @@ func (g *giveBack) refund() {
 	case ending || charge.req.ID != 0 || !mayRefund(bucket):
 		g.finish(GiveBackLost)
 	default:
-		g.send(g.refundCommand().append(nil), func(r *ownerRequest) {
-			if _, err := (*CommandReply)(r).Refunded(); err != nil {
-				g.retry(err, g.refund)
+		refund := &owner.Refund{Bucket: owner.Bucket{Name: bucket.Key, Ref: *bucket}, Units: g.units}
+		if !charge.keyed {
+			refund.Name, refund.Rule = nil, noPolicy
+		}
+		g.send(refund, func() {
+			if refund.Err != nil {
+				g.retry(refund.Err, g.refund)
 			} else {
 				g.finish(GiveBackReturned)
 			}
@@ -150,17 +153,6 @@ func (g *giveBack) refundableUntil() int64 {
 	return g.charge.sent + left
 }
 
-// refundCommand returns an RL.REFUND, which the owners of all releases execute.
-func (g *giveBack) refundCommand() *Command {
-	ref := g.charge.buckets[g.index]
-	bucket := NamedBucket{Name: ref.Key, Ref: ref}
-	if !g.charge.keyed { // the owner goes by the command's Target, and needs no names
-		bucket.Name = []byte("any")
-		bucket.Rule = &policy.Rule{Policy: policy.Policy{Name: "any"}}
-	}
-	return bucket.command("decide", []byte("RL.REFUND"), bucket.Name, strconv.AppendInt(nil, g.units, 10))
-}
-
 // retry repeats a step that has failed with err, but only if it certainly had no effect.
 func (g *giveBack) retry(err error, step func()) {
 	switch {
@@ -174,14 +166,10 @@ func (g *giveBack) retry(err error, step func()) {
 	}
 }
 
-// send sends a request to the bucket's present owner, and calls done with its reply, even if that is late.
-func (g *giveBack) send(request []byte, done func(*ownerRequest)) {
-	e, bucket := g.charge.e, &g.charge.buckets[g.index]
-	r := &ownerRequest{exchange: exchange{e: e, op: request[0], slot: bucket.Slot, returns: true}, data: request}
-	r.charges = true
-	if r.op == opCommand {
-		r.add(noPolicy, bucket, 0) // a refund ends the bucket's cached denials
-	}
-	r.next = continueWith(func() { r.afterLateReply(done) })
+// send sends op to the bucket's present owner, and calls done after its reply, even if that is late.
+func (g *giveBack) send(op owner.Operation, done func()) {
+	r := new(ownerRequest)
+	r.carry(g.charge.e, op, continueWith(func() { r.afterLateReply(func(*ownerRequest) { done() }) }))
+	r.returns = true
 	new(ownerRequests).sendAlone(r)
 }

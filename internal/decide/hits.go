@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -37,13 +38,13 @@ func (h *Hit) bucket() policy.Ask {
 	if spec.Limit == 0 {
 		spec = limit.Spec{Algorithm: limit.FixedWindow, Window: spec.Window, Limit: 1, Burst: 1}
 	}
-	return policy.Ask{Slot: hitSlot(h.Key), Key: h.Key, Spec: spec}
+	return policy.Ask{Slot: HitSlot(h.Key), Key: h.Key, Spec: spec}
 }
 
-// hitSlot returns the slot of a hit's bucket. It ignores hash tags, because clients choose parts of the
+// HitSlot returns the slot of a hit's bucket. It ignores hash tags, because clients choose parts of the
 // key and could otherwise put all buckets into one slot. Owners are found by this slot, so the hash
 // must never change.
-func hitSlot(key []byte) uint16 { return uint16(xxhash.Sum64(key) % (MaxSlot + 1)) }
+func HitSlot(key []byte) uint16 { return uint16(xxhash.Sum64(key) % (owner.MaxSlot + 1)) }
 
 // setOutcome fills in the outcome of h from the decision d of its bucket.
 func (h *Hit) setOutcome(d limit.Decision, source Source, now int64) {
@@ -74,9 +75,9 @@ func (e *Engine) ChargeEach(ctx context.Context, hits []Hit, onError policy.OnEr
 	defer cancel()
 	return e.executeHits(ctx, hits, onError, func(h *Hit) (op byte, peek bool) {
 		if h.Subtract {
-			return opSubtract, false
+			return owner.OpSubtract, false
 		}
-		return opOverdraw, false
+		return owner.OpOverdraw, false
 	})
 }
 
@@ -120,7 +121,7 @@ func (e *Engine) executeHits(ctx context.Context, hits []Hit, onError policy.OnE
 		if cause := s.failure(owned); cause == nil {
 			h.setOutcome(s.decisions[0], SourceOwner, now)
 		} else if err := c.hitFallback(h, s, onError, now, cause); err != nil {
-			return errorf(ErrOutcomeUnknown, "outcome unknown: a descriptor's owner is unavailable; the call may have been charged (%v)", cause)
+			return Errorf(ErrOutcomeUnknown, "outcome unknown: a descriptor's owner is unavailable; the call may have been charged (%v)", cause)
 		}
 	}
 	return nil

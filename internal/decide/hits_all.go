@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -23,7 +24,7 @@ func (e *Engine) ChargeAll(ctx context.Context, hits []Hit, onError policy.OnErr
 	defer cancel()
 	err := e.executeHits(wait, hits, onError, func(h *Hit) (op byte, peek bool) {
 		if h.Subtract {
-			return opSubtract, false
+			return owner.OpSubtract, false
 		}
 		return opSkip, false
 	})
@@ -43,7 +44,7 @@ func (e *Engine) ChargeAll(ctx context.Context, hits []Hit, onError policy.OnErr
 	denied := slices.ContainsFunc(hits, Hit.denies)
 	return e.executeHits(wait, hits, onError, func(h *Hit) (op byte, peek bool) {
 		if h.Shadow && !h.Subtract && h.Spec.Limit > 0 {
-			return opDecide, denied
+			return owner.OpDecide, denied
 		}
 		return opSkip, false
 	})
@@ -56,14 +57,14 @@ func (h Hit) denies() bool { return h.Over && !h.Shadow }
 func (h *Hit) enforced() bool { return !h.Subtract && !h.Shadow && h.Spec.Limit > 0 }
 
 // chargeGroups is chargeEnforced for any number of hits, although one check has at most 16 buckets
-// (maxWireBuckets). With more hits, it peeks at all groups of 16 before it charges them. If a group
+// (owner.MaxBuckets). With more hits, it peeks at all groups of 16 before it charges them. If a group
 // then denies after all, the earlier groups stay charged.
 func (e *Engine) chargeGroups(ctx context.Context, hits []Hit, blocked bool, onError policy.OnError) error {
-	if len(hits) <= maxWireBuckets {
+	if len(hits) <= owner.MaxBuckets {
 		return e.chargeEnforced(ctx, hits, blocked, onError)
 	}
 	for _, peek := range []bool{true, false} {
-		for group := range slices.Chunk(hits, maxWireBuckets) {
+		for group := range slices.Chunk(hits, owner.MaxBuckets) {
 			if err := e.chargeEnforced(ctx, group, peek || blocked, onError); err != nil {
 				return err
 			}

@@ -1,13 +1,10 @@
 package decide
 
 import (
-	"bytes"
 	"errors"
-	"math"
-	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
-	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -23,16 +20,16 @@ type ownerRequest struct {
 type exchange struct {
 	e    *Engine
 	next continuation
-	op   byte
+	op   byte   // the code of a decision, or 0 with an operation
 	slot uint16 // the Forwarder sends the request to the owner of this slot
 	sent int64
 	id   state.TakeID
 
+	operation owner.Operation // gets the results; nil for a decision
+
 	stage     stage
 	givenBack bool // giveBack is returning the charge, whatever the outcome turns out to be
 
-	resets    bool // the command makes its bucket full
-	pauses    bool // the command pauses its bucket
 	returns   bool // it gives units back, and no client waits for it
 	local     bool // this node has executed it
 	fallsBack bool // the fallback decides if the owner does not
@@ -46,11 +43,10 @@ type exchange struct {
 	// complete sets the remaining fields.
 
 	outcome   outcome
-	slotMoved bool   // nothing was executed, and next must repeat the request
-	fellBack  bool   // the fallback has replaced the owner
-	err       error  // why there is no reply
-	clientErr error  // the error for the client, if the fallback makes no decision
-	reply     []byte // the reply to an operation that has no decisions
+	slotMoved bool  // nothing was executed, and next must repeat the request
+	fellBack  bool  // the fallback has replaced the owner
+	err       error // why there is no reply
+	clientErr error // the error for the client, if the fallback makes no decision
 }
 
 // continuation is what follows a completed request. It runs on any goroutine, and must not block.
@@ -98,21 +94,24 @@ func (q *ownerRequests) sendAlone(r *ownerRequest) {
 }
 
 // message returns the request for the owner of r.buckets.
-func (r *ownerRequest) message() *wireRequest {
-	return &wireRequest{policies: !r.keyed, buckets: r.buckets, req: r.asked(), id: r.id, newestPolicy: r.newestPolicy}
+func (r *ownerRequest) message() *owner.Message {
+	return &owner.Message{Policies: !r.keyed, Buckets: r.buckets, Request: r.asked(), ID: r.id, NewestPolicy: r.newestPolicy}
 }
 
-func (r *ownerRequest) encode() { r.data = r.message().append(r.data[:0], r.op) }
+func (r *ownerRequest) encode() { r.data = r.message().Append(append(r.data[:0], r.op)) }
 
-// readReply decodes the owner's decisions, or keeps a reply that has none. After an early charge, the request
+// readReply decodes the owner's decisions, or the results of an operation. After an early charge, the request
 // is no longer a peek.
 func (r *ownerRequest) readReply(reply []byte) error {
-	if !hasDecisions(r.op) {
-		r.reply = bytes.Clone(reply)
-		return nil
+	if r.operation != nil {
+		err := owner.ReadReply(r.operation, reply)
+		if err != nil && !errors.Is(err, owner.ErrMalformed) { // an older owner's refusal is a reply
+			return &kindError{ErrNotExecuted, err}
+		}
+		return err
 	}
-	rest, err := readDecisions(reply, r.decisions)
-	if len(rest) > 0 && rest[0] == chargedEarly && r.stage == stageEarly {
+	rest, err := owner.ReadDecisions(reply, r.decisions)
+	if len(rest) > 0 && rest[0] == owner.ChargedEarly && r.stage == stageEarly {
 		r.stage = stageCharge
 		rest = rest[1:]
 	}
@@ -127,16 +126,16 @@ func (r *ownerRequest) readReply(reply []byte) error {
 // client's reply shows the limits that were applied.
 func (r *ownerRequest) readNewerPolicies(b []byte) error {
 	for list := wire.NewReader(b); list.Len() > 0; {
-		var newer policy.Ask
-		i, version := int(list.Byte()), uint64(list.AtMost(math.MaxInt64))
-		if readSpec(&list, &newer); list.Err() != nil || i >= len(r.buckets) || r.newestPolicy == 0 {
-			return ErrMalformed
+		newer := owner.ReadNewer(&list)
+		i := int(newer.Index)
+		if list.Err() != nil || i >= len(r.buckets) || r.newestPolicy == 0 {
+			return owner.ErrMalformed
 		}
-		rule, bucket := *r.rules[i], &r.buckets[i]
-		rule.Version, rule.Penalty = version, newer.Penalty
-		rule.Limit, rule.Window = newer.Spec.Limit, newer.Spec.Window
-		rule.Spec, bucket.Spec = newer.Spec, newer.Spec
-		bucket.Strict, bucket.Penalty = newer.Strict, newer.Penalty
+		rule, bucket, spec := *r.rules[i], &r.buckets[i], newer.Bucket.Spec
+		rule.Version, rule.Penalty = newer.Version, newer.Bucket.Penalty
+		rule.Limit, rule.Window = spec.Limit, spec.Window
+		rule.Spec, bucket.Spec = spec, spec
+		bucket.Strict, bucket.Penalty = newer.Bucket.Strict, newer.Bucket.Penalty
 		r.rules[i] = &rule
 	}
 	return nil
@@ -146,19 +145,13 @@ func (r *ownerRequest) readNewerPolicies(b []byte) error {
 // the gate at once, because other pipelines depend on them.
 func (r *ownerRequest) complete(err error) {
 	r.deleteDenialsIfUnitsReturn() // even after an error, because the owner may have executed the request
-	if r.pauses {
-		r.rememberPause()
-	} else {
-		r.forgetIfUnitsReturned(err)
-	}
+	r.setOutcome(classify(err, r.charges && r.stage != stagePeek))
+	r.forgetIfUnitsReturned(err)
 	if err == nil {
-		r.outcome = outcomeAnswered
 		r.cacheDenials()
 		r.rememberDenials()
 	} else {
-		r.setOutcome(classify(err, r.charges && r.stage != stagePeek))
-		// An owner's error arrives as text, so errors.Is cannot find ErrNotOwner.
-		r.slotMoved = r.retries && errors.Is(r.err, ErrNotExecuted) && strings.Contains(err.Error(), ErrNotOwner.Error())
+		r.slotMoved = r.retries && errors.Is(r.err, ErrNotExecuted) && owner.CodeOf(err) == owner.NotOwner
 		r.fellBack = r.fallsBack && !r.slotMoved
 	}
 	if r.gate != nil {
@@ -171,13 +164,21 @@ func (r *ownerRequest) complete(err error) {
 }
 
 // deleteDenialsIfUnitsReturn deletes the cached denials that the request can make wrong. A request with
-// an ID can return units or add debt, and a command that writes can refill its bucket.
+// an ID can return units or add debt, and an operation can refill its bucket.
 func (r *ownerRequest) deleteDenialsIfUnitsReturn() {
-	if r.req.ID != 0 || r.op == opCommand && r.charges {
+	if r.req.ID != 0 || r.effect() != owner.NoChange {
 		for i := range r.buckets {
 			r.e.denials.deleteKey(r.buckets[i].Key, r.e.cfg.Clock())
 		}
 	}
+}
+
+// effect returns what the request does to the bucket of its operation. That is nothing for a decision.
+func (r *ownerRequest) effect() owner.Effect {
+	if r.operation == nil || len(r.buckets[0].Key) == 0 {
+		return owner.NoChange
+	}
+	return owner.EffectOf(r.operation)
 }
 
 func (r *ownerRequest) cacheDenials() {

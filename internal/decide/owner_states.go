@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -40,6 +41,9 @@ const (
 // setOutcome records the owner's answer, or the failure err unless that is nil.
 func (r *ownerRequest) setOutcome(err error) {
 	r.err = err
+	if r.operation != nil {
+		setResult(r.operation, err)
+	}
 	switch {
 	case err == nil:
 		r.outcome = outcomeAnswered
@@ -68,5 +72,5 @@ func (r *ownerRequest) mayHaveCharged() bool {
 	case r.outcome != outcomeAnswered:
 		return r.outcome == outcomeUnknown
 	}
-	return !r.asked().Peek && (r.op == opOverdraw || !slices.ContainsFunc(r.decisions, isDenial))
+	return !r.asked().Peek && (r.op == owner.OpOverdraw || !slices.ContainsFunc(r.decisions, isDenial))
 }

@@ -57,6 +57,7 @@ func TestFallbackObeysAPause(t *testing.T) {
 
 func TestOwnerDoesNotKnowPause(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorOpen)
+	pair.Older = true
 	pair.BeforeExecute = func(request []byte) []byte { return bytes.ReplaceAll(request, []byte("PAUSE"), []byte("OTHER")) }
 	pair.Expect(0, "RL.ALLOW "+memcluster.KeyOn(1, "k")+" 10 1s PAUSE 30s", "(error) ERR PAUSE needs rlserver 0.6.0")
 }

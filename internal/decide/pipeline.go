@@ -1,6 +1,10 @@
 package decide
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/owner"
+)
 
 // Caller is the user of a Pipeline. It records the slots that its unsent replies depend on. Before
 // it replies, it checks with Engine.Confirm that this node still owns them. *resp.Session
@@ -47,7 +51,7 @@ type Pipeline struct {
 	// LocalOnly turns forwarding off. A request for another owner's slot then fails
 	// with ErrNotExecuted.
 	LocalOnly bool
-	// BeforeForward, if set, is called when Allow, Refund or Reset finds that another node owns
+	// BeforeForward, if set, is called when Allow or Ask finds that another node owns
 	// the bucket. If it returns an error, they return that error.
 	BeforeForward func() error
 
@@ -57,8 +61,7 @@ type Pipeline struct {
 	result Result
 	envoy  envoyOptions // set during CheckCall
 
-	keys        KeyOps
-	policies    PolicyOps
+	access      owner.Access
 	lockedSlots []uint16 // the slots that a running transaction has locked, sorted; otherwise nil
 
 	queue         forwardQueue
@@ -106,15 +109,15 @@ func (p *Pipeline) beforeForward() error {
 
 func (p *Pipeline) forwards() bool { return p.e.cfg.Forwarding != nil && !p.LocalOnly }
 
-// UseLocked makes p access buckets through keys and policies, which belong to a transaction that
+// UseLocked makes p reach buckets through access, which belongs to a transaction that
 // has locked the given slots. slots must be sorted.
-func (p *Pipeline) UseLocked(slots []uint16, keys KeyOps, policies PolicyOps) {
-	p.lockedSlots, p.keys, p.policies = slots, keys, policies
+func (p *Pipeline) UseLocked(slots []uint16, access owner.Access) {
+	p.lockedSlots, p.access = slots, access
 }
 
 // UseUnlocked makes p access buckets through the engine's stores, instead of through the locked
 // slots of a transaction (see UseLocked).
-func (p *Pipeline) UseUnlocked() { p.UseLocked(nil, p.e.cfg.Keys, p.e.cfg.PolicyBuckets) }
+func (p *Pipeline) UseUnlocked() { p.UseLocked(nil, p.e.cfg.access()) }
 
 // AvoidDeadlock prepares for an access to slot. If the running transaction has locked other slots
 // but not this one, it unlocks them. Two transactions could otherwise wait for each other's slots.

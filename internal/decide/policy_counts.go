@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rlserver/rlserver/internal/report/top"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -43,8 +44,16 @@ type policyCounter struct {
 	decisions, denied, shadowed, shadowDenied, fallbacks, exempted atomic.Uint64
 	deleted                                                        atomic.Bool // the counter was removed from its shard
 
-	own bool                     // the counter is one policy's
-	top atomic.Pointer[topTable] // nil if the policy uses the shared table
+	own bool // the counter is one policy's
+	top top.Seat
+}
+
+// seat returns nil for a counter that policies share.
+func (p *policyCounter) seat() *top.Seat {
+	if !p.own {
+		return nil
+	}
+	return &p.top
 }
 
 // cachedCounter saves the lookup of a policy's counters, because consecutive requests
@@ -65,14 +74,14 @@ func (c *cachedCounter) get(rule *policy.Rule, all *policyCounts) *policyCounter
 // countPolicy counts a policy's decision for the bucket key.
 func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, key []byte, denied bool, now int64) {
 	e.tell(rule, denied)
-	e.tops.record(counter, rule, key, denied, counter.countDecision(denied), now)
+	e.tops.Count(counter.seat(), rule, key, denied, counter.countDecision(denied), now)
 }
 
 // countShadow counts what a shadow policy would have decided for the bucket key.
 func (e *Engine) countShadow(rule *policy.Rule, key []byte, denied bool, now int64) {
 	e.tell(rule, denied)
 	counter := e.policyCounts.counter(rule.Name)
-	e.tops.record(counter, rule, key, denied, counter.countShadow(denied), now)
+	e.tops.Count(counter.seat(), rule, key, denied, counter.countShadow(denied), now)
 }
 
 func (e *Engine) tell(rule *policy.Rule, denied bool) {

@@ -61,7 +61,7 @@ func noFallback(req limit.Request, cause error) error {
 	case req.End:
 		// The owner of another bucket may have executed the END, so the error must not say that
 		// nothing was charged.
-		return errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not confirm END; repeat the call with the same ID (%v)", cause)
+		return Errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not confirm END; repeat the call with the same ID (%v)", cause)
 	}
 	return nil
 }

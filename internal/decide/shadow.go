@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -27,7 +28,7 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		case rule.Blocks():
 			e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), true, now)
 		case local:
-			if _, err := p.policies.DecideAll(k.shadowBuckets[i:i+1], req, now, p.check.one[:]); err == nil && !req.End {
+			if _, err := p.access.Policies.DecideAll(k.shadowBuckets[i:i+1], req, now, p.check.one[:]); err == nil && !req.End {
 				e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), isDenial(p.check.one[0]), now)
 			}
 		case e.cfg.Forwarding != nil:
@@ -51,7 +52,7 @@ func (e *Engine) forwardShadow(rule *policy.Rule, bucket *policy.Ask, slotVersio
 		e.shadowsInFlight.Add(-1)
 		return
 	}
-	r := &ownerRequest{exchange: exchange{e: e, op: opDecide, slot: bucket.Slot, sent: sent}}
+	r := &ownerRequest{exchange: exchange{e: e, op: owner.OpDecide, slot: bucket.Slot, sent: sent}}
 	r.reset(checkOptions{req: req})
 	r.add(rule, bucket, slotVersion)
 	r.ownKey(&r.buckets[0])

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/request/stock"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -125,12 +126,12 @@ func (t *stocks) prefetch(o stockOrigin, units, now int64) {
 		t.visit(&o, func(s *bucketStock) { s.prefetching = false })
 		return
 	}
-	t.send(opDecide, &o, units, func(r *ownerRequest) {
+	t.send(owner.OpDecide, &o, units, func(r *ownerRequest) {
 		arrived := t.e.cfg.Clock()
 		switch {
 		case r.err != nil || isDenial(r.decisions[0]):
 		case r.rules[0] != o.rule: // the owner has charged a newer policy
-			t.send(opSubtract, &stockOrigin{rule: r.rules[0], bucket: r.buckets[0]}, units, func(*ownerRequest) {})
+			t.send(owner.OpSubtract, &stockOrigin{rule: r.rules[0], bucket: r.buckets[0]}, units, func(*ownerRequest) {})
 		case t.add(&o, time.Duration(now), units, arrived):
 			t.e.cfg.After(now+int64(stock.Lifetime)-arrived, func() { t.expire(&o, time.Duration(now)) })
 		}
@@ -161,7 +162,7 @@ func (t *stocks) expire(o *stockOrigin, since time.Duration) {
 // the bucket may no longer have their charge, because its policy or its owner has changed.
 func (t *stocks) giveBack(o *stockOrigin, units int64) {
 	if units > 0 && t.isCurrent(o) {
-		t.send(opSubtract, o, units, func(r *ownerRequest) { t.e.denials.deleteKey(r.buckets[0].Key, t.e.cfg.Clock()) })
+		t.send(owner.OpSubtract, o, units, func(r *ownerRequest) { t.e.denials.deleteKey(r.buckets[0].Key, t.e.cfg.Clock()) })
 	}
 }
 
@@ -176,7 +177,7 @@ func (t *stocks) send(op byte, o *stockOrigin, units int64, done func(*ownerRequ
 	r := &ownerRequest{exchange: exchange{e: t.e, op: op, slot: o.bucket.Slot, sent: t.e.cfg.Clock()}}
 	r.reset(checkOptions{req: limit.Request{Cost: units}, newestPolicy: o.rule.Version, charges: true, uncached: true})
 	r.add(o.rule, &o.bucket, o.slotVersion)
-	r.returns = op == opSubtract
+	r.returns = op == owner.OpSubtract
 	finish := func(final *ownerRequest) {
 		t.count(final)
 		done(final)

@@ -83,7 +83,7 @@ func checkLength(name string, value []byte, lo, hi int, tooLong error) error {
 // to the value of units.
 func (e *Engine) Spec(algorithm limit.Algorithm, units, window, burst int64) (limit.Spec, error) {
 	if algorithm == limit.Concurrency && burst != 0 {
-		return limit.Spec{}, errorf(ErrInvalid, "burst must be left out with concurrency, got %d", burst)
+		return limit.Spec{}, Errorf(ErrInvalid, "burst must be left out with concurrency, got %d", burst)
 	}
 	spec, err := e.cfg.Bounds.Spec(algorithm, units, window, burst)
 	if err == nil {
@@ -95,17 +95,28 @@ func (e *Engine) Spec(algorithm limit.Algorithm, units, window, burst int64) (li
 	return spec, &kindError{ErrInvalid, err}
 }
 
-// validateAllow checks the arguments of Allow, and returns spec with its default burst.
-func (e *Engine) validateAllow(key []byte, spec limit.Spec, req limit.Request) (limit.Spec, error) {
+// ValidateAllow checks the arguments of Allow, and returns spec with its default burst.
+func (e *Engine) ValidateAllow(key []byte, spec limit.Spec, req limit.Request) (limit.Spec, error) {
 	spec, err := e.Spec(spec.Algorithm, spec.Limit, spec.Window, spec.Burst)
 	if err == nil && !limit.ValidWindow(spec.Window) {
-		err = errorf(ErrInvalid, "window must be a whole number of milliseconds, got %d ns", spec.Window)
+		err = Errorf(ErrInvalid, "window must be a whole number of milliseconds, got %d ns", spec.Window)
 	}
 	return spec, cmp.Or(ValidateKey("key", key, e.cfg.MaxKey), err, validateCost(req))
 }
 
-// validateCheck checks the arguments of Check, and stores the normalized request in the empty dst.
-func (e *Engine) validateCheck(dst, about *policy.Request, req limit.Request) error {
+// ValidatePause checks that a request with PAUSE has no field of a charge, and a suitable algorithm.
+func (r *Request) ValidatePause() error {
+	if r.About.OwnCost || r.Charge != (limit.Request{Cost: 1}) {
+		return fieldErrorf(ErrInvalid, "PAUSE", "cannot be combined with COST, ATMOST, PEEK, ID, END or ONCE")
+	}
+	if err := r.Spec.CheckPause(r.Pause); err != nil {
+		return &kindError{ErrInvalid, err}
+	}
+	return nil
+}
+
+// ValidateCheck checks the arguments of Check, and stores the normalized request in the empty dst.
+func (e *Engine) ValidateCheck(dst, about *policy.Request, req limit.Request) error {
 	attrs := dst.Attrs
 	*dst = *about
 	dst.Attrs = attrs

@@ -135,7 +135,7 @@ func (r *Request) SetTarget(method, target string, loose bool) error {
 	}
 	endpoint := policy.RequestEndpoint([]byte(t.Endpoint))
 	if len(endpoint) > maxEndpoint {
-		return errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
+		return Errorf(ErrInvalid, "URI: %w", &LongTargetError{len(endpoint)})
 	}
 	r.About.Endpoint = endpoint
 	r.About.Target = target

@@ -74,7 +74,7 @@ func (n *Node) ownActivity() activity.Report {
 			*list = append(*list, activity.Top{Bucket: k.Key, Count: k.Count})
 		}
 	}
-	return activity.Merge(keys, n.meter.Rates(n.clock.Elapsed()), n.engine.TopBuckets(now))
+	return activity.Merge(keys, n.meter.Rates(n.clock.Elapsed()), n.engine.Top().Report(now))
 }
 
 // health reads the node's state and counters.

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -81,9 +82,9 @@ func (a *adminServer) shutdown(ctx context.Context) error {
 // clientUsage implements admin.Config.ClientUsage.
 func (n *Node) clientUsage(ctx context.Context, client string) (all []activity.Usage, err error) {
 	about := &policy.Request{Client: []byte(client)}
-	usage, err := n.engine.Usage(ctx, about, decide.UsageOptions{All: true, Previous: true})
-	if errors.Is(err, decide.ErrNoPrevious) {
-		usage, err = n.engine.Usage(ctx, about, decide.UsageOptions{All: true})
+	usage, err := n.onOwners.Usage(ctx, about, decide.UsageOptions{All: true, Previous: true})
+	if errors.Is(err, buckets.ErrNoPrevious) {
+		usage, err = n.onOwners.Usage(ctx, about, decide.UsageOptions{All: true})
 	}
 	for _, u := range usage {
 		if u.Per == "" { // a client may have a thousand API keys

@@ -13,6 +13,7 @@ import (
 	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/node/commandstore"
 	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/denylog"
 	"github.com/rlserver/rlserver/internal/slotstore"
@@ -30,6 +31,7 @@ type components struct {
 	proxies    proxyServers
 	admin      *adminServer // nil without an admin listener
 	engine     *decide.Engine
+	onOwners   *buckets.Service // the buckets of all nodes
 	dispatcher *commands.Dispatcher
 	directory  *discovery.Directory
 	server     *serverAdapter
@@ -116,7 +118,6 @@ func (n *Node) openEngine(c decide.Config) {
 	c.Inspector = n.buckets
 	c.DenialLog = &n.denials
 	c.Policies = n.policies
-	c.Domains = n.domains.View
 	c.Clock = n.now
 	c.After = n.timers.after
 	c.Bounds = n.cfg.Bounds()
@@ -125,6 +126,7 @@ func (n *Node) openEngine(c decide.Config) {
 	c.OnFallback = n.warnOfFallback
 	c.OnConfirmed = n.stats.latency.Observe
 	n.engine = decide.New(c)
+	n.onOwners = buckets.New(n.engine, n.domains.View)
 }
 
 // openOps creates n.ops, the operator's functions for every entrance.
@@ -133,14 +135,14 @@ func (n *Node) openOps(members commands.Cluster) {
 		Stores:    ops.Stores{Policies: n.policies, Records: n.records, Domains: n.domains},
 		Now:       n.now,
 		Log:       n.log,
-		Clients:   n.engine,
-		Buckets:   n.engine,
+		Clients:   n.onOwners,
+		Buckets:   n.onOwners,
 		Backups:   n.backups,
 		Activity:  n.activity.Request,
 		Denials:   n.findDenials,
-		ListUsage: n.engine.ListUsage,
+		ListUsage: n.onOwners.ListUsage,
 
-		ListPrevious: n.engine.ListPrevious,
+		ListPrevious: n.onOwners.ListPrevious,
 		NodeChanges:  nodeChanges(members),
 	}
 	if n.gateway != nil {

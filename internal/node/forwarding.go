@@ -15,12 +15,13 @@ import (
 // requests while a key's owner is unavailable.
 const maxFallbackMemory = 64 << 20
 
-// clusterClient forwards requests to the owners of their slots (AskAs), and counts the processes
-// that divide a limit while an owner is unavailable (Sharers). cluster.Node and cluster.Gateway
-// implement it.
+// clusterClient forwards requests to the owners of their slots (AskAs), counts the processes
+// that divide a limit while an owner is unavailable (Sharers), and knows the feature level of all members.
+// cluster.Node and cluster.Gateway implement it.
 type clusterClient interface {
 	AskAs(q cluster.Questions, notAsked error)
 	Sharers() int
+	FeatureLevel() uint64
 }
 
 // forwarding returns the settings with which a member or a gateway forwards requests to a key's owner.
@@ -28,6 +29,7 @@ type clusterClient interface {
 func (n *Node) forwarding(to clusterClient, fallback *state.Store) *decide.Forwarding {
 	return &decide.Forwarding{
 		Forwarder:    forwarder{to},
+		Level:        to.FeatureLevel,
 		OnError:      n.cfg.Cluster.Fallback(),
 		FallbackKeys: fallback,
 		Nodes:        func() int64 { return int64(to.Sharers()) },

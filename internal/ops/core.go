@@ -12,10 +12,10 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/denylog"
@@ -41,9 +41,9 @@ type Stores struct {
 }
 
 // Explained is what one policy would do with a request.
-type Explained = decide.Explained
+type Explained = buckets.Explained
 
-// Clients reaches the buckets of a client on all nodes, as decide.Engine does.
+// Clients reaches the buckets of a client on all nodes, as buckets.Service does.
 type Clients interface {
 	Explain(ctx context.Context, about *policy.Request) ([]Explained, error)
 	ResetClient(ctx context.Context, about *policy.Request) (int64, error)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/policy"
@@ -33,7 +33,7 @@ func (q *inquiry) noteDetour(r *foundRow) {
 	if values, named := r.Name.Values(r.rule); named {
 		about = bucketname.With(policy.Request{}, values)
 	}
-	r.Detoured = decide.Detoured(q.view, r.rule.Bucket(nil, about), q.now)
+	r.Detoured = buckets.Detoured(q.view, r.rule.Bucket(nil, about), q.now)
 }
 
 // narrowing returns the fields by which a search selects some of a client's requests. A tier counts only

@@ -7,8 +7,9 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -29,9 +30,9 @@ func (c *Core) ResetNeedsLatest(name string) bool {
 }
 
 // CheckReset fails, and logs that, unless the caller sees all of the buckets.
-func (c *Core) CheckReset(caller Caller, client string, buckets []decide.NamedBucket) error {
-	for i := range buckets {
-		if !caller.Sees(clientOf(c.View(), buckets[i].Listed())) {
+func (c *Core) CheckReset(caller Caller, client string, all []owner.Bucket) error {
+	for i := range all {
+		if !caller.Sees(clientOf(c.View(), buckets.Listed(&all[i]))) {
 			return c.Refuse(caller, Reset, client, errUnseenBucket)
 		}
 	}

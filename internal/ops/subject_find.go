@@ -8,8 +8,8 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/limit"
@@ -34,7 +34,7 @@ type foundRow struct {
 	stray  bool         // a block of the subject does not reach the requests that use the bucket
 
 	previous *activity.Window // may be nil
-	billed   decide.Billed
+	billed   buckets.Billed
 }
 
 func (r *foundRow) used() bool   { return !r.Unknown && (r.Decision.ResetMS > 0 || r.Penalized) }

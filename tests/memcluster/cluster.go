@@ -9,8 +9,11 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/raftfsm"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 )
@@ -42,7 +45,10 @@ type Cluster struct {
 	// the reply returns. Either may be nil.
 	BeforeExecute func(request []byte) []byte
 	AfterExecute  func()
-	Forwarded     atomic.Int64 // the number of requests that nodes have sent
+	// Older makes the nodes speak as they do while a member runs a release before 0.7.0: without error codes, and
+	// with RESP commands for some operations.
+	Older     bool
+	Forwarded atomic.Int64 // the number of requests that nodes have sent
 
 	options Options
 }
@@ -50,6 +56,7 @@ type Cluster struct {
 // Node is a member or a gateway.
 type Node struct {
 	*decide.Engine
+	*buckets.Service
 	Dispatcher *commands.Dispatcher
 	Store      *state.Store
 	Ownership  *Ownership
@@ -118,8 +125,19 @@ func (c *Cluster) Restart() {
 			n.tb.Fatal(err)
 		}
 		n.Engine = n.Dispatcher.Engine() //nolint:staticcheck // one Config describes the engine and the dispatcher
+		n.Service = buckets.New(n.Engine, nil)
+		if forwarding := n.Config().Forwarding; forwarding != nil {
+			forwarding.Level = c.level
+		}
 		n.Session = n.Connect(1)
 	}
+}
+
+func (c *Cluster) level() uint64 {
+	if c.Older {
+		return owner.CodesLevel - 1
+	}
+	return raftfsm.BuildLevel
 }
 
 func (n *Node) config(policies *Policies) commands.Config {

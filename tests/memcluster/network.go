@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/owner"
 )
 
 // ErrTimedOut is the error of a forwarded request whose outcome is unknown.
@@ -34,7 +35,11 @@ func (m *Message) Execute(now int64) ([]byte, error) {
 	call := c.Nodes[m.To].Dispatcher.Answering(m.From < c.options.Members, 1, now)
 	reply, err := call.Answer(nil, request)
 	if err != nil {
-		err = fmt.Errorf("%w: %v", commands.ErrNotAsked, err) //nolint:errorlint // an owner's error travels as text
+		arrived := owner.ReadRefusal(owner.AppendRefusal(nil, err))
+		if c.Older {
+			arrived = errors.New(err.Error())
+		}
+		err = fmt.Errorf("%w: %w", commands.ErrNotAsked, arrived)
 	}
 	if !call.Holds() {
 		reply, err = nil, ErrTimedOut

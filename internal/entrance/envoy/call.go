@@ -118,7 +118,7 @@ func (s *Server) count(c *call, allowed bool) {
 	s.cfg.Engine.CountCall(&c.check.result.Result, c.hits, allowed)
 	for _, m := range c.matches {
 		if m.hit != nil {
-			s.cfg.Engine.CountHit(c.domain, m.entries, m.hit)
+			s.buckets.CountHit(c.domain, m.entries, m.hit)
 		}
 	}
 	if !allowed {

@@ -333,7 +333,7 @@ func TestPoliciesWithoutTheirOwner(t *testing.T) {
 }
 
 func (n *testNode) top() (names []string) {
-	for _, top := range activity.Merge(n.cfg.Engine.TopBuckets(time.Now().UnixNano())).MostAsked {
+	for _, top := range activity.Merge(n.cfg.Engine.Top().Report(time.Now().UnixNano())).MostAsked {
 		names = append(names, top.Policy+" "+top.Bucket)
 	}
 	slices.Sort(names)

@@ -17,6 +17,7 @@ import (
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 )
 
 const (
@@ -68,6 +69,7 @@ type Server struct {
 	answers answerCounts
 	room    *room
 	authz   *forwardauth.Decider
+	buckets *buckets.Service
 
 	now    func() time.Time // the engine's clock
 	maxKey int              // --max-key
@@ -87,7 +89,7 @@ func New(cfg Config) *Server {
 	cfg.CommandTimeout, cfg.WriteTimeout = zeroIsNever(cfg.CommandTimeout), zeroIsNever(cfg.WriteTimeout)
 	engine := cfg.Engine.Config()
 	s := &Server{
-		cfg: cfg, room: newRoom(),
+		cfg: cfg, room: newRoom(), buckets: buckets.New(cfg.Engine, nil),
 		now:     func() time.Time { return time.Unix(0, engine.Clock()) },
 		maxKey:  engine.MaxKey,
 		conns:   connSet{open: map[*conn]struct{}{}},

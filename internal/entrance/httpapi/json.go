@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/entrance/httpresult"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -62,7 +63,7 @@ func (s *Server) pause(c *call, b []byte) ([]byte, error) {
 	if err := c.req.ValidatePause(); err != nil {
 		return nil, err
 	}
-	d, err := s.cfg.Engine.Pause(s.ctx, c.req.About.Client, c.req.Spec, c.req.Pause)
+	d, err := s.buckets.Pause(s.ctx, c.req.About.Client, c.req.Spec, c.req.Pause)
 	return appendDecision(b, &d, c.req.Charge), err
 }
 
@@ -91,27 +92,30 @@ func (s *Server) check(c *call, b []byte) ([]byte, error) {
 }
 
 func (s *Server) refund(c *call, b []byte) (_ []byte, err error) {
-	var refunded decide.Refunded
+	var refunded *owner.Refund
 	switch options := c.given.At(decide.Option); {
 	case c.req.Policy != nil:
-		refunded, err = s.cfg.Engine.RefundPolicy(s.ctx, string(c.req.Policy), &c.req.About, c.req.Units)
+		refunded, err = s.buckets.RefundPolicy(s.ctx, string(c.req.Policy), &c.req.About, c.req.Units)
 	case options != 0:
 		err = invalidf("%s: allowed only together with policy", options)
 	default:
-		refunded, err = s.cfg.Engine.Refund(s.ctx, c.req.About.Client, c.req.Units)
+		refunded, err = s.buckets.Refund(s.ctx, c.req.About.Client, c.req.Units)
 	}
-	b = appendInt(b, `"refunded":`, refunded.Units)
+	if err != nil {
+		return nil, err
+	}
+	b = appendInt(b, `"refunded":`, refunded.Returned)
 	if !refunded.Found {
-		return append(b, `,"remaining":null`...), err
+		return append(b, `,"remaining":null`...), nil
 	}
-	return appendInt(b, `,"remaining":`, refunded.Remaining), err
+	return appendInt(b, `,"remaining":`, refunded.Remaining), nil
 }
 
 func (s *Server) usage(c *call, b []byte) ([]byte, error) {
 	if err := c.req.Charge.Check(); err != nil { // these fields have no effect, but check would refuse them
 		return nil, invalidf("%v", err)
 	}
-	all, err := s.cfg.Engine.Usage(s.ctx, &c.req.About, c.req.Usage)
+	all, err := s.buckets.Usage(s.ctx, &c.req.About, c.req.Usage)
 	b = append(b, `"usage":[`...)
 	for i, u := range all {
 		if i > 0 {

@@ -18,6 +18,7 @@ import (
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
 	"github.com/rlserver/rlserver/internal/entrance/httpresult"
+	"github.com/rlserver/rlserver/internal/ops/buckets"
 )
 
 // Size limits of a request, in bytes.
@@ -56,6 +57,7 @@ type Server struct {
 	calls  sync.Pool        // of *call
 
 	decider *forwardauth.Decider
+	buckets *buckets.Service
 
 	// Decisions use ctx, which ends with the server. A request's own context would also end when a
 	// client closes only its sending side and still waits for the reply.
@@ -81,7 +83,7 @@ const otherRoute = "other"
 
 // New returns a Server that does not listen yet.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg}
+	s := &Server{cfg: cfg, buckets: buckets.New(cfg.Engine, nil)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.draining, s.drain = context.WithCancel(s.ctx)
 	s.calls.New = func() any { return new(call) }

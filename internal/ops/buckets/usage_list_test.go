@@ -1,4 +1,4 @@
-package decide_test
+package buckets_test
 
 import (
 	"encoding/hex"
@@ -214,8 +214,8 @@ func FuzzScan(f *testing.F) {
 			}
 		}
 		var call decide.ForwardedCall
-		c.Nodes[1].BeginForwarded(&call, 1, c.Now())
-		for _, op := range []byte{7, 9, 10} {
+		c.Nodes[1].BeginForwarded(&call, true, 1, c.Now())
+		for _, op := range []byte{7, 9, 10, 11, 12, 13, 14} {
 			if reply, err := call.Execute(nil, append([]byte{op}, b...)); (err == nil) == (len(reply) == 0) {
 				t.Errorf("request %x: %x, %v", b, reply, err)
 			}
@@ -240,5 +240,26 @@ func TestListPreviousNeedsALongFixedWindow(t *testing.T) {
 		if _, err := c.Nodes[0].ListPrevious(t.Context(), "p", ""); !errors.Is(err, activity.ErrNoBuckets) {
 			t.Errorf("WINDOW %s: got %v", window, err)
 		}
+	}
+}
+
+func TestListTellsPlansApartByTheirOverage(t *testing.T) {
+	c := usageCluster(t,
+		"RL.POLICY.SET capped TIER capped BUCKET b LIMIT 10"+daily,
+		"RL.POLICY.SET metered TIER metered BUCKET b LIMIT 10 OVERAGE 5"+daily,
+		"RL.CHECK capped TIER capped",
+		"RL.CHECK metered TIER metered")
+	listed := 0
+	for from := ""; listed == 0 || from != ""; {
+		page, err := c.Nodes[0].ListUsage(t.Context(), "b", from)
+		if err != nil || page.Next == "" && listed+len(page.Usage) != 2 {
+			t.Fatalf("got %+v, %v", page, err)
+		}
+		for _, u := range page.Usage {
+			if listed++; u.Policy != u.Client {
+				t.Errorf("got %+v", u)
+			}
+		}
+		from = page.Next
 	}
 }

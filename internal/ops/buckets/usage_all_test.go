@@ -1,4 +1,4 @@
-package decide_test
+package buckets_test
 
 import (
 	"crypto/sha256"

@@ -1,4 +1,4 @@
-package decide
+package buckets
 
 import (
 	"cmp"
@@ -8,13 +8,15 @@ import (
 
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // ErrUsageLost replaces ErrSlotLost for a reading of usage, which cannot have charged anything.
-var ErrUsageLost = errorf(ErrNotExecuted, "this node lost a bucket's slot while it read the usage; nothing was charged")
+var ErrUsageLost = decide.Errorf(decide.ErrNotExecuted, "this node lost a bucket's slot while it read the usage; nothing was charged")
 
 // Usage is how much of one policy's bucket is used. All counts are in units.
 type Usage struct {
@@ -37,63 +39,59 @@ type Usage struct {
 	ended []account.Window // Previous, and any earlier window
 }
 
-// UsageOptions selects what a reading of usage lists.
-type UsageOptions struct {
-	Previous bool // also read the previous windows, which can fail with ErrNoPrevious
-	All      bool // list the request's blocks and all of the client's own buckets; see View.OwnBuckets
-}
-
 // Usage returns one element for each enforced policy that applies to about, in the order of the scopes.
 // It charges and counts nothing. If an owner does not answer, it fails with ErrNotExecuted.
-func (e *Engine) Usage(ctx context.Context, about *policy.Request, options UsageOptions) ([]Usage, error) {
-	c := e.beginCall()
-	defer c.end()
-	view, err := c.beginClientCall(about)
+func (s *Service) Usage(ctx context.Context, about *policy.Request, options decide.UsageOptions) ([]Usage, error) {
+	view, about, err := s.identify(about)
 	if err != nil {
 		return nil, err
 	}
-	q, err := c.p.NewUsageQuery(view, &c.about, options)
+	q, err := s.NewUsageQuery(view, about, options)
 	if err != nil {
 		return nil, err
 	}
-	return c.readUsage(ctx, q)
+	return q.read(ctx)
 }
 
-func (c *blockingCall) readUsage(ctx context.Context, q UsageQuery) ([]Usage, error) {
-	switch err := c.runBatch(ctx, limit.Request{Peek: true}, q.Start); {
-	case errors.Is(err, ErrSlotLost):
-		return nil, ErrUsageLost
-	case err != nil:
-		return nil, err
+// UsageQuery reads the usage of buckets from their owners. Ask for its Operations, then call Results.
+type UsageQuery struct {
+	s        *Service
+	previous bool // also read the previous windows
+	readings []reading
+	own      []policy.OwnBucket // with UsageOptions.All, the buckets of the last readings
+	price    *policy.Rule
+	now      int64
+}
+
+func (s *Service) usageQueryOf(bucket owner.Bucket) *UsageQuery {
+	return &UsageQuery{s: s, readings: []reading{{Bucket: bucket}}}
+}
+
+func (q *UsageQuery) read(ctx context.Context) ([]Usage, error) {
+	if err := q.s.engine.Ask(ctx, q.Operations(q.s.cfg.Clock())...); err != nil {
+		return nil, whileReading(err)
 	}
 	return q.Results()
 }
 
-// UsageQuery reads the usage of buckets from their owners. Call Start, then Results.
-type UsageQuery struct {
-	x     *Explanation
-	own   []policy.OwnBucket // with UsageOptions.All, the buckets of the last peeks
-	price *policy.Rule
+func whileReading(err error) error {
+	if errors.Is(err, decide.ErrSlotLost) {
+		return ErrUsageLost
+	}
+	return err
 }
 
-func (p *Pipeline) emptyUsageQuery() UsageQuery {
-	x := p.NewExplanation(limit.Request{})
-	x.readUsage = true
-	return UsageQuery{x: x}
-}
-
-// NewUsageQuery finds the buckets that Engine.Usage reads. about must have Now and the client's
+// NewUsageQuery finds the buckets that Service.Usage reads. about must have Now and the client's
 // record; see View.Identify.
-func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, options UsageOptions) (UsageQuery, error) {
-	q := p.emptyUsageQuery()
-	q.x.readPrevious = options.Previous
+func (s *Service) NewUsageQuery(view *policy.View, about *policy.Request, options decide.UsageOptions) (*UsageQuery, error) {
+	q := &UsageQuery{s: s, previous: options.Previous}
 	for _, pick := range view.Resolve(about, nil) {
 		switch rule := pick.Rule; {
 		case rule == nil:
 		case rule.Blocks():
-			q.x.peeks = append(q.x.peeks, policyPeek{rule: rule})
+			q.readings = append(q.readings, reading{Bucket: owner.Bucket{Rule: rule}})
 		case !options.All:
-			if err := q.add(rule, new(looseRequest).of(&pick, rule, about)); err != nil {
+			if err := q.add(rule, decide.LooseRequest(&pick, rule, about)); err != nil {
 				return q, err
 			}
 		}
@@ -107,15 +105,15 @@ func (p *Pipeline) NewUsageQuery(view *policy.View, about *policy.Request, optio
 }
 
 func (q *UsageQuery) add(rule *policy.Rule, about *policy.Request) error {
-	bucket, err := q.x.p.e.Bucket(rule, about)
-	q.x.peeks = append(q.x.peeks, policyPeek{rule: rule, bucket: bucket, granted: bucket.Spec.Limit - rule.Spec.Limit})
+	bucket, err := q.s.engine.Bucket(rule, about)
+	q.readings = append(q.readings, newReading(rule, bucket))
 	return err
 }
 
 func (q *UsageQuery) addOwnBuckets(view *policy.View, about *policy.Request) error {
 	all, err := view.OwnBuckets(about)
 	if err != nil {
-		return &kindError{ErrInvalid, err}
+		return decide.Errorf(decide.ErrInvalid, "%w", err)
 	}
 	q.own = all
 	for _, own := range all {
@@ -126,14 +124,23 @@ func (q *UsageQuery) addOwnBuckets(view *policy.View, about *policy.Request) err
 	return nil
 }
 
-// Start is like Explanation.Start.
-func (q UsageQuery) Start(now int64) (queued bool, err error) { return q.x.Start(now) }
-
-// appendUsageRequests appends two peeks with a cost of 0. The first shows bucket as a client finds it. Its
-// Remaining stops at 0, so the second is of widest.
-func appendUsageRequests(all []bucketRequest, bucket *policy.Ask) []bucketRequest {
-	peek := limit.Request{Peek: true}
-	return append(all, bucketRequest{*bucket, peek}, bucketRequest{widest(bucket), peek})
+// Operations returns two peeks with a cost of 0 for each bucket, and its bill. The first peek shows the bucket as a
+// client finds it. Its Remaining stops at 0, so the second is of widest.
+func (q *UsageQuery) Operations(now int64) []owner.Operation {
+	q.now = now
+	ops := make([]owner.Operation, 0, 3*len(q.readings))
+	for i := range q.readings {
+		r := &q.readings[i]
+		if r.Rule.Blocks() {
+			r.peeks[0].Decision = r.Rule.BlockDecision(now)
+			r.peeks[1].Decision = r.peeks[0].Decision
+			continue
+		}
+		ops = r.addPeek(ops, 0, r.Ref, limit.Request{})
+		ops = r.addPeek(ops, 1, widest(&r.Ref), limit.Request{})
+		ops = q.s.addBill(ops, r, q.previous)
+	}
+	return ops
 }
 
 // widest returns bucket with the largest capacity, from which all used units are missing. The rate stays the same,
@@ -145,12 +152,12 @@ func widest(bucket *policy.Ask) policy.Ask {
 }
 
 // Results returns the usage of each bucket, or the error of the first owner that did not answer.
-func (q UsageQuery) Results() ([]Usage, error) {
-	all := make([]Usage, 0, len(q.x.peeks))
-	firstOwn := len(q.x.peeks) - len(q.own)
-	for i := range q.x.peeks {
-		peek := &q.x.peeks[i]
-		u, err := peek.usage(q.x.now, q.x.readPrevious)
+func (q *UsageQuery) Results() ([]Usage, error) {
+	all := make([]Usage, 0, len(q.readings))
+	firstOwn := len(q.readings) - len(q.own)
+	for i := range q.readings {
+		peek := &q.readings[i]
+		u, err := peek.usage(q.now, q.previous)
 		if err != nil {
 			return nil, err
 		}
@@ -161,7 +168,7 @@ func (q UsageQuery) Results() ([]Usage, error) {
 			if q.own[i-firstOwn].AnyTier && u.Used == 0 && u.Previous == nil {
 				continue // nothing shows that the client has this plan
 			}
-			u.Per = valuesBesideClient(peek.bucket.Key)
+			u.Per = valuesBesideClient(peek.Ref.Key)
 		}
 		all = append(all, u)
 	}
@@ -180,30 +187,27 @@ func valuesBesideClient(key []byte) string {
 	return input.FormatPairs(pairs)
 }
 
-// usage returns the result of the peeks from appendUsageRequests, which were made at now.
-func (peek *policyPeek) usage(now int64, withPrevious bool) (Usage, error) {
-	if err := peek.readReplies(); err != nil {
-		return Usage{}, forwardError(err)
-	}
-	bill, err := peek.bill.result()
-	if err != nil {
+// usage returns the result of the peeks from UsageQuery.Operations, which were made at now.
+func (r *reading) usage(now int64, withPrevious bool) (Usage, error) {
+	bill, err := r.billed(withPrevious)
+	if err = cmp.Or(r.err(), err); err != nil {
 		return Usage{}, err
 	}
-	spec, found, wide := peek.bucket.Spec, peek.decisions[0], peek.decisions[1]
+	spec, found, wide := r.Ref.Spec, r.peeks[0].Decision, r.peeks[1].Decision
 	used, included := wide.Limit-wide.Remaining, found.Limit-spec.Overage()
-	if !isDenial(found) {
+	if found.Allowed != 0 {
 		// Only the first peek sees a strict bucket that a data loss has emptied, and that is not stored.
 		used = max(used, found.Limit-found.Remaining)
 	}
-	terms := peek.terms(bill, included, used)
-	if peek.scanned && bill.Current.Plan.Name != "" { // no request says which plan is meant, so the owner's counts
-		if terms, included = bill.Current, bill.Current.Plan.Total(); !isDenial(found) {
+	terms := r.terms(bill, included, used)
+	if r.scanned && bill.Current.Plan.Name != "" { // no request says which plan is meant, so the owner's counts
+		if terms, included = bill.Current, bill.Current.Plan.Total(); found.Allowed != 0 {
 			found.Remaining = included
 		}
 	}
 	u := Usage{
 		plan:      terms.Plan.Name,
-		Rule:      peek.rule,
+		Rule:      r.Rule,
 		Limit:     included,
 		Used:      used,
 		Remaining: min(found.Remaining, max(included-used, 0)), // a charge may come between the peeks
@@ -226,10 +230,10 @@ func (peek *policyPeek) usage(now int64, withPrevious bool) (Usage, error) {
 	return u, nil
 }
 
-// terms returns those of the current window under the policy of peek, which gives the limit total with any grant.
-func (peek *policyPeek) terms(bill account.Bill, total, used int64) account.Terms {
-	plan := policy.PlanOf(peek.bucket.Spec, peek.granted)
-	plan.Limit = total - peek.granted // the owner may know a newer policy
+// terms returns those of the current window under the policy of r, which gives the limit total with any grant.
+func (r *reading) terms(bill account.Bill, total, used int64) account.Terms {
+	plan := policy.PlanOf(r.Ref.Spec, r.granted)
+	plan.Limit = total - r.granted // the owner may know a newer policy
 	return bill.Current.Under(plan, used)
 }
 

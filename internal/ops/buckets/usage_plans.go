@@ -1,9 +1,11 @@
-package decide
+package buckets
 
 import (
 	"cmp"
 
 	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -19,15 +21,15 @@ type plans struct {
 }
 
 // plansOf returns the plans of a policy's buckets, or else those of the shared bucket with that name.
-func (e *Engine) plansOf(name string) (*plans, error) {
-	if err := e.Ready(); err != nil { // a starting node may not know all policies yet
+func (s *Service) plansOf(name string) (*plans, error) {
+	if err := s.engine.Ready(); err != nil { // a starting node may not know all policies yet
 		return nil, err
 	}
-	view, err := e.Policies()
+	view, err := s.engine.Policies()
 	if err != nil {
 		return nil, err
 	}
-	now, bucket, quoted := e.cfg.Clock(), name, Quote([]byte(name))
+	now, bucket, quoted := s.cfg.Clock(), name, decide.Quote([]byte(name))
 	named := view.Active(name, now)
 	if named != nil {
 		bucket = named.BucketName()
@@ -36,14 +38,14 @@ func (e *Engine) plansOf(name string) (*plans, error) {
 	case p.Count > 0:
 		return &plans{Plans: p, view: view, now: now}, nil
 	case named != nil:
-		return nil, errorf(activity.ErrNoBuckets, "policy %s is a block, an exemption or a price, so it has no buckets", quoted)
+		return nil, decide.Errorf(activity.ErrNoBuckets, "policy %s is a block, an exemption or a price, so it has no buckets", quoted)
 	}
-	return nil, errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", quoted)
+	return nil, decide.Errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", quoted)
 }
 
 // peek returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
 // client's record selects, or else that of the last charge.
-func (p *plans) peek(scanned *policy.Ask) policyPeek {
+func (p *plans) peek(scanned *policy.Ask) reading {
 	var hasRecord bool
 	p.about, hasRecord = p.view.RequestOf(scanned.Key, p.now)
 	about := &p.about
@@ -55,13 +57,13 @@ func (p *plans) peek(scanned *policy.Ask) policyPeek {
 	granted := p.view.Personalize(&policy.Ask{Spec: p.First.Spec}, p.First, about)
 	rule := cmp.Or(likeliest(candidates, scanned.Spec, granted), p.First)
 
-	peek := policyPeek{rule: rule, scanned: true}
-	fillBucket(&peek.bucket, rule, scanned.Slot, scanned.Key)
-	peek.granted = p.view.Personalize(&peek.bucket, rule, about)
+	peek := reading{Bucket: owner.Bucket{Rule: rule, Ref: policy.Ask{Slot: scanned.Slot, Key: scanned.Key}}, scanned: true}
+	owner.UseRule(&peek.Ref, rule)
+	peek.granted = p.view.Personalize(&peek.Ref, rule, about)
 	// The last charge may predate today's grant, or include one that was removed.
 	grantMayDiffer := granted > 0 || scanned.Spec.Limit > rule.Limit && p.takesGrants(rule, about)
 	if !byRecord && !grantMayDiffer {
-		peek.bucket.Spec = scanned.Spec
+		peek.Ref.Spec = scanned.Spec
 	}
 	return peek
 }

@@ -1,4 +1,4 @@
-package decide
+package owner
 
 import (
 	"testing"
@@ -14,14 +14,17 @@ func (emptyScanner) ScanPolicies(uint16, uint64, []byte, int64, func([]byte, lim
 
 // An asker that does not know of a takeover yet must not get the slots that it has left without a copy.
 func TestScanEndsBeforeASlotWithoutACopy(t *testing.T) {
-	e := New(Config{
-		Ownership: Standalone{}, Scanner: emptyScanner{}, Clock: func() int64 { return 1 },
-		LacksCopy: func(slot uint16) bool { return slot >= 100 && slot < 200 },
-	})
+	s := Store{
+		UseSlot: func(uint16) bool { return true },
+		Node: &Node{
+			Scanner: emptyScanner{}, Loaded: func() error { return nil },
+			LacksCopy: func(slot uint16) bool { return slot >= 100 && slot < 200 },
+		},
+	}
 	for from, want := range map[uint16]uint16{0: 100, 100: 100 + scanWork} {
-		_, next, err := e.scanOwner(t.Context(), opScan, scanCursor{slot: from}, "p", nil)
-		if err != nil || next.slot != want {
-			t.Errorf("the scan from slot %d ends at %d, want %d: %v", from, next.slot, want, err)
+		scan := Scan{From: Cursor{Slot: from}}
+		if err := s.Run(&scan, 1); err != nil || scan.Next.Slot != want {
+			t.Errorf("the scan from slot %d ends at %d, want %d: %v", from, scan.Next.Slot, want, err)
 		}
 	}
 }

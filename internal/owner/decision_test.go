@@ -1,4 +1,4 @@
-package decide
+package owner
 
 import (
 	"bytes"
@@ -11,27 +11,27 @@ import (
 
 // FuzzWireRequest checks that every request that decodes survives a round trip.
 func FuzzWireRequest(f *testing.F) {
-	q := wireRequest{
-		policies: true, req: limit.Request{Cost: 7, Peek: true},
-		buckets: []policy.Ask{
+	q := Message{
+		Policies: true, Request: limit.Request{Cost: 7, Peek: true},
+		Buckets: []policy.Ask{
 			{Slot: 16383, Key: []byte("k"), Spec: limit.Spec{Limit: 5, Window: 1e9, Burst: 9, Algorithm: limit.LeakyBucket}, Strict: true},
 			{Slot: 1, Key: []byte("another"), Spec: limit.Spec{Limit: 1, Window: 1e9, Burst: 1}},
 		},
 	}
-	f.Add(q.append(nil, opDecide)[1:])
-	one := wireRequest{req: limit.Request{Cost: 1, AtMost: true}, buckets: q.buckets[1:]}
-	f.Add(one.append(nil, opDecide)[1:])
-	q.id = state.TakeID{By: 1 << 63, N: 7}
-	f.Add(q.append(nil, opGiveBack)[1:])
+	f.Add(q.Append(nil))
+	one := Message{Request: limit.Request{Cost: 1, AtMost: true}, Buckets: q.Buckets[1:]}
+	f.Add(one.Append(nil))
+	q.ID = state.TakeID{By: 1 << 63, N: 7}
+	f.Add(q.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var q, again wireRequest
-		if q.read(b) != nil {
+		var q, again Message
+		if q.Read(b) != nil {
 			return
 		}
-		if err := again.read(q.append(nil, opDecide)[1:]); err != nil {
+		if err := again.Read(q.Append(nil)); err != nil {
 			t.Fatalf("%x decodes, but its new encoding does not: %v", b, err)
 		}
-		if !bytes.Equal(again.append(nil, opDecide), q.append(nil, opDecide)) {
+		if !bytes.Equal(again.Append(nil), q.Append(nil)) {
 			t.Errorf("%x changes", b)
 		}
 	})

@@ -1,0 +1,194 @@
+package buckets
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// ResetClient fills the buckets that belong to the client of about alone, and ends their penalties;
+// see policy.View.ClientRules. It returns the number of buckets that were not full or had a penalty.
+// It lifts no block. On a gateway it fails, because owners accept resets only from members.
+func (s *Service) ResetClient(ctx context.Context, about *policy.Request) (int64, error) {
+	view, about, err := s.identify(about)
+	if err != nil {
+		return 0, err
+	}
+	return s.reset(ctx, s.ClientBuckets(view, about), (*Reset).ClientResult)
+}
+
+// ResetBucket implements bucketname.Store. On a gateway it fails, as ResetClient does.
+func (s *Service) ResetBucket(ctx context.Context, name bucketname.Name) (changed bool, _ error) {
+	bucket, err := s.bucketNamed(name)
+	if err != nil {
+		return false, err
+	}
+	n, err := s.reset(ctx, []owner.Bucket{bucket}, (*Reset).Result)
+	return n > 0, err
+}
+
+// reset returns the number of buckets that result returns, when no failure can undo their reset.
+func (s *Service) reset(ctx context.Context, all []owner.Bucket, result func(*Reset) ([]bucketname.State, error)) (int64, error) {
+	r := s.NewReset(all, false, s.cfg.Clock())
+	if err := s.engine.Ask(ctx, r.Operations...); err != nil {
+		return 0, err
+	}
+	refilled, err := result(r)
+	wait := r.Safeguard()
+	if err != nil || wait == nil {
+		return int64(len(refilled)), err
+	}
+	safe := make(chan error, 1)
+	wait(func(err error) { safe <- err })
+	select {
+	case err = <-safe:
+	case <-ctx.Done():
+		err = decide.Canceled(ctx, true)
+	}
+	return int64(len(refilled)), err
+}
+
+// ClientBuckets returns the buckets that ResetClient resets. They are all in the client's slot.
+func (s *Service) ClientBuckets(view *policy.View, about *policy.Request) (all []owner.Bucket) {
+	for _, own := range view.ClientRules(about) {
+		if own.Rule.Blocks() {
+			continue
+		}
+		// If the key is too long, only CheckCall can have used the bucket, under another key.
+		if bucket, err := s.engine.Bucket(own.Rule, own.Request); err == nil {
+			all = append(all, owner.Bucket{Name: about.Client, Rule: own.Rule, Ref: bucket})
+		}
+	}
+	return all
+}
+
+// Reset fills buckets and ends their penalties. Ask for its Operations, then call Result or ClientResult, and then Safeguard.
+type Reset struct {
+	Operations []owner.Operation
+
+	buckets   []resetBucket
+	safeguard func(slots []uint16, done func(error)) // see decide.Config.Safeguard
+}
+
+type resetBucket struct {
+	owner.Reset
+
+	state bucketname.State // without the used units
+	// One of these is set if the bucket is read before it is filled.
+	usage  *UsageQuery
+	stored *owner.Inspect // only the bucket knows its limit
+}
+
+// NewReset returns a reset of the buckets. With read, its results also tell how many units they had used.
+func (s *Service) NewReset(all []owner.Bucket, read bool, now int64) *Reset {
+	r := &Reset{buckets: make([]resetBucket, len(all))}
+	if s.cfg.Safeguard != nil {
+		r.safeguard = s.cfg.Safeguard()
+	}
+	for i, bucket := range all {
+		b := &r.buckets[i]
+		b.Bucket = bucket
+		b.state = s.stateOf(&bucket, now)
+		b.state.Name, b.state.Spec = Listed(&bucket), bucket.Ref.Spec
+		if read && bucket.Ref.Spec.Limit > 0 {
+			b.usage = s.usageQueryOf(bucket)
+			r.Operations = append(r.Operations, b.usage.Operations(now)...)
+		} else if read {
+			b.stored = &owner.Inspect{Bucket: bucket}
+			r.Operations = append(r.Operations, b.stored)
+		}
+		r.Operations = append(r.Operations, &b.Reset)
+	}
+	return r
+}
+
+// before returns the bucket as it was before the reset.
+func (b *resetBucket) before() bucketname.State {
+	s := b.state
+	s.Unknown = true
+	if b.usage != nil {
+		if usage, err := b.usage.Results(); err == nil {
+			s.Used, s.Unknown = usage[0].Used, false
+		}
+	}
+	if b.stored != nil && b.stored.Err == nil {
+		s.Spec = b.stored.Info.Spec
+		s.Used, s.Unknown = s.Spec.Burst-b.stored.Info.Remaining, false
+	}
+	return s
+}
+
+// Safeguard returns a function that waits until no failure can undo the reset of its quotas, or nil if the caller may
+// reply at once. Shorter windows do not wait, because an application may reset one after each login. A quota waits even
+// if it was full, so that a caller can repeat a reset whose wait has failed.
+func (r *Reset) Safeguard() func(done func(error)) {
+	if r.safeguard == nil {
+		return nil
+	}
+	var slots []uint16
+	for i := range r.buckets {
+		if before := r.buckets[i].before(); before.IsQuota() {
+			slots = append(slots, r.buckets[i].Ref.Slot)
+		}
+	}
+	if len(slots) == 0 {
+		return nil
+	}
+	return func(done func(error)) {
+		r.safeguard(slices.Compact(slots), func(err error) {
+			if err != nil {
+				err = decide.Errorf(decide.ErrOutcomeUnknown, "outcome unknown: the reset was made, but a failure could still undo it; repeat it (%v)", err)
+			}
+			done(err)
+		})
+	}
+}
+
+// Detoured reports whether a detour that has not been undone leads to a bucket.
+func Detoured(view *policy.View, bucket []byte, now int64) bool {
+	return slices.ContainsFunc(view.Detours(bucket, 0, now), func(d policy.Detour) bool {
+		return d.UndoneBy == 0 && bytes.Equal(d.To, bucket)
+	})
+}
+
+// Result returns the buckets that the reset has changed, as they were, and the first owner's error. A full bucket
+// is among them if it had a penalty, or if an undo or a failed node would have brought units back to it.
+func (r *Reset) Result() (refilled []bucketname.State, first error) {
+	for i := range r.buckets {
+		b := &r.buckets[i]
+		first = cmp.Or(first, b.Err)
+		if b.Err == nil && b.Changed {
+			refilled = append(refilled, b.before())
+		}
+	}
+	return refilled, first
+}
+
+// ClientResult is Result for ClientBuckets. Its error says how far the reset got.
+func (r *Reset) ClientResult() ([]bucketname.State, error) {
+	refilled, _ := r.Result()
+	var cause error
+	failed := 0
+	for i := range r.buckets {
+		if b := &r.buckets[i]; b.Err != nil {
+			failed++
+			cause = cmp.Or(cause, b.Cause)
+		}
+	}
+	switch {
+	case failed == 0:
+		return refilled, nil
+	case failed < len(r.buckets):
+		return refilled, decide.Errorf(decide.ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm %d of %d buckets, and the others were reset; repeat the reset (%v)", failed, len(r.buckets), cause)
+	case errors.Is(cause, decide.ErrNotExecuted):
+		return nil, decide.Errorf(decide.ErrNotExecuted, "%v; repeat the reset", cause)
+	}
+	return nil, decide.Errorf(decide.ErrOutcomeUnknown, "outcome unknown: the client's owner did not confirm the reset; repeat it (%v)", cause)
+}

@@ -1,0 +1,66 @@
+package owner
+
+import (
+	"errors"
+
+	"github.com/rlserver/rlserver/state"
+)
+
+// Code says why an owner has refused a request. The numbers are part of the bus protocol.
+type Code byte
+
+// The codes. A node takes one that it does not know for Other.
+const (
+	Other    Code = 0
+	NotOwner Code = 1 // the node does not serve the slot
+	Unknown  Code = 2 // it cannot decode the request, or lacks the operation
+	NoRoom   Code = 3 // state.ErrNoRoom
+	Invalid  Code = 4 // the bucket cannot take this operation
+	TryAgain Code = 5 // it can take the operation later
+	Starting Code = 6 // the node cannot decide yet
+)
+
+// CodesLevel is the first feature level whose nodes can read AppendRefusal. Others get only the text.
+const CodesLevel = release070
+
+// Refusal is an owner's error. The request had no effect.
+type Refusal struct {
+	Code Code
+	Err  error // for people; of another node's error, only the text is left
+}
+
+// Error implements error.
+func (r *Refusal) Error() string { return r.Err.Error() }
+
+// Unwrap returns r.Err.
+func (r *Refusal) Unwrap() error { return r.Err }
+
+// ErrGateway refuses an administrative command on a gateway, or from one.
+var ErrGateway = errors.New("a gateway may decide and read only; send this command to a cluster member")
+
+// CodeOf returns the code of an error, whether it has arisen on this node or on another.
+func CodeOf(err error) Code {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		return refusal.Code
+	}
+	switch {
+	case err == nil:
+		return Other
+	case errors.Is(err, state.ErrNoRoom):
+		return NoRoom
+	}
+	return codeOfWords(err)
+}
+
+// AppendRefusal appends the code and the text of err.
+func AppendRefusal(b []byte, err error) []byte {
+	return append(append(b, byte(CodeOf(err))), err.Error()...)
+}
+
+// ReadRefusal decodes the result of AppendRefusal.
+func ReadRefusal(b []byte) error {
+	if len(b) == 0 {
+		return ErrMalformed
+	}
+	return &Refusal{Code(b[0]), errors.New(string(b[1:]))}
+}

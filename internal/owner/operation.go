@@ -1,0 +1,152 @@
+// Package owner defines what a node can ask of the owner of a bucket, and how that crosses the bus.
+//
+// Each operation is one record in operations.go. Package decide runs it on this node's store, or sends it to the
+// owner; see decide.Pipeline.Ask. A decision has a path of its own, which allocates nothing, and only its
+// message is here (decision.go). Everything that exists only for older nodes is in older.go.
+//
+// All times are Unix nanoseconds, and all durations are nanoseconds, unless a name ends in MS. DESIGN.md has the formats.
+package owner
+
+import (
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// Operation holds the arguments and the results of one request to an owner. It embeds a Bucket and an Outcome.
+type Operation interface {
+	Target() *Bucket
+	Result() *Outcome
+
+	kind() kind
+	request(*codec) // writes or reads the arguments
+	reply(*codec)   // writes or reads the results
+	// run executes the operation on the node that serves the bucket's slot. After an error, nothing has changed.
+	run(s *Store, now int64) error
+}
+
+// kind is what all operations of one type have in common.
+type kind struct {
+	code   byte   // the first byte of the request
+	since  uint64 // the first release whose owners know the code
+	effect Effect
+
+	named       bool // its request begins with codec.bucket
+	membersOnly bool // an owner refuses it from a gateway
+}
+
+// withCode returns a new T if its code is the given one, and otherwise nil.
+func withCode[T any, P interface {
+	*T
+	Operation
+}](code byte) Operation {
+	if P(nil).kind().code != code {
+		return nil
+	}
+	return P(new(T))
+}
+
+// The releases, by their feature levels.
+const (
+	release010 = 3
+	release030 = 6
+	release040 = 7
+	release060 = 9
+	release070 = 10
+)
+
+// Effect is what an operation does to its bucket, and so to what other nodes remember of that bucket.
+type Effect uint8
+
+// The effects.
+const (
+	NoChange Effect = iota // a retry is always safe
+	Changes                // the sender's cached denials end
+	Refunds                // its fallback also forgets the last denial
+	Fills                  // its fallback also cancels the unpaid units
+)
+
+// EffectOf returns the effect of op.
+func EffectOf(op Operation) Effect { return op.kind().effect }
+
+// KnownAt reports whether the owners with the given feature level know the code of op.
+func KnownAt(op Operation, level uint64) bool { return level >= op.kind().since }
+
+// Bucket is what an operation acts on: a key of Allow, or a bucket of a policy or of a domain's rule.
+type Bucket struct {
+	Name []byte       // the key, or the client if Rule is set, or a Tag if Ref has no key
+	Rule *policy.Rule // nil for a key
+	Ref  policy.Ask   // has no spec if only the stored bucket knows its limit
+}
+
+// InSlot returns the Bucket of an operation that names only a slot.
+func InSlot(slot uint16) Bucket { return Bucket{Ref: policy.Ask{Slot: slot}} }
+
+// Target implements Operation.
+func (b *Bucket) Target() *Bucket { return b }
+
+// Outcome says how an operation has ended. Its results are valid only if Err is nil.
+type Outcome struct {
+	Err   error // for the client; it has one of the kinds of package decide
+	Cause error // the error of the store or of the network, from which Err was made
+	Local bool  // this node is the owner
+
+	asText bool // it was sent as a Command
+}
+
+// Result implements Operation.
+func (o *Outcome) Result() *Outcome { return o }
+
+// AppendRequest appends the request for op. level is the feature level that all members have, because a slot can
+// move while its request is under way.
+func AppendRequest(b []byte, op Operation, level uint64) []byte {
+	if !KnownAt(op, level) {
+		if command := commandFor(op); command != nil {
+			op.Result().asText = true
+			return command.append(b)
+		}
+	}
+	c := codec{out: append(b, op.kind().code)}
+	op.request(&c)
+	return c.out
+}
+
+// ReadReply sets the results of op from the reply to AppendRequest. It does not retain reply.
+func ReadReply(op Operation, reply []byte) error {
+	if op.Result().asText {
+		return readText(op, string(reply))
+	}
+	return decode(reply, op.reply, 0)
+}
+
+func decode(message []byte, fields func(*codec), now int64) error {
+	c := codec{reads: true, in: wire.NewReader(message), now: now}
+	fields(&c)
+	return endOfMessage(&c.in)
+}
+
+// Run executes op on s, which serves its slot.
+func (s *Store) Run(op Operation, now int64) error { return op.run(s, now) }
+
+// Execute executes another node's request, and appends the reply to b. After an error, nothing has changed.
+func (s *Store) Execute(b, request []byte, fromMember bool, now int64) ([]byte, error) {
+	op := operationOf(request[0])
+	if op == nil || decode(request[1:], op.request, now) != nil {
+		return b, ErrMalformed
+	}
+	if op.kind().membersOnly && !fromMember {
+		return b, ErrGateway
+	}
+	bucket := op.Target()
+	if !s.UseSlot(bucket.Ref.Slot) {
+		return b, ErrNotOwner
+	}
+	if op.kind().named && !s.resolve(bucket, now) {
+		return b, ErrMalformed
+	}
+	if err := op.run(s, now); err != nil {
+		return b, err
+	}
+	c := codec{out: b}
+	op.reply(&c)
+	return c.out, nil
+}

@@ -1,0 +1,390 @@
+package owner
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/snapshot"
+	"github.com/rlserver/rlserver/state"
+)
+
+// operationOf returns an empty operation with the given code, or nil. The codes 1, 5 and 6 are decisions, and 3
+// is a Command. Released nodes must keep understanding every code and its fields.
+func operationOf(code byte) Operation {
+	return cmp.Or(
+		withCode[Refund](code), withCode[Reset](code), withCode[Pause](code), withCode[Inspect](code),
+		withCode[Bill](code), withCode[Previous](code), withCode[Scan](code), withCode[ScanPrevious](code),
+		withCode[NoteDenied](code), withCode[GiveBack](code), withCode[Charge](code),
+	)
+}
+
+// Refund returns units to a bucket.
+type Refund struct {
+	Bucket
+	Outcome
+	Units int64
+
+	Returned  int64 // the units that the bucket got back
+	Remaining int64 // the units available afterwards; valid if Found is set
+	Found     bool  // false for an unknown or full bucket
+}
+
+func (*Refund) kind() kind { return kind{code: 12, since: release070, effect: Refunds, named: true} }
+
+func (o *Refund) request(c *codec) {
+	c.bucket(&o.Bucket)
+	number(c, &o.Units, limit.MaxUnits)
+}
+
+func (o *Refund) reply(c *codec) {
+	c.flag(&o.Found)
+	c.signed(&o.Returned, &o.Remaining)
+}
+
+func (o *Refund) run(s *Store, now int64) (err error) {
+	switch {
+	case s.LacksCopy(o.Ref.Slot): // the returning count would undo the refund
+		return &Refusal{TryAgain, fmt.Errorf("slot %d has no copy of its earlier counts; nothing was changed; "+
+			"repeat the refund when the failed nodes are back, which rlserver status names", o.Ref.Slot)}
+	case o.Rule == nil:
+		o.Returned, o.Remaining, o.Found, err = s.Keys.Refund(o.Ref.Key, o.Units, now)
+	default:
+		o.Returned, o.Remaining, o.Found, err = s.Policies.RefundPolicy(o.Ref.Slot, o.Ref.Key, o.Units, now)
+	}
+	if err != nil {
+		return &Refusal{Invalid, err} // the bucket's algorithm has no refunds
+	}
+	return nil
+}
+
+// Reset fills a bucket and ends its penalty.
+type Reset struct {
+	Bucket
+	Outcome
+
+	Changed bool // it had used units or a penalty, or an undo or a failed node would have brought units back to it
+}
+
+func (*Reset) kind() kind {
+	return kind{code: 13, since: release070, effect: Fills, named: true, membersOnly: true}
+}
+
+func (o *Reset) request(c *codec) { c.bucket(&o.Bucket) }
+func (o *Reset) reply(c *codec)   { c.flag(&o.Changed) }
+
+func (o *Reset) run(s *Store, now int64) error {
+	s.Forget(&o.Ref, Fills)
+	if o.Rule == nil {
+		o.Changed = s.Keys.Reset(o.Ref.Key, now)
+	} else {
+		o.Changed = s.Policies.ResetPolicy(o.Ref, now)
+	}
+	o.Changed = o.Changed || s.LacksCopy(o.Ref.Slot)
+	return nil
+}
+
+// Pause pauses the bucket of a key, which has the limit Ref.Spec; see limit.Pause.
+type Pause struct {
+	Bucket
+	Outcome
+	Length int64 // whole milliseconds, above 0
+
+	Decision limit.Decision
+}
+
+func (*Pause) kind() kind { return kind{code: 14, since: release070, effect: Changes, named: true} }
+
+func (o *Pause) request(c *codec) {
+	c.bucket(&o.Bucket)
+	number(c, &o.Length, math.MaxInt64)
+	c.in.Require(o.Rule == nil && o.Ref.Spec.Limit > 0 && o.Ref.Spec.CheckPause(o.Length) == nil)
+}
+
+func (o *Pause) reply(c *codec) { c.decision(&o.Decision) }
+
+func (o *Pause) run(s *Store, now int64) (err error) {
+	keys, ok := s.Keys.(pauser)
+	if !ok {
+		return &Refusal{Invalid, &limit.ArgError{Arg: "PAUSE", Msg: "is not supported by this server's store of buckets"}}
+	}
+	// Files and replicas also have a pause as debt, which came with request IDs.
+	if err := s.RequireIDs(); err != nil {
+		return &Refusal{Invalid, &limit.ArgError{Arg: "PAUSE", Msg: "needs the feature level of request IDs: " + err.Error()}}
+	}
+	o.Decision, err = keys.Pause(o.Ref.Key, o.Ref.Spec, o.Length, now)
+	return err
+}
+
+// Inspect describes a bucket as it is stored.
+type Inspect struct {
+	Bucket
+	Outcome
+
+	Found     bool // false for an unknown or full bucket without a penalty; the other results are then zero
+	Info      state.Info
+	PenaltyMS int64 // the time until a running penalty ends
+	FullIn    int64 // the time until the bucket of a key is full
+	FullAt    int64 // the same as a date, or 0 if the owner is too old to tell
+}
+
+func (*Inspect) kind() kind         { return kind{code: 15, since: release070, named: true} }
+func (o *Inspect) request(c *codec) { c.bucket(&o.Bucket) }
+
+func (o *Inspect) reply(c *codec) {
+	if o.Found = c.more(o.Found); o.Found {
+		stored := policy.Ask{Spec: o.Info.Spec}
+		c.spec(&stored)
+		o.Info.Spec = stored.Spec
+		c.signed(&o.Info.Remaining, &o.Info.ResetMS, &o.Info.IdleMS, &o.Info.Bytes, &o.PenaltyMS, &o.FullIn, &o.FullAt)
+	}
+}
+
+func (o *Inspect) run(s *Store, now int64) error {
+	if o.Rule == nil {
+		if o.Info, o.Found = s.Inspector.Inspect(o.Ref.Key, now); o.Found {
+			o.FullIn, _ = s.Inspector.FullIn(o.Ref.Key, now)
+			o.FullAt = now + o.FullIn
+		}
+		return nil
+	}
+	o.Info, o.Found = s.Inspector.InspectPolicy(o.Ref.Slot, o.Ref.Key, now)
+	if o.Ref.Penalty == 0 {
+		return nil
+	}
+	// Only a penalty denies a cost of 0.
+	if d, err := s.peek(&o.Ref, limit.Request{Peek: true}, now); err == nil && d.Allowed == 0 {
+		o.PenaltyMS = d.WaitMS
+	}
+	if !o.Found && o.PenaltyMS > 0 {
+		o.Info, o.Found = state.Info{Spec: o.Ref.Spec, Remaining: o.Ref.Spec.Capacity()}, true
+	}
+	return nil
+}
+
+// Peek decides a request for one bucket of a policy without charging it. To another node, it is a decision.
+type Peek struct {
+	Bucket
+	Outcome
+	Request limit.Request // with Peek set
+
+	Decision limit.Decision
+}
+
+func (*Peek) kind() kind { return kind{code: OpDecide, since: release010} }
+
+func (o *Peek) request(c *codec) {
+	c.message(&Message{Policies: true, Buckets: []policy.Ask{o.Ref}, Request: o.Request})
+}
+
+func (o *Peek) reply(c *codec) {
+	c.decision(&o.Decision)
+	c.in.Require(o.Decision.Allowed != TooManyIDs)
+}
+
+func (o *Peek) run(s *Store, now int64) (err error) {
+	o.Decision, err = s.peek(&o.Ref, o.Request, now)
+	return err
+}
+
+// Bill reads what is billed of a quota's windows.
+type Bill struct {
+	Bucket
+	Outcome
+
+	Bill account.Bill
+}
+
+func (*Bill) kind() kind         { return kind{code: 11, since: release060} }
+func (o *Bill) request(c *codec) { c.key(&o.Ref) }
+
+func (o *Bill) reply(c *codec) {
+	c.terms(&o.Bill.Current)
+	list(c, &o.Bill.Ended, func(w *account.Window) {
+		number(c, &w.Start, math.MaxInt64)
+		number(c, &w.End, math.MaxInt64)
+		number(c, &w.Used, limit.MaxUnits)
+		c.terms(&w.Terms)
+	})
+}
+
+func (o *Bill) run(s *Store, now int64) error {
+	if s.Scanner == nil {
+		return ErrMalformed
+	}
+	o.Bill = s.Scanner.Bill(o.Ref.Slot, o.Ref.Key, now)
+	return nil
+}
+
+// Previous reads a quota's previous window. Only an owner that refuses Bill is worth asking.
+type Previous struct {
+	Bucket
+	Outcome
+
+	Window state.Window
+}
+
+func (*Previous) kind() kind         { return kind{code: 10, since: release040} }
+func (o *Previous) request(c *codec) { c.key(&o.Ref) }
+
+func (o *Previous) reply(c *codec) {
+	w := &o.Window
+	number(c, &w.Start, math.MaxInt64)
+	number(c, &w.End, math.MaxInt64)
+	number(c, &w.Limit, limit.MaxUnits)
+	number(c, &w.Used, limit.MaxUnits)
+	if c.more(w.Overage > 0) { // releases without OVERAGE accept no further number
+		number(c, &w.Overage, limit.MaxUnits)
+	}
+}
+
+func (o *Previous) run(s *Store, now int64) error {
+	if s.Scanner == nil {
+		return ErrMalformed
+	}
+	o.Window = s.Scanner.Previous(o.Ref.Slot, o.Ref.Key, now)
+	return nil
+}
+
+// Scan lists the used buckets whose keys have a prefix. Ref.Slot must be that of From.
+type Scan struct {
+	Bucket
+	Outcome
+	From   Cursor
+	Prefix []byte
+
+	Next    Cursor
+	Buckets []policy.Ask // each with the spec of its last charge
+}
+
+func (*Scan) kind() kind { return kind{code: 7, since: release030} }
+
+func (o *Scan) request(c *codec) {
+	c.cursor(&o.From)
+	c.bytes(&o.Prefix)
+	c.in.Require(!o.From.Done())
+	o.Ref.Slot = o.From.Slot
+}
+
+func (o *Scan) reply(c *codec) {
+	if c.reads { // the keys outlast the reply
+		c.in = wire.NewReader(bytes.Clone(c.in.Rest()))
+	}
+	c.cursor(&o.Next)
+	list(c, &o.Buckets, func(bucket *policy.Ask) {
+		c.key(bucket)
+		c.spec(bucket)
+	})
+}
+
+func (o *Scan) run(s *Store, now int64) error { return s.scan(o, PolicyScanner.ScanPolicies, now) }
+
+// ScanPrevious is a Scan of the buckets that have a previous window.
+type ScanPrevious struct{ Scan }
+
+func (*ScanPrevious) kind() kind { return kind{code: 9, since: release040} }
+
+func (o *ScanPrevious) run(s *Store, now int64) error {
+	return s.scan(&o.Scan, PolicyScanner.ScanPrevious, now)
+}
+
+// NoteDenied tells the owner of a key how many of its requests another node's cache has denied.
+type NoteDenied struct {
+	Bucket
+	Outcome
+	Count int64
+}
+
+func (*NoteDenied) kind() kind   { return kind{code: 4, since: release010} }
+func (*NoteDenied) reply(*codec) {}
+
+func (o *NoteDenied) request(c *codec) {
+	c.key(&o.Ref)
+	number(c, &o.Count, limit.MaxUnits)
+}
+
+func (o *NoteDenied) run(s *Store, now int64) error {
+	if !s.resolve(&o.Bucket, now) {
+		return ErrMalformed
+	}
+	s.AllKeys.NoteDenied(o.Ref.Key, o.Count, now)
+	return nil
+}
+
+// GiveBack undoes the charge that a decision has made under Message.ID. Ref.Slot must be that of its first bucket.
+type GiveBack struct {
+	Bucket
+	Outcome
+	Message Message
+
+	Lost uint64 // the number of buckets that stay charged
+}
+
+func (*GiveBack) kind() kind       { return kind{code: 2, since: release010, effect: Changes} }
+func (o *GiveBack) reply(c *codec) { c.unsigned(&o.Lost) }
+
+func (o *GiveBack) request(c *codec) {
+	c.message(&o.Message)
+	if c.in.Require(o.Message.ID.By != 0); c.in.Err() == nil {
+		o.Ref.Slot = o.Message.Buckets[0].Slot
+	}
+}
+
+func (o *GiveBack) run(s *Store, now int64) error {
+	m := &o.Message
+	if s.AllPolicies == nil {
+		return ErrMalformed
+	}
+	for _, bucket := range m.Buckets {
+		if !s.UseSlot(bucket.Slot) {
+			return ErrNotOwner
+		}
+	}
+	for _, bucket := range m.Buckets {
+		if bucket.Request(m.Request).Charges() && !s.AllPolicies.GiveBack(m.ID, bucket.Slot, bucket.Key, now) {
+			o.Lost++
+		}
+	}
+	return nil
+}
+
+// Charge adds the units that a fallback has allowed to their bucket. Ref.Slot must be that of Section.
+type Charge struct {
+	Bucket
+	Outcome
+	Section snapshot.Slot // with one record, or none for a probe
+}
+
+func (*Charge) kind() kind   { return kind{code: 8, since: release040, effect: Changes} }
+func (*Charge) reply(*codec) {}
+
+func (o *Charge) request(c *codec) {
+	c.section(&o.Section)
+	c.in.Require(len(o.Section.Records) <= 1)
+	o.Ref.Slot = o.Section.Slot
+}
+
+func (o *Charge) run(s *Store, now int64) error {
+	if s.Copies == nil {
+		return ErrMalformed
+	}
+	if len(o.Section.Records) == 0 {
+		return nil
+	}
+	record := &o.Section.Records[0]
+	misplaced := !record.Policy && s.SlotOf(record.Key) != o.Ref.Slot
+	if record.Gone || record.Spec.Algorithm == limit.Concurrency || misplaced {
+		return ErrMalformed
+	}
+	if record.Spec.Algorithm <= limit.LeakyBucket { // a node without IDs cannot read their debt
+		if err := s.RequireIDs(); err != nil {
+			return err
+		}
+	}
+	return s.Copies.Add(o.Ref.Slot, record, now)
+}
