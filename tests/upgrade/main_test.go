@@ -68,6 +68,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	add("0.6.0/pause", testPause)
 	for version := range levels {
 		add(version+"/rolling", testRolling)
+		add(version+"/operations", testOperations)
 		add(version+"/standalone/stop", directories(1, false))
 		add(version+"/cluster/kill", directories(3, true))
 	}
