@@ -116,10 +116,7 @@ func (c *call) parseFlags(args []string) error {
 }
 
 // isSet reports whether a flag was on the command line.
-func (c *call) isSet(name string) (set bool) {
-	c.flags.Visit(func(f *flag.Flag) { set = set || f.Name == name })
-	return set
-}
+func (c *call) isSet(name string) bool { return config.IsSet(c.flags, name) }
 
 // wrongArguments returns the error for arguments other than those that want describes.
 func (c *call) wrongArguments(want string) error {

@@ -125,7 +125,7 @@ func defaults() *Config {
 
 // read fills c from args, the environment and the --config file, and validates the result.
 func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) error {
-	typed, lines, err := readSettings(c.flagSet, args, lookupEnv)
+	lines, err := readSettings(c.flagSet, args, lookupEnv)
 	c.lines, c.emptyEnv = lines, c.findEmptyEnv(lookupEnv)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -134,7 +134,7 @@ func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) erro
 		return nil
 	}
 	for _, name := range []string{"password", "admin-password"} {
-		if typed[name] {
+		if _, elsewhere := lines[name]; c.IsSet(name) && !elsewhere {
 			c.secretFlags = append(c.secretFlags, "--"+name)
 		}
 	}
@@ -154,10 +154,7 @@ func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) erro
 
 // IsSet reports whether the command line, the environment or the --config file has set the named
 // flag, even to its default value.
-func (c *Config) IsSet(name string) (set bool) {
-	c.flagSet.Visit(func(f *flag.Flag) { set = set || f.Name == name })
-	return set
-}
+func (c *Config) IsSet(name string) bool { return IsSet(c.flagSet, name) }
 
 // Server returns the configuration of the server for Redis clients. It leaves the fields Handler
 // and Events for the caller to set.

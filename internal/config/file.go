@@ -93,7 +93,7 @@ func inFile(f *flag.Flag) bool { return f.Name != "config" && f.Name != "version
 func (s *sourceReader) readLine(f *flag.Flag, line configLine) error {
 	_, secret := f.Value.(*secretValue)
 	switch {
-	case s.overridden[f.Name]:
+	case IsSet(s.fs, f.Name): // by the command line or the environment
 		return nil
 	case line.written == "" && isBool(f):
 		line.value = "true"

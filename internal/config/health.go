@@ -33,7 +33,7 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 	c.flagSet.Var((*Bool)(&h.CertOptional), "cert-optional", "")
 	c.flagSet.StringVar(&client.cert, "cert", "", "")
 	c.flagSet.StringVar(&client.key, "key", "", "")
-	if _, _, err := readSettings(c.flagSet, args, lookupEnv); errors.Is(err, flag.ErrHelp) {
+	if _, err := readSettings(c.flagSet, args, lookupEnv); errors.Is(err, flag.ErrHelp) {
 		return h, err
 	} else if err != nil {
 		return h, fmt.Errorf("%w\nrlserver health --help lists the flags", err)

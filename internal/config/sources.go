@@ -16,25 +16,20 @@ type sourceReader struct {
 	fs        *flag.FlagSet
 	lookupEnv func(string) (string, bool)
 
-	overridden map[string]bool       // flags set by a source of higher precedence than the current one
-	lines      map[string]configLine // the settings that were taken from the file or the environment
-	errs       []error
+	lines map[string]configLine // the settings that were taken from the file or the environment
+	errs  []error
 }
 
-// readSettings fills fs from args, the environment and the --config file. It returns the names of
-// the flags in args, and the variables and lines of the file that took effect. For --help, it returns
-// only flag.ErrHelp.
-func readSettings(fs *flag.FlagSet, args []string, lookupEnv func(string) (string, bool)) (typed map[string]bool, lines map[string]configLine, err error) {
+// readSettings fills fs from args, the environment and the --config file. It returns the variables and
+// the lines of the file that took effect. For --help, it returns only flag.ErrHelp.
+func readSettings(fs *flag.FlagSet, args []string, lookupEnv func(string) (string, bool)) (map[string]configLine, error) {
 	s := &sourceReader{fs: fs, lookupEnv: lookupEnv, lines: map[string]configLine{}}
 	if err := s.readArgs(args); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	typed = s.names()
-	s.overridden = typed
 	s.readEnvironment()
-	s.overridden = s.names()
 	s.readFile(fs.Lookup("config").Value.String())
-	return typed, s.lines, errors.Join(s.errs...)
+	return s.lines, errors.Join(s.errs...)
 }
 
 func (s *sourceReader) fail(format string, a ...any) {
@@ -80,7 +75,7 @@ func (s *sourceReader) readEnvironment() {
 		// Ignore RLSERVER_VERSION: container images set it to their version, and do not mean --version.
 		name := EnvName(f.Name)
 		written, _ := s.lookupEnv(name)
-		if value := envValue(f, written); value != "" && !s.overridden[f.Name] && f.Name != "version" {
+		if value := envValue(f, written); value != "" && !IsSet(s.fs, f.Name) && f.Name != "version" {
 			s.lines[f.Name] = configLine{place: name, variable: true, name: f.Name, value: value}
 			s.errs = append(s.errs, s.set(f, value, name))
 		}
@@ -138,10 +133,9 @@ func (s *sourceReader) set(f *flag.Flag, value, name string) error {
 	return nil
 }
 
-// names returns the flags that have been set so far.
-func (s *sourceReader) names() map[string]bool {
-	set := make(map[string]bool)
-	s.fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
+// IsSet reports whether the named flag has been set, even to its default value.
+func IsSet(fs *flag.FlagSet, name string) (set bool) {
+	fs.Visit(func(f *flag.Flag) { set = set || f.Name == name })
 	return set
 }
 
