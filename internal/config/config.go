@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -75,13 +76,13 @@ type Config struct {
 
 	PrintVersion bool
 
-	flagSet     *flag.FlagSet         // the flags that write to these fields
-	secretFlags []string              // password flags that appear on the command line
-	lines       map[string]configLine // the settings taken from the --config file or the environment
-	userList    userList              // the users read at startup; reloads do not change it
-	certs       *listenerCert         // nil without TLS
-	emptyEnv    []string              // access-control environment variables that are set to ""
-	embedded    bool                  // runs inside another program, so needs no client listener
+	flagSet     *flag.FlagSet               // the flags that write to these fields
+	secretFlags []string                    // password flags that appear on the command line
+	lines       map[string]configLine       // the settings taken from the --config file or the environment
+	userList    userList                    // the users read at startup; reloads do not change it
+	certs       *reloadableCert[tls.Config] // nil without TLS
+	emptyEnv    []string                    // access-control environment variables that are set to ""
+	embedded    bool                        // runs inside another program, so needs no client listener
 }
 
 // Parse reads the settings of the rlserver command from args, the environment and

@@ -10,29 +10,12 @@ import (
 
 // ServerTLS returns the TLS configuration for a listener that offers the given protocols by ALPN.
 // Call it only for a listener that is set to use TLS, because otherwise no certificate is loaded.
+// Each handshake uses the latest certificate.
 func (c *Config) ServerTLS(protocols ...string) *tls.Config {
-	return c.certs.serverConfig(protocols...)
-}
-
-// listenerCert is the key pair of the TLS listeners, with the optional authorities
-// for client certificates.
-type listenerCert struct{ *reloadableCert[tls.Config] }
-
-var errNoCertificate = errors.New("no certificate in PEM form")
-
-func newListenerCert(certFile, keyFile, caFile string) (*listenerCert, error) {
-	c := &listenerCert{&reloadableCert[tls.Config]{certFile: certFile, keyFile: keyFile, caFile: caFile}}
-	c.build = c.configOf
-	_, err := c.Reload()
-	return c, err
-}
-
-// serverConfig returns a configuration that uses the latest certificate in each handshake.
-func (c *listenerCert) serverConfig(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			config := c.current.Load()
+			config := c.certs.current.Load()
 			if len(protocols) > 0 {
 				config = config.Clone()
 				config.NextProtos = protocols
@@ -42,7 +25,18 @@ func (c *listenerCert) serverConfig(protocols ...string) *tls.Config {
 	}
 }
 
-func (c *listenerCert) configOf(files pemFiles) (*tls.Config, error) {
+var errNoCertificate = errors.New("no certificate in PEM form")
+
+// newListenerCert loads the key pair of the TLS listeners, with the optional authorities
+// for client certificates.
+func newListenerCert(certFile, keyFile, caFile string) (*reloadableCert[tls.Config], error) {
+	c := &reloadableCert[tls.Config]{certFile: certFile, keyFile: keyFile, caFile: caFile}
+	c.build = func(files pemFiles) (*tls.Config, error) { return listenerConfig(c, files) }
+	_, err := c.Reload()
+	return c, err
+}
+
+func listenerConfig(c *reloadableCert[tls.Config], files pemFiles) (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(files.cert, files.key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s, key %s: %w", c.certFile, c.keyFile, err)

@@ -40,10 +40,11 @@ func TestCertificatesReload(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg := &Config{certs: certs}
 	ours := ca.ClientConfig(ca.Client(t))
 	serial := func() string {
 		t.Helper()
-		cert, err := handshake(t, certs.serverConfig(), ours)
+		cert, err := handshake(t, cfg.ServerTLS(), ours)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,10 +94,10 @@ func TestCertificatesReload(t *testing.T) {
 
 	servertest.ReplaceFile(t, f.CA, servertest.EncodePEM(other.Cert))
 	reload(true, "")
-	if _, err := handshake(t, certs.serverConfig(), ours); err == nil {
+	if _, err := handshake(t, cfg.ServerTLS(), ours); err == nil {
 		t.Error("clients of the old CA are still accepted")
 	}
-	if _, err := handshake(t, certs.serverConfig(), servertest.ForceCertificate(ca.ClientConfig(), other.Client(t))); err != nil {
+	if _, err := handshake(t, cfg.ServerTLS(), servertest.ForceCertificate(ca.ClientConfig(), other.Client(t))); err != nil {
 		t.Error("clients of the new CA are rejected: ", err)
 	}
 }
