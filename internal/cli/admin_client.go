@@ -151,12 +151,12 @@ func (c *call) passwordVariable(ofServer string) string {
 }
 
 func (r *adminClient) readPasswordFile(c *call) (string, error) {
-	password, warnings, err := config.ReadSecret(r.passwordFile)
+	passwords, warnings, err := config.ReadSecrets(r.passwordFile)
 	c.warn("--password-file: ", warnings)
 	if err != nil {
 		return "", fmt.Errorf("--password-file: %w", err)
 	}
-	return password, nil
+	return passwords[0], nil
 }
 
 func (r *adminClient) readPassword() (err error) {

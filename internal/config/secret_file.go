@@ -24,15 +24,6 @@ type secretFile struct {
 	warnings []string
 }
 
-// ReadSecret returns the first line of a password file, and the file's probable mistakes.
-func ReadSecret(name string) (value string, warnings []string, err error) {
-	values, warnings, err := ReadSecrets(name)
-	if err != nil {
-		return "", nil, err
-	}
-	return values[0], warnings, nil
-}
-
 // ReadSecrets returns the first line of a password file, and then the values of its lines `also-accept VALUE`.
 // It also returns the file's probable mistakes.
 func ReadSecrets(name string) (values, warnings []string, err error) {

@@ -23,19 +23,19 @@ func TestReadSecret(t *testing.T) {
 		{"endless", strings.Repeat("x", 1<<20), "", "the password has more than 4096 bytes"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			got, _, err := ReadSecret(servertest.WriteFile(t, "secret", test.text))
+			got, _, err := ReadSecrets(servertest.WriteFile(t, "secret", test.text))
 			if test.err != "" {
 				if err == nil || !strings.Contains(err.Error(), test.err) || strings.Contains(err.Error(), "hunter2") {
 					t.Fatalf("got error %v, want %s", err, test.err)
 				}
 				return
 			}
-			if err != nil || got != test.want {
+			if err != nil || got[0] != test.want {
 				t.Fatalf("got %q, %v", got, err)
 			}
 		})
 	}
-	if _, _, err := ReadSecret("/nonexistent/secret"); err == nil {
+	if _, _, err := ReadSecrets("/nonexistent/secret"); err == nil {
 		t.Error("no error for a missing file")
 	}
 }
