@@ -97,7 +97,7 @@ func (c *Config) flags() *flag.FlagSet {
 		"GOMAXPROCS; 0 uses a goroutine per connection, as do TLS, --sync always and non-Linux systems")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
-	fs.Var(levelValue{&c.LogLevel}, "log-level", "minimum log `level`: debug, info, warn or error")
+	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
 
 	fs.String("config", "", "configuration `file` with one flag name and value per line")
 	fs.Var((*Bool)(&c.PrintVersion), "version", "print the version and exit")

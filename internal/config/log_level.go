@@ -7,22 +7,17 @@ import (
 )
 
 // levelValue is the value of --log-level. It may change while the logger reads it.
-type levelValue struct{ level *slog.LevelVar }
+type levelValue slog.LevelVar
 
-func (l levelValue) String() string {
-	if l.level == nil {
-		return ""
-	}
-	return l.level.Level().String()
-}
+func (l *levelValue) String() string { return (*slog.LevelVar)(l).Level().String() }
 
 // Set implements flag.Value.
-func (l levelValue) Set(text string) error {
+func (l *levelValue) Set(text string) error {
 	text = strings.TrimSpace(text)
 	if ours, err := levelFromRedis(text); err == nil {
 		text = ours
 	}
-	if err := l.level.UnmarshalText([]byte(text)); err != nil {
+	if err := (*slog.LevelVar)(l).UnmarshalText([]byte(text)); err != nil {
 		return errors.New("want debug, info, warn or error")
 	}
 	return nil
