@@ -174,9 +174,6 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return b, nil
 }
 
-// Offset returns the number of bytes read.
-func (r *Reader) Offset() int64 { return r.offset }
-
 // Each passes all parts to use, which must not keep them. It returns nil only if the backup is intact up to
 // its end. A part is passed only if it and all before it are intact.
 func (r *Reader) Each(use func(Part) error) error {
