@@ -69,11 +69,11 @@ func replayLogs(base *call) action {
 	fs.Func("clients", "a `file` of client records, as for rlserver clients import", onePath(&c.clients))
 	fs.Func("html", "also write a page with charts to this `file`", onePath(&c.html))
 	c.boolFlag(&c.json, "json", "print the report as JSON")
-	fs.Var(&o.Fields, "field", "`NAME=FIELD` reads a value from a JSON field, a W3C field, a variable of "+
+	fs.Func("field", "`NAME=FIELD` reads a value from a JSON field, a W3C field, a variable of "+
 		"--log-format, or HAProxy's capture1, capture2 and so on. It can be repeated. "+
-		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host")
-	fs.Var(&o.LogFormat, "log-format",
-		"read all logs by this `text` of nginx's log_format, bare or the whole directive")
+		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host", o.Fields.Set)
+	fs.Func("log-format",
+		"read all logs by this `text` of nginx's log_format, bare or the whole directive", o.LogFormat.Set)
 	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)
 	fs.StringVar(&c.pathMode, "paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
 	config.IntVar(fs, &o.Top, "top", 10, "list this `number` of clients and endpoints")

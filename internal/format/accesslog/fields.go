@@ -80,14 +80,12 @@ var roles = [roleAttrs]roleInfo{
 	roleTier:   {name: "tier"},
 }
 
-// Fields names the fields to read instead of the usual ones. It is a flag.Value.
+// Fields names the fields to read instead of the usual ones.
 type Fields struct {
 	Attrs []string // the names of the attributes among them
 
 	named map[string]string // by the name of the role
 }
-
-func (f *Fields) String() string { return "" }
 
 // Set adds NAME=FIELD. A dot in FIELD also enters an object, and case does not matter.
 func (f *Fields) Set(text string) error {

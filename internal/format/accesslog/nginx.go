@@ -10,10 +10,8 @@ import (
 
 var errLogFormat = errors.New("the line does not match --log-format")
 
-// LogFormat is the text of nginx's log_format. It is a flag.Value.
+// LogFormat is the text of nginx's log_format.
 type LogFormat struct{ text, escape string }
-
-func (f *LogFormat) String() string { return f.text }
 
 // Set takes the bare text, or the directive from any of its words on.
 func (f *LogFormat) Set(text string) error {
