@@ -117,8 +117,7 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 	}
 	if len(f.body.Addresses) >= policy.MinPacked {
 		// A server before 0.4.0 refuses the packed list as a bad address.
-		err := post(f.packed())
-		if refusal, ok := errors.AsType[*responseError](err); !ok || refusal.code != http.StatusBadRequest {
+		if err := post(f.packed()); !hasStatus(err, http.StatusBadRequest) {
 			return err
 		}
 	}

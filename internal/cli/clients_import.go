@@ -158,7 +158,7 @@ func (im *importer) plan(ctx context.Context) (recordfile.Plan, error) {
 func effectsOfImport(plan *recordfile.Plan) (effects []string) {
 	add := func(verb string, n int, noun string) {
 		if n > 0 {
-			effects = append(effects, verb+" "+amount(int64(n), noun, noun+"s"))
+			effects = append(effects, verb+" "+display.Plural(n, noun))
 		}
 	}
 	add("deletes", plan.Deleted, "record")

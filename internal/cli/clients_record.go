@@ -72,7 +72,7 @@ func deleteClient(ctx context.Context, c *call) error {
 	if record.Version == 0 {
 		return fmt.Errorf("no record that your user sees is named %q", name)
 	}
-	keys := amount(int64(len(record.Hashes)), "API key", "API keys")
+	keys := display.Plural(len(record.Hashes), "API key")
 	what := fmt.Sprintf("the record of %s, with %s", input.Visible(name), keys)
 	if err := c.confirm(ctx, "Delete "+what+"?"); err != nil {
 		return err

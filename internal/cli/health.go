@@ -59,7 +59,7 @@ func checkHealth(ctx context.Context, c *call) error {
 	client := http.Client{
 		Timeout:       h.Timeout,
 		Transport:     &http.Transport{TLSClientConfig: h.TLS, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: followNoRedirect,
 	}
 	response, err := client.Do(req)
 	if err != nil && asked.Load() && !os.IsTimeout(err) && ctx.Err() == nil {

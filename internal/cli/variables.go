@@ -14,9 +14,7 @@ func flagsWithVariables() []string {
 	return []string{"url", "user", "password-file", "ca", "cert", "key"}
 }
 
-func variableOf(flag string) string {
-	return "RLSERVER_CLI_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
+func variableOf(flag string) string { return config.EnvName("cli-" + flag) }
 
 // readVariables gives the flags that were not on the command line the values of their variables.
 func (c *call) readVariables() error {
