@@ -180,7 +180,7 @@ func (n *Node) openDispatcher(c commands.Config) (err error) {
 func (n *Node) newRESPServer() (err error) {
 	c := n.cfg.Server(n.now)
 	c.Handler = n.dispatcher
-	c.Events = n.watchSockets(n.stats.countConnections(socketEvents(n.log)))
+	c.Events = n.socketEvents()
 	n.limits = c.Limits
 	n.opts.Hooks.EventLoops(c.Loops)
 	n.sockets, err = server.New(c)

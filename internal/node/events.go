@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"os"
@@ -54,59 +55,53 @@ func (n *Node) warnOfFallback(mode policy.OnError, cause error) {
 		"answer", config.FallbackName(mode), "err", cause)
 }
 
-// countConnections wraps the callbacks in to, so that closed and refused connections, failed
-// accepts and TLS handshakes, and panics are also counted for the metrics.
-func (ns *nodeStats) countConnections(to server.Events) server.Events {
-	return server.Events{
-		Opened: to.Opened,
-		Closed: func(peer resp.ClientInfo, why server.Reason) {
-			ns.closed.add(why)
-			to.Closed(peer, why)
-		},
-		Refused: func(addr string, why server.Reason) {
-			ns.refused.add(why)
-			to.Refused(addr, why)
-		},
-		Handshake: func(addr string, err error) {
-			ns.redisHandshakes.Add(1)
-			to.Handshake(addr, err)
-		},
-		Accept: func(err error) {
-			ns.acceptErrors.Add(1)
-			to.Accept(err)
-		},
-		Panic: func(peer resp.ClientInfo, value any, stack []byte) {
-			ns.panics.Add(1)
-			to.Panic(peer, value, stack)
-		},
-	}
+// httpHandshakeFailed counts and logs a failed TLS handshake of the admin server.
+func (n *Node) httpHandshakeFailed(addr string, err error) {
+	n.stats.httpHandshakes.Add(1)
+	n.log.Warn("TLS handshake for HTTP failed", "addr", addr, "err", handshakeError(err))
 }
 
-// httpHandshakeFailed counts and logs the failed TLS handshakes of the admin server.
-func (ns *nodeStats) httpHandshakeFailed(log *slog.Logger) func(addr string, err error) {
-	return func(addr string, err error) {
-		ns.httpHandshakes.Add(1)
-		log.Warn("TLS handshake for HTTP failed", "addr", addr, "err", handshakeError(err))
-	}
-}
-
-// socketEvents logs the events of connections; ordinary ones only at debug level.
-func socketEvents(log *slog.Logger) server.Events {
+// socketEvents counts the events of connections for the metrics, and logs them; ordinary ones only at debug level.
+// It also notes the connections that fail before their first command.
+func (n *Node) socketEvents() server.Events {
+	plain := tlsWatch{door: n.door("on --addr"), protocol: "resp", tlsFlag: "--tls-addr"}
+	secure := tlsWatch{door: n.door("on --tls-addr"), protocol: "resp", secure: true, tlsFlag: "--tls-addr"}
 	return server.Events{
+		Began: func(addr string, overTLS bool, input []byte) {
+			if overTLS {
+				secure.trusted(addr)
+			} else {
+				plain.began(addr, input)
+			}
+		},
 		Closed: func(peer resp.ClientInfo, why server.Reason) {
-			log.Debug("connection closed", "addr", peer.RemoteAddr, "id", peer.ID, "why", string(why))
+			n.stats.closed.add(why)
+			n.log.Debug("connection closed", "addr", peer.RemoteAddr, "id", peer.ID, "why", string(why))
 		},
 		Refused: func(addr string, why server.Reason) {
-			log.Warn("connection refused", "addr", addr, "why", string(why))
+			n.stats.refused.add(why)
+			n.log.Warn("connection refused", "addr", addr, "why", string(why))
+			if why == server.ReasonPerAddr {
+				n.door("at --max-clients-per-addr").refuse(addr, misfit{
+					"it has too many connections that have not logged in", "If the caller is yours, raise --max-clients-per-addr.",
+				})
+			}
 		},
 		Handshake: func(addr string, err error) {
-			log.Warn("TLS handshake failed", "addr", addr, "err", handshakeError(err))
+			n.stats.redisHandshakes.Add(1)
+			n.log.Warn("TLS handshake failed", "addr", addr, "err", handshakeError(err))
+			if noTLS, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+				secure.began(addr, noTLS.RecordHeader[:])
+			}
+			secure.failed(addr, err)
 		},
 		Accept: func(err error) {
-			log.Error("cannot accept connections", "err", err)
+			n.stats.acceptErrors.Add(1)
+			n.log.Error("cannot accept connections", "err", err)
 		},
 		Panic: func(peer resp.ClientInfo, value any, stack []byte) {
-			log.Error("a command failed; its connection is closed", "addr", peer.RemoteAddr, "id", peer.ID, "panic", value, "stack", string(stack))
+			n.stats.panics.Add(1)
+			n.log.Error("a command failed; its connection is closed", "addr", peer.RemoteAddr, "id", peer.ID, "panic", value, "stack", string(stack))
 		},
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/accept"
-	"github.com/rlserver/rlserver/resp/server"
 )
 
 // tlsWatch notices the callers of one port that get no decision because of TLS.
@@ -35,36 +34,6 @@ const quickRepeat = 750 * time.Millisecond
 
 func (n *Node) watchPort(port *proxyPort, secure bool) *tlsWatch {
 	return &tlsWatch{door: n.door("on --" + port.flag()), protocol: port.protocol, secure: secure, tlsFlag: "--" + port.protocol + "-tls"}
-}
-
-// watchSockets makes events note the connections that fail before their first command.
-func (n *Node) watchSockets(events server.Events) server.Events {
-	plain := tlsWatch{door: n.door("on --addr"), protocol: "resp", tlsFlag: "--tls-addr"}
-	secure := tlsWatch{door: n.door("on --tls-addr"), protocol: "resp", secure: true, tlsFlag: "--tls-addr"}
-	handshake, refused := events.Handshake, events.Refused
-	events.Began = func(addr string, overTLS bool, input []byte) {
-		if overTLS {
-			secure.trusted(addr)
-		} else {
-			plain.began(addr, input)
-		}
-	}
-	events.Handshake = func(addr string, err error) {
-		handshake(addr, err)
-		if noTLS, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-			secure.began(addr, noTLS.RecordHeader[:])
-		}
-		secure.failed(addr, err)
-	}
-	events.Refused = func(addr string, why server.Reason) {
-		refused(addr, why)
-		if why == server.ReasonPerAddr {
-			n.door("at --max-clients-per-addr").refuse(addr, misfit{
-				"it has too many connections that have not logged in", "If the caller is yours, raise --max-clients-per-addr.",
-			})
-		}
-	}
-	return events
 }
 
 // began takes the first input of a connection, below any TLS.
