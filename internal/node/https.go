@@ -26,12 +26,13 @@ func (l httpsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &httpsConn{Conn: conn, listener: l}, nil
+	return &httpsConn{Conn: conn, secure: conn.(*tls.Conn), listener: l}, nil
 }
 
 type httpsConn struct {
 	net.Conn
 
+	secure   *tls.Conn // the same as Conn
 	once     sync.Once
 	listener httpsListener
 	watched  *watchedConn // set from a successful handshake until the first read; nil on the admin server
@@ -55,23 +56,14 @@ func (c *httpsConn) Write(b []byte) (int, error) {
 }
 
 // CloseWrite lets package net/http deliver the reply to a request that it has not read to its end.
-func (c *httpsConn) CloseWrite() error {
-	if secure, ok := c.Conn.(*tls.Conn); ok {
-		return secure.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
+func (c *httpsConn) CloseWrite() error { return c.secure.CloseWrite() }
 
 func (c *httpsConn) handshake() {
-	secure, ok := c.Conn.(*tls.Conn)
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.listener.timeout)
 	defer cancel()
-	err := secure.HandshakeContext(ctx)
+	err := c.secure.HandshakeContext(ctx)
 	if err == nil {
-		c.watched, _ = secure.NetConn().(*watchedConn)
+		c.watched, _ = c.secure.NetConn().(*watchedConn)
 		return
 	}
 	if errors.Is(err, net.ErrClosed) {
