@@ -56,7 +56,7 @@ func (n *Node) openAdmin(ctx context.Context) (*adminServer, error) {
 		return nil, err
 	}
 	if cfg.AdminTLS {
-		listener = httpsListener{tls.NewListener(listener, cfg.ServerTLS()), "--admin-tls", cfg.HandshakeTimeout, n.httpHandshakeFailed}
+		listener = httpsListener{tls.NewListener(listener, cfg.ServerTLS()), "--admin-tls", cfg.HandshakeTimeout, n.httpHandshakeFailed, nil}
 	}
 	a := &adminServer{server: server, addr: listener.Addr().String(), done: make(chan struct{})}
 	go func() {

@@ -18,6 +18,7 @@ type httpsListener struct {
 	flag    string        // the flag that enables TLS
 	timeout time.Duration // time limit for a TLS handshake
 	failed  func(addr string, err error)
+	watch   *tlsWatch // nil on the admin server
 }
 
 // Accept implements net.Listener.
@@ -35,16 +36,16 @@ type httpsConn struct {
 	secure   *tls.Conn // the same as Conn
 	once     sync.Once
 	listener httpsListener
-	watched  *watchedConn // set from a successful handshake until the first read; nil on the admin server
+	watch    *tlsWatch // that of the listener, from a successful handshake until the first read
 }
 
 // Read implements net.Conn.
 func (c *httpsConn) Read(b []byte) (int, error) {
 	c.once.Do(c.handshake)
 	n, err := c.Conn.Read(b) // returns the error of a failed handshake again
-	if c.watched != nil {
-		c.watched.watch.firstRead(c.RemoteAddr().String(), n, err)
-		c.watched = nil
+	if c.watch != nil {
+		c.watch.firstRead(c.RemoteAddr().String(), n, err)
+		c.watch = nil
 	}
 	return n, err
 }
@@ -63,7 +64,7 @@ func (c *httpsConn) handshake() {
 	defer cancel()
 	err := c.secure.HandshakeContext(ctx)
 	if err == nil {
-		c.watched, _ = c.secure.NetConn().(*watchedConn)
+		c.watch = c.listener.watch
 		return
 	}
 	if errors.Is(err, net.ErrClosed) {

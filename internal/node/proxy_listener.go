@@ -20,6 +20,7 @@ type limitedListener struct {
 	net.Listener
 
 	intake    *intake.Intake
+	watch     *tlsWatch
 	admit     func(net.Conn) *server.Guest // returns nil if it has refused the connection
 	protected func() bool                  // reports whether clients need a password
 	failed    func(error)                  // is called when Accept fails
@@ -46,11 +47,12 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			continue
 		}
 		guest.Conn = l.intake.Wrap(conn)
+		watched := &watchedConn{Guest: guest, watch: l.watch}
 		if !l.protected() {
 			guest.Authenticated()
-			return guest, nil
+			return watched, nil
 		}
-		c := &protectedConn{guest, l}
+		c := &protectedConn{watched, l}
 		l.waiting.Add(1)
 		if _, replaced := l.unauthenticated.Swap(conn.RemoteAddr().String(), c); replaced {
 			l.waiting.Add(-1)
@@ -72,7 +74,7 @@ func (l *limitedListener) authenticated(remoteAddr func() string) {
 
 // protectedConn is a connection that was accepted while clients needed a password.
 type protectedConn struct {
-	*server.Guest
+	*watchedConn
 
 	listener *limitedListener
 }

@@ -126,6 +126,7 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 	limited := &limitedListener{
 		Listener:  port.listener,
 		intake:    port.intake,
+		watch:     n.watchPort(port, secure),
 		admit:     func(conn net.Conn) *server.Guest { return n.sockets.Admit(conn, server.Reason(port.protocol), refusal) },
 		protected: func() bool { return n.users.Current().Protected() },
 		failed: func(err error) {
@@ -133,17 +134,16 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 			n.log.Error("cannot accept connections", "listener", flag, "err", err)
 		},
 	}
-	watched := watchedListener{limited, n.watchPort(port, secure)}
 	if port.listener != nil {
-		port.listener = watched
+		port.listener = limited
 	}
 	if secure {
 		failed := func(addr string, err error) {
 			port.handshakeFailures.Add(1)
-			watched.watch.failed(addr, err)
+			limited.watch.failed(addr, err)
 			n.log.Warn("TLS handshake failed", "listener", flag, "addr", addr, "err", handshakeError(err))
 		}
-		port.listener = httpsListener{tls.NewListener(watched, n.cfg.ServerTLS(alpn)), "--" + port.protocol + "-tls", n.cfg.HandshakeTimeout, failed}
+		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), limited.watch.tlsFlag, n.cfg.HandshakeTimeout, failed, limited.watch}
 	}
 	logFailure := func(user, addr string) {
 		port.authFailures.Add(1)

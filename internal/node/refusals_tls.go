@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/accept"
+	"github.com/rlserver/rlserver/resp/server"
 )
 
 // tlsWatch notices the callers of one port that get no decision because of TLS.
@@ -102,25 +103,9 @@ func (w *tlsWatch) firstRead(addr string, n int, err error) {
 // trusted takes a connection's first request over TLS. So that host hangs up for another reason, as when visitors leave.
 func (w *tlsWatch) trusted(addr string) { w.node.refusals.Forget(w.caller(addr, hangsUp())) }
 
-// watchedListener shows its connections to a tlsWatch.
-type watchedListener struct {
-	net.Listener
-
-	watch *tlsWatch
-}
-
-// Accept implements net.Listener.
-func (l watchedListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &watchedConn{Conn: conn, watch: l.watch}, nil
-}
-
-// watchedConn is a connection below any TLS.
+// watchedConn is a connection below any TLS, which shows its first input to a tlsWatch.
 type watchedConn struct {
-	net.Conn
+	*server.Guest
 
 	watch *tlsWatch
 	begun atomic.Bool
@@ -128,18 +113,10 @@ type watchedConn struct {
 
 // Read implements net.Conn.
 func (c *watchedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
+	n, err := c.Guest.Read(b)
 	if n > 0 && !c.begun.Load() {
 		c.begun.Store(true)
 		c.watch.began(c.RemoteAddr().String(), b[:n])
 	}
 	return n, err
-}
-
-// CloseWrite shuts down the sending side of a TCP connection.
-func (c *watchedConn) CloseWrite() error {
-	if tcp, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return tcp.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }
