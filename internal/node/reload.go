@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -30,18 +29,6 @@ type reloader struct {
 
 func newReloader(cfg *config.Config, users *config.Users, kill func(func(resp.ClientInfo) bool) int, log *slog.Logger) *reloader {
 	return &reloader{cfg: cfg, users: users, kill: kill, log: log, lastError: map[string]string{}}
-}
-
-// run reloads the certificates on each tick until ctx ends.
-func (r *reloader) run(ctx context.Context, tick <-chan time.Time) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-			_ = r.reloadCerts() // errors are logged
-		}
-	}
 }
 
 // reloadUsers reads the users again, and closes the connections that this logs out.

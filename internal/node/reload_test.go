@@ -2,11 +2,9 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -18,13 +16,9 @@ func TestReloaderLogsOnce(t *testing.T) {
 	cfg := testConfig(t, f.Flags(false)...)
 	var log bytes.Buffer
 	r := newReloader(cfg, nil, nil, slog.New(slog.NewTextHandler(&log, nil)))
-	tick := make(chan time.Time)
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { r.run(ctx, tick); close(done) }()
 	ticks := func(n int) {
-		for range n { // a tick is received only after the previous reload has ended
-			tick <- time.Time{}
+		for range n {
+			_ = r.reloadCerts() // the log has the errors
 		}
 	}
 	good, key := ca.Server(t)
@@ -37,8 +31,6 @@ func TestReloaderLogsOnce(t *testing.T) {
 	ticks(5)
 	servertest.ReplaceFile(t, f.Cert, []byte("nonsense"))
 	ticks(5)
-	stop()
-	<-done
 	var got []string
 	for line := range strings.Lines(log.String()) {
 		_, line, _ = strings.Cut(line, "level=")

@@ -122,9 +122,7 @@ func (n *Node) startMaintenance(ctx context.Context) {
 	n.tasks.Go(func() { n.chargeFallbacks(ctx) })
 	n.tasks.Go(func() { n.logWrongDates(ctx) })
 	n.tasks.Go(func() {
-		tick := time.NewTicker(certInterval)
-		defer tick.Stop()
-		n.reloader.run(ctx, tick.C)
+		background.Every(ctx, certInterval, func() { _ = n.reloader.reloadCerts() }) // errors are logged
 	})
 }
 
