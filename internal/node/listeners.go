@@ -53,14 +53,11 @@ func (c clientListeners) all() (listeners []net.Listener) {
 }
 
 // serve makes s accept clients on each listener in the background. For each listener that stops,
-// the returned channel receives the error.
-func (c clientListeners) serve(s *server.Server, tasks *sync.WaitGroup) <-chan error {
-	listeners := c.all()
-	ended := make(chan error, len(listeners))
-	for _, l := range listeners {
+// ended receives the error.
+func (c clientListeners) serve(s *server.Server, tasks *sync.WaitGroup, ended chan<- error) {
+	for _, l := range c.all() {
 		tasks.Go(func() { ended <- s.Serve(l) })
 	}
-	return ended
 }
 
 func (c clientListeners) close() {

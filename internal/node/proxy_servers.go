@@ -158,10 +158,9 @@ func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.
 // flag returns the name of the flag that sets the port's address.
 func (p *proxyPort) flag() string { return p.protocol + "-addr" }
 
-// serve accepts connections in the background. For each listener that stops, the returned channel
+// serve accepts connections in the background. For each listener that stops, ended
 // receives an error.
-func (p *proxyServers) serve(tasks *sync.WaitGroup) <-chan error {
-	ended := make(chan error, len(p.ports()))
+func (p *proxyServers) serve(tasks *sync.WaitGroup, ended chan<- error) {
 	for _, port := range p.ports() {
 		if port.listener != nil {
 			tasks.Go(func() {
@@ -171,7 +170,6 @@ func (p *proxyServers) serve(tasks *sync.WaitGroup) <-chan error {
 			})
 		}
 	}
-	return ended
 }
 
 // shutdown closes the listeners, and lets the requests in flight finish until ctx ends. It can be

@@ -27,9 +27,9 @@ func (n *Node) run() error {
 
 	// Each channel is nil while the node does not wait for its event.
 	var (
-		opened, listenerFailed, proxyFailed <-chan error
-		registered, loaded                  <-chan struct{}
-		delayed                             <-chan time.Time
+		opened             <-chan error
+		registered, loaded <-chan struct{}
+		delayed            <-chan time.Time
 	)
 	stopRequested := n.stopRequested
 	if n.gateway != nil {
@@ -37,9 +37,10 @@ func (n *Node) run() error {
 	} else {
 		opened = n.persister.Opened()
 	}
+	listenerFailed := make(chan error, len(n.listeners.all())+len(n.proxies.ports()))
 	accept := sync.OnceFunc(func() {
-		listenerFailed = n.listeners.serve(n.sockets, &n.tasks)
-		proxyFailed = n.proxies.serve(&n.tasks)
+		n.listeners.serve(n.sockets, &n.tasks, listenerFailed)
+		n.proxies.serve(&n.tasks, listenerFailed)
 		n.stats.serving.Store(true)
 	})
 	for {
@@ -71,8 +72,6 @@ func (n *Node) run() error {
 				accept()
 			}
 		case err := <-listenerFailed:
-			return errors.Join(err, n.shutdown(n.drain))
-		case err := <-proxyFailed:
 			return errors.Join(err, n.shutdown(n.drain))
 		case err := <-n.fatal:
 			if errors.Is(err, cluster.ErrRemoved) {
