@@ -57,11 +57,7 @@ func (n *Node) gatherOnGateway() activity.Report {
 // findDenials implements ops.Core.Denials. It reads its own log last, so that the denials which a gateway
 // moves meanwhile do not count twice.
 func (n *Node) findDenials(ids []denylog.ID, skip []string) (runs []denylog.Run, missing []string) {
-	if n.gateway != nil {
-		runs, missing = n.gateway.MemberDenials(ids, skip)
-	} else {
-		runs, missing = n.member.MemberDenials(ids, skip)
-	}
+	runs, missing = n.cluster.MemberDenials(ids, skip)
 	return append(runs, n.denials.Find(ids, n.now())...), missing
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
-	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 // clusterSnapshot describes a member's cluster for the admin server.
@@ -62,13 +61,6 @@ func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	}
 	c.Slots = adminSlotRanges(g.Slots())
 	return c
-}
-
-func (c *components) risks() activity.Risks {
-	if c.gateway != nil {
-		return c.gateway.Risks()
-	}
-	return c.member.Risks()
 }
 
 func leaseInfo(l cluster.LeaseInfo, known bool) admin.Lease {

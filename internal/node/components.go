@@ -58,7 +58,17 @@ type components struct {
 	persister    *slotstore.Persister // nil on a gateway
 	handovers    handoverStats
 	gateway      *cluster.Gateway // nil except on a gateway
+	cluster      clusterView      // member or gateway, whichever is open
 	closeCluster func() error     // closes member or gateway once; nil until one is open
+}
+
+// clusterView is what a member and a gateway both know about their cluster.
+type clusterView interface {
+	ID() string
+	Dates() []activity.WrongDate
+	Risks() activity.Risks
+	Missing() activity.Missing
+	MemberDenials(ids []denylog.ID, skip []string) (runs []denylog.Run, missing []string)
 }
 
 // role holds the settings of the engine and the dispatcher that differ between a standalone node,
@@ -140,15 +150,13 @@ func (n *Node) openOps(members commands.Cluster) {
 		Backups:   n.backups,
 		Activity:  n.activity.Request,
 		Denials:   n.findDenials,
+		Missing:   n.cluster.Missing,
 		ListUsage: n.onOwners.ListUsage,
 
 		ListPrevious: n.onOwners.ListPrevious,
 		NodeChanges:  nodeChanges(members),
 	}
-	if n.gateway != nil {
-		n.ops.Missing = n.gateway.Missing
-	} else {
-		n.ops.Missing = n.member.Missing
+	if n.member != nil {
 		n.ops.CheckedBackups = slotstore.Backup{Members: n.member.Backups()}.Checked
 		n.ops.NoteBackup = n.noteBackup
 		n.ops.LastBackup = n.stats.lastBackup.Load

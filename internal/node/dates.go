@@ -44,13 +44,8 @@ func inDowntime(path string, now int64) bool {
 }
 
 // wrongDates returns the wrong dates that this node knows of.
-func (n *Node) wrongDates() (all []activity.WrongDate) {
-	if n.gateway != nil {
-		all = n.gateway.Dates()
-	} else {
-		all = n.member.Dates()
-	}
-	return slices.DeleteFunc(all, func(w activity.WrongDate) bool { return w == activity.WrongDate{Node: w.Node} })
+func (n *Node) wrongDates() []activity.WrongDate {
+	return slices.DeleteFunc(n.cluster.Dates(), func(w activity.WrongDate) bool { return w == activity.WrongDate{Node: w.Node} })
 }
 
 // logWrongDates logs each wrong date when it appears or its cure changes, until ctx ends.

@@ -8,18 +8,13 @@ import (
 // openDirectory creates n.directory, which tells clients of Sentinel where to connect.
 func (n *Node) openDirectory() {
 	listeners := discovery.Addrs{Plain: addrOf(n.listeners.plain), TLS: n.TLSAddr()}
-	c := discovery.Config{
+	n.directory = discovery.New(discovery.Config{
+		Self:    n.cluster.ID(),
 		Addrs:   listeners.Announced(n.cfg.Cluster.AnnounceAddr),
 		Ready:   func() bool { return n.stats.Ready() == nil },
 		Decides: func() bool { return n.starting() == nil },
 		Changed: n.sendClientsElsewhere,
-	}
-	if n.gateway != nil {
-		c.Self = n.gateway.ID()
-	} else {
-		c.Self = n.member.ID()
-	}
-	n.directory = discovery.New(c)
+	})
 }
 
 // observeMembers implements cluster.Config.Observe. The cluster starts before the rest of the node.

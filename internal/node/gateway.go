@@ -28,6 +28,7 @@ func (n *Node) openGateway() (r role, err error) {
 	}
 	readOnly := gatewayPolicies{gateway, cfg.Bounds()}
 	n.gateway, n.policies, n.records = gateway, readOnly, readOnly
+	n.cluster = gateway
 	n.domains = gateway.Domains()
 	n.closeCluster = sync.OnceValue(func() error {
 		gateway.Close()

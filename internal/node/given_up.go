@@ -44,7 +44,7 @@ func (n *Node) watchGivenUp(ctx context.Context) {
 	w.past.Store(n.loadGivenUp())
 	n.tasks.Go(func() {
 		for ctx.Err() == nil {
-			total := n.risks().GivenUp
+			total := n.cluster.Risks().GivenUp
 			if total > w.past.Load() && w.advance(total, n.activity.Gather(ctx, "").GivenUpPast(), n.now()) {
 				n.saveGivenUp(w.past.Load())
 			}
@@ -55,7 +55,7 @@ func (n *Node) watchGivenUp(ctx context.Context) {
 
 // loadGivenUp returns what saveGivenUp has saved for this cluster, or else 0, which at worst repeats a finding.
 func (n *Node) loadGivenUp() uint64 {
-	if past := n.loadNote(givenUpFile); past <= n.risks().GivenUp {
+	if past := n.loadNote(givenUpFile); past <= n.cluster.Risks().GivenUp {
 		return past
 	}
 	return 0

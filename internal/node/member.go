@@ -47,6 +47,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 		return r, err
 	}
 	n.member, n.persister, n.policies, n.closeCluster = member, persister, member.Policies(), sync.OnceValue(member.Close)
+	n.cluster = member
 	n.records = member.Records()
 	n.domains = member.Domains()
 	n.buckets.KeepCounts(member.Policies().View) // first, because loading may evict

@@ -97,7 +97,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	if ns.node.gateway != nil {
 		s.Cluster, s.SlotsOwned = gatewaySnapshot(ns.node.gateway), 0
 	}
-	s.Cluster.Risks = ns.node.risks()
+	s.Cluster.Risks = ns.node.cluster.Risks()
 	if ns.node.persister != nil {
 		s.Disk = diskMetrics(ns.node.persister)
 		s.Handovers = ns.node.handovers.metrics()
