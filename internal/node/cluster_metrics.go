@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -19,17 +20,14 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	for _, m := range n.Members() {
 		this := m.ID == n.ID()
 		c.Leads = c.Leads || this && m.Leads
-		name := m.Name
-		if name == "" {
-			name = m.ID
-		}
 		c.Members = append(c.Members, admin.Member{
-			Name: name, Addr: m.Addr, This: this, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
+			Name: cmp.Or(m.Name, m.ID), Addr: m.Addr, This: this, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
 			Drains: m.Draining(), Slots: int64(n.Owned(m.ID)), Lease: leaseInfo(n.LeaseOf(m.ID), this || m.Alive),
 		})
 	}
 	if n.BusAddr() != "" {
 		c.Slots, c.Lapses, c.Drift = adminSlotRanges(n.Slots()), n.Lease().Lapses, n.ClockDrift()
+		c.Unfollowed = int64(n.Unfollowed())
 		for _, t := range n.Transfers() {
 			c.Moves = append(c.Moves, admin.Move{From: t.From, To: t.To, Slots: int64(t.Slots)})
 		}
@@ -40,9 +38,6 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	c.Sent = n.SentToReplicas()
 	losses := n.Losses()
 	c.TakenOver, c.Forgotten, c.LostUnits = losses.TakenOver, losses.Forgotten, losses.Units
-	if n.BusAddr() != "" {
-		c.Unfollowed = int64(n.Unfollowed())
-	}
 	return c
 }
 
