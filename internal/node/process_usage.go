@@ -19,8 +19,9 @@ func cpuTime() time.Duration {
 	return time.Duration((user + kernel) * float64(time.Second))
 }
 
-func heapBytes() int64 {
-	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+// runtimeBytes returns a metric of the Go runtime.
+func runtimeBytes(name string) int64 {
+	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64())
 }
@@ -36,7 +37,5 @@ func rssBytes() int64 {
 			}
 		}
 	}
-	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
-	metrics.Read(sample)
-	return int64(sample[0].Value.Uint64())
+	return runtimeBytes("/memory/classes/total:bytes")
 }

@@ -51,7 +51,7 @@ func (s *serverAdapter) Describe() commands.ServerInfo {
 		Clients: sockets.Clients, MaxClients: int64(s.tuning.Load().MaxClients),
 		Accepted: sockets.Accepted, Refused: sockets.Refused,
 		BytesRead: sockets.BytesRead, BytesWritten: sockets.BytesWritten,
-		MemoryHeap: heapBytes(), MemoryRSS: rssBytes(),
+		MemoryHeap: runtimeBytes("/memory/classes/heap/objects:bytes"), MemoryRSS: rssBytes(),
 		MemoryBuckets: buckets.MemoryBytes, MemoryLimit: buckets.MaxMemory,
 		CPUUser: user, CPUSystem: system,
 		Goroutines: int64(runtime.NumGoroutine()),
