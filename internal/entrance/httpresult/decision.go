@@ -21,17 +21,13 @@ func Decision(result *decide.Result, now time.Time) (d httprate.Decision, from t
 		d.Lease = rule.Algorithm == limit.Concurrency
 		d.Fixed = rule.Algorithm == limit.FixedWindow && result.Source != decide.SourceFallback
 	}
-	return d, resetStart(result, now)
-}
-
-func resetStart(result *decide.Result, now time.Time) time.Time {
-	rule := result.Rule
-	if rule == nil || rule.Algorithm != limit.FixedWindow || result.Source == decide.SourceFallback {
-		return now
+	if !d.Fixed {
+		return d, now
 	}
 	// A penalty can outlast the window, and ends at any time. ResetMS is rounded up at most twice.
-	if result.Allowed == 0 && rule.Penalty > 0 && result.ResetMS <= time.Duration(rule.Penalty).Milliseconds()+2 {
-		return now
+	penalty := time.Duration(result.Rule.Penalty)
+	if result.Allowed == 0 && penalty > 0 && result.ResetMS <= penalty.Milliseconds()+2 {
+		return d, now
 	}
-	return httprate.FixedWindowTime(now, time.Duration(rule.Window))
+	return d, httprate.FixedWindowTime(now, d.Window)
 }
