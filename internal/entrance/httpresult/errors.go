@@ -58,11 +58,7 @@ func WriteError(w http.ResponseWriter, err error) int {
 
 // respWords finds what may be a RESP option in an error of the engine. It also finds quoted values,
 // so that an option's name inside a client's text is left alone.
-var respWords = makeRespWords()
-
-func makeRespWords() *regexp.Regexp {
-	return regexp.MustCompile(`"(\\.|[^"\\])*"|\b(an ATTR|[A-Z]+)\b`)
-}
+var respWords = regexp.MustCompile(`"(\\.|[^"\\])*"|\b(an ATTR|[A-Z]+)\b`)
 
 // WithFieldNames returns an error of the engine with the names of JSON fields in place of RESP options.
 func WithFieldNames(err error) error {
