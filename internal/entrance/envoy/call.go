@@ -47,10 +47,7 @@ func (s *Server) answer(ctx context.Context, route string, user access.User, req
 	if err := checkCommands(user, request); err != nil {
 		return nil, err
 	}
-	c, ok := s.calls.Get().(*call)
-	if !ok {
-		c = &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}}
-	}
+	c := s.calls.Get().(*call)
 	defer func() {
 		if c.reset() {
 			s.calls.Put(c)

@@ -91,12 +91,7 @@ type message struct {
 }
 
 // newMessage returns an empty message, which the caller must release.
-func (s *Server) newMessage() *message {
-	if m, ok := s.messages.Get().(*message); ok {
-		return m
-	}
-	return new(message)
-}
+func (s *Server) newMessage() *message { return s.messages.Get().(*message) }
 
 func (s *Server) release(m *message) {
 	if m.place != nil {

@@ -95,6 +95,8 @@ func New(cfg Config) *Server {
 		conns:   connSet{open: map[*conn]struct{}{}},
 		answers: answerCounts{byRule: map[ruleID]*ruleCounts{}},
 	}
+	s.messages.New = func() any { return new(message) }
+	s.calls.New = func() any { return &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}} }
 	s.authz = forwardauth.New(forwardauth.Config{
 		Route: authzRoute, Engine: cfg.Engine, Log: cfg.Log, Now: s.now, OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
 	})
