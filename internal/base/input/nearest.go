@@ -25,9 +25,7 @@ func Nearest(word string, names ...string) string {
 	return best
 }
 
-func letters(word string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(word), "-", ""), "_", "")
-}
+func letters(word string) string { return WithoutSeparators(strings.ToLower(word)) }
 
 func sorted(word string) string {
 	b := []byte(word)
