@@ -24,12 +24,10 @@ func (v *View) SaveDetours(write func(piece []byte)) {
 				write(b)
 				b = nil
 			}
-			for _, number := range []uint64{id, uint64(change.at), change.undoneBy, uint64(len(group))} {
+			for _, number := range []uint64{id, uint64(change.at), change.undoneBy} {
 				b = binary.AppendUvarint(b, number)
 			}
-			for _, n := range group {
-				b = n.append(b)
-			}
+			b = wire.AppendList(b, group, appendNote)
 		}
 	}
 	write(b)
@@ -42,10 +40,7 @@ func (v *View) WithDetours(piece []byte) (*View, error) {
 		id := r.Uvarint()
 		at := r.AtMost(math.MaxInt64)
 		undoneBy := r.Uvarint()
-		var notes []note
-		for left := r.Count(); left > 0 && r.Err() == nil; left-- {
-			notes = append(notes, readNote(&r))
-		}
+		notes := wire.ReadList(&r, readNote)
 		if r.Err() != nil {
 			return nil, fmt.Errorf("policy: the detours of change %d are malformed: %w", id, r.Err())
 		}
@@ -55,7 +50,7 @@ func (v *View) WithDetours(piece []byte) (*View, error) {
 	return v.withTable(t), nil
 }
 
-func (n *note) append(b []byte) []byte {
+func appendNote(b []byte, n *note) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, n.client), n.from)
 	if n.isAnchor() {
 		return binary.AppendVarint(wire.AppendBytes(b, n.anchor), n.anchorSince)
@@ -64,13 +59,10 @@ func (n *note) append(b []byte) []byte {
 	for _, number := range []int64{n.limit, int64(n.spec.Algorithm), n.spec.Limit, n.spec.Window, n.spec.Burst} {
 		b = binary.AppendUvarint(b, uint64(number))
 	}
-	switch {
-	case n.spec.Calendar == nil:
+	if n.spec.Calendar == nil {
 		return append(b, 0)
-	case n.takeAnchors:
-		return append(wire.AppendBytes(b, n.spec.Calendar.Text), 1)
 	}
-	return append(wire.AppendBytes(b, n.spec.Calendar.Text), 0)
+	return wire.AppendBool(wire.AppendBytes(b, n.spec.Calendar.Text), n.takeAnchors)
 }
 
 func readNote(r *wire.Reader) note {
