@@ -80,21 +80,16 @@ func compileConditions(r *Rule) error {
 
 func compileAttrs(r *Rule) error {
 	byName := map[string][]string{}
-	var names []string
 	var slice yield.Slice
 	for _, attr := range r.Attrs {
 		slice.Check()
-		if byName[attr.Name] == nil {
-			names = append(names, attr.Name)
-		}
 		byName[attr.Name] = append(byName[attr.Name], attr.Pattern)
 	}
-	if len(names) > MaxAttrs {
-		return invalidf("ATTR", "may be given at most %d times with different names, got %d", MaxAttrs, len(names))
+	if len(byName) > MaxAttrs {
+		return invalidf("ATTR", "may be given at most %d times with different names, got %d", MaxAttrs, len(byName))
 	}
-	slices.Sort(names)
 	r.Attrs = nil
-	for _, name := range names {
+	for _, name := range sortedNames(byName) {
 		if err := checkAttrName("ATTR", name); err != nil {
 			return err
 		}

@@ -150,7 +150,7 @@ func (c *RecordChange) tooManyKeys(n int) error {
 }
 
 // sortedNames returns the keys of attrs in order.
-func sortedNames(attrs map[string]string) []string {
+func sortedNames[V any](attrs map[string]V) []string {
 	if len(attrs) == 0 {
 		return nil // saves the iterator's allocations for most records
 	}
