@@ -11,7 +11,7 @@ import (
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
-// verdicts holds the last judgment of a member or gateway.
+// verdicts holds the last judgment of a member. A gateway stores none, because no verdict can demand an action of it.
 type verdicts struct {
 	know func() *fitness.Cluster
 

@@ -78,7 +78,6 @@ func (g *Gateway) watchOwners() {
 	for g.ctx.Err() == nil {
 		background.Sleep(g.ctx, g.scaled(time.Second))
 		g.endCallRound()
-		g.judge()
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package fitness judges what ails the nodes of a cluster, and what to do about it. Every member and gateway calls
-// Judge about once a second. Package cluster measures and acts, and package admin shows the verdicts.
+// Package fitness judges what ails the nodes of a cluster, and what to do about it. Every member calls Judge about
+// once a second, and a gateway for each report. Package cluster measures and acts, and package admin shows the verdicts.
 //
 // Judge reads no clock and changes nothing. Each kind of ailment is a row in it, with a file of its own.
 package fitness
