@@ -25,7 +25,7 @@ func (f *findings) judgeCertificates(all []activity.Health, now time.Time) {
 	}
 	const renew = "Replace its files with a new certificate, which needs no restart. If you have done that, read the log."
 	for _, c := range order {
-		subject := display.Readable("The certificate in " + c.Flag + " of " + display.List(nodes[c], maxNamesShown))
+		subject := display.Readable("The certificate in " + c.Flag + " of " + display.List(nodes[c], display.NamesShown))
 		switch end := time.Unix(c.End, 0); {
 		case now.After(end):
 			f.add(adminapi.TopicServer, "", subject+" expired on "+display.Time(end.UnixNano())+", so new connections fail", renew)

@@ -24,7 +24,7 @@ func (f *findings) judgeMistakes(all []activity.Health) {
 	for _, route := range slices.Sorted(maps.Keys(sums)) {
 		m := sums[route]
 		problem := fmt.Sprintf("In the last minute, %s of %s requests to %s on %s got no decision: %s",
-			display.Count(m.Count), display.Count(m.Requests), route, display.List(nodes[route], maxNamesShown), m.Cause)
+			display.Count(m.Count), display.Count(m.Requests), route, display.List(nodes[route], display.NamesShown), m.Cause)
 		f.add(adminapi.TopicServer, "", display.Readable(problem),
 			"Correct the caller's configuration, or the policy. Until then, these requests fail, or pass without a limit.")
 	}

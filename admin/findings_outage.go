@@ -70,7 +70,7 @@ func (o *outage) whoIsDown() string {
 	if len(o.down) == 1 {
 		return o.down[0] + " is down or unreachable"
 	}
-	return display.List(o.down, maxNamesShown) + " are down or unreachable"
+	return display.List(o.down, display.NamesShown) + " are down or unreachable"
 }
 
 // whyInexact returns the end of a sentence, or "" if all slots are served with their counts.
@@ -122,9 +122,9 @@ func (o *outage) cure() string {
 	}
 	stopped := slices.DeleteFunc(slices.Clone(o.down), func(name string) bool { return slices.Contains(o.uncalled, name) })
 	if len(stopped) == 0 {
-		return "Open the bus port of " + display.List(o.down, maxNamesShown) + " to the other members."
+		return "Open the bus port of " + display.List(o.down, display.NamesShown) + " to the other members."
 	}
-	start := "Start " + display.List(stopped, maxNamesShown) + " again, or repair the network."
+	start := "Start " + display.List(stopped, display.NamesShown) + " again, or repair the network."
 	if o.status.Leader == "" { // only a leader can remove a member
 		return start
 	}

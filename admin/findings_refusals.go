@@ -11,9 +11,6 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// maxNamesShown is the number of addresses or nodes that a finding lists.
-const maxNamesShown = 3
-
 // judgeRefusals adds a finding for each user that a node has refused, with all of its addresses. It is
 // a note unless a caller that needs decisions keeps being refused.
 func (f *findings) judgeRefusals(h *activity.Health) {
@@ -49,7 +46,7 @@ func describeRefusals(group []activity.Refusal, now int64) string {
 		count += r.Count
 		last = max(last, r.Last)
 	}
-	from := display.List(hosts, maxNamesShown)
+	from := display.List(hosts, display.NamesShown)
 	caller, who := group[0].Caller, "a caller"
 	if caller.User != "" {
 		who = "the user " + caller.User

@@ -42,7 +42,7 @@ func (f *findings) judgeSettings(all []activity.Health) {
 	for _, flag := range slices.Sorted(maps.Keys(nodes)) {
 		var groups []string
 		for _, value := range slices.Sorted(maps.Keys(nodes[flag])) {
-			groups = append(groups, value+" on "+display.List(nodes[flag][value], maxNamesShown))
+			groups = append(groups, value+" on "+display.List(nodes[flag][value], display.NamesShown))
 		}
 		if len(groups) > 1 {
 			*f = append(*f, adminapi.Finding{

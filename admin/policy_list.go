@@ -142,7 +142,7 @@ func notesOnCounts(nodes []activity.Health, incomplete []string) []string {
 		notes = append(notes, "Each node has counted since its start, "+strings.Join(since, " to ")+" ago.")
 	}
 	if len(incomplete) > 0 {
-		notes = append(notes, "Counts are missing from "+display.Readable(display.List(incomplete, maxNamesShown))+
+		notes = append(notes, "Counts are missing from "+display.Readable(display.List(incomplete, display.NamesShown))+
 			". Such a node has not answered, runs an older release, or has too many policies in use to report them all.")
 	}
 	return notes

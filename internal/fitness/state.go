@@ -8,7 +8,6 @@ import (
 // judgeState compares the judging node's replicated state with that of the others. A damaged node hands no slot
 // over, because its slot table may be wrong.
 func (j *Judgment) judgeState(c *Cluster) {
-	const namesShown = 3
 	switch d := c.Difference; {
 	case d.Outvoted:
 		j.add(activity.Verdict{
@@ -21,7 +20,7 @@ func (j *Judgment) judgeState(c *Cluster) {
 	case len(d.From) > 0:
 		j.add(activity.Verdict{
 			Node: c.Name, Cause: activity.DisputedState,
-			Problem: "has another cluster state than " + display.List(d.From, namesShown) + ", and no majority agrees",
+			Problem: "has another cluster state than " + display.List(d.From, display.NamesShown) + ", and no majority agrees",
 			Advice: "Limits may not be exact. Start or upgrade the other members, if there are any. If that does not settle it, choose the node " +
 				"whose policies and records are right, back it up, and rebuild the cluster from it with rlserver cluster recover.",
 		})

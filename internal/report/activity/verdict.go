@@ -16,11 +16,10 @@ type Verdict struct {
 
 // Describe returns the problem, which continues a sentence that begins with the node's name.
 func (v *Verdict) Describe() string {
-	const namesShown = 3
 	if len(v.Waiting) == 0 {
 		return v.Problem
 	}
-	return "answers " + display.List(v.Waiting, namesShown) + " late or not at all" + v.Problem
+	return "answers " + display.List(v.Waiting, display.NamesShown) + " late or not at all" + v.Problem
 }
 
 // size is an upper bound for the encoded size.

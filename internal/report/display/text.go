@@ -116,6 +116,9 @@ func Plural(n int, noun string) string {
 // Share returns the fraction of limit that is used.
 func Share(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }
 
+// NamesShown is the number of addresses or nodes that a finding or a verdict lists.
+const NamesShown = 3
+
 // List joins the first names, at most the given number, and says how many more there are.
 func List(names []string, most int) string {
 	if len(names) > most {
