@@ -1,6 +1,9 @@
 package commands
 
 import (
+	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,9 +52,43 @@ func configCommand() Command {
 	})
 }
 
+// ownSetting is an integer setting of the dispatcher.
+type ownSetting struct {
+	name   string
+	lo, hi int64 // the bounds for CONFIG SET
+	unit   int64 // what load and store count for a value of 1
+	load   func() int64
+	store  func(int64)
+}
+
+func (d *Dispatcher) ownSettings() []ownSetting {
+	return []ownSetting{
+		{settingSlow, -1, math.MaxInt64 / 1000, 1000, d.slow.threshold.Load, d.slow.threshold.Store},
+		{settingSlowKept, 0, maxSlowKept, 1, d.slow.keep.Load, d.slow.setKeep},
+		{settingLatency, 0, math.MaxInt64 / millisecond, millisecond, d.latency.threshold.Load, d.latency.threshold.Store},
+	}
+}
+
+// set parses and stores a value. Its errors have the texts of Redis.
+func (s *ownSetting) set(value string) error {
+	n, ok := parseInt([]byte(value))
+	switch {
+	case !ok:
+		return errors.New("argument couldn't be parsed into an integer")
+	case n < s.lo || n > s.hi:
+		return fmt.Errorf("argument must be between %d and %d inclusive", s.lo, s.hi)
+	}
+	s.store(n * s.unit)
+	return nil
+}
+
 // settings returns the settings of the server and the dispatcher, always in the same order.
 func (d *Dispatcher) settings() []Setting {
-	return slices.Concat(d.cfg.Server.Settings(), d.slow.settings(), d.latency.settings())
+	all := slices.Clone(d.cfg.Server.Settings())
+	for _, s := range d.ownSettings() {
+		all = append(all, Setting{s.name, strconv.FormatInt(s.load()/s.unit, 10)})
+	}
+	return all
 }
 
 // RunTimeSetting describes a setting that has no flag and changes only with CONFIG SET.
@@ -68,11 +105,10 @@ func RunTimeSettings() []RunTimeSetting {
 
 // set changes one setting of the dispatcher or the server. known is false if neither can set it.
 func (d *Dispatcher) set(name, value string) (known bool, err error) {
-	if known, err = d.slow.set(name, value); known {
-		return known, err
-	}
-	if known, err = d.latency.set(name, value); known {
-		return known, err
+	for _, s := range d.ownSettings() {
+		if s.name == name {
+			return true, s.set(value)
+		}
 	}
 	return d.cfg.Server.Set(name, value)
 }

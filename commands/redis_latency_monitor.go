@@ -1,9 +1,7 @@
 package commands
 
 import (
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -104,19 +102,3 @@ func (m *latencyMonitor) reset(names [][]byte) int {
 
 // settingLatency names the threshold of the LATENCY monitor in milliseconds; 0 disables it.
 const settingLatency = "latency-monitor-threshold"
-
-func (m *latencyMonitor) settings() []Setting {
-	return []Setting{{settingLatency, strconv.FormatInt(m.threshold.Load()/millisecond, 10)}}
-}
-
-// set changes the threshold. known is false if name is not settingLatency.
-func (m *latencyMonitor) set(name, value string) (known bool, err error) {
-	if name != settingLatency {
-		return false, nil
-	}
-	ms, err := settingNumber(value, 0, math.MaxInt64/millisecond)
-	if err == nil {
-		m.threshold.Store(ms * millisecond)
-	}
-	return true, err
-}

@@ -1,11 +1,8 @@
 package commands
 
 import (
-	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 )
@@ -104,54 +101,13 @@ const (
 	settingSlowKept = "slowlog-max-len"
 )
 
-// settings returns the slow log's settings for CONFIG GET.
-func (l *slowlog) settings() []Setting {
-	return []Setting{
-		{settingSlow, strconv.FormatInt(slowMicros(l.threshold.Load()), 10)},
-		{settingSlowKept, strconv.FormatInt(l.keep.Load(), 10)},
-	}
-}
-
-func slowMicros(ns int64) int64 {
-	if ns < 0 {
-		return -1
-	}
-	return ns / 1000
-}
-
 // maxSlowKept is the highest slowlog-max-len. One entry takes up to about 4 KiB.
 const maxSlowKept = 10_000
 
-// set changes a setting of the slow log. known is false for any other name.
-func (l *slowlog) set(name, value string) (known bool, err error) {
-	switch name {
-	case settingSlow:
-		micros, err := settingNumber(value, -1, math.MaxInt64/1000)
-		if err == nil {
-			l.threshold.Store(max(micros*1000, -1))
-		}
-		return true, err
-	case settingSlowKept:
-		lines, err := settingNumber(value, 0, maxSlowKept)
-		if err == nil {
-			l.keep.Store(lines)
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.trim()
-		}
-		return true, err
-	}
-	return false, nil
-}
-
-// settingNumber parses an integer between lo and hi. Its errors have the texts of Redis.
-func settingNumber(value string, lo, hi int64) (int64, error) {
-	n, ok := parseInt([]byte(value))
-	switch {
-	case !ok:
-		return 0, errors.New("argument couldn't be parsed into an integer")
-	case n < lo || n > hi:
-		return 0, fmt.Errorf("argument must be between %d and %d inclusive", lo, hi)
-	}
-	return n, nil
+// setKeep changes how many entries the slow log keeps.
+func (l *slowlog) setKeep(entries int64) {
+	l.keep.Store(entries)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.trim()
 }
