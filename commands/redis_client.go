@@ -7,13 +7,9 @@ import (
 )
 
 func clientCommand() Command {
-	const one, all = "O(1)", "O(n) in the connections"
-	sub := func(name, summary, complexity, reply string, run func(*Call) error, args ...Arg) Command {
-		return Command{
-			Name: name, Since: "0.1.0", Summary: summary, Complexity: complexity,
-			Flags: FlagLoading, Keys: noKeys(), Category: CategoryConnection, Args: args, Reply: reply, Run: run,
-		}
-	}
+	const perConnection = "O(n) in the connections"
+	one := subcommands("O(1)", FlagLoading, CategoryConnection)
+	all := subcommands(perConnection, FlagLoading, CategoryConnection)
 	admin := func(c Command) Command {
 		c.Flags |= FlagAdmin
 		c.Category = CategoryAdmin
@@ -27,39 +23,39 @@ func clientCommand() Command {
 	words := Arg{Name: "option", Type: TypeString, Optional: true, Multiple: true}
 	return withHelp(Command{
 		Name: "client", Group: GroupConnection, Since: "0.1.0",
-		Summary: "Describes and controls connections.", Complexity: "O(1), LIST and KILL " + all,
+		Summary: "Describes and controls connections.", Complexity: "O(1), LIST and KILL " + perConnection,
 		Flags: FlagLoading, Keys: noKeys(), Category: CategoryConnection,
 		Sub: []Command{
-			sub("setname", "Names the connection; an empty name unsets it.", one, "OK", runClientSetName,
+			one("setname", "Names the connection; an empty name unsets it.", "OK", runClientSetName,
 				Arg{Name: "name", Type: TypeString}),
-			sub("getname", "Returns the connection's name.", one, "bulk string, or null", runClientGetName),
-			sub("setinfo", "Records the client library's name or version.", one, "OK", runClientSetInfo,
+			one("getname", "Returns the connection's name.", "bulk string, or null", runClientGetName),
+			one("setinfo", "Records the client library's name or version.", "OK", runClientSetInfo,
 				Arg{Name: "attribute", Type: TypeOneOf, Choices: []string{"LIB-NAME", "LIB-VER"}}, Arg{Name: "value", Type: TypeString}),
-			sub("id", "Returns the connection's ID.", one, "integer", func(c *Call) error { c.W.Int(c.S.ID()); return nil }),
-			sub("info", "Describes this connection.", one, "a line", runClientInfo),
-			admin(sub("list", "Describes all connections, or those with the given type or IDs.", all, "one line per connection", runClientList,
+			one("id", "Returns the connection's ID.", "integer", func(c *Call) error { c.W.Int(c.S.ID()); return nil }),
+			one("info", "Describes this connection.", "a line", runClientInfo),
+			admin(all("list", "Describes all connections, or those with the given type or IDs.", "one line per connection", runClientList,
 				Arg{Name: "type", Type: TypeOneOf, Token: "TYPE", Choices: []string{"NORMAL", "MASTER", "REPLICA", "PUBSUB"}, Optional: true},
 				Arg{Name: "id", Type: TypeInteger, Token: "ID", Optional: true, Multiple: true})),
-			admin(sub("kill", "Closes the connection from an address, or those that match ID n, ADDR a, LADDR a, USER u, TYPE t and MAXAGE seconds. Filters skip this connection unless SKIPME is no.",
-				all, "OK for an address; the number of closed connections for filters", runClientKill, Arg{Name: "filter", Type: TypeString, Multiple: true})),
-			admin(sub("pause", "Delays the commands of all clients for timeout milliseconds. WRITE delays only commands that may change a bucket.", one, "OK", runClientPause,
+			admin(all("kill", "Closes the connection from an address, or those that match ID n, ADDR a, LADDR a, USER u, TYPE t and MAXAGE seconds. Filters skip this connection unless SKIPME is no.",
+				"OK for an address; the number of closed connections for filters", runClientKill, Arg{Name: "filter", Type: TypeString, Multiple: true})),
+			admin(one("pause", "Delays the commands of all clients for timeout milliseconds. WRITE delays only commands that may change a bucket.", "OK", runClientPause,
 				Arg{Name: "timeout", Type: TypeInteger},
 				Arg{Name: "mode", Type: TypeOneOf, Choices: []string{"WRITE", "ALL"}, Optional: true})),
-			unpaused(admin(sub("unpause", "Ends a pause. This command is never paused itself.", all, "OK", runClientUnpause))),
-			admin(sub("unblock", "Returns 0: no client is ever blocked.", one, "integer", runClientUnblock,
+			unpaused(admin(all("unpause", "Ends a pause. This command is never paused itself.", "OK", runClientUnpause))),
+			admin(one("unblock", "Returns 0: no client is ever blocked.", "integer", runClientUnblock,
 				Arg{Name: "client-id", Type: TypeInteger},
 				Arg{Name: "reason", Type: TypeOneOf, Choices: []string{"TIMEOUT", "ERROR"}, Optional: true})),
-			sub("reply", "Turns replies on or off, or skips the next reply.", one, "OK, or nothing", runClientReply,
+			one("reply", "Turns replies on or off, or skips the next reply.", "OK, or nothing", runClientReply,
 				Arg{Name: "mode", Type: TypeOneOf, Choices: []string{"ON", "OFF", "SKIP"}}),
-			sub("tracking", "Accepts BCAST, OPTIN, OPTOUT and NOLOOP for compatibility. The server never sends invalidations.", one, "OK",
+			one("tracking", "Accepts BCAST, OPTIN, OPTOUT and NOLOOP for compatibility. The server never sends invalidations.", "OK",
 				runClientTracking, onOff, words),
-			sub("trackinginfo", "Returns the options set with TRACKING.", one, "map", runClientTrackingInfo),
-			sub("caching", "Has no effect, and requires TRACKING with OPTIN or OPTOUT.", one, "OK", runClientCaching,
+			one("trackinginfo", "Returns the options set with TRACKING.", "map", runClientTrackingInfo),
+			one("caching", "Has no effect, and requires TRACKING with OPTIN or OPTOUT.", "OK", runClientCaching,
 				Arg{Name: "mode", Type: TypeOneOf, Choices: []string{"YES", "NO"}}),
-			sub("getredir", "Returns 0, or -1 if TRACKING is off.", one, "0, or -1 without TRACKING",
+			one("getredir", "Returns 0, or -1 if TRACKING is off.", "0, or -1 without TRACKING",
 				func(c *Call) error { c.W.Int(c.tracking.redirect()); return nil }),
-			sub("no-evict", "Has no effect: connections are never evicted.", one, "OK", runOnOff, onOff),
-			sub("no-touch", "Has no effect: reads never change a key's idle time.", one, "OK", runOnOff, onOff),
+			one("no-evict", "Has no effect: connections are never evicted.", "OK", runOnOff, onOff),
+			one("no-touch", "Has no effect: reads never change a key's idle time.", "OK", runOnOff, onOff),
 		},
 	})
 }

@@ -12,6 +12,7 @@ import (
 )
 
 func configCommand() Command {
+	sub := subcommands("O(1)", FlagAdmin|FlagLoading, CategoryAdmin)
 	return withHelp(Command{
 		Name: "config", Group: GroupServer, Since: "0.1.0",
 		Summary: "Shows and changes settings. SET changes all given settings or none, until the next restart. REWRITE always fails.", Complexity: "O(n) in the settings",
@@ -33,21 +34,13 @@ func configCommand() Command {
 				},
 				Reply: "OK", Run: runConfigSet,
 			},
-			{
-				Name: "rewrite", Since: "0.1.0", Summary: "Returns an error: the server never writes its configuration.", Complexity: "O(1)",
-				Flags: FlagAdmin | FlagLoading, Keys: noKeys(), Category: CategoryAdmin,
-				Reply: "error", Run: func(*Call) error {
-					return errorf("CONFIG REWRITE is not supported: the server never writes its configuration")
-				},
-			},
-			{
-				Name: "resetstat", Since: "0.1.0", Summary: "Sets the counters of INFO commandstats and errorstats to 0.", Complexity: "O(1)",
-				Flags: FlagAdmin | FlagLoading, Keys: noKeys(), Category: CategoryAdmin,
-				Reply: "OK", Run: func(c *Call) error {
-					c.d.resetStats()
-					return c.ok()
-				},
-			},
+			sub("rewrite", "Returns an error: the server never writes its configuration.", "error", func(*Call) error {
+				return errorf("CONFIG REWRITE is not supported: the server never writes its configuration")
+			}),
+			sub("resetstat", "Sets the counters of INFO commandstats and errorstats to 0.", "OK", func(c *Call) error {
+				c.d.resetStats()
+				return c.ok()
+			}),
 		},
 	})
 }
