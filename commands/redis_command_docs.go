@@ -19,17 +19,7 @@ func runCommandDocs(c *Call) error {
 // document writes the COMMAND DOCS map of one command.
 func (c *Call) document(e *entry) {
 	w := c.W
-	fields := 4
-	if e.group.native() {
-		fields++
-	}
-	if len(e.Args) > 0 {
-		fields++
-	}
-	if len(e.Sub) > 0 {
-		fields++
-	}
-	w.Map(fields)
+	w.Map(4 + int(bit(e.group.native())+bit(len(e.Args) > 0)+bit(len(e.Sub) > 0)))
 	c.field("summary").BulkString(e.Summary)
 	c.field("since").BulkString(e.Since)
 	if e.group.native() {
@@ -64,13 +54,7 @@ func (c *Call) documentArg(a *Arg) {
 	if a.Multiple {
 		flags = append(flags, "multiple")
 	}
-	fields := 2
-	for _, present := range []bool{a.Type == TypeKey, a.Token != "", len(flags) > 0, len(a.Choices) > 0} {
-		if present {
-			fields++
-		}
-	}
-	w.Map(fields)
+	w.Map(2 + int(bit(a.Type == TypeKey)+bit(a.Token != "")+bit(len(flags) > 0)+bit(len(a.Choices) > 0)))
 	c.field("name").BulkString(a.Name)
 	c.field("type").BulkString(string(a.Type))
 	if a.Type == TypeKey {
