@@ -23,7 +23,7 @@ const RedisVersion = "7.4.0"
 
 func runHello(c *Call) error {
 	version := int64(c.W.Proto())
-	user, authenticated := c.user, false
+	user := c.user
 	var name []byte
 	if len(c.Args) > 1 {
 		n, ok := parseInt(c.Args[1])
@@ -43,7 +43,6 @@ func runHello(c *Call) error {
 			if user, err = c.authenticate(c.Args[i+1], c.Args[i+2]); err != nil {
 				return err
 			}
-			authenticated = true
 			i += 3
 		case equalFold(word, "SETNAME") && left >= 1:
 			name = c.Args[i+1]
@@ -59,9 +58,7 @@ func runHello(c *Call) error {
 		c.reportRefusal("hello") // Lettuce gives up here, so no refused decision follows
 		return errHelloNoAuth
 	}
-	if authenticated {
-		c.setUser(user)
-	}
+	c.setUser(user)
 	if name != nil {
 		c.setName(name)
 	}

@@ -110,13 +110,6 @@ func (c *Call) subscribed(prefix string) (names [][]byte) {
 	return names
 }
 
-func (c *Call) clearSubscriptions() {
-	if len(c.channels) > 0 {
-		c.channels = nil
-		c.describeChannels()
-	}
-}
-
 func (c *Call) describeChannels() {
 	patterns := len(c.subscribed("p"))
 	c.S.Describe(func(info *resp.ClientInfo) {

@@ -14,7 +14,8 @@ func resetCommand() Command {
 			c.setProto(2)
 			c.S.Reply = resp.ReplyOn
 			c.setName(nil)
-			c.clearSubscriptions()
+			c.channels = nil
+			c.describeChannels()
 			c.tracking = tracking{}
 			c.setUser(c.d.cfg.Users().Initial())
 			c.W.Simple("RESET")
