@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/rlserver/rlserver/resp"
@@ -84,12 +85,7 @@ func checkName(name []byte) error {
 
 // printable reports whether word consists of printable ASCII characters other than space.
 func printable(word []byte) bool {
-	for _, c := range word {
-		if c < '!' || c > '~' {
-			return false
-		}
-	}
-	return true
+	return !bytes.ContainsFunc(word, func(r rune) bool { return r < '!' || r > '~' })
 }
 
 func (c *Call) setName(name []byte) {

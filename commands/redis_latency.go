@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -80,12 +81,9 @@ func runLatencyHistogram(c *Call) error {
 
 func (e *entry) matchesAny(names [][]byte) bool {
 	container, _, _ := strings.Cut(e.fullName, "|")
-	for _, name := range names {
-		if strings.EqualFold(string(name), e.fullName) || strings.EqualFold(string(name), container) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(names, func(name []byte) bool {
+		return strings.EqualFold(string(name), e.fullName) || strings.EqualFold(string(name), container)
+	})
 }
 
 // histogram writes a command's call count and its cumulative latency histogram, without empty
