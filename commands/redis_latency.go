@@ -89,25 +89,22 @@ func (e *entry) matchesAny(names [][]byte) bool {
 // histogram writes a command's call count and its cumulative latency histogram, without empty
 // buckets. If only a sample of the calls was timed, the counts are scaled up to all calls.
 func (c *Call) histogram(stats *commandStats) {
-	var sums [histogramBuckets]uint64
-	timed := uint64(0)
+	var counts [histogramBuckets]uint64
+	var timed, sum uint64
 	used := 0
-	for i := range sums {
-		if n := stats.times.buckets[i].Load(); n > 0 {
-			timed += n
-			used++
-		}
-		sums[i] = timed
+	for i := range counts {
+		counts[i] = stats.times.buckets[i].Load()
+		timed += counts[i]
+		used += int(bit(counts[i] > 0))
 	}
 	calls := max(stats.calls.Load(), timed)
 	c.field("calls").Int(int64(calls))
 	c.field("histogram_usec").Map(used)
-	before := uint64(0)
-	for i, sum := range sums {
-		if sum == before {
+	for i, n := range counts {
+		if n == 0 {
 			continue
 		}
-		before = sum
+		sum += n
 		c.W.Int(histogramBound(i) / 1000)
 		c.W.Int(int64(float64(sum) / float64(timed) * float64(calls)))
 	}
