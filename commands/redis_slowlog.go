@@ -1,6 +1,6 @@
 package commands
 
-import "math"
+import "slices"
 
 func slowlogCommand() Command {
 	sub := subcommands("O(n) in the entries", FlagAdmin|FlagLoading, CategoryAdmin)
@@ -29,19 +29,17 @@ func runSlowlogGet(c *Call) error {
 		return c.subcommandSyntax()
 	}
 	if len(c.Args) == 3 {
-		n, ok := parseInt(c.Args[2])
-		if !ok || n < -1 {
+		var ok bool
+		if count, ok = parseInt(c.Args[2]); !ok || count < -1 {
 			return replyError("ERR count should be greater than or equal to -1")
 		}
-		if count = n; n == -1 {
-			count = math.MaxInt64
-		}
 	}
-	all := c.d.slow.recent()
-	n := int(min(count, int64(len(all))))
-	c.W.Array(n)
-	for i := len(all) - 1; i >= len(all)-n; i-- {
-		e := &all[i]
+	shown := c.d.slow.recent()
+	if count >= 0 && count < int64(len(shown)) {
+		shown = shown[len(shown)-int(count):]
+	}
+	c.W.Array(len(shown))
+	for _, e := range slices.Backward(shown) {
 		c.W.Array(6)
 		c.W.Int(e.id)
 		c.W.Int(e.at / second)
