@@ -40,7 +40,7 @@ func explainCommand() Command {
 
 func runExplain(c *Call) error {
 	var read decide.Request
-	if err := c.readCheck(&read); err != nil {
+	if err := c.readForm(checkForm, &read); err != nil {
 		return err
 	}
 	request, req := read.About, read.Charge

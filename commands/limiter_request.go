@@ -113,9 +113,6 @@ func (r *reader) attr(about *policy.Request) {
 	r.check(decide.AddAttr(about, policy.RequestAttr{Name: r.take("ATTR"), Value: r.take("ATTR")}, r.maxKey))
 }
 
-// readCheck reads the arguments of RL.EXPLAIN.
-func (c *Call) readCheck(req *decide.Request) error { return c.readForm(checkForm, req) }
-
 func (c *Call) readForm(f *form, req *decide.Request) error {
 	r := c.reader()
 	r.request(f, req)

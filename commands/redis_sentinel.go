@@ -78,9 +78,7 @@ func sentinelAddr(c *Call, a discovery.Answer) error {
 		return nil
 	}
 	host, port := c.hostAndPort(a.Master)
-	c.W.Array(2)
-	c.W.BulkString(host)
-	c.W.BulkString(port)
+	c.writeLines([]string{host, port})
 	return nil
 }
 
