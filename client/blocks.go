@@ -1,9 +1,6 @@
 package client
 
-import (
-	"sync/atomic"
-	"time"
-)
+import "time"
 
 // blocked reports whether a block (a policy with LIMIT 0) made the decision.
 func (d *Decision) blocked() bool { return !d.Allowed && d.Policy != "" && d.Units == 0 }
@@ -12,18 +9,16 @@ func (d *Decision) blocked() bool { return !d.Allowed && d.Policy != "" && d.Uni
 // block.
 type blockCache struct {
 	denials *lossyCache[denial]
-	used    atomic.Bool // saves a lookup per decision until the first block is seen
 }
 
 // record notes the server's decision for q, which was sent at the given Client.now.
 func (b *blockCache) record(q *decisionKey, decision *Decision, sent time.Duration) {
 	switch {
 	case decision.blocked():
-		b.used.Store(true)
 		for key := range q.filedUnder {
 			b.denials.put(&key, denial{sent: sent, decision: *decision})
 		}
-	case !b.used.Load():
+	case !b.denials.used.Load():
 	case q.hasAPIKey() && b.findWithoutKey(q) != nil:
 		// The client is blocked, but this key is not. An allowed decision stops the search.
 		for key := range q.filedUnder {

@@ -1,7 +1,5 @@
 package client
 
-import "sync/atomic"
-
 // exempted reports whether an exemption made the decision.
 func (d *Decision) exempted() bool { return d.Allowed && d.Policy != "" && d.Units == 0 }
 
@@ -9,27 +7,16 @@ func (d *Decision) exempted() bool { return d.Allowed && d.Policy != "" && d.Uni
 // not apply the policies of other clients to them. An entry applies to exactly one request.
 type exemptCache struct {
 	requests *lossyCache[policyVersion]
-	used     atomic.Bool // saves a lookup per decision until the first exemption is seen
 }
 
 // record notes the server's decision for q.
 func (e *exemptCache) record(q *decisionKey, decision *Decision) {
-	switch {
-	case decision.exempted():
-		id := policyVersion{decision.Policy, decision.Version}
-		if last := e.lookup(q); last == nil || *last != id {
-			e.used.Store(true)
-			e.requests.put(q, id)
-		}
-	case e.used.Load():
+	if !decision.exempted() {
 		e.requests.remove(q)
+		return
 	}
-}
-
-// lookup returns the exemption that made the last decision for q, or nil.
-func (e *exemptCache) lookup(q *decisionKey) *policyVersion {
-	if !e.used.Load() {
-		return nil
+	id := policyVersion{decision.Policy, decision.Version}
+	if last := e.requests.get(q); last == nil || *last != id {
+		e.requests.put(q, id)
 	}
-	return e.requests.get(q)
 }

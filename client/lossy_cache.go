@@ -12,6 +12,7 @@ import (
 type lossyCache[V any] struct {
 	seed  maphash.Seed
 	cells []atomic.Pointer[entry[V]] // the length is a power of two, or 0 if the cache is disabled
+	used  atomic.Bool                // saves the lookups until the first entry is stored; never set if the cache is disabled
 }
 
 type entry[V any] struct {
@@ -39,7 +40,7 @@ func (t *lossyCache[V]) candidates(q *decisionKey) [2]*atomic.Pointer[entry[V]] 
 
 // get returns the cached value for q, or nil.
 func (t *lossyCache[V]) get(q *decisionKey) *V {
-	if len(t.cells) == 0 {
+	if !t.used.Load() {
 		return nil
 	}
 	for _, cell := range t.candidates(q) {
@@ -53,6 +54,9 @@ func (t *lossyCache[V]) get(q *decisionKey) *V {
 func (t *lossyCache[V]) put(q *decisionKey, value V) {
 	if len(t.cells) == 0 {
 		return
+	}
+	if !t.used.Load() { // a write for each entry would slow down the readers
+		t.used.Store(true)
 	}
 	e := &entry[V]{key: *q, value: value}
 	for _, text := range []*string{&e.key.subject, &e.key.tier, &e.key.endpoint, &e.key.attrs} {
@@ -71,7 +75,7 @@ func (t *lossyCache[V]) put(q *decisionKey, value V) {
 
 // remove deletes the cached value for q, if any.
 func (t *lossyCache[V]) remove(q *decisionKey) {
-	if len(t.cells) == 0 {
+	if !t.used.Load() {
 		return
 	}
 	for _, cell := range t.candidates(q) {

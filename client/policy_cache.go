@@ -13,15 +13,14 @@ import (
 // during an outage. A decision names only the policy and its version, so the client fetches each
 // version once.
 type policyCache struct {
-	policies    *lossyCache[*cachedPolicy] // keyed by policy name
-	matches     *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
-	personal    *lossyCache[policyMatch]   // keyed by the whole request, if a record may have chosen the policy
-	anyPersonal atomic.Bool                // saves a lookup per decision until personal has an entry
-	selected    *lossyCache[policyMatch]   // keyed by the request without its API key, if its query chose the policy
-	blocks      blockCache
-	exempt      exemptCache
-	fetching    atomic.Bool   // a decision has started a fetch in the background
-	gate        chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
+	policies *lossyCache[*cachedPolicy] // keyed by policy name
+	matches  *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
+	personal *lossyCache[policyMatch]   // keyed by the whole request, if a record may have chosen the policy
+	selected *lossyCache[policyMatch]   // keyed by the request without its API key, if its query chose the policy
+	blocks   blockCache
+	exempt   exemptCache
+	fetching atomic.Bool   // a decision has started a fetch in the background
+	gate     chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
 }
 
 // policyMatch records which policy decided a request, and when (Client.now).
@@ -55,7 +54,7 @@ func newPolicyCache() policyCache {
 // same request from another client and reaches q. It returns an empty policy if there is none, or if
 // it has expired.
 func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
-	if id := r.exempt.lookup(q); id != nil {
+	if id := r.exempt.requests.get(q); id != nil {
 		if exemption := r.version(*id); exemption != nil && exemption.exempt && !exemption.expired(now) {
 			return exemption
 		}
@@ -81,7 +80,7 @@ func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
 // findPersonal returns the policy that a record may have chosen for q, or nil. A key that has no entry
 // may be invented, and then gets that of its client.
 func (r *policyCache) findPersonal(q *decisionKey, now time.Duration) *cachedPolicy {
-	if !r.anyPersonal.Load() {
+	if !r.personal.used.Load() {
 		return nil
 	}
 	if policy := findMatch(r.personal, q, now); policy != nil || !q.hasAPIKey() {
@@ -154,7 +153,6 @@ func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Dura
 	if general && r.findPersonal(q, now) == nil {
 		return
 	}
-	r.anyPersonal.Store(true)
 	for key := range q.filedUnder {
 		recordUnder(r.personal, &key, policy, now)
 	}
