@@ -84,6 +84,7 @@ func (o *Options) setDefaults() error {
 	o.MaxHold = cmp.Or(o.MaxHold, reservation.DefaultMaxHold)
 	o.FleetSize = max(o.FleetSize, 1)
 	o.MaxDenials = cmp.Or(o.MaxDenials, 1<<16)
+	o.Events.setDefaults()
 	return errors.Join(errs...)
 }
 

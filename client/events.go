@@ -23,34 +23,21 @@ type Events struct {
 	Warning func(text string)
 }
 
-func (e *Events) warning(text string) {
+// setDefaults fills in all callbacks but Decided, whose absence saves reading the clock.
+func (e *Events) setDefaults() {
+	if e.NodeUp == nil {
+		e.NodeUp = func(string) {}
+	}
+	if e.NodeDown == nil {
+		e.NodeDown = func(string, error) {}
+	}
+	if e.NodeGone == nil {
+		e.NodeGone = func(string) {}
+	}
+	if e.ReservationFailed == nil {
+		e.ReservationFailed = func(string, error) {}
+	}
 	if e.Warning == nil {
-		slog.Warn("a rate limit does not apply", "warning", text)
-		return
-	}
-	e.Warning(text)
-}
-
-func (e *Events) reservationFailed(key string, cause error) {
-	if e.ReservationFailed != nil {
-		e.ReservationFailed(key, cause)
-	}
-}
-
-func (e *Events) nodeDown(addr string, cause error) {
-	if e.NodeDown != nil {
-		e.NodeDown(addr, cause)
-	}
-}
-
-func (e *Events) nodeUp(addr string) {
-	if e.NodeUp != nil {
-		e.NodeUp(addr)
-	}
-}
-
-func (e *Events) nodeGone(addr string) {
-	if e.NodeGone != nil {
-		e.NodeGone(addr)
+		e.Warning = func(text string) { slog.Warn("a rate limit does not apply", "warning", text) }
 	}
 }

@@ -150,5 +150,5 @@ func (t *target) Report(failure reservation.Failure, cause error) {
 	case reservation.NoRoom:
 		action, cause = "end", unavailable(cause)
 	}
-	options.Events.reservationFailed(t.key.subject, fmt.Errorf("cannot %s the reservation: %w", action, cause))
+	options.Events.ReservationFailed(t.key.subject, fmt.Errorf("cannot %s the reservation: %w", action, cause))
 }

@@ -90,10 +90,10 @@ func newNode(addr string, options *Options, upCount *atomic.Int32) (*node, error
 	}
 	if err == nil {
 		n.closeBreaker()
-		n.events.nodeUp(addr)
+		n.events.NodeUp(addr)
 	} else {
 		n.down <- struct{}{}
-		n.events.nodeDown(addr, n.recordFailure(err))
+		n.events.NodeDown(addr, n.recordFailure(err))
 	}
 	return n, nil
 }
@@ -146,7 +146,7 @@ func (n *node) resetFailures() {
 func (n *node) openBreaker(cause error) {
 	if n.up.CompareAndSwap(true, false) {
 		n.upCount.Add(-1)
-		n.events.nodeDown(n.addr, n.recordFailure(cause))
+		n.events.NodeDown(n.addr, n.recordFailure(cause))
 		n.down <- struct{}{}
 	}
 }
@@ -181,7 +181,7 @@ func (n *node) probeLoop(ctx context.Context) {
 			}
 		}
 		n.closeBreaker()
-		n.events.nodeUp(n.addr)
+		n.events.NodeUp(n.addr)
 	}
 }
 

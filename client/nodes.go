@@ -93,7 +93,7 @@ func (ns *nodes) get(addr string) (*node, error) {
 			n.openBreaker(errNodeRemoved)
 			// Report the address as gone, unless it has rejoined the cluster in the meantime.
 			if ns.lookup(addr, "") == nil {
-				n.events.nodeGone(addr)
+				n.events.NodeGone(addr)
 			}
 		}
 		n.conn.Close()

@@ -53,7 +53,7 @@ func (c *Client) probeOmittedQuery(ctx context.Context, q *decisionKey, opts cal
 	c.tasks.Go(func() {
 		name := c.missedPolicy(&asked, probed)
 		if name != "" && !c.probes.warned.Swap(true) {
-			c.options.Events.warning(fmt.Sprintf("the policy %q or its price reads the query, which the middleware "+
+			c.options.Events.Warning(fmt.Sprintf("the policy %q or its price reads the query, which the middleware "+
 				"does not send; set httplimit.Rule.URI, and no Endpoint", name))
 		}
 	})
