@@ -223,15 +223,16 @@ func cutPacked(packed string) (word, rest string) {
 	return tail[:size], tail[size:]
 }
 
-// unpackAttrs returns the attributes as alternating names and values.
-func (q *decisionKey) unpackAttrs() []string {
-	var words []string
+// unpackAttrs yields the names and values of the attributes.
+func (q *decisionKey) unpackAttrs(yield func(name, value string) bool) {
 	for _, rest := q.cutAddress(); rest != ""; {
-		var word string
-		word, rest = cutPacked(rest)
-		words = append(words, word)
+		var name, value string
+		name, rest = cutPacked(rest)
+		value, rest = cutPacked(rest)
+		if !yield(name, value) {
+			return
+		}
 	}
-	return words
 }
 
 // arguments returns the arguments of RL.ALLOW or RL.CHECK that follow the key.
@@ -284,10 +285,9 @@ func (q *decisionKey) appendAttributes(args []string, opts callOptions) []string
 	if address := q.address(); address != "" {
 		args = append(args, "ADDRESS", address)
 	}
-	words := q.unpackAttrs()
-	for i := 0; i < len(words); i += 2 {
-		if opts.attrCosts.Find(words[i]) == nil {
-			args = append(args, "ATTR", words[i], words[i+1])
+	for name, value := range q.unpackAttrs {
+		if opts.attrCosts.Find(name) == nil {
+			args = append(args, "ATTR", name, value)
 		}
 	}
 	for name, units := range opts.attrCosts.All {

@@ -91,14 +91,10 @@ func (q *decisionKey) value(name string) (value string, found bool) {
 	case "endpoint":
 		return q.endpoint, q.endpoint != ""
 	}
-	addr, packed := q.cutAddress()
-	if name == address.Attr && addr != "" {
+	if addr := q.address(); name == address.Attr && addr != "" {
 		return addr, true
 	}
-	for packed != "" {
-		var attr string
-		attr, packed = cutPacked(packed)
-		value, packed = cutPacked(packed)
+	for attr, value := range q.unpackAttrs {
 		if attr == name {
 			return value, true
 		}

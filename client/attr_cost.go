@@ -23,12 +23,11 @@ func (r *cachedPolicy) costOf(q *decisionKey, opts callOptions) int64 {
 	if cost := opts.attrCosts.Find(r.cost); cost != nil {
 		return cost.Units
 	}
-	words := q.unpackAttrs()
-	for i := 0; i < len(words); i += 2 {
-		if words[i] != r.cost {
+	for name, value := range q.unpackAttrs {
+		if name != r.cost {
 			continue
 		}
-		if units, err := strconv.ParseUint(words[i+1], 10, 64); err == nil {
+		if units, err := strconv.ParseUint(value, 10, 64); err == nil {
 			return int64(min(units, maxUnits))
 		}
 	}

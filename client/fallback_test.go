@@ -159,7 +159,11 @@ func TestFillUsesFreshUnits(t *testing.T) {
 
 func TestBucketKey(t *testing.T) {
 	q, _ := requestKey(Request{Client: "alice", Tier: "gold", Endpoint: "HEAD /a?b=HEAD ", Attrs: []Attr{{"region", "eu"}, {"a:b", "1:2"}}})
-	if diff := cmp.Diff([]string{"region", "eu", "a:b", "1:2"}, q.unpackAttrs()); diff != "" {
+	var words []string
+	for name, value := range q.unpackAttrs {
+		words = append(words, name, value)
+	}
+	if diff := cmp.Diff([]string{"region", "eu", "a:b", "1:2"}, words); diff != "" {
 		t.Errorf("words (-want +got):\n%s", diff)
 	}
 	for per, want := range map[string]string{

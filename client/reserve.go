@@ -59,7 +59,8 @@ func (c *Client) reserve(ctx context.Context, q decisionKey, opts callOptions) (
 	}
 	// Refuse a partial grant (AtMost) with attributes. Any attribute may hold a cost, which a
 	// renewal or Release would charge in full even if only part of it was granted.
-	if opts.atMost && (opts.attrCosts != nil || len(q.unpackAttrs()) > 0) {
+	_, attrs := q.cutAddress()
+	if opts.atMost && (opts.attrCosts != nil || attrs != "") {
 		return nil, fmt.Errorf("%w: a reservation cannot combine AtMost with AttrCost or Request.Attrs", ErrInvalid)
 	}
 	opts.id = rand.Text()
