@@ -62,6 +62,12 @@ func classifyError(reply *rueidis.RedisError) error {
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrAccess, text)
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MOVED":
 		return fmt.Errorf("%w: %s", ErrUnavailable, text)
+	case "URI":
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrAmbiguous, text)
+	case "URI:":
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrLongQuery, text)
+	case "APIKEY":
+		return fmt.Errorf("%w: %w: %s", ErrInvalid, apikey.ErrRefused, text)
 	}
 	// These errors have no error code, so the client recognizes them by their first words. The server
 	// must not change those words. Later words may be a value that the caller sent.
@@ -72,15 +78,6 @@ func classifyError(reply *rueidis.RedisError) error {
 	}
 	if strings.HasPrefix(text, "ID is required with concurrency") {
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, ErrNeedsReservation, text)
-	}
-	if code == "URI" {
-		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrAmbiguous, text)
-	}
-	if code == "URI:" {
-		return fmt.Errorf("%w: %w: %s", ErrInvalid, uri.ErrLongQuery, text)
-	}
-	if code == "APIKEY" {
-		return fmt.Errorf("%w: %w: %s", ErrInvalid, apikey.ErrRefused, text)
 	}
 	if strings.HasPrefix(text, "unknown option ") { // the server is older than this client
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, errors.ErrUnsupported, text)
