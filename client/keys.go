@@ -63,11 +63,7 @@ func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64,
 // Reset makes all units of a bucket available again, and ends its penalty. It returns false if
 // there was nothing to reset. It requires administrator rights.
 func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
-	reply, err := c.bucketCommand(ctx, "RL.RESET", bucket)
-	if err != nil {
-		return false, err
-	}
-	return reply.AsBool()
+	return readBool(c.bucketCommand(ctx, "RL.RESET", bucket))
 }
 
 // ResetClient releases a client: it resets the client's own buckets in all policies, and ends their

@@ -169,11 +169,7 @@ func readPolicy(reply rueidis.RedisMessage, err error) (Policy, bool, error) {
 
 // DeletePolicy deletes the named policy and reports whether it existed.
 func (c *Client) DeletePolicy(ctx context.Context, name string) (bool, error) {
-	reply, err := c.command(ctx, "RL.POLICY.DEL", name)
-	if err != nil {
-		return false, err
-	}
-	return reply.AsBool()
+	return readBool(c.command(ctx, "RL.POLICY.DEL", name))
 }
 
 // Policies iterates over all policies in name order. It stops after the first error.

@@ -113,11 +113,7 @@ func (c *Client) Record(ctx context.Context, name string) (Record, bool, error) 
 
 // DeleteRecord deletes the named client's record and reports whether it existed.
 func (c *Client) DeleteRecord(ctx context.Context, name string) (bool, error) {
-	reply, err := c.command(ctx, "RL.CLIENT.DEL", name)
-	if err != nil {
-		return false, err
-	}
-	return reply.AsBool()
+	return readBool(c.command(ctx, "RL.CLIENT.DEL", name))
 }
 
 // SetGrant raises the named client's limit in a FixedWindow policy by units, until its current window

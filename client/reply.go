@@ -8,6 +8,14 @@ import (
 	"github.com/redis/rueidis"
 )
 
+// readBool converts the results of a command that replies with 1 or 0.
+func readBool(reply rueidis.RedisMessage, err error) (bool, error) {
+	if err != nil {
+		return false, err
+	}
+	return reply.AsBool()
+}
+
 // replyReader reads the maps and arrays of a reply, and collects the errors.
 type replyReader struct{ errs []error }
 
