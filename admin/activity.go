@@ -86,7 +86,7 @@ func (o *ownActivity) mark(elapsed time.Duration) {
 }
 
 // Gather implements activity.Source.
-func (o *ownActivity) Gather(context.Context, string) activity.Report {
+func (o *ownActivity) Gather(context.Context) activity.Report {
 	tops := func(keys []TopKey) (all []activity.Top) {
 		for _, k := range keys {
 			all = append(all, activity.Top{Bucket: k.Key, Count: k.Count})

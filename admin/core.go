@@ -18,7 +18,7 @@ func (s *Server) newCore() *ops.Core {
 	core := ops.Core{
 		Stores: ops.Stores{Records: cfg.Records, Domains: cfg.Domains},
 		Now:    cfg.Now, Log: cfg.Log, Buckets: cfg.Buckets, Backups: cfg.Backups, ListUsage: cfg.Usage,
-		Activity: func(done func(activity.Report)) { done(cfg.Activity.Gather(s.ctx, "")) },
+		Activity: func(done func(activity.Report)) { done(cfg.Activity.Gather(s.ctx)) },
 	}
 	if cfg.Policies != nil {
 		core.Policies = policiesPort{cfg.Policies}

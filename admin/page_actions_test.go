@@ -29,8 +29,8 @@ type fakeCluster struct {
 	log       syncBuffer
 }
 
-func (c *fakeCluster) Gather(_ context.Context, name string) activity.Report {
-	return c.report.Filter(name)
+func (c *fakeCluster) Gather(context.Context) activity.Report {
+	return c.report
 }
 
 func (c *fakeCluster) Explain(context.Context, *policy.Request) ([]Explained, error) {

@@ -23,7 +23,7 @@ func (s *Server) getPolicyList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	report := s.cfg.Activity.Gather(r.Context(), "")
+	report := s.cfg.Activity.Gather(r.Context())
 	list := newPolicyList(&report, s.limitsFor(s.caller(r)), listQuery{now: s.cfg.Now(), count: int(count), blocks: true})
 	return respond(w, list.PolicyList, nil)
 }

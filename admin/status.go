@@ -18,7 +18,7 @@ func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
 
 // gather returns this node's statistics, and the report of the whole cluster.
 func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
-	report := s.cfg.Activity.Gather(ctx, "")
+	report := s.cfg.Activity.Gather(ctx)
 	return s.cfg.Node.Snapshot(), report
 }
 

@@ -95,7 +95,7 @@ func (n *Node) handleActivity(from *bus.Conn, reply bus.Reply) {
 		return
 	}
 	n.handleAsync(from, callActivity, reply, func() {
-		data, err := n.ownActivity.Gather(n.ctx, "").Encode(maxMemberReport)
+		data, err := n.ownActivity.Gather(n.ctx).Encode(maxMemberReport)
 		sendOrRefuse(reply, data, err)
 	})
 }

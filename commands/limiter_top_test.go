@@ -2,6 +2,7 @@ package commands_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,7 @@ func TestTopCountsAreNeverTooHigh(t *testing.T) {
 		}
 		all := w.topBuckets()
 		for _, list := range [][]activity.Top{
-			all.Filter("p").MostAsked, all.Filter("p").MostDenied, all.Filter("none").MostDenied,
+			topsOf("p", all.MostAsked), topsOf("p", all.MostDenied), topsOf("none", all.MostDenied),
 		} {
 			first := list[0]
 			if first.Client != "heavy" || first.Count > int64(c.heavy) || first.Count < int64(c.heavy*9/10) {
@@ -68,6 +69,11 @@ func TestTopCountsAreNeverTooHigh(t *testing.T) {
 			}
 		}
 	}
+}
+
+// topsOf returns the buckets of one policy.
+func topsOf(policy string, all []activity.Top) []activity.Top {
+	return slices.DeleteFunc(slices.Clone(all), func(top activity.Top) bool { return top.Policy != policy })
 }
 
 // Policies beyond the 64th share a table, and get their own once other policies are idle.
@@ -85,7 +91,7 @@ func TestTopWithManyPolicies(t *testing.T) {
 			w.send(fmt.Appendf(nil, "RL.CHECK c%d TIER t79\r\n", i))
 			w.now += 4_000_000
 		}
-		if got := len(w.topBuckets().Filter("p79").MostAsked); got > want || got < want/2 {
+		if got := len(topsOf("p79", w.topBuckets().MostAsked)); got > want || got < want/2 {
 			t.Errorf("%d buckets are listed, want nearly %d", got, want)
 		}
 		w.now = start + 180e9

@@ -16,7 +16,7 @@ func TestActivityOfAStandaloneNode(t *testing.T) {
 		expectReply(t, n, "RL.CHECK mallory", "*")
 		expectReply(t, n, "RL.ALLOW key 2 1h", "*")
 	}
-	r := n.activity.Gather(t.Context(), "p")
+	r := n.activity.Gather(t.Context())
 	if len(r.Policies) != 1 || r.Policies[0].Denied <= 0 || r.Policies[0].Asked <= r.Policies[0].Denied || r.Denied <= 0 || r.Allowed != r.Denied {
 		t.Errorf("wrong rates: %+v", r)
 	}

@@ -45,7 +45,7 @@ func (n *Node) watchGivenUp(ctx context.Context) {
 	n.tasks.Go(func() {
 		for ctx.Err() == nil {
 			total := n.cluster.Risks().GivenUp
-			if total > w.past.Load() && w.advance(total, n.activity.Gather(ctx, "").GivenUpPast(), n.now()) {
+			if total > w.past.Load() && w.advance(total, n.activity.Gather(ctx).GivenUpPast(), n.now()) {
 				n.saveGivenUp(w.past.Load())
 			}
 			background.Sleep(ctx, givenUpEvery)

@@ -1,9 +1,6 @@
 package activity
 
-import (
-	"context"
-	"slices"
-)
+import "context"
 
 // Top is a bucket and its number of requests in the last one to two minutes.
 type Top struct {
@@ -43,18 +40,8 @@ type Report struct {
 	DeniedKeys, AskedKeys []Top // keys of RL.ALLOW
 }
 
-// Source gathers the report of the whole cluster within a bounded time. If policy is not empty,
-// MostDenied and MostAsked have only its buckets. Callers must not modify the report's slices.
+// Source gathers the report of the whole cluster within a bounded time. Callers must not modify the
+// report's slices.
 type Source interface {
-	Gather(ctx context.Context, policy string) Report
-}
-
-// Filter returns the report with only the buckets of one policy, or unchanged if policy is empty.
-func (r Report) Filter(policy string) Report {
-	if policy != "" {
-		other := func(t Top) bool { return t.Policy != policy }
-		r.MostDenied = slices.DeleteFunc(slices.Clone(r.MostDenied), other)
-		r.MostAsked = slices.DeleteFunc(slices.Clone(r.MostAsked), other)
-	}
-	return r
+	Gather(ctx context.Context) Report
 }

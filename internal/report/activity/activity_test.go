@@ -3,6 +3,7 @@ package activity
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,7 +68,8 @@ func TestEncodeKeepsQuietPolicies(t *testing.T) {
 		r.Nodes, r.Missing = append(r.Nodes, name), append(r.Missing, name)
 		r.Policies, r.Rules = append(r.Policies, PolicyRate{name, 0.1, 0.1, 0.1, 0.1}), append(r.Rules, RuleRate{name, name, 0.1, 0.1, true})
 	}
-	if got := roundTrip(t, Merge(r)).Filter("quiet").MostDenied; len(got) != 1 {
+	other := func(top Top) bool { return top.Policy != "quiet" }
+	if got := slices.DeleteFunc(roundTrip(t, Merge(r)).MostDenied, other); len(got) != 1 {
 		t.Errorf("the quiet policy has %v", got)
 	}
 }
@@ -110,7 +112,7 @@ func TestBatcherSharesReports(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if r := b.Gather(ctx, ""); r.Allowed != 0 || len(timers) != 5 {
+	if r := b.Gather(ctx); r.Allowed != 0 || len(timers) != 5 {
 		t.Errorf("a canceled Gather returned %+v, with %d timers", r, len(timers))
 	}
 }

@@ -55,12 +55,12 @@ func (b *Batcher) run() {
 }
 
 // Gather implements Source. If ctx ends first, it returns an empty report.
-func (b *Batcher) Gather(ctx context.Context, policy string) Report {
+func (b *Batcher) Gather(ctx context.Context) Report {
 	result := make(chan Report, 1)
 	b.Request(func(r Report) { result <- r })
 	select {
 	case r := <-result:
-		return r.Filter(policy)
+		return r
 	case <-ctx.Done():
 		return Report{}
 	}
