@@ -32,14 +32,9 @@ func Merge(reports ...Report) (sum Report) {
 	slices.Sort(sum.Missing)
 	sum.Health = mergeHealth(sum.Health)
 	sum.Policies, sum.Rules = mergePolicies(sum.Policies), mergeRules(sum.Rules)
-	for _, list := range sum.tops() {
-		*list = mergeTops(*list)
-	}
+	sum.MostDenied, sum.MostAsked = mergeTops(sum.MostDenied), mergeTops(sum.MostAsked)
+	sum.DeniedKeys, sum.AskedKeys = mergeTops(sum.DeniedKeys), mergeTops(sum.AskedKeys)
 	return sum
-}
-
-func (r *Report) tops() []*[]Top {
-	return []*[]Top{&r.MostDenied, &r.MostAsked, &r.DeniedKeys, &r.AskedKeys}
 }
 
 type process struct {
