@@ -21,10 +21,7 @@ type SpareCaller struct {
 // size is an upper bound for the encoded size in bytes.
 func (s Secret) size() int {
 	const overhead = 20
-	size := len(s.Name) + overhead
-	for _, f := range s.Fingerprints {
-		size += len(f) + nameOverhead
-	}
+	size := len(s.Name) + overhead + sizeOfNames(s.Fingerprints)
 	for _, c := range s.Callers {
 		size += len(c.Host) + len(c.Entrance) + overhead
 	}

@@ -13,11 +13,7 @@ type Slowness struct {
 
 // size is an upper bound for the encoded size.
 func (s *Slowness) size() int {
-	size := len(s.Drained) + len(s.Suspect) + len(s.Obstacle) + 5*nameOverhead
-	for _, name := range s.Late {
-		size += len(name) + nameOverhead
-	}
-	return size
+	return len(s.Drained) + len(s.Suspect) + len(s.Obstacle) + 5*nameOverhead + sizeOfNames(s.Late)
 }
 
 // Resources is what a member uses of its machine.

@@ -24,11 +24,7 @@ func (v *Verdict) Describe() string {
 
 // size is an upper bound for the encoded size.
 func (v *Verdict) size() int {
-	size := len(v.Node) + len(v.Cause) + len(v.Problem) + len(v.Advice) + topOverhead
-	for _, name := range v.Waiting {
-		size += len(name) + nameOverhead
-	}
-	return size
+	return len(v.Node) + len(v.Cause) + len(v.Problem) + len(v.Advice) + topOverhead + sizeOfNames(v.Waiting)
 }
 
 // Cause is the kind of an ailment.

@@ -63,13 +63,19 @@ func fit[T any](all []T, size int, sizeOf func(T) int) []T {
 	return all
 }
 
+// sizeOfNames is an upper bound for the encoded size of a list of strings.
+func sizeOfNames(names []string) (size int) {
+	for _, name := range names {
+		size += len(name) + nameOverhead
+	}
+	return size
+}
+
 // fitHealth returns as many nodes as fit into size bytes. Their refusals share the bytes that are left.
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
 		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + h.Slowness.size() + healthOverhead
-		for _, name := range slices.Concat(h.Separate, h.Difference.From) {
-			size += len(name) + nameOverhead
-		}
+		size += sizeOfNames(h.Separate) + sizeOfNames(h.Difference.From)
 		for _, v := range h.Verdicts {
 			size += v.size()
 		}
