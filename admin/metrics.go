@@ -58,11 +58,7 @@ func scalar[N int64 | uint64](field func(*reading) N) func(*reading, func(float6
 // boolean returns the read function for a metric that is 1 for true and 0 for false.
 func boolean(field func(*reading) bool) func(*reading, func(float64, ...string)) {
 	return func(r *reading, yield func(float64, ...string)) {
-		if field(r) {
-			yield(1)
-		} else {
-			yield(0)
-		}
+		yield(float64(oneIf(field(r))))
 	}
 }
 
@@ -254,11 +250,7 @@ func metrics() []metric {
 			name: "rlserver_abandoned_requests_total", kind: counter,
 			help:   "Requests whose callers gave up before the answer. A proxy usually lets such a request pass unchecked.",
 			labels: []label{{"door", "`http-addr`, `grpc-addr`"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, c := range r.Proxies.Abandoned {
-					yield(float64(c.N), c.Name)
-				}
-			},
+			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
