@@ -86,11 +86,8 @@ func judgeCluster(
 		}
 	}
 	if len(unknown) > 0 {
-		f = append(f, adminapi.Finding{
-			Topic: adminapi.TopicMembers, Note: true,
-			Problem: "Disk, memory, fallbacks and history are unknown for " + strings.Join(unknown, ", ") + ".",
-			Action:  "Upgrade nodes that run 0.2.0 or older. If a gateway stays unknown, check its network.",
-		})
+		f.note(adminapi.TopicMembers, "", "Disk, memory, fallbacks and history are unknown for "+strings.Join(unknown, ", "),
+			"Upgrade nodes that run 0.2.0 or older. If a gateway stays unknown, check its network.")
 	}
 	slices.SortStableFunc(f, func(a, b adminapi.Finding) int { return oneIf(a.Note) - oneIf(b.Note) })
 	return f

@@ -39,12 +39,9 @@ func (f *findings) judgeLoad(status *adminapi.Status, report *activity.Report, v
 		if rate < busyRate || rate <= report.Allowed/float64(owners) || !acceptsPrefetch(view, rule) {
 			continue
 		}
-		*f = append(*f, adminapi.Finding{
-			Topic: adminapi.TopicServer, Note: true,
-			Problem: fmt.Sprintf("The load is uneven: one bucket of policy %s sends %s requests per second to one node.",
-				display.Readable(p.Name), display.Count(int64(rate))),
-			Action: "Add PREFETCH to the policy, if a burst may exceed its limit a little.",
-		})
+		problem := fmt.Sprintf("The load is uneven: one bucket of policy %s sends %s requests per second to one node",
+			display.Readable(p.Name), display.Count(int64(rate)))
+		f.note(adminapi.TopicServer, "", problem, "Add PREFETCH to the policy, if a burst may exceed its limit a little.")
 	}
 }
 

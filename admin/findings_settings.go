@@ -45,11 +45,8 @@ func (f *findings) judgeSettings(all []activity.Health) {
 			groups = append(groups, value+" on "+display.List(nodes[flag][value], display.NamesShown))
 		}
 		if len(groups) > 1 {
-			*f = append(*f, adminapi.Finding{
-				Topic: adminapi.TopicMembers, Note: true,
-				Problem: display.Readable("The nodes differ in --" + flag + ": " + strings.Join(groups, "; ") + "."),
-				Action:  "Unless you intend that, restart them with the same value. Until then, results depend on which node decides or leads.",
-			})
+			f.note(adminapi.TopicMembers, "", display.Readable("The nodes differ in --"+flag+": "+strings.Join(groups, "; ")),
+				"Unless you intend that, restart them with the same value. Until then, results depend on which node decides or leads.")
 		}
 	}
 }
