@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/format/backup"
@@ -63,18 +62,12 @@ type streamWriter struct {
 	w http.ResponseWriter
 }
 
-// longDeadline returns the end of setTimeout for a socket, which does not follow the node's date.
-func longDeadline() time.Time {
-	return time.Now().Add(setTimeout) //nolint:forbidigo // a socket's deadline needs the real time
-}
-
 // Write implements io.Writer.
 func (s streamWriter) Write(b []byte) (int, error) {
-	control := http.NewResponseController(s.w)
-	_ = control.SetWriteDeadline(longDeadline()) // otherwise writeTimeout applies
+	allowSlowResponse(s.w)
 	n, err := s.w.Write(b)
 	if err != nil {
 		return n, fmt.Errorf("the client stopped reading: %w", err)
 	}
-	return n, control.Flush()
+	return n, http.NewResponseController(s.w).Flush()
 }

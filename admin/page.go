@@ -71,7 +71,7 @@ func viewName(r *http.Request) string {
 // render responds with the named template. failed is the error of a form's action, or nil.
 func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
 	if asksForPlan(r) { // that of a large import takes seconds
-		p.server.allowSlowResponse(w)
+		allowSlowResponse(w)
 	}
 	v, status := p.server.view(r), http.StatusOK
 	if failed != nil {

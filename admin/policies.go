@@ -207,13 +207,14 @@ func wantedVersion(r *http.Request) (*uint64, error) {
 }
 
 // allowSlowResponse gives the response setTimeout. If that fails, the shorter writeTimeout applies.
-func (s *Server) allowSlowResponse(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(longDeadline())
+func allowSlowResponse(w http.ResponseWriter) {
+	deadline := time.Now().Add(setTimeout) //nolint:forbidigo // a socket's deadline needs the real time, not the node's date
+	_ = http.NewResponseController(w).SetWriteDeadline(deadline)
 }
 
 // readBody reads the request body. It fails with status 413 if the body exceeds maxBytes.
 func (s *Server) readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
-	s.allowSlowResponse(w)
+	allowSlowResponse(w)
 	expected := min(max(r.ContentLength, 512), maxBytes, 4<<20) // a mere header must not reserve more
 	body, err := yield.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes), int(expected))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
