@@ -54,7 +54,7 @@ func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 	var q adminapi.Undo
 	dryRun, badQuery := boolParameter(r, "dry_run")
 	incomplete, badIncomplete := boolParameter(r, adminapi.IncompleteParameter)
-	err := s.readChangeID(w, r, &q, &q.ID, `{"id": 17} or {"id": 17, "force": true}`)
+	err := s.readObject(w, r, &q, func() bool { return q.ID != 0 }, `{"id": 17} or {"id": 17, "force": true}`)
 	if err := cmp.Or(err, badQuery, badIncomplete, refuseConditions(r)); err != nil {
 		return s.ops.Refuse(s.caller(r), ops.Undo, "", err)
 	}
@@ -64,7 +64,7 @@ func (s *Server) undo(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
 	var q adminapi.Forget
-	err := cmp.Or(s.readChangeID(w, r, &q, &q.ID, `{"id": 17}`), refuseConditions(r))
+	err := cmp.Or(s.readObject(w, r, &q, func() bool { return q.ID != 0 }, `{"id": 17}`), refuseConditions(r))
 	if r.URL.Query().Has("dry_run") {
 		err = errors.New("this route has no dry run; GET /v1/history?id=17 shows what it would remove")
 	}
@@ -72,11 +72,6 @@ func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
 		return s.ops.Refuse(s.caller(r), ops.Forget, "", err)
 	}
 	return respond(w, q, s.ops.Forget(r.Context(), s.caller(r), q.ID))
-}
-
-// readChangeID decodes a JSON body into object, of which id is a required field.
-func (s *Server) readChangeID(w http.ResponseWriter, r *http.Request, object any, id *uint64, example string) error {
-	return s.readObject(w, r, object, func() bool { return *id != 0 }, example)
 }
 
 // readObject decodes a JSON body into object. complete then reports whether it has all required fields.
