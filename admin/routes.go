@@ -150,11 +150,9 @@ func (s *Server) read() reading {
 
 		authFailures: s.refused.password.Load(),
 	}
-	if s.ops.Policies != nil {
-		view := s.ops.Policies.View()
-		r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
-		r.records = int64(view.Records().Len())
-	}
+	view := s.ops.View()
+	r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
+	r.records = int64(view.Records().Len())
 	// A time in the future is from a wrong clock, and would silence the alert.
 	if s.ops.LastBackup != nil && s.ops.LastBackup() <= uint64(s.cfg.Now()/int64(time.Second)) {
 		r.lastBackup = s.ops.LastBackup()
