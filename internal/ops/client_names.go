@@ -47,9 +47,3 @@ func isClient(value string, about *policy.Request) bool {
 	own, _ := address.ParseRange(string(about.Client))
 	return named == own || named == netip.PrefixFrom(about.Address, about.Address.BitLen())
 }
-
-// blockedNetwork returns what a block of an address or a range names.
-func blockedNetwork(text string) (string, bool) {
-	network, ok := address.ParseListed(text, true)
-	return address.FormatListed(network, true), ok
-}

@@ -118,11 +118,12 @@ func (q *inquiry) readWord(word string) {
 
 // readRange returns the search for a range's requests. A range of one visitor is an address.
 func (q *inquiry) readRange(text string) (search, error) {
-	network, ok := blockedNetwork(text)
+	listed, ok := address.ParseListed(text, true)
 	if !ok {
 		return search{}, errorf(Invalid,
 			"the range must be an IP address or a CIDR range, such as 203.0.113.0/24; got %q", text)
 	}
+	network := address.FormatListed(listed, true) // what a block of it names
 	if parsed, _ := address.ParseRange(network); network == address.Key(parsed.Addr()) {
 		if !strings.Contains(text, "/") {
 			network = text // policies see the whole of an IPv6 address
