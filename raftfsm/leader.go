@@ -104,26 +104,16 @@ func (n *Node) requireDrained(ctx context.Context, m Member) error {
 	return fmt.Errorf("%d slots of %s are still moving to other nodes: try again; %w", owned, m.Name, policy.ErrNotWritten)
 }
 
-// servers returns the servers of the latest Raft configuration.
-func (n *Node) servers(ctx context.Context) ([]raft.Server, error) {
-	f := n.raft.GetConfiguration()
-	if err := await(ctx, f); err != nil {
-		return nil, err
-	}
-	return f.Configuration().Servers, nil
-}
+// servers returns the servers of the latest Raft configuration. It neither blocks nor fails.
+func (n *Node) servers() []raft.Server { return n.raft.GetConfiguration().Configuration().Servers }
 
-func (n *Node) server(ctx context.Context, id string) (raft.Server, bool, error) {
-	servers, err := n.servers(ctx)
-	if err != nil {
-		return raft.Server{}, false, err
-	}
-	for _, s := range servers {
+func (n *Node) server(id string) (raft.Server, bool) {
+	for _, s := range n.servers() {
 		if string(s.ID) == id {
-			return s, true, nil
+			return s, true
 		}
 	}
-	return raft.Server{}, false, nil
+	return raft.Server{}, false
 }
 
 // admit adds a node to the Raft configuration as a non-voter. For a node that is already in the
@@ -137,8 +127,8 @@ func (n *Node) admit(ctx context.Context, id, busAddr string) error {
 		return &RefusedError{fmt.Sprintf(removedFormat, name, id, name)}
 	}
 	n.Heard(id, busAddr)
-	if _, ok, err := n.server(ctx, id); err != nil || ok {
-		return err
+	if _, ok := n.server(id); ok {
+		return nil
 	}
 	return await(ctx, n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id+"@"+busAddr), 0, n.scaled(writeTimeout)))
 }
@@ -148,10 +138,8 @@ func (n *Node) promote(ctx context.Context, id string) error {
 		return err
 	}
 	defer n.membersMu.unlock()
-	s, ok, err := n.server(ctx, id)
+	s, ok := n.server(id)
 	switch {
-	case err != nil:
-		return err
 	case !ok:
 		return &RefusedError{fmt.Sprintf("node %s is not a member", id)}
 	case s.Suffrage == raft.Voter:
@@ -222,10 +210,7 @@ func (n *Node) remove(ctx context.Context, id string) (Result, error) {
 	if id == n.id {
 		return Result{}, &RefusedError{"cannot remove the leader: stop it, or try again when another node is the leader"}
 	}
-	s, inConfig, err := n.server(ctx, id)
-	if err != nil {
-		return Result{}, err
-	}
+	s, inConfig := n.server(id)
 	m, registered := n.View().Member(id)
 	if !inConfig && !registered {
 		return Result{}, &RefusedError{fmt.Sprintf("node %s is not a member", id)}
@@ -244,6 +229,7 @@ func (n *Node) remove(ctx context.Context, id string) (Result, error) {
 	}
 	var result Result
 	if registered {
+		var err error
 		if result, err = n.commitOwn(ctx, NodeRemove{id}); err != nil {
 			return result, err
 		}

@@ -209,7 +209,7 @@ func (n *Node) BusAddr(id string) string {
 // Servers returns the voters and non-voters in this node's Raft configuration. The configuration is
 // stored on disk, so it is available before the node has contact with a leader.
 func (n *Node) Servers() (all []Server) {
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers { // GetConfiguration does not block
+	for _, s := range n.servers() {
 		_, addr, _ := strings.Cut(string(s.Address), "@")
 		all = append(all, Server{ID: string(s.ID), BusAddr: addr})
 	}

@@ -99,13 +99,10 @@ func (n *Node) retire(ctx context.Context, id string, c Command) (Result, error)
 	case view.Owned(id) > 0:
 		return Result{}, &RefusedError{fmt.Sprintf("node %s (%s) still owns slots", m.Name, id)}
 	}
-	s, inConfig, err := n.server(ctx, id)
-	if err != nil {
-		return Result{}, err
-	}
-	if inConfig {
+	if s, inConfig := n.server(id); inConfig {
 		var index uint64
 		if s.Suffrage == raft.Voter {
+			var err error
 			if index, err = n.checkVoterChange(); err != nil {
 				return Result{}, err
 			}

@@ -36,7 +36,7 @@ func (n *Node) PassLeadership(ctx context.Context, avoid []string) error {
 }
 
 func (n *Node) otherVoters() []raft.Server {
-	servers := slices.Clone(n.raft.GetConfiguration().Configuration().Servers)
+	servers := slices.Clone(n.servers())
 	return slices.DeleteFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == n.id })
 }
 

@@ -21,10 +21,7 @@ func (n *Node) adjustVoters(ctx context.Context) error {
 		return err
 	}
 	defer n.membersMu.unlock()
-	servers, err := n.servers(ctx)
-	if err != nil {
-		return err
-	}
+	servers := n.servers()
 	view := n.View()
 	action, node := votes.Next(n.describeServers(servers, view), n.cfg.Voters, n.replacing(view))
 	if action == votes.None {
