@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // Node runs Raft for a cluster member, or for a node that is about to join a cluster.
@@ -320,19 +322,11 @@ func (n *Node) reportFatal(err error) {
 // watchStore reports a fatal error if a call to the Raft log store hangs. It never accesses the
 // disk, so it cannot hang itself.
 func (n *Node) watchStore() {
-	tick := time.NewTicker(maintenanceInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case <-tick.C:
-			if err := n.store.checkHung(n.scaled(storeTimeout)); err != nil {
-				n.reportFatal(err)
-				return
-			}
+	background.Every(n.ctx, maintenanceInterval, func() {
+		if err := n.store.checkHung(n.scaled(storeTimeout)); err != nil {
+			n.reportFatal(err)
 		}
-	}
+	})
 }
 
 // Snapshot writes a Raft snapshot now.
