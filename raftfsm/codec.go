@@ -37,6 +37,21 @@ func (d *decoder) bool() bool {
 	return b == 1
 }
 
+// appendOptional encodes a value that may be nil, such as the version that a command requires.
+func appendOptional[T any](b []byte, value *T, appendOne func([]byte, T) []byte) []byte {
+	if value == nil {
+		return wire.AppendBool(b, false)
+	}
+	return appendOne(wire.AppendBool(b, true), *value)
+}
+
+func readOptional[T any](d *decoder, readOne func() T) *T {
+	if !d.bool() {
+		return nil
+	}
+	return new(readOne())
+}
+
 // readSorted is wire.ReadList for elements whose names must ascend. what names an element in the error.
 func readSorted[T any](d *decoder, what string, readOne func(*decoder) T, name func(T) string) []T {
 	previous := "" // no name is empty

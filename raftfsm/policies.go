@@ -70,22 +70,6 @@ func (c policyCodec) read(d *decoder) *policy.Rule {
 	return rule
 }
 
-// appendIfVersion encodes the policy version that a command requires; nil means any version.
-func appendIfVersion(b []byte, version *uint64) []byte {
-	if version == nil {
-		return wire.AppendBool(b, false)
-	}
-	return appendNumber(wire.AppendBool(b, true), *version)
-}
-
-func readIfVersion(d *decoder) *uint64 {
-	if !d.bool() {
-		return nil
-	}
-	version := d.Uvarint()
-	return &version
-}
-
 // checkVersion returns the policy's version (0 if the policy does not exist), and whether it
 // matches ifVersion. A nil ifVersion matches any version.
 func (s *state) checkVersion(name string, ifVersion *uint64) (have uint64, ok bool) {
@@ -104,11 +88,11 @@ type PolicySet struct {
 
 func (PolicySet) kind() Type { return TypePolicySet }
 func (c PolicySet) append(b []byte) []byte {
-	return newPolicyCodec().append(appendIfVersion(b, c.IfVersion), c.Rule)
+	return newPolicyCodec().append(appendOptional(b, c.IfVersion, appendNumber), c.Rule)
 }
 
 func readPolicySet(d *decoder) PolicySet {
-	return PolicySet{IfVersion: readIfVersion(d), Rule: newPolicyCodec().read(d)}
+	return PolicySet{IfVersion: readOptional(d, d.Uvarint), Rule: newPolicyCodec().read(d)}
 }
 
 func (c PolicySet) apply(s *state, index uint64) Result {
@@ -133,11 +117,11 @@ type PolicyDelete struct {
 
 func (PolicyDelete) kind() Type { return TypePolicyDelete }
 func (c PolicyDelete) append(b []byte) []byte {
-	return appendText(appendIfVersion(b, c.IfVersion), c.Name)
+	return appendText(appendOptional(b, c.IfVersion, appendNumber), c.Name)
 }
 
 func readPolicyDelete(d *decoder) PolicyDelete {
-	return PolicyDelete{IfVersion: readIfVersion(d), Name: d.text()}
+	return PolicyDelete{IfVersion: readOptional(d, d.Uvarint), Name: d.text()}
 }
 
 func (c PolicyDelete) apply(s *state, _ uint64) Result {

@@ -62,33 +62,19 @@ func (c RecordsChange) apply(s *state, index uint64) Result {
 }
 
 func appendRecordChange(b []byte, c policy.RecordChange) []byte {
-	b = appendIfVersion(appendText(b, c.Name), c.IfVersion)
+	b = appendOptional(appendText(b, c.Name), c.IfVersion, appendNumber)
 	b = wire.AppendBool(wire.AppendBool(b, c.Delete), c.Replace)
-	b = appendOptional(appendOptional(b, c.Tier), c.Anchor)
+	b = appendOptional(appendOptional(b, c.Tier, appendText), c.Anchor, appendText)
 	b = appendAttrs(b, c.Attrs)
 	return wire.AppendList(wire.AppendList(b, c.AddKeys, appendKeyHash), c.DelKeys, appendKeyHash)
 }
 
 func readRecordChange(d *decoder) policy.RecordChange {
 	return policy.RecordChange{
-		Name: d.text(), IfVersion: readIfVersion(d), Delete: d.bool(), Replace: d.bool(),
-		Tier: readOptional(d), Anchor: readOptional(d), Attrs: readAttrs(d),
+		Name: d.text(), IfVersion: readOptional(d, d.Uvarint), Delete: d.bool(), Replace: d.bool(),
+		Tier: readOptional(d, d.text), Anchor: readOptional(d, d.text), Attrs: readAttrs(d),
 		AddKeys: wire.ReadList(d, readKeyHash), DelKeys: wire.ReadList(d, readKeyHash),
 	}
-}
-
-func appendOptional(b []byte, text *string) []byte {
-	if text == nil {
-		return wire.AppendBool(b, false)
-	}
-	return appendText(wire.AppendBool(b, true), *text)
-}
-
-func readOptional(d *decoder) *string {
-	if !d.bool() {
-		return nil
-	}
-	return new(d.text())
 }
 
 func appendAttrs(b []byte, attrs map[string]string) []byte {
