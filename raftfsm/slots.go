@@ -69,28 +69,6 @@ func (t *slotTable) owned(id string) int {
 	return 0
 }
 
-// slotsByReplica counts the slots that a node owns, grouped by replica id. Slots without a replica
-// have the key "".
-func (t *slotTable) slotsByReplica(id string) map[string]int {
-	number := t.number(id)
-	if number == noNode {
-		return nil
-	}
-	counts := make([]int, len(t.nodes)+1)
-	for slot, owner := range t.owners {
-		if owner == number {
-			counts[t.replicas[slot]]++
-		}
-	}
-	all := map[string]int{}
-	for replica, n := range counts {
-		if n > 0 {
-			all[t.nodeID(uint16(replica))] = n
-		}
-	}
-	return all
-}
-
 // set updates one slot. The table must not be shared with a View; see mutableSlots.
 func (t *slotTable) set(slot uint16, s Slot) {
 	t.countOwner(slot, -1)
@@ -164,7 +142,26 @@ func (v *View) Owned(id string) int { return v.slots.owned(id) }
 
 // Followers counts the slots that a node owns, grouped by the id of their replica. Slots without a
 // replica have the key "".
-func (v *View) Followers(id string) map[string]int { return v.slots.slotsByReplica(id) }
+func (v *View) Followers(id string) map[string]int {
+	t := v.slots
+	number := t.number(id)
+	if number == noNode {
+		return nil
+	}
+	counts := make([]int, len(t.nodes)+1)
+	for slot, owner := range t.owners {
+		if owner == number {
+			counts[t.replicas[slot]]++
+		}
+	}
+	all := map[string]int{}
+	for replica, n := range counts {
+		if n > 0 {
+			all[t.nodeID(uint16(replica))] = n
+		}
+	}
+	return all
+}
 
 // Range is an inclusive range of slots.
 type Range struct{ First, Last uint16 }
