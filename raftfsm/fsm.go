@@ -98,9 +98,7 @@ func (v *View) Size() int { return len(v.members) }
 
 // Members returns all members, sorted by name.
 func (v *View) Members() []Member {
-	all := slices.Collect(maps.Values(v.members))
-	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	return all
+	return slices.SortedFunc(maps.Values(v.members), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // Removed reports whether the node was removed from the cluster, and returns its last name.

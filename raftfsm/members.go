@@ -122,15 +122,10 @@ func (c NodeAdd) append(b []byte) []byte { return appendText(b, c.Name) }
 func readNodeAdd(d *decoder) NodeAdd     { return NodeAdd{d.text()} }
 
 func (c NodeAdd) apply(s *state, index uint64) Result {
+	before := len(s.removed)
 	s.removed = maps.Clone(s.removed)
-	existed := false
-	for id, name := range s.removed {
-		if name == c.Name {
-			delete(s.removed, id)
-			existed = true
-		}
-	}
-	return Result{Version: index, Existed: existed}
+	maps.DeleteFunc(s.removed, func(_, name string) bool { return name == c.Name })
+	return Result{Version: index, Existed: len(s.removed) < before}
 }
 
 // NodeDrain is the command that sets a member's draining (Drains) and shutdown (Leaves) flags.

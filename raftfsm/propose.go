@@ -213,16 +213,14 @@ func (n *Node) retryLeader(ctx context.Context, limit time.Duration, request []b
 		case !errors.Is(err, policy.ErrNotWritten):
 			unknown = err
 		}
-		timer := time.NewTimer(retryInterval)
 		select {
-		case <-timer.C:
+		case <-time.After(retryInterval):
 			if retries.Err() == nil {
 				continue
 			}
 		case <-ctx.Done():
 		case <-n.ctx.Done():
 		}
-		timer.Stop()
 		var retryable *retryableError
 		switch {
 		case unknown != nil:
