@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -154,24 +155,13 @@ func (s *subscribers) serveGateway(c *bus.Conn) error {
 		if err := errors.Join(err, raftfsm.TellNews(w, text), w.Flush()); err != nil {
 			return err
 		}
-		if !s.awaitUpdate(index + 1) {
-			return n.ctx.Err()
+		ctx, cancel := context.WithTimeout(n.ctx, updateEvery)
+		n.awaitView(ctx, index+1)
+		cancel()
+		if err := n.ctx.Err(); err != nil {
+			return err
 		}
 	}
-}
-
-// awaitUpdate waits until the Raft log reaches index, or for updateEvery at most. It returns false
-// if the node closes.
-func (s *subscribers) awaitUpdate(index uint64) bool {
-	reached, cancelWait := s.n.raft.Reached(index)
-	defer cancelWait()
-	select {
-	case <-reached:
-	case <-time.After(updateEvery):
-	case <-s.n.ctx.Done():
-		return false
-	}
-	return true
 }
 
 // timeoutConn is a connection with a timeout for each read and write.
