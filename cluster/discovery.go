@@ -48,9 +48,10 @@ func (j *joiner) pollPeers() []peerStatus {
 		statuses []peerStatus
 		wait     sync.WaitGroup
 	)
-	ask := func(from string, connect func() (*bus.Client, *peer, error)) {
+	ask := func(from string, p *peer) {
 		wait.Go(func() {
-			m := j.pollPeer(ctx, from, connect)
+			m, err := j.pollPeer(ctx, from, p)
+			m.from, m.err = from, err
 			mu.Lock()
 			defer mu.Unlock()
 			statuses = append(statuses, m)
@@ -58,14 +59,11 @@ func (j *joiner) pollPeers() []peerStatus {
 	}
 	n.mu.Lock()
 	for id, p := range n.peers {
-		ask(n.nameOf(id), func() (*bus.Client, *peer, error) { return p.control, p, nil })
+		ask(n.nameOf(id), p)
 	}
 	n.mu.Unlock()
 	for _, addr := range j.seeds() {
-		ask(addr, func() (*bus.Client, *peer, error) {
-			c, err := n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: addr} })
-			return c, nil, err
-		})
+		ask(addr, nil)
 	}
 	wait.Wait()
 	for _, m := range statuses {
@@ -92,39 +90,35 @@ func (j *joiner) seeds() (addrs []string) {
 	return slices.DeleteFunc(addrs, func(addr string) bool { return addr == b.Addr })
 }
 
-// pollPeer sends a status call to one node. If connect returns no peer, the client is temporary and
-// pollPeer closes it.
-func (j *joiner) pollPeer(ctx context.Context, from string, connect func() (*bus.Client, *peer, error)) peerStatus {
+// pollPeer sends a status call to one node. If p is nil, it opens a temporary connection to the address from.
+func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStatus, err error) {
 	n := j.n
-	m := peerStatus{from: from}
-	c, p, err := connect()
-	if err != nil {
-		m.err = err
-		return m
-	}
-	if p == nil {
+	var c *bus.Client
+	if p != nil {
+		c = p.control
+	} else {
+		c, err = n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: from} })
+		if err != nil {
+			return m, err
+		}
 		defer c.Close()
 	}
 	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: j.wantsToJoin(), IsMember: j.isMember(), Replace: j.mayReplace()})
 	if err != nil {
-		m.err = err
-		return m
+		return m, err
 	}
 	asked, askedDate := n.cfg.Boottime(), n.cfg.Clock.Now()
 	answer, err := c.Call(ctx, callStatus, text)
 	arrived := n.cfg.Boottime()
 	if err != nil {
-		m.err = err
-		return m
+		return m, err
 	}
 	if err := json.Unmarshal(answer, &m.statusReply); err != nil {
-		m.err = fmt.Errorf("cannot decode the reply: %w", err)
-		return m
+		return m, fmt.Errorf("cannot decode the reply: %w", err)
 	}
 	hello, connected := c.Peer()
 	if !connected {
-		m.err = fmt.Errorf("the connection closed after the reply")
-		return m
+		return m, fmt.Errorf("the connection closed after the reply")
 	}
 	m.id, m.name = hello.Node, hello.Name
 	if m.Date != nil {
@@ -139,7 +133,7 @@ func (j *joiner) pollPeer(ctx context.Context, from string, connect func() (*bus
 		}
 		p.lastReply.Store(n.now().UnixNano())
 	}
-	return m
+	return m, nil
 }
 
 // learnAddrs records the bus addresses from a status reply.
