@@ -451,21 +451,6 @@ func (l *leaseLoop) takeoverTargets(except lease.NodeID, silent ...lease.Suspect
 	return ids
 }
 
-// votersMayChange reports whether the set of voters may change. by names the nodes that have not
-// confirmed that they use the current set for their leases. The leader polls this method while it
-// wants a change.
-func (l *leaseLoop) votersMayChange(index uint64) (by []string, ok bool) {
-	l.changeUntil.Store(l.n.cfg.Boottime() + 2*l.cfg.Lease)
-	b := l.blockers.Load()
-	if b == nil || b.voters != index {
-		return nil, false
-	}
-	for _, id := range b.nodes {
-		by = append(by, l.n.nameOf(string(id)))
-	}
-	return by, len(by) == 0
-}
-
 // margin returns the remaining lease time, or 0 without a lease. sole is true if this node is the
 // only voter.
 func (l *leaseLoop) margin() (left time.Duration, sole bool) {
@@ -477,13 +462,22 @@ func (l *leaseLoop) margin() (left time.Duration, sole bool) {
 	return time.Duration(s.lease.Until - now), s.lease.Sole
 }
 
-// votersMayChange reports whether the Raft voters may change without endangering leases; by names
-// the nodes that block the change. ok is false until the lease loop has started. The method
-// implements raftfsm.Config.VotersMayChange.
+// votersMayChange reports whether the Raft voters may change without endangering leases. by names
+// the nodes that have not confirmed that they use the current set for their leases. ok is false
+// until the lease loop has started. The method implements raftfsm.Config.VotersMayChange, which the
+// leader polls while it wants a change.
 func (n *Node) votersMayChange(index uint64) (by []string, ok bool) {
 	l := n.leases.Load()
 	if l == nil {
 		return nil, false
 	}
-	return l.votersMayChange(index)
+	l.changeUntil.Store(n.cfg.Boottime() + 2*l.cfg.Lease)
+	b := l.blockers.Load()
+	if b == nil || b.voters != index {
+		return nil, false
+	}
+	for _, id := range b.nodes {
+		by = append(by, n.nameOf(string(id)))
+	}
+	return by, len(by) == 0
 }
