@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,14 +23,8 @@ func (n *Node) Followers() (all []Follower) {
 		return nil
 	}
 	p := r.plan.Load()
-	// follows[i+1] is true if peer i is the planned replica of any slot. The size comes from
-	// p.peers, because p.streams is still empty on a starting node.
-	follows := make([]bool, len(p.peers)+1)
-	for _, peer := range p.replicaOf {
-		follows[peer] = true
-	}
 	for i, s := range p.streams {
-		if s != nil && follows[i+1] {
+		if s != nil && slices.Contains(p.replicaOf[:], uint16(i)+1) {
 			all = append(all, Follower{n.nameOf(s.peer), s.lag()})
 		}
 	}
