@@ -213,8 +213,7 @@ func (j *joiner) bootstrap(statuses []peerStatus) error {
 	if !j.mayBootstrap() {
 		return nil
 	}
-	servers := slices.Collect(maps.Values(initial))
-	slices.SortFunc(servers, func(a, b raftfsm.Server) int { return strings.Compare(a.ID, b.ID) })
+	servers := slices.SortedFunc(maps.Values(initial), func(a, b raftfsm.Server) int { return strings.Compare(a.ID, b.ID) })
 	return n.raft.Found(servers)
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,10 +147,7 @@ func planRebalance(view *raftfsm.View, without map[string]bool) (all []transfer)
 	}
 	// If the slots do not divide evenly, the nodes with the most slots keep one extra each.
 	slices.SortFunc(nodes, func(a, b node) int {
-		if a.surplus != b.surplus {
-			return b.surplus - a.surplus
-		}
-		return strings.Compare(a.id, b.id)
+		return cmp.Or(b.surplus-a.surplus, strings.Compare(a.id, b.id))
 	})
 	each, odd := owned/len(ids), owned%len(ids)
 	for i := range nodes {
@@ -334,12 +332,8 @@ func (n *Node) othersStay(view *raftfsm.View) bool {
 // allStopping reports whether every member that is up is stopping. It ignores the member with the
 // given ID.
 func allStopping(view *raftfsm.View, except string) bool {
-	for _, m := range view.Members() {
-		if m.Epoch != 0 && m.ID != except && !m.Leaves {
-			return false
-		}
-	}
-	return true
+	stays := func(m raftfsm.Member) bool { return m.Epoch != 0 && m.ID != except && !m.Leaves }
+	return !slices.ContainsFunc(view.Members(), stays)
 }
 
 // SetDrain starts or stops moving all slots away from the named member. It calls done once, when

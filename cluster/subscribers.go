@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,17 +60,11 @@ func (s *subscribers) record(id string, now time.Time) {
 }
 
 // ids returns the IDs of the gateways seen within gatewayExpiry, and deletes older entries.
-func (s *subscribers) ids(now time.Time) (ids []string) {
+func (s *subscribers) ids(now time.Time) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, at := range s.seen {
-		if now.Sub(at) > gatewayExpiry {
-			delete(s.seen, id)
-			continue
-		}
-		ids = append(ids, id)
-	}
-	return ids
+	maps.DeleteFunc(s.seen, func(_ string, at time.Time) bool { return now.Sub(at) > gatewayExpiry })
+	return slices.Collect(maps.Keys(s.seen))
 }
 
 // Sharers returns the number of servers that divide a limit among them when they decide locally
@@ -80,21 +76,16 @@ func (n *Node) Sharers() int { return max(int(n.subscribers.sharers.Load()), n.S
 // from their status replies.
 func (s *subscribers) countSharers() {
 	n := s.n
-	gateways := map[string]bool{}
-	add := func(ids []string) {
-		for _, id := range ids {
-			gateways[id] = true
-		}
-	}
-	add(s.ids(n.now()))
+	gateways := s.ids(n.now())
 	n.mu.Lock()
 	for _, p := range n.peers {
 		if ids := p.gateways.Load(); ids != nil {
-			add(*ids)
+			gateways = append(gateways, *ids...)
 		}
 	}
 	n.mu.Unlock()
-	s.sharers.Store(int64(n.Size() + len(gateways)))
+	slices.Sort(gateways)
+	s.sharers.Store(int64(n.Size() + len(slices.Compact(gateways))))
 }
 
 // serveSubscribers accepts gateway subscriptions in the background until the bus closes.
