@@ -63,14 +63,12 @@ func (n *Node) HasCopy(slot uint16) bool {
 }
 
 // Owner returns the current owner of a slot.
-func (n *forwarder) Owner(slot uint16) Owner {
-	view := n.log.View()
+func (n *forwarder) Owner(slot uint16) Owner { return ownerIn(n.log.View(), slot) }
+
+func ownerIn(view *raftfsm.View, slot uint16) Owner {
 	s := view.Slot(slot)
-	o := Owner{ID: s.Owner, Version: s.Version}
-	if m, ok := view.Member(s.Owner); ok {
-		o.Name, o.Addr = m.Name, m.Addr
-	}
-	return o
+	m, _ := view.Member(s.Owner)
+	return Owner{ID: s.Owner, Name: m.Name, Addr: m.Addr, Version: s.Version}
 }
 
 // Redirect returns the address for a MOVED reply, or "" if this node should forward the request
@@ -108,10 +106,8 @@ func (n *forwarder) Slots() (all []SlotRange) {
 			continue
 		}
 		last = now
-		s := view.Slot(slot)
-		owner, _ := view.Member(s.Owner)
-		next := SlotRange{slot, slot, Owner{s.Owner, owner.Name, owner.Addr, s.Version}, ""}
-		if replica, _ := view.Member(s.Replica); replica.Epoch != 0 {
+		next := SlotRange{First: slot, Last: slot, Owner: ownerIn(view, slot)}
+		if replica, _ := view.Member(view.Slot(slot).Replica); replica.Epoch != 0 {
 			next.Replica = replica.Name
 		}
 		if slot > 0 {
