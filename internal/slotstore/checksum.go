@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 
+	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
 )
@@ -46,7 +47,7 @@ func (s *checksum) add(slot uint16, records []state.Record) {
 		if r.Spec.Calendar != nil {
 			b = append(b, r.Spec.Calendar.Text...)
 		}
-		b = append(b, boolByte(r.Policy), boolByte(r.Strict))
+		b = wire.AppendBool(wire.AppendBool(b, r.Policy), r.Strict)
 		h.Reset()
 		_, _ = h.Write(append(b, r.Key...)) // writing to a hash never fails
 		s.sum += h.Sum64()
@@ -58,11 +59,4 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
 	return b
-}
-
-func boolByte(b bool) byte {
-	if b {
-		return 1
-	}
-	return 0
 }
