@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
@@ -668,15 +667,6 @@ func TestUnpaidUnitsOfAMistakeReachABucketWithoutAPolicy(t *testing.T) {
 		o.must(o.Add(0, unpaid, o.now))
 		o.undo(moved)
 		o.expectUsed(used + 5)
-	}
-}
-
-func TestCopiesReturnAcrossTwoNewLengths(t *testing.T) {
-	for name, sequence := range map[string]string{
-		"before the undo": "takeover charge change change charge first-returns undo",
-		"after the undo":  "takeover-with-copy charge takeover-with-copy change change charge undo second-returns",
-	} {
-		t.Run(name, func(t *testing.T) { worlds()["other lengths"].run(newOwner(t, month), strings.Fields(sequence), false) })
 	}
 }
 

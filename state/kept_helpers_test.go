@@ -20,8 +20,6 @@ type owner struct {
 	before []*policy.View // the view before each change
 
 	changedAt []int64
-
-	replica *Store // nil until a history needs it
 }
 
 func newOwner(tb testing.TB, policies string) *owner {

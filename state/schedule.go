@@ -19,9 +19,10 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 	seen := account.Seen{View: view, At: now}
 	if last := s.seen.Load(); last != nil && last.View.LastReschedule() != view.LastReschedule() {
 		var slice yield.Slice
-		for i := range s.slots {
-			s.rescheduleSlot(&s.slots[i], seen, &slice)
-		}
+		s.usedSlots.each(func(slot uint16) {
+			sl := &s.slots[slot]
+			sl.walkAll(slice.Check, func(_ uint64, e *entry) { s.reschedule(sl, e, seen, now) })
+		})
 	}
 	if s.seen.Swap(&seen) == nil { // searches for eviction have taken every quota for a customer's
 		for i := range s.slots {
@@ -30,10 +31,6 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 			s.slots[i].mu.Unlock()
 		}
 	}
-}
-
-func (s *Store) rescheduleSlot(sl *slot, seen account.Seen, slice *yield.Slice) {
-	sl.walkAll(slice.Check, func(_ uint64, e *entry) { s.reschedule(sl, e, seen, seen.At) })
 }
 
 // reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or

@@ -101,6 +101,7 @@ type Store struct {
 	replicas     atomic.Int64  // number of buckets in replica slots
 	sweepNext    atomic.Uint64 // total slots swept; modulo Slots, the next slot to sweep
 	pools        [levels]slotPool
+	usedSlots    slotSet // those that have ever had an entry
 	evictedSlots slotSet
 	searchAt     atomic.Int64 // eviction searches pause until this time, in Unix nanoseconds
 	price        price

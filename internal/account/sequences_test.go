@@ -1,4 +1,4 @@
-package state
+package account_test
 
 import (
 	"fmt"
@@ -7,9 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // These tests run sequences of events on one account, and compare its windows with a ledger that knows nothing of
@@ -59,14 +60,14 @@ type history struct {
 	*owner
 
 	ledger  []ledgerLine
-	backup  []Record
-	journal []Record // what the owner has sent to its disk or its replica
+	backup  []state.Record
+	journal []state.Record // what the owner has sent to its disk or its replica
 
 	// From the first event "replica-saves" on, the replica gets all changes, but its disk only gets them with that event.
-	replicaJournal []Record
+	replicaJournal []state.Record
 
 	gaps     []uint64
-	copies   [][]Record // of the owner that failed at each gap
+	copies   [][]state.Record // of the owner that failed at each gap
 	returned [2]bool
 
 	made      int   // the number of changes so far
@@ -81,12 +82,18 @@ type ledgerLine struct {
 	gaps  int
 }
 
+// begin starts a history. All histories of one owner must be in the same world.
 func (w world) begin(o *owner) *history {
-	o.SetGaps(0, nil, o.now)
+	o.SetGaps(home, nil, o.now)
 	o.load(nil)
-	o.now, o.view, o.before = w.date-5*minute, new(policy.View), nil
-	o.apply(w.policies)
-	o.record("pro", "2026-01-20T12:00")
+	o.now = w.date - 5*minute
+	if o.start == nil {
+		o.view, o.before = new(policy.View), nil
+		o.apply(w.policies)
+		o.record("pro", billingDate)
+		o.start = o.view
+	}
+	o.view, o.before = o.start, o.before[:2]
 	h := &history{world: w, owner: o}
 	h.tick()
 	h.use(firstUnits)
@@ -94,14 +101,10 @@ func (w world) begin(o *owner) *history {
 	return h
 }
 
-// tick is owner.wait for one slot. It is too short for any rate to refill a unit.
+// tick is the part of owner.wait that follows schedules. It is too short for any rate to refill a unit.
 func (h *history) tick() {
 	h.now += 1000
-	seen := account.Seen{View: h.view, At: h.now}
-	if h.seen.Load().View.LastReschedule() != h.view.LastReschedule() {
-		h.rescheduleSlot(&h.slots[0], seen, nil)
-	}
-	h.seen.Store(&seen)
+	h.FollowSchedules(h.view, h.now)
 	h.now += 1000
 	h.writeJournal()
 }
@@ -109,25 +112,24 @@ func (h *history) tick() {
 // writeJournal appends the owner's changes. Their order is not defined, except that deletions come first.
 func (h *history) writeJournal() {
 	changes := h.owner.changes()
-	if first := slices.IndexFunc(changes, func(r Record) bool { return !r.Gone }); first >= 0 && len(h.ledger)%2 == 0 {
+	if first := slices.IndexFunc(changes, func(r state.Record) bool { return !r.Gone }); first >= 0 && len(h.ledger)%2 == 0 {
 		slices.Reverse(changes[first:])
 	}
 	h.journal = append(h.journal, changes...)
 	if h.replicaJournal != nil {
-		h.replica.Install(0, changes, h.now, ForReplica)
+		h.replica.Install(home, changes, h.now, state.ForReplica)
 	}
 }
 
 func (h *history) saveReplica() {
 	if o := h.owner; o.replica == nil {
-		o.replica = newStore(o.t, func(c *Config) { c.Collect = anyCollector })
-		o.replica.KeepCounts(func() *policy.View { return o.view })
-		o.replica.SetCopy(0, true)
+		o.replica = o.newStore(state.ForDisk | state.ForReplica)
+		o.replica.SetCopy(home, true)
 	}
 	if h.writeJournal(); h.replicaJournal == nil {
-		h.replica.Install(0, append([]Record{{Gone: true, All: true}}, h.copy()...), h.now, ForReplica)
+		h.replica.Install(home, append([]state.Record{{Gone: true, All: true}}, h.copy()...), h.now, state.ForReplica)
 	}
-	h.replica.Changed(ForDisk, 0, h.now, h.appendTo(&h.replicaJournal))
+	h.replica.Changed(state.ForDisk, home, h.now, h.appendTo(&h.replicaJournal))
 }
 
 // replayJournal restarts the owner, which reads its buckets while it has any of the earlier policies, or none. If the
@@ -139,7 +141,8 @@ func (h *history) replayJournal() {
 	}
 	view := h.view
 	h.view = h.before[len(h.journal)%len(h.before)]
-	h.seen.Store(&account.Seen{View: h.view})
+	h.load(nil)
+	h.FollowSchedules(h.view, 0)
 	h.load(h.journal)
 	h.view = view
 	h.tick()
@@ -209,14 +212,14 @@ func (h *history) do(event string) {
 		last := len(h.inForce) - 1
 		h.undo(h.ids[h.inForce[last]])
 		if h.hasMoved() { // "interrupted undo"
-			h.tidySlot(&h.slots[0], h.now, true, nil)
+			h.ScanPolicies(home, 0, nil, h.now, func([]byte, limit.Spec) {}) // a listing completes the undo
 		}
 		h.inForce = h.inForce[:last]
 	case "reset":
 		h.ResetPolicy(h.ask(), h.now)
 		h.note(event, 0)
 	case "restore":
-		h.restoreAll(h.backup, RestoreOptions{})
+		h.restoreAll(h.backup, state.RestoreOptions{})
 		h.note(event, firstUnits)
 	case "date":
 		h.now, h.madeEarly = h.date+5*minute, h.made
@@ -235,7 +238,7 @@ func (h *history) takeOver(withCopy bool) {
 		h.load(nil)
 	}
 	h.gaps = []uint64{2, 4}[:len(h.copies)]
-	h.SetGaps(0, h.gaps, h.now)
+	h.SetGaps(home, h.gaps, h.now)
 }
 
 // giveBack merges a copy. The order of its records depends on a hash, so it varies here too.
@@ -244,7 +247,7 @@ func (h *history) giveBack(i int) {
 		slices.Reverse(h.copies[i])
 	}
 	for _, r := range h.copies[i] {
-		h.must(h.Merge(0, h.gaps[i]-1, &r, h.now))
+		h.must(h.Merge(home, h.gaps[i]-1, &r, h.now))
 	}
 	h.returned[i] = true
 }
@@ -327,9 +330,7 @@ func inTwoSizes(t *testing.T, small, full int, test func(t *testing.T, size int)
 	t.Helper()
 	t.Run("small", func(t *testing.T) { test(t, small) })
 	t.Run("full", func(t *testing.T) {
-		if servertest.Long(t); quick() {
-			t.Skip("it takes too long under the race detector")
-		}
+		servertest.Long(t)
 		test(t, full)
 	})
 }
@@ -374,6 +375,15 @@ func TestRareSequencesAgreeWithTheLedger(t *testing.T) {
 	}
 }
 
+func TestCopiesReturnAcrossTwoNewLengths(t *testing.T) {
+	for name, sequence := range map[string]string{
+		"before the undo": "takeover charge change change charge first-returns undo",
+		"after the undo":  "takeover-with-copy charge takeover-with-copy change change charge undo second-returns",
+	} {
+		t.Run(name, func(t *testing.T) { worlds()["other lengths"].run(newOwner(t, month), strings.Fields(sequence), false) })
+	}
+}
+
 // A node reads its journal with policies that may be outdated, and by which the bucket's window has ended.
 func TestLaterMarkClosesNoWindow(t *testing.T) {
 	h := worlds()["an anchor and a zone"].begin(newOwner(t, month))
@@ -383,7 +393,8 @@ func TestLaterMarkClosesNoWindow(t *testing.T) {
 		h.do(event)
 	}
 	journal := h.copy()
-	mark := journal[slices.IndexFunc(journal, func(r Record) bool { return r.kind() == bucketMarkKind })]
+	const markPrefix = "\x80\x80\x00p"
+	mark := journal[slices.IndexFunc(journal, func(r state.Record) bool { return strings.HasPrefix(string(r.Key), markPrefix) })]
 	mark.Bucket.A = h.now + minute
 
 	current := h.view

@@ -1,4 +1,4 @@
-package state
+package account_test
 
 import (
 	"fmt"
@@ -9,20 +9,19 @@ import (
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 const (
 	threePlans = "free TIER free WINDOW 1mo BUCKET m LIMIT 100; scale TIER scale WINDOW 1mo BUCKET m LIMIT 5000 OVERAGE unlimited;" +
 		"pro TIER pro WINDOW 1mo BUCKET m OVERAGE 500"
-	billingDate = "2026-01-20T12:00"
+	metered = month + " OVERAGE 500"
 )
 
-// follow does what FollowPlans does for a change of the client, whose bucket these tests keep in slot 0.
+// follow lets a second pass, and the buckets follow their plans.
 func (o *owner) follow() {
 	o.now += second
-	clock := func() int64 { return o.now }
-	o.followPlansIn(&o.slots[0], true, func([]byte) bool { return true }, clock, nil)
-	o.FollowPlans(clock, func(uint16) bool { return true })
+	o.FollowPlans(func() int64 { return o.now }, func(uint16) bool { return true })
 }
 
 func (o *owner) plan(tier string) uint64 {
@@ -52,7 +51,11 @@ func (o *owner) passDate() {
 	o.follow()
 }
 
-func (o *owner) bill() account.Bill { return o.Bill(0, o.ask().Key, o.now) }
+func (o *owner) bill() account.Bill { return o.Bill(home, o.ask().Key, o.now) }
+
+func meteredUntilJanuary(used int64) state.Window {
+	return state.Window{Start: january(20) - 31*day, End: january(20), Limit: 1000, Overage: 500, Used: used}
+}
 
 func describeBill(t account.Terms, used int64) string {
 	return fmt.Sprintf("%s: %d of %d, %d over, overage %d", t.Plan.Name, used, t.Plan.Total(), t.Over(used), min(t.Overage(), 9999))
@@ -74,7 +77,7 @@ func TestBills(t *testing.T) {
 		}, "scale: 1200 of 5000, 0 over, overage 9999"},
 		"an upgrade and a fallback": {func(o *owner) {
 			o.record("scale", billingDate)
-			o.must(o.Add(0, o.unpaid(7), o.now))
+			o.must(o.Add(home, o.unpaid(7), o.now))
 		}, "scale: 1207 of 5000, 0 over, overage 9999"},
 		"an upgrade and a sender that lags": {func(o *owner) {
 			old := o.view
@@ -129,7 +132,7 @@ func TestBills(t *testing.T) {
 			late := o.unpaid(70)
 			o.plan("pro")
 			o.charge(7)
-			o.must(o.Add(0, late, o.now))
+			o.must(o.Add(home, late, o.now))
 		}, "pro: 1277 of 1000, 7 over, overage 500"},
 		"a downgrade and a grant of the difference": {func(o *owner) {
 			o.plan("free")
@@ -148,7 +151,7 @@ func TestBills(t *testing.T) {
 			backup := o.backUp()
 			o.plan("pro")
 			o.load(nil)
-			o.restoreAll(backup, RestoreOptions{})
+			o.restoreAll(backup, state.RestoreOptions{})
 		}, "pro: 1200 of 1000, 0 over, overage 500"},
 		"a smaller grant": {func(o *owner) {
 			o.grant(5000)
@@ -191,13 +194,12 @@ func TestBills(t *testing.T) {
 // runBill runs a sequence of events, and compares the bill with the three rules. A copy that is still awaited at the
 // billing date returns after it.
 func runBill(o *owner, start *policy.View, sequence []string) {
-	o.SetGaps(0, nil, o.now)
+	o.SetGaps(home, nil, o.now)
 	o.load(nil)
-	o.plans.Store(nil)
 	o.now, o.view, o.before = january(11), start, o.before[:2]
 	o.follow()
 	var used, covered, granted int64
-	var awaited []Record
+	var awaited []state.Record
 	included := int64(1000)
 	for i, event := range append([]string{"use"}, sequence...) {
 		switch event {
@@ -253,7 +255,7 @@ func TestEndedGrantCountsOnce(t *testing.T) {
 	o.grant(50)
 	late := o.unpaid(7)
 	o.passDate()
-	o.must(o.Add(0, late, o.now))
+	o.must(o.Add(home, late, o.now))
 	if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
 		t.Errorf("got %+v, want 157 units over", w)
 	}
@@ -272,7 +274,7 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 		},
 		"a fallback": func(o, sender *owner) {
 			o.charge(1200)
-			o.must(o.Add(0, sender.unpaid(7), o.now))
+			o.must(o.Add(home, sender.unpaid(7), o.now))
 		},
 		"a handover": func(o, sender *owner) {
 			sender.charge(1207)
@@ -359,7 +361,7 @@ func TestSettlementAfterTheBillingDate(t *testing.T) {
 		}, 0, 950},
 		"of a later request that was refunded": {func(o *owner) {
 			o.decideBy(o.view, limit.Request{ID: 2, Cost: 300})
-			_, _, _, err := o.RefundPolicy(0, o.ask().Key, 300, o.now)
+			_, _, _, err := o.RefundPolicy(home, o.ask().Key, 300, o.now)
 			o.must(err)
 			o.decideBy(o.view, limit.Request{ID: 2, End: true})
 		}, 0, 4900},
@@ -399,9 +401,9 @@ func TestMonthStaysReadableForAWeek(t *testing.T) {
 					o.charge(units)
 					backup := o.backUp()
 					o.load(nil)
-					o.restoreAll(backup, RestoreOptions{})
+					o.restoreAll(backup, state.RestoreOptions{})
 					ended, listed := o.bill().Ended, 0
-					o.ScanPrevious(0, 0, o.ask().Key, o.now, func([]byte, limit.Spec) { listed++ })
+					o.ScanPrevious(home, 0, o.ask().Key, o.now, func([]byte, limit.Spec) { listed++ })
 					isMonth := func(w account.Window) bool { return w.End == test.end && w.Terms.Over(w.Used) == 200 }
 					if !slices.ContainsFunc(ended, isMonth) || listed != 1 || units > 0 && o.now > test.end+day && len(ended) != 2 {
 						t.Fatalf("after %d hours, got %+v, listed %d times", (o.now-test.end)/hour, ended, listed)
