@@ -107,7 +107,7 @@ func (s *Store) endedBefore(c *change, e *entry) (ended *account.Count) {
 		ended = s.ended(c.slot, e, c.now)
 	} else {
 		f := s.facts(c.slot, c.kind, c.key, c.now)
-		ended = f.EndedUnder(c.key, new(s.countOf(c.slot, e, c.now)), c.spec)
+		ended = f.EndedBy(c.key, new(s.countOf(c.slot, e, c.now)), c.spec)
 	}
 	if ended != nil {
 		ended.Bucket = account.CloneBucket(ended.Spec, ended.Bucket, c.now)

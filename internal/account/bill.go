@@ -86,17 +86,17 @@ func (a *Account) withTerms(c *Count) *Count {
 	return &next
 }
 
-// returned is withTerms for a copy from before a gap. It gets the plans that it has missed, as FollowPlan would have given them.
-func (a *Account) returned(c *Count) *Count {
+// withMissedPlans is withTerms for a copy from before a gap. It gets the plans since then, as FollowPlan would have given them.
+func (a *Account) withMissedPlans(c *Count) *Count {
 	if c = a.withTerms(c); !c.isBilled() {
 		return c
 	}
 	key, end := a.Own().Key, c.windowEnd()
-	follow := func(before, view *policy.View, at int64) {
-		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(before, key, c.Terms.Plan, next, end) {
+	follow := func(earlier, view *policy.View, at int64) {
+		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(earlier, key, c.Terms.Plan, next, end) {
 			c.Terms.Plan = next
 		} else if at < end {
-			c.Terms = c.Terms.Under(next, c.Bucket.B)
+			c.Terms = c.Terms.WithPlan(next, c.Bucket.B)
 		}
 	}
 	if view := a.viewAt(a.Gaps.Since + 1); view != nil {
@@ -118,20 +118,20 @@ func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan
 	return view.CurrentPlan(key, last, c.windowEnd(), f.Now)
 }
 
-// under is Terms.Under. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
-func (f *Facts) under(key []byte, t Terms, next policy.Plan, used int64) Terms {
+// changePlan is Terms.WithPlan. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
+func (f *Facts) changePlan(key []byte, t Terms, next policy.Plan, used int64) Terms {
 	complete := f.Gaps.Latest() == 0
 	if used == 0 || complete && used <= next.Limit || f.View.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
 		t.Plan = next
 		return t
 	}
-	return t.Under(next, used)
+	return t.WithPlan(next, used)
 }
 
 // currentTerms returns the terms that c has by the node's policies.
 func (f *Facts) currentTerms(key []byte, c *Count) Terms {
 	t := f.TermsOf(key, c)
-	return f.under(key, t, f.planIn(f.View, key, c, t.Plan), c.used(f.Now))
+	return f.changePlan(key, t, f.planIn(f.View, key, c, t.Plan), c.used(f.Now))
 }
 
 // viewAt returns the policies that held just before the given time, or nil if the node does not know them.
@@ -155,8 +155,8 @@ func (f *Facts) Charged(key []byte, old, next *Count) Terms {
 	if charged.Name == "" && t.Plan.Name != "" && !t.Plan.Sent {
 		charged = t.Plan
 	}
-	t = f.under(key, t, f.planIn(f.View, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
-	if t.Start = old.startUnder(next.Spec); t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
+	t = f.changePlan(key, t, f.planIn(f.View, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
+	if t.Start = old.startAfterMoveTo(next.Spec); t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
 		return Terms{}
 	}
 	return t
@@ -220,24 +220,24 @@ func (f *Facts) withUnitsOf(key []byte, own, other *Count, modify func(own, othe
 	if !own.isBilled() || key == nil {
 		return modify(own, other)
 	}
-	before := *own
+	old := *own
 	if !modify(own, other) {
 		return false
 	}
-	had, has, theirs := before.used(f.Now), own.used(f.Now), other.used(f.Now)
+	had, has, theirs := old.used(f.Now), own.used(f.Now), other.used(f.Now)
 	if had == 0 {
-		before = *own
-		before.Terms = Terms{Plan: other.Terms.Plan, Start: other.Terms.Start}
+		old = *own
+		old.Terms = Terms{Plan: other.Terms.Plan, Start: other.Terms.Start}
 	}
-	t := f.TermsOf(key, &before)
+	t := f.TermsOf(key, &old)
 	if own.Role != Closed {
-		t = f.under(key, t, f.planIn(f.View, key, own, t.Plan), had)
+		t = f.changePlan(key, t, f.planIn(f.View, key, own, t.Plan), had)
 	} else if mayHideGrant(other.Terms.Plan, t.Plan) && t.Plan.Granted == 0 {
 		t.Plan.Granted = other.Terms.Plan.Limit - t.Plan.Limit
 	}
-	if former := other.Terms.Under(t.Plan, theirs).Former; former != (Former{}) {
+	if former := other.Terms.WithPlan(t.Plan, theirs).Former; former != (Former{}) {
 		if t.Former == (Former{}) && f.Gaps.Latest() == 0 {
-			t.Former.Used = had // under has not noted them
+			t.Former.Used = had // changePlan has not noted them
 		}
 		t.Former = t.Former.joined(former, max(has-had-(theirs-former.Used), 0))
 	}

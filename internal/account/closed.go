@@ -71,8 +71,8 @@ func (c *Count) isHeld(now int64) bool {
 	return c.inUse(now) && c.Spec.Window >= heldFor && now-c.End() < heldFor
 }
 
-// startUnder returns Terms.Start for c after its window has moved to a schedule.
-func (c *Count) startUnder(schedule limit.Spec) int64 {
+// startAfterMoveTo returns Terms.Start for c after its window has moved to a schedule.
+func (c *Count) startAfterMoveTo(schedule limit.Spec) int64 {
 	if c.Terms.Start == 0 && c.Spec.Window >= heldFor && schedule.Window < heldFor && policy.KeepsPrevious(schedule) {
 		return max(limit.WindowStart(c.Spec, c.Bucket), 1)
 	}
@@ -101,18 +101,18 @@ func (f *Facts) Ended(key []byte, c *Count) *Count {
 	if c == nil || !c.keepsPrevious() {
 		return nil
 	}
-	return f.EndedUnder(key, c, f.schedule(key))
+	return f.EndedBy(key, c, f.schedule(key))
 }
 
-// EndedUnder is Ended for a given schedule. If that is new to c, it may have ended c's window early.
-func (f *Facts) EndedUnder(key []byte, c *Count, schedule limit.Spec) *Count {
+// EndedBy is Ended for a given schedule. If that is new to c, it may have ended c's window early.
+func (f *Facts) EndedBy(key []byte, c *Count, schedule limit.Spec) *Count {
 	if c == nil {
 		return nil
 	}
 	own := *c
 	if limit.Reschedules(c.Spec, schedule) && policy.KeepsPrevious(schedule) {
 		endEarlier(&own.Spec, &own.Bucket, schedule, f.RescheduledAt(key, c, schedule))
-		own.Terms.Start = c.startUnder(own.Spec)
+		own.Terms.Start = c.startAfterMoveTo(own.Spec)
 	}
 	return own.AsClosed(f.Now)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// in is the one conversion between windows. It returns c with its bases in the windows of spec, which apply from the
-// time since. Units stay used until the first boundary after that, or until the next one if since is 0. If their window
-// has ended, the result is a closed window.
-func (c *Count) in(spec limit.Spec, since, now int64) *Count {
+// convertedTo is the one conversion between windows. It returns c with its bases in the windows of spec, which apply from
+// the time since. Units stay used until the first boundary after that, or until the next one if since is 0. If their
+// window has ended, the result is a closed window.
+func (c *Count) convertedTo(spec limit.Spec, since, now int64) *Count {
 	if c.Role == Closed {
 		return c
 	}
@@ -18,11 +18,11 @@ func (c *Count) in(spec limit.Spec, since, now int64) *Count {
 	if closed := next.AsClosed(now); closed != nil {
 		return closed
 	}
-	return next.carried(spec, since, now)
+	return next.withCurrentWindowOf(spec, since, now)
 }
 
-// carried is the part of in that concerns the current window.
-func (c *Count) carried(spec limit.Spec, since, now int64) *Count {
+// withCurrentWindowOf is the part of convertedTo that concerns the current window.
+func (c *Count) withCurrentWindowOf(spec limit.Spec, since, now int64) *Count {
 	if c.Role == Closed {
 		return c
 	}
@@ -45,15 +45,15 @@ func reschedules(spec limit.Spec, b limit.Bucket, schedule limit.Spec, since int
 	return limit.Reschedules(spec, schedule) && since > limit.WindowStart(spec, b)
 }
 
-// before returns c, a copy of d's bucket or of its closed window, in the windows from before d.
-func (a *Account) before(c *Count, d *policy.Detour) *Count {
+// inFormerWindows returns c, a copy of d's bucket or of its closed window, in the windows from before d.
+func (a *Account) inFormerWindows(c *Count, d *policy.Detour) *Count {
 	switch {
 	case !a.hasFollowed(c, d):
-		return c.in(d.Spec, a.View.SinceBefore(d, a.Now), a.Now)
+		return c.convertedTo(d.Spec, a.View.SinceBefore(d, a.Now), a.Now)
 	case c.Role == Closed || c.AsClosed(a.Now) != nil:
 		return &Count{Role: c.Role, Spec: d.Spec, Strict: c.Strict} // only the change has ended that window
 	}
-	return c.in(d.Spec, 0, a.Now)
+	return c.convertedTo(d.Spec, 0, a.Now)
 }
 
 // hasFollowed reports whether c has the windows of d's change, or of a later one. It may also have earlier windows than
@@ -72,7 +72,7 @@ func (a *Account) ifIdle(c *Count, spec limit.Spec, since int64) *Count {
 	if c.keepsPrevious() && reschedules(c.Spec, c.Bucket, spec, since) {
 		if idle := c.following(spec, since); idle.inUse(a.Now) {
 			idle.Terms = Terms{} // they may be those of a mistake
-			return idle.in(spec, 0, a.Now)
+			return idle.convertedTo(spec, 0, a.Now)
 		}
 	}
 	return &Count{Role: c.Role, Spec: c.Spec}

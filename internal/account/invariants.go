@@ -88,13 +88,13 @@ func (f *Facts) assertMergesOnce(own, other *Count, version, reset uint64) {
 
 // assertRepeatable asserts that a change, which has just been made, replaces no count if it is made again.
 func (a *Account) assertRepeatable(name string, change func()) {
-	before := a.counts()
+	old := a.counts()
 	change()
-	invariant.Hold(slices.Equal(before, a.counts()), "%s changes %q again", name, a.Own().Key)
+	invariant.Hold(slices.Equal(old, a.counts()), "%s changes %q again", name, a.Own().Key)
 }
 
-// assertReturned asserts that no kept count is left that could return a second time.
-func (a *Account) assertReturned(undone []policy.Detour) {
+// assertNoneKept asserts that no kept count is left that could return a second time.
+func (a *Account) assertNoneKept(undone []policy.Detour) {
 	for _, d := range undone {
 		invariant.Hold(a.kept(&d).Current == nil, "the undo of change %d has left the kept count %+v", d.Edit, a.kept(&d).Current)
 	}

@@ -46,11 +46,11 @@ func (a *Account) startKept(kept *Tally, d *policy.Detour) {
 	}
 	if !d.Moves() {
 		bucket := &a.bucket(d.From).Tally
-		if previous := a.previousUnder(bucket, d.Spec); previous != nil && !a.hasFollowed(previous, d) {
+		if previous := a.previousBy(bucket, d.Spec); previous != nil && !a.hasFollowed(previous, d) {
 			a.replaceClosed(kept, previous, d)
 		}
 		start.Strict = a.View.Strict(d.From)
-		if c := a.before(a.copyOf(bucket, start), d); c.Role == Closed {
+		if c := a.inFormerWindows(a.copyOf(bucket, start), d); c.Role == Closed {
 			a.Close(kept, c)
 		} else {
 			start, c.Bucket.Reservations = c, nil

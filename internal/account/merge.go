@@ -36,7 +36,7 @@ func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 		case a.hasLeft(c, &d, mistaken):
 			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
 		default:
-			a.add(kept, a.before(c, &d), afterGap)
+			a.add(kept, a.inFormerWindows(c, &d), afterGap)
 		}
 	}
 	if mistaken {
@@ -65,7 +65,7 @@ func (f *Facts) add(t *Tally, c *Count, afterGap bool) {
 
 // Merge adds what the account lacks of c, its bucket or closed window in a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice.
-func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(a.returned(c), version, 0) }
+func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(a.withMissedPlans(c), version, 0) }
 
 // mergeBucket merges c into the account's bucket, and into its kept counts for the changes after the one with the ID from.
 // A copy that has followed a change has a kept count of its own.
@@ -78,7 +78,7 @@ func (a *Account) mergeBucket(c *Count, version, from uint64) {
 		case a.hasLeft(c, &d, mistaken):
 			a.merge(kept, a.ifIdle(c, d.Spec, a.View.SinceBefore(&d, a.Now)), version)
 		default:
-			a.merge(kept, a.before(c, &d), version)
+			a.merge(kept, a.inFormerWindows(c, &d), version)
 		}
 	}
 	if mistaken {

@@ -168,8 +168,8 @@ func (f *Facts) forgetBefore(t *Tally, mark *Count) bool {
 // forget removes the units that were charged before the slot version reset, and reports whether there were any.
 func (c *Count) forget(versions []uint64, reset uint64, now int64) bool {
 	all := c.stages(versions)
-	before, _ := slices.BinarySearch(versions, reset+1)
-	units := all.used(before-1, now)
+	erasedStages, _ := slices.BinarySearch(versions, reset+1)
+	units := all.used(erasedStages-1, now)
 	if units == 0 || !c.merges() {
 		return false
 	}

@@ -53,7 +53,7 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 	for _, d := range b.detours {
 		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
 		if kept := a.counting(&d); kept != nil && !d.Moves() && (outcome.Taken() || !a.hasFollowed(c, &d)) {
-			a.restore(kept, a.before(c, &d), force)
+			a.restore(kept, a.inFormerWindows(c, &d), force)
 		}
 	}
 	if outcome.Taken() && b.detours != nil {
@@ -82,10 +82,10 @@ func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 		if outcome = other.restoreOver(own, force, a.Now); !outcome.Taken() {
 			return own.joinPause(other, a.Now)
 		}
-		before := *own
+		replaced := *own
 		a.AddBases(own)
 		own.restoreFrom(other, a.resetSince(a.Own(), other), a.Now)
-		own.joinPause(&before, a.Now)
+		own.joinPause(&replaced, a.Now)
 		return true
 	})
 	return outcome
@@ -111,7 +111,7 @@ func (c *Count) restoreOver(own *Count, force bool, now int64) Outcome {
 // restoreFrom gives c the bucket of a backup. What that has beyond all stages of c counts as from before every gap,
 // so a returning copy does not add it again.
 func (c *Count) restoreFrom(backup *Count, reset uint64, now int64) {
-	bases := frozen(c.carried(backup.Spec, 0, now).Bases, now)
+	bases := frozen(c.withCurrentWindowOf(backup.Spec, 0, now).Bases, now)
 	restored, had := limit.Used(backup.Spec, &backup.Bucket, now), limit.Used(c.Spec, &c.Bucket, now)
 	if had > restored { // the restore is forced, so only the bases count
 		had = 0

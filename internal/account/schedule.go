@@ -48,7 +48,7 @@ func (c *Count) mapStages(change func(*limit.Spec, *limit.Bucket)) *Count {
 	for i := range next.Bases {
 		change(&next.Bases[i].Spec, &next.Bases[i].Bucket)
 	}
-	next.Terms.Start = c.startUnder(next.Spec)
+	next.Terms.Start = c.startAfterMoveTo(next.Spec)
 	return &next
 }
 
@@ -75,7 +75,7 @@ func (f *Facts) RescheduledAt(key []byte, c *Count, schedule limit.Spec) int64 {
 // Reschedule moves the account's bucket to a new schedule, so that the new end of its window is stored.
 func (a *Account) Reschedule(schedule limit.Spec) {
 	b := a.Own()
-	if ended := a.EndedUnder(b.Key, b.Current, schedule); ended != nil && ended.follows(b.Current.Spec) {
+	if ended := a.EndedBy(b.Key, b.Current, schedule); ended != nil && ended.follows(b.Current.Spec) {
 		return // a window that has ended by its own schedule keeps its dates
 	}
 	if b.detours != nil && !a.mayLeaveWindows(schedule) {
@@ -84,7 +84,7 @@ func (a *Account) Reschedule(schedule limit.Spec) {
 	a.CountInKept(b.detours, 0)
 	next := *b.Current
 	a.AddBases(&next)
-	next.Terms.Start = next.startUnder(schedule)
+	next.Terms.Start = next.startAfterMoveTo(schedule)
 	next.Bucket = limit.Rescheduled(next.Spec, schedule, next.Bucket, a.RescheduledAt(b.Key, b.Current, schedule))
 	next.Spec.Window, next.Spec.Calendar = schedule.Window, schedule.Calendar // a shared or granted bucket has a limit of its own
 	a.set(&b.Tally, &next)

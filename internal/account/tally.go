@@ -28,10 +28,10 @@ func (f *Facts) closed(t *Tally) *Count {
 }
 
 // Previous returns t's previous window, wherever it is stored, or nil.
-func (f *Facts) Previous(t *Tally) *Count { return f.previousUnder(t, f.schedule(t.Key)) }
+func (f *Facts) Previous(t *Tally) *Count { return f.previousBy(t, f.schedule(t.Key)) }
 
-func (f *Facts) previousUnder(t *Tally, schedule limit.Spec) *Count {
-	if ended := f.EndedUnder(t.Key, t.Current, schedule); compareClosed(ended, f.closed(t)) > 0 {
+func (f *Facts) previousBy(t *Tally, schedule limit.Spec) *Count {
+	if ended := f.EndedBy(t.Key, t.Current, schedule); compareClosed(ended, f.closed(t)) > 0 {
 		return ended
 	}
 	return f.closed(t)

@@ -43,8 +43,8 @@ func (t Terms) Overage() int64 {
 	return t.Plan.Overage
 }
 
-// Under returns the terms of a window with the given used units after a change of its plan.
-func (t Terms) Under(next policy.Plan, used int64) Terms {
+// WithPlan returns the terms of a window with the given used units after a change of its plan.
+func (t Terms) WithPlan(next policy.Plan, used int64) Terms {
 	if t.Former.MayBeGrant && next.Granted > 0 && next.Total() == t.Former.Limit {
 		t.Former = Former{}
 	}

@@ -24,14 +24,14 @@ func (a *Account) Undo(detours []policy.Detour) {
 		}
 	}
 	if invariant.Checked {
-		a.assertReturned(undone)
+		a.assertNoneKept(undone)
 	}
 }
 
 // takeKept removes the kept count of d and its previous window, and returns them. Either may be nil.
 func (a *Account) takeKept(d *policy.Detour) (count, previous *Count) {
 	kept := a.kept(d)
-	previous, kept.Closed = a.previousUnder(&kept.Tally, d.Spec), nil
+	previous, kept.Closed = a.previousBy(&kept.Tally, d.Spec), nil
 	if count = kept.take(); count != nil {
 		count = count.clone(a.Now)
 		count.Bucket.Reservations = nil

@@ -234,7 +234,7 @@ func (r *reading) usage(now int64, withPrevious bool) (Usage, error) {
 func (r *reading) terms(bill account.Bill, total, used int64) account.Terms {
 	plan := policy.PlanOf(r.Ref.Spec, r.granted)
 	plan.Limit = total - r.granted // the owner may know a newer policy
-	return bill.Current.Under(plan, used)
+	return bill.Current.WithPlan(plan, used)
 }
 
 // currentWindow returns the start and the end of a bucket's fixed window, in Unix nanoseconds. resetMS is its
