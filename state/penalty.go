@@ -80,7 +80,7 @@ func (s *Store) fitsWithoutReserved(p *part, d *limit.Decision) bool {
 // startsPenalty reports whether a denial by p's bucket starts its penalty. It does not while a strict
 // bucket refills after a data loss, because every client is denied then.
 func (p *part) startsPenalty() bool {
-	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && (!p.strict || !account.StartsSpent(&p.spec, p.slot.lossAt, p.now))
+	return p.req.Cost > 0 && (!p.req.Peek || p.trial) && !account.StartsSpent(&p.spec, p.strict, p.slot.lossAt, p.now)
 }
 
 // newPenalty returns a penalty that starts at now. waitMS is the wait of the exceeded bucket.

@@ -127,4 +127,7 @@ func (a *Account) detoursFor(b *Bucket, spec limit.Spec) []policy.Detour {
 }
 
 // hasRoomFor reports whether c may take more memory. That is worth an eviction only for a customer's quota.
-func (f *Facts) hasRoomFor(c *Count) bool { return !f.MemoryFull || f.Customer && c.isQuota() }
+func (f *Facts) hasRoomFor(c *Count) bool {
+	worthEviction := f.Customer && c.isQuota()
+	return !f.MemoryFull || worthEviction
+}

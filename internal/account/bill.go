@@ -38,7 +38,12 @@ func (a *Account) Bill() (bill Bill) {
 }
 
 // isBilled reports whether c, which may be nil, is a window of a quota.
-func (c *Count) isBilled() bool { return c != nil && (c.keepsPrevious() || c.Role == Closed) }
+func (c *Count) isBilled() bool {
+	if c == nil {
+		return false
+	}
+	return c.keepsPrevious() || c.Role == Closed
+}
 
 // windowEnd returns the end of the window whose units c has.
 func (c *Count) windowEnd() int64 {
@@ -70,7 +75,8 @@ func (f *Facts) TermsOf(key []byte, c *Count) Terms {
 		views = append(views, f.Plans[0].View)
 	}
 	for _, view := range slices.Compact(views) {
-		if t.Plan = view.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now); t.Plan.Name != "" {
+		t.Plan = view.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now)
+		if t.Plan.Name != "" {
 			break
 		}
 	}
@@ -88,22 +94,28 @@ func (a *Account) withTerms(c *Count) *Count {
 
 // withMissedPlans is withTerms for a copy from before a gap. It gets the plans since then, as FollowPlan would have given them.
 func (a *Account) withMissedPlans(c *Count) *Count {
-	if c = a.withTerms(c); !c.isBilled() {
+	c = a.withTerms(c)
+	if !c.isBilled() {
 		return c
 	}
 	key, end := a.Own().Key, c.windowEnd()
 	follow := func(earlier, view *policy.View, at int64) {
-		if next := a.planIn(view, key, c, c.Terms.Plan); view.UndonePlan(earlier, key, c.Terms.Plan, next, end) {
+		next := a.planIn(view, key, c, c.Terms.Plan)
+		if view.UndonePlan(earlier, key, c.Terms.Plan, next, end) {
 			c.Terms.Plan = next
 		} else if at < end {
 			c.Terms = c.Terms.WithPlan(next, c.Bucket.B)
 		}
 	}
-	if view := a.viewAt(a.Gaps.Since + 1); view != nil {
-		follow(view, view, a.Gaps.Since)
+	for _, p := range slices.Backward(a.Plans) {
+		if p.At <= a.Gaps.Since { // these held when the gap began
+			follow(p.View, p.View, a.Gaps.Since)
+			break
+		}
 	}
 	for i, p := range a.Plans {
-		if a.Gaps.Since < p.At && (i == 0 || p.Changes.Has(key)) {
+		mayDiffer := i == 0 || p.Changes.Has(key)
+		if mayDiffer && p.At > a.Gaps.Since {
 			follow(a.Plans[max(i-1, 0)].View, p.View, p.At)
 		}
 	}
@@ -112,7 +124,9 @@ func (a *Account) withMissedPlans(c *Count) *Count {
 
 // planIn returns what has become of last, the plan of c, in view. A limit for windows of another length does not apply to c.
 func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan) policy.Plan {
-	if spec, _, _ := view.Schedule(key); !policy.KeepsPrevious(spec) || !c.follows(spec) && c.Spec.Window != spec.Window {
+	spec, _, _ := view.Schedule(key)
+	otherLength := !c.follows(spec) && c.Spec.Window != spec.Window
+	if otherLength || !policy.KeepsPrevious(spec) {
 		return last
 	}
 	return view.CurrentPlan(key, last, c.windowEnd(), f.Now)
@@ -120,8 +134,8 @@ func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan
 
 // changePlan is Terms.WithPlan. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
 func (f *Facts) changePlan(key []byte, t Terms, next policy.Plan, used int64) Terms {
-	complete := f.Gaps.Latest() == 0
-	if used == 0 || complete && used <= next.Limit || f.View.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
+	includesAll := used <= next.Limit && f.Gaps.Latest() == 0 // after a gap, more units may return
+	if used == 0 || includesAll || f.View.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
 		t.Plan = next
 		return t
 	}
@@ -132,16 +146,6 @@ func (f *Facts) changePlan(key []byte, t Terms, next policy.Plan, used int64) Te
 func (f *Facts) currentTerms(key []byte, c *Count) Terms {
 	t := f.TermsOf(key, c)
 	return f.changePlan(key, t, f.planIn(f.View, key, c, t.Plan), c.used(f.Now))
-}
-
-// viewAt returns the policies that held just before the given time, or nil if the node does not know them.
-func (f *Facts) viewAt(end int64) *policy.View {
-	for _, seen := range slices.Backward(f.Plans) {
-		if seen.At < end {
-			return seen.View
-		}
-	}
-	return nil
 }
 
 // Charged returns the terms of a bucket after a decision has made next of old, in one window. The owner's policies decide the
@@ -156,8 +160,9 @@ func (f *Facts) Charged(key []byte, old, next *Count) Terms {
 		charged = t.Plan
 	}
 	t = f.changePlan(key, t, f.planIn(f.View, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
-	if t.Start = old.startAfterMoveTo(next.Spec); t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
-		return Terms{}
+	t.Start = old.startAfterMoveTo(next.Spec)
+	if t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
+		return Terms{} // the spec says it all
 	}
 	return t
 }
@@ -203,11 +208,13 @@ func (a *Account) endedTerms(c *Count) Terms {
 
 // billedBy returns c with the terms t, or c itself if it has them or the node's policies imply them.
 func (a *Account) billedBy(c *Count, t Terms) *Count {
-	if t == c.Terms || !c.Terms.known() && t == (Terms{Plan: a.View.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}) {
+	implied := !c.Terms.known() && t == Terms{Plan: a.View.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}
+	if t == c.Terms || implied {
 		return c
 	}
 	next := *c
-	if next.Terms = t; t.Plan.Overage > 0 && t.Former == (Former{}) { // releases before 0.6.0 bill by the spec
+	next.Terms = t
+	if t.Plan.Overage > 0 && t.Former == (Former{}) { // releases before 0.6.0 bill by the spec
 		next.Spec.Limit = t.Plan.Total()
 		next.Spec = next.Spec.WithOverage(t.Plan.Overage)
 	}
@@ -264,9 +271,12 @@ func (a *Account) Settle(req limit.Request) {
 
 // SettleKept is Settle for the kept count of d, which has no request IDs. It takes units from its previous window.
 func (a *Account) SettleKept(d *policy.Detour, units int64) {
-	if t := a.counting(d); t != nil {
-		if a.retire(t); a.closed(t) != nil {
-			t.Closed = a.plus(t.Closed, -units)
-		}
+	t := a.counting(d)
+	if t == nil {
+		return
+	}
+	a.retire(t)
+	if a.closed(t) != nil {
+		t.Closed = a.plus(t.Closed, -units)
 	}
 }

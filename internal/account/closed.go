@@ -19,9 +19,7 @@ const heldFor = 7 * policy.QuotaWindow
 const maxDrift = 600 * 1_000_000_000
 
 // keepsPrevious reports whether c is the bucket or the kept count of a quota with fixed windows.
-func (c *Count) keepsPrevious() bool {
-	return policy.KeepsPrevious(c.Spec) && (c.Role == OfPolicy || c.Role == OfDetour)
-}
+func (c *Count) keepsPrevious() bool { return c.Role.CountsPolicy() && policy.KeepsPrevious(c.Spec) }
 
 // AsClosed returns c as a closed window. It returns nil unless c's window has ended, and is still kept.
 func (c *Count) AsClosed(now int64) *Count {

@@ -59,7 +59,8 @@ func (a *Account) inFormerWindows(c *Count, d *policy.Detour) *Count {
 // hasFollowed reports whether c has the windows of d's change, or of a later one. It may also have earlier windows than
 // d.Spec, because a bucket follows most changes only at its next use.
 func (a *Account) hasFollowed(c *Count, d *policy.Detour) bool {
-	if c.follows(d.Spec) || c.Role == Closed && c.End() <= d.At {
+	endedFirst := c.Role == Closed && c.End() <= d.At
+	if endedFirst || c.follows(d.Spec) {
 		return false
 	}
 	isLater := func(other policy.Detour) bool { return other.Edit > d.Edit && c.follows(other.Spec) }

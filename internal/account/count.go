@@ -17,6 +17,9 @@ const (
 	Penalty
 )
 
+// CountsPolicy reports whether a count with the role is charged for the requests of a policy.
+func (r Role) CountsPolicy() bool { return r == OfPolicy || r == OfDetour }
+
 // Count is a bucket with its limit and its bases. A count that an account holds is never changed, but replaced.
 type Count struct {
 	Role   Role
@@ -68,7 +71,7 @@ func (c *Count) isIdle(now int64) bool {
 // Redundant reports whether a missing count would have the same effect as c, apart from a window that has ended in it.
 // lossAt is Facts.LossAt. A full kept count is not redundant: it says that the true window has ended.
 func (c *Count) Redundant(lossAt, now int64) bool {
-	return c.isIdle(now) && !c.basesInUse(now) && c.Role != OfDetour && (!c.Strict || !StartsSpent(&c.Spec, lossAt, now))
+	return c.isIdle(now) && !c.basesInUse(now) && c.Role != OfDetour && !StartsSpent(&c.Spec, c.Strict, lossAt, now)
 }
 
 // Initial returns what a missing bucket stands for. It is full, except that a strict one was emptied at lossAt.
@@ -79,9 +82,9 @@ func Initial(spec *limit.Spec, strict bool, lossAt int64) limit.Bucket {
 	return limit.Bucket{}
 }
 
-// StartsSpent reports whether a missing strict bucket lacks units.
-func StartsSpent(spec *limit.Spec, lossAt, now int64) bool {
-	return lossAt != 0 && limit.FullIn(*spec, new(limit.Spent(*spec, lossAt)), now) > 0
+// StartsSpent reports whether a missing bucket lacks units, which only a strict one can.
+func StartsSpent(spec *limit.Spec, strict bool, lossAt, now int64) bool {
+	return strict && lossAt != 0 && limit.FullIn(*spec, new(limit.Spent(*spec, lossAt)), now) > 0
 }
 
 // isQuota is policy.IsQuota, for which a closed window may be too short.

@@ -16,7 +16,8 @@ type Kept struct {
 // precede the change of the bucket.
 func (a *Account) CountInKept(detours []policy.Detour, units int64) {
 	for i := range detours {
-		if kept := a.counting(&detours[i]); kept != nil && units != 0 {
+		kept := a.counting(&detours[i])
+		if kept != nil && units != 0 {
 			a.count(kept, units)
 		}
 	}

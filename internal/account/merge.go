@@ -31,7 +31,8 @@ func (a *Account) isAhead(b *Bucket, c *Count) bool {
 func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 	mistaken := a.isMistaken(b, c)
 	for _, d := range a.detoursFor(b, c.Spec) {
-		switch kept := a.counting(&d); {
+		kept := a.counting(&d)
+		switch {
 		case kept == nil:
 		case a.hasLeft(c, &d, mistaken):
 			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
@@ -48,7 +49,8 @@ func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 // hasLeft reports whether c has left the windows that d keeps a count for: with d's change, with a later one, or,
 // if c is mistaken, with one that was undone.
 func (a *Account) hasLeft(c *Count, d *policy.Detour, mistaken bool) bool {
-	return a.hasFollowed(c, d) || mistaken && !c.follows(d.Spec)
+	leftByMistake := mistaken && !c.follows(d.Spec)
+	return leftByMistake || a.hasFollowed(c, d)
 }
 
 // add charges t, or its previous window, with the units of c. Unless they are from after the slot's last gap, a
@@ -73,7 +75,8 @@ func (a *Account) mergeBucket(c *Count, version, from uint64) {
 	b := a.Own()
 	mistaken := a.isMistaken(b, c)
 	for _, d := range a.detoursFor(b, c.Spec) {
-		switch kept := a.counting(&d); {
+		kept := a.counting(&d)
+		switch {
 		case kept == nil || d.Moves() || d.Edit <= from:
 		case a.hasLeft(c, &d, mistaken):
 			a.merge(kept, a.ifIdle(c, d.Spec, a.View.SinceBefore(&d, a.Now)), version)
@@ -91,12 +94,13 @@ func (a *Account) mergeBucket(c *Count, version, from uint64) {
 // MergeKept is Merge for a copy of a kept count or of its closed window. After an undo, it belongs in the bucket.
 func (a *Account) MergeKept(k *Kept, c *Count, version uint64) {
 	detours := a.detoursFor(a.Own(), c.Spec)
-	switch i := slices.IndexFunc(detours, func(d policy.Detour) bool { return d.UndoneBy != 0 && a.kept(&d) == k }); {
-	case i < 0:
+	undone := slices.IndexFunc(detours, func(d policy.Detour) bool { return d.UndoneBy != 0 && a.kept(&d) == k })
+	switch {
+	case undone < 0:
 		a.CountInKept(detours, 0)
 		a.merge(&k.Tally, c, version)
-	case !detours[i].Moves(): // or else nothing tells which of its units have moved back
-		a.mergeBucket(c, version, detours[i].UndoneBy)
+	case !detours[undone].Moves(): // or else nothing tells which of its units have moved back
+		a.mergeBucket(c, version, detours[undone].UndoneBy)
 	}
 }
 
@@ -145,7 +149,8 @@ func (c *Count) merge(other *Count, versions []uint64, version, reset uint64, no
 			bases = i + 1
 		}
 		lacking := theirs.gained(i, now) - own.gained(i, now)
-		if lacking <= 0 || end <= reset || i > 0 && versions[i-1] > version {
+		afterCopy := i > 0 && versions[i-1] > version
+		if lacking <= 0 || end <= reset || afterCopy {
 			continue
 		}
 		for k := i; k < len(own); k++ {
@@ -156,9 +161,10 @@ func (c *Count) merge(other *Count, versions []uint64, version, reset uint64, no
 		bases, changed = max(bases, i), true
 	}
 	ids := c.Bucket.Reservations
-	c.Bases, c.Bucket = frozen(own[:bases], now), own[len(versions)].Bucket
-	if c.Bucket.Reservations = ids; wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
-		c.Bucket.Reservations = other.clone(now).Bucket.Reservations
+	if wasUnused && reset == 0 { // all units are other's, so its requests can still be settled
+		ids = other.clone(now).Bucket.Reservations
 	}
+	c.Bases, c.Bucket = frozen(own[:bases], now), own[len(versions)].Bucket
+	c.Bucket.Reservations = ids
 	return changed
 }

@@ -30,8 +30,9 @@ func (a *Account) reset(b *Bucket, spec limit.Spec, strict bool) (used bool) {
 			used = a.resetKept(&d) || used
 		}
 	}
-	spent := strict && StartsSpent(&spec, a.LossAt, a.Now)
-	used = used || b.Current == nil && spent || b.Current.inUse(a.Now)
+	spent := StartsSpent(&spec, strict, a.LossAt, a.Now)
+	emptiedByLoss := spent && b.Current == nil
+	used = used || emptiedByLoss || b.Current.inUse(a.Now)
 	if spent { // a missing bucket would count as emptied
 		a.put(&b.Tally, &Count{Spec: spec, Strict: true})
 	} else {
@@ -61,10 +62,10 @@ func (a *Account) resetKept(d *policy.Detour) (used bool) {
 	if d.UndoneBy != 0 || !d.Moves() {
 		return used
 	}
-	used = used || kept.Reset == nil && a.bucket(d.From).Current.inUse(a.Now)
+	erasesFormer := kept.Reset == nil && a.bucket(d.From).Current.inUse(a.Now)
 	note := withUnits(d.Spec, false, 1, a.Now)
 	kept.Reset = a.joinResets(cmp.Or(kept.Reset, note), note)
-	return used
+	return used || erasesFormer
 }
 
 // joinResets returns the value of Kept.Reset that stands for two.
@@ -73,7 +74,8 @@ func (f *Facts) joinResets(first, last *Count) *Count {
 		first, last = last, first
 	}
 	both := f.arrived(first, OfDetour)
-	if both.AsClosed(f.Now) != nil && (last.inUse(f.Now) || last.Bucket.B > 1) {
+	resetsNextWindow := last.inUse(f.Now) || last.Bucket.B > 1
+	if resetsNextWindow && both.AsClosed(f.Now) != nil {
 		both.Bucket.B = 2
 	}
 	return both
@@ -121,7 +123,8 @@ func (a *Account) MergeMark(mark *Count) {
 // MergeFlush takes the mark of a flush from a returning copy. If it reports that the flush is new, the caller must call
 // RepeatReset for each RL.ALLOW key of the slot.
 func (a *Account) MergeFlush(mark *Count) (isNew bool) {
-	if isNew = isNewer(mark, a.Flush); isNew {
+	isNew = isNewer(mark, a.Flush)
+	if isNew {
 		a.Flush = a.arrived(mark, Plain)
 	}
 	return isNew
@@ -146,7 +149,8 @@ func (a *Account) RepeatReset(mark *Count) {
 func (f *Facts) forgetBefore(t *Tally, mark *Count) bool {
 	version := versionOf(mark, math.MaxInt64)
 	if previous := f.Previous(t); previous.End() > mark.Bucket.A {
-		if previous = previous.clone(f.Now); previous.forget(f.Gaps.Versions, version, f.Now) {
+		previous = previous.clone(f.Now)
+		if previous.forget(f.Gaps.Versions, version, f.Now) {
 			f.retire(t)
 			t.Closed = f.arrived(previous, Closed)
 		}

@@ -35,7 +35,8 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 		b.Penalty = t.Current
 		return outcome
 	}
-	if c = a.withTerms(c); c.Strict && c.AsClosed(a.Now) == nil {
+	c = a.withTerms(c)
+	if c.Strict && c.AsClosed(a.Now) == nil {
 		c = c.clone(a.Now)
 		limit.Exhaust(c.Spec, &c.Bucket, a.Now)
 	}
@@ -52,7 +53,9 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 	outcome := a.restore(&b.Tally, c, force)
 	for _, d := range b.detours {
 		// Later windows may have units from before a boundary of the kept count, so they only follow their bucket.
-		if kept := a.counting(&d); kept != nil && !d.Moves() && (outcome.Taken() || !a.hasFollowed(c, &d)) {
+		applies := outcome.Taken() || !a.hasFollowed(c, &d)
+		kept := a.counting(&d)
+		if applies && kept != nil && !d.Moves() {
 			a.restore(kept, a.inFormerWindows(c, &d), force)
 		}
 	}
@@ -79,7 +82,8 @@ func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 			}
 			other = other.withoutUnits()
 		}
-		if outcome = other.restoreOver(own, force, a.Now); !outcome.Taken() {
+		outcome = other.restoreOver(own, force, a.Now)
+		if !outcome.Taken() {
 			return own.joinPause(other, a.Now)
 		}
 		replaced := *own
@@ -93,13 +97,14 @@ func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 
 // restoreOver returns what a restore of c does with own, the account's copy.
 func (c *Count) restoreOver(own *Count, force bool, now int64) Outcome {
-	if c.isIdle(now) {
+	switch {
+	case c.isIdle(now):
 		return Refilled
-	}
-	if own.isIdle(now) {
+	case own.isIdle(now):
 		return Added
 	}
-	switch order := c.compareLeft(own, now); {
+	order := c.compareLeft(own, now)
+	switch {
 	case order == 0:
 		return Same
 	case order > 0 && !force:

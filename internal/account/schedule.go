@@ -15,13 +15,17 @@ func (f *Facts) schedule(key []byte) limit.Spec {
 
 // follows reports whether c, which may be a closed window, has the windows of spec.
 func (c *Count) follows(spec limit.Spec) bool {
-	return c.Spec.Calendar == spec.Calendar && (spec.Calendar != nil || limit.SameWindows(c.Spec, spec))
+	sameCalendar := spec.Calendar != nil && c.Spec.Calendar == spec.Calendar
+	return sameCalendar || limit.SameWindows(c.Spec, spec)
 }
 
 // MayHaveEnded is a fast test that is true if a bucket with the spec stored, whose Bucket.A is start, holds a previous
 // window under the schedule of next.
 func MayHaveEnded(stored, next *limit.Spec, start, now int64) bool {
-	return policy.KeepsPrevious(*stored) && (now-start >= stored.Window || stored.Calendar != next.Calendar)
+	if !policy.KeepsPrevious(*stored) {
+		return false
+	}
+	return now-start >= stored.Window || stored.Calendar != next.Calendar
 }
 
 // endEarlier moves a bucket to a schedule that began at the time changed, if that ends its window earlier.

@@ -40,7 +40,8 @@ func (f *Facts) previousBy(t *Tally, schedule limit.Spec) *Count {
 // EndedWindows returns t's previous window, and then an earlier one that is still held.
 func (f *Facts) EndedWindows(t *Tally) (all []*Count) {
 	closed := *t
-	if f.Close(&closed, f.Ended(t.Key, t.Current)); f.closed(&closed) != nil {
+	f.Close(&closed, f.Ended(t.Key, t.Current))
+	if f.closed(&closed) != nil {
 		all = append(all, closed.Closed)
 	}
 	if closed.Earlier.isHeld(f.Now) {
@@ -72,7 +73,8 @@ func (f *Facts) putClosed(t *Tally, c *Count) {
 
 // mayHold reports whether t keeps the closed window c, which may be nil, beside a later one.
 func (f *Facts) mayHold(t *Tally, c *Count) bool {
-	return t.role == OfPolicy && c.isHeld(f.Now) && (!t.Earlier.isHeld(f.Now) || c.End() <= t.Earlier.End())
+	placeTaken := t.Earlier.isHeld(f.Now) && t.Earlier.End() < c.End()
+	return t.role == OfPolicy && c.isHeld(f.Now) && !placeTaken
 }
 
 // set replaces t's count. It first closes a window that has ended in it.
@@ -81,7 +83,8 @@ func (f *Facts) set(t *Tally, next *Count) {
 		old := *t.Current
 		f.AddBases(&old)
 		f.Close(t, f.Ended(t.Key, &old))
-		t.Restarted = t.Restarted || old.Bucket.B == 0 && MayHaveEnded(&old.Spec, &next.Spec, old.Bucket.A, f.Now)
+		endedEmpty := old.Bucket.B == 0 && MayHaveEnded(&old.Spec, &next.Spec, old.Bucket.A, f.Now)
+		t.Restarted = t.Restarted || endedEmpty
 	}
 	next.Terms = next.Terms.Within(next.Bucket.B)
 	t.Current = next
@@ -107,7 +110,8 @@ func (f *Facts) retire(t *Tally) {
 // plus returns c after limit.Count.
 func (f *Facts) plus(c *Count, units int64) *Count {
 	next := c.clone(f.Now)
-	if f.AddBases(next); !c.inUse(f.Now) {
+	f.AddBases(next)
+	if !c.inUse(f.Now) {
 		next.Terms = Terms{}
 	}
 	limit.Count(next.Spec, &next.Bucket, f.Now, units)

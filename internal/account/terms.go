@@ -50,7 +50,8 @@ func (t Terms) WithPlan(next policy.Plan, used int64) Terms {
 	}
 	lower := next.Limit < t.Plan.Limit || next.Overage < t.Plan.Overage
 	otherGrant := next.Granted > 0 && mayHideGrant(t.Plan, next)
-	if lower && !otherGrant && (used > t.Former.Used || t.Plan.Limit > t.Former.Limit) {
+	exceedsFormer := used > t.Former.Used || t.Plan.Limit > t.Former.Limit
+	if lower && exceedsFormer && !otherGrant {
 		t.Former = Former{Limit: t.Included() - t.Plan.Granted, Overage: t.Overage(), Used: used}
 		t.Former.MayBeGrant = t.Former.Limit == t.Plan.Limit && mayHideGrant(t.Plan, next)
 	}
@@ -79,13 +80,12 @@ func (f Former) joined(other Former, units int64) Former {
 	if f.Limit > 0 && f.Limit < other.Limit { // the units of f came after the higher plan
 		other.Limit = min(other.Limit, other.Used)
 	}
-	return Former{
-		Limit:   max(f.Limit, other.Limit),
-		Overage: max(f.Overage, other.Overage),
-		Used:    max(f.Used+units, other.Used),
-
-		MayBeGrant: f.Limit >= other.Limit && f.MayBeGrant || f.Limit < other.Limit && other.MayBeGrant,
+	if f.Limit < other.Limit {
+		f.Limit, f.MayBeGrant = other.Limit, other.MayBeGrant
 	}
+	f.Overage = max(f.Overage, other.Overage)
+	f.Used = max(f.Used+units, other.Used)
+	return f
 }
 
 // unitsOf returns the numbers of t that count units, in the order of their encoding.

@@ -32,7 +32,8 @@ func (a *Account) Undo(detours []policy.Detour) {
 func (a *Account) takeKept(d *policy.Detour) (count, previous *Count) {
 	kept := a.kept(d)
 	previous, kept.Closed = a.previousBy(&kept.Tally, d.Spec), nil
-	if count = kept.take(); count != nil {
+	count = kept.take()
+	if count != nil {
 		count = count.clone(a.Now)
 		count.Bucket.Reservations = nil
 	}
@@ -77,7 +78,8 @@ func (a *Account) moveBack(d *policy.Detour) {
 	kept, previous := a.takeKept(d)
 	resetLater := a.followReset(d)
 	if previous != nil {
-		if a.moveClosedBack(from, to, previous, d); resetLater {
+		a.moveClosedBack(from, to, previous, d)
+		if resetLater {
 			a.resetOngoing(from, previous)
 		}
 	}
@@ -87,7 +89,8 @@ func (a *Account) moveBack(d *policy.Detour) {
 	units, afterGap := kept.used(a.Now), kept.changedSince(a.Gaps)
 	a.CountInKept(a.detoursFor(to, cmp.Or(to.Current, &Count{}).Spec), -units)
 	a.count(&to.Tally, -units)
-	if kept.Strict = a.View.Strict(d.From); units > 0 { // an ended window has moved already
+	kept.Strict = a.View.Strict(d.From)
+	if units > 0 { // an ended window has moved already
 		a.addTo(from, kept, afterGap)
 	}
 }
@@ -95,7 +98,8 @@ func (a *Account) moveBack(d *policy.Detour) {
 // moveClosedBack is moveBack for the units of a window that has ended during d.
 func (a *Account) moveClosedBack(from, to *Bucket, moved *Count, d *policy.Detour) {
 	for _, t := range a.withKept(to) {
-		if a.retire(t); a.closed(t).End() > d.At {
+		a.retire(t)
+		if a.closed(t).End() > d.At {
 			t.Closed = a.plus(t.Closed, -moved.Bucket.B)
 		} else {
 			a.count(t, -moved.Bucket.B)
@@ -123,7 +127,8 @@ func (a *Account) followReset(d *policy.Detour) (current bool) {
 	a.resetOngoing(from, ended)
 	from.Mark = a.marked(from.Mark, ended.End()-1)
 	for _, t := range a.withKept(from) {
-		if a.retire(t); a.closed(t).End() == ended.End() {
+		a.retire(t)
+		if a.closed(t).End() == ended.End() {
 			t.Closed = nil
 		}
 	}
