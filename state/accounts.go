@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/invariant"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -29,20 +30,18 @@ type place struct {
 
 // facts returns what the rules need to know about the entry of kind k with a key.
 func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
-	f := account.Facts{Now: now, View: &s.noPolicies, LossAt: sl.lossAt, Replica: sl.replica}
+	f, view := account.Facts{Now: now, LossAt: sl.lossAt, Replica: sl.replica}, &s.noPolicies
 	f.MemoryFull = s.memory.excess()+baseListBytes+baseBytes > 0
 	if g := s.gapsOf(sl); g != nil {
 		f.Gaps = g.Gaps
 	}
 	if bucket := k.bucketKey(key); bucket != nil {
-		f.View, f.Customer = s.view(), f.MemoryFull && s.ofCustomer(bucket)
-		if seen := s.seen.Load(); seen != nil {
-			f.Seen = *seen
-		}
+		view, f.Customer = s.view(), f.MemoryFull && s.ofCustomer(bucket)
 		if plans := s.plans.Load(); plans != nil {
-			f.Plans = *plans
+			f.Followed = *plans
 		}
 	}
+	f.History, f.Plans = view, viewPlans{view}
 	return f
 }
 
@@ -75,7 +74,12 @@ func (s *Store) load(at *address, now int64) *loaded {
 	if a.Account = account.New(facts, bucket, bucketKind.role(bucket)); at.kind.isKept() {
 		a.KeptAt(parseKept(key))
 	}
+	view := viewOf(facts.Plans)
+	for _, b := range a.Buckets {
+		b.Schedule, b.Strict = s.scheduleOf(view, b.Key, now), view.Strict(b.Key)
+	}
 	for _, k := range a.Kept {
+		k.Schedule.SeenAt = a.Own().Schedule.SeenAt
 		add(s.locateKept(sl, keptClosedKind, k.ID), &k.Closed, nil)
 		add(s.locateKept(sl, keptKind, k.ID), &k.Current, &k.Restarted)
 		add(s.locateKept(sl, keptResetKind, k.ID), &k.Reset, nil)
@@ -188,9 +192,15 @@ func (r *Record) count() *account.Count {
 
 // ended returns the previous window that e itself still holds, as a closed window, or nil.
 func (s *Store) ended(sl *slot, e *entry, now int64) *account.Count {
-	if !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) {
+	if !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) || !e.kind().role(e.key()).CountsPolicy() {
 		return nil
 	}
-	f := s.facts(sl, e.kind(), e.key(), now)
-	return f.Ended(e.key(), new(s.countOf(sl, e, now)))
+	schedule, _ := s.view().ScheduleSince(e.key(), now)
+	return s.endedBy(sl, e, &schedule, now)
+}
+
+// endedBy is ended for a given schedule.
+func (s *Store) endedBy(sl *slot, e *entry, schedule *limit.Spec, now int64) *account.Count {
+	c := s.countOf(sl, e, now)
+	return c.EndedBy(*schedule, s.since(sl, e, &c.Spec, schedule, now), now)
 }

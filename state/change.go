@@ -106,8 +106,7 @@ func (s *Store) endedBefore(c *change, e *entry) (ended *account.Count) {
 	if c.adjusts {
 		ended = s.ended(c.slot, e, c.now)
 	} else {
-		f := s.facts(c.slot, c.kind, c.key, c.now)
-		ended = f.EndedBy(c.key, new(s.countOf(c.slot, e, c.now)), c.spec)
+		ended = s.endedBy(c.slot, e, &c.spec, c.now)
 	}
 	if ended != nil {
 		ended.Bucket = account.CloneBucket(ended.Spec, ended.Bucket, c.now)

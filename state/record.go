@@ -63,7 +63,7 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 			if !kinds[e.kind()].backup {
 				return
 			}
-			s.reschedule(sl, e, account.Seen{View: s.view()}, now) // the records of a backup do not say when their anchors changed
+			s.reschedule(sl, e, seenView{view: s.view()}, now) // the records of a backup do not say when their anchors changed
 		}
 		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)

@@ -12,12 +12,18 @@ import (
 // window's new end is then saved and replicated like any other. A client's record has the time at which
 // its anchor changed, so its buckets can wait for their next use.
 
+// seenView is a set of policies, and a time at which it was still current.
+type seenView struct {
+	view *policy.View
+	at   int64
+}
+
 // FollowSchedules tells the store that the policies in view were current at now. If a schedule has
 // changed since the last call, it visits all policy buckets and moves them to their new schedules. So
 // the interval between two calls is the precision of a change's time. Calls must not run concurrently.
 func (s *Store) FollowSchedules(view *policy.View, now int64) {
-	seen := account.Seen{View: view, At: now}
-	if last := s.seen.Load(); last != nil && last.View.LastReschedule() != view.LastReschedule() {
+	seen := seenView{view: view, at: now}
+	if last := s.seen.Load(); last != nil && last.view.LastReschedule() != view.LastReschedule() {
 		var slice yield.Slice
 		s.usedSlots.each(func(slot uint16) {
 			sl := &s.slots[slot]
@@ -34,12 +40,12 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 }
 
 // reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or
-// if e was written since and so may know newer policies. seen.At is 0 if no entry can.
-func (s *Store) reschedule(sl *slot, e *entry, seen account.Seen, now int64) {
-	if e.kind() != bucketKind || s.specs.at(e.bits).Algorithm != limit.FixedWindow || seen.At != 0 && e.charged(now) >= seen.At {
+// if e was written since and so may know newer policies. seen.at is 0 if no entry can.
+func (s *Store) reschedule(sl *slot, e *entry, seen seenView, now int64) {
+	if e.kind() != bucketKind || s.specs.at(e.bits).Algorithm != limit.FixedWindow || seen.at != 0 && e.charged(now) >= seen.at {
 		return
 	}
-	if spec, _, ok := seen.View.Schedule(e.key()); ok && limit.Reschedules(*s.specs.at(e.bits), spec) && !s.specs.nearlyFull() {
+	if spec, _, ok := seen.view.Schedule(e.key()); ok && limit.Reschedules(*s.specs.at(e.bits), spec) && !s.specs.nearlyFull() {
 		s.edit(new(s.locateEntry(sl, e)), now, func(a *loaded) { a.Reschedule(spec) })
 	}
 }
@@ -49,13 +55,19 @@ func (s *Store) since(sl *slot, e *entry, stored, spec *limit.Spec, now int64) i
 	switch {
 	case stored == spec:
 		return now // it needs none
-	case stored.Calendar != spec.Calendar && limit.Reschedules(*stored, *spec): // the first test avoids two copies
-		return s.rescheduledAt(sl, e, spec, now)
+	case stored.Calendar != spec.Calendar && e.policy() && limit.Reschedules(*stored, *spec): // the first test avoids two copies
+		schedule := s.scheduleOf(s.view(), e.key(), now)
+		return schedule.ChangedAt(new(s.countOf(sl, e, now)), *spec)
 	}
 	return e.charged(now)
 }
 
-func (s *Store) rescheduledAt(sl *slot, e *entry, spec *limit.Spec, now int64) int64 {
-	f := s.facts(sl, e.kind(), e.key(), now)
-	return f.RescheduledAt(e.key(), new(s.countOf(sl, e, now)), *spec)
+// scheduleOf returns what view, the node's policies, says about the windows of the bucket with a key.
+func (s *Store) scheduleOf(view *policy.View, key []byte, now int64) (schedule account.Schedule) {
+	schedule.Spec, schedule.Since = view.ScheduleSince(key, now)
+	if seen := s.seen.Load(); seen != nil {
+		schedule.SeenAt = seen.at
+		schedule.Seen, schedule.SeenSince, _ = seen.view.Schedule(key)
+	}
+	return schedule
 }

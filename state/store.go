@@ -109,7 +109,7 @@ type Store struct {
 	counters     counters
 	limits       limitWatch
 	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
-	seen         atomic.Pointer[account.Seen]             // set by FollowSchedules
+	seen         atomic.Pointer[seenView]                 // set by FollowSchedules
 	plans        atomic.Pointer[[]account.Followed]       // set by FollowPlans
 	arrived      slotSet                                  // the owned slots with quotas that FollowPlans has not seen
 	settling     [Slots]int64                             // until when each slot's previous windows may have requests in flight

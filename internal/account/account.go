@@ -15,32 +15,26 @@ import (
 
 // Facts is what a node knows of an account besides its counts. All times are Unix nanoseconds.
 type Facts struct {
-	Now  int64
-	View *policy.View // the node's policies; empty for an RL.ALLOW key
-	Seen Seen         // the policies whose schedules all buckets have followed
-
-	// Plans ends with the policies whose plans all buckets have followed. Earlier ones precede them while a slot has gaps.
-	Plans []Followed
-
+	Now     int64
 	Gaps    Gaps
 	LossAt  int64 // the slot's last possible loss of data, or 0
 	Replica bool  // another node owns the slot
 
 	MemoryFull bool
 	Customer   bool // the client has a record; it matters only if memory is full
+
+	History History // nil if the bucket cannot have detours
+	Plans   Plans   // of the node's policies; only a quota needs them
+
+	// Followed ends with the plans that all buckets have followed. Earlier ones precede them while a slot has gaps.
+	Followed []Followed
 }
 
-// Seen is a set of policies, and a time at which it was still current. Both are zero while a node starts.
-type Seen struct {
-	View *policy.View
-	At   int64
-}
-
-// Followed is a set of policies whose plans the buckets have followed.
-type Followed struct {
-	View    *policy.View
-	At      int64               // when the node first saw it
-	Changes *policy.PlanChanges // since the set before
+// History answers the questions about recent changes of policies that depend on a count. Package policy describes them.
+type History interface {
+	Detours(key []byte, chargedLimit, now int64) []policy.Detour
+	SinceBefore(d *policy.Detour, now int64) int64
+	Undid(key []byte, isQuota bool, follows func(limit.Spec) bool, now int64) bool
 }
 
 // Account is all that is counted for one bucket. A missing count is nil.
@@ -58,16 +52,18 @@ type Bucket struct {
 	Tally
 	Penalty *Count
 	Mark    *Count // of a reset; see reset.go
+	Strict  bool   // its policy has ONLOSS empty
 
 	detours []policy.Detour
 }
 
-// New returns the account of the bucket with a key, with a place for each count that it can have.
+// New returns the account of the bucket with a key, with a place for each count that it can have. The caller then
+// gives each bucket and each kept count its counts and its Schedule.
 func New(f Facts, key []byte, role Role) *Account {
-	a := &Account{Facts: f, Buckets: []*Bucket{{Tally: Tally{Key: key, role: role, billedAs: key}}}}
-	for i := 0; i < len(a.Buckets); i++ { // the list grows meanwhile
+	a := &Account{Facts: f, Buckets: []*Bucket{{Tally: Tally{Key: key, role: role}}}}
+	for i := 0; f.History != nil && i < len(a.Buckets); i++ { // the list grows meanwhile
 		b := a.Buckets[i]
-		b.detours = f.View.Detours(b.Key, 0, f.Now)
+		b.detours = f.History.Detours(b.Key, 0, f.Now)
 		for j := range b.detours {
 			d := &b.detours[j]
 			a.bucket(d.From)
@@ -87,7 +83,7 @@ func (a *Account) bucket(key []byte) *Bucket {
 			return b
 		}
 	}
-	b := &Bucket{Tally: Tally{Key: key, role: OfPolicy, billedAs: key}}
+	b := &Bucket{Tally: Tally{Key: key, role: OfPolicy}}
 	a.Buckets = append(a.Buckets, b)
 	return b
 }
@@ -113,7 +109,7 @@ func (a *Account) KeptAt(id KeptID) *Kept {
 	}
 	k := &Kept{ID: id, Tally: Tally{role: OfDetour}}
 	if bytes.Equal(id.FromName, new(wire.NewReader(id.To)).Bytes()) {
-		k.billedAs = id.To
+		k.Key = id.To
 	}
 	a.Kept = append(a.Kept, k)
 	return k
@@ -123,7 +119,10 @@ func (a *Account) kept(d *policy.Detour) *Kept { return a.KeptAt(KeptIDOf(d)) }
 
 // detoursFor returns the detours of b for units with the given limit, which tells the policies of a shared bucket apart.
 func (a *Account) detoursFor(b *Bucket, spec limit.Spec) []policy.Detour {
-	return a.View.Detours(b.Key, spec.Limit, a.Now)
+	if b.detours == nil {
+		return nil
+	}
+	return a.History.Detours(b.Key, spec.Limit, a.Now)
 }
 
 // hasRoomFor reports whether c may take more memory. That is worth an eviction only for a customer's quota.

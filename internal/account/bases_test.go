@@ -12,7 +12,7 @@ func TestCopyReturnsInTheSecondSlidingWindow(t *testing.T) {
 	const day = policy.QuotaWindow
 	spec := limit.Spec{Algorithm: limit.SlidingWindow, Limit: 1000, Burst: 1000, Window: day}
 	failed, now := 10*day, 11*day+day/2
-	a := New(Facts{Now: now, View: new(policy.View), Gaps: Gaps{Versions: []uint64{2}, Since: failed}}, []byte("k"), Plain)
+	a := New(Facts{Now: now, Gaps: Gaps{Versions: []uint64{2}, Since: failed}}, []byte("k"), Plain)
 	a.Add(withUnits(spec, false, 30, now))
 	a.Merge(withUnits(spec, false, 100, failed), 1)
 	if got := a.Own().Current.used(now); got != 80 {

@@ -11,6 +11,22 @@ import (
 
 // This file keeps the terms of a count up to date with the policies, and with the units that it gets.
 
+// Plans answers which plan a window has in one set of policies. Package policy describes the methods.
+type Plans interface {
+	Schedule(key []byte) (spec limit.Spec, since int64, ok bool)
+	ChargedPlan(key []byte, spec limit.Spec, end, now int64) policy.Plan
+	CurrentPlan(key []byte, last policy.Plan, end, now int64) policy.Plan
+	UndonePlan(earlier Plans, key []byte, last, next policy.Plan, end int64) bool
+	ChangedPlansBefore(earlier Plans, end int64) bool
+}
+
+// Followed is a set of plans that the buckets have followed.
+type Followed struct {
+	Plans   Plans
+	At      int64               // when the node first saw it
+	Changes *policy.PlanChanges // since the set before
+}
+
 // Bill is what is billed of a quota.
 type Bill struct {
 	Current Terms    // zero if the current window is unused
@@ -27,11 +43,11 @@ type Window struct {
 // Bill returns the bill of the account's bucket.
 func (a *Account) Bill() (bill Bill) {
 	b := a.Own()
-	if c := b.Current; c.isBilled() && c.inUse(a.Now) && a.Ended(b.Key, c) == nil {
-		bill.Current = a.TermsOf(b.Key, c)
+	if c := b.Current; c.isBilled() && c.inUse(a.Now) && a.ended(&b.Tally) == nil {
+		bill.Current = a.termsOf(b.Key, c)
 	}
 	for _, c := range a.EndedWindows(&b.Tally) {
-		terms := a.TermsOf(b.Key, c).Within(c.Bucket.B)
+		terms := a.termsOf(b.Key, c).Within(c.Bucket.B)
 		bill.Ended = append(bill.Ended, Window{Start: c.Start(), End: c.End(), Used: c.Bucket.B, Terms: terms})
 	}
 	return bill
@@ -39,10 +55,8 @@ func (a *Account) Bill() (bill Bill) {
 
 // isBilled reports whether c, which may be nil, is a window of a quota.
 func (c *Count) isBilled() bool {
-	if c == nil {
-		return false
-	}
-	return c.keepsPrevious() || c.Role == Closed
+	closed := c != nil && c.Role == Closed
+	return closed || c.keepsPrevious()
 }
 
 // windowEnd returns the end of the window whose units c has.
@@ -56,26 +70,26 @@ func (c *Count) windowEnd() int64 {
 	return boundary(c.Spec, c.Bucket.A+c.Spec.Window)
 }
 
-// followed returns the policies that all buckets have followed. They are the current ones while a node starts.
-func (f *Facts) followed() *policy.View {
-	if len(f.Plans) == 0 {
-		return f.View
+// followed returns the plans that all buckets have followed. They are the current ones while a node starts.
+func (f *Facts) followed() Plans {
+	if len(f.Followed) == 0 {
+		return f.Plans
 	}
-	return f.Plans[len(f.Plans)-1].View
+	return f.Followed[len(f.Followed)-1].Plans
 }
 
-// TermsOf returns the terms of c, a window of the bucket with a key. If it has none, they are those of its last charge.
-func (f *Facts) TermsOf(key []byte, c *Count) Terms {
+// termsOf returns the terms of c, a window of the bucket with a key. If it has none, they are those of its last charge.
+func (f *Facts) termsOf(key []byte, c *Count) Terms {
 	t := c.Terms
 	if t.known() {
 		return t
 	}
-	views := []*policy.View{f.followed(), f.View}
-	if len(f.Plans) > 1 { // c may be from before a gap
-		views = append(views, f.Plans[0].View)
+	candidates := []Plans{f.followed(), f.Plans}
+	if len(f.Followed) > 1 { // c may be from before a gap
+		candidates = append(candidates, f.Followed[0].Plans)
 	}
-	for _, view := range slices.Compact(views) {
-		t.Plan = view.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now)
+	for _, plans := range slices.Compact(candidates) {
+		t.Plan = plans.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now)
 		if t.Plan.Name != "" {
 			break
 		}
@@ -87,7 +101,7 @@ func (f *Facts) TermsOf(key []byte, c *Count) Terms {
 func (a *Account) withTerms(c *Count) *Count {
 	next := *c
 	if c.isBilled() {
-		next.Terms = a.TermsOf(a.Own().Key, c)
+		next.Terms = a.termsOf(a.Own().Key, c)
 	}
 	return &next
 }
@@ -99,43 +113,43 @@ func (a *Account) withMissedPlans(c *Count) *Count {
 		return c
 	}
 	key, end := a.Own().Key, c.windowEnd()
-	follow := func(earlier, view *policy.View, at int64) {
-		next := a.planIn(view, key, c, c.Terms.Plan)
-		if view.UndonePlan(earlier, key, c.Terms.Plan, next, end) {
+	follow := func(earlier, plans Plans, at int64) {
+		next := a.planIn(plans, key, c, c.Terms.Plan)
+		if plans.UndonePlan(earlier, key, c.Terms.Plan, next, end) {
 			c.Terms.Plan = next
 		} else if at < end {
 			c.Terms = c.Terms.WithPlan(next, c.Bucket.B)
 		}
 	}
-	for _, p := range slices.Backward(a.Plans) {
+	for _, p := range slices.Backward(a.Followed) {
 		if p.At <= a.Gaps.Since { // these held when the gap began
-			follow(p.View, p.View, a.Gaps.Since)
+			follow(p.Plans, p.Plans, a.Gaps.Since)
 			break
 		}
 	}
-	for i, p := range a.Plans {
+	for i, p := range a.Followed {
 		mayDiffer := i == 0 || p.Changes.Has(key)
 		if mayDiffer && p.At > a.Gaps.Since {
-			follow(a.Plans[max(i-1, 0)].View, p.View, p.At)
+			follow(a.Followed[max(i-1, 0)].Plans, p.Plans, p.At)
 		}
 	}
 	return c
 }
 
-// planIn returns what has become of last, the plan of c, in view. A limit for windows of another length does not apply to c.
-func (f *Facts) planIn(view *policy.View, key []byte, c *Count, last policy.Plan) policy.Plan {
-	spec, _, _ := view.Schedule(key)
+// planIn returns what has become of last, the plan of c, in plans. A limit for windows of another length does not apply to c.
+func (f *Facts) planIn(plans Plans, key []byte, c *Count, last policy.Plan) policy.Plan {
+	spec, _, _ := plans.Schedule(key)
 	otherLength := !c.follows(spec) && c.Spec.Window != spec.Window
 	if otherLength || !policy.KeepsPrevious(spec) {
 		return last
 	}
-	return view.CurrentPlan(key, last, c.windowEnd(), f.Now)
+	return plans.CurrentPlan(key, last, c.windowEnd(), f.Now)
 }
 
 // changePlan is Terms.WithPlan. It keeps nothing of a plan that was undone, nor of one whose units the next plan includes anyway.
 func (f *Facts) changePlan(key []byte, t Terms, next policy.Plan, used int64) Terms {
 	includesAll := used <= next.Limit && f.Gaps.Latest() == 0 // after a gap, more units may return
-	if used == 0 || includesAll || f.View.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
+	if used == 0 || includesAll || f.Plans.UndonePlan(f.followed(), key, t.Plan, next, math.MaxInt64) {
 		t.Plan = next
 		return t
 	}
@@ -144,8 +158,8 @@ func (f *Facts) changePlan(key []byte, t Terms, next policy.Plan, used int64) Te
 
 // currentTerms returns the terms that c has by the node's policies.
 func (f *Facts) currentTerms(key []byte, c *Count) Terms {
-	t := f.TermsOf(key, c)
-	return f.changePlan(key, t, f.planIn(f.View, key, c, t.Plan), c.used(f.Now))
+	t := f.termsOf(key, c)
+	return f.changePlan(key, t, f.planIn(f.Plans, key, c, t.Plan), c.used(f.Now))
 }
 
 // Charged returns the terms of a bucket after a decision has made next of old, in one window. The owner's policies decide the
@@ -154,12 +168,12 @@ func (f *Facts) Charged(key []byte, old, next *Count) Terms {
 	if !old.isBilled() || !old.inUse(f.Now) {
 		return Terms{}
 	}
-	t := f.TermsOf(key, old)
-	charged := f.View.ChargedPlan(key, next.Spec, next.windowEnd(), f.Now)
+	t := f.termsOf(key, old)
+	charged := f.Plans.ChargedPlan(key, next.Spec, next.windowEnd(), f.Now)
 	if charged.Name == "" && t.Plan.Name != "" && !t.Plan.Sent {
 		charged = t.Plan
 	}
-	t = f.changePlan(key, t, f.planIn(f.View, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
+	t = f.changePlan(key, t, f.planIn(f.Plans, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
 	t.Start = old.startAfterMoveTo(next.Spec)
 	if t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
 		return Terms{} // the spec says it all
@@ -179,7 +193,7 @@ func (a *Account) FollowPlan() {
 func (a *Account) followPlan() {
 	b := a.Own()
 	for _, t := range a.withKept(b) {
-		if ended := a.Ended(t.Key, t.Current); ended != nil {
+		if ended := a.ended(t); ended != nil {
 			t.Current = a.billedBy(t.Current, a.endedTerms(ended))
 		} else if t.Current.isBilled() && t.Current.inUse(a.Now) {
 			t.Current = a.billedBy(t.Current, a.currentTerms(b.Key, t.Current))
@@ -195,12 +209,12 @@ func (a *Account) followPlan() {
 // endedTerms returns the terms of the closed window c. It follows only a change from before its end, or the undo of one.
 func (a *Account) endedTerms(c *Count) Terms {
 	key := a.Own().Key
-	t := a.TermsOf(key, c)
-	if a.View == a.followed() {
+	t := a.termsOf(key, c)
+	if a.Plans == a.followed() {
 		return t
 	}
 	next := a.currentTerms(key, c)
-	if a.View.ChangedPlansBefore(a.followed(), c.End()) || a.View.UndonePlan(a.followed(), key, t.Plan, next.Plan, c.End()) {
+	if a.Plans.ChangedPlansBefore(a.followed(), c.End()) || a.Plans.UndonePlan(a.followed(), key, t.Plan, next.Plan, c.End()) {
 		return next
 	}
 	return t
@@ -208,7 +222,7 @@ func (a *Account) endedTerms(c *Count) Terms {
 
 // billedBy returns c with the terms t, or c itself if it has them or the node's policies imply them.
 func (a *Account) billedBy(c *Count, t Terms) *Count {
-	implied := !c.Terms.known() && t == Terms{Plan: a.View.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}
+	implied := !c.Terms.known() && t == Terms{Plan: a.Plans.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}
 	if t == c.Terms || implied {
 		return c
 	}
@@ -236,9 +250,9 @@ func (f *Facts) withUnitsOf(key []byte, own, other *Count, modify func(own, othe
 		old = *own
 		old.Terms = Terms{Plan: other.Terms.Plan, Start: other.Terms.Start}
 	}
-	t := f.TermsOf(key, &old)
+	t := f.termsOf(key, &old)
 	if own.Role != Closed {
-		t = f.changePlan(key, t, f.planIn(f.View, key, own, t.Plan), had)
+		t = f.changePlan(key, t, f.planIn(f.Plans, key, own, t.Plan), had)
 	} else if mayHideGrant(other.Terms.Plan, t.Plan) && t.Plan.Granted == 0 {
 		t.Plan.Granted = other.Terms.Plan.Limit - t.Plan.Limit
 	}

@@ -18,8 +18,10 @@ const heldFor = 7 * policy.QuotaWindow
 // calendar. It is less than any difference between time zones.
 const maxDrift = 600 * 1_000_000_000
 
-// keepsPrevious reports whether c is the bucket or the kept count of a quota with fixed windows.
-func (c *Count) keepsPrevious() bool { return c.Role.CountsPolicy() && policy.KeepsPrevious(c.Spec) }
+// keepsPrevious reports whether c, which may be nil, is the bucket or the kept count of a quota with fixed windows.
+func (c *Count) keepsPrevious() bool {
+	return c != nil && c.Role.CountsPolicy() && policy.KeepsPrevious(c.Spec)
+}
 
 // AsClosed returns c as a closed window. It returns nil unless c's window has ended, and is still kept.
 func (c *Count) AsClosed(now int64) *Count {
@@ -93,26 +95,23 @@ func boundary(spec limit.Spec, end int64) int64 {
 	return end - end%limit.MinWindow
 }
 
-// Ended returns the previous window that c, the count with a key, still holds itself, as a closed window. c and the
-// result may be nil.
-func (f *Facts) Ended(key []byte, c *Count) *Count {
-	if c == nil || !c.keepsPrevious() {
+// ended returns the previous window that t's count still holds itself, as a closed window, or nil.
+func (f *Facts) ended(t *Tally) *Count {
+	if !t.Current.keepsPrevious() {
 		return nil
 	}
-	return f.EndedBy(key, c, f.schedule(key))
+	return t.Current.EndedBy(t.Schedule.Spec, t.Schedule.ChangedAt(t.Current, t.Schedule.Spec), f.Now)
 }
 
-// EndedBy is Ended for a given schedule. If that is new to c, it may have ended c's window early.
-func (f *Facts) EndedBy(key []byte, c *Count, schedule limit.Spec) *Count {
-	if c == nil {
-		return nil
-	}
+// EndedBy is AsClosed for a given schedule. If that is new to c, it may have ended c's window early. It then
+// counts from the time changed; see Schedule.ChangedAt.
+func (c *Count) EndedBy(schedule limit.Spec, changed, now int64) *Count {
 	own := *c
 	if limit.Reschedules(c.Spec, schedule) && policy.KeepsPrevious(schedule) {
-		endEarlier(&own.Spec, &own.Bucket, schedule, f.RescheduledAt(key, c, schedule))
+		endEarlier(&own.Spec, &own.Bucket, schedule, changed)
 		own.Terms.Start = c.startAfterMoveTo(own.Spec)
 	}
-	return own.AsClosed(f.Now)
+	return own.AsClosed(now)
 }
 
 // MayFollow is a fast test that is true if CloseBefore can have work for a bucket whose Bucket.A is start.
@@ -124,7 +123,7 @@ func MayFollow(spec *limit.Spec, next *limit.Bucket, start int64) bool {
 // closed window too, but a crash may come between the two. If the windows overlap, the owner has ended the first one
 // early, and closing it with its old end would bill it twice.
 func (f *Facts) CloseBefore(t *Tally, next *Count) {
-	ended := f.Ended(t.Key, t.Current)
+	ended := f.ended(t)
 	start := boundary(next.Spec, limit.WindowStart(next.Spec, next.Bucket))
 	if ended.End() > f.closed(t).End() && ended.End() <= start {
 		f.Close(t, ended)

@@ -49,7 +49,7 @@ func reschedules(spec limit.Spec, b limit.Bucket, schedule limit.Spec, since int
 func (a *Account) inFormerWindows(c *Count, d *policy.Detour) *Count {
 	switch {
 	case !a.hasFollowed(c, d):
-		return c.convertedTo(d.Spec, a.View.SinceBefore(d, a.Now), a.Now)
+		return c.convertedTo(d.Spec, a.History.SinceBefore(d, a.Now), a.Now)
 	case c.Role == Closed || c.AsClosed(a.Now) != nil:
 		return &Count{Role: c.Role, Spec: d.Spec, Strict: c.Strict} // only the change has ended that window
 	}
@@ -64,7 +64,8 @@ func (a *Account) hasFollowed(c *Count, d *policy.Detour) bool {
 		return false
 	}
 	isLater := func(other policy.Detour) bool { return other.Edit > d.Edit && c.follows(other.Spec) }
-	return !c.isQuota() || c.follows(a.schedule(d.To)) || slices.ContainsFunc(a.bucket(d.To).detours, isLater)
+	to := a.bucket(d.To)
+	return !c.isQuota() || c.follows(to.Schedule.Spec) || slices.ContainsFunc(to.detours, isLater)
 }
 
 // ifIdle returns the units that c has in the current window of spec, if it has later windows only by chance: it may have

@@ -46,12 +46,12 @@ func (a *Account) startKept(kept *Tally, d *policy.Detour) {
 		return
 	}
 	if !d.Moves() {
-		bucket := &a.bucket(d.From).Tally
-		if previous := a.previousBy(bucket, d.Spec); previous != nil && !a.hasFollowed(previous, d) {
+		from := a.bucket(d.From)
+		if previous := a.previous(&from.Tally, d.Spec); previous != nil && !a.hasFollowed(previous, d) {
 			a.replaceClosed(kept, previous, d)
 		}
-		start.Strict = a.View.Strict(d.From)
-		if c := a.inFormerWindows(a.copyOf(bucket, start), d); c.Role == Closed {
+		start.Strict = from.Strict
+		if c := a.inFormerWindows(a.copyOf(&from.Tally, start), d); c.Role == Closed {
 			a.Close(kept, c)
 		} else {
 			start, c.Bucket.Reservations = c, nil

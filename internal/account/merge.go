@@ -16,7 +16,7 @@ import (
 func (a *Account) Add(c *Count) {
 	b := a.Own()
 	if a.isAhead(b, c) { // so its units are newer than every change that this node knows
-		c = c.reopened(a.schedule(b.Key), a.Now)
+		c = c.reopened(b.Schedule.Spec, a.Now)
 	}
 	a.addTo(b, a.withTerms(c), true)
 }
@@ -24,7 +24,7 @@ func (a *Account) Add(c *Count) {
 // isAhead reports whether c has a schedule that b neither has nor recently had, because this node has yet to learn of it.
 func (a *Account) isAhead(b *Bucket, c *Count) bool {
 	had := func(d policy.Detour) bool { return c.follows(d.Spec) }
-	return c.keepsPrevious() && limit.Reschedules(c.Spec, a.schedule(b.Key)) && !slices.ContainsFunc(b.detours, had)
+	return c.keepsPrevious() && limit.Reschedules(c.Spec, b.Schedule.Spec) && !slices.ContainsFunc(b.detours, had)
 }
 
 // addTo is add for a bucket and its kept counts.
@@ -41,7 +41,7 @@ func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
 		}
 	}
 	if mistaken {
-		c = c.reopened(a.schedule(b.Key), a.Now)
+		c = c.reopened(b.Schedule.Spec, a.Now)
 	}
 	a.add(&b.Tally, c, afterGap)
 }
@@ -79,14 +79,13 @@ func (a *Account) mergeBucket(c *Count, version, from uint64) {
 		switch {
 		case kept == nil || d.Moves() || d.Edit <= from:
 		case a.hasLeft(c, &d, mistaken):
-			a.merge(kept, a.ifIdle(c, d.Spec, a.View.SinceBefore(&d, a.Now)), version)
+			a.merge(kept, a.ifIdle(c, d.Spec, a.History.SinceBefore(&d, a.Now)), version)
 		default:
 			a.merge(kept, a.inFormerWindows(c, &d), version)
 		}
 	}
 	if mistaken {
-		schedule, since := a.View.ScheduleSince(b.Key, a.Now)
-		c = a.ifIdle(c, schedule, since)
+		c = a.ifIdle(c, b.Schedule.Spec, b.Schedule.Since)
 	}
 	a.merge(&b.Tally, c, version)
 }

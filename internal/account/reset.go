@@ -148,7 +148,7 @@ func (a *Account) RepeatReset(mark *Count) {
 // forgetBefore is RepeatReset for one tally. It reports whether the current window has lost units.
 func (f *Facts) forgetBefore(t *Tally, mark *Count) bool {
 	version := versionOf(mark, math.MaxInt64)
-	if previous := f.Previous(t); previous.End() > mark.Bucket.A {
+	if previous := f.previous(t, t.Schedule.Spec); previous.End() > mark.Bucket.A {
 		previous = previous.clone(f.Now)
 		if previous.forget(f.Gaps.Versions, version, f.Now) {
 			f.retire(t)

@@ -59,18 +59,13 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 			a.restore(kept, a.inFormerWindows(c, &d), force)
 		}
 	}
-	if outcome.Taken() && b.detours != nil {
-		a.leaveRestoredWindows(b)
+	// A bucket with kept counts moves to its schedule before its next use does. In the windows of the backup, a
+	// returning copy of it would seem to have been idle since then, and be merged into the kept counts too.
+	needsMove := b.detours != nil && b.Current != nil && limit.Reschedules(b.Current.Spec, b.Schedule.Spec)
+	if outcome.Taken() && needsMove {
+		a.Reschedule(b.Schedule.Spec)
 	}
 	return outcome
-}
-
-// leaveRestoredWindows moves a bucket with kept counts to its schedule before its next use does. In the windows of the
-// backup, a returning copy of it would seem to have been idle since then, and be merged into the kept counts too.
-func (a *Account) leaveRestoredWindows(b *Bucket) {
-	if schedule := a.schedule(b.Key); b.Current != nil && limit.Reschedules(b.Current.Spec, schedule) {
-		a.Reschedule(schedule)
-	}
 }
 
 func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {

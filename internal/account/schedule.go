@@ -7,10 +7,15 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// schedule returns the windows that the bucket with a key should follow now, or a zero Spec.
-func (f *Facts) schedule(key []byte) limit.Spec {
-	spec, _ := f.View.ScheduleSince(key, f.Now)
-	return spec
+// Schedule is what the node's policies say about the windows of a bucket. A kept count follows no policy, so it has only SeenAt.
+type Schedule struct {
+	Spec  limit.Spec // the windows that the bucket should follow now; zero if no policy charges it
+	Since int64      // when they began to apply, or 0 if that is not known
+
+	// All buckets have followed the policies that were current at SeenAt, which is 0 while a node starts.
+	SeenAt    int64
+	Seen      limit.Spec // the bucket's windows in those policies; zero if none charged it
+	SeenSince int64      // when its anchor in those policies was set, or 0
 }
 
 // follows reports whether c, which may be a closed window, has the windows of spec.
@@ -56,30 +61,29 @@ func (c *Count) mapStages(change func(*limit.Spec, *limit.Bucket)) *Count {
 	return &next
 }
 
-// RescheduledAt returns the time from which a new schedule counts for c, the count with a key. A time
-// that is too early would erase used units, so without better knowledge it is when c was last written.
-func (f *Facts) RescheduledAt(key []byte, c *Count, schedule limit.Spec) int64 {
+// ChangedAt returns the time from which the new windows of spec count for c. A time that is too early would erase
+// used units, so without better knowledge it is when c was last written.
+func (s *Schedule) ChangedAt(c *Count, spec limit.Spec) int64 {
 	start := limit.WindowStart(c.Spec, c.Bucket)
-	if own, since := f.View.ScheduleSince(key, f.Now); own.Calendar == schedule.Calendar && since > start {
-		return since
-	}
-	if f.Seen.At <= c.Written { // c may know newer policies than Seen
-		return c.Written
-	}
-	known, anchorSince, ok := f.Seen.View.Schedule(key)
 	switch {
-	case !ok || known.Calendar != schedule.Calendar: // the schedule is newer than Seen, or its sender lags
-		return f.Seen.At
-	case c.Arrived && anchorSince > start:
-		return anchorSince // c has waited for its next use since before it arrived
+	case s.Spec.Calendar == spec.Calendar && s.Since > start:
+		return s.Since
+	case s.SeenAt <= c.Written: // c may know newer policies than those
+		return c.Written
+	case s.Seen == limit.Spec{} || s.Seen.Calendar != spec.Calendar: // the windows are newer than SeenAt, or their sender lags
+		return s.SeenAt
+	case c.Arrived && s.SeenSince > start: // c has waited for its next use since before it arrived
+		return s.SeenSince
 	}
-	return max(c.Written, anchorSince)
+	return max(c.Written, s.SeenSince)
 }
 
 // Reschedule moves the account's bucket to a new schedule, so that the new end of its window is stored.
 func (a *Account) Reschedule(schedule limit.Spec) {
 	b := a.Own()
-	if ended := a.EndedBy(b.Key, b.Current, schedule); ended != nil && ended.follows(b.Current.Spec) {
+	changed := b.Schedule.ChangedAt(b.Current, schedule)
+	ended := b.Current.EndedBy(schedule, changed, a.Now)
+	if ended != nil && ended.follows(b.Current.Spec) {
 		return // a window that has ended by its own schedule keeps its dates
 	}
 	if b.detours != nil && !a.mayLeaveWindows(schedule) {
@@ -89,7 +93,7 @@ func (a *Account) Reschedule(schedule limit.Spec) {
 	next := *b.Current
 	a.AddBases(&next)
 	next.Terms.Start = next.startAfterMoveTo(schedule)
-	next.Bucket = limit.Rescheduled(next.Spec, schedule, next.Bucket, a.RescheduledAt(b.Key, b.Current, schedule))
+	next.Bucket = limit.Rescheduled(next.Spec, schedule, next.Bucket, changed)
 	next.Spec.Window, next.Spec.Calendar = schedule.Window, schedule.Calendar // a shared or granted bucket has a limit of its own
 	a.set(&b.Tally, &next)
 }
@@ -98,5 +102,5 @@ func (a *Account) Reschedule(schedule limit.Spec) {
 // counts from the owner, and the schedule may be that of an undone mistake.
 func (a *Account) mayLeaveWindows(schedule limit.Spec) bool {
 	awaitsUndo := func(d policy.Detour) bool { return d.UndoneBy != 0 && a.kept(&d).Current != nil }
-	return !a.Replica && limit.SameWindows(a.schedule(a.Own().Key), schedule) && !slices.ContainsFunc(a.Own().detours, awaitsUndo)
+	return !a.Replica && limit.SameWindows(a.Own().Schedule.Spec, schedule) && !slices.ContainsFunc(a.Own().detours, awaitsUndo)
 }

@@ -1,22 +1,20 @@
 package account
 
-import (
-	"github.com/rlserver/rlserver/limit"
-)
+import "github.com/rlserver/rlserver/limit"
 
 // Tally is a count with its previous window. An ended window stays in Current until that changes.
 type Tally struct {
-	Key     []byte // of the bucket; nil for a kept count, which follows no policy
-	Current *Count
-	Closed  *Count
-	Earlier *Count // a closed window that is held, although a short one has ended since
+	Key      []byte // of the bucket whose plan applies; nil for a kept count of units that are charged in another bucket
+	Schedule Schedule
+	Current  *Count
+	Closed   *Count
+	Earlier  *Count // a closed window that is held, although a short one has ended since
 
 	// Restarted says that Current does not go on from the count that was loaded. A journal or a replica must then
 	// forget its copy first, because it would close that by itself; see CloseBefore.
 	Restarted bool
 
-	role     Role   // of Current
-	billedAs []byte // the key of the bucket whose plan applies; nil for units that are charged in another bucket
+	role Role // of Current
 }
 
 // closed returns t's closed window, or nil if it is missing or has expired.
@@ -27,11 +25,13 @@ func (f *Facts) closed(t *Tally) *Count {
 	return nil
 }
 
-// Previous returns t's previous window, wherever it is stored, or nil.
-func (f *Facts) Previous(t *Tally) *Count { return f.previousBy(t, f.schedule(t.Key)) }
-
-func (f *Facts) previousBy(t *Tally, schedule limit.Spec) *Count {
-	if ended := f.EndedBy(t.Key, t.Current, schedule); compareClosed(ended, f.closed(t)) > 0 {
+// previous returns t's previous window by a schedule, wherever it is stored, or nil.
+func (f *Facts) previous(t *Tally, schedule limit.Spec) *Count {
+	if t.Current == nil {
+		return f.closed(t)
+	}
+	ended := t.Current.EndedBy(schedule, t.Schedule.ChangedAt(t.Current, schedule), f.Now)
+	if compareClosed(ended, f.closed(t)) > 0 {
 		return ended
 	}
 	return f.closed(t)
@@ -40,7 +40,7 @@ func (f *Facts) previousBy(t *Tally, schedule limit.Spec) *Count {
 // EndedWindows returns t's previous window, and then an earlier one that is still held.
 func (f *Facts) EndedWindows(t *Tally) (all []*Count) {
 	closed := *t
-	f.Close(&closed, f.Ended(t.Key, t.Current))
+	f.Close(&closed, f.ended(t))
 	if f.closed(&closed) != nil {
 		all = append(all, closed.Closed)
 	}
@@ -82,7 +82,8 @@ func (f *Facts) set(t *Tally, next *Count) {
 	if t.Current != nil {
 		old := *t.Current
 		f.AddBases(&old)
-		f.Close(t, f.Ended(t.Key, &old))
+		t.Current = &old
+		f.Close(t, f.ended(t))
 		endedEmpty := old.Bucket.B == 0 && MayHaveEnded(&old.Spec, &next.Spec, old.Bucket.A, f.Now)
 		t.Restarted = t.Restarted || endedEmpty
 	}
@@ -102,7 +103,7 @@ func (t *Tally) take() *Count {
 
 // retire moves an ended window from t's count to its closed window, which can then be lowered.
 func (f *Facts) retire(t *Tally) {
-	if f.Ended(t.Key, t.Current) != nil {
+	if f.ended(t) != nil {
 		f.put(t, t.Current.withoutUnits())
 	}
 }
@@ -136,7 +137,7 @@ func (f *Facts) copyOf(t *Tally, like *Count) *Count {
 
 // current is copyOf, in the schedule that t should follow now. It also returns like in that schedule.
 func (f *Facts) current(t *Tally, like *Count) (own, other *Count) {
-	schedule, since := f.View.ScheduleSince(t.Key, f.Now)
+	schedule, since := t.Schedule.Spec, t.Schedule.Since
 	other = like.following(schedule, since)
 	other.Role = t.role
 	own = f.copyOf(t, other).following(schedule, since)
@@ -152,7 +153,7 @@ func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool)
 	closed := c
 	if c.Role != Closed {
 		own, other := f.current(t, c)
-		if f.withUnitsOf(t.billedAs, own, other, modify) {
+		if f.withUnitsOf(t.Key, own, other, modify) {
 			f.put(t, own)
 		}
 		closed = other.AsClosed(f.Now)
@@ -160,7 +161,7 @@ func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool)
 	if closed == nil || closed.Bucket.B == 0 { // only its bases have kept an empty one stored
 		return
 	}
-	if f.Previous(t).End() > closed.End() && !f.mayHold(t, closed) {
+	if f.previous(t, t.Schedule.Spec).End() > closed.End() && !f.mayHold(t, closed) {
 		return
 	}
 	own := &Count{Role: Closed, Spec: closed.Spec}
@@ -169,7 +170,7 @@ func (f *Facts) combine(t *Tally, c *Count, modify func(own, other *Count) bool)
 			own = window.clone(f.Now)
 		}
 	}
-	if f.withUnitsOf(t.billedAs, own, closed, modify) {
+	if f.withUnitsOf(t.Key, own, closed, modify) {
 		f.retire(t)
 		f.putClosed(t, own)
 	}

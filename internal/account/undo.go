@@ -31,7 +31,7 @@ func (a *Account) Undo(detours []policy.Detour) {
 // takeKept removes the kept count of d and its previous window, and returns them. Either may be nil.
 func (a *Account) takeKept(d *policy.Detour) (count, previous *Count) {
 	kept := a.kept(d)
-	previous, kept.Closed = a.previousBy(&kept.Tally, d.Spec), nil
+	previous, kept.Closed = a.previous(&kept.Tally, d.Spec), nil
 	count = kept.take()
 	if count != nil {
 		count = count.clone(a.Now)
@@ -89,7 +89,7 @@ func (a *Account) moveBack(d *policy.Detour) {
 	units, afterGap := kept.used(a.Now), kept.changedSince(a.Gaps)
 	a.CountInKept(a.detoursFor(to, cmp.Or(to.Current, &Count{}).Spec), -units)
 	a.count(&to.Tally, -units)
-	kept.Strict = a.View.Strict(d.From)
+	kept.Strict = from.Strict
 	if units > 0 { // an ended window has moved already
 		a.addTo(from, kept, afterGap)
 	}
@@ -121,7 +121,7 @@ func (a *Account) followReset(d *policy.Detour) (current bool) {
 	ended := a.arrived(kept.Reset, OfDetour).AsClosed(a.Now)
 	kept.Reset = nil
 	if ended == nil {
-		a.reset(from, d.Spec, a.View.Strict(d.From))
+		a.reset(from, d.Spec, from.Strict)
 		return true
 	}
 	a.resetOngoing(from, ended)
@@ -150,5 +150,5 @@ func (a *Account) resetOngoing(b *Bucket, ended *Count) {
 // isMistaken reports whether c, a copy of b or of its closed window, has the windows of a
 // change that was undone.
 func (a *Account) isMistaken(b *Bucket, c *Count) bool {
-	return b.detours != nil && a.View.Undid(b.Key, c.isQuota(), c.follows, a.Now)
+	return b.detours != nil && a.History.Undid(b.Key, c.isQuota(), c.follows, a.Now)
 }
