@@ -15,42 +15,41 @@ import (
 // beyond its limit. The units of a quota's ended window go to its previous window.
 func (a *Account) Add(c *Count) {
 	b := a.Own()
-	if a.isAhead(b, c) { // so its units are newer than every change that this node knows
+	otherSchedule := c.keepsPrevious() && limit.Reschedules(c.Spec, b.Schedule.Spec)
+	hadIt := slices.ContainsFunc(b.detours, func(d policy.Detour) bool { return c.follows(d.Spec) })
+	if otherSchedule && !hadIt { // this node has yet to learn of it, so the units are newer than every change that it knows
 		c = c.reopened(b.Schedule.Spec, a.Now)
 	}
 	a.addTo(b, a.withTerms(c), true)
 }
 
-// isAhead reports whether c has a schedule that b neither has nor recently had, because this node has yet to learn of it.
-func (a *Account) isAhead(b *Bucket, c *Count) bool {
-	had := func(d policy.Detour) bool { return c.follows(d.Spec) }
-	return c.keepsPrevious() && limit.Reschedules(c.Spec, b.Schedule.Spec) && !slices.ContainsFunc(b.detours, had)
-}
-
 // addTo is add for a bucket and its kept counts.
 func (a *Account) addTo(b *Bucket, c *Count, afterGap bool) {
+	reopen := func(c *Count, spec limit.Spec, _ int64) *Count { return c.reopened(spec, a.Now) }
+	a.spread(b, a.detoursFor(b, c.Spec), c, reopen, func(t *Tally, c *Count) { a.add(t, c, afterGap) })
+}
+
+// spread gives c to the kept counts of detours and then to b, each in its own windows. If c has left those, by a later change
+// or by a mistake, then bringBack decides which of its units belong in the windows of spec, which apply from the time since.
+func (a *Account) spread(
+	b *Bucket, detours []policy.Detour, c *Count, bringBack func(c *Count, spec limit.Spec, since int64) *Count, give func(*Tally, *Count),
+) {
 	mistaken := a.isMistaken(b, c)
-	for _, d := range a.detoursFor(b, c.Spec) {
+	for _, d := range detours {
 		kept := a.counting(&d)
+		leftByMistake := mistaken && !c.follows(d.Spec)
 		switch {
 		case kept == nil:
-		case a.hasLeft(c, &d, mistaken):
-			a.add(kept, c.reopened(d.Spec, a.Now), afterGap)
+		case leftByMistake || a.hasFollowed(c, &d):
+			give(kept, bringBack(c, d.Spec, a.History.SinceBefore(&d, a.Now)))
 		default:
-			a.add(kept, a.inFormerWindows(c, &d), afterGap)
+			give(kept, a.inFormerWindows(c, &d))
 		}
 	}
 	if mistaken {
-		c = c.reopened(b.Schedule.Spec, a.Now)
+		c = bringBack(c, b.Schedule.Spec, b.Schedule.Since)
 	}
-	a.add(&b.Tally, c, afterGap)
-}
-
-// hasLeft reports whether c has left the windows that d keeps a count for: with d's change, with a later one, or,
-// if c is mistaken, with one that was undone.
-func (a *Account) hasLeft(c *Count, d *policy.Detour, mistaken bool) bool {
-	leftByMistake := mistaken && !c.follows(d.Spec)
-	return leftByMistake || a.hasFollowed(c, d)
+	give(&b.Tally, c)
 }
 
 // add charges t, or its previous window, with the units of c. Unless they are from after the slot's last gap, a
@@ -72,22 +71,10 @@ func (a *Account) Merge(c *Count, version uint64) { a.mergeBucket(a.withMissedPl
 // mergeBucket merges c into the account's bucket, and into its kept counts for the changes after the one with the ID from.
 // A copy that has followed a change has a kept count of its own.
 func (a *Account) mergeBucket(c *Count, version, from uint64) {
-	b := a.Own()
-	mistaken := a.isMistaken(b, c)
-	for _, d := range a.detoursFor(b, c.Spec) {
-		kept := a.counting(&d)
-		switch {
-		case kept == nil || d.Moves() || d.Edit <= from:
-		case a.hasLeft(c, &d, mistaken):
-			a.merge(kept, a.ifIdle(c, d.Spec, a.History.SinceBefore(&d, a.Now)), version)
-		default:
-			a.merge(kept, a.inFormerWindows(c, &d), version)
-		}
-	}
-	if mistaken {
-		c = a.ifIdle(c, b.Schedule.Spec, b.Schedule.Since)
-	}
-	a.merge(&b.Tally, c, version)
+	detours := a.detoursFor(a.Own(), c.Spec)
+	a.CountInKept(detours, 0)
+	detours = slices.DeleteFunc(detours, func(d policy.Detour) bool { return d.Moves() || d.Edit <= from })
+	a.spread(a.Own(), detours, c, a.ifIdle, func(t *Tally, c *Count) { a.merge(t, c, version) })
 }
 
 // MergeKept is Merge for a copy of a kept count or of its closed window. After an undo, it belongs in the bucket.
