@@ -20,10 +20,12 @@ type viewPlans struct{ *policy.View }
 
 func viewOf(p account.Plans) *policy.View { return p.(viewPlans).View }
 
+// UndonePlan is that of policy.View, for an earlier viewPlans.
 func (v viewPlans) UndonePlan(earlier account.Plans, key []byte, last, next policy.Plan, end int64) bool {
 	return v.View.UndonePlan(viewOf(earlier), key, last, next, end)
 }
 
+// ChangedPlansBefore is that of policy.View, for an earlier viewPlans.
 func (v viewPlans) ChangedPlansBefore(earlier account.Plans, end int64) bool {
 	return v.View.ChangedPlansBefore(viewOf(earlier), end)
 }

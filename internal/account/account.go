@@ -1,8 +1,8 @@
 // Package account has the rules by which a bucket's units are merged, added, restored, reset and brought back after an
 // undo. Like those of package limit, its functions depend only on their arguments: they use no clock, lock or storage.
 //
-// Package state loads an Account, calls one method, and stores the counts that this has replaced. DESIGN.md has the
-// invariants.
+// Package state loads an Account, calls one method, and stores the counts that this has replaced. The example follows one
+// count through a failover, with numbers. DESIGN.md has the invariants.
 package account
 
 import (
@@ -58,7 +58,7 @@ type Bucket struct {
 }
 
 // New returns the account of the bucket with a key, with a place for each count that it can have. The caller then
-// gives each bucket and each kept count its counts and its Schedule.
+// fills in the counts, each Tally.Schedule and each Bucket.Strict.
 func New(f Facts, key []byte, role Role) *Account {
 	a := &Account{Facts: f, Buckets: []*Bucket{{Tally: Tally{Key: key, role: role}}}}
 	for i := 0; f.History != nil && i < len(a.Buckets); i++ { // the list grows meanwhile
