@@ -10,11 +10,7 @@ import (
 
 // Base is the part of a bucket that was charged before the slot version Version. It has no request IDs,
 // and is immutable.
-type Base struct {
-	Version uint64
-	Spec    limit.Spec
-	Bucket  limit.Bucket
-}
+type Base account.Base
 
 const (
 	baseBytes     = 96 // a Base without its log

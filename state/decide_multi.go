@@ -135,23 +135,16 @@ func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
 // waits with no slot locked, because the transaction may need the others.
 func (t *multiDecide) lock() {
-	for blocked := t.tryLock(); blocked != nil; blocked = t.tryLock() {
-		<-blocked
-	}
-}
-
-// tryLock locks all slots and returns nil. If another transaction has reserved one, tryLock leaves
-// them unlocked and returns a channel that is closed when the reservation ends.
-func (t *multiDecide) tryLock() (blocked <-chan struct{}) {
-	for i, sl := range t.slots {
+	for locked := 0; locked < len(t.slots); {
+		sl := t.slots[locked]
 		sl.mu.Lock()
-		if sl.holder != nil && sl.holder != t.holder {
-			blocked = sl.holder.released
-			unlockAll(t.slots[:i+1])
-			return blocked
+		locked++
+		if holder := sl.holder; holder != nil && holder != t.holder {
+			unlockAll(t.slots[:locked])
+			locked = 0
+			<-holder.released
 		}
 	}
-	return nil
 }
 
 func unlockAll(slots []*slot) {

@@ -222,3 +222,10 @@ func TestAddWithoutRoom(t *testing.T) {
 	}
 	checkStore(t, s)
 }
+
+// clone returns r with copies of its log and its request IDs, so that it stays valid after a Visit.
+func (r *Record) clone(now int64) *Record {
+	own := *r
+	own.Bucket = account.CloneBucket(r.Spec, r.Bucket, now)
+	return &own
+}

@@ -22,15 +22,12 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	if p.req.End || p.idState != limit.IDUnknown {
 		return // the request was allowed earlier, and may finish
 	}
-	buf, ok := s.penaltyKeys.Get().(*[]byte)
-	if !ok {
-		buf = new([]byte)
-	}
+	buf := s.penaltyKeys.Get().(*[]byte)
 	defer s.penaltyKeys.Put(buf)
 	*buf = append(append((*buf)[:0], kinds[penaltyKind].prefix...), p.key...)
 	q := s.locatePolicy(p.slot.number, *buf)
 	e := q.slot.find(&q)
-	if d.Allowed == 0 && !s.holdsOffPenalty(q.slot, e, p.now) {
+	if d.Allowed == 0 && s.fullIn(q.slot, e, p.now) == 0 { // until it is full, an earlier penalty holds off a new one
 		if s.fitsWithoutReserved(p, d) {
 			d.WaitMS = min(d.WaitMS, account.ReservedWaitMS)
 		} else if p.startsPenalty() {
@@ -55,11 +52,6 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	if d.WaitMS >= 0 {
 		d.WaitMS = max(d.WaitMS, leftMS)
 	}
-}
-
-// holdsOffPenalty reports whether the penalty e, which may be nil, still keeps a new one from starting.
-func (s *Store) holdsOffPenalty(sl *slot, e *entry, now int64) bool {
-	return e != nil && s.fullIn(sl, e, now) > 0
 }
 
 // fitsWithoutReserved reports whether p's bucket, which has returned the denial d, would allow the request without

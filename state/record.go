@@ -139,12 +139,7 @@ type batch struct {
 }
 
 // getBatch returns a batch from the pool, which saves allocations for each of the many small slots.
-func (s *Store) getBatch() *batch {
-	if b, ok := s.batches.Get().(*batch); ok {
-		return b
-	}
-	return new(batch)
-}
+func (s *Store) getBatch() *batch { return s.batches.Get().(*batch) }
 
 // putBatch returns b to the pool, unless its key buffer has grown beyond 64 KiB.
 func (s *Store) putBatch(b *batch) {
@@ -291,7 +286,8 @@ func (s *Store) uninstall(at address, collectors Collector) {
 // record does not fit in memory.
 func (s *Store) install(at address, r *Record, now int64, collectors Collector) (reduction int64, ok bool) {
 	if r.Bucket.Reservations != nil {
-		r = r.clone(now)
+		r = new(*r) // the store keeps the request IDs, and the caller may reuse its own
+		r.Bucket = account.CloneBucket(r.Spec, r.Bucket, now)
 	}
 	reserved := r.mostBytes()
 	if (s.specs.nearlyFull() || !s.memory.reserve(reserved)) && !s.reserveFor(&at, r, now) {
@@ -347,13 +343,6 @@ func (s *Store) overwrite(e *entry, c *change) (grown int64) {
 	e.setStrict(c.strict)
 	c.slot.putCharged(e, &c.bucket, c.now, c.fullIn)
 	return grown + newBytes(len(c.key), &c.bucket)
-}
-
-// clone returns r with copies of its log and its request IDs, which the store may keep.
-func (r *Record) clone(now int64) *Record {
-	own := *r
-	own.Bucket = account.CloneBucket(r.Spec, r.Bucket, now)
-	return &own
 }
 
 // mostBytes returns the memory that r takes if its key and its spec are new.

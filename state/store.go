@@ -142,6 +142,8 @@ func New(c Config) (*Store, error) {
 		s.slots[i].tree, s.slots[i].number = newTree(), uint16(i)
 	}
 	s.store = s
+	s.batches.New = func() any { return new(batch) }
+	s.penaltyKeys.New = func() any { return new([]byte) }
 	s.shares = sync.OnceValue(func() *shareTable { return new(shareTable) })
 	s.SetMaxMemory(c.MaxMemory)
 	return s, s.SetSweepIdle(c.SweepIdle)
