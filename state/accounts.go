@@ -28,6 +28,24 @@ type place struct {
 	restarted *bool          // see account.Tally; nil unless the entry is a bucket or a kept count
 }
 
+// answers implements account.History and account.Plans. It is a single pointer, so an interface holds it without an allocation.
+type answers struct{ *policy.View }
+
+func viewOf(p account.Plans) *policy.View { return p.(answers).View }
+
+// SinceBefore takes a copy of d, because a pointer that passes through an interface moves its target to the heap.
+func (v answers) SinceBefore(d policy.Detour, now int64) int64 { return v.View.SinceBefore(&d, now) }
+
+// UndonePlan needs earlier plans of this type.
+func (v answers) UndonePlan(earlier account.Plans, key []byte, last, next policy.Plan, end int64) bool {
+	return v.View.UndonePlan(viewOf(earlier), key, last, next, end)
+}
+
+// ChangedPlansBefore needs earlier plans of this type.
+func (v answers) ChangedPlansBefore(earlier account.Plans, end int64) bool {
+	return v.View.ChangedPlansBefore(viewOf(earlier), end)
+}
+
 // facts returns what the rules need to know about the entry of kind k with a key.
 func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
 	f, view := account.Facts{Now: now, LossAt: sl.lossAt, Replica: sl.replica}, &s.noPolicies
@@ -41,7 +59,7 @@ func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
 			f.Followed = *plans
 		}
 	}
-	f.History, f.Plans = view, viewPlans{view}
+	f.History, f.Plans = answers{view}, answers{view}
 	return f
 }
 

@@ -15,28 +15,13 @@ import (
 // maxPastChanges bounds the memory that earlier policies hold. Each changed record keeps a few pages from being freed.
 const maxPastChanges = 1000
 
-// viewPlans is the only implementation of account.Plans. It is a single pointer, so an interface holds it without an allocation.
-type viewPlans struct{ *policy.View }
-
-func viewOf(p account.Plans) *policy.View { return p.(viewPlans).View }
-
-// UndonePlan is that of policy.View, for an earlier viewPlans.
-func (v viewPlans) UndonePlan(earlier account.Plans, key []byte, last, next policy.Plan, end int64) bool {
-	return v.View.UndonePlan(viewOf(earlier), key, last, next, end)
-}
-
-// ChangedPlansBefore is that of policy.View, for an earlier viewPlans.
-func (v viewPlans) ChangedPlansBefore(earlier account.Plans, end int64) bool {
-	return v.View.ChangedPlansBefore(viewOf(earlier), end)
-}
-
 // FollowPlans calls Account.FollowPlan for the quotas whose plan has changed since its last call, and for those that have
 // arrived from the disk or from another node. Calls must not run concurrently, and must wait until the policies of KeepCounts
 // are up to date and the files are loaded. serves is as for TidyKept.
 func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 	view, now := s.view(), clock()
 	if s.plans.Load() == nil {
-		s.plans.Store(&[]account.Followed{{Plans: viewPlans{view}, At: now}})
+		s.plans.Store(&[]account.Followed{{Plans: answers{view}, At: now}})
 	}
 	plans := *s.plans.Load()
 	var slice yield.Slice
@@ -51,7 +36,7 @@ func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 				s.followPlansIn(&s.slots[slot], serves(slot), changes.Has, clock, &slice)
 			}
 		}
-		plans = append(slices.Clip(plans), account.Followed{Plans: viewPlans{view}, At: now, Changes: changes})
+		plans = append(slices.Clip(plans), account.Followed{Plans: answers{view}, At: now, Changes: changes})
 	}
 	if len(plans) > 1 {
 		s.plans.Store(new(s.stillNeeded(plans)))

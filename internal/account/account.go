@@ -33,7 +33,7 @@ type Facts struct {
 // History answers the questions about recent changes of policies that depend on a count. Package policy describes them.
 type History interface {
 	Detours(key []byte, chargedLimit, now int64) []policy.Detour
-	SinceBefore(d *policy.Detour, now int64) int64
+	SinceBefore(d policy.Detour, now int64) int64
 	Undid(key []byte, isQuota bool, follows func(limit.Spec) bool, now int64) bool
 }
 

@@ -43,7 +43,7 @@ type Window struct {
 // Bill returns the bill of the account's bucket.
 func (a *Account) Bill() (bill Bill) {
 	b := a.Own()
-	if c := b.Current; c.isBilled() && c.inUse(a.Now) && a.ended(&b.Tally) == nil {
+	if c := b.Current; c.isBilled() && c.inUse(a.Now) && c.ended(&b.Schedule, a.Now) == nil {
 		bill.Current = a.termsOf(b.Key, c)
 	}
 	for _, c := range a.EndedWindows(&b.Tally) {
@@ -193,7 +193,7 @@ func (a *Account) FollowPlan() {
 func (a *Account) followPlan() {
 	b := a.Own()
 	for _, t := range a.withKept(b) {
-		if ended := a.ended(t); ended != nil {
+		if ended := t.Current.ended(&t.Schedule, a.Now); ended != nil {
 			t.Current = a.billedBy(t.Current, a.endedTerms(ended))
 		} else if t.Current.isBilled() && t.Current.inUse(a.Now) {
 			t.Current = a.billedBy(t.Current, a.currentTerms(b.Key, t.Current))

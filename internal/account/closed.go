@@ -95,12 +95,12 @@ func boundary(spec limit.Spec, end int64) int64 {
 	return end - end%limit.MinWindow
 }
 
-// ended returns the previous window that t's count still holds itself, as a closed window, or nil.
-func (f *Facts) ended(t *Tally) *Count {
-	if !t.Current.keepsPrevious() {
+// ended returns the previous window that c, which may be nil, still holds itself, as a closed window, or nil.
+func (c *Count) ended(s *Schedule, now int64) *Count {
+	if !c.keepsPrevious() {
 		return nil
 	}
-	return t.Current.EndedBy(t.Schedule.Spec, t.Schedule.ChangedAt(t.Current, t.Schedule.Spec), f.Now)
+	return c.EndedBy(s.Spec, s.ChangedAt(c, s.Spec), now)
 }
 
 // EndedBy is AsClosed for a given schedule. If that is new to c, it may have ended c's window early. It then
@@ -123,7 +123,7 @@ func MayFollow(spec *limit.Spec, next *limit.Bucket, start int64) bool {
 // closed window too, but a crash may come between the two. If the windows overlap, the owner has ended the first one
 // early, and closing it with its old end would bill it twice.
 func (f *Facts) CloseBefore(t *Tally, next *Count) {
-	ended := f.ended(t)
+	ended := t.Current.ended(&t.Schedule, f.Now)
 	start := boundary(next.Spec, limit.WindowStart(next.Spec, next.Bucket))
 	if ended.End() > f.closed(t).End() && ended.End() <= start {
 		f.Close(t, ended)

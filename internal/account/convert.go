@@ -49,7 +49,7 @@ func reschedules(spec limit.Spec, b limit.Bucket, schedule limit.Spec, since int
 func (a *Account) inFormerWindows(c *Count, d *policy.Detour) *Count {
 	switch {
 	case !a.hasFollowed(c, d):
-		return c.convertedTo(d.Spec, a.History.SinceBefore(d, a.Now), a.Now)
+		return c.convertedTo(d.Spec, a.History.SinceBefore(*d, a.Now), a.Now)
 	case c.Role == Closed || c.AsClosed(a.Now) != nil:
 		return &Count{Role: c.Role, Spec: d.Spec, Strict: c.Strict} // only the change has ended that window
 	}

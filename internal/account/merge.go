@@ -41,7 +41,7 @@ func (a *Account) spread(
 		switch {
 		case kept == nil:
 		case leftByMistake || a.hasFollowed(c, &d):
-			give(kept, bringBack(c, d.Spec, a.History.SinceBefore(&d, a.Now)))
+			give(kept, bringBack(c, d.Spec, a.History.SinceBefore(d, a.Now)))
 		default:
 			give(kept, a.inFormerWindows(c, &d))
 		}

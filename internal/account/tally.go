@@ -40,7 +40,7 @@ func (f *Facts) previous(t *Tally, schedule limit.Spec) *Count {
 // EndedWindows returns t's previous window, and then an earlier one that is still held.
 func (f *Facts) EndedWindows(t *Tally) (all []*Count) {
 	closed := *t
-	f.Close(&closed, f.ended(t))
+	f.Close(&closed, t.Current.ended(&t.Schedule, f.Now))
 	if f.closed(&closed) != nil {
 		all = append(all, closed.Closed)
 	}
@@ -82,8 +82,7 @@ func (f *Facts) set(t *Tally, next *Count) {
 	if t.Current != nil {
 		old := *t.Current
 		f.AddBases(&old)
-		t.Current = &old
-		f.Close(t, f.ended(t))
+		f.Close(t, old.ended(&t.Schedule, f.Now))
 		endedEmpty := old.Bucket.B == 0 && MayHaveEnded(&old.Spec, &next.Spec, old.Bucket.A, f.Now)
 		t.Restarted = t.Restarted || endedEmpty
 	}
@@ -103,7 +102,7 @@ func (t *Tally) take() *Count {
 
 // retire moves an ended window from t's count to its closed window, which can then be lowered.
 func (f *Facts) retire(t *Tally) {
-	if f.ended(t) != nil {
+	if t.Current.ended(&t.Schedule, f.Now) != nil {
 		f.put(t, t.Current.withoutUnits())
 	}
 }
