@@ -3,14 +3,13 @@ package server
 import (
 	"encoding/binary"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // epoll is the Linux poller of one event loop.
@@ -178,9 +177,19 @@ type epollSocket struct {
 	closed bool // guarded by epoll.mu
 }
 
-func (s *epollSocket) read(b []byte) (int, error) { return system.ReadNow(s.fd, b) }
+// read and write never block, so no signal can interrupt them.
+func (s *epollSocket) read(b []byte) (int, error) {
+	n, err := unix.Read(s.fd, b)
+	if n == 0 && len(b) > 0 {
+		return 0, io.EOF
+	}
+	return max(n, 0), err
+}
 
-func (s *epollSocket) write(b []byte) (int, error) { return system.WriteNow(s.fd, b) }
+func (s *epollSocket) write(b []byte) (int, error) {
+	n, err := unix.Write(s.fd, b)
+	return max(n, 0), err
+}
 
 func (s *epollSocket) awaitRoom(timeout time.Duration) error {
 	if !pollOne(s.fd, unix.POLLOUT, timeout) {

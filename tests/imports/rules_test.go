@@ -104,7 +104,6 @@ func restrictions() []restriction {
 		{
 			imports: []string{"unsafe"},
 			except: map[string]string{
-				"internal/base/system/direct_linux.go":        "raw system calls that never block avoid the scheduler's overhead",
 				"internal/testing/faultinject/faultinject.go": "package time cannot shift a wall reading and keep the monotonic one",
 				"internal/base/address/bytes.go":              "package netip parses only strings, and a copy would allocate in each RL.CHECK with an address",
 				"resp/server/reschedule.go":                   "runtime.Gosched moves an event loop between threads, which delays replies beside a busy process",
