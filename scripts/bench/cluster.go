@@ -60,16 +60,23 @@ func (b *bench) cluster(ctx context.Context, rows []row) (string, error) {
 	if err := wait(ctx, 2*tailTime); err != nil {
 		return "", err
 	}
-	if err := b.alternate(ctx, targets, takeTurn); err != nil {
-		return "", err
-	}
-	for _, t := range targets {
-		if share := t.total().countedPerRequest(); share > maxFallbacks {
-			return "", fmt.Errorf("%s: %.1f %% of the decisions were fallbacks", t.name(), 100*share)
+	text := b.keysLine("existing")
+	for _, pipeline := range b.pipelinesOr(usualPipeline, 64) {
+		for _, t := range targets {
+			t.load.pipeline = pipeline
 		}
+		if err := b.alternate(ctx, targets, takeTurn); err != nil {
+			return "", err
+		}
+		for _, t := range targets {
+			if share := t.total().countedPerRequest(); share > maxFallbacks {
+				return "", fmt.Errorf("%s: %.1f %% of the decisions were fallbacks", t.name(), 100*share)
+			}
+		}
+		text += results(pipelineTitle(pipeline), targets,
+			over(targets, redis, "INCREX"), over(targets, rlserver, "one node"), over(targets, rlserver, "direct"))
 	}
-	return b.keysLine("existing") + results(pipelineTitle(usualPipeline), targets,
-		over(targets, redis, "INCREX"), over(targets, rlserver, "one node"), over(targets, rlserver, "direct")), nil
+	return text, nil
 }
 
 // startCluster starts size nodes and waits until each owns its share of the slots. It also returns

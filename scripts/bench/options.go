@@ -45,8 +45,8 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		o.only, err = regexp.Compile(v)
 		return err
 	})
-	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16)\n"+
-		"and clients (1)",
+	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16),\n"+
+		"cluster (16,64) and clients (1)",
 		numbers(&o.pipelines, 1, 1000))
 	o.perSecond = []int{3000, 10_000}
 	fs.Func("rates", "`list` of requests per second for rates and gateways (default 3000,10000)", numbers(&o.perSecond, 100, 100_000))
