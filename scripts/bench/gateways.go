@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The rows with one bucket get sharedRate requests per second, which is half or twice their limit.
+// The rows get sharedRate requests per second, which is half or twice their limit.
 const (
 	sharedRate   = 5000
 	underLabel   = "at half the limit"
@@ -26,17 +26,12 @@ func gatewayRows() []row {
 		r.sharedLimit = limit
 		return r
 	}
-	everybody := limited(withEverybody, large, ratePolicy, monthPolicy, everybodyPolicy)
 	under, over := shared(underLabel, 2*sharedRate), shared(overLabel, sharedRate/2)
-	return []row{
-		limited(oneLimit, large, ratePolicy),
-		everybody, everybody.prefetched(),
-		under, under.prefetched(),
-		over, over.prefetched(),
-	}
+	return []row{under, under.prefetched(), over, over.prefetched()}
 }
 
-// gateways is like rates for a large cluster. It also measures how a single bucket for everybody is shared.
+// gateways measures how a large cluster shares a single bucket for everybody. It reports no times, because so many
+// processes overload a small machine.
 func (b *bench) gateways(ctx context.Context, rows []row) (string, error) {
 	if _, err := exec.LookPath("ss"); err != nil {
 		return "", fmt.Errorf("%w\nInstall the package iproute2", err)
@@ -47,23 +42,12 @@ func (b *bench) gateways(ctx context.Context, rows []row) (string, error) {
 	}
 	// The rows of one program follow each other, because so many processes take long to start.
 	slices.SortStableFunc(rows, func(a, b row) int { return strings.Compare(string(b.software), string(a.software)) })
-	var all, costs, shares []*target
+	var targets []*target
 	for _, row := range rows {
-		if row.sharedLimit == 0 {
-			atRates := r.targets(row)
-			costs, all = append(costs, atRates...), append(all, atRates...)
-			continue
-		}
-		t := &target{row: row, load: load{pipeline: 1, rate: sharedRate}}
-		shares, all = append(shares, t), append(all, t)
+		targets = append(targets, &target{row: row, load: load{pipeline: 1, rate: sharedRate}})
 	}
-	err = b.alternate(ctx, all, func(ctx context.Context, t *target) (sample, error) {
-		if t.sharedLimit > 0 {
-			return r.sharedTurn(ctx, t)
-		}
-		return r.turn(ctx, t)
-	})
-	return b.keysLine("possible") + r.notes + r.costTables(costs) + sharedTable(shares), err
+	err = b.alternate(ctx, targets, r.sharedTurn)
+	return b.keysLine("possible") + r.notes + sharedTable(targets), err
 }
 
 // sharedTurn sends the load of t to a full bucket, and counts what its owner receives.
@@ -145,6 +129,5 @@ func sharedTable(targets []*target) string {
 		}
 		return spread(t.each(func(s sample) float64 { return s.passed(t.sharedLimit) }))
 	}}
-	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets,
-		withLatency(packets, bytes, passed, column{cpuPerRequest, cpuCell})...)
+	return tabulate("one bucket, "+commas(sharedRate)+" requests/s", targets, packets, bytes, passed, fallbackColumn())
 }

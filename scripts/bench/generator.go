@@ -16,7 +16,8 @@ const generatorArg = "--generator"
 // order is the generator's standard input. The load ends when that is closed.
 type order struct {
 	Addrs         []string // the connections are spread over them
-	Rate          int      // requests per second
+	Rate          int      // requests or pipelines per second
+	Pipeline      int      // commands that are sent together, and count as one request; 0 means 1
 	GRPC          bool     // send Envoy's calls, and not Command
 	Front         front    // if set, send its HTTP requests in place of either
 	Command, Want []string // as in row

@@ -11,7 +11,7 @@ func TestOptions(t *testing.T) {
 		args, suites, out string
 		rounds, keys      int // keys is for the first suite
 	}{
-		{"", "existing new steady full cluster rates gateways setup", "", 5, 1_000_000},
+		{"", "existing new steady full cluster rates node gateways setup", "", 5, 1_000_000},
 		{"--rounds 3 large disk --redis r", "large disk", "", 3, 10_000_000},
 		{"new --keys 5000", "new", "-", 5, 5000},
 		{"new --baseline old", "new", "-", 5, 2_000_000},

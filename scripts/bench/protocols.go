@@ -43,6 +43,7 @@ func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
 	if o.GRPC {
 		return newGRPCConn(o.Keys, in, out)
 	}
+	o.Want = slices.Repeat(o.Want, max(o.Pipeline, 1))
 	return &respConn{order: o, template: newTemplate(o.Command), in: in, out: out}, nil
 }
 
@@ -67,7 +68,10 @@ type respConn struct {
 }
 
 func (c *respConn) send() error {
-	c.request = c.template.append(c.request[:0], c.Keys[rand.IntN(len(c.Keys))])
+	c.request = c.request[:0]
+	for range max(c.Pipeline, 1) {
+		c.request = c.template.append(c.request, c.Keys[rand.IntN(len(c.Keys))])
+	}
 	if i := bytes.Index(c.request, []byte(anyTeam)); i >= 0 {
 		copy(c.request[i+len(anyTeam)-2:], c.request[c.template.keyEnd-2:c.template.keyEnd])
 	}

@@ -144,9 +144,14 @@ func (b *bench) rates(ctx context.Context, rows []row) (string, error) {
 	return b.keysLine("possible") + r.notes + r.costTables(targets) + ratioTable(b.perSecond, targets) + text, err
 }
 
-// targets returns a target for each rate.
+// targets returns a target for each rate. A row with gRPC gets only the first, because the default's second one
+// overloads two cores.
 func (r *rateRun) targets(of row) (targets []*target) {
-	for _, rate := range r.perSecond {
+	rates := r.perSecond
+	if of.stack.grpc {
+		rates = rates[:1]
+	}
+	for _, rate := range rates {
 		targets = append(targets, &target{row: of, load: load{pipeline: 1, rate: rate}})
 	}
 	return targets

@@ -42,13 +42,16 @@ func withLatency(columns ...column) []column {
 		}
 		return none
 	}}
-	fallbacks := column{"fallbacks, %", func(t *target) string {
+	return append(columns, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), overloaded, fallbackColumn())
+}
+
+func fallbackColumn() column {
+	return column{"fallbacks, %", func(t *target) string {
 		if total := t.total(); total.counted > 0 {
 			return digits3(100 * total.countedPerRequest())
 		}
 		return none
 	}}
-	return append(columns, medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), overloaded, fallbacks)
 }
 
 // ratioTable compares pairs of rows, with a column for each rate.
@@ -75,11 +78,9 @@ func ratioTable(rates []int, targets []*target) string {
 			for _, rate := range rates {
 				all := atRate(targets, rate)
 				t, reference := lookup(all, s, pair.label), lookup(all, cmp.Or(pair.peer, s), pair.reference)
-				if t != nil && reference != nil {
-					line = append(line, ratioOf(pair.value, t, reference))
-				}
+				line = append(line, ratioOf(pair.value, t, reference))
 			}
-			if len(line) > 1 {
+			if line[1] != none {
 				lines = append(lines, line)
 			}
 		}

@@ -54,16 +54,14 @@ func TestSharedTable(t *testing.T) {
 		if strings.HasSuffix(r.label, prefetchSuffix) {
 			s.cost, s.latency.Denied = cost{packets: 2000, bytes: 2e5}, 10_750
 		}
-		if r.sharedLimit > 0 {
-			targets = append(targets, &target{row: r, samples: []sample{s}})
-		}
+		targets = append(targets, &target{row: r, samples: []sample{s}})
 	}
 	// A full bucket and five seconds at 2,500 per second are 15,000 units.
 	const want = `
-| rlserver at half the limit | 1.00 | - | - | 200 | 0 | 0 |
-| rlserver at half the limit, PREFETCH | 0.080 | 0.10 | - | 200 | 0 | 0 |
-| rlserver at twice the limit | 1.00 | - | 100.00 | 200 | 0 | 0 |
-| rlserver at twice the limit, PREFETCH | 0.080 | 0.10 | 95.00 | 200 | 0 | 0 |
+| rlserver at half the limit | 1.00 | - | - |
+| rlserver at half the limit, PREFETCH | 0.080 | 0.10 | - |
+| rlserver at twice the limit | 1.00 | - | 100.00 |
+| rlserver at twice the limit, PREFETCH | 0.080 | 0.10 | 95.00 |
 `
 	if got := sharedTable(targets); !strings.HasSuffix(got, want) {
 		t.Errorf("got%swant%s", got, want)

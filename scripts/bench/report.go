@@ -47,7 +47,7 @@ func cpuRatio(t, reference *target) string { return ratioOf(sample.cpuPerMillion
 
 // ratioOf is cpuRatio for any value.
 func ratioOf(value func(sample) float64, t, reference *target) string {
-	if reference == nil || reference == t {
+	if t == nil || reference == nil || reference == t {
 		return none
 	}
 	return spread(ratios(t.each(value), reference.each(value)))
