@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc64"
-	"sync"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
@@ -221,7 +220,7 @@ func (l *leaseLoop) reopen(all []lease.SlotVersion) {
 		l.notifyStart(s.Slot, s.Version)
 		l.marks[s.Slot].closed.CompareAndSwap(s.Version, 0)
 		l.marks[s.Slot].frozen.CompareAndSwap(s.Version, 0)
-		l.waiters.wake(s.Slot)
+		l.moved[s.Slot].Notify()
 	}
 }
 
@@ -230,7 +229,7 @@ func (l *leaseLoop) reopen(all []lease.SlotVersion) {
 func (n *Node) awaitMove(ctx context.Context, slot uint16) bool {
 	l := n.leases.Load()
 	for l != nil {
-		arrived := l.waiters.on(slot)
+		arrived := l.moved[slot].Next()
 		if !n.Moves(slot) {
 			break
 		}
@@ -241,43 +240,6 @@ func (n *Node) awaitMove(ctx context.Context, slot uint16) bool {
 		}
 	}
 	return true
-}
-
-// slotWaiters wakes goroutines that wait for the end of a slot's handover.
-type slotWaiters struct {
-	mu     sync.Mutex
-	bySlot map[uint16]chan struct{}
-}
-
-// on returns a channel that is closed when the slot's handover may have ended.
-func (w *slotWaiters) on(slot uint16) <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	c := w.bySlot[slot]
-	if c == nil {
-		c = make(chan struct{})
-		w.bySlot[slot] = c
-	}
-	return c
-}
-
-// wake wakes the goroutines that wait for one slot.
-func (w *slotWaiters) wake(slot uint16) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if c := w.bySlot[slot]; c != nil {
-		close(c)
-		delete(w.bySlot, slot)
-	}
-}
-
-func (w *slotWaiters) wakeAll() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, c := range w.bySlot {
-		close(c)
-	}
-	clear(w.bySlot)
 }
 
 // Moves reports whether requests for a slot must wait for a change of owner: this node is handing

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/lease"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
@@ -31,11 +32,11 @@ type leaseLoop struct {
 	changeUntil  atomic.Int64                  // a change of voters is pending until this Boottime
 	blockers     atomic.Pointer[voterBlockers] // nodes that block a change of voters; nil if unknown
 	marks        [slots]slotMarks
-	slotsChanged chan struct{} // wakes prepare after slot owners have changed
-	waiters      slotWaiters   // requests that wait for a handover
-	moving       chan struct{} // semaphore for the one running handover
-	lapses       atomic.Uint64 // how often the lease expired unintentionally
-	stopped      atomic.Bool   // the node gives up its lease, because it stops or is damaged
+	slotsChanged chan struct{}            // wakes prepare after slot owners have changed
+	moved        [slots]background.Signal // wakes the requests that wait for a slot's handover
+	moving       chan struct{}            // semaphore for the one running handover
+	lapses       atomic.Uint64            // how often the lease expired unintentionally
+	stopped      atomic.Bool              // the node gives up its lease, because it stops or is damaged
 	margins      *margins
 	notifier     servingNotifier
 }
@@ -81,7 +82,7 @@ const maxTakeOvers = 16
 // newLeaseLoop returns the lease loop for a node that has just registered.
 func newLeaseLoop(n *Node) *leaseLoop {
 	l := &leaseLoop{n: n, cfg: n.leaseConfig(), inbox: make(chan leaseMessage, inboxSize), slotsChanged: make(chan struct{}, 1), margins: newMargins()}
-	l.notifier.observer, l.waiters.bySlot = n.cfg.Serving, map[uint16]chan struct{}{}
+	l.notifier.observer = n.cfg.Serving
 	l.moving = make(chan struct{}, 1)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
@@ -156,7 +157,9 @@ func (l *leaseLoop) observe() {
 	if same {
 		return
 	}
-	l.waiters.wakeAll()
+	for slot := range l.moved {
+		l.moved[slot].Notify()
+	}
 	l.notifyChanges(old)
 	select {
 	case l.slotsChanged <- struct{}{}:
@@ -233,7 +236,7 @@ func (l *leaseLoop) prepare() {
 			if l.marks[slot].ready.Load() != version {
 				l.notifyStart(slot, version)
 				l.marks[slot].ready.Store(version)
-				l.waiters.wake(slot)
+				l.moved[slot].Notify()
 			}
 		}
 		l.n.losses.report(l.n.cfg.Log, lost, dead)
