@@ -147,7 +147,7 @@ func (n *Node) mayServeSoon(q requestHeader) bool {
 }
 
 // foreseeBatch is the maximum number of requests per call of Answerer.Foresee.
-const foreseeBatch = 16
+const foreseeBatch = 64
 
 // executeCall executes the requests and sends the replies. A request for a slot that this node does
 // not serve gets decideNotOwner, or decideInHandover if waiting may help and has not timed out.

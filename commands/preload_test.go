@@ -92,6 +92,41 @@ func TestPreloadForSeveralPolicies(t *testing.T) {
 	}
 }
 
+// A long pipeline preloads no buckets for a rare policy. Its replies are those that single commands get, even
+// after a long run of clients that another policy has decided.
+func TestPreloadInLongPipelines(t *testing.T) {
+	run := "RL.POLICY.SET run LIMIT 2 WINDOW 1h"
+	for client := 10; client < 30; client++ {
+		run += fmt.Sprint(" CLIENT ", client)
+	}
+	policies := []string{"RL.POLICY.SET all LIMIT 3 WINDOW 1h", run, "RL.POLICY.SET rare LIMIT 4 WINDOW 1h CLIENT 40 CLIENT 41 CLIENT 42"}
+	w, plain := newTestNode(t), newTestNode(t)
+	cfg, seen := w.config(), map[string][]string{}
+	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
+	w.serve(t, cfg)
+	w.mustSet(t, policies...)
+	plain.mustSet(t, policies...)
+	for range 6 {
+		clear(seen)
+		pipeline, want := "", ""
+		for client := range 64 {
+			command := checkPipeline(fmt.Sprintf("%02d", client))
+			reply, _ := plain.send([]byte(command))
+			pipeline += command
+			want += string(reply)
+		}
+		if got, _ := w.send([]byte(pipeline)); string(got) != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+	expected := strings.Join(seen["expected"], "\n")
+	for name, want := range map[string]int{"all": 64, "run": 64, "rare": 0} {
+		if got := strings.Count(expected, name); got != want {
+			t.Errorf("preloaded %d buckets of the policy %s, want %d", got, name, want)
+		}
+	}
+}
+
 func TestPreloadDoesNotAllocate(t *testing.T) {
 	w := newTestNode(t)
 	w.mustSet(t, scopes()...)

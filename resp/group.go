@@ -1,5 +1,8 @@
 package resp
 
+// maxGroup is the most sessions in a Group. The first of them waits until all have been read.
+const maxGroup = 16
+
 // Group lets a Foreseer load the data for several clients that do not pipeline, as it does for one that
 // does. The sessions must have the same Handler. The zero value is an empty group.
 type Group struct {
@@ -23,7 +26,7 @@ func (g *Group) Add(s *Session) (more bool) {
 	}
 	g.last, g.words = s, words
 	g.keys = append(g.keys, words[1])
-	return len(g.keys) < maxAhead
+	return len(g.keys) < maxGroup
 }
 
 // Foresee passes the first arguments to the handler of the last session if there are several, and

@@ -10,10 +10,11 @@ type Foreseer interface {
 	Foresee(s *Session, words [][]byte)
 }
 
-// Limits on parsing pipelined commands before they run.
+// Limits on parsing pipelined commands before they run. Each preloading waits for memory several times, however few
+// keys it has, and a node in a cluster owns only a part of these commands' keys.
 const (
-	maxAhead      = 16  // maximum commands parsed before the first of them runs
-	maxWordsAhead = 128 // no further command is parsed once this many words are stored
+	maxAhead      = 64  // maximum commands parsed before the first of them runs
+	maxWordsAhead = 256 // no further command is parsed once this many words are stored
 )
 
 // parsedAhead holds pipelined commands that were parsed before the first of them runs. They point

@@ -11,7 +11,7 @@ import (
 )
 
 // maxWordsAhead mirrors the word count at which the session stops parsing ahead.
-const maxWordsAhead = 128
+const maxWordsAhead = 256
 
 // echo returns "ECHO word" encoded as a RESP array.
 func echo(word string) string {
@@ -21,10 +21,7 @@ func echo(word string) string {
 // Foresee receives the first arguments of pipelined commands. It does not see inline, incomplete or
 // malformed commands.
 func TestForesee(t *testing.T) {
-	many := ""
-	for i := range 20 {
-		many += echo(strconv.Itoa(i))
-	}
+	many := strings.Repeat(echo("a"), 64) + echo("b") + echo("c")
 	long := strings.Repeat("x", 100)
 	words := slices.Repeat([]string{"w"}, maxWordsAhead/3+1)
 	for name, row := range map[string]struct {
@@ -33,7 +30,7 @@ func TestForesee(t *testing.T) {
 	}{
 		"one":                     {echo("a"), nil},
 		"two":                     {echo("a") + echo("b"), []string{"a,b"}},
-		"many":                    {many, []string{"0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15", "16,17,18,19"}},
+		"many":                    {many, []string{strings.Repeat("a,", 63) + "a", "b,c"}},
 		"after an inline command": {"ECHO a\r\n" + echo("b") + echo("c"), []string{"b,c"}},
 		"up to an inline command": {echo("a") + echo("b") + "ECHO c\r\n" + echo("d"), []string{"a,b"}},
 		"one word":                {echo("a") + command("PING") + echo("b"), []string{"a,b"}},
@@ -47,6 +44,7 @@ func TestForesee(t *testing.T) {
 			c := newClient(t, &handler{foresee: func(words [][]byte) {
 				got = append(got, string(bytes.Join(words, []byte(","))))
 			}})
+			c.send(strings.Repeat("PING\r\n", 2000)) // makes the input buffer large enough for one read
 			c.send(row.send)
 			if !slices.Equal(got, row.want) {
 				t.Errorf("got %q, want %q", got, row.want)

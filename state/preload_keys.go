@@ -7,7 +7,7 @@ import "math/bits"
 // one. Preloading several keys of a pipeline lets their misses overlap.
 
 // MaxExpected is the maximum number of keys or slots that one Expect call preloads.
-const MaxExpected = 16
+const MaxExpected = 64
 
 // Expect preloads the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
 // speeds up the following decisions. It waits for no lock and changes no state.

@@ -14,6 +14,7 @@ const maxPreloaded = 8
 // found for them, so that Check need not compute their slots and keys again.
 type preloaded struct {
 	policies []preloadedPolicy // nil until the first call of PreloadClients
+	clients  int               // how many its last call had
 }
 
 type preloadedPolicy struct {
@@ -26,7 +27,11 @@ type preloadedPolicy struct {
 }
 
 // minUses is how many checks of a batch must have used a policy for it to be expected in the next.
+// They must also be an eighth of the batch.
 const minUses = 2
+
+// maxCompared is how many buckets take compares with a client. It bounds the cost of a client that has none.
+const maxCompared = 16
 
 // PreloadClients loads the likely buckets of the next calls of Check into the CPU cache. It assumes
 // that the policies match again which several checks have used since its last call. At first, it takes
@@ -44,7 +49,7 @@ func (p *Pipeline) PreloadClients(clients [][]byte) {
 	}
 	kept := 0
 	for i := range f.policies {
-		if f.policies[i].uses < minUses {
+		if f.policies[i].uses < max(minUses, f.clients/8) {
 			f.policies[i].rule = nil
 			continue
 		}
@@ -55,6 +60,7 @@ func (p *Pipeline) PreloadClients(clients [][]byte) {
 		kept++
 	}
 	f.policies = f.policies[:kept]
+	f.clients = len(clients)
 }
 
 // add starts to count the uses of rule, unless its buckets depend on more than the client's name.
@@ -102,7 +108,7 @@ func (f *preloaded) take(rule *policy.Rule, client []byte) *policy.Ask {
 // take passes over the clients for which other policies have decided.
 func (f *preloadedPolicy) take(client []byte) *policy.Ask {
 	f.uses++
-	for i := f.next; i < len(f.buckets); i++ {
+	for i := f.next; i < min(len(f.buckets), f.next+maxCompared); i++ {
 		if bytes.Equal(f.buckets[i].Key[f.fixed[i]:], client) {
 			f.next = i + 1
 			return &f.buckets[i]
