@@ -5,8 +5,8 @@ import "context"
 const (
 	// nodeRate is the share of one node if eight nodes get 500,000 requests per second.
 	nodeRate = 62_500
-	// nodePipeline is the shortest pipeline with which two cores keep up with nodeRate.
-	nodePipeline = 2
+	// nodePipeline is the shortest pipeline with which the two cores of the published run keep up with nodeRate.
+	nodePipeline = 1
 )
 
 func busyNodeRows() []row {

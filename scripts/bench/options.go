@@ -46,7 +46,7 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		return err
 	})
 	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16),\n"+
-		"cluster (16,64), node (2) and clients (1)",
+		"cluster (16,64), node and clients (1)",
 		numbers(&o.pipelines, 1, 1000))
 	o.perSecond = []int{3000, 10_000}
 	fs.Func("rates", "`list` of requests per second for rates (default 3000,10000); gRPC gets only the first",
