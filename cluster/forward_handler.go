@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/owner"
 )
@@ -146,9 +147,6 @@ func (n *Node) mayServeSoon(q requestHeader) bool {
 	return n.Moves(q.slot) || q.version > version
 }
 
-// foreseeBatch is the maximum number of requests per call of Answerer.Foresee.
-const foreseeBatch = 64
-
 // executeCall executes the requests and sends the replies. A request for a slot that this node does
 // not serve gets decideNotOwner, or decideInHandover if waiting may help and has not timed out.
 // Later requests for that slot are rejected too, even if the slot has arrived meanwhile, so that
@@ -157,8 +155,8 @@ func (n *Node) executeCall(from bus.Hello, buf *callBuffers, timedOut bool, repl
 	a := n.handler.Load().begin(from.Role == bus.RoleMember, len(buf.headers))
 	out, unserved := buf.out[:0], buf.unserved[:0]
 	for i, q := range buf.headers {
-		if i%foreseeBatch == 0 {
-			a.Foresee(buf.bodies[i:min(i+foreseeBatch, len(buf.bodies))])
+		if i%cpucache.Batch == 0 {
+			a.Foresee(buf.bodies[i:min(i+cpucache.Batch, len(buf.bodies))])
 		}
 		var text []byte
 		var err error

@@ -1,5 +1,7 @@
 package resp
 
+import "github.com/rlserver/rlserver/internal/base/cpucache"
+
 // Foreseer is an optional interface of a Handler that wants to load the data of pipelined commands
 // into the CPU cache before the commands run.
 type Foreseer interface {
@@ -10,12 +12,8 @@ type Foreseer interface {
 	Foresee(s *Session, words [][]byte)
 }
 
-// Limits on parsing pipelined commands before they run. Each preloading waits for memory several times, however few
-// keys it has, and a node in a cluster owns only a part of these commands' keys.
-const (
-	maxAhead      = 64  // maximum commands parsed before the first of them runs
-	maxWordsAhead = 256 // no further command is parsed once this many words are stored
-)
+// maxWordsAhead ends the parsing of pipelined commands before cpucache.Batch of them are stored, if they are long.
+const maxWordsAhead = 256
 
 // parsedAhead holds pipelined commands that were parsed before the first of them runs. They point
 // into the input buffer and become invalid when its contents move.
@@ -62,7 +60,7 @@ func (s *Session) lookAhead() {
 	a.reset()
 	a.words, a.keys = a.words[:0], a.keys[:0]
 	at := s.in.r
-	for len(a.commands) < maxAhead && len(a.words) < maxWordsAhead {
+	for len(a.commands) < cpucache.Batch && len(a.words) < maxWordsAhead {
 		first := len(a.words)
 		args, n := peekArray(s.in.buf[at:s.in.w], a.words[first:], s.lim)
 		if n == 0 {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -124,7 +125,7 @@ func (d *Disk) writeChanges(now int64) error {
 	d.c.Store.ChangedSlots(state.ForDisk, func(slot uint16) { slots = append(slots, slot) })
 	var err error
 	for i, slot := range slots {
-		if i%state.MaxExpected == 0 {
+		if i%cpucache.Batch == 0 {
 			d.c.Store.ExpectChanged(state.ForDisk, slots[i:])
 		}
 		d.c.Store.Changed(state.ForDisk, slot, now, func(lossAt int64, records []state.Record) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -300,8 +301,8 @@ func BenchmarkSlot(b *testing.B) {
 // BenchmarkDecideExpected1M preloads each group of keys before deciding, as for a pipeline.
 func BenchmarkDecideExpected1M(b *testing.B) {
 	s := filled()
-	var buf [MaxExpected][16]byte
-	keys := make([][]byte, MaxExpected)
+	var buf [cpucache.Batch][16]byte
+	keys := make([][]byte, cpucache.Batch)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for done := 0; done < b.N; done += len(keys) {

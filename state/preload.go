@@ -1,6 +1,10 @@
 package state
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"github.com/rlserver/rlserver/internal/base/cpucache"
+)
 
 // cacheLine is the size of a CPU cache line in bytes.
 const cacheLine = 64
@@ -10,10 +14,10 @@ const cacheLine = 64
 // between. Any address is harmless, so the garbage collector need not know them.
 type preloader struct {
 	n         uint
-	addresses [4 * MaxExpected]uintptr
+	addresses [4 * cpucache.Batch]uintptr
 }
 
-// add queues the memory offset bytes after p. There is room for four addresses of each of MaxExpected
+// add queues the memory offset bytes after p. There is room for four addresses of each of cpucache.Batch
 // buckets, and a caller with more must use startIfFull.
 func (f *preloader) add(p unsafe.Pointer, offset int) {
 	f.addresses[f.n] = uintptr(p) + uintptr(offset)

@@ -1,30 +1,36 @@
 package state
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"github.com/rlserver/rlserver/internal/base/cpucache"
+)
 
 // With a million keys, a decision spends much of its time on CPU cache misses. It reads the slot, its
 // lookup cache, the description of a chunk and the entry, and each address depends on the previous
 // one. Preloading several keys of a pipeline lets their misses overlap.
 
-// MaxExpected is the maximum number of keys or slots that one Expect call preloads.
-const MaxExpected = 64
+// MaxExpected is a number of keys or slots that one Expect call can always preload.
+//
+// Deprecated: Pass all that you have. Each call ignores those for which it has no room.
+const MaxExpected = 16
 
-// Expect preloads the buckets of the first MaxExpected RL.ALLOW keys into the CPU cache, which
+// Expect preloads the buckets of the first RL.ALLOW keys into the CPU cache, which
 // speeds up the following decisions. It waits for no lock and changes no state.
 func (s *Store) Expect(keys [][]byte) {
-	var all [MaxExpected]expected
-	keys = keys[:min(len(keys), MaxExpected)]
+	var all [cpucache.Batch]expected
+	keys = keys[:min(len(keys), cpucache.Batch)]
 	for i, key := range keys {
 		all[i].address = s.locate(key)
 	}
 	s.preloadAll(all[:len(keys)], true)
 }
 
-// ExpectPolicies preloads the first MaxExpected policy buckets into the CPU cache. The Guess of the
+// ExpectPolicies preloads the first policy buckets into the CPU cache. The Guess of the
 // first counts for all.
 func (s *Store) ExpectPolicies(asks []Ask) {
-	var all [MaxExpected]expected
-	asks = asks[:min(len(asks), MaxExpected)]
+	var all [cpucache.Batch]expected
+	asks = asks[:min(len(asks), cpucache.Batch)]
 	for i := range asks {
 		all[i].address = s.locatePolicy(asks[i].Slot, asks[i].Key)
 	}
@@ -156,13 +162,13 @@ func (x *expected) loadTree(step int) {
 	}
 }
 
-// ExpectChanged preloads the changed entries of the first MaxExpected slots into the CPU cache,
+// ExpectChanged preloads the changed entries of the first slots into the CPU cache,
 // which speeds up the following calls of Changed.
 func (s *Store) ExpectChanged(w Collector, slots []uint16) {
 	if !s.Collects(w) {
 		return
 	}
-	slots = slots[:min(len(slots), MaxExpected)]
+	slots = slots[:min(len(slots), cpucache.Batch)]
 	var f preloader
 	for _, slot := range slots {
 		preloadEnds(&f, &s.slots[slot%Slots], slotHead)

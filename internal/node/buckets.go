@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/internal/config"
 	"github.com/rlserver/rlserver/internal/node/commandstore"
 	"github.com/rlserver/rlserver/state"
@@ -37,12 +38,12 @@ type memberBuckets struct {
 // but only for keys that this node owns. Checking the owner also brings each slot's ownership
 // record into that cache before the command needs it.
 func (b memberBuckets) Expect(keys [][]byte) {
-	var slots [state.MaxExpected]uint16
+	var slots [cpucache.Batch]uint16
 	keys = keys[:min(len(keys), len(slots))]
 	for i, key := range keys { // apart from the next loop, so that the cache misses of that one overlap
 		slots[i] = state.Slot(key)
 	}
-	var own [state.MaxExpected][]byte
+	var own [cpucache.Batch][]byte
 	n := 0
 	for i, key := range keys {
 		if _, serves := b.member.Serve(slots[i]); serves {

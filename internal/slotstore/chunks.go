@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
@@ -93,9 +94,9 @@ func (s *Store) readChunk(chunk []byte, now int64, apply func(*snapshot.Slot)) e
 // are. The local buckets that they update can then be loaded into the CPU cache together, before
 // the first one is changed.
 type sectionBatch struct {
-	all     [state.MaxExpected]snapshot.Slot
+	all     [cpucache.Batch]snapshot.Slot
 	n       int
-	records [state.MaxExpected]state.Record // backing array for the sections' records
+	records [cpucache.Batch]state.Record // backing array for the sections' records
 	used    int
 	keys    []byte // backing array for the records' keys
 }
@@ -121,8 +122,8 @@ func (s *sectionBatch) add(section *snapshot.Slot) bool {
 
 // flush calls apply for each section in order, and empties the batch.
 func (s *sectionBatch) flush(store *state.Store, apply func(*snapshot.Slot)) {
-	var keys [state.MaxExpected][]byte
-	var policies [state.MaxExpected]state.Ask
+	var keys [cpucache.Batch][]byte
+	var policies [cpucache.Batch]state.Ask
 	k, p := 0, 0
 	for i := range s.all[:s.n] {
 		section := &s.all[i]

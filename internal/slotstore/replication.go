@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/raftfsm"
 	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
@@ -46,7 +47,7 @@ func (r *Replication) Gather(all []raftfsm.SlotVersion, resync bool, send func(c
 	}
 	defer r.buffers.Put(buf)
 	w := chunkWriter{now: r.now, size: chunkBytes, send: send, buf: buf, last: r.now()}
-	var next [state.MaxExpected]uint16
+	var next [cpucache.Batch]uint16
 	for i, sv := range all {
 		if i%len(next) == 0 && !resync {
 			soon := all[i:min(i+len(next), len(all))]
