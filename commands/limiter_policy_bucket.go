@@ -50,8 +50,7 @@ func (c *Call) bucketOf(name []byte, request *policy.Request) (owner.Bucket, err
 		// Add the policy's limit if this node knows it. After a data loss, a missing bucket of a
 		// policy with ONLOSS empty counts as empty, so RL.RESET needs the limit to create a full one.
 		if known := view.Get(rule.Name); known != nil {
-			bucket.Spec, bucket.Penalty = known.Spec, known.Penalty
-			bucket.Strict = known.Strict()
+			owner.UseRule(&bucket, known)
 			view.Personalize(&bucket, known, request)
 		}
 	}
