@@ -60,6 +60,18 @@ func TestPreloadChecks(t *testing.T) {
 	}
 }
 
+// watchedAndPlainNodes returns two nodes with the policies. seen gets the buckets that the first is asked for or expects.
+func watchedAndPlainNodes(t *testing.T, policies []string) (w, plain *testNode, seen map[string][]string) {
+	t.Helper()
+	w, plain, seen = newTestNode(t), newTestNode(t), map[string][]string{}
+	cfg := w.config()
+	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
+	w.serve(t, cfg)
+	w.mustSet(t, policies...)
+	plain.mustSet(t, policies...)
+	return w, plain, seen
+}
+
 // If policies share the traffic, the buckets of each are preloaded, and the replies are those that
 // single commands get.
 func TestPreloadForSeveralPolicies(t *testing.T) {
@@ -67,12 +79,7 @@ func TestPreloadForSeveralPolicies(t *testing.T) {
 		"RL.POLICY.SET all LIMIT 3 WINDOW 1h", "RL.POLICY.SET some LIMIT 2 WINDOW 1h CLIENT a CLIENT c",
 		"RL.POLICY.SET free EXEMPT CLIENT e", "RL.POLICY.SET net LIMIT 4 WINDOW 1h CLIENT 10.0.0.0/8 PREFIX4 24",
 	}
-	w, plain := newTestNode(t), newTestNode(t)
-	cfg, seen := w.config(), map[string][]string{}
-	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
-	w.serve(t, cfg)
-	w.mustSet(t, policies...)
-	plain.mustSet(t, policies...)
+	w, plain, seen := watchedAndPlainNodes(t, policies)
 	clients := []string{"a", "b", "10.0.0.1", "e", "c", "a", "d", "10.0.0.2", "b"}
 	for range 4 {
 		clear(seen)
@@ -100,12 +107,7 @@ func TestPreloadInLongPipelines(t *testing.T) {
 		run += fmt.Sprint(" CLIENT ", client)
 	}
 	policies := []string{"RL.POLICY.SET all LIMIT 3 WINDOW 1h", run, "RL.POLICY.SET rare LIMIT 4 WINDOW 1h CLIENT 40 CLIENT 41 CLIENT 42"}
-	w, plain := newTestNode(t), newTestNode(t)
-	cfg, seen := w.config(), map[string][]string{}
-	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
-	w.serve(t, cfg)
-	w.mustSet(t, policies...)
-	plain.mustSet(t, policies...)
+	w, plain, seen := watchedAndPlainNodes(t, policies)
 	for range 6 {
 		clear(seen)
 		pipeline, want := "", ""
