@@ -177,28 +177,28 @@ func lossProbe(bucket *policy.Ask) policy.Ask {
 func (x *Explanation) Results() []Explained {
 	all := make([]Explained, len(x.readings))
 	for i := range x.readings {
-		peek, r := &x.readings[i], &all[i]
-		r.Rule, r.Price = peek.Rule, peek.price
-		if x.readState && peek.Ref.Key != nil {
-			r.Bucket, _ = bucketname.OfKey(peek.Rule.NamedKey(peek.Ref.Key))
+		r, result := &x.readings[i], &all[i]
+		result.Rule, result.Price = r.Rule, r.price
+		if x.readState && r.Ref.Key != nil {
+			result.Bucket, _ = bucketname.OfKey(r.Rule.NamedKey(r.Ref.Key))
 		}
-		if r.Unknown = peek.err() != nil; r.Unknown {
+		if result.Unknown = r.err() != nil; result.Unknown {
 			continue
 		}
-		bill, _ := peek.billed(true) // an older owner still explains the rest
-		r.Previous = lastWindow(bill.Ended)
-		state := peek.Rule.CapWait(peek.peeks[1].Decision, x.now)
-		if r.Decision = peek.Rule.CapWait(peek.peeks[0].Decision, x.now); x.readState {
-			r.Decision.Remaining, r.Decision.ResetMS = state.Remaining, state.ResetMS
+		bill, _ := r.billed(true) // an older owner still explains the rest
+		result.Previous = lastWindow(bill.Ended)
+		state := r.Rule.CapWait(r.peeks[1].Decision, x.now)
+		if result.Decision = r.Rule.CapWait(r.peeks[0].Decision, x.now); x.readState {
+			result.Decision.Remaining, result.Decision.ResetMS = state.Remaining, state.ResetMS
 		}
-		if peek.Rule.Penalty != 0 && state.Allowed == 0 {
-			r.Penalized, r.PenaltyMS = true, state.WaitMS
+		if r.Rule.Penalty != 0 && state.Allowed == 0 {
+			result.Penalized, result.PenaltyMS = true, state.WaitMS
 		}
-		if wide := peek.peeks[2].Decision; x.readState && peek.Rule.Overage != 0 {
-			r.Billed = Billed{Included: peek.Ref.Spec.Limit, Used: wide.Limit - wide.Remaining}
-			r.Billed.Over = peek.terms(bill, r.Billed.Included, r.Billed.Used).Over(r.Billed.Used)
-		} else if r.Decision.Allowed == 0 && r.Decision.WaitMS >= 0 && !r.Penalized {
-			r.LossMS = peek.peeks[2].Decision.ResetMS
+		if wide := r.peeks[2].Decision; x.readState && r.Rule.Overage != 0 {
+			result.Billed = Billed{Included: r.Ref.Spec.Limit, Used: wide.Limit - wide.Remaining}
+			result.Billed.Over = r.terms(bill, result.Billed.Included, result.Billed.Used).Over(result.Billed.Used)
+		} else if result.Decision.Allowed == 0 && result.Decision.WaitMS >= 0 && !result.Penalized {
+			result.LossMS = r.peeks[2].Decision.ResetMS
 		}
 	}
 	return all

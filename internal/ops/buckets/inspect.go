@@ -11,7 +11,8 @@ import (
 
 // InspectBucket implements bucketname.Store.
 func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (bucketname.State, error) {
-	if domain := s.Domain([]byte(name.Policy)); domain != nil {
+	domain := s.Domain([]byte(name.Policy))
+	if domain != nil {
 		name.Bucket = withTag(domain, name.Bucket)
 	}
 	bucket, err := s.bucketNamed(name)
@@ -21,7 +22,7 @@ func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (buck
 	found := s.stateOf(&bucket, s.cfg.Clock())
 	found.Name = name
 	var rule *envoyconfig.Rule
-	if domain := s.Domain([]byte(name.Policy)); domain != nil {
+	if domain != nil {
 		rule, found.Name.Bucket = describeDescriptor(domain, name.Bucket, bucket.Name)
 		found.Shadow = domain.Shadow
 	}
@@ -53,7 +54,9 @@ func (s *Service) stateOf(b *owner.Bucket, now int64) bucketname.State {
 
 // peekBucket fills found by peeks at a bucket whose key and limit are known.
 func (s *Service) peekBucket(ctx context.Context, bucket owner.Bucket, found *bucketname.State) error {
-	x := &Explanation{s: s, req: limit.Request{Cost: 1, Peek: true}, readState: true, readings: []reading{{Bucket: bucket}}}
+	x := s.NewExplanation(limit.Request{Cost: 1})
+	x.readState = true
+	x.readings = []reading{{Bucket: bucket}}
 	if err := s.engine.Ask(ctx, x.Operations(s.cfg.Clock())...); err != nil {
 		return err
 	}

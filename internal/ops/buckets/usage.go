@@ -156,8 +156,8 @@ func (q *UsageQuery) Results() ([]Usage, error) {
 	all := make([]Usage, 0, len(q.readings))
 	firstOwn := len(q.readings) - len(q.own)
 	for i := range q.readings {
-		peek := &q.readings[i]
-		u, err := peek.usage(q.now, q.previous)
+		r := &q.readings[i]
+		u, err := r.usage(q.now, q.previous)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func (q *UsageQuery) Results() ([]Usage, error) {
 			if q.own[i-firstOwn].AnyTier && u.Used == 0 && u.Previous == nil {
 				continue // nothing shows that the client has this plan
 			}
-			u.Per = valuesBesideClient(peek.Ref.Key)
+			u.Per = valuesBesideClient(r.Ref.Key)
 		}
 		all = append(all, u)
 	}

@@ -95,7 +95,7 @@ func (s *Service) usageOf(ctx context.Context, plans *plans, l *listing, previou
 	l.readings = l.readings[:0]
 	for i := range l.buckets {
 		slice.Check()
-		l.readings = append(l.readings, plans.peek(&l.buckets[i]))
+		l.readings = append(l.readings, plans.readingOf(&l.buckets[i]))
 	}
 	q := UsageQuery{s: s, previous: previous, readings: l.readings}
 	all, err := q.read(ctx)

@@ -43,9 +43,9 @@ func (s *Service) plansOf(name string) (*plans, error) {
 	return nil, decide.Errorf(activity.ErrNoBuckets, "no policy or shared bucket is named %s", quoted)
 }
 
-// peek returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
+// readingOf returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
 // client's record selects, or else that of the last charge.
-func (p *plans) peek(scanned *policy.Ask) reading {
+func (p *plans) readingOf(scanned *policy.Ask) reading {
 	var hasRecord bool
 	p.about, hasRecord = p.view.RequestOf(scanned.Key, p.now)
 	about := &p.about
@@ -57,15 +57,15 @@ func (p *plans) peek(scanned *policy.Ask) reading {
 	granted := p.view.Personalize(&policy.Ask{Spec: p.First.Spec}, p.First, about)
 	rule := cmp.Or(likeliest(candidates, scanned.Spec, granted), p.First)
 
-	peek := reading{Bucket: owner.Bucket{Rule: rule, Ref: policy.Ask{Slot: scanned.Slot, Key: scanned.Key}}, scanned: true}
-	owner.UseRule(&peek.Ref, rule)
-	peek.granted = p.view.Personalize(&peek.Ref, rule, about)
+	r := reading{Bucket: owner.Bucket{Rule: rule, Ref: policy.Ask{Slot: scanned.Slot, Key: scanned.Key}}, scanned: true}
+	owner.UseRule(&r.Ref, rule)
+	r.granted = p.view.Personalize(&r.Ref, rule, about)
 	// The last charge may predate today's grant, or include one that was removed.
 	grantMayDiffer := granted > 0 || scanned.Spec.Limit > rule.Limit && p.takesGrants(rule, about)
 	if !byRecord && !grantMayDiffer {
-		peek.Ref.Spec = scanned.Spec
+		r.Ref.Spec = scanned.Spec
 	}
-	return peek
+	return r
 }
 
 // nameOf returns the policy under which a window was counted, or "" if that is not known.
