@@ -76,9 +76,10 @@ func (f *ForwardedCall) Execute(b, request []byte) ([]byte, error) {
 			return b, owner.ErrNotOwner
 		}
 	}
-	validHit := op != owner.OpDecide && r.IsHit(op) && f.e.cfg.PolicyBuckets != nil
-	if op != owner.OpDecide && !validHit {
-		return b, owner.ErrMalformed
+	if op != owner.OpDecide {
+		if !r.IsHit(op) || f.e.cfg.PolicyBuckets == nil {
+			return b, owner.ErrMalformed
+		}
 	}
 	return f.decide(b, op)
 }
