@@ -144,7 +144,7 @@ func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes in
 	}
 	if pool := &s.pools[sl.level(strangerRank)]; !pool.has(sl.number) {
 		pool.add(sl.number)
-		s.usedSlots.add(sl.number)
+		s.usedSlots.add(sl.number) // before its first entry, a slot is in no pool
 	}
 	return e, bytes + newBytes(len(c.key), &c.bucket)
 }
