@@ -19,7 +19,7 @@ Command names are case-insensitive. Keys and values are binary-safe. A "map" is 
 RESP2 and a map in RESP3. An invalid argument causes an error that names it, and changes nothing.
 ` + "`RL.HELP command` and `COMMAND DOCS`" + ` also show a command's complexity and first version.
 
-The [category](security.md#the-acl-file) determines who may run a command; @connection is for every user.
+The [category](../operating/security.md#the-acl-file) determines who may run a command; @connection is for every user.
 For clients that cannot send a name with two dots, the second is optional, as in RL.POLICYSET.
 `)
 	table := Table()

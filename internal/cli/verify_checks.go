@@ -145,7 +145,7 @@ func whyOtherStatus(status, allowed int) string {
 		return "The caller ignores the denial, or an error page hides it. In nginx, satisfy any can do that, or a named location as the page for 403."
 	case http.StatusForbidden:
 		return "nginx gets each denial as 403, and an error_page of the site keeps it from becoming 429. " +
-			"See docs/reference/init.md#nginx. With another proxy, remove deny=403 from the check."
+			"See docs/reference/deployment.md#nginx. With another proxy, remove deny=403 from the check."
 	case http.StatusInternalServerError:
 		return "nginx turns a check's 429 into 500. Its check needs deny=403, as in the files of rlserver init."
 	}

@@ -17,7 +17,7 @@ import (
 func TestDocumentedACL(t *testing.T) {
 	examples := slices.Concat(
 		servertest.PageBlocks(t, "docs/operating/security.md", "acl"),
-		servertest.PageBlocks(t, "docs/reference/security.md", "acl"),
+		servertest.PageBlocks(t, "docs/operating/security.md", "acl"),
 	)
 	users, err := commands.ParseACL(strings.NewReader(strings.Join(examples, "")))
 	if err != nil {

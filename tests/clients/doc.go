@@ -1,5 +1,5 @@
 // Package clients tests rlserver with real Redis clients in several languages. Each client has a
-// small program, or snippet, to which docs/reference/redis-libraries.md links. For clients that cannot be
+// small program, or snippet, to which docs/guides/other-languages.md links. For clients that cannot be
 // installed, the tests replay recorded handshakes.
 //
 // With -short, only the Go clients and redis-cli run. scripts/install-test-deps

@@ -13,14 +13,14 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-const page = "../../docs/reference/redis-libraries.md"
+const page = "../../docs/guides/other-languages.md"
 
-var update = flag.Bool("update", false, "copy the excerpts into docs/reference/redis-libraries.md")
+var update = flag.Bool("update", false, "copy the excerpts into docs/guides/other-languages.md")
 
 // fence matches a Markdown code block that follows a link to a file in tests/clients.
 var fence = regexp.MustCompile(`(\(\.\./\.\./tests/clients/([^)]+)\):\n\n` + "```[a-z]+\n)((?s:.*?))\n```\n")
 
-// TestDocsSnippets checks that docs/reference/redis-libraries.md links to every client program, and that its
+// TestDocsSnippets checks that docs/guides/other-languages.md links to every client program, and that its
 // excerpts match the programs.
 func TestDocsSnippets(t *testing.T) {
 	doc := readFile(t, page)
@@ -72,7 +72,7 @@ func excerpt(t *testing.T, file string) string {
 	return ""
 }
 
-// TestDocsTable checks the compatibility table in docs/reference/redis-libraries.md against the tested clients
+// TestDocsTable checks the compatibility table in docs/guides/other-languages.md against the tested clients
 // and protocols.
 func TestDocsTable(t *testing.T) {
 	_, doc, _ := strings.Cut(readFile(t, page), "\n## Tested libraries\n")
@@ -101,7 +101,7 @@ func TestDocsTable(t *testing.T) {
 	}
 }
 
-// TestDocsHandshakes checks that docs/reference/redis-libraries.md links to every recorded handshake, and that
+// TestDocsHandshakes checks that docs/guides/other-languages.md links to every recorded handshake, and that
 // its links into tests/clients are valid.
 func TestDocsHandshakes(t *testing.T) {
 	doc := readFile(t, page)

@@ -41,7 +41,7 @@ func TestClusterSnippetsChargeOnce(t *testing.T) {
 	var all []client
 	for _, c := range clusteredClients() {
 		// Skip Debian's redis-py: no option stops its RedisCluster from resending a command whose
-		// reply was lost. See docs/reference/redis-libraries.md.
+		// reply was lost. See docs/guides/other-languages.md.
 		if c.name != "redis-py" {
 			all = append(all, c.client)
 		}

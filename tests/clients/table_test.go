@@ -8,7 +8,7 @@ import (
 
 // client describes a Redis client library and the program that tests it.
 type client struct {
-	name     string   // library name in docs/reference/redis-libraries.md
+	name     string   // library name in docs/guides/other-languages.md
 	snippet  string   // source file of the program
 	build    []string // command that compiles the program; nil if none is needed
 	run      []string // command that runs the program; the host and comma-separated ports are appended

@@ -130,7 +130,7 @@ func TestLastBackupMetric(t *testing.T) {
 
 // The manual's user for backups must lose each new command of @admin too.
 func TestBackupUserChangesNothing(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/storage.md")
+	page, err := os.ReadFile("../../docs/reference/memory.md")
 	if err != nil {
 		t.Fatal(err)
 	}

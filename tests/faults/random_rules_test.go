@@ -11,7 +11,7 @@ import (
 )
 
 // rule is a reason for which a count may differ from the replies that its client got. Nothing else widens
-// the ledger's bounds. docs/reference/guarantees.md explains each one.
+// the ledger's bounds. docs/operating/failures.md explains each one.
 type rule string
 
 const (
@@ -45,7 +45,7 @@ func allRules() []rule {
 }
 
 func TestRulesAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/guarantees.md")
+	page, err := os.ReadFile("../../docs/operating/failures.md")
 	if err != nil {
 		t.Fatal(err)
 	}

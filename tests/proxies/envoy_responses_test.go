@@ -13,7 +13,7 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-const responsesPage = "../../docs/guides/recipes/envoy-responses.md"
+const responsesPage = "../../docs/guides/envoy.md"
 
 // responsesFile returns the code block of responsesPage that has the given file name.
 func responsesFile(t *testing.T, name string) string {

@@ -57,7 +57,7 @@ func (d deployment) envoy(t *testing.T) proxy {
 func (d deployment) nginx(t *testing.T) proxy {
 	t.Helper()
 	p := d.configure(t, nginx(), "--proxy", "nginx")
-	servertest.ReplaceFile(t, filepath.Join(p.files, "nginx.conf"), []byte(servertest.PageBlocks(t, "docs/reference/init.md", "nginx")[0]+`
+	servertest.ReplaceFile(t, filepath.Join(p.files, "nginx.conf"), []byte(servertest.PageBlocks(t, "docs/reference/deployment.md", "nginx")[0]+`
 		http {
 			include /etc/rlserver/proxy/http.conf;
 			access_log off;
