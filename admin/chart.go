@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/ops"
@@ -21,8 +22,15 @@ const (
 
 // chart plots allowed and denied decisions per second. The newest point is at the right edge.
 type chart struct {
-	Allowed, Denied string   // points of SVG polylines
+	Allowed, Denied curve
 	Ticks           []string // labels of the vertical axis, from the top down to 0
+}
+
+// curve holds points for SVG. A node has no figures from before its start, so the line begins with a gap.
+type curve struct {
+	Area    string // below both lines
+	Partial string // the line while only some of the nodes have figures, so that it may be too low
+	Whole   string // the line since all have figures
 }
 
 // mark is a change of the history at its place in the chart.
@@ -47,20 +55,42 @@ func (s *Server) chartMarks(ctx context.Context, caller ops.Caller, points []adm
 	return marks
 }
 
-func newChart(history []adminapi.Point) chart {
+// lastStart returns when the youngest of the nodes with figures started, or now if there is none.
+func lastStart(nodes []adminapi.Node, now time.Time) time.Time {
+	var uptimes []int64
+	for _, n := range nodes {
+		if n.Figures != nil {
+			uptimes = append(uptimes, n.Figures.UptimeSeconds)
+		}
+	}
+	if len(uptimes) == 0 {
+		return now
+	}
+	return now.Add(-time.Duration(slices.Min(uptimes)) * time.Second)
+}
+
+// newChart plots a history that has the figures of all nodes only from wholeSince on.
+func newChart(history []adminapi.Point, wholeSince time.Time) chart {
 	const intervals = 4
+	whole, _ := slices.BinarySearchFunc(history, wholeSince, func(p adminapi.Point, t time.Time) int { return p.At.Compare(t) })
+	first := slices.IndexFunc(history[:whole], func(p adminapi.Point) bool { return p.Allowed+p.Denied > 0 })
 	peak := 0.0
 	for _, p := range history {
 		peak = max(peak, p.Allowed, p.Denied)
 	}
 	tick := roundUp(peak / intervals)
-	line := func(value func(adminapi.Point) float64) string {
+	line := func(value func(adminapi.Point) float64) (c curve) {
 		points := make([]string, len(history))
 		for i, p := range history {
 			x := chartWidth * float64(i) / float64(len(history)-1)
 			points[i] = fmt.Sprintf("%.1f,%.1f", x, chartHeight*(1-value(p)/(tick*intervals)))
 		}
-		return strings.Join(points, " ")
+		c.Area = strings.Join(points, " ")
+		c.Whole = strings.Join(points[whole:], " ")
+		if first >= 0 {
+			c.Partial = strings.Join(points[first:min(whole+1, len(points))], " ") // it joins the whole line
+		}
+		return c
 	}
 	c := chart{
 		Allowed: line(func(p adminapi.Point) float64 { return p.Allowed }),

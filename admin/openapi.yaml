@@ -924,7 +924,9 @@ components:
           properties: {allowed: {type: number}, denied: {type: number}, fallbacks: {type: number}}
         history:
           type: array
-          description: Decisions per second of the nodes with figures, in 90 steps of 10 seconds, oldest first.
+          description: >-
+            Decisions per second of the nodes with figures, in 90 steps of 10 seconds, oldest first.
+            A node adds nothing to the steps before its start, which its uptime_seconds tells.
           items:
             type: object
             additionalProperties: false

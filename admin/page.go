@@ -130,13 +130,14 @@ func (s *Server) view(r *http.Request) *view {
 	limits := s.limitsFor(s.caller(r))
 	caller, policies := limits.caller, limits.policies
 	snapshot, report := s.gather(r.Context())
-	v := &view{Status: newStatus(&snapshot, &report, limits, s.cfg.Now())}
+	now := s.cfg.Now()
+	v := &view{Status: newStatus(&snapshot, &report, limits, now)}
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
 	switch name {
 	case "policies":
-		v.Policies = newPoliciesView(&report, limits, s.cfg.Now())
+		v.Policies = newPoliciesView(&report, limits, now)
 	case "clients":
 		v.Clients = newClientsView(topRows(&report, byAsked, policies, caller))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone
@@ -152,6 +153,7 @@ func (s *Server) view(r *http.Request) *view {
 	default:
 		v.LiveURL = q.Subject.URL("/live")
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
+		v.Overview.Chart = newChart(v.Status.History, lastStart(v.Status.Nodes, time.Unix(0, now)))
 		v.Overview.Marks = s.chartMarks(r.Context(), caller, v.Status.History)
 		if q.Subject.Empty() { // a search lists the changes of its subject instead
 			v.Overview.Latest = s.latestChange(r.Context(), caller)

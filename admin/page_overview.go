@@ -29,10 +29,7 @@ type tile struct {
 }
 
 func newOverview(status *adminapi.Status, denied iter.Seq[adminapi.TopRow]) *overview {
-	o := &overview{
-		Chart: newChart(status.History), DeniedPercent: "0",
-		Denied: keyRows(denied, func(r adminapi.TopRow) bool { return !r.Shadow }),
-	}
+	o := &overview{DeniedPercent: "0", Denied: keyRows(denied, func(r adminapi.TopRow) bool { return !r.Shadow })}
 	if r := status.Rates; r.Denied > 0 {
 		o.DeniedPercent = display.Percent(r.Denied / (r.Allowed + r.Denied))
 	}

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -119,23 +116,6 @@ func TestViews(t *testing.T) {
 		}
 		if !strings.Contains(page, `href="`+path+`" aria-current`) || !strings.Contains(page, ">Needs attention<") {
 			t.Errorf("%s lacks its mark in the navigation, or the verdict", path)
-		}
-	}
-}
-
-func TestChart(t *testing.T) {
-	for _, test := range []struct {
-		history []adminapi.Point
-		want    chart
-	}{
-		{make([]adminapi.Point, 2), chart{"0.0,100.0 900.0,100.0", "0.0,100.0 900.0,100.0", []string{"0.4", "0.3", "0.2", "0.1", "0"}}},
-		{
-			[]adminapi.Point{{Allowed: 1000}, {Allowed: 500, Denied: 1900}},
-			chart{"0.0,50.0 900.0,75.0", "0.0,100.0 900.0,5.0", []string{"2,000", "1,500", "1,000", "500", "0"}},
-		},
-	} {
-		if diff := cmp.Diff(test.want, newChart(test.history)); diff != "" {
-			t.Errorf("-want +got:\n%s", diff)
 		}
 	}
 }

@@ -76,7 +76,9 @@ func TestDashboardInBrowser(t *testing.T) {
 	d.shows("#health.good", "Healthy")
 	d.shows("#tile-members.good", "3 of 3 up1 gateway")
 	d.shows(".denials tr:nth-child(10) a", "client-")
-	d.Until(`[...document.querySelector("polyline.denied").points].some(point => point.y < 100)`)
+	d.Until(`[...document.querySelectorAll("polyline.denied")].flatMap(line => [...line.points]).some(point => point.y < 100)`)
+	d.Until(`[...document.querySelectorAll("polyline")].every(line => [...line.points].every(point => point.x > 0))`)
+	d.Until(`(box => box.y > 100 && box.height < 10)(document.querySelector(".mark path").getBBox())`) // below the axis
 	showsTraffic("healthy")
 
 	all[1].Kill(t)
