@@ -92,7 +92,12 @@ func (w *hashWatch) noteDifference(d activity.Difference) {
 	}
 }
 
-// comparison has the hashes of the members that have answered.
+// comparison has the hashes of the members that have answered. A majority is more than half of all members, and also
+// more than half of the voters. The contents of the history and the copies of gateways are not compared.
+//
+// A damaged member refuses changes and passes the leadership on, and counts as a failed voter. It still answers the callers
+// that ignore /readyz, with its own policies. After a restart, it may serve slots, even those of another owner, until
+// it has compared its first hashes.
 type comparison struct {
 	members int
 	voters  []string               // IDs

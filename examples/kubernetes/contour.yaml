@@ -33,7 +33,8 @@ spec:
   services:
     - {name: rlserver, port: 10379}
   # A flood would outlast a short timeout, and then pass. The price is that a request to a silent pod waits
-  # this long, until Kubernetes sees that the pod is not ready. Contour reads this value only when it starts.
+  # this long, until Kubernetes sees that the pod is not ready, after about ten seconds.
+  # Contour reads this value only when it starts.
   timeoutPolicy: {response: 10s}
   # By default, requests pass unchecked while 1,024 others wait for an answer.
   circuitBreakerPolicy: {maxRequests: 1000000, maxPendingRequests: 1000000}

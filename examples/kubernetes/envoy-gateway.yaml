@@ -40,6 +40,7 @@ spec:
           retryOn: {triggers: [connect-failure, refused-stream]}
           perRetry:
             backOff: {baseInterval: 2ms, maxInterval: 10s}
+        # This avoids a silent pod. Until its first request, Envoy runs these checks only once a minute.
         healthCheck:
           panicThreshold: 1
           active: {type: GRPC, interval: 250ms, timeout: 1s, unhealthyThreshold: 2}

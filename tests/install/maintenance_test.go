@@ -76,7 +76,7 @@ func (s *site) stopSooner(t *testing.T, hosts ...string) {
 	}
 }
 
-// maintain does the four jobs of the page "Maintain a deployment".
+// maintain changes the secrets, renews the certificates, upgrades the package and replaces a machine, as the manual says.
 func (s *site) maintain(t *testing.T) {
 	t.Helper()
 	s.stopSooner(t, "10.0.0.5", "10.0.0.6", "10.0.0.7")
@@ -91,7 +91,7 @@ func (s *site) maintain(t *testing.T) {
 
 	run(t, root, "make", "dist", "VERSION=99.0.0", "DIST="+s.dir+"/next", "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb")
 	s.run(t, "rm dist/rlserver_*; cp next/* dist")
-	s.underTraffic(t, "upgrade", func() { s.run(t, block(t, maintenancePage, "--out production\n")) })
+	s.underTraffic(t, "upgrade", func() { s.run(t, block(t, upgradePage, "--out production\n")) })
 	s.await(t, "the nodes and the gateway are upgraded", `rlserver status --json | jq -e '[.nodes[].figures.version] == [range(4) | "99.0.0"]'`)
 
 	s.add(t, 8)

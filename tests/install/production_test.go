@@ -15,6 +15,7 @@ import (
 const (
 	productionPage  = "docs/operating/production.md"
 	maintenancePage = "docs/operating/maintenance.md"
+	upgradePage     = "docs/operating/upgrading.md"
 	proxyHost       = "10.0.0.5"
 )
 
@@ -118,7 +119,7 @@ func (s *site) startProxy(t *testing.T, proxy string) {
 	s.runOn(t, proxyHost, command+" &>/run/"+proxy+".log &")
 }
 
-// startApplications runs the page's two programs in one process, followed by testdata/applications.py.
+// startApplications runs the page's program in one process, followed by testdata/applications.py.
 func (s *site) startApplications(t *testing.T) {
 	t.Helper()
 	programs := strings.Join(servertest.PageBlocks(t, productionPage, "python"), "\n")

@@ -10,6 +10,7 @@ replicas: 3
 
 # An upgrade is refused while a pod is not ready, unless this is the number of the new revision,
 # which the refusal names. So a value that you leave here does not affect later upgrades.
+# Forcing an upgrade is safe if no pod restarts, as when only the policies change.
 forceRevision: 0
 
 # --max-memory of each node. The container's memory limit follows from it:
@@ -33,7 +34,8 @@ drainTimeoutSeconds: 20
 autoRemove: 1m
 
 # The label of each pod that becomes its --failure-zone, such as topology.kubernetes.io/zone, which
-# Kubernetes copies from the machine since 1.35. A pod without the label has no zone.
+# Kubernetes copies from the machine since 1.35. An older Kubernetes needs an admission webhook for that.
+# A pod without the label has no zone, so check failure_zone in RL.CLUSTER.STATUS.
 failureZoneLabel: ""
 
 # More flags of the server, such as {log-level: debug, on-error: closed}. grpc-max-connection-age is 2m,
@@ -64,7 +66,7 @@ prune: false
 # A secret with the keys password, admin-password, cluster-secret and gateway-secret.
 existingSecret: ""
 # A secret with the keys tls.crt, tls.key and ca.crt, for the admin port. The certificate
-# must name the admin service, such as rlserver-admin.NAMESPACE.svc.
+# must name the admin service, such as rlserver-admin.NAMESPACE.svc. A generated one lasts ten years.
 existingTLSSecret: ""
 
 # More users than default and admin, as the text of an ACL file: --set-file acl.text=users.acl.
@@ -81,6 +83,8 @@ tls:
   enabled: false
   # If set, every caller needs a client certificate from the authority in ca.crt, also on the admin port.
   # It names a secret with such a tls.crt and tls.key, for the probes, the job and Prometheus.
+  # If a pod refuses that certificate, Kubernetes does not restart the pod. Meanwhile, the liveness probe
+  # notices only a pod that answers no TLS handshake.
   clientCertificateSecret: ""
   # A secret whose key ca.crt has the authorities of client certificates, in place of that in existingTLSSecret.
   # With it, a new authority for the server's certificate locks no caller out.
@@ -89,6 +93,7 @@ tls:
 # The pods that may ask for decisions over HTTP and gRPC without a password, as in the list "from" of a
 # NetworkPolicy. They can use up anybody's quota, but do nothing else. The chart closes these two ports
 # to all other pods. That needs a network plugin that enforces policies; without one, every pod may ask.
+# Any proxy that cannot send a password needs this value, such as Istio, Contour, kgateway or Emissary.
 anonymousProxies: []
 #  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: envoy-gateway-system}}
 

@@ -1,8 +1,19 @@
-# This continues the programs of the page "Deploy to production", which define r and limiter.
+# This continues the program of the page "Deploy to production", which defines limiter.
 import os
 import time
+from urllib.parse import urlsplit
 
-from redis import RedisError
+from redis import RedisError, Sentinel
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+# A Redis library connects as that page describes.
+urls = [urlsplit("//" + node) for node in os.environ["LIMITER_NODES"].split(",")]
+nodes = [(url.hostname, url.port) for url in urls]
+options = dict(username=os.environ["LIMITER_USER"], password=os.environ["LIMITER_PASSWORD"], ssl=True, ssl_ca_certs="ca.crt",
+               socket_timeout=0.2, socket_connect_timeout=0.2, retry=Retry(NoBackoff(), 0))
+r = Sentinel(nodes, sentinel_kwargs=options, **options).master_for("rlserver")
+allowed = r.execute_command("RL.CHECK", "user:42")[0]
 
 
 def ask(name):
