@@ -25,6 +25,8 @@ const (
 
 // stocks holds the units that this node has charged in advance to other nodes' buckets. No request waits for a
 // prefetch: while a stock is empty, requests go to the owner. The units of an evicted stock stay charged.
+// So do those of a node that crashes, until the bucket refills. A node goes on using its stock if the bucket is
+// reset or its owner is down.
 type stocks struct {
 	e     *Engine
 	table *bucketTable[bucketStock]

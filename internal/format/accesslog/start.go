@@ -10,6 +10,10 @@ import (
 // lineStarts finds out what the lines of one file in a common format begin with. Of two addresses, the first is
 // either the host that the visitor asked for, or X-Forwarded-For before the peer. Only the other lines can
 // tell, and they vote, because a visitor chooses both the host and the header of its own line.
+//
+// A line votes for the host if it begins with a name, or with an address and a port. It votes for the header if it
+// begins with - or a list, or with a public address before a private or trusted one. The lines vote until maxWaiting
+// bytes after the first line with two addresses. In a tie the host comes first, unless no line has voted.
 type lineStarts struct {
 	hosts, headers int        // the lines that seem to begin with each
 	pairs          bool       // some line begins with two addresses

@@ -8,6 +8,9 @@ import (
 )
 
 // setTime gives e the time at which its request began, which is when a limiter would have been asked.
+//
+// Envoy, Traefik, HAProxy, Apache and a Classic Load Balancer log the start. An Application Load Balancer has it in
+// request_creation_time. nginx, Caddy and W3C logs have the end, so the request's duration is subtracted if the line has it.
 func (p *parser) setTime(e *Entry) error {
 	v := p.values
 	if v[roleDate] != "" && strings.IndexByte(v[roleTime], ':') == len("09") {

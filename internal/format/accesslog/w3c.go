@@ -91,6 +91,8 @@ func (p *parser) matchColumns(values []string) bool {
 var escapedEscape = regexp.MustCompile(`%25([[:xdigit:]]{2})`)
 
 // decodeCloudFront removes the escapes that CloudFront adds to each value. The target keeps those of the visitor.
+// CloudFront logs /café as /caf%25C3%25A9. A log counts as CloudFront's if it has the field x-edge-location, or is a W3C
+// log with tabs between its values and no quotes.
 func decodeCloudFront(values []string) {
 	for r := int(roleAddress); r < len(values); r++ {
 		switch {
