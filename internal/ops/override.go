@@ -22,6 +22,10 @@ type Override struct {
 
 // FindOverride returns the override for the name of a client or the API key of a record. Even with an error, the
 // override's Name is set and may be logged.
+//
+// An API key is refused as forbidden (403) if the caller's key patterns do not allow its client. It is a Conflict
+// (409) if the policy with the override's name is not for that client alone. If a record's name is too long for the
+// name of a policy, the policy's name has a hash of it.
 func FindOverride(view *policy.View, caller Caller, word string) (Override, error) {
 	o := Override{PolicyRef: PolicyRef{Name: overridePrefix + word, Client: word}, view: view}
 	if holder, isKey := ownerOfKey(view.Records(), word); isKey {

@@ -16,6 +16,13 @@ import (
 
 // This file judges what follows the address in a line of a blocklist. Ignoring the rest of a range would
 // block less than the file means.
+//
+//   - A number in a column named prefix, mask or cidr is the prefix length.
+//   - A number in a column named count, hits, reports, score or port, or in that of ipsum, is ignored.
+//   - Another number that fits as a prefix length is refused. If more lines have counts, it only gets a warning.
+//   - An address after "-" or "to", or in a column named end, ends a range. Without a header, so does a higher
+//     address of the same /16 (IPv6: /64). The range counts as the CIDR ranges that cover it.
+//   - A mask is refused.
 
 // listHeader is what a header says about the columns after the address.
 type listHeader struct {

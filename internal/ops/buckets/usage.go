@@ -110,6 +110,12 @@ func (q *UsageQuery) add(rule *policy.Rule, about *policy.Request) error {
 	return err
 }
 
+// addOwnBuckets adds the rows of RL.USAGE with ALL. A policy of another plan has none, and neither has one that
+// always loses to another policy or that an exemption always lifts. If the client's tier is unknown, a policy with
+// TIER has a row only if the client has used its bucket.
+//
+// A further value of PER gives a row if the record, the call or a condition of the policy names it. A pattern names
+// no value, and a condition names an endpoint only if it includes the method, as in "GET /search".
 func (q *UsageQuery) addOwnBuckets(view *policy.View, about *policy.Request) error {
 	all, err := view.OwnBuckets(about)
 	if err != nil {

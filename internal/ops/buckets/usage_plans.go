@@ -44,7 +44,8 @@ func (s *Service) plansOf(name string) (*plans, error) {
 }
 
 // readingOf returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
-// client's record selects, or else that of the last charge.
+// client's record selects, or else that of the last charge. For a client without a record, the list still shows
+// the policy's current limit if the client has a grant, or if the policy is a quota with fixed windows.
 func (p *plans) readingOf(scanned *policy.Ask) reading {
 	var hasRecord bool
 	p.about, hasRecord = p.view.RequestOf(scanned.Key, p.now)
