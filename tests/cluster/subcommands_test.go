@@ -130,7 +130,7 @@ func TestLastBackupMetric(t *testing.T) {
 
 // The manual's user for backups must lose each new command of @admin too.
 func TestBackupUserChangesNothing(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/memory.md")
+	page, err := os.ReadFile("../../docs/operating/backups.md")
 	if err != nil {
 		t.Fatal(err)
 	}
