@@ -12,6 +12,21 @@ import (
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
+// This file compares a node's date with those of the other members. Two dates are far apart from 90 minutes on. A
+// majority is more than half of the members that answer, and at least half of all members. A starting node waits while
+// a majority contradicts it. These are the rarer cases:
+//
+//   - If the majority ends while a node waits for its clock, that node joins with the majority's date, so that the
+//     cluster keeps deciding.
+//   - Without a majority, a starting node takes another member's date if that is far before its own. It does so only if
+//     it has saved buckets, and they are not from a later date. A node without saved buckets keeps its own date.
+//   - A gateway takes the members' date if its own is far from it.
+//   - If a majority contradicts a node that has already joined, the node gives up its slots after 10 seconds, and takes
+//     none until it restarts. It keeps forwarding requests, but refuses changes. This happens to a first node that
+//     started alone with a wrong date.
+//   - A node with files from the future returns to its clock's date if a ready member confirms that date, or if the
+//     date lies in what the node took for its last long downtime. The file downtime records that period.
+
 // dateWait is how long a starting node waits for silent members that could settle its date, times the multiplier.
 const dateWait = 3 * time.Second
 

@@ -167,7 +167,7 @@ var events = []string{
 	"charge", "takeover", "takeover-with-copy", "first-returns", "second-returns", "change", "undo", "reset", "restore", "date",
 }
 
-// allows reports whether an event can come next. It leaves out what "When a count can differ" in guarantees.md excepts.
+// allows reports whether an event can come next. It leaves out what "When a count can differ" in cluster/DESIGN.md excepts.
 func (h *history) allows(event string) bool {
 	switch event {
 	case "takeover", "takeover-with-copy":

@@ -22,6 +22,10 @@ import (
 // reply was lost. If a give-back is lost, the units stay charged. There is no commit message,
 // so a lost message never undoes an allowed request.
 //
+// A client that floods beyond its own limit does not use up a shared one, because early charges take at most an eighth of a
+// bucket's units. If a shared bucket has 800 units left, the flood's denied requests hold at most 100 of them, and only
+// until the give-backs arrive.
+//
 // No owner can deny an END, which ends a reservation, so all owners execute it in the first round.
 type rounds struct {
 	parts      arena[ownerPart]

@@ -22,6 +22,9 @@ const (
 // (denialTime). This node repeats them without forwarding, so a client over its limit costs the
 // bucket's owner almost nothing. It is a set-associative cache. Lookups take no lock and allocate
 // nothing.
+//
+// After a cached denial, the owners of the check's other buckets are normally not asked. So the true wait may be longer
+// than the reply says. RL.TOP counts cached denials like all others.
 type denialCache struct {
 	seed    maphash.Seed
 	entries [denialEntries]atomic.Pointer[denial]

@@ -9,6 +9,13 @@ import (
 )
 
 // The fallback mode local knows a bucket from this node's copy of its slot, and from its owner's last denial.
+//
+// With a copy, the node allows its share of the remaining units, and at least one: 9 of 27, with three nodes. It allows
+// nothing while the bucket is empty or has a penalty.
+//
+// The denials of concurrency limits are not remembered. Any other is forgotten when the owner allows a request of this
+// node for the bucket, when this node forwards a settlement, refund or reset for it, and when the policy or the
+// client's tier, billing date or grant changes.
 
 // known returns the denial of k's bucket i if this node knows that the owner would deny. Otherwise it
 // returns at most how many units remain, which is the capacity if nothing is known.

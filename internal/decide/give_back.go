@@ -20,6 +20,15 @@ const (
 
 // giveBack is the return of one bucket's charge. It undoes the charge by its TakeID, which is exact and needs no reply
 // to the charge. If there is none, or the owner no longer knows it, it refunds what that reply shows as charged.
+//
+// Only a check with a request ID or with several owners has a TakeID. The owner knows it for two seconds, unless the
+// slot moves. Until the give-back arrives, the units count, and can cause the denial of other requests.
+//
+// The units stay charged if they would need a refund, and one of these holds:
+//
+//   - The request has an ID, because another call with that ID may have been allowed.
+//   - The bucket is a leaky bucket, or it is strict and has no fixed window.
+//   - The bucket belongs to a quota whose fixed window ends within refundMargin.
 type giveBack struct {
 	charge  *ownerRequest // a clone
 	index   int           // of the bucket

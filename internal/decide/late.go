@@ -8,6 +8,13 @@ import (
 )
 
 // This file makes an owner's count agree with the answer that the client got without that owner.
+//
+// A slow owner may still execute a request after the fallback has answered, or after Envoy's timeout has ended the wait.
+// So the node listens for the owner's reply for five more seconds. If the fallback has allowed the request and the owner
+// has not charged it, the units become unpaid. If the fallback has not allowed it and the owner has charged it, they are
+// given back. A penalty that the late owner has started stays.
+//
+// A node that stops waits for its corrections until --drain-timeout. A crash loses them, and no metric counts that.
 
 const (
 	maxCorrectionBytes = 32 << 20 // for all corrections that wait for an owner

@@ -113,7 +113,7 @@ func TestRefundMeetsAFailure(t *testing.T) {
 	}
 }
 
-// This is the case "stray refund" of docs/operating/failures.md, which random faults seldom meet.
+// This is the case "stray refund" of cluster/DESIGN.md, which random faults seldom meet.
 func TestRefundAfterAResetTakesOtherUnits(t *testing.T) {
 	c, client := memcluster.NewPair(t, policy.OnErrorClosed), memcluster.KeyOn(1, "c")
 	c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1d ALGO fixed-window")

@@ -188,7 +188,7 @@ func (l *ledger) request(c *idCaller, id string) bool {
 		most := before + cost + l.late + expired*final
 		if c.unanswered > unanswered {
 			// A takeover may have lost the reservation. If the failed owner's count returns, the estimate
-			// stays charged besides the final cost; see "lost reservation" in docs/operating/failures.md.
+			// stays charged besides the final cost; see "lost reservation" in cluster/DESIGN.md.
 			most += estimate
 		}
 		if reply.used > most {

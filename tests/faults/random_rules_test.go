@@ -11,7 +11,7 @@ import (
 )
 
 // rule is a reason for which a count may differ from the replies that its client got. Nothing else widens
-// the ledger's bounds. docs/operating/failures.md explains each one.
+// the ledger's bounds. "When a count can differ" in cluster/DESIGN.md explains each one.
 type rule string
 
 const (
@@ -44,8 +44,8 @@ func allRules() []rule {
 	}
 }
 
-func TestRulesAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operating/failures.md")
+func TestRulesAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../cluster/DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestRulesAreInTheManual(t *testing.T) {
 		}
 	}
 	if !slices.Equal(documented, allRules()) {
-		t.Errorf("the manual has the rules %q, and TestRandomFaults has %q", documented, allRules())
+		t.Errorf("cluster/DESIGN.md has the rules %q, and TestRandomFaults has %q", documented, allRules())
 	}
 }
 

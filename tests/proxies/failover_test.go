@@ -23,7 +23,7 @@ const (
 	recovery = 3 * time.Second
 	// faultLength leaves time after the recovery, in which each request must get its decision.
 	faultLength = recovery + 2500*time.Millisecond
-	// lastMoments is how long before a crash a charge may be lost, as docs/operating/failures.md says.
+	// lastMoments is how long before a crash a charge may be lost, as cluster/DESIGN.md says.
 	lastMoments = 1050 * time.Millisecond
 	// customers is the number of clients of each kind, which is enough for every node to own some.
 	customers = 12
@@ -227,7 +227,7 @@ func (c *cluster) disturb(t *testing.T, kind string, n *harness.Node) {
 	c.events = append(c.events, event{"return", returned, time.Now()})
 }
 
-// unknownUnits returns the units of a process's fallback that docs/operating/failures.md does not promise to charge.
+// unknownUnits returns the units of a process's fallback that cluster/DESIGN.md does not promise to charge.
 func unknownUnits(t *testing.T, n *harness.Node) int {
 	t.Helper()
 	_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
