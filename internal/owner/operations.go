@@ -131,6 +131,7 @@ type Inspect struct {
 	PenaltyMS int64 // the time until a running penalty ends
 	FullIn    int64 // the time until the bucket of a key is full
 	FullAt    int64 // the same as a date, or 0 if the owner is too old to tell
+	WaitMS    int64 // the wait of a request for one unit if none remains, or 0 if the owner is too old to tell
 }
 
 func (*Inspect) kind() kind         { return kind{code: 15, since: release070, named: true} }
@@ -141,7 +142,8 @@ func (o *Inspect) reply(c *codec) {
 		stored := policy.Ask{Spec: o.Info.Spec}
 		c.spec(&stored)
 		o.Info.Spec = stored.Spec
-		c.signed(&o.Info.Remaining, &o.Info.ResetMS, &o.Info.IdleMS, &o.Info.Bytes, &o.PenaltyMS, &o.FullIn, &o.FullAt)
+		c.signed(&o.Info.Remaining, &o.Info.ResetMS, &o.Info.IdleMS, &o.Info.Bytes)
+		c.signed(&o.PenaltyMS, &o.FullIn, &o.FullAt, &o.WaitMS)
 	}
 }
 
@@ -150,10 +152,13 @@ func (o *Inspect) run(s *Store, now int64) error {
 		if o.Info, o.Found = s.Inspector.Inspect(o.Ref.Key, now); o.Found {
 			o.FullIn, _ = s.Inspector.FullIn(o.Ref.Key, now)
 			o.FullAt = now + o.FullIn
+			o.WaitMS = o.wait(s, now)
 		}
 		return nil
 	}
-	o.Info, o.Found = s.Inspector.InspectPolicy(o.Ref.Slot, o.Ref.Key, now)
+	if o.Info, o.Found = s.Inspector.InspectPolicy(o.Ref.Slot, o.Ref.Key, now); o.Found {
+		o.WaitMS = o.wait(s, now)
+	}
 	if o.Ref.Penalty == 0 {
 		return nil
 	}
@@ -165,6 +170,20 @@ func (o *Inspect) run(s *Store, now int64) error {
 		o.Info, o.Found = state.Info{Spec: o.Ref.Spec, Remaining: o.Ref.Spec.Capacity()}, true
 	}
 	return nil
+}
+
+// wait peeks at an empty bucket with the limit that it has stored. A peek that fails leaves the wait unknown.
+func (o *Inspect) wait(s *Store, now int64) int64 {
+	var d limit.Decision
+	oneUnit := limit.Request{Cost: 1, Peek: true}
+	switch {
+	case o.Info.Remaining > 0:
+	case o.Rule == nil:
+		d, _ = s.Keys.Decide(o.Ref.Key, o.Info.Spec, oneUnit, now)
+	default:
+		d, _ = s.peek(&policy.Ask{Slot: o.Ref.Slot, Key: o.Ref.Key, Spec: o.Info.Spec}, oneUnit, now)
+	}
+	return d.WaitMS
 }
 
 // Peek decides a request for one bucket of a policy without charging it. To another node, it is a decision.

@@ -39,7 +39,7 @@ func examples() []example {
 		{&Refund{Bucket: key, Units: 2, Found: true, Returned: 1, Remaining: 5}, "0c07016b000002", "01020a"},
 		{&Reset{Bucket: tagged, Changed: true}, "0d07000100030423372d30", "01"},
 		{&Pause{Bucket: Bucket{Ref: withSpec}, Length: 1e6, Decision: limit.Decision{Limit: 5, WaitMS: 1, ResetMS: 2}}, "0e07016b00010000058094ebdc0305c0843d", "000a000204"},
-		{&Inspect{Bucket: Bucket{Rule: rule, Ref: withSpec}, Found: true, Info: state.Info{Spec: spec, Remaining: 4}, PenaltyMS: 6}, "0f07016b0101030000058094ebdc0305", "0000058094ebdc0305080000000c0000"},
+		{&Inspect{Bucket: Bucket{Rule: rule, Ref: withSpec}, Found: true, Info: state.Info{Spec: spec, Remaining: 4}, PenaltyMS: 6, WaitMS: 7}, "0f07016b0101030000058094ebdc0305", "0000058094ebdc0305080000000c00000e"},
 	}
 }
 

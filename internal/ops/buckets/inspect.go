@@ -1,6 +1,7 @@
 package buckets
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
@@ -88,7 +89,8 @@ func (s *Service) inspectStored(ctx context.Context, bucket owner.Bucket, found 
 		Allowed: min(info.Remaining, 1), Limit: info.Spec.Burst, Remaining: info.Remaining, ResetMS: info.ResetMS,
 	}
 	if info.Remaining == 0 {
-		found.Decision.WaitMS, found.AtMost = info.ResetMS, true
+		found.Decision.WaitMS = cmp.Or(op.WaitMS, info.ResetMS)
+		found.AtMost = op.WaitMS == 0
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ type State struct {
 	// Decision has the Remaining and ResetMS of the bucket as it is.
 	Decision  limit.Decision
 	Used      int64 // as in RL.USAGE, so it can exceed the limit
-	AtMost    bool  // Decision.WaitMS is only an upper bound
+	AtMost    bool  // Decision.WaitMS is only an upper bound, because the owner is too old to tell
 	Penalized bool
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
