@@ -82,6 +82,7 @@ paths:
       - {name: tier, in: query, description: Of the client's request., schema: {type: string}}
       - {name: endpoint, in: query, description: Of the client's request., schema: {type: string}}
       - {name: attrs, in: query, description: 'Of the request, as in region=eu city="New York".', schema: {type: string}}
+      - {name: address, in: query, description: "The visitor's whole IPv6 address, if the attribute address is its /64.", schema: {type: string}}
       - {name: policy, in: query, description: "The policy of bucket, or envoy:DOMAIN.", schema: {type: string}}
       - {name: bucket, in: query, description: One bucket as RL.TOP lists it., schema: {type: string}}
       - {name: key, in: query, description: A key of RL.ALLOW. It stands alone., schema: {type: string}}

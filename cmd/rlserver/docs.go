@@ -12,14 +12,19 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
 )
 
 // writeDocs runs `rlserver docs DIR`, which generates the reference pages. Tests fail if the pages
-// in docs/reference are stale.
-func writeDocs(args []string) error {
+// in docs/reference are stale. With --man in place of DIR, it prints the man page for the packages.
+func writeDocs(args []string, stdout io.Writer) error {
 	if len(args) != 1 {
 		return errors.New("usage: rlserver docs DIR")
+	}
+	if args[0] == "--man" {
+		_, err := io.WriteString(stdout, cli.ManPage(fullVersion()))
+		return err
 	}
 	return errors.Join(
 		writePage(filepath.Join(args[0], "commands.md"), commands.Markdown),

@@ -39,7 +39,7 @@ func runOn(platform node.Platform) int {
 // run executes a subcommand or the server, and returns the exit code. Canceling ctx stops the
 // server, and a signal on hangup reloads its users and certificates.
 func run(ctx context.Context, platform node.Platform, args []string, lookupEnv func(string) (string, bool), hangup <-chan os.Signal, stdout, stderr io.Writer) int {
-	process := cli.Process{LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
+	process := cli.Process{Version: fullVersion(), LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
 	process.Interactive = cli.AreTerminals(os.Stdin, stderr)
 	if gogc, _ := lookupEnv("GOGC"); gogc == "" {
 		process.SaveMemory = func() { debug.SetGCPercent(25) }
@@ -53,9 +53,7 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	}
 	switch {
 	case first == "docs":
-		return cli.Report(stderr, writeDocs(rest))
-	case first == "check":
-		args = rest
+		return cli.Report(stderr, writeDocs(rest, stdout))
 	case first != "" && first[0] != '-' && !slices.ContainsFunc(rest, cli.IsHelpFlag):
 		return cli.Report(stderr, cli.UnknownCommand(first))
 	}
@@ -63,16 +61,13 @@ func run(ctx context.Context, platform node.Platform, args []string, lookupEnv f
 	cfg, err := config.Parse(args, lookupEnv, &help)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, cli.Overview(), &help)
+		fmt.Fprint(stdout, cli.Overview(), "\n", &help)
 		return 0
 	case err != nil:
 		return cli.Report(stderr, err)
 	case cfg.PrintVersion:
-		fmt.Fprintf(stdout, "rlserver %s\n", fullVersion())
-		return 0
-	case first == "check":
-		cfg.PrintCheck(stdout, stderr)
-		return 0
+		code, _ := cli.Run(ctx, []string{"version"}, process)
+		return code
 	}
 	log := openLog(stderr, cfg.LogFormat, &cfg.LogLevel)
 	return log.close(serve(ctx, cfg, platform, hangup, log.Logger))

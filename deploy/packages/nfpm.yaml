@@ -31,6 +31,28 @@ contents:
     dst: /usr/lib/systemd/system/rlserver-backup.timer
     expand: true
     file_info: { mode: 0644 }
+  - src: ${SHARE}/rlserver.1.gz
+    dst: /usr/share/man/man1/rlserver.1.gz
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${SHARE}/completions/rlserver.bash
+    dst: /usr/share/bash-completion/completions/rlserver
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${SHARE}/completions/rlserver.fish
+    dst: /usr/share/fish/vendor_completions.d/rlserver.fish
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${SHARE}/completions/rlserver.zsh
+    dst: /usr/share/zsh/vendor-completions/_rlserver
+    packager: deb
+    expand: true
+    file_info: { mode: 0644 }
+  - src: ${SHARE}/completions/rlserver.zsh
+    dst: /usr/share/zsh/site-functions/_rlserver
+    packager: rpm
+    expand: true
+    file_info: { mode: 0644 }
   - dst: /etc/rlserver
     type: dir
     file_info: { mode: 0755 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -19,6 +20,8 @@ import (
 // adminPasswordVariable is read if config.CommandPasswordVariable is not set. A server takes it for the
 // password of its user admin.
 const adminPasswordVariable = "RLSERVER_ADMIN_PASSWORD"
+
+const adminPort = "8379"
 
 // adminClient connects to the admin HTTP server of a running node.
 type adminClient struct {
@@ -42,10 +45,13 @@ type adminClient struct {
 	unknown  bool // a change may have been made without a confirmation
 }
 
+// connectionFlags returns the names of the flags that adminClient.flags adds.
+func connectionFlags() []string { return append(flagsWithVariables(), "timeout") }
+
 func (r *adminClient) flags(fs *flag.FlagSet) {
 	r.timeout = 10 * time.Second
-	fs.StringVar(&r.url, "url", "http://127.0.0.1:8379", "`URL` of the server's --admin-addr; use https:// if the "+
-		"server has --admin-tls; of several, separated by commas, the first that is ready is used")
+	fs.StringVar(&r.url, "url", "http://127.0.0.1:"+adminPort, "`URL` or host:port of the server's --admin-addr; use https:// "+
+		"if the server has --admin-tls; of several, separated by commas, the first that is ready is used")
 	fs.StringVar(&r.user, "user", "admin", "user `name`; sent only with a password")
 	fs.StringVar(&r.passwordFile, "password-file", "", "`file` whose first line is the user's password, which otherwise is $"+config.CommandPasswordVariable)
 	r.tls.Register(fs)
@@ -95,13 +101,13 @@ func (r *adminClient) readURLs() error {
 	// An http:// on the command line wins over certificates in the environment.
 	needsTLS := r.tls.IsSet() && (!r.call.isSet("url") || slices.ContainsFunc([]string{"ca", "cert", "key"}, r.call.isSet))
 	for text := range strings.SplitSeq(r.url, ",") {
-		target, err := parseAdminURL(strings.TrimSpace(text))
+		target, err := r.parseURL(strings.TrimSpace(text))
 		switch {
 		case err != nil:
 			return err
 		case target.Scheme == "http" && needsTLS:
 			return fmt.Errorf("--ca, --cert and --key need a --url that begins with https://, got %q", target)
-		case target.Scheme == "http" && len(r.passwords) > 0 && !onThisMachine(target.Hostname()):
+		case target.Scheme == "http" && r.sendsPasswordAway(target):
 			return fmt.Errorf("the password is not sent to %s without encryption: use https (--admin-tls on the "+
 				"server) or a tunnel to 127.0.0.1 as --url, or run this command on that machine", target.Host)
 		}
@@ -133,12 +139,32 @@ func isWebURL(u *url.URL) bool {
 	return hasWebScheme && u.Hostname() != ""
 }
 
-func parseAdminURL(text string) (*url.URL, error) {
-	target, err := url.Parse(text)
-	if err != nil || !isWebURL(target) || target.RawQuery != "" || target.Fragment != "" {
-		return nil, fmt.Errorf("--url must be http://host:port or https://host:port, got %q", text)
+// parseURL reads one value of --url. An address without a scheme gets the default port if it has none, and gets
+// https if the certificates or the password would rule out http.
+func (r *adminClient) parseURL(text string) (*url.URL, error) {
+	whole, hasScheme := text, strings.Contains(text, "://")
+	if !hasScheme {
+		whole = "http://" + text
+	}
+	invalid := fmt.Errorf("--url must be http://host:port, https://host:port or host:port, got %q", text)
+	target, err := url.Parse(whole)
+	switch {
+	case err != nil || !isWebURL(target) || target.RawQuery != "" || target.Fragment != "":
+		return nil, invalid
+	case hasScheme:
+		return target, nil
+	case len(target.Path) > 1: // a mistyped scheme, as in http:/node1
+		return nil, invalid
+	}
+	target.Host = net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), adminPort))
+	if r.tls.IsSet() || r.sendsPasswordAway(target) {
+		target.Scheme = "https"
 	}
 	return target, nil
+}
+
+func (r *adminClient) sendsPasswordAway(to *url.URL) bool {
+	return len(r.passwords) > 0 && !onThisMachine(to.Hostname())
 }
 
 // passwordVariable returns the name of the environment variable with the password: that of the subcommands

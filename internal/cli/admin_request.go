@@ -209,6 +209,8 @@ func (r *adminClient) transportError(endpoint string, err error) error {
 		return fmt.Errorf("%s: interrupted before the response arrived", endpoint)
 	case advice != "":
 		hint = ": " + advice
+	case strings.Contains(endpoint, ":7379/"):
+		hint = ": 7379 is usually the port for Redis clients, but --url needs the admin port, by default " + adminPort
 	case errors.Is(err, http.ErrSchemeMismatch):
 		hint = ": --url must begin with http:// unless the server has --admin-tls"
 	case errors.Is(err, system.ErrConnRefused):

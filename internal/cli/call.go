@@ -35,12 +35,13 @@ type call struct {
 	warned     bool // that counts are missing
 }
 
-// execute does what the command's row in the table says.
-func (c *call) execute(ctx context.Context) error {
+func newCall(cmd *command, args []string, p Process) *call {
+	return &call{Process: p, command: cmd, words: args, flags: flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)}
+}
+
+// defineFlags adds all flags of a command that is no group, and returns what runs once they are parsed.
+func (c *call) defineFlags() action {
 	cmd := c.command
-	if cmd.define == nil {
-		return c.missingMember()
-	}
 	if cmd.rights != "" {
 		c.server.flags(c.flags)
 	}
@@ -53,7 +54,16 @@ func (c *call) execute(ctx context.Context) error {
 	if cmd.exact {
 		c.boolFlag(&c.incomplete, adminapi.IncompleteParameter, "go ahead although slots have no copy, because nodes have failed")
 	}
-	run := cmd.define(c)
+	return cmd.define(c)
+}
+
+// execute does what the command's row in the table says.
+func (c *call) execute(ctx context.Context) error {
+	cmd := c.command
+	if cmd.define == nil {
+		return c.missingMember()
+	}
+	run := c.defineFlags()
 	if !cmd.rawArgs {
 		if err := c.parseFlags(c.words); err != nil {
 			return err
@@ -96,6 +106,24 @@ func (c *call) boolFlag(value *bool, name, usage string) {
 	c.flags.Var((*config.Bool)(value), name, usage)
 }
 
+// formatFlags adds --format, and --json as another way to choose the format asJSON. The first of formats is the
+// default. It returns a function that reads the choice once the flags are parsed.
+func (c *call) formatFlags(asJSON string, formats ...string) func() (string, error) {
+	given := c.flags.String("format", formats[0], "`format` of the output: "+oneOf(formats))
+	c.boolFlag(&c.json, "json", "the same as --format "+asJSON)
+	return func() (string, error) {
+		switch format := strings.ToLower(*given); {
+		case !slices.Contains(formats, format):
+			return "", fmt.Errorf("--format must be %s, got %q", oneOf(formats), *given)
+		case !c.json:
+			return format, nil
+		case c.isSet("format") && format != asJSON:
+			return "", fmt.Errorf("--json contradicts --format %s; give only one of them", format)
+		}
+		return asJSON, nil
+	}
+}
+
 // parseFlags parses flags in any position, and leaves the other arguments in c.words.
 func (c *call) parseFlags(args []string) error {
 	if err := config.MissingValue(c.flags, args); err != nil {
@@ -105,7 +133,7 @@ func (c *call) parseFlags(args []string) error {
 	c.words = nil
 	for {
 		if err := c.flags.Parse(args); err != nil {
-			return fmt.Errorf("%w\n%s --help lists the flags", err, c.flags.Name())
+			return fmt.Errorf("%w\n%s --help lists the flags", config.SuggestFlag(c.flags, args, err), c.flags.Name())
 		}
 		if c.flags.NArg() == 0 {
 			return nil
@@ -133,7 +161,7 @@ var errPrinted = errors.New("see the output")
 func (c *call) report(err error) int {
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		c.printHelp()
+		c.command.printHelp(c.Stdout)
 		return 0
 	case errors.Is(err, errPrinted):
 		return 1

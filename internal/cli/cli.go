@@ -4,17 +4,19 @@ package cli
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 // Process is what a subcommand may use of its process.
 type Process struct {
+	Version        string
 	LookupEnv      func(name string) (string, bool)
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -46,6 +48,9 @@ func (p Process) getenv(name string) string {
 // Run executes the subcommand that args[0] names, and returns its exit code. If there is no such
 // subcommand, it does nothing, and found is false.
 func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
+	if len(args) > 0 && args[0] == cobra.ShellCompRequestCmd {
+		return complete(args, p), true
+	}
 	cmd, rest := findCommand("", args)
 	if cmd == nil {
 		return 0, false
@@ -57,8 +62,7 @@ func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
 	if p.Dial == nil {
 		p.Dial, p.dialSite = new(net.Dialer).DialContext, dialAsVisitor
 	}
-	c := &call{Process: p, command: cmd, words: rest}
-	c.flags = flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)
+	c := newCall(cmd, rest, p)
 	return c.report(c.nameVariables(c.execute(ctx))), true
 }
 

@@ -86,10 +86,18 @@ func deleteClient(ctx context.Context, c *call) error {
 	return nil
 }
 
+// attributes returns name=value for each attribute, sorted by name.
+func (r *shownRecord) attributes() (pairs []string) {
+	for _, name := range slices.Sorted(maps.Keys(r.Attr)) {
+		pairs = append(pairs, name+"="+r.Attr[name])
+	}
+	return pairs
+}
+
 func (r *shownRecord) print(w io.Writer) {
 	rows := [][]string{{"client", r.Name}, {"tier", r.Tier}, {"anchor", r.Anchor}}
-	for _, name := range slices.Sorted(maps.Keys(r.Attr)) {
-		rows = append(rows, []string{"attribute", name + "=" + r.Attr[name]})
+	for _, pair := range r.attributes() {
+		rows = append(rows, []string{"attribute", pair})
 	}
 	for _, hash := range r.Hashes {
 		rows = append(rows, []string{"key hash", hash})

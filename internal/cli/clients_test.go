@@ -255,7 +255,7 @@ func TestImportLimitsTheSizeOfBatches(t *testing.T) {
 func TestClientsArguments(t *testing.T) {
 	h := hostRecords(t)
 	for words, want := range map[string]string{
-		"apply":                 "want set, get, delete, import or export",
+		"apply":                 "want list, set, get, delete, import or export",
 		"import":                "want one FILE",
 		"import missing.csv":    "missing.csv",
 		"export out.csv":        "redirect the output",

@@ -57,7 +57,7 @@ func TestVariables(t *testing.T) {
 		runWith(t, all+line).has(t, 0)
 	}
 	for variable, want := range map[string]string{
-		"URL=node1":               "--url is set by RLSERVER_CLI_URL",
+		"URL=ftp://node1":         "--url is set by RLSERVER_CLI_URL",
 		"URL=" + secure.url + ",": `got ""`,
 		"URL=https://a:b,c@d":     "must not have a user or a password",
 		"URL=http://127.0.0.1:0":  "--ca is set by RLSERVER_CLI_CA",

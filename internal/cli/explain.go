@@ -20,6 +20,7 @@ forgets those that it has answered when it restarts.
 Examples:
   rlserver explain mallory
   rlserver explain 192.0.2.7 --endpoint 'POST /login'
+  rlserver explain alice --address 192.0.2.7
   rlserver explain --api-key-file - <key.txt
   rlserver explain --policy envoy:edge --bucket 'plan=free user=ada'
 `

@@ -31,13 +31,11 @@ const (
 
 // exportPolicies prints nothing unless it has fetched all policies.
 func exportPolicies(c *call) action {
-	format := c.flags.String("format", "yaml", "`format` of the output: yaml or json")
+	chosenFormat := c.formatFlags("json", "yaml", "json")
 	return func(ctx context.Context) error {
-		write := policy.WriteYAML
-		if *format == "json" {
-			write = policy.WriteJSON
-		} else if *format != "yaml" {
-			return fmt.Errorf("--format must be yaml or json, got %q", *format)
+		format, err := chosenFormat()
+		if err != nil {
+			return err
 		}
 		set, err := c.server.policies(ctx)
 		if err != nil {
@@ -47,7 +45,10 @@ func exportPolicies(c *call) action {
 		if n := len(set) - len(permanent); n > 0 {
 			fmt.Fprintf(c.Stderr, "temporary policies are not exported (%d); RL.POLICY.LIST shows them\n", n)
 		}
-		return write(c.Stdout, permanent)
+		if format == "json" {
+			return policy.WriteJSON(c.Stdout, permanent)
+		}
+		return policy.WriteYAML(c.Stdout, permanent)
 	}
 }
 
@@ -102,19 +103,20 @@ Example:
 
 // exportClients prints nothing unless it has fetched all records.
 func exportClients(c *call) action {
-	format := c.flags.String("format", "csv", "`format` of the output: csv or jsonl")
+	chosenFormat := c.formatFlags("jsonl", "csv", "jsonl")
 	return func(ctx context.Context) error {
-		write := recordfile.WriteCSV
-		if *format == "jsonl" {
-			write = recordfile.WriteJSONLines
-		} else if *format != "csv" {
-			return fmt.Errorf("--format must be csv or jsonl, got %q", *format)
+		format, err := chosenFormat()
+		if err != nil {
+			return err
 		}
 		var all []policy.Record
 		if err := c.server.eachRecord(ctx, false, func(r *policy.Record) { all = append(all, *r) }); err != nil {
 			return err
 		}
-		return write(c.Stdout, all)
+		if format == "jsonl" {
+			return recordfile.WriteJSONLines(c.Stdout, all)
+		}
+		return recordfile.WriteCSV(c.Stdout, all)
 	}
 }
 

@@ -17,23 +17,18 @@ import (
 const healthHelp = `It asks the admin HTTP server, and exits with 0 if the server is healthy and
 with 1 otherwise. It reads --admin-addr and the TLS settings as the server
 does: from flags, the environment and --config. It needs no password, and does
-not verify the server's certificate.
-
-  --ready        check that the server takes requests (/readyz); without it,
-                 only check that the server does not hang (/healthz)
-  --timeout      maximum time to wait for the response (default 2s)
-  --cert, --key  client certificate and key, for a server with --tls-ca
-                 (default: --tls-cert and --tls-key)
-  --cert-optional
-                 without --ready, also succeed if the server refuses the client
-                 certificate, and ask without one if it is unreadable
-
-These flags have variables too, such as RLSERVER_CERT.
+not verify the server's certificate. Its own flags have variables too, such as
+RLSERVER_CERT.
 
 Examples:
   rlserver health
   rlserver health --ready --config rlserver.conf
 `
+
+func health(c *call) action {
+	new(config.Health).Register(c.flags) // only for the help, because ParseHealth reads them with the server's
+	return withoutFlags(checkHealth)(c)
+}
 
 func checkHealth(ctx context.Context, c *call) error {
 	h, err := config.ParseHealth(c.words, c.LookupEnv)

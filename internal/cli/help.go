@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"flag"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -10,34 +12,87 @@ import (
 	"github.com/rlserver/rlserver/internal/config"
 )
 
-// Overview begins the text of rlserver --help, with one line for each subcommand or group.
+// topic is a heading of the overview, with the space-separated names of its commands.
+type topic struct{ title, names string }
+
+// topics has each command whose name is one word, once.
+func topics() []topic {
+	return []topic{
+		{"Set up", "init check verify"},
+		{"Write limits", "policies envoy replay"},
+		{"Serve customers", "clients usage grant"},
+		{"Watch", "status health top explain history"},
+		{"Intervene", "block unblock exempt unexempt reset undo"},
+		{"Maintain", "cluster backup restore inspect"},
+		{"This program", "help version completion"},
+	}
+}
+
+// Overview is the text of rlserver help, with one line for each subcommand or group. It also begins that of --help.
 func Overview() string {
 	var text strings.Builder
 	text.WriteString(`rlserver: a rate limiter that speaks the Redis protocol
 
 Usage:
   rlserver [flags]          run the server
-  rlserver check [flags]    validate the configuration and its files, then exit
+  rlserver COMMAND [flags]  run one of the commands below
 `)
-	for _, cmd := range commandsIn("") {
-		args := cmd.args
-		if cmd.define == nil || strings.Contains(args, " ") {
-			args = "..."
+	for _, topic := range topics() {
+		fmt.Fprintf(&text, "\n%s:\n", topic.title)
+		for name := range strings.FieldsSeq(topic.names) {
+			cmd, _ := findCommand("", []string{name})
+			args := cmd.args
+			if cmd.define == nil || strings.Contains(args, " ") {
+				args = "..."
+			}
+			fmt.Fprintf(&text, "  rlserver %-16s %s\n", cmd.name+" "+args, cmd.summary)
 		}
-		fmt.Fprintf(&text, "  rlserver %-16s %s\n", cmd.name+" "+args, cmd.summary)
 	}
-	return text.String() + "\nEach command from health on has its own --help.\n\n"
+	return text.String()
+}
+
+const helpHelp = `Examples:
+  rlserver help
+  rlserver help block
+  rlserver help clients import
+`
+
+func showHelp(_ context.Context, c *call) error {
+	if len(c.words) == 0 {
+		fmt.Fprint(c.Stdout, Overview(), "\nrlserver help COMMAND explains a command and its flags.\n",
+			"rlserver --help also lists every setting of the server.\n")
+		return nil
+	}
+	cmd, rest := findCommand("", c.words)
+	if cmd == nil {
+		return fmt.Errorf("no command has this name; rlserver help lists them%s", suggestion(c.words[0], wordsIn("")))
+	}
+	if cmd.define == nil && len(rest) > 0 {
+		return newCall(cmd, rest, c.Process).missingMember()
+	}
+	cmd.printHelp(c.Stdout)
+	return nil
 }
 
 func (cmd *command) usage() string {
-	if cmd.rawArgs {
-		return "rlserver " + cmd.name + " " + cmd.args
+	flags := " "
+	if cmd.settings || len(cmd.allFlags()) > 0 {
+		flags = " [flags] "
 	}
-	return strings.TrimSpace("rlserver " + cmd.name + " [flags] " + cmd.args)
+	return strings.TrimSpace("rlserver " + cmd.name + flags + cmd.args)
 }
 
-func (c *call) printHelp() {
-	w, cmd := c.Stdout, c.command
+// allFlags returns the command's flags, without the server's.
+func (cmd *command) allFlags() (flags []*flag.Flag) {
+	if cmd.define != nil {
+		c := newCall(cmd, nil, Process{})
+		c.defineFlags()
+		c.flags.VisitAll(func(f *flag.Flag) { flags = append(flags, f) })
+	}
+	return flags
+}
+
+func (cmd *command) printHelp(w io.Writer) {
 	fmt.Fprintf(w, "rlserver %s: %s\n\n", cmd.name, cmd.summary)
 	if cmd.define == nil {
 		fmt.Fprintln(w, "Usage:")
@@ -48,19 +103,27 @@ func (c *call) printHelp() {
 		return
 	}
 	fmt.Fprintf(w, "Usage: %s\n\n%s", cmd.usage(), cmd.help)
-	if !cmd.rawArgs {
-		fmt.Fprint(w, "\nFlags:\n")
-		c.flags.VisitAll(func(f *flag.Flag) { config.PrintFlag(w, f) })
+	flags := cmd.allFlags()
+	var own, connection []*flag.Flag
+	connects := slices.ContainsFunc(flags, func(f *flag.Flag) bool { return f.Name == "url" })
+	for _, f := range flags {
+		if connects && slices.Contains(connectionFlags(), f.Name) {
+			connection = append(connection, f)
+		} else {
+			own = append(own, f)
+		}
 	}
+	config.PrintFlags(w, "Flags", own)
+	config.PrintFlags(w, "Connection flags", connection)
 	fmt.Fprint(w, cmd.exits)
 }
 
 // UnknownCommand returns the error for a first word that is no command. It does not quote the word, which may be
 // part of a secret.
 func UnknownCommand(word string) error {
-	names := append([]string{"check"}, wordsIn("")...)
+	names := wordsIn("")
 	return fmt.Errorf("unexpected argument: the first word after rlserver must be a flag, %s%s\n"+
-		"rlserver --help lists the commands and the settings", oneOf(names), suggestion(word, names))
+		"rlserver help lists the commands, and rlserver --help the settings too", oneOf(names), suggestion(word, names))
 }
 
 // wordsIn returns the last word of each of commandsIn(prefix).

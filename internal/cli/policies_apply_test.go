@@ -95,7 +95,7 @@ func TestPolicyCommandLine(t *testing.T) {
 		"apply --dryrun -":                      "rlserver policies apply --help lists the flags",
 		"apply --timeout 0 -":                   "--timeout must be more than 0",
 		"apply --timeout soon -":                "want a time such as",
-		"apply --url 127.0.0.1:8379 -":          "--url must be http://host:port",
+		"apply --url http:/127.0.0.1 -":         "--url must be http://host:port",
 		"apply --url ftp://127.0.0.1:8379 -":    "--url must be http://host:port",
 		"apply --ca ca.crt -":                   "--ca: open ca.crt",
 		"apply --cert c.crt -":                  "--cert and --key must be set together",

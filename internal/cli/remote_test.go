@@ -178,7 +178,7 @@ func TestExplainFindsTheBlockThatTopLists(t *testing.T) {
 	o.expectDecision(false, "RL.CHECK", "carl", "TIER", "trial")
 	for client, block := range map[string]string{"ann": "block-address:192.0.2.0/24", "bob": "closed", "carl": "trials"} {
 		o.run("top").has(t, 0, "  "+client+"\n")
-		o.run("explain", client).has(t, 0, "Denied for some requests, by "+block+".")
+		o.run("explain", client).has(t, 0, "Denied for some requests, by the policy "+block+".")
 	}
 	o.run("unblock", "ann").has(t, 0, "still blocks", "rlserver unblock --range 192.0.2.0/24\n")
 	o.run("explain", "carl", "--policy", "trials", "--bucket", "carl").has(t, 0, "a request with the tier trial.")
@@ -187,7 +187,7 @@ func TestExplainFindsTheBlockThatTopLists(t *testing.T) {
 	o.do("RL.POLICY.DEL", "closed")
 	o.do(strings.Fields("RL.POLICY.SET trials SCOPE s LIMIT 0 TIER trial CLIENT dan")...)
 	for _, client := range []string{"ann", "bob", "carl", "eve"} {
-		o.run("explain", client).has(t, 0, "passes what was checked: api.")
+		o.run("explain", client).has(t, 0, "is allowed by the policy api.")
 	}
 }
 

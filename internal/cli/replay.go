@@ -71,7 +71,7 @@ func replayLogs(base *call) action {
 	c.boolFlag(&c.json, "json", "print the report as JSON")
 	fs.Func("field", "`NAME=FIELD` reads a value from a JSON field, a W3C field, a variable of "+
 		"--log-format, or HAProxy's capture1, capture2 and so on. It can be repeated. "+
-		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri or host", o.Fields.Set)
+		"NAME is api_key, client, tier, attr.NAME, time, address, forwarded, request, method, uri, query or host", o.Fields.Set)
 	fs.Func("log-format",
 		"read all logs by this `text` of nginx's log_format, bare or the whole directive", o.LogFormat.Set)
 	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)

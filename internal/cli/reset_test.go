@@ -62,7 +62,7 @@ func TestResetReachesOnlyWhatIsNamed(t *testing.T) {
 		{"WHO --policy rate --bucket WHO", "month login exports", "Buckets reset: 1."},
 		{"--query client=WHO&policy=login", "rate month exports", "login, bucket WHO: 2 of 10 units"},
 		{"WHO --policy month", "rate login exports", "rlserver reset --policy rate --bucket WHO"},
-		{"WHO --endpoint /login", "month exports", "The counts of month, exports stay"},
+		{"WHO --endpoint /login", "month exports", "The counts of the policies month, exports stay"},
 		{"WHO --endpoint /export", "month login", "exports, bucket WHO: 1 of 10 units"},
 		{"WHO --tier pro", "month login exports", "Buckets reset: 1."},
 		{"WHO --attr region=eu", "month login exports", "Buckets reset: 1."},
@@ -208,10 +208,10 @@ func TestExplainWithoutARecord(t *testing.T) {
 	o := newOperator(t, monthPolicy)
 	o.says("explain acme", "No record has this name")
 	o.send("RL.CLIENT.SET acme APIKEY "+key, "RL.CHECK acme COST 100", "RL.CHECK visitor", "RL.ALLOW "+key+" 1 1d")
-	if out := o.says("explain acne", "No record has this name"); strings.Contains(out, "passes") {
+	if out := o.says("explain acne", "No record has this name"); strings.Contains(out, "is allowed") {
 		t.Errorf("a misspelled name passes: %s", out)
 	}
-	o.says("explain visitor", "passes", "No record has this name")
+	o.says("explain visitor", "is allowed", "No record has this name")
 	if out := o.says("explain acme") + o.says("explain 192.0.2.7"); strings.Contains(out, "No record") {
 		t.Errorf("a record or an address lacks a record: %s", out)
 	}
@@ -229,7 +229,7 @@ func TestExplainWithoutARecord(t *testing.T) {
 		{"explain --api-key-file " + key, "cannot be read"},
 		{"explain " + file("\n"), "must have one line"},
 		{"explain acme " + file(key), "want one WHO"},
-		{"block " + key, "CLIENT acme"},
+		{"block " + key, "the client acme"},
 		{"reset --json " + file(key), "month, bucket acme: 100 of 100", `"changed": 2`},
 	} {
 		if out := o.says(test[0], test[1:]...); strings.Contains(out, key) {

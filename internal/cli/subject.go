@@ -5,11 +5,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 )
@@ -19,6 +21,7 @@ type subjectFlags struct {
 	adminapi.Subject
 
 	query   string
+	address netip.Addr
 	keyFile string
 	strict  bool // a flag that has no effect would make the command reach further
 }
@@ -38,6 +41,7 @@ func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
 	fs.Func("api-key-file", "in place of WHO: a `file` with a client's API key, or - for standard input", s.once(&s.keyFile))
 	fs.Func("tier", "the `tier` of the client's request", s.once(&s.Tier))
 	fs.Func("endpoint", "the `endpoint` of the client's request, such as 'POST /login'", s.once(&s.Endpoint))
+	fs.Func("address", "the visitor's `address` in the client's request; without a client, the same as WHO", s.setAddress)
 	fs.Func("attr", "an attribute of the client's request, as `name=value`; may be repeated", func(pair string) error {
 		if !strings.Contains(pair, "=") || strings.Contains(pair, " ") {
 			return errors.New("want name=value without spaces")
@@ -45,6 +49,28 @@ func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
 		s.Attrs = strings.TrimSpace(s.Attrs + " " + pair)
 		return nil
 	})
+}
+
+func (s *subjectFlags) setAddress(text string) error {
+	addr, ok := address.Parse(text)
+	if !ok || s.address.IsValid() {
+		return errors.New("want one IP address, such as 192.0.2.7")
+	}
+	s.address = addr
+	return nil
+}
+
+// withAddress adds --address to a subject, as ADDRESS adds it to RL.CHECK.
+func (s *subjectFlags) withAddress(about adminapi.Subject) adminapi.Subject {
+	// The server adds the address to a client that is this address.
+	if !s.address.IsValid() || address.SpellsBytes([]byte(about.Client), s.address) {
+		return about
+	}
+	about.Attrs = strings.TrimSpace(about.Attrs + " " + address.Attr + "=" + address.Key(s.address))
+	if s.address.Is6() {
+		about.Address = s.address.String()
+	}
+	return about
 }
 
 // once stores a flag's value. If s is strict, it refuses an empty value and a second one.
@@ -91,11 +117,14 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 		}
 	}
 	about := s.Subject
+	if given == 0 && s.Bucket == "" && s.address.IsValid() {
+		words, given = []string{s.address.String()}, 1
+	}
 	switch {
 	case given > 1:
 		return about, false
 	case s.keyFile != "":
-		return about, s.Bucket == ""
+		return s.withAddress(about), s.Bucket == ""
 	case s.query != "":
 		query, err := url.ParseQuery(s.query)
 		if err != nil || about != (adminapi.Subject{}) {
@@ -111,7 +140,7 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	default:
 		about.Client = words[0]
 	}
-	return about, given > 0 && !about.Empty() || s.Bucket != ""
+	return s.withAddress(about), given > 0 && !about.Empty() || s.Bucket != ""
 }
 
 // argumentsFor returns the arguments, quoted for a shell, that name the same subject as a query.

@@ -28,6 +28,7 @@ type command struct {
 	asks        bool // it has --yes, for call.confirm
 	exact       bool // it has --incomplete, because it cannot be exact while slots have no copy
 	reassures   bool // an error with exit code 1 ends with "Nothing was changed"
+	settings    bool // it also takes the server's flags
 	rawArgs     bool // it parses all arguments itself, and returns flag.ErrHelp to have its help printed
 	plainErrors bool // its errors begin with "rlserver:", without its name
 }
@@ -36,7 +37,7 @@ type action func(context.Context) error
 
 const (
 	applyRights   = "apply needs the ACL category @admin, export needs @read"
-	clientsRights = "a change needs the ACL category @clients or @admin, get and export also work with @read"
+	clientsRights = "a change needs the ACL category @clients or @admin, get, list and export also work with @read"
 	backupRights  = "backup and restore need the ACL category @admin and the key pattern ~*"
 
 	checkNode   = "Check with rlserver status, or repeat the command, which is safe"
@@ -46,14 +47,18 @@ const (
 		"again, which is safe"
 )
 
-// commands returns all subcommands, in the order of the help.
+// commands returns all subcommands. The help lists the members of a group in this order.
 func commands() []*command { //nolint:funlen // a table
 	return []*command{{
+		name: "check", summary: "validate the server's settings and files, then exit",
+		help: checkSettingsHelp, exits: readExits, define: withoutFlags(checkSettings),
+		settings: true, rawArgs: true, plainErrors: true,
+	}, {
 		name: "init", args: "--out DIR HOST...", summary: "write the files of a production cluster",
 		help: initHelp, exits: readExits, define: initCluster,
 	}, {
-		name: "health", args: "[flags]", summary: "exit with 0 if the running server is healthy",
-		help: healthHelp, define: withoutFlags(checkHealth), rawArgs: true, plainErrors: true,
+		name: "health", summary: "exit with 0 if the running server is healthy",
+		help: healthHelp, define: health, settings: true, rawArgs: true, plainErrors: true,
 	}, {
 		name: "status", summary: "show whether the cluster is healthy, and what to do",
 		help: statusHelp, exits: statusExits, define: status, check: want(0, "only flags, such as --url"),
@@ -128,6 +133,10 @@ func commands() []*command { //nolint:funlen // a table
 	}, {
 		name: "clients", summary: "manage client records, with plans and API keys", help: clientsHelp, exits: writeExits,
 	}, {
+		name: "clients list", summary: "list the records",
+		help: clientsListHelp, exits: readExits, define: listClients, check: want(0, "only flags, such as --count"),
+		rights: clientsRights, json: true,
+	}, {
 		name: "clients set", args: "CLIENT", summary: "change a plan, add or revoke a key",
 		help: clientsSetHelp, exits: writeExits, define: setClient, check: want(1, "one CLIENT"),
 		rights: clientsRights, ifUnknown: checkRecord, json: true, reassures: true,
@@ -197,6 +206,15 @@ func commands() []*command { //nolint:funlen // a table
 		name: "inspect", args: "FILE", summary: "print a backup, snapshot or journal as text",
 		help: inspectHelp, define: withoutFlags(inspect), check: want(1, "the name of one file"),
 		rawArgs: true, plainErrors: true,
+	}, {
+		name: "help", args: "[COMMAND]", summary: "list the commands, or explain one",
+		help: helpHelp, define: withoutFlags(showHelp), plainErrors: true,
+	}, {
+		name: "version", summary: "print the version",
+		help: versionHelp, define: withoutFlags(printVersion), check: noArguments,
+	}, {
+		name: "completion", args: "SHELL", summary: "print the completion script for bash, zsh or fish",
+		help: completionHelp, define: withoutFlags(printCompletion),
 	}}
 }
 

@@ -32,7 +32,7 @@ Examples:
 
 func listUsage(c *call) action {
 	above := c.flags.String("above", "0%", "list only clients that have used at least this `percentage` of their limit")
-	format := c.flags.String("format", "table", "`format` of the output: table, csv or json")
+	chosenFormat := c.formatFlags("json", "table", "csv", "json")
 	var previous bool
 	c.boolFlag(&previous, "previous", "list the previous window instead of the current one")
 	return func(ctx context.Context) error {
@@ -44,12 +44,12 @@ func listUsage(c *call) action {
 		if previous {
 			path, columns = path+"/previous", previousColumns{}
 		}
-		list, err := newUsageWriter(*format, columns, out)
+		format, err := chosenFormat()
 		if err != nil {
 			return err
 		}
 		q := getRequest(path, c.withIncomplete(url.Values{"above": {*above}}))
-		return c.server.copyUsage(ctx, q, list, out)
+		return c.server.copyUsage(ctx, q, newUsageWriter(format, columns, out), out)
 	}
 }
 

@@ -24,16 +24,14 @@ type usageWriter interface {
 	end(complete bool)
 }
 
-func newUsageWriter(format string, columns usageColumns, w io.Writer) (usageWriter, error) {
-	switch strings.ToLower(format) {
-	case "table":
-		return &usageTable{columns: columns, w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}, nil
+func newUsageWriter(format string, columns usageColumns, w io.Writer) usageWriter {
+	switch format {
 	case "csv":
-		return usageCSV{columns, bufio.NewWriter(w)}, nil
+		return usageCSV{columns, bufio.NewWriter(w)}
 	case "json":
-		return &usageJSON{columns: columns, w: w}, nil
+		return &usageJSON{columns: columns, w: w}
 	}
-	return nil, fmt.Errorf("--format must be table, csv or json, got %q", format)
+	return &usageTable{columns: columns, w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
 }
 
 type usageTable struct {

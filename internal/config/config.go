@@ -93,7 +93,7 @@ func Parse(args []string, lookupEnv func(string) (string, bool), help io.Writer)
 	err := c.read(args, lookupEnv)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		usage(help)
+		Usage(help)
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w\nrlserver --help lists the settings", err)

@@ -18,6 +18,21 @@ type Health struct {
 	Timeout time.Duration
 
 	CertOptional bool // a server that refuses the TLS handshake counts as alive
+
+	ready  bool
+	client TLSFlags
+}
+
+// Register adds the flags that `rlserver health` has besides the server's.
+func (h *Health) Register(fs *flag.FlagSet) {
+	h.Timeout = 2 * time.Second
+	fs.Var((*Bool)(&h.ready), "ready",
+		"check that the server takes requests (/readyz); without it, only check that the server does not hang (/healthz)")
+	fs.Var((*Duration)(&h.Timeout), "timeout", "maximum `time` to wait for the response")
+	fs.StringVar(&h.client.cert, "cert", "", "`file` with a client certificate, for a server with --tls-ca (default: --tls-cert)")
+	fs.StringVar(&h.client.key, "key", "", "`file` with the private key of --cert (default: --tls-key)")
+	fs.Var((*Bool)(&h.CertOptional), "cert-optional",
+		"without --ready, also succeed if the server refuses the client certificate, and ask without one if it is unreadable")
 }
 
 // ParseHealth reads the settings of `rlserver health`: its own flags and the server's, from the
@@ -25,14 +40,9 @@ type Health struct {
 // so that a mistake elsewhere does not make a running server look dead. For --help, it returns
 // flag.ErrHelp.
 func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, error) {
-	c, h := defaults(), Health{Timeout: 2 * time.Second}
-	var ready bool
-	var client TLSFlags
-	c.flagSet.Var((*Bool)(&ready), "ready", "")
-	c.flagSet.Var((*Duration)(&h.Timeout), "timeout", "")
-	c.flagSet.Var((*Bool)(&h.CertOptional), "cert-optional", "")
-	c.flagSet.StringVar(&client.cert, "cert", "", "")
-	c.flagSet.StringVar(&client.key, "key", "", "")
+	var h Health
+	c := defaults()
+	h.Register(c.flagSet)
 	if _, err := readSettings(c.flagSet, args, lookupEnv); errors.Is(err, flag.ErrHelp) {
 		return h, err
 	} else if err != nil {
@@ -46,12 +56,13 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 		return h, err
 	}
 	target := url.URL{Scheme: "http", Host: addr, Path: "/healthz"}
-	if ready {
+	if h.ready {
 		target.Path = "/readyz"
 		h.CertOptional = false // a refusal does not show readiness
 	}
 	if c.AdminTLS {
 		target.Scheme = "https"
+		client := h.client
 		if c.tlsCA != "" && !client.IsSet() {
 			client.cert, client.key = c.tlsCert, c.tlsKey
 		}

@@ -72,14 +72,21 @@ A flag such as --max-memory 64mb can also be set in the environment
 Flags override the environment, which overrides the file.
 `
 
-// usage prints the server's part of --help, which follows the list of subcommands.
-func usage(w io.Writer) {
+// Usage prints the server's part of --help, which follows the list of subcommands.
+func Usage(w io.Writer) {
 	fmt.Fprint(w, usageHeader)
 	for _, group := range FlagGroups() {
-		fmt.Fprintf(w, "\n%s:\n", group.Title)
-		for _, f := range group.Flags {
-			PrintFlag(w, f)
-		}
+		PrintFlags(w, group.Title, group.Flags)
+	}
+}
+
+// PrintFlags prints flags under a heading, or nothing if there are none.
+func PrintFlags(w io.Writer, title string, flags []*flag.Flag) {
+	if len(flags) > 0 {
+		fmt.Fprintf(w, "\n%s:\n", title)
+	}
+	for _, f := range flags {
+		printFlag(w, f)
 	}
 }
 
@@ -88,8 +95,8 @@ const (
 	helpIndent = 31 // width of the column of flag names
 )
 
-// PrintFlag prints a flag's name, description and default, wrapped to 80 columns.
-func PrintFlag(w io.Writer, f *flag.Flag) {
+// printFlag prints a flag's name, description and default, wrapped to 80 columns.
+func printFlag(w io.Writer, f *flag.Flag) {
 	argument, description := flag.UnquoteUsage(f)
 	words := strings.Fields(description)
 	if value := f.DefValue; value != "" && value != "false" {

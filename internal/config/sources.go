@@ -1,12 +1,15 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // sourceReader fills a flag set from the command line, the environment and the
@@ -46,6 +49,7 @@ func (s *sourceReader) readArgs(args []string) error {
 		if errors.Is(err, flag.ErrHelp) {
 			return err
 		}
+		err = SuggestFlag(s.fs, rest, err)
 		read := rest[:len(rest)-s.fs.NArg()]
 		rest = s.fs.Args()
 		s.errs = append(s.errs, MissingValue(s.fs, read))
@@ -122,6 +126,30 @@ func MissingValue(fs *flag.FlagSet, args []string) error {
 		}
 	}
 	return nil
+}
+
+// SuggestFlag adds the flag that was probably meant to the error of fs.Parse(args), if that has stopped at a flag
+// that does not exist.
+func SuggestFlag(fs *flag.FlagSet, args []string, err error) error {
+	read := args[:len(args)-fs.NArg()]
+	if err == nil || len(read) == 0 || !strings.HasPrefix(read[len(read)-1], "-") {
+		return err
+	}
+	typed, _, _ := strings.Cut(strings.TrimLeft(read[len(read)-1], "-"), "=")
+	if fs.Lookup(typed) != nil {
+		return err
+	}
+	var names, longer []string
+	fs.VisitAll(func(f *flag.Flag) {
+		names = append(names, f.Name)
+		if len(typed) > 2 && strings.HasPrefix(f.Name, typed) {
+			longer = append(longer, f.Name)
+		}
+	})
+	if meant := cmp.Or(input.Nearest(typed, names...), strings.Join(longer, " or --")); meant != "" {
+		return fmt.Errorf("%w\nDid you mean --%s?", err, meant)
+	}
+	return err
 }
 
 // set parses value into the flag f. name is what an error calls the setting: its environment

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -31,6 +32,14 @@ func (s search) request() (*policy.Request, error) {
 		req.Attrs = append(req.Attrs, policy.RequestAttr{Name: []byte(pair.Key), Value: []byte(pair.Value)})
 	}
 	assumeAddress(req)
+	if s.Address == "" {
+		return req, nil
+	}
+	whole, err := netip.ParseAddr(s.Address)
+	if err != nil || !slices.Contains(pairs, input.Pair{Key: address.Attr, Value: address.Key(whole)}) {
+		return nil, errorf(Invalid, "address must be an IP address whose /64 is the attribute address; got %q", s.Address)
+	}
+	req.Address = whole
 	return req, nil
 }
 

@@ -154,7 +154,8 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		q.word = ""
 		q.bucket = bucketname.Name{}
 		q.bucketless = &policy.Rule{Policy: policy.Policy{Name: subject.Policy}}
-		return search{Client: subject.Client, Tier: subject.Tier, Endpoint: subject.Endpoint, Attrs: subject.Attrs}, nil
+		subject.Policy, subject.Bucket = "", ""
+		return subject, nil
 	}
 	q.bucket.Policy = rule.Name
 	if subject.Bucket == "" { // the request selects the bucket

@@ -20,6 +20,9 @@ func TestHelpAndVersion(t *testing.T) {
 		stdout, stderr string
 	}{
 		{"--version", 0, version, ""},
+		{"version", 0, version, ""},
+		{"check --version", 0, version, ""},
+		{"help", 0, "rlserver explain WHO", ""},
 		{"--version --addr nonsense", 0, version, ""},
 		{"--help", 0, "(default \"127.0.0.1:7379\")", ""},
 		{"--nosuch -h", 0, "RLSERVER_MAX_MEMORY", ""},
@@ -41,7 +44,7 @@ func TestUnknownCommandListsAllAndSuggestsOne(t *testing.T) {
 	if got.Exit != 1 || !strings.Contains(got.Stderr, "Did you mean exempt?") || strings.Contains(got.Stderr, "-from") {
 		t.Errorf("got %+v", got)
 	}
-	for _, listed := range regexp.MustCompile(`(?m)^  rlserver (\w+)`).FindAllStringSubmatch(run("exmpt", "-h").Stdout, -1) {
+	for _, listed := range regexp.MustCompile(`(?m)^  rlserver ([a-z]+)`).FindAllStringSubmatch(run("exmpt", "-h").Stdout, -1) {
 		if !regexp.MustCompile(`(,|or) ` + listed[1] + `\b`).MatchString(got.Stderr) {
 			t.Errorf("the list lacks %s: %s", listed[1], got.Stderr)
 		}

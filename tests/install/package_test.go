@@ -16,6 +16,7 @@ func TestDebianPackage(t *testing.T) {
 	servertest.Long(t)
 	servertest.Need(t, "dpkg-deb", "--version")
 	servertest.Need(t, "redis-cli", "--version")
+	servertest.Need(t, "man", "--version")
 	trackSources(t)
 	dir := t.TempDir()
 	run(t, root, "make", "dist", "DIST="+dir, "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb", "VERSION=1.2.3", "COMMIT=0123456789ab")
@@ -30,6 +31,21 @@ func TestDebianPackage(t *testing.T) {
 	}
 	if got := run(t, dir, "usr/bin/rlserver", "--version"); got != "rlserver 1.2.3+0123456789ab" {
 		t.Errorf("--version prints %q", got)
+	}
+	for shell, file := range map[string]string{
+		"bash": "bash-completion/completions/rlserver",
+		"zsh":  "zsh/vendor-completions/_rlserver",
+		"fish": "fish/vendor_completions.d/rlserver.fish",
+	} {
+		if run(t, dir, "cat", "usr/share/"+file) != run(t, dir, "usr/bin/rlserver", "completion", shell) {
+			t.Errorf("%s is not the completion for %s", file, shell)
+		}
+	}
+	manual := servertest.Run(t, exec.Command("man", "--warnings", "-M", dir+"/usr/share/man", "rlserver"))
+	for _, want := range []string{"rlserver 1.2.3", "--max-memory bytes", "rlserver explain 192.0.2.7 --endpoint 'POST /login'"} {
+		if !strings.Contains(manual.Stdout, want) || manual.Stderr != "" {
+			t.Errorf("the man page lacks %q, or has warnings: %s", want, manual.Stderr)
+		}
 	}
 	t.Run("sandbox", func(t *testing.T) { testSandbox(t, dir+"/usr/bin") })
 

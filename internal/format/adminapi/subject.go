@@ -35,6 +35,8 @@ type Subject struct {
 	Client string
 	// Tier, Endpoint and Attrs describe the request of Client. Attrs is name=value pairs separated by spaces.
 	Tier, Endpoint, Attrs string
+	// Address is the visitor's whole IPv6 address, if the attribute address is its /64. Nodes before 0.7.0 lack it.
+	Address string
 
 	// Policy and Bucket name one bucket as RL.TOP lists it. With the policy envoy:DOMAIN, Bucket is a
 	// descriptor such as "plan=free user=ada", or a tag.
@@ -48,7 +50,7 @@ type Subject struct {
 // parameters returns the fields by their names in a query.
 func (s *Subject) parameters() map[string]*string {
 	return map[string]*string{
-		"client": &s.Client, "tier": &s.Tier, "endpoint": &s.Endpoint, "attrs": &s.Attrs,
+		"client": &s.Client, "tier": &s.Tier, "endpoint": &s.Endpoint, "attrs": &s.Attrs, "address": &s.Address,
 		"policy": &s.Policy, "bucket": &s.Bucket, "key": &s.Key, "range": &s.Range, "list": &s.List,
 	}
 }
