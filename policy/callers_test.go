@@ -308,7 +308,7 @@ func TestListsAreWritten(t *testing.T) {
 		}
 	}
 	changed := []*Rule{mustRead(t, "e EXEMPT SCOPE default CLIENT c TIER b TIER a"), mustRead(t, strings.Replace(long, "k 7", "k x", 1))}
-	want := "[~ e  TIER in another order ~ p  also ATTR k x, no ATTR k 7]"
+	want := "[~ e  TIER in another order ~ p  also ATTR k x, ATTR k 7 removed]"
 	if got := fmt.Sprint(new(View).Set(set...).Diff(changed, false)); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}

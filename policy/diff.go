@@ -85,7 +85,7 @@ func (c Change) String() string {
 		case before == "":
 			parts = append(parts, after)
 		case after == "":
-			parts = append(parts, "no "+before)
+			parts = append(parts, before+" removed")
 		case word.Values == 1 && len(was)+len(is) > 2, max(len(was), len(is)) > maxShown:
 			parts = append(parts, listChange(word, was, is)...)
 		case word.Values == 1:
@@ -144,7 +144,7 @@ func listChange(word Word, was, is []string) (parts []string) {
 		parts = append(parts, "also "+abbreviate(added))
 	}
 	if removed := without(was, is); len(removed) > 0 {
-		parts = append(parts, "no "+abbreviate(removed))
+		parts = append(parts, abbreviate(removed)+" removed")
 	}
 	if parts == nil {
 		return []string{word.Name + " in another order"}

@@ -131,7 +131,7 @@ func TestDiff(t *testing.T) {
 		set = append(set, mustRead(t, text+" WINDOW 1m"))
 	}
 	want := []string{
-		"~ a  LIMIT 10 -> 20, no TIER x", "- b  LIMIT 10 WINDOW 1m",
+		"~ a  LIMIT 10 -> 20, TIER x removed", "- b  LIMIT 10 WINDOW 1m",
 		"~ c  BURST 5, ATTR k 1 -> ATTR k 2 ATTR l 3", "+ new  LIMIT 1 WINDOW 1m",
 	}
 	if got := fmt.Sprint(v.Diff(set, false)); got != fmt.Sprint(want) {

@@ -117,12 +117,12 @@ func TestFrequentResetsLeaveQuotas(t *testing.T) {
 func TestEditTexts(t *testing.T) {
 	for want, e := range map[string]Edit{
 		"~ policy p  LIMIT 5 -> 6, also CLIENT b":    policyEdit(limited("5", "a"), limited("6", "a", "b")),
-		"~ policy p  no CLIENT b":                    policyEdit(limited("5", "a", "b"), limited("5", "a")),
+		"~ policy p  CLIENT b removed":               policyEdit(limited("5", "a", "b"), limited("5", "a")),
 		"~ policy p  CLIENT rearranged":              policyEdit(limited("5", "a", "c"), limited("5", "c", "a")),
 		`- policy p  LIMIT 5 CLIENT "\x1c" (secret)`: policyEdit(limited("5", "\x1c", mask("x")), nil),
 		"= policy p  has its old value already":      policyEdit(nil, nil),
 	} {
-		if e.String() != want || e.Concerns("b") != strings.HasSuffix(want, " b") || e.Concerns("c") {
+		if e.String() != want || e.Concerns("b") != strings.Contains(want, "CLIENT b") || e.Concerns("c") {
 			t.Errorf("%s, want %s; concerns b %v, c %v", e, want, e.Concerns("b"), e.Concerns("c"))
 		}
 	}

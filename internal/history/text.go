@@ -121,7 +121,7 @@ func describeChange(was, is Field) string {
 	case was.Word == "":
 		return is.describe()
 	case is.Word == "":
-		return "no " + was.describe()
+		return was.describe() + " removed"
 	}
 	removed, added := was.without(is), is.without(was)
 	switch {
@@ -130,7 +130,7 @@ func describeChange(was, is Field) string {
 	case len(added.Texts) > 0:
 		return "also " + added.describe()
 	case len(removed.Texts) > 0:
-		return "no " + removed.describe()
+		return removed.describe() + " removed"
 	}
 	return is.Word + " rearranged"
 }

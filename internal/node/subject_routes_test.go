@@ -152,7 +152,7 @@ func TestResetLeavesSharedBuckets(t *testing.T) {
 	expectReply(t, n, request, denied)
 	expectJSON(t, n, "/v1/reset?client=free", "{}", `"changed":0`, "Others share the empty bucket of")
 	expectJSON(t, n, "/v1/reset?client=ann&tier=free&attrs=region%3Deu", "{}", `"changed":1`, `"reset":{"possible":false`,
-		"Others share the empty bucket of all, regions, tiers")
+		"Others share the empty bucket of the policies all, regions, tiers")
 	expectJSON(t, n, "/v1/reset?client=eu", "{}", `"changed":1`)
 	expectJSON(t, n, "/v1/reset?policy=tiers&bucket=tier%3Dfree", "{}", `"changed":1`)
 	expectReply(t, n, request, denied)
@@ -177,7 +177,7 @@ func TestOffersOnlyWhatHasAnEffect(t *testing.T) {
 	expectReply(t, n, "RL.POLICY.SET logins SCOPE logins PER address LIMIT 1 WINDOW 100d", ":")
 	expectReply(t, n, "RL.CHECK x ADDRESS 10.0.0.1", allowed)
 	expectJSON(t, n, "/v1/block?client=10.0.0.1", `{"for": "1h"}`, "200 ")
-	expectJSON(t, n, "/v1/unblock?client=10.0.0.1", "{}", "A limit or a penalty of logins still denies it")
+	expectJSON(t, n, "/v1/unblock?client=10.0.0.1", "{}", "A limit or a penalty of the policy logins still denies it")
 	expectReply(t, n, "RL.POLICY.SET pause EXEMPT EXPIRES 1h", ":")
 	expectJSON(t, n, "/v1/explain?policy=logins&bucket=address%3D10.0.0.1", "", "Exempt.", "lifted by an exemption")
 }
@@ -192,7 +192,7 @@ func TestDomainRulesInTheSearch(t *testing.T) {
 	const domain = "/v1/explain?policy=envoy:edge&bucket="
 	expectJSON(t, n, "/v1/explain?client=ada", "", `"outcome":"not_found"`)
 	expectJSON(t, n, "/v1/explain?client=mallory", "", "Denied. Waiting does not help.", "only a higher limit helps")
-	expectJSON(t, n, domain+"user%3Dada", "", "passes what was checked: envoy:edge.", "5 of 5", "policies: true")
+	expectJSON(t, n, domain+"user%3Dada", "", "is allowed by the policy envoy:edge.", "5 of 5", "policies: true")
 	expectJSON(t, n, domain+"api_key%3Dsecret", "", `"name":"api_key=sha256:2bb80d53`)
 	expectJSON(t, n, domain+"%231-0000000000000000", "", `"outcome":"not_found"`)
 	expectJSON(t, n, domain+"plan%3Dfree", "", "400 ", "no rule of domain")

@@ -60,11 +60,7 @@ func (q *inquiry) blockResult(n int64) []string {
 		return append(all, q.describeOutcome(n, "block", howToShorten)...)
 	}
 	newest := slices.MaxFunc(own, func(a, b *policy.Rule) int { return cmp.Compare(a.Version, b.Version) })
-	who := display.Readable(display.Conditions(newest))
-	if newest.Attrs != nil {
-		who += ", and the same as CLIENT"
-	}
-	all[0] += " It names " + who + "."
+	all[0] += " It denies every request " + display.Readable(blockedBy(newest)) + "."
 	if newest.Temporary() {
 		all = append(all, "It ends at "+display.Time(newest.Expires)+".")
 	} else {
@@ -82,6 +78,19 @@ func (q *inquiry) blockResult(n int64) []string {
 		all = append(all, why)
 	}
 	return append(all, q.notes...)
+}
+
+// blockedBy says whose requests a block of these routes denies. Of a block's two halves, it needs the later one.
+func blockedBy(rule *policy.Rule) string {
+	switch list := listOf(rule); {
+	case list != "" && rule.Attrs != nil:
+		return "from the addresses of the list " + list
+	case list != "":
+		return "of the clients in the list " + list
+	case rule.Attrs != nil:
+		return "from " + rule.Attrs[0].Pattern
+	}
+	return "of the client " + strings.Join(rule.ClientValues(), ", ")
 }
 
 // describeOutcome says what has become of the earlier block or list. advice is how to shorten it.

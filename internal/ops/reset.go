@@ -266,7 +266,7 @@ func (q *inquiry) resetResult(n int64) []string {
 		return all
 	}
 	if len(kept) > 0 {
-		all = append(all, "The counts of "+namesOf(kept)+" stay; each is reset only if you name its policy.")
+		all = append(all, "The counts of "+policiesOf(kept)+" stay; each is reset only if you name its policy.")
 	}
 	if rules := q.unsearchable(); rules != "" && q.narrowing == nil {
 		all = append(all, "This "+q.kind+" may have further buckets, which its name finds only for a minute or two "+

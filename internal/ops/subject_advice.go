@@ -79,11 +79,11 @@ func (q *inquiry) offerReset() adminapi.Offer {
 func (q *inquiry) beyondReset() string {
 	denying := filter(q.rows, func(r *foundRow) bool { return r.denies() && !r.blocks() })
 	if shared := filter(denying, func(r *foundRow) bool { return r.shared }); len(shared) > 0 {
-		return "Others share the empty bucket of " + namesOf(shared) +
+		return "Others share the empty bucket of " + policiesOf(shared) +
 			", so it is refilled only if you reset it by its name."
 	}
 	if never := filter(denying, func(r *foundRow) bool { return r.Decision.WaitMS < 0 }); len(never) > 0 {
-		return "Even a full bucket of " + namesOf(never) + " denies this request, so only a higher limit helps."
+		return "Even a full bucket of " + policiesOf(never) + " denies this request, so only a higher limit helps."
 	}
 	return ""
 }
@@ -117,7 +117,7 @@ func (q *inquiry) result(action Action, n int64) []string {
 		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), rule))
 	}
 	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {
-		all = append(all, "A limit or a penalty of "+namesOf(empty)+" still denies it; a reset of that policy ends that.")
+		all = append(all, "A limit or a penalty of "+policiesOf(empty)+" still denies it; a reset of that policy ends that.")
 	}
 	if why := q.beyondReset(); why != "" {
 		all = append(all, why)

@@ -123,17 +123,17 @@ func verdict(kind string, rows []foundRow) (adminapi.Outcome, string) {
 	}
 	if some := filter(rows, (*foundRow).denies); len(some) > 0 {
 		text, _ := passesAgain(some)
-		return adminapi.OutcomeDenied, "Denied for some requests, by " + namesOf(some) + ". " + text
+		return adminapi.OutcomeDenied, "Denied for some requests, by " + policiesOf(some) + ". " + text
 	}
 	if unknown := filter(enforced, func(r *foundRow) bool { return r.Unknown }); len(unknown) > 0 {
-		return adminapi.OutcomeUnknown, "Unknown: the owner of a bucket did not answer for " + namesOf(unknown) + "."
+		return adminapi.OutcomeUnknown, "Unknown: the owner of a bucket did not answer for " + policiesOf(unknown) + "."
 	}
 	exempt := filter(rows, func(r *foundRow) bool { return r.exempt() || r.lifted })
 	switch {
 	case len(enforced) > 0:
-		return adminapi.OutcomePasses, "The next request passes what was checked: " + namesOf(enforced) + "."
+		return adminapi.OutcomePasses, "The next request is allowed by " + policiesOf(enforced) + "."
 	case len(exempt) > 0:
-		return adminapi.OutcomePasses, "Exempt. The next request passes what was checked: " + namesOf(exempt) + "."
+		return adminapi.OutcomePasses, "Exempt. The next request is allowed by " + policiesOf(exempt) + "."
 	}
 	return adminapi.OutcomeNotFound, cmp.Or(map[string]string{
 		kindKey:    "RL.ALLOW has no bucket for this key: it is full, or was never used.",
@@ -166,6 +166,22 @@ func namesOf(rows []foundRow) string {
 		}
 	}
 	return display.List(names, topShown)
+}
+
+// policiesOf is namesOf for the middle of a sentence, where a name such as everybody would read as a plain word.
+func policiesOf(rows []foundRow) string {
+	named := filter(rows, func(r *foundRow) bool { return r.Name.Policy != "" })
+	if len(named) == 0 {
+		return keyPolicy
+	}
+	text := "the policy " + namesOf(named)
+	if slices.ContainsFunc(named, func(r foundRow) bool { return r.Name.Policy != named[0].Name.Policy }) {
+		text = "the policies " + namesOf(named)
+	}
+	if len(named) < len(rows) {
+		text += " and " + keyPolicy
+	}
+	return text
 }
 
 // keyPolicy stands for the policy of a key of RL.ALLOW.

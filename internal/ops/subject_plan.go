@@ -39,7 +39,7 @@ func (q *inquiry) newPlanOffers() PlanOffers {
 	})
 	var refusing []foundRow
 	if offers.Grants, refusing = q.grantOffers(filter(limits, (*foundRow).isQuota)); len(refusing) > 0 {
-		offers.Notes = append(offers.Notes, "No grant is possible in "+namesOf(refusing)+
+		offers.Notes = append(offers.Notes, "No grant is possible in "+policiesOf(refusing)+
 			": a grant needs a fixed window and one bucket for each client.")
 	}
 	if !hasRecord {
@@ -105,7 +105,7 @@ func (q *inquiry) planResult(action Action, replaced int64) []string {
 		all = append(all, "It replaces a grant of "+display.Count(replaced)+".")
 	}
 	if denying := filter(q.rows, (*foundRow).denies); len(denying) > 0 {
-		all = append(all, "Requests are denied by "+namesOf(denying)+".")
+		all = append(all, "Requests are denied by "+policiesOf(denying)+".")
 	}
 	for _, g := range q.currentGrants() {
 		for _, warning := range q.view.GrantWarnings(g) {

@@ -18,13 +18,13 @@ func TestVerdict(t *testing.T) {
 	}
 	for want, rows := range map[string][]foundRow{
 		"No policy matches,": {row("shadow", 1, 0)},
-		"The next request passes what was checked: a, other.":       {row("a", 1, 0), row("shadow", 0, 5), row("other", 1, 0)},
-		"Denied. Passes again in 2s.":                               {row("a", 0, 1001), row("b", 0, 5)},
-		"Denied. Waiting does not help.":                            {row("a", 0, -1)},
-		"Blocked. Passes again in 1m 30s.":                          {row("a", 0, 90_000), row("block", 0, 1000)},
-		"Blocked until the block is removed.":                       {row("block", 0, -1), row("a", 0, 5)},
-		"Denied for some requests, by other.":                       {row("a", 1, 0), row("other", 0, 5)},
-		"Unknown: the owner of a bucket did not answer for silent.": {row("a", 1, 0), row("silent", 0, 0)},
+		"The next request is allowed by the policies a, other.":                {row("a", 1, 0), row("shadow", 0, 5), row("other", 1, 0)},
+		"Denied. Passes again in 2s.":                                          {row("a", 0, 1001), row("b", 0, 5)},
+		"Denied. Waiting does not help.":                                       {row("a", 0, -1)},
+		"Blocked. Passes again in 1m 30s.":                                     {row("a", 0, 90_000), row("block", 0, 1000)},
+		"Blocked until the block is removed.":                                  {row("block", 0, -1), row("a", 0, 5)},
+		"Denied for some requests, by the policy other.":                       {row("a", 1, 0), row("other", 0, 5)},
+		"Unknown: the owner of a bucket did not answer for the policy silent.": {row("a", 1, 0), row("silent", 0, 0)},
 	} {
 		if _, got := verdict(kindClient, rows); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -318,7 +318,7 @@ func TestWhoTakesTheCeilingIsShown(t *testing.T) {
 		n := all[1]
 		expectOutput(t, n, "top", 0, "139 backend noisy", "2 teams --policy teams --bucket 'org=acme user=ada'")
 		expectOutput(t, n, "top --by asked --policy backend", 0, "200 backend noisy", "4 backend quiet")
-		expectOutput(t, n, "explain quiet", 0, "passes what was checked: backend", "fair by client", note)
+		expectOutput(t, n, "explain quiet", 0, "is allowed by the policy backend", "fair by client", note)
 		expectOutput(t, n, "explain noisy --policy backend", 0, "Denied.", "kept for those who took less", note)
 		team := harness.Run(t, "explain", "--policy", "teams", "--bucket", "org=acme user=ada", "--url", "http://"+n.AdminAddr)
 		if text := strings.Join(strings.Fields(team.Stdout), " "); !strings.Contains(text, "came from org=acme user=ada (9, of which it denied 2).") {

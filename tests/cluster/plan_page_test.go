@@ -59,7 +59,7 @@ func TestPageGrantsAndChangesPlans(t *testing.T) {
 		u.open("/?client=acme").says(http.StatusOK, "Denied.")
 		u.submit(page, grantForm, "units", "50")
 		u.submit(page, grantForm, "units", "50").says(http.StatusOK, "It replaces a grant of 50.", "50 of 150 left")
-		u.submit(page, grantForm, "units", "0").says(http.StatusOK, "Requests are denied by free.")
+		u.submit(page, grantForm, "units", "0").says(http.StatusOK, "Requests are denied by the policy free.")
 
 		page = u.open("/?policy=free&bucket=acme")
 		u.submit(page, planForm, "other", "pro").says(http.StatusBadRequest, "the form lacks the plan")
@@ -69,13 +69,13 @@ func TestPageGrantsAndChangesPlans(t *testing.T) {
 			t.Errorf("the record is %q, want %q", got, want)
 		}
 		n.Do(t, "RL.CHECK acme COST 1100")
-		page = u.submit(page, planForm, "plan", "free").says(http.StatusOK, "Requests are denied by free.")
+		page = u.submit(page, planForm, "plan", "free").says(http.StatusOK, "Requests are denied by the policy free.")
 		u.open("/clients").says(http.StatusOK, "1,200 of 100 used, 200 over").has(0, "allowed overage")
 
 		u.submit(page, planForm, "plan", markupTier).says(http.StatusOK, "no policy has the tier").has(0, grantForm)
 		u.submit(page, grantForm, "units", "5").says(http.StatusOK, "the grant has no effect")
 		n.Do(t, "RL.POLICY.SET team SCOPE team CLIENT acme PER org LIMIT 9 ALGO fixed-window WINDOW 1mo")
-		u.open("/?client=acme").says(http.StatusOK, "No grant is possible in team", "policies that name this client: team")
+		u.open("/?client=acme").says(http.StatusOK, "No grant is possible in the policy team", "policies that name this client: team")
 		u.open("/?client=misspelled&tier=free").has(0, grantForm).has(0, planForm)
 		n.Do(t, "RL.CHECK guest TIER free COST 100")
 		page = u.open("/?client=guest&tier=free").has(0, planForm)

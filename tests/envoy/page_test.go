@@ -45,15 +45,15 @@ type limitedCaller struct {
 func limitedCallers() []limitedCaller {
 	const other = "counts by other values"
 	return []limitedCaller{
-		{"RL.CHECK ann ENDPOINT /orders", "ann", "ann", "Denied for some requests, by orders.", ""},
-		{"RL.CHECK bob URI /login ADDRESS 192.0.2.7", "192.0.2.7", "address=192.0.2.7", "by logins. Passes again in", ""},
-		{"RL.CHECK bob URI /login ADDRESS 2001:db8:7::1", "2001:db8:7::1", "address=2001:db8:7::/64", "by logins.", ""},
-		{"RL.CHECK bob URI /signup ADDRESS 198.51.100.9", "198.51.100.9", "address=198.51.100.0/24", "by networks.", ""},
-		{"RL.CHECK bob ATTR team red", "red", "team=red", "by teams.", other},
-		{"RL.CHECK bob ATTR hotel ritz ATTR room \"7\"", `"7"`, "hotel=ritz", "by rooms.", other},
+		{"RL.CHECK ann ENDPOINT /orders", "ann", "ann", "Denied for some requests, by the policy orders.", ""},
+		{"RL.CHECK bob URI /login ADDRESS 192.0.2.7", "192.0.2.7", "address=192.0.2.7", "by the policy logins. Passes again in", ""},
+		{"RL.CHECK bob URI /login ADDRESS 2001:db8:7::1", "2001:db8:7::1", "address=2001:db8:7::/64", "by the policy logins.", ""},
+		{"RL.CHECK bob URI /signup ADDRESS 198.51.100.9", "198.51.100.9", "address=198.51.100.0/24", "by the policy networks.", ""},
+		{"RL.CHECK bob ATTR team red", "red", "team=red", "by the policy teams.", other},
+		{"RL.CHECK bob ATTR hotel ritz ATTR room \"7\"", `"7"`, "hotel=ritz", "by the policy rooms.", other},
 		{"RL.CHECK bob TIER trial", "", "tier=trial", "", other},
 		{"RL.CHECK bob ENDPOINT /export", "", "(all)", "", other},
-		{"RL.ALLOW job:7 1 100d", "job:7", "job:7", "Denied. Passes again within", "RL.ALLOW ignores policies"},
+		{"RL.ALLOW job:7 1 100d", "job:7", "job:7", "Denied. Passes again in", "RL.ALLOW ignores policies"},
 		{"RL.ALLOW \xff<b>&x=%41 1 100d", "", `\xff<b>&x=%41`, "", "RL.ALLOW ignores policies"},
 		{"plain plan=free user=ada", "ada", "plan=free user=ada", "Denied. Passes again in", "policies: true"},
 		{"plain org=acme user=eve", "eve", "org=acme user=eve", "Denied.", "policies: true"},
@@ -212,7 +212,7 @@ func (c limitedCaller) findAndRelease(p statusPage, entrance *harness.Node, link
 	harness.WaitPolicy(t, []*harness.Node{entrance}, c.lastBlock())
 	c.expectDenial(t, entrance)
 	p.Click("#unblock")
-	p.says(".verdict", "The next request passes what was checked: anyone")
+	p.says(".verdict", "The next request is allowed by the policy anyone")
 	p.offers("block")
 	c.expectRelease(t, entrance)
 }
