@@ -19,6 +19,9 @@ import (
 
 // This file refuses a change that would write the API key of a record into the history. A key that the old value
 // shows already may stay, so that whatever is stored can still be changed and applied again.
+//
+// A restore, an undo and the name of a list are not examined. Neither is the exact value of an attribute or a
+// descriptor with a secret name, because the history hides that value. It would show a pattern such as *KEY.
 
 // clearText is a part of a change that the history shows as it is.
 type clearText struct {

@@ -37,7 +37,8 @@ func (s *Server) authzService() *grpc.ServiceDesc {
 }
 
 // handleAuthz answers with the response that forward-auth would send. Only its 503 becomes an error of the
-// call, because Envoy may be set to let a visitor pass after an error.
+// call, because Envoy may be set to let a visitor pass after an error. A call of over 64 KiB gets the status 431.
+// Envoy sends the path twice, so it counts twice towards that size.
 //
 //nolint:revive // gRPC defines the order of the parameters
 func (s *Server) handleAuthz(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
@@ -91,7 +92,8 @@ type envelope struct {
 	read       []string // the visitor's headers that the decision depends on, in lower case
 }
 
-// Login takes the password from context_extensions, or else from the call's own metadata.
+// Login takes the password from context_extensions, or else from the call's own metadata. Envoy sets that in the
+// initial_metadata of its gRPC service, under the key authorization.
 func (e *envelope) Login() (access.User, error) {
 	extensions, authorization := e.attributes.GetContextExtensions(), header(e.call, "authorization")
 	if user, password := extensions[userExtension], extensions[passwordExtension]; user != "" || password != "" {

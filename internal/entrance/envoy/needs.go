@@ -17,6 +17,9 @@ import (
 
 // This file warns of calls that lack an entry without which a policy cannot match. Envoy drops whole
 // lists of descriptors without a word, for example the filter's on a route that has its own.
+//
+// Two mistakes cause no warning. Envoy may send no API key, or send it under a name that does not look like one. Or
+// every descriptor of a call has its own hits_addend, so that no policy sees the call.
 
 const (
 	// maxOptionalNeeds limits the tier and attributes for which a call is examined.

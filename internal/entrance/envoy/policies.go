@@ -46,7 +46,8 @@ func describesRequest(d *common.RateLimitDescriptor) bool {
 }
 
 // checkPolicies makes the call's check, if it has a descriptor for one. It fails only if the node is
-// starting or the caller is gone. Whatever else keeps the policies from deciding is a denial.
+// starting or the caller is gone. Whatever else keeps the policies from deciding is a denial. That includes
+// an invalid cost, an API key that is too long, and an owner that does not answer while the fallback is error.
 func (s *Server) checkPolicies(ctx context.Context, c *call, request *rls.RateLimitRequest) error {
 	k := &c.check
 	if k.made = slices.ContainsFunc(request.GetDescriptors(), describesRequest); !k.made {

@@ -10,7 +10,8 @@ import (
 // visitorAddress returns the visitor's address. It reads X-Forwarded-For from the right, and never
 // the entries left of that address, which a visitor can forge. If the address is unreadable, it
 // fails rather than use that of a proxy, which may be exempt. If the proxy reports no address at all,
-// the result is the zero Addr, unless required is set.
+// the result is the zero Addr, unless required is set. That is the case for a proxy on a Unix socket. A socket is
+// never trusted, but hops=2 skips nginx's entry "unix:".
 func (p *Params) visitorAddress(e Envelope, required bool) (netip.Addr, error) {
 	list, _ := e.Header(ForwardedFor)
 	entry := entryFromRight(list, p.hops)

@@ -105,7 +105,8 @@ func isSpace(c rune) bool { return c == ' ' || c == utf8.RuneError || !unicode.I
 func endsToken(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == ',' || c == ';' }
 
 // Shorten returns value, or if that has over Max bytes, those of its tokens that may be keys. If the result
-// is still too long, the request must be refused, because a key may be anywhere in it.
+// is still too long, the request must be refused, because a key may be anywhere in it. Of exactly two tokens that
+// are too long together, the second is returned, because the first is a scheme.
 func Shorten(value string) string {
 	if len(value) <= Max {
 		return value
