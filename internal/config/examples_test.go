@@ -4,7 +4,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,10 +14,7 @@ import (
 )
 
 func TestDocumentedACL(t *testing.T) {
-	examples := slices.Concat(
-		servertest.PageBlocks(t, "docs/operating/security.md", "acl"),
-		servertest.PageBlocks(t, "docs/operating/security.md", "acl"),
-	)
+	examples := servertest.PageBlocks(t, "docs/operating/security.md", "acl")
 	users, err := commands.ParseACL(strings.NewReader(strings.Join(examples, "")))
 	if err != nil {
 		t.Fatal(err)

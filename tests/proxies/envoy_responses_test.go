@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,21 +14,16 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-const responsesPage = "../../docs/guides/envoy.md"
+const responsesPage = "docs/guides/envoy.md"
 
-// responsesFile returns the code block of responsesPage that has the given file name.
+// responsesFile returns a file of the recipe that responsesPage links to.
 func responsesFile(t *testing.T, name string) string {
 	t.Helper()
-	page, err := os.ReadFile(responsesPage)
+	text, err := os.ReadFile(filepath.Join("../../examples/proxies/envoy-responses", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, found := strings.Cut(string(page), " "+name+"\n")
-	if !found {
-		t.Fatalf("%s has no block %s", responsesPage, name)
-	}
-	block, _, _ := strings.Cut(rest, "```")
-	return block
+	return string(text)
 }
 
 // responsesSite is Envoy and a node, set up as responsesPage says.
@@ -43,7 +39,7 @@ func startResponses(t *testing.T) responsesSite {
 	servertest.Need(t, envoy().probe...)
 	users := "user ops on >ops-secret ~* +@all\nuser proxy on >" + examplePassword + " ~* +@decide -rl.refund\n"
 	node := harness.StartServer(t, "--grpc-addr", servertest.FreeAddr(t),
-		"--acl-file", servertest.WriteFile(t, "users.acl", users+responsesFile(t, "users.acl")))
+		"--acl-file", servertest.WriteFile(t, "users.acl", users+servertest.PageBlocks(t, responsesPage, "acl")[0]))
 	applyExampleDomain(t, node, "--user", "ops", "--password-file", servertest.WriteFile(t, "password", "ops-secret"),
 		servertest.WriteFile(t, "responses.yaml", responsesFile(t, "responses.yaml")))
 
