@@ -56,6 +56,9 @@ func onePolicyEach(values []string) string {
 
 // conditions measures what RL.CHECK spends on matching addresses. All rows get the same requests.
 // A client keeps its address, and all limits share a scope, so each client has one bucket.
+//
+// On two cores of an AMD EPYC, 100,000 ranges or 10,000 patterns made a check take 1.00 to 1.17 times the CPU time
+// without pipelines, and 1.15 to 1.97 times in pipelines of 16.
 func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 	list := newBlocklist(100_000, 10_000)
 	addresses := list.addresses(b.keys)
@@ -80,7 +83,7 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 	if err := wait(ctx, 2*tailTime); err != nil { // as in startFilled
 		return "", err
 	}
-	c := comparison{targets: targets, reference: onePolicy}
+	text := b.keysLine("existing")
 	for _, pipeline := range b.pipelinesOr(1, 16) {
 		for _, t := range targets {
 			t.load.pipeline = pipeline
@@ -88,9 +91,9 @@ func (b *bench) conditions(ctx context.Context, rows []row) (string, error) {
 		if err := b.alternate(ctx, targets, takeTurn); err != nil {
 			return "", err
 		}
-		c.add(pipeline)
+		text += results(pipelineTitle(pipeline), targets, over(targets, rlserver, onePolicy))
 	}
-	return b.keysLine("existing") + c.format(b.options), nil
+	return text, nil
 }
 
 // startWithPolicies starts a server for r, and applies a file with its extra policies.

@@ -75,12 +75,7 @@ func table(header []string, lines [][]string) string {
 	var b strings.Builder
 	line := func(cols []string) { fmt.Fprintf(&b, "| %s |\n", strings.Join(cols, " | ")) }
 	line(header)
-	rule := make([]string, len(header))
-	for i := range rule {
-		rule[i] = "---:"
-	}
-	rule[0] = "---"
-	line(rule)
+	b.WriteString("|---|" + strings.Repeat("---:|", len(header)-1) + "\n")
 	for _, cols := range lines {
 		line(cols)
 	}

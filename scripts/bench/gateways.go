@@ -32,6 +32,10 @@ func gatewayRows() []row {
 
 // gateways measures how a large cluster shares a single bucket for everybody. It reports no times, because so many
 // processes overload a small machine.
+//
+// Two figures bracket the share of the requests that reaches the bucket's owner, and both include prefetches and
+// returned units. The packets can be too few, because a busy gateway sends several requests in one. The ratio of
+// bytes can be too high, because such packets also save bytes without PREFETCH.
 func (b *bench) gateways(ctx context.Context, rows []row) (string, error) {
 	if _, err := exec.LookPath("ss"); err != nil {
 		return "", fmt.Errorf("%w\nInstall the package iproute2", err)

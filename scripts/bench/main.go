@@ -2,7 +2,8 @@
 //
 //	go run ./scripts/bench [suite...] [flags]
 //
-// Each suite has a marked region in that page. -h lists the suites and the flags.
+// Every suite prints its results, and those in published also rewrite their marked regions of that page.
+// -h lists the suites and the flags.
 package main
 
 import (
@@ -13,6 +14,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"syscall"
@@ -28,7 +30,7 @@ func main() {
 	}
 }
 
-// suite is a group of measurements with its own region in docs/reference/benchmarks.md.
+// suite is a group of measurements.
 type suite struct {
 	name, about string
 	standard    bool  // runs if the command line names no suite
@@ -99,7 +101,7 @@ func run(ctx context.Context, args []string, stdout, progress io.Writer) (err er
 	for _, s := range o.suites {
 		text, failure := b.runSuite(ctx, s)
 		if failure == nil {
-			failure = o.page(b.root, s.name).write(text, stdout)
+			failure = b.publish(s.name, text, stdout)
 		}
 		if failure != nil { // the other suites are still worth their time
 			err = errors.Join(err, fmt.Errorf("%s: %w", s.name, failure))
@@ -109,6 +111,27 @@ func run(ctx context.Context, args []string, stdout, progress io.Writer) (err er
 		}
 	}
 	return err
+}
+
+// publish writes the results of a suite to --out. Without that flag it prints them, puts their excerpt into the
+// page, and draws the chart if the chart shows them.
+func (b *bench) publish(suite, results string, stdout io.Writer) error {
+	p := b.page(b.root, suite)
+	if b.out != "" || p.file == "-" {
+		return p.write(results, stdout)
+	}
+	if _, err := io.WriteString(stdout, results); err != nil {
+		return err
+	}
+	region := excerpt(results, published()[suite])
+	if err := p.write(region, stdout); err != nil || suite != chartSuite {
+		return err
+	}
+	chart, err := drawChart(region)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(b.root, chartFile), []byte(chart), 0o644)
 }
 
 // prepare checks the page and finds all programs, so that a mistake shows before minutes of
@@ -131,7 +154,7 @@ func (b *bench) prepare(ctx context.Context) error {
 	return b.build(ctx)
 }
 
-// runSuite returns the Markdown for the region of s.
+// runSuite returns the results of s as Markdown.
 func (b *bench) runSuite(ctx context.Context, s suite) (string, error) {
 	defer b.stopAll()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.threads))

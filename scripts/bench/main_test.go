@@ -20,10 +20,13 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func TestEverySuiteHasARegion(t *testing.T) {
+func TestOnlyPublishedSuitesHaveARegion(t *testing.T) {
+	file := new(options).page("../..", chartSuite).file
 	for _, s := range suites() {
-		if _, err := new(options).page("../..", s.name).read(); err != nil {
-			t.Error(err)
+		_, missing := page{file, s.name}.read()
+		writes := new(options).page("../..", s.name).file == file
+		if writes != (missing == nil) {
+			t.Errorf("%s: writes to the page: %t, but looking for its region gives %v", s.name, writes, missing)
 		}
 	}
 }

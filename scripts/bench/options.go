@@ -62,9 +62,9 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	ratelimitPath := fs.String("ratelimit", "", "`program` of envoyproxy/ratelimit; without it, its rows are left out")
 	envoyPath := fs.String("envoy", ".cache/envoy/envoy/_bin/envoy", "`program` of Envoy")
 	baselinePath := fs.String("baseline", "", "another rlserver `program`, which gets a copy of each rlserver row")
-	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the results, or - for standard output (default: docs/reference/benchmarks.md,\n"+
-		"but standard output with --quick, --keys, --rows, --pipelines, --rates, --duration, --rlserver,\n"+
-		"--rlserver-flags or --baseline)")
+	fs.StringVar(&o.out, "out", "", "`file` whose marked regions get the full results, or - for only standard output\n"+
+		"(default: print them, and update what docs/reference/benchmarks.md and "+chartFile+" show of them; but only print\n"+
+		"with --quick, --keys, --rows, --pipelines, --rates, --duration, --rlserver, --rlserver-flags or --baseline)")
 
 	var names []string
 	for { // suites and flags may come in any order
@@ -104,6 +104,23 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	return o, errors.Join(errs...)
 }
 
+// needs is the part of the usage that names the programs to install.
+const needs = `
+You need Linux with taskset, chrt and ss, GoAccess, twemproxy (Debian's nutcracker), Redis 8.8 or later, and Valkey.
+Keep Valkey apart, because it brings its own redis-server:
+
+  micromamba create -p ~/redis -c conda-forge redis-server
+  micromamba create -p ~/valkey -c conda-forge valkey-server
+  export PATH=~/redis/bin:~/valkey/bin:$PATH
+
+The suite setup also needs nginx, Envoy and wrk, which make test-deps installs, and a ulimit -n of at least 16384.
+The suite middleware needs wrk, npm and micromamba, and installs its pinned packages into .cache/bench.
+The suite rates counts system calls only if perf stat -e raw_syscalls:sys_enter works, which usually needs root.
+TMPDIR=/dev/shm measures without the stalls of a disk. To try a change in a few seconds:
+
+  make bench ARGS="rates --rows 'twemproxy|one limit' --rates 3000 --rounds 1"
+`
+
 func usage(fs *flag.FlagSet) {
 	fmt.Fprint(fs.Output(), "Usage: make bench ARGS='[suite...] [flags]'\n\nSuites (those with * run by default):\n")
 	for _, s := range suites() {
@@ -112,7 +129,7 @@ func usage(fs *flag.FlagSet) {
 		}
 		fmt.Fprintf(fs.Output(), "  %-12s%s\n", s.name, s.about)
 	}
-	fmt.Fprint(fs.Output(), "\nFlags:\n")
+	fmt.Fprint(fs.Output(), needs+"\nFlags:\n")
 	fs.PrintDefaults()
 }
 
@@ -171,8 +188,11 @@ func (o *options) pipelinesOr(defaults ...int) []int {
 
 // page returns the destination for the results of a suite.
 func (o *options) page(root, suite string) page {
-	if o.out == "" {
-		return page{filepath.Join(root, "docs", "reference", "benchmarks.md"), suite}
+	if o.out != "" {
+		return page{o.out, suite}
 	}
-	return page{o.out, suite}
+	if _, ok := published()[suite]; !ok {
+		return page{"-", suite}
+	}
+	return page{filepath.Join(root, "docs", "reference", "benchmarks.md"), suite}
 }

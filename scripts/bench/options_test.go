@@ -71,34 +71,12 @@ func TestResults(t *testing.T) {
 	}
 	const want = `
 | title | requests/s | CPU s per million | × INCR | × baseline |
-| --- | ---: | ---: | ---: | ---: |
+|---|---:|---:|---:|---:|
 | Redis INCR | 500,000 | 1.00 (mean 1.33) | - | - |
 | rlserver RL.ALLOW | 500,000 | 2.00 (mean 4.00) | 2.00 (1.00 to 8.00) | 0.50 (0.50 to 2.00) |
 | baseline RL.ALLOW | 500,000 | 4.00 | 4.00 (2.00 to 4.00) | - |
 `
 	if got := results("title", targets, over(targets, redis, "INCR"), over(targets, redis, "INCREX")); got != want {
 		t.Errorf("got%swant%s", got, want)
-	}
-}
-
-func TestPageHasAColumnPerPipeline(t *testing.T) {
-	plain, other := &target{row: allow("1")}, &target{row: check()}
-	c := comparison{targets: []*target{plain, other}, reference: plain.label}
-	for _, pipeline := range []int{1, 16} {
-		plain.samples = []sample{{requests: 1e6, seconds: 1, cpu: 16 / float64(pipeline)}}
-		other.samples = []sample{{requests: 1e6, seconds: 1, cpu: 32}}
-		c.add(pipeline)
-	}
-	const want = `
-| × RL.ALLOW | pipeline 1 | pipeline 16 |
-| --- | ---: | ---: |
-| RL.ALLOW, in CPU s per million | 16.0 | 1.00 |
-| RL.CHECK | 2.00 | 32.00 |
-`
-	if got := c.format(options{}); got != want {
-		t.Errorf("got%swant%s", got, want)
-	}
-	if got := c.format(options{out: "-"}); strings.Count(got, "requests/s") != 2 {
-		t.Errorf("standard output lacks the full tables:%s", got)
 	}
 }

@@ -47,7 +47,8 @@ type caller func(client int) error
 // dialer connects 50 callers to a server. The connections close when ctx ends.
 type dialer func(ctx context.Context, s *proxyServer) ([]caller, error)
 
-// proxies compares the CPU time of gRPC and HTTP calls with that of servers that do nothing.
+// proxies compares the CPU time of gRPC and HTTP calls with that of servers that do nothing. On an AMD EPYC,
+// rlserver took 0.957 to 1.08 times as much, and 1.28 times for Envoy's four descriptors with policies.
 func (b *bench) proxies(ctx context.Context, _ []row) (string, error) {
 	servers, err := b.startProxyServers(ctx)
 	if err != nil {

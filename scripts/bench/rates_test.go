@@ -32,13 +32,13 @@ func TestRateTables(t *testing.T) {
 	targets[2].samples[0].latency = latency{P50: 0.02, P99: 0.1}
 	const want = `
 | 3,000 requests/s | CPU µs per request | in gateway or proxy | context switches | system calls | p50, ms | p99 | overloaded | fallbacks, % | × baseline |
-| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 | twemproxy and three Redis | 100 | 50.0 | 3.50 | 17.0 | 0.200 | 1.00 | - | - | - |
 | rlserver gateway, one limit | 200 | 50.0 | 3.50 | 17.0 | 0.200 | 1.00 | - | - | 0.67 |
 | baseline gateway, one limit | 300 | 50.0 | 3.50 | 17.0 | 20.0 | 100 | yes | 0.100 | - |
 
 | × | 3,000 requests/s |
-| --- | ---: |
+|---|---:|
 | rlserver: CPU with one limit, over twemproxy | 2.00 |
 | baseline: CPU with one limit, over twemproxy | 3.00 |
 `

@@ -21,6 +21,9 @@ func (b *bench) header(suite string, rows []row) string {
 	return text + ".\n"
 }
 
+// cpuPerMillion is the usual title for cpuCell.
+const cpuPerMillion = "CPU s per million"
+
 // column is a column of a table with one line per target.
 type column struct {
 	title string
@@ -80,7 +83,7 @@ func cpuCell(t *target) string {
 
 // results returns a table with the speed and CPU time of the targets, followed by more columns.
 func results(title string, targets []*target, more ...column) string {
-	columns := []column{medianOf("requests/s", sample.perSecond), {"CPU s per million", cpuCell}}
+	columns := []column{medianOf("requests/s", sample.perSecond), {cpuPerMillion, cpuCell}}
 	return tabulate(title, targets, append(columns, more...)...)
 }
 
@@ -114,50 +117,4 @@ func pipelineTitle(length int) string { return fmt.Sprintf("pipeline %d", length
 // keysLine returns a sentence with the number of keys.
 func (b *bench) keysLine(kind string) string {
 	return fmt.Sprintf("%s %s keys.\n", commas(int64(b.keys)), kind)
-}
-
-// comparison collects the results of rlserver's rows at several pipeline lengths.
-type comparison struct {
-	targets   []*target
-	reference string // label of the row that the others are divided by
-
-	full    string   // a table for each length
-	columns []column // a column for each length
-}
-
-// add records the targets' current samples.
-func (c *comparison) add(pipeline int) {
-	ratio := over(c.targets, rlserver, c.reference)
-	c.full += results(pipelineTitle(pipeline), c.targets, ratio)
-	cells := map[*target]string{}
-	for _, t := range c.targets {
-		cells[t] = ratio.cell(t)
-		if t.label == c.reference {
-			cells[t] = cpuCell(t)
-		}
-	}
-	c.columns = append(c.columns, column{pipelineTitle(pipeline), func(t *target) string { return cells[t] }})
-}
-
-// format returns one table of ratios for docs/reference/benchmarks.md, and the full tables for any other output.
-func (c *comparison) format(o options) string {
-	if o.out != "" {
-		return c.full
-	}
-	header := []string{"× " + c.reference}
-	for _, col := range c.columns {
-		header = append(header, col.title)
-	}
-	var lines [][]string
-	for _, t := range c.targets {
-		line := []string{t.label}
-		if t.label == c.reference {
-			line[0] += ", in CPU s per million"
-		}
-		for _, col := range c.columns {
-			line = append(line, col.cell(t))
-		}
-		lines = append(lines, line)
-	}
-	return "\n" + table(header, lines)
 }

@@ -1,5 +1,8 @@
 // Package stock has the rule by which the Go client, a node or a gateway prefetches: how many units of a token
 // bucket it charges in advance, how long it may use them, and which it must return.
+//
+// With 8 nodes and 50 gateways at half of a shared limit, prefetching cuts the packets to the bucket's owner from
+// 0.573 to 0.072 per request, and at twice the limit 100.31% of it passes (make bench ARGS=gateways).
 package stock
 
 import "time"
