@@ -5,13 +5,18 @@ package commands
 func nodeListCommand() Command {
 	return Command{
 		Name: "rl.node.list", Aliases: []string{"rl.nodelist"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Lists the members of the cluster, sorted by name.",
+		Summary:    "Lists the nodes of the cluster, sorted by name.",
 		Complexity: "O(n) in the members",
 		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
 		Reply: "array of maps: name, id, addr, bus_addr, role, state, slots, epoch",
 		Help: []string{
-			"role: leader, voter or nonvoter. state: alive, draining, or unreachable from this node.",
-			"slots: how many slots the node owns. epoch: the Raft log index at which its process registered, or 0 while it is down.",
+			"`role` is leader, voter or nonvoter. `state` is alive, draining or unreachable, as this node sees " +
+				"it.",
+			"`slots` is the number of slots that the node owns.",
+			"`epoch` is a number that grows when the node restarts. It is 0 while the node is down.",
+		},
+		Details: []string{
+			"`epoch` is the index in the Raft log at which the node's process registered.",
 		},
 		Run: runNodeList,
 	}
@@ -37,12 +42,12 @@ func runNodeList(c *Call) error {
 func nodeChangeCommands() []Command {
 	return []Command{
 		nodeChangeCommand("add", NodeAdd, "Allows a node with this name to join, even if it was removed before."),
-		nodeChangeCommand("remove", NodeRemove, "Hands a member's slots over to other nodes, then removes the member."),
-		nodeChangeCommand("promote", NodePromote, "Makes a member a voter."),
-		nodeChangeCommand("drain", NodeDrain, "Hands a member's slots over to other nodes, and assigns it no new slots."),
-		nodeChangeCommand("undrain", NodeUndrain, "Allows a drained member to own slots again."),
-		nodeChangeCommand("forcewithdraw", NodeForceWithdraw, "Forces the takeover of a member's slots.",
-			"Use it only if the node has certainly stopped. A running node would decide for the same keys as the new owners."),
+		nodeChangeCommand("remove", NodeRemove, "Moves a node's slots to other nodes, and then removes the node."),
+		nodeChangeCommand("promote", NodePromote, "Makes a node a voter."),
+		nodeChangeCommand("drain", NodeDrain, "Moves a node's slots to other nodes, and gives it no new slots."),
+		nodeChangeCommand("undrain", NodeUndrain, "Allows a drained node to own slots again."),
+		nodeChangeCommand("forcewithdraw", NodeForceWithdraw, "Makes other nodes take over a node's slots.",
+			"Use the command only if the node has certainly stopped. A running node would decide for the same keys as the new owners."),
 	}
 }
 

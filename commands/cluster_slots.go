@@ -5,10 +5,10 @@ import "github.com/rlserver/rlserver/internal/owner"
 func slotListCommand() Command {
 	return Command{
 		Name: "rl.slot.list", Aliases: []string{"rl.slotlist"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Lists the owner and the replica of each range of hash slots.",
+		Summary:    "Lists the owner and the replica of each range of slots.",
 		Complexity: "O(n) in the ranges",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
-		Reply: "array of [first, last, owner, replica, version]; a missing owner or replica is null",
+		Reply: "array of [first, last, owner, replica, version]. A missing owner or replica is null",
 		Run: func(c *Call) error {
 			ranges := c.d.cfg.Cluster.Slots()
 			c.W.Array(len(ranges))
@@ -29,7 +29,7 @@ func slotListCommand() Command {
 func slotMoveCommand() Command {
 	return Command{
 		Name: "rl.slot.move", Aliases: []string{"rl.slotmove"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Hands a range of hash slots and their buckets over to a member.",
+		Summary:    "Moves a range of slots and their buckets to a node.",
 		Complexity: "O(n) in the keys of the slots",
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args: []Arg{
@@ -39,8 +39,8 @@ func slotMoveCommand() Command {
 		},
 		Reply: "OK",
 		Help: []string{
-			"The server replies when the member owns all these slots, or returns an error.",
-			"The slots stay there until a member joins, stops, drains or dies. Then the cluster rebalances all slots, unless RL.SLOT.REBALANCE is OFF.",
+			"The server replies when that node owns all these slots, or returns an error.",
+			"The slots stay there until any node joins, stops, drains or dies. Then the cluster rebalances all slots, unless RL.SLOT.REBALANCE is OFF.",
 		},
 		Run: runSlotMove,
 	}
@@ -54,7 +54,7 @@ func slotRebalanceCommand() Command {
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args:  []Arg{{Name: "what", Type: TypeOneOf, Choices: []string{"ON", "OFF"}}},
 		Reply: "OK",
-		Help:  []string{"Members that drain, stop or die lose their slots even with OFF. RL.CLUSTER.STATUS shows the setting."},
+		Help:  []string{"A node that drains, stops or dies loses its slots even with OFF. RL.CLUSTER.STATUS shows the setting."},
 		Run: func(c *Call) error {
 			r := c.reader()
 			on := r.option("ON", "OFF") == "ON"

@@ -27,6 +27,7 @@ type Command struct {
 	Args       []Arg    // the arguments, from which arity and syntax are derived
 	Reply      string   // the shape of the reply
 	Help       []string // further lines for RL.HELP and docs/reference/commands.md
+	Details    []string // lines about rare cases, which only RL.HELP shows
 	Sub        []Command
 	Run        func(*Call) error
 }

@@ -16,14 +16,23 @@ func allowCommand() Command {
 		Args:  allowForm.declare(),
 		Reply: "array of 5 integers: allowed, limit, remaining, wait_ms, reset_ms",
 		Help: append(fieldHelp(decide.FieldsOf(decide.InAllow)),
-			"Each limit needs its own key, such as login:192.0.2.7 and api:192.0.2.7. A key has one bucket, so if it is asked with two limits, neither holds.",
-			"concurrency: at most limit units are in use at once. It needs ID, and window is the lease that each call renews. wait_ms is an upper bound, because a holder may end earlier.",
-			"allowed: 1 or 0. limit: the capacity. remaining: the whole units available now.",
-			"wait_ms of a denial: the time until the same request is allowed, or -1 if the cost exceeds the capacity.",
-			"wait_ms of an allowed request: 0, or with leaky-bucket the time to wait before proceeding.",
-			"reset_ms: the time until the bucket is full. Both times are rounded up.",
-			"A denial is a normal reply, never an error, and charges nothing.",
+			"`allowed` is 1 or 0. A denial is a normal reply, and charges nothing.",
+			"In the reply, `limit` is the most units that the bucket holds, and `remaining` is the whole units "+
+				"that it has now.",
+			"After a denial, `wait_ms` is the time until the same request would be allowed, or -1 if the bucket "+
+				"can never hold its cost.",
+			"For an allowed request, `wait_ms` is 0. With leaky-bucket, it is the time that the caller must wait "+
+				"before it proceeds.",
+			"`reset_ms` is the time until the bucket is full.",
+			"Give each limit its own key, such as login:192.0.2.7 and api:192.0.2.7. If you use one key with two "+
+				"limits, neither limit holds.",
+			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID, and holds "+
+				"its units until its END, or for one `window` after its last call.",
 		),
+		Details: []string{
+			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",
+			"With ALGO concurrency, `wait_ms` is an upper bound, because a running request may end earlier.",
+		},
 		Run: runAllow,
 	}
 }

@@ -10,27 +10,39 @@ import (
 func checkCommand() Command {
 	return Command{
 		Name: "rl.check", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Decides with the policies whether a client's request is allowed, and charges its cost.",
+		Summary:    "Decides by the policies whether a client's request is allowed, and charges its cost.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
 		Flags:      FlagWrite | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
 		Args:  decideForm.declare(),
 		Reply: "array: allowed, limit, remaining, wait_ms, reset_ms, policy, version, per_window, window_ms, source",
 		Help: slices.Concat([]string{
-			"In each scope, the most specific matching policy decides. If one scope denies, no scope is charged.",
-			"The reply describes the denial with the longest wait, or else the scope with the smallest share remaining.",
-			"policy, version, per_window, window_ms: the name, version, LIMIT and WINDOW of that scope's policy.",
-			"WITHALGO adds that policy's ALGO to the reply, or null if no limit applies.",
-			"With WITHALGO, the word busy follows if a policy with FAIR denies the request for now, unless its PER has client.",
-			"If no policy matches, allowed is 1 (with ATMOST, the cost), policy is null and the other numbers are 0.",
-			"If only an exemption applies, the reply is the same, but has its name and version.",
-			"source: 0 for the owner's decision, 1 for a cached denial, 2 for a fallback; the highest value of all scopes.",
+			"COST, ATMOST, PEEK, ID, END, ONCE and the first five fields of the reply work as in RL.ALLOW.",
+			"In each scope, the most specific matching policy decides. If one scope denies the request, no scope " +
+				"is charged.",
+			"The reply describes the policy that denies with the longest wait. If no policy denies, it describes " +
+				"the one with the smallest share of its units left.",
+			"`policy`, `version`, `per_window` and `window_ms` are that policy's name, version, LIMIT and WINDOW.",
+			"`source` is 0 if the bucket's owner decided, 1 if the node that you asked repeated the owner's " +
+				"recent denial, and 2 for a fallback. With several scopes, it is the highest of their values.",
+			"If no policy matches, the request is allowed, `policy` is null, and the other numbers are 0. If only " +
+				"an exemption applies, `policy` and `version` name the exemption.",
+			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
+				"it never does.",
 		}, fieldHelp(decide.FieldsOf(decide.InCheck)&^decide.FieldsOf(decide.InAllow)), []string{
-			"A policy with LIMIT 0 denies every request except END. Its wait_ms and reset_ms are the time until it expires, or -1.",
+			"ATTR takes at most 16 different names. The client's record overrides TIER and ATTR.",
+			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
 			"ATMOST is an error if more than one scope applies.",
-			"ID and END apply to all scopes, so all calls of one request must match the same policies. A policy with COST takes its cost from that ATTR.",
-			"Shadow policies are evaluated too, but never change the reply.",
-			"The other options and fields are those of RL.ALLOW.",
+			"All calls with the same ID must match the same policies.",
+			"WITHALGO adds the policy's ALGO to the reply, or null if no limit applies.",
+			"With WITHALGO, the reply ends in the word `busy` if a policy with FAIR denies the request for now, " +
+				"unless that policy's PER includes the client.",
 		}),
+		Details: []string{
+			"With ATMOST, `allowed` is the whole cost if no policy matches.",
+			"A block does not deny a call with END.",
+			"A policy with COST takes its cost from the ATTR of that name.",
+			"Shadow policies are evaluated too, but never change the reply.",
+		},
 		Run: runCheck,
 	}
 }

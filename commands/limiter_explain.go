@@ -19,20 +19,32 @@ func explainCommand() Command {
 		Args:  slices.DeleteFunc(checkForm.declare(), func(a Arg) bool { return a.Token == "END" }),
 		Reply: "array with one map per scope: scope, policy, why, candidates, decision, shadow, warnings, near_misses",
 		Help: []string{
-			"Nothing is charged and nothing is counted.",
-			"policy, why: the deciding policy of the scope, or null, and why it was chosen. why also names the policies that would take over if the request had an attribute that it lacks.",
-			"candidates: maps of policy, version and lost, most specific first. lost is the reason why another policy won, or null for the winner.",
-			"matched: one more field of a candidate with a list or a range, which names the values that match.",
-			"decision: the five integers of RL.ALLOW for this policy alone, or null if there is no policy or the bucket's owner is unavailable.",
-			"shadow: the shadow policy that is evaluated too, or null.",
-			"warnings: possible mistakes in the deciding policy, and typing mistakes that may keep other policies from matching.",
-			"near_misses: at most 10 maps of policy, version and missed, the only condition of that policy that the request fails.",
-			"record: one more field if a client's record applies, with its name, or null if the user's key patterns hide that.",
-			"exemption: one more field if an exemption lifts the scope's policy, or matches while none does. It is also the first candidate.",
-			"price, priced_by: two more fields if the deciding policy has COST price and a price applies, with its units and its name.",
-			"With URI, a scope has a second map if another policy matches the path loosely.",
-			"penalty_ms: one more field while the deciding policy's PENALTY runs, with the time until it ends.",
-			"cause, loss_ms: two more fields if the policy denies because ONLOSS empty has emptied its bucket. loss_ms is the time until such buckets are full.",
+			"The command charges nothing.",
+			"`policy` is the policy that decides in the scope, or null. `why` says why it was chosen.",
+			"`candidates` lists the matching policies, the most specific first. In each, `lost` says why another " +
+				"policy won.",
+			"`decision` has the five integers of RL.ALLOW for the deciding policy alone.",
+			"`shadow` is the shadow policy that also counts the request, or null.",
+			"`warnings` lists likely mistakes in the policies.",
+			"`near_misses` lists up to 10 policies of which the request fails only one condition.",
+		},
+		Details: []string{
+			"`why` also names the policies that would decide if the request had an attribute that it lacks.",
+			"A candidate is a map of `policy`, `version` and `lost`, which is null for the winner. A candidate " +
+				"with a list or a range also has `matched`, the values that match.",
+			"A near miss is a map of `policy`, `version` and `missed`, the condition that the request fails.",
+			"`decision` is null if there is no policy, or if the bucket's owner does not answer.",
+			"`record` appears if a client's record applies. It is the record's name, or null if the user's key " +
+				"patterns hide that name.",
+			"`exemption` appears if an exemption lifts the scope's policy, or matches while no policy does. The " +
+				"exemption is also the first candidate.",
+			"`price` and `priced_by` appear if the deciding policy has COST price and a price applies. They are " +
+				"the price's units and name.",
+			"`penalty_ms` appears during a penalty of the deciding policy, and is the time until the penalty " +
+				"ends.",
+			"`cause` and `loss_ms` appear if the policy denies because ONLOSS empty has emptied its bucket. " +
+				"`loss_ms` is the time until such buckets are full.",
+			"With URI, a scope has a second map if another policy matches a different spelling of the path.",
 		},
 		Run: runExplain,
 	}

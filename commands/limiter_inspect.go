@@ -12,13 +12,19 @@ func inspectCommand() Command {
 		Summary:    "Describes a key's bucket without changing it.",
 		Complexity: "O(log n) in the keys of one slot",
 		Flags:      FlagReadOnly | FlagFast, Keys: oneKey(), Category: CategoryRead,
-		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
-		Reply: "map: key, slot, owner, algorithm, limit, window_ms, burst, remaining, reset_ms, idle_ms, bytes; null for an unknown or full key",
+		Args: append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
+		Reply: "map: key, slot, owner, algorithm, limit, window_ms, burst, remaining, reset_ms, idle_ms, bytes. For an " +
+			"unknown key or a full bucket, the reply is null",
 		Help: []string{
-			"idle_ms: the time since the last allowed request.",
-			"bytes: the memory that the bucket counts towards --max-memory.",
-			"POLICY name and the options select a bucket as in RL.RESET. The map then begins with policy and version.",
-			"penalty_ms: one more field while the policy's PENALTY runs, with the time until it ends. The other fields describe the bucket without the penalty, even if it is full.",
+			"`idle_ms` is the time since the last allowed request.",
+			"`bytes` is the memory that the bucket counts towards --max-memory.",
+			"POLICY and the other options select a bucket as in RL.RESET. The map then begins with `policy` and " +
+				"`version`.",
+			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
+		},
+		Details: []string{
+			"During a penalty, the other fields describe the bucket without the penalty, even if the bucket is " +
+				"full.",
 		},
 		Run: runInspect,
 	}

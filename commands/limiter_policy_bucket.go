@@ -13,12 +13,6 @@ import (
 // policyArgs declares the POLICY option and the options that may accompany it.
 func policyArgs() []Arg { return policyForm.declare() }
 
-const policyFormHelp = "With POLICY, key is a client of that policy. " +
-	"Add TIER, ENDPOINT, URI, ADDRESS or ATTR as in RL.CHECK if the policy counts by them, or APIKEY to select the client."
-
-const domainFormHelp = "With POLICY envoy:DOMAIN, key is a bucket of that domain's rules: as RL.TOP lists it, " +
-	"or a descriptor as key=value pairs. This needs the key pattern ~*."
-
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.
 func (c *Call) namedBucket(r *reader, key []byte) (owner.Bucket, error) {

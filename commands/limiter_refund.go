@@ -5,21 +5,27 @@ import "github.com/rlserver/rlserver/internal/owner"
 func refundCommand() Command {
 	return Command{
 		Name: "rl.refund", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Returns unused units to a key's bucket.",
+		Summary:    "Puts up to n used units back into a key's bucket.",
 		Complexity: "O(log n) in the keys of one slot",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: CategoryDecide,
 		Args: append([]Arg{
 			{Name: "key", Type: TypeKey},
 			{Name: "n", Type: TypeInteger},
 		}, policyArgs()...),
-		Reply: "array: refunded, remaining; 0 and null for an unknown or full key",
+		Reply: "array: refunded, remaining. For an unknown key or a full bucket, these are 0 and null",
 		Help: []string{
+			"POLICY and the other options select a bucket as in RL.RESET.",
+			"sliding-window and fixed-window refund only units of the current window.",
+			"leaky-bucket and concurrency refuse refunds. With concurrency, release units with END.",
+			"If a refund comes late, the bucket may have earned the units back already, and then gets them twice. " +
+				"RL.ALLOW with ID and END avoids that.",
+			"While both the bucket's owner and its replica have failed, the reply is the error TRYAGAIN, and " +
+				"nothing changes.",
+		},
+		Details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",
-			"sliding-log refunds the newest units first. sliding-window and fixed-window refund only units of the current window.",
-			"leaky-bucket returns an error, because later requests are already scheduled. So does concurrency: use END.",
-			"A late refund can return units that time has already returned. RL.ALLOW with ID and END avoids that.",
-			"While the bucket's slot has no copy, because its owner and replica have failed, the reply is TRYAGAIN and nothing changes.",
-			"POLICY name and the options select a bucket as in RL.RESET.",
+			"sliding-log refunds the newest units first.",
+			"leaky-bucket refuses refunds because later requests are already scheduled.",
 		},
 		Run: runRefund,
 	}

@@ -11,21 +11,33 @@ import (
 func resetKeyCommand() Command {
 	return Command{
 		Name: "rl.reset", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Resets a key's bucket to full, or releases a client from policies.",
+		Summary:    "Makes a bucket full again, which erases its count.",
 		Complexity: "O(log n) in the keys of one slot, for each bucket",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: sharedCategory("rl.reset"),
 		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
-		Reply: "integer: 1, or 0 if the key was unknown or full; with POLICY *, the number of buckets that were not full or had a penalty",
+		Reply: "integer: the number of buckets that were not full or had a penalty",
 		Help: []string{
-			"Without POLICY, it resets only a key of RL.ALLOW. To release a client that RL.CHECK denies, use RL.RESET client POLICY *.",
-			policyFormHelp + " The reset also ends the policy's PENALTY for this bucket.",
-			"POLICY * resets the client's buckets in all policies, also in those for other tiers, endpoints and attributes; at most 10000 of those are searched. It skips a bucket that clients share, and one whose PER needs a value that neither the command nor the policy gives. If a policy is named *, POLICY * means only that policy.",
-			domainFormHelp,
-			"The user's key patterns must match the bucket's client, and be ~* for a bucket without one.",
-			"A full bucket counts too if an undo or a failed node might have brought units back to it. The reset prevents that.",
-			"In a cluster, the reset of a quota replies when the owner and the replica have saved it. After the error outcome unknown, repeat it.",
-			"A block (LIMIT 0) is a policy and has no bucket, so no reset lifts it. Delete it with RL.POLICY.DEL.",
-			"Other nodes may repeat a cached denial for up to one second.",
+			"Without POLICY, the command resets only a key of RL.ALLOW.",
+			"With POLICY, `key` is a client, and the command resets its bucket and ends its penalty under that " +
+				"policy. If the policy counts by more than the client, add those request options as in RL.CHECK.",
+			"`POLICY *` resets the client's own buckets under all policies. It skips buckets that clients share, " +
+				"and those whose PER needs a value that you did not give.",
+			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that domain, as RL.TOP lists it.",
+			"No reset lifts a block. Delete the block with RL.POLICY.DEL.",
+			"Other nodes may still deny the client for up to one second.",
+			"If the error says \"outcome unknown\", repeat the reset.",
+			"The user's key patterns must match the bucket's client. For a bucket without a client, or a domain's bucket, " +
+				"the user needs the pattern `~*`.",
+		},
+		Details: []string{
+			"APIKEY selects the client as in RL.CHECK.",
+			"`POLICY *` includes the policies for other tiers, endpoints and attributes, and searches at most " +
+				"10000 of those. A policy's own conditions can supply a value that its PER needs. If a policy is " +
+				"named *, `POLICY *` means only that policy.",
+			"With `POLICY envoy:DOMAIN`, `key` may also be a descriptor as key=value pairs.",
+			"The reply also counts a full bucket if an undo or a failed node might have brought used units back " +
+				"to it. The reset prevents that.",
+			"In a cluster, the reset of a quota replies when the owner and the replica have saved it.",
 		},
 		Run: runResetKey,
 	}

@@ -20,11 +20,13 @@ func throttleCommand() Command {
 			{Name: "period", Type: TypeInteger},
 			{Name: "quantity", Type: TypeInteger, Optional: true},
 		},
-		Reply: "array of 5 integers: limited 0 or 1, max_burst + 1, remaining, retry_after in seconds (-1 when allowed), reset in seconds",
+		Reply: "array of 5 integers: limited, max_burst + 1, remaining, retry_after, reset",
 		Help: []string{
-			"The bucket is that of RL.ALLOW key count period max_burst+1.",
-			"quantity: the units that the request takes (default 1). 0 only reads the bucket.",
-			"Both times are rounded up. retry_after is also -1 if quantity exceeds the capacity.",
+			"The command uses the same bucket as `RL.ALLOW key count period max_burst+1`.",
+			"`quantity` is the request's cost, 1 by default. A quantity of 0 only reads the bucket.",
+			"`limited` is 1 for a denial, and otherwise 0.",
+			"`retry_after` and `reset` are seconds, rounded up. `retry_after` is -1 if the request is allowed, or " +
+				"can never be allowed.",
 		},
 		Run: runThrottle,
 	}

@@ -11,7 +11,7 @@ import (
 func topCommand() Command {
 	return Command{
 		Name: "rl.top", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Lists this node's keys, or the cluster's buckets of policies, with the most denials (DENIED) or requests (ASKED).",
+		Summary:    "Lists the buckets with the most denials (DENIED) or requests (ASKED).",
 		Complexity: "O(1): the sketch has a fixed size",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.top"),
 		Args: []Arg{
@@ -20,25 +20,32 @@ func topCommand() Command {
 			{Name: "name", Type: TypeString, Token: "POLICY", Optional: true},
 			{Name: "withnodes", Type: TypeToken, Token: "WITHNODES", Optional: true},
 		},
-		Reply: "array of [key, estimated count], or with POLICY of [policy, bucket, estimated count], highest first",
+		Reply: "array of [key, count], or with POLICY of [policy, bucket, count]. The highest count comes first",
 		Help: []string{
-			"n: 1 to 100, default 10. DENIED is the default.",
-			"The counts are for the last one to two minutes. They may be too low, but never too high.",
-			"Without POLICY, it lists the keys of RL.ALLOW that this node owns.",
-			"POLICY name lists the buckets of one policy, and POLICY * those of all, summed over all members and gateways. " +
-				"A shadow policy shows whom it would deny.",
-			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. " +
-				"A value in a pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends in three dots.",
-			"POLICY envoy:DOMAIN lists the buckets of an Envoy domain's rules, as the key=value pairs of their descriptors, " +
-				"with hashes for API keys. POLICY * includes them.",
-			"Nodes that do not answer within 500 ms (times --raft-multiplier) are left out. " +
-				"With WITHNODES, the reply is [buckets, included nodes, missing nodes].",
-			"Each second, a node looks at the first 16,384 requests and denials of a policy. " +
-				"Of further ones it counts those of the buckets that it finds in a sample of one in 64.",
-			"Up to 64 active policies are tracked separately, with 128 buckets each. " +
-				"Further policies, and those with a single CLIENT value, are tracked and sampled together. " +
-				"The rules of all Envoy domains are tracked and sampled together too.",
-			"A user with key patterns is only shown keys and clients that match one, and no bucket without a client.",
+			"`n` is the number of buckets, from 1 to 100. The defaults are 10 and DENIED.",
+			"The counts cover the last one to two minutes. They are estimates, which may be too low but never too " +
+				"high.",
+			"Without POLICY, the command lists the keys of RL.ALLOW that this node owns.",
+			"With POLICY, it lists that policy's buckets in the whole cluster. `POLICY *` covers all policies and " +
+				"domains, and `POLICY envoy:DOMAIN` one domain.",
+			"Nodes that do not answer within 500 ms are left out. With WITHNODES, the reply is [buckets, included " +
+				"nodes, missing nodes].",
+		},
+		Details: []string{
+			"With POLICY, the counts are summed over all nodes and gateways. A shadow policy shows whom it would " +
+				"deny.",
+			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. A value in a " +
+				"pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends " +
+				"in three dots.",
+			"A domain's bucket is shown as the key=value pairs of its descriptor, with hashes for API keys.",
+			"--raft-multiplier multiplies the 500 ms.",
+			"Each second, a node looks at the first 16,384 requests and denials of a policy. Of further ones it " +
+				"counts those of the buckets that it finds in a sample of one in 64.",
+			"Up to 64 active policies are tracked separately, with 128 buckets each. Further policies, and those " +
+				"with a single CLIENT value, are tracked and sampled together. The rules of all Envoy domains are " +
+				"tracked and sampled together too.",
+			"A user with key patterns sees only the keys and clients that match a pattern, and no bucket without " +
+				"a client.",
 		},
 		Run: runTop,
 	}

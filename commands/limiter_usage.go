@@ -17,23 +17,28 @@ func usageCommand() Command {
 		Args:  usageForm.declare(),
 		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
 		Help: []string{
-			"The options are those of RL.CHECK. Nothing is charged or counted, " +
-				"so COST, ATMOST, PEEK, ID and END have no effect.",
-			"limit: the bucket's capacity, including the units in granted but not OVERAGE. It is 0 for a block.",
-			"used: it can exceed limit, for example with OVERAGE or after a change to a smaller plan.",
-			"remaining: the units of limit that are available now; 0 during a PENALTY.",
-			"reset_ms: the time until the bucket is full; for a fixed window, until it ends, even if it is unused. " +
-				"For a block, the time until it expires, or -1.",
-			"start_ms, end_ms, over, overage: four more fields for a fixed window. They are its start and end in Unix time, " +
-				"the used units that are not included, and the policy's OVERAGE, which is -1 if unlimited.",
-			"price: one more field without ALL if the policy has COST price and a price matches the request, with its units.",
-			"ALL lists the request's blocks and each of the client's own buckets, whatever the endpoint. " +
-				"Buckets that other clients use too are left out.",
-			"per: one more field with ALL if more than the client selects the bucket, such as model=small.",
-			"PREVIOUS adds previous: limit, used, start_ms, end_ms, over and overage of the window before this one. " +
-				"It is null unless that was a used fixed window of a day or more.",
-			"Shadow policies, exemptions and the policies that they lift are not listed.",
+			"The command charges nothing, so COST, ATMOST, PEEK, ID and END have no effect.",
+			"`limit` is the most units that the bucket holds, or 0 for a block. It includes the `granted` units, " +
+				"but not the overage.",
+			"`used` can exceed `limit`, for example with an overage or after a change to a smaller plan.",
+			"`remaining` is the part of `limit` that is available now. It is 0 during a penalty.",
+			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
+			"A fixed window also has `start_ms` and `end_ms` in Unix time. Its `over` is the units used beyond " +
+				"the limit, and `overage` is the policy's OVERAGE, or -1 for unlimited.",
+			"ALL lists the client's own buckets for all endpoints, and the blocks that match the request. It " +
+				"leaves out buckets that clients share.",
+			"PREVIOUS adds the map `previous`, which describes a quota's previous window. It is null if the " +
+				"client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
+			"The reply leaves out shadow policies, exemptions, and the policies that an exemption lifts.",
+		},
+		Details: []string{
+			"For a block, `reset_ms` is the time until the block expires, or -1.",
+			"Without ALL, `price` appears if the policy has COST price and a price matches the request. It is the " +
+				"price's units.",
+			"With ALL, `per` appears if more than the client selects the bucket, and is for example model=small.",
+			"`previous` has limit, used, start_ms, end_ms, over and overage. It is null unless the policy has a " +
+				"fixed window of a day or more.",
 		},
 		Run: runUsage,
 	}

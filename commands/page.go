@@ -30,12 +30,13 @@ func pageArgs() []Arg {
 	}
 }
 
-// pageHelp explains pageArgs. one and many name what is listed.
-func pageHelp(one, many string) []string {
+// pageHelp explains pageArgs.
+func pageHelp() []string {
 	return []string{
-		"CURSOR: start with 0 (the default), then pass the returned opaque cursor until it is 0.",
-		"A " + one + " that exists during the whole listing is listed exactly once.",
-		"COUNT: how many " + many + " to examine, 1 to 1000 (default 100). With MATCH, a page may be shorter or empty.",
+		"Start without CURSOR, or with CURSOR 0. Pass each reply's cursor to the next call, until that cursor is 0.",
+		"A policy that exists during the whole listing is listed exactly once.",
+		"COUNT is how many policies the call examines, from 1 to 1000. The default is 100. " +
+			"With MATCH, a page may be shorter than that, or empty.",
 	}
 }
 

@@ -11,8 +11,9 @@ func policyDelCommand() Command {
 		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
 		Reply: "integer: 1, or 0 if the policy did not exist",
 		Help: []string{
-			"IFVERSION: deletes the policy only if it has this version.",
-			"Its buckets remain until they are swept. A new policy with the same name and PER continues to use them.",
+			"IFVERSION deletes the policy only if it has this version.",
+			"The policy's buckets are not deleted with it. A new policy with the same name and PER continues " +
+				"their counts.",
 		},
 		Run: runPolicyDel,
 	}

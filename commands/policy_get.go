@@ -16,10 +16,12 @@ func policyGetCommand() Command {
 		Args:  []Arg{{Name: "name", Type: TypeKey}, {Name: "brief", Type: TypeToken, Token: "BRIEF", Optional: true}},
 		Reply: "map, or null if the policy does not exist",
 		Help: []string{
-			"The map has name, each non-default option of RL.POLICY.SET in lower case, and the integer version.",
-			"Values are strings as RL.POLICY.SET takes them, except that attr is an array of [name, pattern] and force, exempt and prefetch are 1. expires is a time in UTC.",
-			"client, tier and endpoint are arrays if they have several values.",
-			"BRIEF: may show only the first ranges of a long blocklist or allow list.",
+			"The map always has `name` and `version`. Each option of RL.POLICY.SET appears in lower case, unless " +
+				"it has its default.",
+			"Most values are strings. `force`, `exempt` and `prefetch` are 1, `attr` is an array of [name, " +
+				"pattern], and `expires` is a time in UTC.",
+			"`client`, `tier` and `endpoint` are arrays if they have several values.",
+			"With BRIEF, the reply may show only the first ranges of a long list of addresses.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()

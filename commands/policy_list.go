@@ -8,7 +8,7 @@ func policyListCommand() Command {
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
 		Args:  pageArgs(),
 		Reply: "array: the next cursor, and an array of maps as in RL.POLICY.GET",
-		Help:  pageHelp("policy", "policies"),
+		Help:  pageHelp(),
 		Run:   runPolicyList,
 	}
 }

@@ -42,14 +42,16 @@ func ifVersionArg() Arg {
 
 func policySetHelp() []string {
 	help := []string{
-		"Options may come in any order. Omitted options get their defaults.",
-		"LIMIT and WINDOW are required, except that LIMIT 0 needs no WINDOW, and EXEMPT and PRICE take neither.",
+		"Options may come in any order, and an omitted option gets its default. ATTR takes two values, FORCE, " +
+			"EXEMPT and PREFETCH take none, and the others take one.",
+		"LIMIT and WINDOW are required. A block needs no WINDOW, and an exemption or a price takes neither.",
 	}
 	for _, word := range policy.Words() {
-		help = append(help, word.Name+": "+word.Help)
+		help = append(help, word.Name+": "+word.Help+".")
 	}
 	return append(help,
-		"IFVERSION: sets the policy only if it has this version; 0 means that it must not exist.",
+		"IFVERSION: sets the policy only if it has this version. IFVERSION 0 means that the policy must not exist "+
+			"yet.",
 		"The server replies when a majority of the voters has the policy on disk. After an error nothing has changed, unless the error says that the outcome is unknown.",
 		"Units that clients have used still count under the new limits.",
 	)

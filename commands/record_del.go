@@ -14,7 +14,7 @@ func recordDelCommand() Command {
 		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
 		Reply: "integer: 1, or 0 if the client had no record",
 		Help: []string{
-			"IFVERSION: deletes the record only if it has this version.",
+			"IFVERSION deletes the record only if it has this version.",
 			"The client's buckets and grants remain.",
 		},
 		Run: runRecordDel,

@@ -16,9 +16,10 @@ func recordGetCommand() Command {
 		Args:  []Arg{{Name: "name", Type: TypeKey}},
 		Reply: "map, or null if the client has no record",
 		Help: []string{
-			"The map has name and version, and those of tier, attr, api_key_hash, anchor and grants that are set.",
-			"attr is an array of [name, value], and api_key_hash an array of SHA-256 hashes in hex.",
-			"grants: maps of bucket, units and end_ms (Unix milliseconds), for the grants that have not ended.",
+			"The map always has `name` and `version`. The fields `tier`, `attr`, `api_key_hash`, `anchor` and " +
+				"`grants` appear only if they are set.",
+			"`attr` is an array of [name, value], and `api_key_hash` is an array of SHA-256 hashes in hex.",
+			"`grants` has a map for each current grant, with `bucket`, `units` and `end_ms` in Unix time.",
 		},
 		Run: runRecordGet,
 	}

@@ -17,12 +17,16 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "array: the previous amount, and the end of the window in Unix milliseconds",
+		Reply: "array: the units of the previous grant, and the end of the window in Unix milliseconds",
 		Help: []string{
-			"It sets the amount, so a retry is safe, and 0 removes the grant. The client needs no record.",
-			"POLICY: a fixed-window policy with PER client, or the BUCKET of such policies.",
-			"The grant belongs to the bucket's name, so it applies to all policies with that BUCKET.",
-			"The server logs a warning if the client has no record, or if none of its requests can match such a policy.",
+			"A grant replaces the previous one, so a retry is safe. A grant of 0 units removes it. The client " +
+				"needs no record.",
+			"POLICY names a fixed-window policy with PER client, or the BUCKET of such policies. The grant " +
+				"applies to all policies with that BUCKET.",
+		},
+		Details: []string{
+			"The server logs a warning if the client has no record, or if none of its requests can match such a " +
+				"policy.",
 		},
 		Run: runGrant,
 	}

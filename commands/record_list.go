@@ -15,8 +15,11 @@ func recordListCommand() Command {
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.client.list"),
 		Args:  pageArgs(),
 		Reply: "array: the next cursor, and an array of maps as in RL.CLIENT.GET",
-		Help:  append(pageHelp("record", "records"), "A user with key patterns is only shown records that match one."),
-		Run:   runRecordList,
+		Help: []string{
+			"CURSOR, MATCH and COUNT work as in RL.POLICY.LIST.",
+			"A user with key patterns sees only the records that match a pattern.",
+		},
+		Run: runRecordList,
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 func recordSetCommand() Command {
 	return Command{
 		Name: "rl.client.set", Aliases: []string{"rl.clientset"}, Group: groupRecords, Since: "0.3.0",
-		Summary:    "Creates a client's record, or changes the parts that it names.",
+		Summary:    "Creates a client's record, or changes the parts that the command names.",
 		Complexity: "O(log n) in the records, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames | FlagSecret, Keys: oneKey(), Category: sharedCategory("rl.client.set"),
 		Args: []Arg{
@@ -25,14 +25,17 @@ func recordSetCommand() Command {
 		},
 		Reply: "integer: the record's version, which changes only if the content changes",
 		Help: []string{
-			"TIER, ATTR: these win over what the client's requests say. A record cannot set address or host.",
-			"APIKEY adds a key, of which only the SHA-256 is stored. APIKEYHASH adds a key by that hash, and DELKEY " +
-				"revokes one. Taking another client's key is an error.",
-			"ANCHOR: the billing date, in each policy's zone. It replaces the anchor of policies with a window in " +
-				"months or years and PER client.",
-			"An empty TIER, ANCHOR or value of an ATTR removes it.",
-			"REPLACE: removes everything that the command does not name, including keys.",
-			"IFVERSION: sets the record only if it has this version; 0 means that it must not exist.",
+			"TIER and ATTR override what the client's checks say. A record cannot set the attributes `address` " +
+				"and `host`.",
+			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds a key by " +
+				"that hash, and DELKEY revokes one. Adding another client's key is an error.",
+			"ANCHOR is the billing date, read in each policy's time zone. It applies to policies that count by " +
+				"client in windows of months or years.",
+			"To remove the tier, the billing date or an attribute, give it an empty value.",
+			"REPLACE removes everything that the command does not name, including API keys.",
+			"IFVERSION and errors work as in RL.POLICY.SET.",
+		},
+		Details: []string{
 			"The server replies when a majority of the voters has the record on disk. After an error nothing has " +
 				"changed, unless the error says that the outcome is unknown.",
 		},

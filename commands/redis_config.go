@@ -90,9 +90,10 @@ type RunTimeSetting struct{ Name, Default, Meaning string }
 // RunTimeSettings returns the dispatcher's settings for the configuration reference.
 func RunTimeSettings() []RunTimeSetting {
 	return []RunTimeSetting{
-		{settingSlow, strconv.Itoa(DefaultSlow / 1000), "duration in microseconds from which SLOWLOG records a command, except fast commands; -1 disables it"},
+		{settingSlow, strconv.Itoa(DefaultSlow / 1000), "SLOWLOG records commands that take at least this many microseconds, except those that COMMAND marks as fast. -1 " +
+			"turns SLOWLOG off"},
 		{settingSlowKept, strconv.Itoa(DefaultSlowKept), "number of entries that SLOWLOG keeps"},
-		{settingLatency, "0", "duration in milliseconds from which LATENCY records an event; 0 disables it"},
+		{settingLatency, "0", "LATENCY records events that take at least this many milliseconds. 0 turns LATENCY off"},
 	}
 }
 

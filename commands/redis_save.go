@@ -40,7 +40,7 @@ func saveCommand() Command {
 		Flags:      FlagAdmin, Keys: noKeys(), Category: CategoryAdmin,
 		Reply: "OK, when the snapshot is on disk",
 		Help: []string{
-			"The server writes changes continuously (--sync). Use RL.SAVE before you copy the data directory.",
+			"A node saves its changes without this command. Use RL.SAVE before you copy the data directory.",
 		},
 		Run: func(c *Call) error {
 			if c.d.cfg.Persistence == nil {

@@ -54,7 +54,7 @@ func (r *Rule) needsAddress() bool {
 }
 
 func prefixWord(name, version string, bits int64, field func(*Policy) *int64) Word {
-	help := fmt.Sprintf("PER and FAIR values that are %s addresses count as one if they agree in this many bits, 1 to %d", version, bits)
+	help := fmt.Sprintf("%s addresses in PER or FAIR count as one address if they share this many leading bits, from 1 to %d", version, bits)
 	return numberWord(name, help, 1, bits, field)
 }
 

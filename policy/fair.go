@@ -19,8 +19,8 @@ const minFairBurst = 10
 func fairWord() Word {
 	return Word{
 		Name: "FAIR", Field: "fair", Values: 1, List: true,
-		Help: "for a token-bucket that several clients share: comma-separated attributes that tell them apart, such as client; " +
-			"if the bucket runs low, those who take most are denied first",
+		Help: "the attributes that tell apart the clients of a shared token bucket, separated by commas. If the bucket " +
+			"runs low, the clients that take most are denied first",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Fair = splitNames(values[0])
 			return nil

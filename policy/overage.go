@@ -13,8 +13,8 @@ const unlimited = "unlimited"
 func overageWord() Word {
 	return Word{
 		Name: "OVERAGE", Field: "overage", Values: 1, Number: true,
-		Help: "for fixed-window with a WINDOW of 1d or more: the units that pass beyond LIMIT, so that they can be billed; " +
-			"0 to 1000000000000 less LIMIT, or " + unlimited,
+		Help: "the units that may pass beyond LIMIT, or `" + unlimited + "`. It needs fixed-window and a WINDOW of 1d or more. " +
+			"LIMIT plus OVERAGE must not exceed 1000000000000",
 		Set: func(p *Policy, values [][]byte) error {
 			if strings.EqualFold(string(values[0]), unlimited) {
 				p.Overage = limit.UnlimitedOverage

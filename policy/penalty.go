@@ -5,7 +5,7 @@ import "github.com/rlserver/rlserver/limit"
 func penaltyWord() Word {
 	return Word{
 		Name: "PENALTY", Field: "penalty", Values: 1,
-		Help: "how long a bucket stays denied after a request exceeds its limit, 1ms to 366d, such as 15m",
+		Help: "how long a bucket denies all requests after one has exceeded the limit, from 1ms to 366d",
 		Set: func(p *Policy, values [][]byte) error {
 			d, ok := parseDuration(values[0])
 			if !ok {

@@ -33,35 +33,36 @@ func Words() []Word {
 	return []Word{
 		limitWord(),
 		windowWord(),
-		numberWord("BURST", "units that can be used at once, 1 to 1000000000000; 0, the default, is LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
+		numberWord("BURST", "the most units that a bucket holds, from 1 to 1000000000000. The default, 0, means the same as LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
 		respelled(usualAlgorithm,
 			choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm })),
-		listWord("CLIENT", "applies only to this client, IP address or CIDR range", clientFields),
-		listWord("TIER", "applies only to requests of this tier", tierFields),
-		listWord("ENDPOINT", "applies only to requests that match `[METHOD ]/path`; * matches one path segment or the rest of one, "+
-			"and a final ** matches any number of segments", endpointFields),
+		listWord("CLIENT", "the policy matches only this client, IP address or CIDR range", clientFields),
+		listWord("TIER", "the policy matches only this tier", tierFields),
+		listWord("ENDPOINT", "the policy matches only this `/path` or `METHOD /path`. A `*` matches one segment of the path, or the "+
+			"rest of one. A final `**` matches any number of segments", endpointFields),
 		attrWord(),
 		perWord(),
-		textWord("SCOPE", "one policy applies in each scope, and all scopes must allow a request; the default is "+DefaultScope, func(p *Policy) *string { return &p.Scope }),
-		numberWord("PRIORITY", "the highest priority wins within a scope, -1000000000 to 1000000000; the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
+		textWord("SCOPE", "the name of the policy's scope. The default is the scope `"+DefaultScope+"`", func(p *Policy) *string { return &p.Scope }),
+		numberWord("PRIORITY", "within a scope, the matching policy with the highest priority wins. The range is -1000000000 to "+
+			"1000000000, and the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
 		respelled(input.UsualFallback,
 			choiceWord("ONERROR", "on_error", "the fallback when the bucket's owner does not answer", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
-		choiceWord("ONLOSS", "on_loss", "how a bucket starts after a possible data loss", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
+		choiceWord("ONLOSS", "on_loss", "how a bucket goes on after a failure that may have lost its count", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
 		flagWord("FORCE", "allows ONLOSS empty even if a refill takes more than an hour", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "whether the policy decides, only counts, or is ignored", modes(), func(p *Policy) *Mode { return &p.Mode }),
-		textWord("COST", "the request attribute that holds the cost for this policy; without the attribute, the request's COST counts, "+
-			"or with COST price the request's PRICE", func(p *Policy) *string { return &p.Cost }),
-		textWord("ANCHOR", "for fixed-window: a local time at which a window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
-		textWord("ZONE", "for fixed-window: the IANA time zone that the windows follow, such as Europe/Berlin; the default is UTC", func(p *Policy) *string { return &p.Zone }),
+		textWord("COST", "the attribute that holds a request's cost under this policy. Without that attribute, the check's COST "+
+			"counts. With `COST price`, a check that names no cost pays its matching price", func(p *Policy) *string { return &p.Cost }),
+		textWord("ANCHOR", "a local time at which a fixed window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
+		textWord("ZONE", "the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
-		flagWord("EXEMPT", "makes the policy an exemption, without LIMIT and WINDOW: it lifts every limit but no block, "+
-			"or with SCOPE everything in that scope", func(p *Policy) *bool { return &p.Exempt }),
+		flagWord("EXEMPT", "makes the policy an exemption, which lifts every limit but no block. With SCOPE, it lifts only that "+
+			"scope, including its blocks", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
-		textWord("BUCKET", "policies with the same BUCKET share their used units; the default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
-		flagWord("PREFETCH", "for token-bucket with a WINDOW of at most 1m: nodes and gateways charge units of a busy bucket in advance, "+
-			"so that few requests go to its owner", func(p *Policy) *bool { return &p.Prefetch }),
+		textWord("BUCKET", "policies with the same BUCKET name share their counts. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
+		flagWord("PREFETCH", "nodes and gateways take units from a busy bucket in advance, so that few requests reach its owner. It "+
+			"needs token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
 		priceWord(),
 		fairWord(),
@@ -128,7 +129,7 @@ func numberWord(name, help string, lo, hi int64, field func(*Policy) *int64) Wor
 func windowWord() Word {
 	return Word{
 		Name: "WINDOW", Field: "window", Values: 1,
-		Help: "the time in which LIMIT units are earned, 1ms to 366d: a duration such as 500ms, 1h30m or 1d, or a number of seconds; for fixed-window also 1mo to 12mo or 1y; for concurrency, the lease",
+		Help: "a duration as in RL.ALLOW, from 1ms to 366d. With fixed-window, it may also be 1mo to 12mo, or 1y",
 		Set: func(p *Policy, values [][]byte) error {
 			text := string(values[0])
 			period, ok := calendar.ParsePeriod(text)
@@ -164,8 +165,12 @@ func textWord(name, help string, field func(*Policy) *string) Word {
 
 func choiceWord[T ~uint8](name, field, help string, choices []string, target func(*Policy) *T) Word {
 	allowed := joinChoices(choices)
+	help += ". The choices are " + allowed
+	if choices[0] != "" {
+		help += ". The default is " + choices[0]
+	}
 	return Word{
-		Name: name, Field: field, Values: 1, Help: fmt.Sprintf("%s: %s", help, allowed),
+		Name: name, Field: field, Values: 1, Help: help,
 		Set: func(p *Policy, values [][]byte) error {
 			for i, choice := range choices {
 				if choice != "" && strings.EqualFold(string(values[0]), choice) {
@@ -182,9 +187,9 @@ func choiceWord[T ~uint8](name, field, help string, choices []string, target fun
 func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
-		Help: fmt.Sprintf("name and pattern: applies only if the attribute's value matches; * matches any bytes and ? one byte, "+
-			"and an IP address or CIDR range matches by bits; query.NAME is a parameter of the URI; "+
-			"at most %d names, each of which may be repeated", MaxAttrs),
+		Help: fmt.Sprintf("the policy matches only if the named attribute fits the pattern. In a pattern, `*` matches any bytes, "+
+			"and `?` one byte. A pattern may also be a CIDR range. The name query.NAME means a parameter of the URI. "+
+			"A policy takes at most %d names, and each may be repeated", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
@@ -210,8 +215,8 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "comma-separated attributes that select the bucket (client, api_key, tier, endpoint, path.1, query.NAME or any other), " +
-			"or - for one shared bucket; the default is client",
+		Help: "the attributes that select the bucket, separated by commas, such as client, api_key, tier, endpoint, " +
+			"path.1 or query.NAME. The default is client. With `PER -`, all requests share one bucket",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Per = splitNames(values[0])
 			return nil

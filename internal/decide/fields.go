@@ -101,11 +101,13 @@ func makeFields() []Field {
 		{
 			Word: "limit", Name: "limit", In: InAllow, Place: Required, Min: 1, Max: limit.MaxUnits,
 			Number: func(r *Request) *int64 { return &r.Spec.Limit },
-			Help:   "The bucket earns limit units per window, and holds at most burst units (default: limit).",
+			Help: "The bucket earns `limit` units in each `window`, and holds at most `burst` units. By default, " +
+				"`burst` equals `limit`.",
 		},
 		{
 			Word: "window", Name: "window", In: InAllow, Place: Required, Parse: parseWindow,
-			Help: "window: a duration such as 500ms, 1s, 1h30m or 1d, or a number of seconds; 1ms to 366d in whole milliseconds.",
+			Help: "`window` is a duration such as 500ms, 1h30m or 1d, or a number of seconds. It must be 1ms to 366d, " +
+				"in whole milliseconds.",
 		},
 		{
 			Word: "n", Name: "units", In: InRefund, Place: Required, Min: 1, Max: limit.MaxUnits,
@@ -117,7 +119,8 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ALGO", Name: "algo", In: InAllow, Value: "name", Parse: parseAlgorithm,
-			Help: "ALGO: token-bucket (default), leaky-bucket, sliding-log, sliding-window, fixed-window, concurrency.",
+			Help: "ALGO is token-bucket (the default), leaky-bucket, sliding-log, sliding-window, fixed-window or " +
+				"concurrency.",
 		},
 		{Word: "POLICY", Name: "policy", In: InRefund, Value: "name", Parse: parsePolicy},
 		{
@@ -127,68 +130,70 @@ func makeFields() []Field {
 		{
 			Word: "ENDPOINT", Name: "endpoint", In: InCheck | InRefund, Max: maxEndpoint, normalize: policy.RequestEndpoint,
 			Text: func(about *policy.Request) *[]byte { return &about.Endpoint },
-			Help: "ENDPOINT is METHOD /path, or /path. HEAD counts as GET, and a URL as its path. " +
-				"An empty TIER or ENDPOINT is ignored. ATTR takes at most 16 distinct names.",
+			Help: "ENDPOINT is `METHOD /path` or `/path`. The method HEAD counts as GET, and a whole URL counts as its " +
+				"path.",
 		},
 		{
 			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
-			Help: "URI replaces ENDPOINT with what a visitor sent: METHOD target, or only the target. " +
-				"It is normalized and matched loosely, as in forward-auth.",
+			Help: "URI is an alternative to ENDPOINT that takes the path and query as the visitor sent them, with or " +
+				"without a method. Other spellings of a path match too, so /LOGIN/ counts as /login.",
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS: up to 16 other paths of the URI, separated by spaces, such as its path without the " +
-				"application's prefix. A policy that only an alias matches applies as well.",
+			Help: "ALIAS lists up to 16 other paths for the same URI, separated by spaces, such as the path without the " +
+				"application's prefix. A policy that matches only an alias applies as well.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
-			Help: "ADDRESS: the visitor's IP address. It sets the attribute address, which is matched in full and " +
-				"counted by /64 for IPv6. So is a client that is the same address. An empty URI or ADDRESS is ignored.",
+			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. Conditions see the whole " +
+				"address, but the IPv6 addresses of one /64 share a bucket. That also holds for `client`, if you pass " +
+				"the same address there.",
 		},
 		{
 			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
 			Text: func(about *policy.Request) *[]byte { return &about.APIKey },
-			Help: "APIKEY: a key, or a header's value with the key among its words. If a client's record has the key, " +
-				"that client replaces the given one. Keys of two clients are an error, and an empty key is ignored. " +
-				"The client's record overrides TIER and ATTR.",
+			Help: "APIKEY is an API key, or a header's value that has the key among its words. If a record has the key, " +
+				"the request counts for that record's client. Keys of two different clients are an error.",
 		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
 			Word: "COST", Name: "cost", In: InAllow | InCheck, Value: "n", Max: limit.MaxUnits,
 			Number: ownCost,
-			Help:   "COST: the units that the request takes, 0 to 1000000000000 (default 1). COST 0 only reads the bucket.",
+			Help: "COST is the number of units that the request takes, from 0 to 1000000000000. The default is 1. COST " +
+				"0 only reads the bucket.",
 		},
 		{
 			Word: "ATMOST", Name: "at_most", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.AtMost },
-			Help: "ATMOST: grants the available units, up to the cost, and returns their number in allowed.",
+			Help: "ATMOST takes as many units as are available, up to the cost. `allowed` is then the number of units " +
+				"taken.",
 		},
 		{
 			Word: "PEEK", Name: "peek", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.Peek },
-			Help: "PEEK: returns the decision without charging it.",
+			Help: "PEEK returns the decision, but charges nothing.",
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID: 1 to 64 bytes that identify the request. " +
-				"Later calls with this ID set its total cost and are always allowed, even into debt.",
+			Help: "ID names the request with 1 to 64 bytes. A later call with the same ID corrects the request's total " +
+				"cost, and is always allowed, even into debt.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
-			Help: "END: ends the request with its final cost. For 10 seconds, the same ID gets the same reply. " +
-				"Without END, an ID expires 10 minutes after its last call.",
+			Help: "END settles the request with its final cost. For 10 seconds afterwards, the same ID gets the same " +
+				"reply. Without END, an ID expires 10 minutes after its last call.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.Once },
-			Help: "ONCE: makes a request with an ID safe to retry, and needs no END. The request can be denied. " +
-				"If it is allowed, the same ID gets the same reply for 10 seconds, and is not charged again.",
+			Help: "ONCE makes a request with an ID safe to retry, and needs no END. If the request is allowed, a retry " +
+				"within 10 seconds gets the same reply, and is not charged.",
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE: charges nothing, and lets no request start for that time, rounded up to milliseconds. " +
-				"Only RL.RESET shortens a pause. PAUSE 0 is a PEEK. It needs token-bucket or leaky-bucket, and takes no other option than ALGO.",
+			Help: "PAUSE lets no request start for that duration, and charges nothing. Only RL.RESET ends a pause " +
+				"early. PAUSE needs token-bucket or leaky-bucket, and takes no other option than ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
