@@ -21,8 +21,8 @@ const (
 	histogram kind = "histogram"
 )
 
-// label names a metric label and describes its bounded set of values. A label must never contain a
-// rate limit key.
+// label names a metric label and describes its bounded set of values, in words that follow "NAME is". A label must
+// never contain a rate limit key.
 type label struct{ name, values string }
 
 // metric defines one metric for both /metrics and docs/reference/metrics.md.
@@ -122,31 +122,31 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
-	outcome := []label{{"outcome", "`allowed`, `denied`"}}
-	reason := []label{{"reason", "fixed set"}}
-	policies := label{"policy", fmt.Sprintf("first %d used policies by name, excluding those for one client (not a list or a range)", maxLabelled)}
-	door := []label{{"door", "`redis`, `http` (the admin port), `http-addr`, `grpc-addr`"}}
-	command := []label{{"command", "such as `client|list`"}}
+	outcome := []label{{"outcome", "`allowed` or `denied`"}}
+	policies := label{"policy", fmt.Sprintf("the name. Of the policies in use, only the first %d by name appear, "+
+		"and none that is for a single client", maxLabelled)}
+	door := []label{{"door", "`redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
+	command := []label{{"command", "a name like `client|list`"}}
 	return []metric{
 		{
 			name: "rlserver_build_info", kind: gauge,
-			help:   "Always 1; the labels identify the build.",
-			labels: []label{{"version", "rlserver release"}, {"go_version", "Go release"}},
+			help:   "Always 1. The labels identify the build.",
+			labels: []label{{"version", "rlserver's release"}, {"go_version", "Go's release"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(1, r.Version, runtime.Version())
 			},
 		},
 		{
 			name: "rlserver_ready", kind: gauge,
-			help: "1 if /readyz succeeds.",
+			help: "1 if the health check /readyz succeeds.",
 			read: boolean(func(r *reading) bool { return r.ready }),
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Decisions over all protocols, including exempt requests and excluding peeks.",
+			help: "Decisions over all protocols. Exempt requests count, and requests with PEEK do not.",
 			labels: []label{
-				{"algorithm", "such as `token-bucket`, which also has blocks and exemptions"},
-				{"outcome", "`allowed`, `denied`"},
+				{"algorithm", "`token-bucket` for blocks and exemptions too"},
+				{"outcome", "`allowed` or `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range limit.AllAlgorithms() {
@@ -157,49 +157,51 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help:  "Time from reading a request until its reply is ready. Pipelined decisions count their whole batch's time.",
+			help: "Time from reading a request until its reply is ready. In a pipeline, each decision counts the time " +
+				"of its whole batch.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Decisions whose reply was replaced because this node lost the slot.",
+			help: "Decisions that this node discarded because it lost the slot before it could reply.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
 			name: "rlserver_remembered_denials_total", kind: counter,
-			help: "Requests denied by the denial cache, without asking the owner.",
+			help: "Requests that this node denied without asking the owner, because the owner had just denied one.",
 			read: scalar(func(r *reading) uint64 { return r.Remembered }),
 		},
 		{
 			name: "rlserver_fallbacks_total", kind: counter,
-			help:   "Requests answered by ONERROR or --on-error because the owner was unavailable.",
-			labels: []label{{"answer", "`open`, `closed`, `local`, `error`"}},
+			help:   "Requests that got the fallback because the bucket's owner did not answer.",
+			labels: []label{{"answer", "`open`, `closed`, `local` or `error`"}},
 			read:   byName(func(r *reading) []Count { return r.Fallbacks }),
 		},
 		{
 			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that fallbacks allowed: charged afterwards, dropped for lack of memory or at a stop, left to the next " +
-				"call with their ID, not sent again because the owner may have them, or waived because they no longer count.",
-			labels: []label{{"outcome", "`charged`, `dropped`, `reserved`, `unknown`, `waived`"}},
-			read:   byName(func(r *reading) []Count { return r.FallbackUnits }),
+			help: "Units that the fallback allowed, by whether they were added to the count afterwards.",
+			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` (the next call with the " +
+				"request's ID charges them), `unknown` (the owner may have charged them) or `waived` (no charge " +
+				"was due any more)"}},
+			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units that an owner has charged, or may have, for requests that this node denied: left because they were about to " +
-				"expire, lost because they could not be returned, returned, or unknown for lack of a reply.",
-			labels: []label{{"outcome", "`expired`, `lost`, `returned`, `unknown`"}},
-			read:   byName(func(r *reading) []Count { return r.GiveBackUnits }),
+			help: "Units that an owner may have charged for a request that this node then denied.",
+			labels: []label{{"outcome", "`returned` (the bucket got them back), `expired` (it was about to refill anyway), `lost` (they " +
+				"stay charged) or `unknown` (the owner did not reply)"}},
+			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
 			name: "rlserver_lost_give_backs_total", kind: counter,
-			help: "Charges of denied requests that were not returned for certain, one for each bucket.",
+			help: "Times that a bucket may have stayed charged for a denied request.",
 			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
 		},
 		{
 			name: "rlserver_stock_units_total", kind: counter,
-			help: "Units that this node has charged in advance for PREFETCH, has sent back, and has used for requests. " +
-				"The rest is in stock, or stays charged.",
-			labels: []label{{"event", "`prefetched`, `returned`, `used`"}},
+			help: "Units that this node took in advance for PREFETCH. Those that it neither used nor returned are in " +
+				"stock, or stay charged.",
+			labels: []label{{"event", "`prefetched`, `returned` or `used`"}},
 			read:   byName(func(r *reading) []Count { return r.StockUnits }),
 		},
 		{
@@ -219,7 +221,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_commands_rejected_total", kind: counter, labels: command,
-			help: "Commands rejected for wrong argument count or missing permission.",
+			help: "Commands refused for a wrong number of arguments or a missing permission.",
 			read: byCommand(func(c *CommandCount) uint64 { return c.Rejected }),
 		},
 		{
@@ -229,16 +231,18 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_errors_total", kind: counter,
-			help:   "Error replies to Redis clients.",
-			labels: []label{{"code", "such as `ERR`, at most 32"}},
+			help:   "Error replies on the Redis port.",
+			labels: []label{{"code", "one of at most 32 codes, such as `ERR`"}},
 			read:   byName(func(r *reading) []Count { return r.Errors }),
 		},
 		{
 			name: "rlserver_replies_total", kind: counter,
-			help: "Replies on --http-addr and --grpc-addr. The JSON API denies with 200, and forward-auth with 429 or 403.",
+			help: "Replies on the HTTP and gRPC ports. A denial has status 200 in the JSON API, and 429 or 403 in " +
+				"forward-auth.",
 			labels: []label{
-				{"route", "`allow`, `check`, `refund`, `usage`, `forward-auth`, `envoy-json`, `envoy-grpc`, `ext-authz`, `other`"},
-				{"status", "HTTP status, for gRPC the one that matches the outcome"},
+				{"route", "`allow`, `check`, `refund`, `usage`, `forward-auth`, `envoy-json`, `envoy-grpc`, `ext-authz` or " +
+					"`other`"},
+				{"status", "the HTTP status, or its equivalent for gRPC"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.Proxies.Replies {
@@ -249,16 +253,17 @@ func metrics() []metric {
 		{
 			name: "rlserver_abandoned_requests_total", kind: counter,
 			help:   "Requests whose callers gave up before the answer. A proxy usually lets such a request pass unchecked.",
-			labels: []label{{"door", "`http-addr`, `grpc-addr`"}},
+			labels: []label{{"door", "`http-addr` or `grpc-addr`"}},
 			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy, one per descriptor, and one per call that policies decide.",
+			help: "Answers to Envoy. Each descriptor counts once, and so does each call that policies decide.",
 			labels: []label{
 				{"domain", "a configured domain, or empty"},
-				{"rule", fmt.Sprintf("its name, otherwise its path in the file, or `(policies)`; first %d used rules by domain and name", maxLabelled)},
-				{"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `replaced`, `unmatched` (no rule)"},
+				{"rule", fmt.Sprintf("the rule's name, its path in the file, or `(policies)`. "+
+					"Of the rules in use, only the first %d by domain and name appear", maxLabelled)},
+				{"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `replaced` or `unmatched` (no rule)"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range labelledRules(r.Proxies.Envoy) {
@@ -268,7 +273,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections", kind: gauge,
-			help: "Open connections of Redis, HTTP and gRPC clients, without those to the admin port.",
+			help: "Open connections on the Redis, HTTP and gRPC ports.",
 			read: scalar(func(r *reading) int64 { return r.Clients }),
 		},
 		{
@@ -282,29 +287,31 @@ func metrics() []metric {
 			read: scalar(func(r *reading) uint64 { return r.Accepted }),
 		},
 		{
-			name: "rlserver_connections_refused_total", kind: counter, labels: reason,
-			help: "Connections refused at the total limit (`clients`), the per-address limit (`per_addr`) or during shutdown.",
-			read: byName(func(r *reading) []Count { return r.Refused }),
+			name: "rlserver_connections_refused_total", kind: counter,
+			labels: []label{{"reason", "`clients` at --max-clients, and `per_addr` at --max-clients-per-addr"}},
+			help:   "Connections refused at a limit, or during shutdown.",
+			read:   byName(func(r *reading) []Count { return r.Refused }),
 		},
 		{
-			name: "rlserver_connections_closed_total", kind: counter, labels: reason,
-			help: "Connections closed. `peer`, `quit`: by the client. `stranger`: oversized command before authentication. " +
-				"`http`, `grpc`: any connection of that protocol.",
+			name: "rlserver_connections_closed_total", kind: counter,
+			labels: []label{{"reason", "`peer` or `quit` if the caller closed it, and `stranger` after an oversized command before the " +
+				"login. Other protocols count as `http` or `grpc`"}},
+			help: "Connections closed.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
 		{
 			name: "rlserver_accept_errors_total", kind: counter,
-			help: "Failed accepts, usually for lack of file descriptors.",
+			help: "Connections that could not be accepted, usually for lack of file descriptors.",
 			read: scalar(func(r *reading) uint64 { return r.AcceptErrors }),
 		},
 		{
 			name: "rlserver_panics_total", kind: counter,
-			help: "Commands that panicked. The server log has the stack.",
+			help: "Commands that crashed on a bug. The log has the stack trace.",
 			read: scalar(func(r *reading) uint64 { return r.Panics }),
 		},
 		{
 			name: "rlserver_auth_failures_total", kind: counter,
-			help:   "Logins with a wrong password, or an unknown or disabled user. The server log has names and addresses.",
+			help:   "Logins with a wrong password, or as an unknown or disabled user. The log has names and addresses.",
 			labels: door,
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.AuthFailures), "redis")
@@ -316,34 +323,34 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_tls_handshake_failures_total", kind: counter,
-			help:   "TLS handshakes that failed or timed out. The server log has reasons and addresses.",
+			help:   "TLS handshakes that failed or timed out. The log has reasons and addresses.",
 			labels: door,
 			read:   byName(func(r *reading) []Count { return r.HandshakeFailures }),
 		},
 		{
 			name: "rlserver_certificate_not_after_seconds", kind: gauge,
 			help:   "Unix time when the certificate in use expires. A failed reload leaves it unchanged.",
-			labels: []label{{"shown_to", "`clients`, `nodes`"}},
+			labels: []label{{"shown_to", "`clients` or `nodes`"}},
 			read:   byName(func(r *reading) []Count { return r.CertificatesEnd }),
 		},
 		{
 			name: "rlserver_received_bytes_total", kind: counter,
-			help: "Bytes received from clients.",
+			help: "Bytes received from callers.",
 			read: scalar(func(r *reading) uint64 { return r.BytesRead }),
 		},
 		{
 			name: "rlserver_sent_bytes_total", kind: counter,
-			help: "Bytes sent to clients.",
+			help: "Bytes sent to callers.",
 			read: scalar(func(r *reading) uint64 { return r.BytesWritten }),
 		},
 		{
 			name: "rlserver_keys", kind: gauge,
-			help: "Keys stored, including policy buckets and unswept full buckets.",
+			help: "Buckets stored, including those of policies, and full ones that are not yet deleted.",
 			read: scalar(func(r *reading) int64 { return r.Keys }),
 		},
 		{
 			name: "rlserver_specs", kind: gauge,
-			help: "Distinct specs (algorithm, limit, window, burst) in use.",
+			help: "Different combinations of algorithm, limit, window and burst in use.",
 			read: scalar(func(r *reading) int64 { return r.Specs }),
 		},
 		{
@@ -353,7 +360,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_memory_bytes", kind: gauge,
-			help: "Accounted memory of stored keys.",
+			help: "Memory that the buckets count towards --max-memory.",
 			read: scalar(func(r *reading) int64 { return r.MemoryBuckets }),
 		},
 		{
@@ -363,8 +370,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_evictions_total", kind: counter,
-			help:   "Keys evicted for memory. Evicting a `used` bucket resets its limit; `copy` means a replica.",
-			labels: []label{{"kind", "`full`, `used`, `copy`"}},
+			help:   "Buckets deleted because memory was full. Evicting a `used` bucket erases its count.",
+			labels: []label{{"kind", "`full`, `used` or `copy` (a replica)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
 				yield(float64(r.EvictedNotFull), "used")
@@ -373,7 +380,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_customer_evictions_total", kind: counter,
-			help: "Counts of quotas that were evicted although their client has a record. They are among the `used` evictions.",
+			help: "Evictions that erased a customer's count in a quota. They are among the `used` evictions.",
 			read: scalar(func(r *reading) uint64 { return r.EvictedCustomers }),
 		},
 		{
@@ -388,12 +395,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_sweeps_total", kind: counter,
-			help: "Completed sweeps of all slots.",
+			help: "Completed searches of all slots for idle buckets.",
 			read: scalar(func(r *reading) uint64 { return r.Sweeps }),
 		},
 		{
 			name: "rlserver_conversions_total", kind: counter,
-			help: "Buckets whose spec changed: a rollout, or callers that disagree.",
+			help: "Times that a bucket got another algorithm, limit, window or burst. Either you changed a limit, or " +
+				"callers disagree about it.",
 			read: scalar(func(r *reading) uint64 { return r.Conversions }),
 		},
 		{
@@ -408,8 +416,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_decisions_total", kind: counter,
-			help:   "Policy decisions, one per request and scope. `exempt` counts the matches of exemptions.",
-			labels: []label{{"outcome", "`allowed`, `denied`, `exempt`"}},
+			help:   "Decisions of policies. A request counts once in each scope.",
+			labels: []label{{"outcome", "`allowed`, `denied` or `exempt` (an exemption matched)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Decisions, c.Denied })(r, yield)
 				yield(float64(r.Policies.Exempted), "exempt")
@@ -422,8 +430,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_answers_total", kind: counter,
-			help:   "Decisions per policy. Only an exemption has `exempt`: the requests that it matched.",
-			labels: []label{policies, {"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `exempt`"}},
+			help:   "Decisions of each policy.",
+			labels: []label{policies, {"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied` or `exempt` (only for an exemption)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
@@ -438,7 +446,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_fallbacks_total", kind: counter,
-			help:   "Requests per policy that got a fallback because the owner was unavailable.",
+			help:   "Requests of each policy that got the fallback.",
 			labels: []label{policies},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
@@ -448,27 +456,27 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_members", kind: gauge,
-			help: "Cluster members; 0 before this node joins.",
+			help: "Nodes in the cluster, or 0 before this node joins.",
 			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.countMembers(false); return all }),
 		},
 		{
 			name: "rlserver_cluster_members_alive", kind: gauge,
-			help: "Reachable members, including this node.",
+			help: "Reachable nodes, including this one.",
 			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(false); return alive }),
 		},
 		{
 			name: "rlserver_cluster_voters", kind: gauge,
-			help: "Raft voters.",
+			help: "Voters in the cluster.",
 			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.countMembers(true); return all }),
 		},
 		{
 			name: "rlserver_cluster_voters_alive", kind: gauge,
-			help: "Reachable Raft voters.",
+			help: "Reachable voters.",
 			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(true); return alive }),
 		},
 		{
 			name: "rlserver_cluster_has_leader", kind: gauge,
-			help: "1 if this node knows a leader. Changing policies or members requires one.",
+			help: "1 if this node knows a leader. Without a leader, you cannot change policies or nodes.",
 			read: boolean(func(r *reading) bool { return r.Cluster.Leader != "" }),
 		},
 		{
@@ -478,7 +486,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "Least lease time left at renewal in the last 10 to 20 seconds. Absent if no lease is needed.",
+			help: "The least time that this node's lease had left at a renewal in the last 10 to 20 seconds. A node " +
+				"that needs no lease omits it.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -487,17 +496,18 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_lapses_total", kind: counter,
-			help: "Times this node's lease expired, suspending its slots.",
+			help: "Times that this node stopped deciding for its slots because its lease expired.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Lapses }),
 		},
 		{
 			name: "rlserver_clock_drift_ratio", kind: gauge,
-			help: "Largest proven clock rate difference from another member. Leases tolerate 0.01.",
+			help: "The largest proven difference in speed between this node's clock and another node's. Leases tolerate " +
+				"0.01.",
 			read: func(r *reading, yield func(float64, ...string)) { yield(r.Cluster.Drift) },
 		},
 		{
 			name: "rlserver_slots_to_move", kind: gauge,
-			help: "Slots awaiting handover, cluster-wide.",
+			help: "Slots in the cluster that wait for a handover.",
 			read: scalar(func(r *reading) (n int64) {
 				for _, m := range r.Cluster.Moves {
 					n += m.Slots
@@ -512,7 +522,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_raft_applied_index", kind: gauge,
-			help: "Last Raft log index applied here.",
+			help: "The number of the latest entry of the cluster's Raft log that this node has applied.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Applied }),
 		},
 		{
@@ -532,8 +542,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_unfit", kind: gauge,
-			help:   "1 for each ailment of a node that this node knows of, unless it is only a note.",
-			labels: []label{{"node", "member or gateway"}, {"cause", "such as slow_disk"}},
+			help:   "1 for each problem of a node or gateway that this node knows of. Mere notes are left out.",
+			labels: []label{{"node", "its name"}, {"cause", "a word such as `slow_disk`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, v := range r.Cluster.Verdicts {
 					if !v.Note {
@@ -544,8 +554,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_member_late", kind: gauge,
-			help:   "1 for each member that keeps answering this node late or not at all, so that its clients get the fallback here.",
-			labels: []label{{"node", "member"}},
+			help: "1 for each node that keeps answering this node late or never. This node uses the fallback for that " +
+				"node's buckets.",
+			labels: []label{{"node", "its name"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, name := range r.Cluster.Slowness.Late {
 					yield(1, name)
@@ -554,8 +565,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_member_auto_drained", kind: gauge,
-			help:   "1 for the member that the leader has drained for being slow, if there is one.",
-			labels: []label{{"node", "member"}},
+			help:   "1 for a node whose slots the leader has moved away because the node was slow.",
+			labels: []label{{"node", "its name"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				if name := r.Cluster.Slowness.Drained; name != "" {
 					yield(1, name)
@@ -564,13 +575,15 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Members whose copy of the cluster state differs from this node's. It is 0 on a node that agrees with a majority.",
+			help: "Nodes whose copy of the policies, records and owners differs from this node's. It is 0 if this node " +
+				"agrees with a majority.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help:   "Maximum age of unreplicated changes, which are lost if this node fails. Usually below 0.1.",
-			labels: []label{{"node", "replica node"}},
+			help: "The age of the oldest change that a replica may lack, usually below 0.1. Such changes are lost if " +
+				"this node fails.",
+			labels: []label{{"node", "the node with the replica"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
 					yield(f.Lag, f.Node)
@@ -584,13 +597,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_without_replica", kind: gauge,
-			help: "Owned slots without a replica. After a takeover, they lack their counts until this node returns.",
+			help: "This node's slots that have no replica. If this node fails, their counts are missing until it " +
+				"returns.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Unfollowed }),
 		},
 		{
 			name: "rlserver_slots_taken_over_total", kind: counter,
-			help:   "Slots taken over from failed nodes, with or without replica data.",
-			labels: []label{{"counts", "`lost`, `replica`"}},
+			help:   "Slots taken over from failed nodes.",
+			labels: []label{{"counts", "`replica` if a replica had their counts, and otherwise `lost`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.Cluster.Forgotten), "lost")
 				yield(float64(r.Cluster.TakenOver), "replica")
@@ -598,13 +612,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lost_units_total", kind: counter,
-			help: "Estimated units missing after takeovers, which may be allowed again unless their node returns.",
+			help: "An estimate of the used units that failed nodes had not yet sent to a replica. Clients can use these " +
+				"units again, unless the failed node returns.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
 		},
 		{
 			name: "rlserver_slots_awaiting_counts", kind: gauge,
-			help:   "Slots of the cluster that wait for a failed node, and lack all counts or at most the last.",
-			labels: []label{{"node", "awaited node"}, {"counts", "`all`, `last`"}},
+			help:   "Slots in the cluster whose counts are incomplete until a failed node returns.",
+			labels: []label{{"node", "the failed node"}, {"counts", "`all` if all counts are missing, and `last` if at most the latest are"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
 					yield(float64(a.All), a.Node, "all")
@@ -614,13 +629,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_given_up_total", kind: counter,
-			help: "Slots whose counts were given up since the cluster began, because no copy can return.",
+			help: "Slots that have lost their counts for good since the cluster began.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
 		},
 		{
 			name: "rlserver_zone_slots_with_both_copies", kind: gauge,
-			help:   "Slots of the cluster whose owner and replica are in one zone.",
-			labels: []label{{"zone", "failure zone"}},
+			help:   "Slots whose owner and replica are both in this failure zone.",
+			labels: []label{{"zone", "its name"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
 					yield(float64(z.BothCopies), z.Name)
@@ -629,8 +644,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_zone_holds_majority", kind: gauge,
-			help:   "1 if the voters outside a zone are no majority.",
-			labels: []label{{"zone", "failure zone"}},
+			help:   "1 if the cluster would lose its majority of voters with this failure zone.",
+			labels: []label{{"zone", "its name"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
 					yield(float64(oneIf(z.Majority)), z.Name)
@@ -639,14 +654,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_replica_keys", kind: gauge,
-			help: "Replica keys stored here. They count towards rlserver_memory_bytes.",
+			help: "Buckets that this node stores as a replica. They count towards rlserver_memory_bytes.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Copies }),
 		},
 		{
 			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
-			help: "When rlserver backup last wrote a complete file through this member, as Unix time, or 0. " +
-				"The highest value of all members is the cluster's last backup.",
-			labels: []label{{"cluster_id", "the ID of the node's cluster"}},
+			help: "Unix time of the last complete backup through this node, or 0. The highest value of all nodes is the " +
+				"cluster's last backup.",
+			labels: []label{{"cluster_id", "the cluster's ID"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
 					yield(float64(r.lastBackup), r.Cluster.ID)
@@ -655,17 +670,18 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_loading", kind: gauge,
-			help: "1 while loading keys at startup.",
+			help: "1 while the node loads its buckets at startup.",
 			read: boolean(func(r *reading) bool { return r.Disk.Loading }),
 		},
 		{
 			name: "rlserver_disk_stopped", kind: gauge,
-			help: "1 while writing has stopped; see INFO persistence. Decisions continue.",
+			help: "1 while the node has stopped writing to disk, but still decides. INFO persistence has the details.",
 			read: boolean(func(r *reading) bool { return r.Disk.Stopped }),
 		},
 		{
 			name: "rlserver_disk_written_buckets_total", kind: counter,
-			help: "Changed buckets written to the journal. A busy bucket is written once per second, or up to 20 times with --sync always.",
+			help: "Changed buckets written to the journal. A busy bucket is written once a second, or up to 20 times a " +
+				"second with --sync always.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBuckets }),
 		},
 		{
@@ -680,23 +696,25 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_saves_total", kind: counter,
-			help: "Snapshots written: after startup, by compaction or by RL.SAVE.",
+			help: "Snapshots of all buckets written: after startup, to shorten the journal, or for RL.SAVE.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Saves }),
 		},
 		{
 			name: "rlserver_disk_failures_total", kind: counter,
-			help: "Failed journal or snapshot writes, retried every 10 seconds.",
+			help: "Failed writes of the journal or a snapshot. The node retries every 10 seconds.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Failures }),
 		},
 		{
 			name: "rlserver_disk_damaged_total", kind: counter,
-			help: "Unreadable file parts at startup, excluding half-written ends. Their buckets are lost.",
+			help: "Unreadable parts of files found at startup, whose buckets are lost. A file's half-written end does " +
+				"not count.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Damaged }),
 		},
 		{
-			name: "rlserver_http_refused_total", kind: counter, labels: reason,
-			help: "Requests to the admin port refused by the `host`, `origin` or `auth` check.",
-			read: byName(func(r *reading) []Count { return r.refused }),
+			name: "rlserver_http_refused_total", kind: counter,
+			labels: []label{{"reason", "the failed check: `host`, `origin` or `auth`"}},
+			help:   "Requests that the admin port refused.",
+			read:   byName(func(r *reading) []Count { return r.refused }),
 		},
 	}
 }

@@ -29,8 +29,13 @@ func TestMetricsPage(t *testing.T) {
 		t.Errorf("docs/reference/metrics.md is stale; run make docs (-want +got):\n%s", diff)
 	}
 	for _, m := range metrics() {
-		if !strings.Contains(string(page), "| `"+m.name+"` | "+string(m.kind)) {
+		if !regexp.MustCompile("\n- `" + m.name + "[`{]").Match(page) {
 			t.Errorf("%s is not on the page", m.name)
+		}
+	}
+	for first, text := range metricSections() {
+		if !strings.Contains(string(page), text+"\n\n- `"+first) {
+			t.Errorf("no section begins with %s", first)
 		}
 	}
 }
@@ -45,6 +50,9 @@ func TestMetricsTable(t *testing.T) {
 		}
 		seen[m.name] = true
 		if counts := strings.HasSuffix(m.name, "_total"); counts != (m.kind == counter) {
+			t.Errorf("%s is a %s", m.name, m.kind)
+		}
+		if timed := strings.HasSuffix(m.name, "_duration_seconds"); timed != (m.kind == histogram) {
 			t.Errorf("%s is a %s", m.name, m.kind)
 		}
 		if !strings.HasSuffix(m.help, ".") {

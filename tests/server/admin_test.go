@@ -120,7 +120,7 @@ func TestMetricsAreExported(t *testing.T) {
 	c.Expect(t, "RL.POLICY.SET p LIMIT 5 WINDOW 1h", ":")
 	c.Expect(t, "RL.CHECK somebody", "[:1 ") // a policy's metrics appear only after it has decided
 	_, body := servertest.HTTPGet(t, "http://"+s.AdminAddr+"/metrics", "", "")
-	names := regexp.MustCompile("(?m)^\\| `(rlserver_[a-z_]+)`").FindAllStringSubmatch(string(page), -1)
+	names := regexp.MustCompile("(?m)^- `(rlserver_[a-z_]+)[`{]").FindAllStringSubmatch(string(page), -1)
 	others := []string{ // exported only in a cluster of several nodes, or while something is wrong
 		"rlserver_replica_lag_seconds", "rlserver_lease_margin_seconds", "rlserver_slots_awaiting_counts",
 		"rlserver_zone_slots_with_both_copies", "rlserver_zone_holds_majority", "rlserver_member_late", "rlserver_member_auto_drained",
