@@ -10,4 +10,5 @@
 //
 // A Server reads no RLSERVER_ environment variables, handles no signals, and changes no
 // setting of the Go runtime. Several can run in one process.
+// Calls from Go bypass passwords, ACLs and CLIENT PAUSE.
 package rlserver

@@ -39,8 +39,10 @@ const (
 // redcon's server has no size limits, and panics on some invalid lengths before it calls a handler.
 // Check its input first, as the listener in examples/redcon does.
 //
-// The handler replies in RESP2. It runs one command at a time, and returns when the reply is in the
-// connection's buffer. Before it writes a decision, it checks that the node's lease is still valid.
+// The handler replies in RESP2. It leaves HELLO, AUTH and MULTI to the redcon server. It runs one
+// command at a time, and returns when the reply is in the connection's buffer. So in a pipeline, each
+// forwarded command costs a round trip. Before it writes a decision, it checks that the node's lease
+// is still valid. A slow command of next can still delay that decision after the check.
 func (s *Server) Handler(access Access, next redcon.Handler) redcon.Handler {
 	users, aclUser := commands.PasswordUsers("", ""), commands.UserDefault
 	if access == AccessAdmin {

@@ -30,6 +30,9 @@ type login struct {
 }
 
 // readAddrs replaces the URLs in Addrs with host:port, and moves their login to the other options.
+// That login also applies to the addresses that are no URLs. The options may add a user or a password that the URLs
+// lack. An option that contradicts the URLs is an error, and so is TLS together with redis://. A database other than 0
+// and any parameter are errors too. An error gives the URL's position, and never its password.
 func (o *Options) readAddrs() error {
 	addrs := make([]string, len(o.Addrs))
 	var shared *login

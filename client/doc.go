@@ -11,4 +11,10 @@
 // Every decision returns within Options.Timeout. If no server is reachable, a Fallback decides
 // immediately. The client caches a denial until a unit can be available again, for at most one
 // second.
+//
+// The client never resends an unanswered decision, which may have been charged. Only a reservation
+// is sent a second time, because its ID prevents a second charge.
+//
+// The packages httplimit and grpclimit have middleware. The packages prommetrics and otelmetrics
+// export [Events] as metrics.
 package client

@@ -91,6 +91,7 @@ const maxLocalBuckets = 1 << 16
 
 // localLimiter implements the Local fallback with in-process token buckets. Each bucket starts full
 // and enforces the limit divided by the fleet size.
+// The limit includes its overage, but no grant. Other processes' reservations are unknown.
 type localLimiter struct {
 	fleetSize int64
 

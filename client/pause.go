@@ -15,6 +15,10 @@ import (
 //
 // Pauses do not add up, and a shorter one never ends a longer one. So the caller may repeat Pause
 // after ErrUnavailable. If the server is too old, the error wraps errors.ErrUnsupported.
+//
+// This Client drops its prefetched units, and its Local fallback keeps the whole pause, even if no server
+// has confirmed it, or after a reset. The fallbacks of other Clients do not know the pause, and their Allow can
+// use prefetched units for another 250 ms.
 func (c *Client) Pause(ctx context.Context, key string, limit Limit, duration time.Duration) error {
 	if algorithm := cmp.Or(limit.Algorithm, TokenBucket); algorithm != TokenBucket && algorithm != LeakyBucket {
 		return fmt.Errorf("%w: Algorithm must be TokenBucket or LeakyBucket for a pause, got %q", ErrInvalid, algorithm)

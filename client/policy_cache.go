@@ -11,7 +11,7 @@ import (
 
 // policyCache holds the policies that decided recent requests, so that a fallback can apply them
 // during an outage. A decision names only the policy and its version, so the client fetches each
-// version once.
+// version once. A policy is known for requests with the same tier, endpoint and attributes.
 type policyCache struct {
 	policies *lossyCache[*cachedPolicy] // keyed by policy name
 	matches  *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it

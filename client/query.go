@@ -9,6 +9,11 @@ import (
 
 // The query of a URI is no part of a decisionKey, so a visitor gets no entry in a cache and no local
 // bucket by inventing one. This file tells when it matters all the same.
+//
+// In an outage, the Local fallback counts by the client in place of query.NAME and path.N. A limit with a condition
+// on the query applies only if the client knows no other policy for the request, even if it has ONERROR closed. It
+// then applies to the clients that got it on that path, whenever they send any query. A block that denied a
+// client's last request for a path holds for that path with any query.
 
 // The beginnings of the names whose values the server takes from a URI.
 const (

@@ -23,6 +23,16 @@ const askAgainAfter = time.Second
 //
 // While no server answers, Wait goes on waiting, whatever Options.Fallback is. Only the option
 // OnError changes that. Prefetch has no effect, because prefetched units would pass during a pause.
+//
+// A denied call asks again after the denial's wait, or after a second if that is sooner. Without an answer,
+// it asks every 100 ms. Denied calls pass in the order of their first denials, even if a later call's lower
+// cost would fit. There is no order between Clients, between different requests that share a bucket, or while
+// no server answers. Allow and Check are never held up.
+//
+// With a LeakyBucket, a canceled call cannot give its place in the queue back. So a call with a deadline peeks
+// first, and takes no place if the queue is too long. After its delay, Wait peeks for a pause that began
+// meanwhile, and then waits for a new place. It finds only a pause whose rest is longer than a full queue,
+// which takes Burst * Window / Units.
 func (c *Client) Wait(ctx context.Context, key string, limit Limit, options ...Option) (Decision, error) {
 	if err := limit.validate(); err != nil {
 		return Decision{}, err
@@ -33,6 +43,8 @@ func (c *Client) Wait(ctx context.Context, key string, limit Limit, options ...O
 // WaitCheck is like Wait, but takes the limits from the server's policies that match request. It charges all of
 // them or none. To wait for one request and 4,000 tokens, pass AttrCost("tokens", 4000). Calls wait behind each
 // other if their requests are equal. A block that does not expire is ErrBlocked.
+// A cost in Request.Attrs makes requests unequal, so pass it with AttrCost. With a deadline, WaitCheck
+// always peeks first, because a policy may be a leaky bucket.
 func (c *Client) WaitCheck(ctx context.Context, request Request, options ...Option) (Decision, error) {
 	q, err := requestKey(request)
 	if err != nil {

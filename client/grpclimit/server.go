@@ -29,7 +29,8 @@ import (
 )
 
 // Rule configures a server interceptor. The zero Rule applies rlserver's policies to each peer
-// address.
+// address. A call has no query, so policies that read one never apply. To count by the response,
+// use ResponseCost.
 type Rule struct {
 	// Key identifies the client of a call. The default is Peer. All calls with an empty key share
 	// one bucket. Rules with a Limit share the bucket of a key, unless they are chained on one

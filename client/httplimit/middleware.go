@@ -95,6 +95,16 @@ type Rule struct {
 // cancels the request's context, so it frees them as soon as the handler stops.
 //
 // If nested rules ask the same about a request, it is charged once.
+// Another path, as after http.StripPrefix, is another question, but another query is not. A request with its
+// own map of headers, as after Clone, is another request. The headers of a denial win, and otherwise those
+// with the fewest remaining units.
+//
+// Prefer short leases for a concurrency limit, because Retry-After is the time until one expires. A request
+// that also matches a leaky bucket gets status 500. The headers show a concurrency policy as a rate. If a
+// policy's ANCHOR has seconds, they show the window's end one second late.
+//
+// A rule with a Limit uses the bucket NAME:CLIENT, or CLIENT if it has no Name. Without URI, a path with dot
+// segments or "//" is still matched as a URI, and gets status 400 at no cost if it is ambiguous.
 func Middleware(limiter *client.Client, rule Rule) func(http.Handler) http.Handler {
 	if rule.Key == nil {
 		rule.Key = Address(*cmp.Or(rule.Address, &Proxies{}))

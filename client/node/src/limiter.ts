@@ -23,7 +23,8 @@ export class Limiter {
 
   /**
    * `address` is host:port, a URL such as redis://user:password@host:7379, or a list of these for the cluster's nodes or
-   * gateways. The URLs must agree with each other and with the options.
+   * gateways. The URLs must agree with each other and with the options. The first lookup of a name needs libuv's thread
+   * pool, so create the limiter at startup.
    */
   constructor(address: string | readonly string[] = "127.0.0.1:7379", options: LimiterOptions = {}) {
     this.#server = new Server(address, options);

@@ -1,4 +1,6 @@
 // Middleware for Express and Fastify. It declares what it needs of them, and imports neither.
+// It also works without a connection, as under Fastify's inject() or an adapter for AWS Lambda. It settles after the
+// response, so a platform that then freezes the process delays the settlement.
 import type { Writable } from "node:stream";
 import { inspect } from "node:util";
 import { type Costs, flag, present, refuseUnknown } from "./commands.js";
@@ -27,7 +29,7 @@ export interface MiddlewareOptions<R, Reply = unknown> {
   countIf?: Record<string, (status: number) => boolean>;
   /**
    * Writes the response to a denied request, or with Fastify returns its body. Status 429 and the rate limit headers
-   * are already set.
+   * are already set. It may be asynchronous, and is not called for status 400 or 414.
    */
   denied?: (request: R, response: Reply, decision: Decision) => unknown;
   /** Whether a denied visitor stays denied while no node answers. The default is true. */
@@ -51,7 +53,10 @@ interface FastifyReply {
 
 type Handler<R, Reply> = (request: R, reply: Reply, next: (error?: Error) => void) => void;
 
-/** Applies the server's policies to each request: `app.use(expressLimit(limiter))`. */
+/**
+ * Applies the server's policies to each request: `app.use(expressLimit(limiter))`. Policies match the whole path, and
+ * also the path without a mount around the middleware, or after an earlier change of `req.url`.
+ */
 export function expressLimit<R extends Request, Reply extends RawResponse = RawResponse>(
   limiter: Limiter,
   options: MiddlewareOptions<R, Reply> = {},
@@ -62,7 +67,10 @@ export function expressLimit<R extends Request, Reply extends RawResponse = RawR
   };
 }
 
-/** Applies the server's policies to each request: `app.addHook("onRequest", fastifyLimit(limiter))`. */
+/**
+ * Applies the server's policies to each request: `app.addHook("onRequest", fastifyLimit(limiter))`. Policies match the
+ * path before and after `rewriteUrl`. A plugin's `prefix` is a part of the route.
+ */
 export function fastifyLimit<R extends Request, Reply extends FastifyReply = FastifyReply>(
   limiter: Limiter,
   options: MiddlewareOptions<R, Reply> = {},

@@ -11,7 +11,10 @@ const NAP_MS = 1000; // how soon a sleeping call notices that the limiter is clo
 interface Patience {
   /** The longest wait. By default there is none. */
   timeoutMs?: number;
-  /** Ends the wait, which then throws the signal's reason. */
+  /**
+   * Ends the wait, which then throws the signal's reason. Node.js can warn of a leak if more than ten sleeping calls
+   * share a signal. `events.setMaxListeners` raises that number.
+   */
   signal?: AbortSignal;
   /** Whether the request may go while no server answers. The default is false, whatever the limiter's option is. */
   failOpen?: boolean;

@@ -45,6 +45,9 @@ def set_cost(request: object, cost: int | None = None, *, costs: Mapping[str, in
 
     The last values are charged when the response ends, and an omitted one stays as it is. The result is False if
     no middleware with handler_cost has the request, or if its response has ended.
+
+    After a disconnect, a generator's finally may run too late to report a cost. Prices apply unless a price or a cost
+    is reported. If a middleware further in refuses the request, the price and the estimated costs are returned.
     """
     reported = [one.hold.report(cost, costs) for one in admissions_of(request) if one.hold and one.handler_cost]
     return any(reported)

@@ -43,6 +43,10 @@ class BaseLimiter:
         gateways of one cluster. rediss:// implies tls. The URLs must agree with each other and with the options.
         tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. tls_ca replaces the system's
         authorities. If the server is silent for timeout seconds, fail_open decides.
+
+        A burst or a busy event loop delays decisions instead of failing open. The blocking Limiter opens four
+        connections at a time, gives a TLS handshake five timeouts, and has no timeout for DNS. rediss:// turns on TLS
+        even with tls=False, which is the default.
         """
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
             raise InvalidError(f"timeout must be a positive number of seconds, got {timeout!r}")
@@ -120,12 +124,22 @@ class Limiter(BaseLimiter):
 
         Raise DeniedError as soon as that is known to take more than timeout seconds, and
         concurrent.futures.CancelledError when cancel is set. In an outage, only this call's fail_open ends the wait.
+
+        Neither timeout nor cancel interrupts a call to a node. A permanent block raises DeniedError with a wait_ms of
+        -1. A call that is still held up behind a denied one at its timeout raises DeniedError with a wait of 100 ms.
+        Calls with different attrs have no order, so pass costs in costs. After close, a waiting call raises
+        InvalidError within a second. A limiter does not remember its own pauses, so a call that has its place in a
+        leaky bucket's queue starts during a pause if no node answers.
         """
         ask = commands.allow_or_check(key, limit, window, options)
         return run(Waiter(self._server, ask, timeout, fail_open, cancel).wait(self._lines))
 
     def pause(self, key: str, limit: int, window: Window, duration: Window, **options: Unpack[LimitOptions]) -> None:
-        """Let no request for key pass for duration. Pauses do not add up, so one may be repeated after an error."""
+        """Let no request for key pass for duration. Pauses do not add up, so one may be repeated after an error.
+
+        duration is written like a window, and is rounded up to milliseconds. Zero or less is no pause. An outage raises
+        UnavailableError. A server that does not know PAUSE causes InvalidError, and charges nothing.
+        """
         run(self._server.pause(commands.pause(key, limit, window, duration, options)))
 
     def refund(self, key: str, units: int, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
@@ -136,7 +150,10 @@ class Limiter(BaseLimiter):
         return int(run(self._server.call(commands.refund(key, units, policy, options)))[0])
 
     def reset(self, key: str, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
-        """Fill the bucket of a key, or of a client of policy, which may be "*". Return how many buckets changed."""
+        """Fill the bucket of a key, or of a client of policy, which may be "*". Return how many buckets changed.
+
+        The limiter's user needs @admin.
+        """
         return int(run(self._server.call(commands.reset(key, policy, options))))
 
     @contextmanager

@@ -43,6 +43,11 @@ class RateLimitMiddleware:
         The routes in exclude, such as "GET /health", are neither decided nor charged. They have no prefix.
         count_if says for each cost that it names whether a response with a status counts.
         denied returns the response to a denial. With repeat_denials, a denial lasts while no node answers.
+
+        identify and denied get the scope, and may be asynchronous. denied returns an ASGI application, such as a
+        JSONResponse. With FastAPI it may return data, which is sent as JSON with status 429. It is not called for
+        status 400 or 414. The prefix is root_path, or a mount around the middleware. A WebSocket holds its unit of a
+        concurrency limit until its handler returns, and exclude never applies to a handshake.
         """
         self.app = app
         self._identify = identify

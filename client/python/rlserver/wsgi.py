@@ -35,6 +35,10 @@ class RateLimitMiddleware:
         The routes in exclude, such as "GET /health", are neither decided nor charged. They have no prefix.
         count_if says for each cost that it names whether a response with a status counts.
         denied returns the response to a denial. With repeat_denials, a denial lasts while no node answers.
+
+        identify and denied get the environ. denied returns a WSGI application, such as Werkzeug's Response. It is not
+        called for status 400 or 414. The prefix is SCRIPT_NAME, which ProxyFix or DispatcherMiddleware may set.
+        The attribute host is the request's host, unless identify returns one or already uses all 15 names.
         """
         self.app = app
         self._identify = identify

@@ -1,4 +1,9 @@
 // An API with a login, for a web page on another origin. Its policies are in ../limits.yaml.
+// Start it in this folder: npm install && node main.mjs
+//
+// GET /items answers everybody. POST /login takes {"name": "ada", "password": "..."}, and GET /me shows the user's
+// name and remaining requests. RLSERVER lists the nodes, separated by commas. PASSWORD is ada's password, without which
+// nobody can sign in. SECRET signs the cookie, and ORIGIN is the origin of your page.
 import { randomUUID } from "node:crypto";
 import cookieSession from "cookie-session";
 import cors from "cors";

@@ -1,4 +1,14 @@
-"""An API with a login, whose requests pass only if the policies of rlserver allow them."""
+"""An API with a login, whose requests pass only if the policies of rlserver allow them.
+
+Start it in this folder:
+
+    pip install ../../../client/python fastapi itsdangerous uvicorn
+    uvicorn main:app
+
+GET /items answers everybody. POST /login takes {"name": "ada", "password": "..."}, and GET /me shows the user's
+name and remaining requests. RLSERVER lists the nodes, separated by commas. PASSWORD is ada's password, without which
+nobody can sign in. SECRET signs the cookie, and ORIGIN is the origin of your page.
+"""
 
 import os
 import secrets

@@ -18,7 +18,9 @@ type Config struct {
 	Changed func(Change)
 }
 
-// Change says that clients should leave some members.
+// Change says that clients should leave some members. About a second after a member has failed, all nodes publish
+// it as +sdown and the same +switch-master. A dismissal closes the node's Redis connections once, except those with
+// subscriptions.
 type Change struct {
 	Left    []Member
 	Choices []Member // where they should go
