@@ -13,7 +13,10 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-const page = "../../docs/guides/other-languages.md"
+const (
+	page       = "../../docs/guides/other-languages.md"
+	testedPage = "../../docs/reference/tested.md"
+)
 
 var update = flag.Bool("update", false, "copy the excerpts into docs/guides/other-languages.md")
 
@@ -101,22 +104,25 @@ func TestDocsTable(t *testing.T) {
 	}
 }
 
-// TestDocsHandshakes checks that docs/guides/other-languages.md links to every recorded handshake, and that
-// its links into tests/clients are valid.
+// TestDocsHandshakes checks that docs/reference/tested.md links to every recorded handshake, and that
+// the links of both pages into tests/clients are valid.
 func TestDocsHandshakes(t *testing.T) {
-	doc := readFile(t, page)
+	doc := readFile(t, testedPage)
 	files, err := filepath.Glob("testdata/handshakes/*.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
 		if !strings.Contains(doc, "](../../tests/clients/"+filepath.ToSlash(file)+")") {
-			t.Errorf("%s does not name %s", page, file)
+			t.Errorf("%s does not name %s", testedPage, file)
 		}
 	}
-	for _, link := range regexp.MustCompile(`\]\(\.\./\.\./tests/clients/([^)]+)\)`).FindAllStringSubmatch(doc, -1) {
-		if _, err := os.Stat(link[1]); err != nil {
-			t.Errorf("%s: %v", page, err)
+	links := regexp.MustCompile(`\]\(\.\./\.\./tests/clients/([^)]+)\)`)
+	for _, name := range []string{page, testedPage} {
+		for _, link := range links.FindAllStringSubmatch(readFile(t, name), -1) {
+			if _, err := os.Stat(link[1]); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
 	}
 }

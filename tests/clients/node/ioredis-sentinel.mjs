@@ -8,7 +8,7 @@ const { Redis } = await import(library);
 const nodes = addresses.split(',').map((address) => address.split(':')).map(([host, port]) => ({ host, port: +port }));
 const tls = ca && { ca: readFileSync(ca) };
 
-// The manual shows these lines:
+// Copy these lines. They connect through Sentinel, with timeouts and without retries:
 const redis = new Redis({
   name: 'rlserver', sentinels: nodes,
   username, password, sentinelUsername: username, sentinelPassword: password,

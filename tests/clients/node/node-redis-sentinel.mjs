@@ -5,7 +5,7 @@ const [addresses, username, password, library] = process.argv.slice(2);
 const { createSentinel } = await import(library);
 const nodes = addresses.split(',').map((address) => address.split(':')).map(([host, port]) => ({ host, port: +port }));
 
-// The manual shows these lines:
+// Copy these lines. They connect through Sentinel, with timeouts and without retries:
 const options = { username, password, pingInterval: 200, socket: { connectTimeout: 500, socketTimeout: 500 } };
 const redis = createSentinel({
   name: 'rlserver', sentinelRootNodes: nodes, sentinelClientOptions: options, nodeClientOptions: options,

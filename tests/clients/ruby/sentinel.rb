@@ -5,7 +5,7 @@ addresses, username, password = ARGV
 nodes = addresses.split(",").map { |address| %i[host port].zip(address.split(":")).to_h }
 $stdout.sync = true
 
-# The manual shows these lines:
+# Copy these lines. They connect through Sentinel, with timeouts and without retries:
 login = { username: username, password: password }
 sentinels = nodes.map { |node| node.merge(login) }
 redis = Redis.new(url: "redis://rlserver", sentinels: sentinels, timeout: 0.2, reconnect_attempts: 0, **login)

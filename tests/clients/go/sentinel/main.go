@@ -15,7 +15,7 @@ import (
 func main() {
 	nodes, user, password := strings.Split(os.Args[1], ","), os.Args[2], os.Args[3]
 
-	// The manual shows these lines:
+	// Copy these lines. They connect through Sentinel, with timeouts and without retries:
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "rlserver", SentinelAddrs: nodes,
 		Username: user, Password: password, SentinelUsername: user, SentinelPassword: password,

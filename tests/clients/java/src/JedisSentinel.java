@@ -13,7 +13,7 @@ final class JedisSentinel {
         String user = args[1];
         String password = args[2];
 
-        // The manual shows these lines:
+        // Copy these lines. They connect through Sentinel, with timeouts and without retries:
         var config = DefaultJedisClientConfig.builder().user(user).password(password).timeoutMillis(200).build();
         var redis = RedisSentinelClient.builder().masterName("rlserver").sentinels(nodes)
                 .clientConfig(config).sentinelClientConfig(config).build();

@@ -14,7 +14,8 @@ final class LettuceSentinel {
         String user = args[1];
         String password = args[2];
 
-        // The manual shows these lines:
+        // With client.connect in place of MasterReplica, Lettuce leaves a killed node sooner, but never one that hangs.
+        // Copy these lines. They connect through Sentinel, with timeouts and without retries:
         var timeout = Duration.ofSeconds(2);
         var uri = RedisURI.builder().withSentinelMasterId("rlserver").withAuthentication(user, password);
         for (var node : nodes) {

@@ -28,7 +28,7 @@ final class SpringTemplate {
         }
     }
 
-    // The manual shows these lines:
+    // A connection's execute would charge the request, and then throw because it cannot read the reply.
     @SuppressWarnings("unchecked")
     static List<Object> allow(StringRedisTemplate template, String key, long timeoutMs) {
         var args = new CommandArgs<>(ByteArrayCodec.INSTANCE).add(key).add(2).add("1h");
