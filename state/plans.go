@@ -22,6 +22,12 @@ func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 	view, now := s.view(), clock()
 	if s.plans.Load() == nil {
 		s.plans.Store(&[]account.Followed{{Plans: answers{view}, At: now}})
+		// Requests and changes may have come before this first call, which has no earlier policies to compare.
+		s.usedSlots.each(func(slot uint16) {
+			if serves(slot) {
+				s.arrived.add(slot)
+			}
+		})
 	}
 	plans := *s.plans.Load()
 	var slice yield.Slice

@@ -91,6 +91,12 @@ func TestBills(t *testing.T) {
 			o.load(moving)
 			o.wait(second)
 		}, "scale: 1200 of 5000, 0 over, overage 9999"},
+		"a grant before a new node first follows the plans": {func(o *owner) {
+			o.load(nil)
+			o.Store = o.newStore(state.ForReplica)
+			o.charge(1200)
+			o.grant(50)
+		}, "pro: 1200 of 1050, 150 over, overage 500"},
 		"an upgrade that is undone": {func(o *owner) {
 			id := o.plan("scale")
 			o.charge(7)
