@@ -13,10 +13,16 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
+const drainWaitHelp = `To watch the slots, the user also needs the right rl.cluster.status. The exit
+code is 2 if you interrupt the wait, if no slot has moved for a minute, or if no
+node is left to take the slots. The node then goes on draining.
+`
+
 const drainHelp = `NODE is a name from rlserver status. The node hands its slots over with their
 counts, and keeps running. The command waits until it has no slots. The drain
 lasts until rlserver cluster undrain, also across restarts.
 
+` + drainWaitHelp + `
 Example:
   rlserver cluster drain n3
 `
@@ -32,7 +38,9 @@ const removeHelp = `NODE is a name from rlserver status. A running node hands it
 exits, but the leader must be stopped first. Counts that only the disk of a
 stopped node has are given up. Remove dead nodes first, to keep a majority.
 The command warns first if the remaining cluster cannot lose another voter.
+On a terminal, it then asks before it removes a running node.
 
+` + drainWaitHelp + `
 Example:
   rlserver cluster remove n3
 `

@@ -19,8 +19,9 @@ and checks what rlserver saw of them and what came back. Run it where a visitor
 would be, outside your load balancer. It follows no redirect.
 
 Temporary policies count the requests by a random parameter of the query. The
-command deletes them at its end, and they expire if it is killed. Your own
-policies count the requests as they would any visitor's.
+command deletes them at its end. If it is killed, they expire after ten seconds
+and five times --timeout. Your own policies count the requests as they would any
+visitor's. A second check that does not send the query goes unnoticed.
 
 Examples:
   rlserver verify https://api.example.com/orders
