@@ -15,7 +15,7 @@ func nodeListCommand() Command {
 			"`slots` is the number of slots that the node owns.",
 			"`epoch` is a number that grows when the node restarts. It is 0 while the node is down.",
 		},
-		Details: []string{
+		details: []string{
 			"`epoch` is the index in the Raft log at which the node's process registered.",
 		},
 		Run: runNodeList,

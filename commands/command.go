@@ -27,9 +27,10 @@ type Command struct {
 	Args       []Arg    // the arguments, from which arity and syntax are derived
 	Reply      string   // the shape of the reply
 	Help       []string // further lines for RL.HELP and docs/reference/commands.md
-	Details    []string // lines about rare cases, which only RL.HELP shows
 	Sub        []Command
 	Run        func(*Call) error
+
+	details []string // lines about rare cases, which only RL.HELP shows
 }
 
 // Group is the section of docs/reference/commands.md that lists a command.

@@ -29,7 +29,7 @@ func allowCommand() Command {
 			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID, and holds "+
 				"its units until its END, or for one `window` after its last call.",
 		),
-		Details: []string{
+		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",
 			"With ALGO concurrency, `wait_ms` is an upper bound, because a running request may end earlier.",
 		},

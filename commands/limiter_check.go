@@ -37,7 +37,7 @@ func checkCommand() Command {
 			"With WITHALGO, the reply ends in the word `busy` if a policy with FAIR denies the request for now, " +
 				"unless that policy's PER includes the client.",
 		}),
-		Details: []string{
+		details: []string{
 			"With ATMOST, `allowed` is the whole cost if no policy matches.",
 			"A block does not deny a call with END.",
 			"A policy with COST takes its cost from the ATTR of that name.",

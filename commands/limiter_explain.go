@@ -28,7 +28,7 @@ func explainCommand() Command {
 			"`warnings` lists likely mistakes in the policies.",
 			"`near_misses` lists up to 10 policies of which the request fails only one condition.",
 		},
-		Details: []string{
+		details: []string{
 			"`why` also names the policies that would decide if the request had an attribute that it lacks.",
 			"A candidate is a map of `policy`, `version` and `lost`, which is null for the winner. A candidate " +
 				"with a list or a range also has `matched`, the values that match.",

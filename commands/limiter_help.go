@@ -51,7 +51,7 @@ func overview(table []Command) []string {
 func helpLines(c *Command) []string {
 	lines := []string{c.syntax(""), c.Summary}
 	lines = append(lines, c.Help...)
-	lines = append(lines, c.Details...)
+	lines = append(lines, c.details...)
 	if c.Reply != "" {
 		lines = append(lines, "Reply: "+c.Reply)
 	}

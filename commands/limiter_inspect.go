@@ -22,7 +22,7 @@ func inspectCommand() Command {
 				"`version`.",
 			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
 		},
-		Details: []string{
+		details: []string{
 			"During a penalty, the other fields describe the bucket without the penalty, even if the bucket is " +
 				"full.",
 		},

@@ -22,7 +22,7 @@ func refundCommand() Command {
 			"While both the bucket's owner and its replica have failed, the reply is the error TRYAGAIN, and " +
 				"nothing changes.",
 		},
-		Details: []string{
+		details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",
 			"sliding-log refunds the newest units first.",
 			"leaky-bucket refuses refunds because later requests are already scheduled.",

@@ -29,7 +29,7 @@ func resetKeyCommand() Command {
 			"The user's key patterns must match the bucket's client. For a bucket without a client, or a domain's bucket, " +
 				"the user needs the pattern `~*`.",
 		},
-		Details: []string{
+		details: []string{
 			"APIKEY selects the client as in RL.CHECK.",
 			"`POLICY *` includes the policies for other tiers, endpoints and attributes, and searches at most " +
 				"10000 of those. A policy's own conditions can supply a value that its PER needs. If a policy is " +

@@ -31,7 +31,7 @@ func topCommand() Command {
 			"Nodes that do not answer within 500 ms are left out. With WITHNODES, the reply is [buckets, included " +
 				"nodes, missing nodes].",
 		},
-		Details: []string{
+		details: []string{
 			"With POLICY, the counts are summed over all nodes and gateways. A shadow policy shows whom it would " +
 				"deny.",
 			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. A value in a " +

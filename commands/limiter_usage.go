@@ -32,7 +32,7 @@ func usageCommand() Command {
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
 			"The reply leaves out shadow policies, exemptions, and the policies that an exemption lifts.",
 		},
-		Details: []string{
+		details: []string{
 			"For a block, `reset_ms` is the time until the block expires, or -1.",
 			"Without ALL, `price` appears if the policy has COST price and a price matches the request. It is the " +
 				"price's units.",

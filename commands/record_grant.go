@@ -24,7 +24,7 @@ func grantCommand() Command {
 			"POLICY names a fixed-window policy with PER client, or the BUCKET of such policies. The grant " +
 				"applies to all policies with that BUCKET.",
 		},
-		Details: []string{
+		details: []string{
 			"The server logs a warning if the client has no record, or if none of its requests can match such a " +
 				"policy.",
 		},

@@ -35,7 +35,7 @@ func recordSetCommand() Command {
 			"REPLACE removes everything that the command does not name, including API keys.",
 			"IFVERSION and errors work as in RL.POLICY.SET.",
 		},
-		Details: []string{
+		details: []string{
 			"The server replies when a majority of the voters has the record on disk. After an error nothing has " +
 				"changed, unless the error says that the outcome is unknown.",
 		},
