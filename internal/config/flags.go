@@ -50,10 +50,12 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.Var(&c.adminPassword, "admin-password", "`password` of the admin user, who may run every command; prefer "+
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
-	fs.StringVar(&c.aclFile, "acl-file", "", "`file` with users, passwords, command categories and key patterns; "+
-		"it must not define a user that has a password flag")
-	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies", "let callers without a password ask for the decisions of policies "+
-		"and Envoy domains on --http-addr and --grpc-addr; they can use up anybody's quota, so restrict who reaches these ports")
+	fs.StringVar(&c.aclFile, "acl-file", "",
+		"`file` with users and their rights. If a flag sets the password of the user default or admin, the file "+
+			"must not have that user")
+	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
+		"let callers without a password send checks to --http-addr and --grpc-addr. They can use up anybody's "+
+			"quota, so let only your proxies reach these ports")
 
 	fs.StringVar(&c.tlsCert, "tls-cert", "", "PEM `file` with the server certificate and its intermediates")
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
@@ -64,16 +66,19 @@ func (c *Config) flags() *flag.FlagSet {
 
 	fs.Var((*syncValue)(&c.Sync), "sync", "`when` changed buckets reach the disk: within a time such as 1s, "+
 		"always (before the reply), or off (when the operating system chooses)")
-	fs.Var(&c.DiskReserve, "disk-reserve", "`bytes` of disk space kept free, also for the Raft log; below this, "+
-		"buckets are not written")
+	fs.Var(&c.DiskReserve, "disk-reserve",
+		"`bytes` of disk space to keep free, so that the Raft log has room. With less free space, the node stops "+
+			"saving its buckets")
 
-	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` for buckets, including sliding logs; beyond this, the "+
-		"buckets whose loss matters least are evicted")
+	fs.Var(&c.MaxMemory, "max-memory",
+		"most `bytes` of memory that the buckets may take. Beyond that, the node evicts the buckets that matter "+
+			"least")
 	fs.Var((*Bool)(&c.HugePages), "huge-pages", "use 2 MB memory pages on Linux; can save CPU time "+
 		"with many keys, but raises tail latency on some virtual machines")
 	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "idle `time` after which a bucket with all units available is deleted")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
-	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog, "maximum `number` of units in a sliding-log, and of IDs in flight on one key")
+	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
+		"largest `number` of units in a sliding log, and of open reservations in one bucket")
 
 	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients, "maximum `number` of Redis, HTTP and gRPC connections "+
 		"together; the open file limit may lower it")
@@ -90,11 +95,13 @@ func (c *Config) flags() *flag.FlagSet {
 	IntVar(fs, &c.maxArgs, "max-args", limits.MaxArgs, "maximum `number` of arguments per command")
 	fs.Var(&c.maxBulk, "max-bulk", "maximum argument length in `bytes`")
 	fs.Var(&c.maxQuery, "max-query", "maximum `bytes` buffered for an incomplete command")
-	fs.Var(&c.maxOutput, "max-output", "`bytes` of pending replies at which the server sends them before reading more")
+	fs.Var(&c.maxOutput, "max-output",
+		"the server sends its waiting replies when they have this many `bytes`, before it reads more commands")
 	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "maximum `number` of replies per write")
 
-	fs.Var(&c.loops, "loops", "`number` of event loops; auto is one per two cores of the CPU limit or "+
-		"GOMAXPROCS; 0 uses a goroutine per connection, as do TLS, --sync always and non-Linux systems")
+	fs.Var(&c.loops, "loops",
+		"`number` of threads that serve Redis connections. auto is one for every two cores that the process may "+
+			"use. Each connection gets a goroutine instead with 0, with TLS, with --sync always, and outside Linux")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -109,34 +116,41 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.busAddr, "bus-addr", "", "listen `address` for other nodes (default: --addr with 10000 added to the port)")
 	fs.StringVar(&c.AnnounceAddr, "announce-addr", "", "`address` at which clients reach this node, if not --addr (NAT, containers)")
 	fs.StringVar(&c.AnnounceBusAddr, "announce-bus-addr", "", "`address` at which other nodes reach this node, if not --bus-addr")
-	fs.StringVar(&c.join, "join", "", "comma-separated bus `addresses` of existing members; one is enough")
+	fs.StringVar(&c.join, "join", "",
+		"bus `addresses` of nodes that are in the cluster already, with commas between them. One is enough")
 	fs.StringVar(&c.peers, "peers", "", "comma-separated bus `addresses` of all nodes that create a cluster "+
 		"together, including this one; identical on each")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that create the cluster: 1, or the "+
 		"number of --peers; needed only for the first start")
 	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; other nodes take over the votes of those that stop or die")
-	fs.StringVar(&c.FailureZone, "failure-zone", "", "`name` shared by nodes that may fail together; a slot's owner and "+
-		"replica, and the voters, are kept in different zones")
+	fs.StringVar(&c.FailureZone, "failure-zone", "",
+		"`name` shared by nodes that may fail together. The cluster puts a slot's two copies into different zones, "+
+			"and spreads the voters over the zones")
 	fs.Var((*Bool)(&c.TrustClock), "trust-clock", "use the system's date even if the files in --dir or the other nodes contradict it; "+
 		"set it for one start only, because a wrong date loses counts")
-	fs.Var((*Bool)(&c.AutoReplace), "auto-replace", "if --dir is empty, replace the member with this node's name "+
-		"once it is down; also lets a node outside --peers wait for the cluster")
-	fs.Var((*Duration)(&c.AutoRemove), "auto-remove", "`time` after which the leader removes a member that is down "+
-		"and has no slots, no vote and no slot's only copy; 0 means never")
+	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
+		"if --dir is empty, take the place of the stopped node with this name. It also lets a node that is not in "+
+			"--peers wait for the cluster")
+	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
+		"`time` after which the leader removes a stopped node; 0 means never. A node stays while it has slots, a "+
+			"vote, or the only copy of a slot")
 	c.AutoDrain = true
-	fs.Var((*Bool)(&c.AutoDrain), "auto-drain", "let the leader drain a member that stays slow for the others; false on "+
-		"any member turns that off")
-	fs.StringVar(&c.secretFile, "cluster-secret-file", "", "`file` whose first line is the members' secret (at "+
-		"least 16 bytes); without this or --bus-cert, the node is standalone")
+	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
+		"let the leader move the slots away from a node that stays slow. false on any one node turns this off for "+
+			"the cluster")
+	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
+		"`file` whose first line is the nodes' secret, of at least 16 bytes. Without this flag or --bus-cert, the "+
+			"node runs alone")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1, "`factor` for Raft and cluster timeouts, for slow networks")
 	fs.Var((*Bool)(&c.Redirect), "redirect", "reply MOVED instead of forwarding requests to a key's owner; needs "+
 		"Redis Cluster clients")
 	fs.StringVar(&c.role, "role", "server", "`role` of this process: server, or gateway (owns no slots and "+
 		"forwards requests to a cluster)")
-	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "", "`file` whose first line is the gateways' secret (at "+
-		"least 16 bytes); members need it too")
-	fs.StringVar(&c.busCert, "bus-cert", "", "PEM `file` with a bus certificate, which replaces the secrets; its "+
-		"OU or URI must be rlserver:member or rlserver:gateway")
+	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "",
+		"`file` whose first line is the gateways' secret, of at least 16 bytes. The nodes need it too")
+	fs.StringVar(&c.busCert, "bus-cert", "",
+		"PEM `file` with a certificate for the bus, in place of the secrets. It must have rlserver:member or "+
+			"rlserver:gateway as its organizational unit or URI")
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the CAs that sign the bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local", "`fallback` if a key's owner is unavailable and the policy sets "+
