@@ -33,6 +33,23 @@ const (
 // owners, no strict limit may be exceeded, no acknowledged write may be lost, every count must be within the
 // bounds of the ledger, and the cluster must heal.
 //
+// The faults are cuts, delays, crashes, clean stops, nodes that are slow, keep stalling or have a closed bus port,
+// disks that are slow or hang, starts with a wrong date, and floods of visitors into 1 MiB of memory. A slow disk
+// takes 150 or 400 ms for each sync. A hanging disk recovers within four seconds, or its node is killed or exits by
+// itself. A crash may then also lose the changes that the disk has held up, and that node may learn of policies and
+// records later. Every tenth schedule, including one of the three in make test, begins with the crash of both copies
+// of some slots. Their nodes return after the takeover, and the counts must then be exact.
+//
+// The 120 customers use their quotas, settle reservations, and get refunds, grants, resets and billing dates that pass.
+// Two of their plans have overage, prices give some of the costs, and some busy clients count by API key. An operator
+// makes mistakes and undoes them, lists the usage, and backs up and restores. A bucket with PREFETCH, or in every third
+// schedule FAIR, must count every request that passed unless its owner has failed, and no more than those if nothing
+// has.
+//
+// With -tags invariants, the nodes also panic if one starts to serve a slot that another may still serve, if a Raft
+// term falls, if members apply different entries at one index or differ in their state at every 16th, or if a count
+// breaks a rule of internal/account/DESIGN.md.
+//
 // Here a seed fixes the events, but neither Raft's timeouts nor the order of goroutines. TestRepeatableFaults fixes those too.
 func TestRandomFaults(t *testing.T) { forEachSeed(t, simulateSeed) }
 

@@ -32,7 +32,16 @@ type flood struct {
 func (f flood) requests() int { return f.conns * f.streams * f.rounds }
 
 // TestFlood floods each proxy in front of three nodes. It keeps the examples' timeouts, so it needs a machine that
-// does nothing else.
+// does nothing else. With TEST_RELEASE_CHECK=1, it also sends 24,000 requests in each of these ways:
+//
+//   - over 4,000 connections, with the same request, and with another path and an invented API key each time
+//   - over HTTP/2, with 80 connections of 100 streams, and with 4,000 of two
+//   - from 200 addresses with a limit each
+//   - from one address and from 200, while the nodes and the gateway are stopped for 80 ms of each 100 ms
+//
+// A customer that sends 12,000 requests over 4,000 connections must get all of them through. The examples for
+// Kubernetes get only the flood with changing paths. The files of rlserver init for nginx and Envoy, which use TLS,
+// get all floods. For nginx, they replace the example, which asks its gateway in the same way.
 func TestFlood(t *testing.T) {
 	if os.Getenv("RLSERVER_TEST_FLOOD") == "" {
 		t.Skip("make test-flood runs this test")
