@@ -144,8 +144,11 @@ func TestRefreshDisturbsNoInput(t *testing.T) {
 	c.explained = []Explained{{Rule: c.View().Get(long[:128])}}
 	const phone = 390
 	p := chromium.Start(t).NewTab(t, phone, "light")
-	p.Open(serve(t, cfg) + "/?client=" + long)
-	p.ExpectLegible(phone)
+	url := serve(t, cfg)
+	for _, path := range []string{"/?client=" + long, "/"} {
+		p.Open(url + path)
+		p.ExpectLegible(phone)
+	}
 	p.Type("[name=client]", "mal")
 	node.set(func(n *fakeNode) { n.snapshot.Cluster.Leader = "987,654" })
 	var ok bool

@@ -135,6 +135,9 @@ func (s *Server) view(r *http.Request) *view {
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
 	v.LiveURL = "/live?view=" + name
+	if s.managesClients() {
+		s.addIncident(v, r, q, &report)
+	}
 	switch name {
 	case "policies":
 		v.Policies = newPoliciesView(&report, limits, now)
@@ -152,18 +155,16 @@ func (s *Server) view(r *http.Request) *view {
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
 		v.LiveURL = q.Subject.URL("/live")
+		if v.Client != nil { // it has the page to itself
+			break
+		}
 		v.Overview = newOverview(&v.Status, topRows(&report, byDenied, policies, caller))
 		v.Overview.Chart = newChart(v.Status.History, lastStart(v.Status.Nodes, time.Unix(0, now)))
 		v.Overview.Marks = s.chartMarks(r.Context(), caller, v.Status.History)
-		if q.Subject.Empty() { // a search lists the changes of its subject instead
-			v.Overview.Latest = s.latestChange(r.Context(), caller)
-		}
+		v.Overview.Latest = s.latestChange(r.Context(), caller)
 	}
 	if !live {
 		v.History = s.newHistoryView(r, q.Subject)
-	}
-	if s.managesClients() {
-		s.addIncident(v, r, q, &report)
 	}
 	return v
 }

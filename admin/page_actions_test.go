@@ -249,9 +249,12 @@ func TestReadersSeeOnlyTheirClients(t *testing.T) {
 	keys := []activity.Top{{Bucket: "secret"}, {Bucket: "team:key"}}
 	c.report = activity.Report{MostDenied: tops, MostAsked: tops, DeniedKeys: keys, AskedKeys: keys, Policies: []activity.PolicyRate{{Name: "block:secret", Asked: 1}}}
 	s := newServer(t, cfg)
-	for _, url := range []string{"/?client=other", "/live?client=other"} {
+	for url, want := range map[string][]string{
+		"/": {"team:a", "team:key"}, "/?client=other": {"key patterns"},
+		"/live": {"team:a", "team:key"}, "/live?client=other": {"key patterns"},
+	} {
 		w := browse(s, "reader", url, "")
-		if expectPage(t, w, http.StatusOK, "team:a", "team:key", "key patterns"); strings.Contains(w.Body.String(), "secret") {
+		if expectPage(t, w, http.StatusOK, want...); strings.Contains(w.Body.String(), "secret") {
 			t.Errorf("%s shows a client that the user may not see", url)
 		}
 	}
@@ -301,8 +304,8 @@ func TestTrafficOnThePage(t *testing.T) {
 		DeniedKeys: []activity.Top{{Bucket: "k", Count: 9}},
 	}
 	s := newServer(t, cfg)
-	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "<dd>560</dd>", "<dd>44 %</dd>",
-		"a gateway cannot block")
+	expectPage(t, browse(s, "", "/", ""), http.StatusOK, "<dd>560</dd>", "<dd>44 %</dd>")
+	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "a gateway cannot block")
 	expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "would be 200", ">777<", ">111<", "Shadow policies would deny")
 	if strings.Contains(browse(s, "", "/?client=k", "").Body.String(), `method="post"`) {
 		t.Error("a gateway offers a form")

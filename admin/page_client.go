@@ -38,12 +38,13 @@ type Explained struct {
 	Unmatched bool // the policy applies only to other requests of the client
 }
 
-// clientPanel is the section of the status page that explains a subject.
+// clientPanel is the view of the status page that explains a subject.
 type clientPanel struct {
 	ops.Panel
 
-	Err string // why the subject cannot be explained
-	URL string
+	Err     string // why the subject cannot be explained
+	Warning string // the note which says that counts may be missing, if any
+	URL     string
 
 	BlockURL, UnblockURL, ResetURL, GrantURL, PlanURL string // empty unless the visitor may use the route
 }
@@ -67,6 +68,7 @@ func (s *Server) newClientPanel(r *http.Request, question ops.Question, report *
 	customer := adminapi.Subject{Client: panel.Plan.Client} // q may name a policy of the old plan
 	return &clientPanel{
 		Panel:      panel,
+		Warning:    s.ops.MissingNote(),
 		URL:        q.URL("/"),
 		BlockURL:   urlIfAllowed(ops.Block, q, adminapi.BlockPath),
 		UnblockURL: urlIfAllowed(ops.Unblock, q, adminapi.UnblockPath),

@@ -10,7 +10,7 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// overview is the first view of the status page: is it healthy, what is happening, who is denied, and what has
+// overview is the first view of the status page: what is happening, who is denied, is it healthy, and what has
 // changed last.
 type overview struct {
 	Tiles         []tile
@@ -82,10 +82,10 @@ func clusterTiles(status *adminapi.Status) []tile {
 	case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == fallbacks.Topic }):
 		fallbacks.Value, fallbacks.About = "some", "not all slots are served"
 	}
-	return []tile{leader, {
+	return []tile{{
 		Topic: adminapi.TopicMembers, Value: fmt.Sprintf("%d of %d up", alive, members),
 		About: display.Plural(len(status.Nodes)-members, "gateway"),
-	}, fallbacks}
+	}, fallbacks, leader}
 }
 
 func resourceTiles(nodes []adminapi.Node) []tile {

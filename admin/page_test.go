@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -118,6 +119,36 @@ func TestViews(t *testing.T) {
 			t.Errorf("%s lacks its mark in the navigation, or the verdict", path)
 		}
 	}
+}
+
+func TestOverviewBeginsWithTraffic(t *testing.T) {
+	page := render(t, newServer(t, config(newFakeNode())), "/")
+	got := regexp.MustCompile(`id="(findings|h-traffic|h-denied|tile-members|tile-leader)"`).FindAllString(page, -1)
+	want := `id="findings" id="h-traffic" id="h-denied" id="tile-members" id="tile-leader"`
+	if strings.Join(got, " ") != want {
+		t.Errorf("the order is %s, want %s", got, want)
+	}
+}
+
+func TestSearchHasItsOwnView(t *testing.T) {
+	_, cfg := newFakeCluster(newFakeNode())
+	s := newServer(t, cfg)
+	for _, path := range []string{"/?", "/live?"} {
+		for _, query := range []string{"client=acme", "key=k", "range=192.0.2.0/24", "list=bots", "policy=none&bucket=b", "client="} {
+			page, searches := render(t, s, path+query), query != "client="
+			if strings.Contains(page, `id="explanation"`) != searches || strings.Contains(page, `id="h-traffic"`) == searches {
+				t.Errorf("%s%s must have either an explanation or the overview:\n%s", path, query, page)
+			}
+		}
+	}
+}
+
+func TestOnlyWarningsAreAmber(t *testing.T) {
+	_, cfg := newFakeCluster(newFakeNode())
+	s := newServer(t, cfg)
+	s.ops.Missing = func() activity.Missing { return activity.Missing{Slots: 1, Nodes: []string{"n2"}} }
+	expectPage(t, browse(s, "", "/?client=acme+", ""), http.StatusOK,
+		`<p class="message note">This name starts or ends with a space.`, `<p class="message">`+s.ops.MissingNote())
 }
 
 func TestLatencyCoversOneMinute(t *testing.T) {

@@ -112,7 +112,8 @@ func TestPageSearchesForARange(t *testing.T) {
 func TestPageSaysWhatItsNumbersCount(t *testing.T) {
 	n := startQuotaNode(t)
 	expectReply(t, n, "RL.CHECK c1 COST 20", denied)
-	visit(t, n, "/?client=c1", "", "20 of 60 left", "wholimitdenials")
+	visit(t, n, "/?client=c1", "", "20 of 60 left")
+	visit(t, n, "/", "", "wholimitdenials")
 	visit(t, n, "/clients?usage=day", "", "40 of 60 used", "wholimitrequests")
 	expectReply(t, n, "RL.POLICY.SET trial SCOPE trial MODE shadow LIMIT 1 WINDOW 1d", ":")
 	expectReply(t, n, "RL.CHECK c2", allowed)

@@ -85,9 +85,10 @@ func TestDashboardInBrowser(t *testing.T) {
 	all[2].Kill(t)
 	d.shows("#findings .bad", "limits are not exact")
 	d.shows("#health.bad", "Needs attention")
-	d.shows("#tile-leader.bad", "none")
-	d.shows("#tile-members.bad", "1 of 3 up")
-	d.shows("#tile-fallbacks.bad", "all")
+	for topic, value := range map[string]string{"leader": "none", "members": "1 of 3 up", "fallbacks": "all"} {
+		// Many findings may push the tiles off the first screen.
+		d.Until(fmt.Sprintf(`document.querySelector("#tile-%s.bad dd")?.textContent === %q`, topic, value))
+	}
 	d.shows("#missing", "n2, n3")
 	d.shows(".denials tr:nth-child(10) a", "client-")
 	showsTraffic("broken")
@@ -104,6 +105,8 @@ func TestDashboardInBrowser(t *testing.T) {
 	}
 	servertest.Eventually(t, "the cluster has recovered", func() bool { return !statusOf(t, all[0]).NeedsAttention })
 	d.shows("#health.good", "Healthy")
+	d.Click(".mark")
+	d.shows("#history", "policy api")
 	d.ExpectCleanConsole()
 }
 

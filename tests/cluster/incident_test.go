@@ -77,7 +77,7 @@ func TestIncidentInBrowser(t *testing.T) {
 	says("#result", "Blocks removed: 1")
 	says(".verdict", "Denied.")
 	p.Click("#reset")
-	says(".verdict", "The next request passes")
+	says(".verdict", "The next request is allowed")
 	servertest.Eventually(t, "another node allows mallory", func() bool {
 		return strings.HasPrefix(all[2].Do(t, "RL.CHECK mallory ENDPOINT /api/orders"), "[:1 ")
 	})
@@ -85,6 +85,7 @@ func TestIncidentInBrowser(t *testing.T) {
 	p.Type("[name=client]", "customer-1")
 	p.Click(".search button")
 	says("#h-client", "customer-1")
+	p.Click("nav a")
 	all[2].Kill(t)
 	says("#missing", "n3")
 	p.ExpectCleanConsole()
