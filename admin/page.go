@@ -144,7 +144,7 @@ func (s *Server) view(r *http.Request) *view {
 	case "clients":
 		v.Clients = newClientsView(topRows(&report, byAsked, policies, caller))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone
-			s.listClients(r, v.Clients)
+			s.listClients(r, v.Clients, &report)
 		}
 	case "history":
 		v.OnHistory = true

@@ -48,6 +48,8 @@ type clientRow struct {
 	Name, Link, Tier string
 	Usage            *activity.Usage // nil if the client has no limit of its own
 	Unknown          bool            // an owner did not answer
+
+	Denial *adminapi.ExplainedRow // what denies the client, unless Usage shows that; it is shown instead
 }
 
 // Level returns the CSS class of the row's usage: bad if no unit is left, over if only overage is, or "".
@@ -59,6 +61,11 @@ func (r clientRow) Level() string {
 		return "over"
 	}
 	return ""
+}
+
+// showsUsedUp reports whether the row's usage is that of the policy with this readable name, and has no unit left.
+func (r clientRow) showsUsedUp(name string) bool {
+	return r.Usage != nil && display.Readable(r.Usage.Policy) == name && usedUp(r.Usage)
 }
 
 // withAllowedOverage returns the usage with the overage that each policy allows now. After a downgrade, usage has
@@ -109,7 +116,7 @@ func newClientsView(asked iter.Seq[adminapi.TopRow]) *clientsView {
 }
 
 // listClients fills in the page that the parameters usage (a policy), filter and from select.
-func (s *Server) listClients(r *http.Request, v *clientsView) {
+func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.Report) {
 	ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
 	defer cancel()
 	caller := s.caller(r)
@@ -140,8 +147,34 @@ func (s *Server) listClients(r *http.Request, v *clientsView) {
 			usage, err := s.cfg.ClientUsage(ctx, record.Name)
 			row.Usage, row.Unknown = mostUsed(s.withAllowedOverage(usage)), err != nil
 		}
+		if denial := s.denialOf(ctx, caller, record.Name, report); denial != nil && !row.showsUsedUp(denial.Policy) {
+			row.Denial = denial
+		}
 		v.Rows = append(v.Rows, row)
 	}
+}
+
+// denialOf returns the row of a client's own view that denies it, or nil, also if the caller may not see that view.
+// A denial of all requests comes first, then a block, and then the longest wait.
+func (s *Server) denialOf(ctx context.Context, caller ops.Caller, client string, report *activity.Report) *adminapi.ExplainedRow {
+	if !s.managesClients() {
+		return nil
+	}
+	core := *s.ops // a list cannot ask all nodes for their reports and past denials once for each client
+	core.Activity = func(done func(activity.Report)) { done(*report) }
+	core.Denials = nil
+	explanation, err := core.Explain(ctx, caller, ops.Question{Subject: adminapi.Subject{Client: client}})
+	denying := slices.DeleteFunc(explanation.Rows, func(r adminapi.ExplainedRow) bool { return !r.Denies })
+	if err != nil || len(denying) == 0 {
+		return nil
+	}
+	return new(slices.MaxFunc(denying, func(a, b adminapi.ExplainedRow) int {
+		return cmp.Or(
+			cmp.Compare(oneIf(!a.Other), oneIf(!b.Other)),
+			cmp.Compare(oneIf(a.Limit == 0), oneIf(b.Limit == 0)),
+			cmp.Compare(a.WaitMS, b.WaitMS),
+		)
+	}))
 }
 
 // usageURL returns the link to a page of a policy's buckets.

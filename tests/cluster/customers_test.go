@@ -2,7 +2,9 @@ package cluster_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
@@ -45,6 +47,37 @@ func TestCustomersInBrowser(t *testing.T) {
 		tab.ExpectCleanConsole()
 	}
 	helpCustomer(t, browser.NewTab(t, 1280, "dark"), n)
+}
+
+// The list of clients names what denies a client, although the client's own quota has units left.
+func TestClientsShowWhatDenies(t *testing.T) {
+	const daily = " WINDOW 1d ALGO fixed-window"
+	for _, test := range []struct {
+		name, policy, request string
+		want                  []string
+	}{
+		{"organization", "PER org LIMIT 10" + daily, "", []string{"other shared", "denies, 0 of 10 left"}},
+		{"everybody", "PER - LIMIT 10" + daily, "", []string{"other shared", "denies, 0 of 10 left"}},
+		{"client and attribute", "PER client,org LIMIT 10" + daily, "", []string{"denies, 0 of 10 left"}},
+		{"API key", "PER api_key LIMIT 10" + daily, " APIKEY sk-canary", []string{"other some requests", "denies, 0 of 10 left"}},
+		{"penalty", "LIMIT 10 WINDOW 1m PENALTY 1h", "", []string{"penalty, 0 of 10 left", "passes in 5"}},
+		{"units left", "PER org LIMIT 30" + daily, "", []string{"20 of 1,000 used"}},
+		{"overage", "PER org LIMIT 10 OVERAGE 20" + daily, "", []string{"20 of 1,000 used"}},
+		{"shadow", "PER org LIMIT 10 MODE shadow" + daily, "", []string{"20 of 1,000 used"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			servertest.Simulate(t, func(t *testing.T) {
+				n := harness.NewNode(t, "n1")
+				n.Start(t, "--bootstrap-expect", "1").ExpectReady(t)
+				n.Do(t, "RL.POLICY.SET seat LIMIT 1000"+daily)
+				n.Do(t, "RL.POLICY.SET other SCOPE other "+test.policy)
+				n.Do(t, "RL.CLIENT.SET acme ATTR org big APIKEY sk-canary")
+				harness.Dial(t, n.Addr, nil).Repeat(t, 2, "RL.CHECK acme COST 10"+test.request)
+				<-time.After(3 * time.Minute) // simulated; the denial is no longer recent
+				newPageUser(t, n, "").open("/clients").says(http.StatusOK, test.want...).has(0, "10 of 1,000 used").has(0, "sk-canary")
+			})
+		})
+	}
 }
 
 // helpCustomer gives a customer that is out of quota a grant, and then a plan with an overage.
