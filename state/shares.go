@@ -14,7 +14,7 @@ const (
 	shareWays = 8
 )
 
-// shareTable holds what the clients of all fair buckets were lately given, in 3.1 MiB. It is neither saved nor
+// shareTable holds what up to 131,072 clients of fair buckets were lately given, in 3.1 MiB. It is neither saved nor
 // replicated. A share's keyed hash selects a set. If that is full, the share with the smallest part is forgotten,
 // so its client counts as quiet. No client is ever judged by what another was given.
 type shareTable [shareSets]shareSet

@@ -15,6 +15,7 @@ import (
 
 const (
 	// minBatch is for how many requests a prefetch must suffice. With its return, it can cost two calls.
+	// A prefetch takes at most a tenth of the remaining units, so none starts once fewer than 40 remain.
 	minBatch = 4
 	// maxGrowth bounds a prefetch by the units used since the last one. A few requests in quick succession
 	// would otherwise look like a high rate.
