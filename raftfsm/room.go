@@ -17,7 +17,7 @@ import (
 const (
 	// spareBytes is the disk space that the Raft log holds beyond its content, so that it can be written
 	// after another program has filled the disk. Users' changes may take half of it. The rest is for
-	// elections, registrations and slots, and lets the node start.
+	// elections, registrations and slots, and lets the node start. A node that cannot store its vote exits.
 	spareBytes = 1 << 20
 	spareStep  = 128 << 10 // added to each allocation, so that few writes need one
 

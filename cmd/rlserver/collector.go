@@ -26,6 +26,7 @@ const (
 )
 
 // collectorHook returns the node's Memory hook, which leaves the environment's settings in force.
+// If only GOGC is set, the process aims at 1.5 times --max-memory plus 256 MiB.
 func collectorHook(getenv func(string) string) func(used, limit int64) {
 	switch {
 	case getenv("GOMEMLIMIT") != "":

@@ -15,6 +15,7 @@ import (
 
 // downtimeFile, in the data directory, has the Unix nanoseconds at which the node's last long downtime began and ended.
 // A later start between the two shows that there was no such downtime: the clock was ahead, and so are the bucket files.
+// A node also starts without this file.
 const downtimeFile = "downtime"
 
 // fitDateToFiles corrects the date before any bucket is loaded. written is when buckets were last saved.

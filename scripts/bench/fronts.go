@@ -11,6 +11,9 @@ import (
 )
 
 // front is what gets the HTTP requests of a row in the suite setup.
+//
+// The example for nginx does not cache denials with proxy_cache. A visitor who varies the path could make nginx
+// write a file for each path, and these files would hold API keys.
 type front string
 
 const (
