@@ -25,6 +25,9 @@ const (
 // never contain a rate limit key.
 type label struct{ name, values string }
 
+// selfEvident stands for the values of a label whose name says what they are. The page does not explain such a label.
+const selfEvident = "self-evident"
+
 // metric defines one metric for both /metrics and docs/reference/metrics.md.
 type metric struct {
 	name   string
@@ -123,15 +126,15 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the name. Of the policies in use, only the first %d by name appear, "+
-		"and none that is for a single client", maxLabelled)}
-	door := []label{{"door", "`redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
-	command := []label{{"command", "a name like `client|list`"}}
+	policies := label{"policy", fmt.Sprintf("one of the first %d policies in use, sorted by name. "+
+		"Policies for a single client are left out", maxLabelled)}
+	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
+	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
 		{
 			name: "rlserver_build_info", kind: gauge,
-			help:   "Always 1. The labels identify the build.",
-			labels: []label{{"version", "rlserver's release"}, {"go_version", "Go's release"}},
+			help:   "Always 1. The labels name the releases of rlserver and Go.",
+			labels: []label{{"version", selfEvident}, {"go_version", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(1, r.Version, runtime.Version())
 			},
@@ -143,9 +146,10 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Decisions over all protocols. Exempt requests count, and requests with PEEK do not.",
+			help: "Requests allowed or denied, on all ports. Checks with the option PEEK charge nothing, and are " +
+				"left out.",
 			labels: []label{
-				{"algorithm", "`token-bucket` for blocks and exemptions too"},
+				{"algorithm", "the limit's algorithm. Blocks and exemptions have none, and are reported as `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -157,38 +161,39 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. In a pipeline, each decision counts the time " +
-				"of its whole batch.",
+			help: "Time from reading a request until its reply is ready. Pipelined requests each report the time of " +
+				"their whole batch.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Decisions that this node discarded because it lost the slot before it could reply.",
+			help: "Decisions that this node discarded because it stopped owning the bucket before it could reply.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
 			name: "rlserver_remembered_denials_total", kind: counter,
-			help: "Requests that this node denied without asking the owner, because the owner had just denied one.",
+			help: "Requests that this node denied by repeating a recent denial of the bucket's owner.",
 			read: scalar(func(r *reading) uint64 { return r.Remembered }),
 		},
 		{
 			name: "rlserver_fallbacks_total", kind: counter,
 			help:   "Requests that got the fallback because the bucket's owner did not answer.",
-			labels: []label{{"answer", "`open`, `closed`, `local` or `error`"}},
+			labels: []label{{"answer", "`open` (allow), `closed` (deny), `local` (allow a part of the limit) or `error`"}},
 			read:   byName(func(r *reading) []Count { return r.Fallbacks }),
 		},
 		{
 			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that the fallback allowed, by whether they were added to the count afterwards.",
-			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` (the next call with the " +
-				"request's ID charges them), `unknown` (the owner may have charged them) or `waived` (no charge " +
-				"was due any more)"}},
+			help: "Units that the fallback allowed, and that the owner should charge afterwards.",
+			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` (left to a " +
+				"reservation's settlement), `unknown` (the owner did not confirm) or `waived` (the bucket had refilled or " +
+				"was reset)"}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units that an owner may have charged for a request that this node then denied.",
-			labels: []label{{"outcome", "`returned` (the bucket got them back), `expired` (it was about to refill anyway), `lost` (they " +
+			help: "Units that this node should refund, because an owner may have charged them for a request that was " +
+				"finally denied.",
+			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill anyway), `lost` (the units " +
 				"stay charged) or `unknown` (the owner did not reply)"}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
@@ -199,24 +204,24 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_stock_units_total", kind: counter,
-			help: "Units that this node took in advance for PREFETCH. Those that it neither used nor returned are in " +
-				"stock, or stay charged.",
-			labels: []label{{"event", "`prefetched`, `returned` or `used`"}},
+			// Units that are neither used nor returned are in stock, or stay charged.
+			help:   "Units that this node took from owners in advance, for policies with the option PREFETCH.",
+			labels: []label{{"event", "`prefetched` (taken), `used` or `returned` (given back)"}},
 			read:   byName(func(r *reading) []Count { return r.StockUnits }),
 		},
 		{
 			name: "rlserver_keys_too_long_total", kind: counter,
-			help: "Requests refused for exceeding --max-key.",
+			help: "Requests refused because their key was longer than --max-key.",
 			read: scalar(func(r *reading) uint64 { return r.KeysTooLong }),
 		},
 		{
 			name: "rlserver_logs_too_large_total", kind: counter,
-			help: "Sliding-log requests refused for exceeding --max-log.",
+			help: "Requests refused because their sliding-log bucket would exceed --max-log units.",
 			read: scalar(func(r *reading) uint64 { return r.LogsTooLarge }),
 		},
 		{
 			name: "rlserver_commands_total", kind: counter, labels: command,
-			help: "Commands executed.",
+			help: "Commands that this node has run.",
 			read: byCommand(func(c *CommandCount) uint64 { return c.Calls }),
 		},
 		{
@@ -226,13 +231,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_commands_failed_total", kind: counter, labels: command,
-			help: "Executed commands that returned an error.",
+			help: "Commands that ran and returned an error.",
 			read: byCommand(func(c *CommandCount) uint64 { return c.Failed }),
 		},
 		{
 			name: "rlserver_errors_total", kind: counter,
 			help:   "Error replies on the Redis port.",
-			labels: []label{{"code", "one of at most 32 codes, such as `ERR`"}},
+			labels: []label{{"code", "the error's first word, such as `ERR`"}},
 			read:   byName(func(r *reading) []Count { return r.Errors }),
 		},
 		{
@@ -240,8 +245,8 @@ func metrics() []metric {
 			help: "Replies on the HTTP and gRPC ports. A denial has status 200 in the JSON API, and 429 or 403 in " +
 				"forward-auth.",
 			labels: []label{
-				{"route", "`allow`, `check`, `refund`, `usage`, `forward-auth`, `envoy-json`, `envoy-grpc`, `ext-authz` or " +
-					"`other`"},
+				{"route", "`allow`, `check`, `refund` or `usage` for the JSON API, `forward-auth` for proxies, " +
+					"`envoy-json`, `envoy-grpc` or `ext-authz` for Envoy, or `other`"},
 				{"status", "the HTTP status, or its equivalent for gRPC"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -253,17 +258,18 @@ func metrics() []metric {
 		{
 			name: "rlserver_abandoned_requests_total", kind: counter,
 			help:   "Requests whose callers gave up before the answer. A proxy usually lets such a request pass unchecked.",
-			labels: []label{{"door", "`http-addr` or `grpc-addr`"}},
+			labels: []label{{"door", "the port: `http-addr` or `grpc-addr`"}},
 			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy. Each descriptor counts once, and so does each call that policies decide.",
+			help: "Answers to Envoy. The metric rises by one for each descriptor, and by one if policies decide the request.",
 			labels: []label{
-				{"domain", "a configured domain, or empty"},
-				{"rule", fmt.Sprintf("the rule's name, its path in the file, or `(policies)`. "+
-					"Of the rules in use, only the first %d by domain and name appear", maxLabelled)},
-				{"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied`, `replaced` or `unmatched` (no rule)"},
+				{"domain", "empty for an unknown domain"},
+				{"rule", fmt.Sprintf("the limit's name or position in the domain's file, or `(policies)` if policies decided. "+
+					"Only the first %d rules in use appear, sorted by domain and name", maxLabelled)},
+				{"answer", "`allowed`, `denied`, `shadow_allowed` or `shadow_denied` (the rule only observes), " +
+					"`replaced` (another rule overrode this one) or `unmatched` (no rule matched)"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range labelledRules(r.Proxies.Envoy) {
@@ -283,20 +289,21 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections_accepted_total", kind: counter,
-			help: "Connections accepted.",
+			help: "Connections that this node has accepted.",
 			read: scalar(func(r *reading) uint64 { return r.Accepted }),
 		},
 		{
 			name: "rlserver_connections_refused_total", kind: counter,
-			labels: []label{{"reason", "`clients` at --max-clients, and `per_addr` at --max-clients-per-addr"}},
-			help:   "Connections refused at a limit, or during shutdown.",
-			read:   byName(func(r *reading) []Count { return r.Refused }),
+			labels: []label{{"reason", "`clients` (--max-clients was reached), `per_addr` (--max-clients-per-addr was " +
+				"reached) or `shutdown`"}},
+			help: "Connections that this node has refused.",
+			read: byName(func(r *reading) []Count { return r.Refused }),
 		},
 		{
 			name: "rlserver_connections_closed_total", kind: counter,
-			labels: []label{{"reason", "`peer` or `quit` if the caller closed it, and `stranger` after an oversized command before the " +
-				"login. Other protocols count as `http` or `grpc`"}},
-			help: "Connections closed.",
+			labels: []label{{"reason", "the cause on the Redis port, such as `peer` (the caller disconnected) or " +
+				"`idle`. The HTTP and gRPC ports report only `http` or `grpc`"}},
+			help: "Connections that have ended.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
 		{
@@ -311,7 +318,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_auth_failures_total", kind: counter,
-			help:   "Logins with a wrong password, or as an unknown or disabled user. The log has names and addresses.",
+			help:   "Failed logins. The log names each user and address.",
 			labels: door,
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.AuthFailures), "redis")
@@ -323,14 +330,15 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_tls_handshake_failures_total", kind: counter,
-			help:   "TLS handshakes that failed or timed out. The log has reasons and addresses.",
+			help:   "TLS handshakes that failed or timed out. The log says why.",
 			labels: door,
 			read:   byName(func(r *reading) []Count { return r.HandshakeFailures }),
 		},
 		{
 			name: "rlserver_certificate_not_after_seconds", kind: gauge,
-			help:   "Unix time when the certificate in use expires. A failed reload leaves it unchanged.",
-			labels: []label{{"shown_to", "`clients` or `nodes`"}},
+			// A failed reload leaves the value unchanged.
+			help:   "Unix time when the certificate in use expires.",
+			labels: []label{{"shown_to", "`clients` for --tls-cert, and `nodes` for --bus-cert"}},
 			read:   byName(func(r *reading) []Count { return r.CertificatesEnd }),
 		},
 		{
@@ -345,22 +353,23 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_keys", kind: gauge,
-			help: "Buckets stored, including those of policies, and full ones that are not yet deleted.",
+			// That includes the buckets of policies, and full ones that are not yet deleted.
+			help: "Buckets that this node stores.",
 			read: scalar(func(r *reading) int64 { return r.Keys }),
 		},
 		{
 			name: "rlserver_specs", kind: gauge,
-			help: "Different combinations of algorithm, limit, window and burst in use.",
+			help: "How many different combinations of algorithm, limit, window and burst the buckets have.",
 			read: scalar(func(r *reading) int64 { return r.Specs }),
 		},
 		{
 			name: "rlserver_slots_owned", kind: gauge,
-			help: "Slots this node owns, of 16,384.",
+			help: "How many of the 16,384 slots this node owns.",
 			read: scalar(func(r *reading) int64 { return r.SlotsOwned }),
 		},
 		{
 			name: "rlserver_memory_bytes", kind: gauge,
-			help: "Memory that the buckets count towards --max-memory.",
+			help: "Memory that the buckets take, which --max-memory limits.",
 			read: scalar(func(r *reading) int64 { return r.MemoryBuckets }),
 		},
 		{
@@ -370,8 +379,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_evictions_total", kind: counter,
-			help:   "Buckets deleted because memory was full. Evicting a `used` bucket erases its count.",
-			labels: []label{{"kind", "`full`, `used` or `copy` (a replica)"}},
+			help:   "Buckets deleted because memory was full.",
+			labels: []label{{"kind", "`full` (no count was lost), `used` (the count was erased) or `copy` (a replica)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
 				yield(float64(r.EvictedNotFull), "used")
@@ -380,7 +389,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_customer_evictions_total", kind: counter,
-			help: "Evictions that erased a customer's count in a quota. They are among the `used` evictions.",
+			// They are among the evictions of the kind used.
+			help: "Evictions that erased a customer's count in a quota.",
 			read: scalar(func(r *reading) uint64 { return r.EvictedCustomers }),
 		},
 		{
@@ -390,18 +400,18 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_swept_total", kind: counter,
-			help: "Full buckets deleted after --sweep-idle.",
+			help: "Buckets deleted because they had all their units, and were idle for longer than --sweep-idle.",
 			read: scalar(func(r *reading) uint64 { return r.Swept }),
 		},
 		{
 			name: "rlserver_sweeps_total", kind: counter,
-			help: "Completed searches of all slots for idle buckets.",
+			help: "Times that this node searched all its buckets for idle ones.",
 			read: scalar(func(r *reading) uint64 { return r.Sweeps }),
 		},
 		{
 			name: "rlserver_conversions_total", kind: counter,
 			help: "Times that a bucket got another algorithm, limit, window or burst. Either you changed a limit, or " +
-				"callers disagree about it.",
+				"callers send different limits for one key.",
 			read: scalar(func(r *reading) uint64 { return r.Conversions }),
 		},
 		{
@@ -430,8 +440,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_answers_total", kind: counter,
-			help:   "Decisions of each policy.",
-			labels: []label{policies, {"answer", "`allowed`, `denied`, `shadow_allowed`, `shadow_denied` or `exempt` (only for an exemption)"}},
+			help: "Decisions of each policy.",
+			labels: []label{policies, {"answer", "`allowed`, `denied`, `exempt` for an exemption, or `shadow_allowed` " +
+				"and `shadow_denied` for what a shadow policy would have decided"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
@@ -446,7 +457,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_fallbacks_total", kind: counter,
-			help:   "Requests of each policy that got the fallback.",
+			help:   "Requests that got the fallback, counted for each policy.",
 			labels: []label{policies},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
@@ -461,7 +472,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_members_alive", kind: gauge,
-			help: "Reachable nodes, including this one.",
+			help: "Nodes that this node can reach, including itself.",
 			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(false); return alive }),
 		},
 		{
@@ -471,12 +482,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_voters_alive", kind: gauge,
-			help: "Reachable voters.",
+			help: "Voters that this node can reach.",
 			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(true); return alive }),
 		},
 		{
 			name: "rlserver_cluster_has_leader", kind: gauge,
-			help: "1 if this node knows a leader. Without a leader, you cannot change policies or nodes.",
+			help: "1 if this node knows a leader. Without a leader, you cannot change policies, or add or " +
+				"remove nodes.",
 			read: boolean(func(r *reading) bool { return r.Cluster.Leader != "" }),
 		},
 		{
@@ -486,8 +498,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "The least time that this node's lease had left at a renewal in the last 10 to 20 seconds. A node " +
-				"that needs no lease omits it.",
+			help: "How close this node's lease came to expiring in the last 10 to 20 seconds. A cluster's only " +
+				"voter needs no lease, and omits this metric.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -501,8 +513,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_clock_drift_ratio", kind: gauge,
-			help: "The largest proven difference in speed between this node's clock and another node's. Leases tolerate " +
-				"0.01.",
+			help: "The largest measured difference in speed between this node's clock and another node's. Up to 0.01 " +
+				"(1%) is safe.",
 			read: func(r *reading, yield func(float64, ...string)) { yield(r.Cluster.Drift) },
 		},
 		{
@@ -522,12 +534,12 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_raft_applied_index", kind: gauge,
-			help: "The number of the latest entry of the cluster's Raft log that this node has applied.",
+			help: "Sequence number of the latest cluster-wide change that this node has applied.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Applied }),
 		},
 		{
 			name: "rlserver_handover_duration_seconds", kind: histogram,
-			help:  "Time that a handover blocked requests for its slots.",
+			help:  "How long requests had to wait while their slots were handed over.",
 			times: func(r *reading) *Histogram { return &r.Handovers.Waited },
 		},
 		{
@@ -537,13 +549,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_handover_failures_total", kind: counter,
-			help: "Failed handovers. They are retried.",
+			help: "Failed handovers, which the cluster retries.",
 			read: scalar(func(r *reading) uint64 { return r.Handovers.Failed }),
 		},
 		{
 			name: "rlserver_unfit", kind: gauge,
-			help:   "1 for each problem of a node or gateway that this node knows of. Mere notes are left out.",
-			labels: []label{{"node", "its name"}, {"cause", "a word such as `slow_disk`"}},
+			// Findings that are only notes are left out.
+			help:   "1 for each problem that this node sees on a node or gateway.",
+			labels: []label{{"node", selfEvident}, {"cause", "the problem, such as `slow_disk`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, v := range r.Cluster.Verdicts {
 					if !v.Note {
@@ -554,9 +567,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_member_late", kind: gauge,
-			help: "1 for each node that keeps answering this node late or never. This node uses the fallback for that " +
-				"node's buckets.",
-			labels: []label{{"node", "its name"}},
+			help: "1 for each node whose replies to this node are repeatedly late or missing. Requests for that " +
+				"node's buckets get the fallback.",
+			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, name := range r.Cluster.Slowness.Late {
 					yield(1, name)
@@ -566,7 +579,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_member_auto_drained", kind: gauge,
 			help:   "1 for a node whose slots the leader has moved away because the node was slow.",
-			labels: []label{{"node", "its name"}},
+			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				if name := r.Cluster.Slowness.Drained; name != "" {
 					yield(1, name)
@@ -575,15 +588,15 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes whose copy of the policies, records and owners differs from this node's. It is 0 if this node " +
-				"agrees with a majority.",
+			help: "Nodes that disagree with this node about policies, records or owners. The value stays 0 while a " +
+				"majority agrees with this node.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "The age of the oldest change that a replica may lack, usually below 0.1. Such changes are lost if " +
-				"this node fails.",
-			labels: []label{{"node", "the node with the replica"}},
+			help: "How many seconds the replicas on the named node are behind this node, usually below 0.1. If this " +
+				"node fails, the changes of those seconds are lost.",
+			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
 					yield(f.Lag, f.Node)
@@ -592,19 +605,19 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_replica_sent_bytes_total", kind: counter,
-			help: "Bytes sent to replicas.",
+			help: "Bytes that this node has sent to update its replicas.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Sent }),
 		},
 		{
 			name: "rlserver_slots_without_replica", kind: gauge,
-			help: "This node's slots that have no replica. If this node fails, their counts are missing until it " +
-				"returns.",
+			help: "This node's slots that have no replica. If this node fails, the counts in these slots are missing " +
+				"until the node returns.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Unfollowed }),
 		},
 		{
 			name: "rlserver_slots_taken_over_total", kind: counter,
 			help:   "Slots taken over from failed nodes.",
-			labels: []label{{"counts", "`replica` if a replica had their counts, and otherwise `lost`"}},
+			labels: []label{{"counts", "`replica` if a replica had the slot's counts, and otherwise `lost`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.Cluster.Forgotten), "lost")
 				yield(float64(r.Cluster.TakenOver), "replica")
@@ -612,14 +625,15 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lost_units_total", kind: counter,
-			help: "An estimate of the used units that failed nodes had not yet sent to a replica. Clients can use these " +
+			help: "Estimated units that failed nodes had charged, but not yet sent to a replica. Clients can use these " +
 				"units again, unless the failed node returns.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
 		},
 		{
 			name: "rlserver_slots_awaiting_counts", kind: gauge,
-			help:   "Slots in the cluster whose counts are incomplete until a failed node returns.",
-			labels: []label{{"node", "the failed node"}, {"counts", "`all` if all counts are missing, and `last` if at most the latest are"}},
+			help: "Slots in the cluster whose counts are incomplete until a failed node returns.",
+			labels: []label{{"node", "the failed node"}, {"counts", "`all` if all counts are missing, and `last` if only the latest requests may be " +
+				"missing"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
 					yield(float64(a.All), a.Node, "all")
@@ -629,13 +643,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_given_up_total", kind: counter,
-			help: "Slots that have lost their counts for good since the cluster began.",
+			help: "Slots whose counts were permanently lost, since the cluster was created.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
 		},
 		{
 			name: "rlserver_zone_slots_with_both_copies", kind: gauge,
-			help:   "Slots whose owner and replica are both in this failure zone.",
-			labels: []label{{"zone", "its name"}},
+			help:   "Slots whose owner and replica are in the same --failure-zone.",
+			labels: []label{{"zone", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
 					yield(float64(z.BothCopies), z.Name)
@@ -644,8 +658,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_zone_holds_majority", kind: gauge,
-			help:   "1 if the cluster would lose its majority of voters with this failure zone.",
-			labels: []label{{"zone", "its name"}},
+			help:   "1 if losing all nodes of one --failure-zone would leave no majority of voters.",
+			labels: []label{{"zone", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
 					yield(float64(oneIf(z.Majority)), z.Name)
@@ -654,14 +668,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_replica_keys", kind: gauge,
-			help: "Buckets that this node stores as a replica. They count towards rlserver_memory_bytes.",
+			help: "Buckets that this node stores as replicas. Their memory is part of rlserver_memory_bytes.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.Copies }),
 		},
 		{
 			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
-			help: "Unix time of the last complete backup through this node, or 0. The highest value of all nodes is the " +
-				"cluster's last backup.",
-			labels: []label{{"cluster_id", "the cluster's ID"}},
+			help: "Unix time of the last complete backup that this node served, or 0. For the cluster's last backup, " +
+				"take the maximum over all nodes.",
+			labels: []label{{"cluster_id", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
 					yield(float64(r.lastBackup), r.Cluster.ID)
@@ -675,13 +689,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_stopped", kind: gauge,
-			help: "1 while the node has stopped writing to disk, but still decides. INFO persistence has the details.",
+			help: "1 while the node decides requests without saving its buckets. The command INFO persistence has the " +
+				"details.",
 			read: boolean(func(r *reading) bool { return r.Disk.Stopped }),
 		},
 		{
 			name: "rlserver_disk_written_buckets_total", kind: counter,
-			help: "Changed buckets written to the journal. A busy bucket is written once a second, or up to 20 times a " +
-				"second with --sync always.",
+			// A busy bucket is written once a second, or up to 20 times a second with --sync always.
+			help: "Changed buckets written to the journal.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBuckets }),
 		},
 		{
@@ -691,12 +706,13 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_syncs_total", kind: counter,
-			help: "Syncs to disk.",
+			help: "Times that the node flushed its writes to disk.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Syncs }),
 		},
 		{
 			name: "rlserver_disk_saves_total", kind: counter,
-			help: "Snapshots of all buckets written: after startup, to shorten the journal, or for RL.SAVE.",
+			// It does so after startup, to shorten the journal, and for RL.SAVE.
+			help: "Times that the node wrote a snapshot, which holds all its buckets.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Saves }),
 		},
 		{
@@ -706,15 +722,16 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_damaged_total", kind: counter,
-			help: "Unreadable parts of files found at startup, whose buckets are lost. A file's half-written end does " +
-				"not count.",
+			// A file's half-written end does not count.
+			help: "Damaged parts of data files that the node found at startup. The buckets in these parts are lost.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Damaged }),
 		},
 		{
 			name: "rlserver_http_refused_total", kind: counter,
-			labels: []label{{"reason", "the failed check: `host`, `origin` or `auth`"}},
-			help:   "Requests that the admin port refused.",
-			read:   byName(func(r *reading) []Count { return r.refused }),
+			labels: []label{{"reason", "`host` (unknown host name), `origin` (sent by another website) or `auth` (login or " +
+				"permission missing)"}},
+			help: "Requests that the admin port refused.",
+			read: byName(func(r *reading) []Count { return r.refused }),
 		},
 	}
 }

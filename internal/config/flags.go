@@ -31,77 +31,82 @@ func (c *Config) flags() *flag.FlagSet {
 	c.Sync = snapshot.SyncPolicy(time.Second)
 
 	fs := flag.NewFlagSet("rlserver", flag.ContinueOnError)
-	fs.StringVar(&c.Addr, "addr", "127.0.0.1:7379", "listen `address` for Redis clients; empty disables it")
-	fs.StringVar(&c.TLSAddr, "tls-addr", "", "listen `address` for Redis clients that use TLS")
-	fs.StringVar(&c.AdminAddr, "admin-addr", "127.0.0.1:8379", "listen `address` of the admin HTTP server "+
-		"(health, metrics, status page); empty disables it")
-	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "serve the admin HTTP server over TLS, with the certificates of --tls-addr")
-	fs.StringVar(&c.adminHost, "admin-host", "", "additional host `names` that the admin HTTP server accepts, comma-separated")
-	fs.StringVar(&c.HTTPAddr, "http-addr", "", "listen `address` for decisions over HTTP: the JSON API, and "+
-		"forward-auth for nginx, Caddy and Traefik")
-	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "serve --http-addr over TLS, with the certificates of --tls-addr")
-	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "listen `address` of Envoy's rate limit and ext_authz services (gRPC)")
-	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "serve --grpc-addr over TLS, with the certificates of --tls-addr")
+	fs.StringVar(&c.Addr, "addr", "127.0.0.1:7379", "`address` of the Redis port; an empty value closes the port")
+	fs.StringVar(&c.TLSAddr, "tls-addr", "", "`address` of a second Redis port, which uses TLS")
+	fs.StringVar(&c.AdminAddr, "admin-addr", "127.0.0.1:8379",
+		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
+	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, with --tls-cert")
+	fs.StringVar(&c.adminHost, "admin-host", "",
+		"comma-separated host `names` under which you reach the admin port, which refuses unknown names")
+	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
+	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, with --tls-cert")
+	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
+	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "use TLS on the gRPC port, with --tls-cert")
 	fs.StringVar(&c.NodeName, "node-name", "", "`name` of this node in replies and logs (default: the host name)")
 
-	fs.Var(&c.password, "password", "`password` of the default user, who may request decisions and read; prefer "+
-		"--password-file, because local users can see command lines")
+	fs.Var(&c.password, "password",
+		"`password` of the user named default, who may send checks and read data. Prefer --password-file, because "+
+			"local users can see command lines")
 	fs.StringVar(&c.passwordFile, "password-file", "", "`file` whose first line is the default user's password")
 	fs.Var(&c.adminPassword, "admin-password", "`password` of the admin user, who may run every command; prefer "+
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
 	fs.StringVar(&c.aclFile, "acl-file", "",
-		"`file` with users and their rights. If a flag sets the password of the user default or admin, the file "+
-			"must not have that user")
+		"`file` with users and their rights. If a flag sets the password of the user named default or admin, "+
+			"leave that user out of this file")
 	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
 		"let callers without a password send checks to --http-addr and --grpc-addr. They can use up anybody's "+
 			"quota, so let only your proxies reach these ports")
 
 	fs.StringVar(&c.tlsCert, "tls-cert", "", "PEM `file` with the server certificate and its intermediates")
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
-	fs.StringVar(&c.tlsCA, "tls-ca", "", "PEM `file` with CA certificates; if set, clients need a certificate signed by one of them")
-	fs.Var((*Duration)(&c.HandshakeTimeout), "handshake-timeout", "`time` limit for a client's TLS handshake")
+	fs.StringVar(&c.tlsCA, "tls-ca", "",
+		"PEM `file` with certificate authorities. If it is set, callers need a certificate from one of them")
+	fs.Var((*Duration)(&c.HandshakeTimeout), "handshake-timeout", "`time` limit for a caller's TLS handshake")
 
 	c.Cluster.flags(fs)
 
 	fs.Var((*syncValue)(&c.Sync), "sync", "`when` changed buckets reach the disk: within a time such as 1s, "+
 		"always (before the reply), or off (when the operating system chooses)")
 	fs.Var(&c.DiskReserve, "disk-reserve",
-		"`bytes` of disk space to keep free, so that the Raft log has room. With less free space, the node stops "+
-			"saving its buckets")
+		"`bytes` of disk space to keep free for changes of policies and the cluster. With less free space, the "+
+			"node stops saving buckets")
 
-	fs.Var(&c.MaxMemory, "max-memory",
-		"most `bytes` of memory that the buckets may take. Beyond that, the node evicts the buckets that matter "+
-			"least")
-	fs.Var((*Bool)(&c.HugePages), "huge-pages", "use 2 MB memory pages on Linux; can save CPU time "+
-		"with many keys, but raises tail latency on some virtual machines")
+	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. Beyond that, the node evicts buckets")
+	fs.Var((*Bool)(&c.HugePages), "huge-pages",
+		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but raises tail latency on "+
+			"some virtual machines")
 	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "idle `time` after which a bucket with all units available is deleted")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
-		"largest `number` of units in a sliding log, and of open reservations in one bucket")
+		"maximum `number` of units in a bucket with the algorithm sliding-log, and of unsettled reservations in "+
+			"any bucket")
 
-	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients, "maximum `number` of Redis, HTTP and gRPC connections "+
-		"together; the open file limit may lower it")
-	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr, "maximum `number` of unauthenticated "+
-		"connections per address; 0 means unlimited")
+	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients,
+		"maximum `number` of Redis, HTTP and gRPC connections together. The system's limit on open files may "+
+			"lower it")
+	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
+		"maximum `number` of connections from one address that have not logged in; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
 	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command or request")
-	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a client to read its replies")
-	fs.Var((*Duration)(&c.GRPCMaxAge), "grpc-max-connection-age", "`time` after which a gRPC client is asked to "+
-		"connect again, so that it finds new nodes; 0 means never")
-	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout", "`time` limit for finishing commands and handing over slots after SIGTERM")
+	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
+	fs.Var((*Duration)(&c.GRPCMaxAge), "grpc-max-connection-age",
+		"`time` after which the node asks a gRPC caller to reconnect, so that callers find new nodes; 0 means "+
+			"never")
+	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout",
+		"`time` that a node gets after SIGTERM to finish commands and move its slots away")
 	fs.Var((*Duration)(&c.ShutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz "+
 		"returns 503, so that load balancers can react")
 	IntVar(fs, &c.maxArgs, "max-args", limits.MaxArgs, "maximum `number` of arguments per command")
 	fs.Var(&c.maxBulk, "max-bulk", "maximum argument length in `bytes`")
 	fs.Var(&c.maxQuery, "max-query", "maximum `bytes` buffered for an incomplete command")
 	fs.Var(&c.maxOutput, "max-output",
-		"the server sends its waiting replies when they have this many `bytes`, before it reads more commands")
-	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "maximum `number` of replies per write")
+		"`bytes` of replies that the node collects for one connection before it must send them")
+	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "maximum `number` of replies that the node sends at once")
 
 	fs.Var(&c.loops, "loops",
-		"`number` of threads that serve Redis connections. auto is one for every two cores that the process may "+
-			"use. Each connection gets a goroutine instead with 0, with TLS, with --sync always, and outside Linux")
+		"`number` of threads that serve Redis connections. The value auto means one for every two cores. The value "+
+			"0 gives each connection its own goroutine, which always happens with TLS, with --sync always and outside Linux")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -113,46 +118,56 @@ func (c *Config) flags() *flag.FlagSet {
 
 func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Dir, "dir", "rlserver-data", "data `directory` for the node's identity, policies and buckets")
-	fs.StringVar(&c.busAddr, "bus-addr", "", "listen `address` for other nodes (default: --addr with 10000 added to the port)")
-	fs.StringVar(&c.AnnounceAddr, "announce-addr", "", "`address` at which clients reach this node, if not --addr (NAT, containers)")
-	fs.StringVar(&c.AnnounceBusAddr, "announce-bus-addr", "", "`address` at which other nodes reach this node, if not --bus-addr")
+	fs.StringVar(&c.busAddr, "bus-addr", "", "`address` of the bus port (default: the port of --addr plus 10000)")
+	fs.StringVar(&c.AnnounceAddr, "announce-addr", "",
+		"`address` at which callers reach this node, if it differs from --addr, as behind NAT")
+	fs.StringVar(&c.AnnounceBusAddr, "announce-bus-addr", "",
+		"`address` at which other nodes reach this node, if it differs from --bus-addr")
 	fs.StringVar(&c.join, "join", "",
-		"bus `addresses` of nodes that are in the cluster already, with commas between them. One is enough")
-	fs.StringVar(&c.peers, "peers", "", "comma-separated bus `addresses` of all nodes that create a cluster "+
-		"together, including this one; identical on each")
-	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0, "`number` of nodes that create the cluster: 1, or the "+
-		"number of --peers; needed only for the first start")
-	IntVar(fs, &c.Voters, "voters", 3, "`number` of Raft voters; other nodes take over the votes of those that stop or die")
+		"comma-separated bus `addresses` of nodes in the cluster to join. One address is enough")
+	fs.StringVar(&c.peers, "peers", "",
+		"comma-separated bus `addresses` of all nodes that create a cluster together. Give each of them the same "+
+			"list")
+	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
+		"`number` of nodes that create a new cluster: 1, or the number of addresses in --peers. Only the first "+
+			"start needs it")
+	IntVar(fs, &c.Voters, "voters", 3,
+		"`number` of voters. If a voter stops or fails, a node without a vote replaces it")
 	fs.StringVar(&c.FailureZone, "failure-zone", "",
-		"`name` shared by nodes that may fail together. The cluster puts a slot's two copies into different zones, "+
-			"and spreads the voters over the zones")
-	fs.Var((*Bool)(&c.TrustClock), "trust-clock", "use the system's date even if the files in --dir or the other nodes contradict it; "+
-		"set it for one start only, because a wrong date loses counts")
+		"`name` shared by nodes that may fail together. The cluster puts a slot's owner and replica into "+
+			"different zones, and spreads the voters over the zones")
+	fs.Var((*Bool)(&c.TrustClock), "trust-clock",
+		"trust the system clock, even if the times in --dir or on other nodes contradict it. Use it for one start "+
+			"only, because a wrong clock can erase counts")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
-		"if --dir is empty, take the place of the stopped node with this name. It also lets a node that is not in "+
-			"--peers wait for the cluster")
+		"let a node with an empty --dir replace the stopped node of the same name. A node that --peers omits then "+
+			"waits for the cluster, instead of failing")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
-		"`time` after which the leader removes a stopped node; 0 means never. A node stays while it has slots, a "+
-			"vote, or the only copy of a slot")
+		"`time` after which the leader removes a stopped node; 0 means never. The leader keeps a node that still "+
+			"owns slots, is a voter, or has the only copy of a slot")
 	c.AutoDrain = true
 	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
-		"let the leader move the slots away from a node that stays slow. false on any one node turns this off for "+
-			"the cluster")
+		"let the leader move the slots away from a node that stays slow. If any node sets false, the whole "+
+			"cluster stops doing so")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
-		"`file` whose first line is the nodes' secret, of at least 16 bytes. Without this flag or --bus-cert, the "+
-			"node runs alone")
-	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1, "`factor` for Raft and cluster timeouts, for slow networks")
-	fs.Var((*Bool)(&c.Redirect), "redirect", "reply MOVED instead of forwarding requests to a key's owner; needs "+
-		"Redis Cluster clients")
+		"`file` whose first line is the secret that all nodes share, at least 16 bytes long. Without this flag or "+
+			"--bus-cert, the node runs alone")
+	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1,
+		"`factor` that lengthens the timeouts between nodes, for slow networks")
+	fs.Var((*Bool)(&c.Redirect), "redirect",
+		"reply with the owner's address (MOVED), instead of forwarding a request to the owner. Callers then need "+
+			"a library for Redis Cluster")
 	fs.StringVar(&c.role, "role", "server", "`role` of this process: server, or gateway (owns no slots and "+
 		"forwards requests to a cluster)")
 	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "",
-		"`file` whose first line is the gateways' secret, of at least 16 bytes. The nodes need it too")
+		"`file` whose first line is the secret that admits gateways, at least 16 bytes long. Set it on gateways "+
+			"and nodes")
 	fs.StringVar(&c.busCert, "bus-cert", "",
-		"PEM `file` with a certificate for the bus, in place of the secrets. It must have rlserver:member or "+
-			"rlserver:gateway as its organizational unit or URI")
+		"PEM `file` with a certificate for the bus, in place of the secrets. Its organizational unit or URI must "+
+			"be rlserver:member on a node, and rlserver:gateway on a gateway")
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the CAs that sign the bus certificates")
-	fs.StringVar(&c.onError, "on-error", "local", "`fallback` if a key's owner is unavailable and the policy sets "+
-		"none: open, closed, local or error")
+	fs.StringVar(&c.onError, "on-error", "local",
+		"`fallback` for policies that set none: open (allow), closed (deny), local (allow a part of the limit) or "+
+			"error (reply with an error)")
 }
