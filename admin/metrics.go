@@ -632,8 +632,10 @@ func metrics() []metric {
 		{
 			name: "rlserver_slots_awaiting_counts", kind: gauge,
 			help: "Slots in the cluster whose counts are incomplete until a failed node returns.",
-			labels: []label{{"node", "the failed node"}, {"counts", "`all` if all counts are missing, and `last` if only the latest requests may be " +
-				"missing"}},
+			labels: []label{
+				{"node", "the failed node"},
+				{"counts", "`all` if all counts are missing, and `last` if only the latest requests may be missing"},
+			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
 					yield(float64(a.All), a.Node, "all")

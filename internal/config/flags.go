@@ -105,8 +105,9 @@ func (c *Config) flags() *flag.FlagSet {
 	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "maximum `number` of replies that the node sends at once")
 
 	fs.Var(&c.loops, "loops",
-		"`number` of threads that serve Redis connections. The value auto means one for every two cores. The value "+
-			"0 gives each connection its own goroutine, which always happens with TLS, with --sync always and outside Linux")
+		"`number` of threads that serve Redis connections. The value auto means one for every two usable cores. "+
+			"The value 0 gives each connection its own goroutine, which always happens with TLS, with --sync always "+
+			"and outside Linux")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -126,8 +127,8 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.join, "join", "",
 		"comma-separated bus `addresses` of nodes in the cluster to join. One address is enough")
 	fs.StringVar(&c.peers, "peers", "",
-		"comma-separated bus `addresses` of all nodes that create a cluster together. Give each of them the same "+
-			"list")
+		"comma-separated bus `addresses` of all nodes that create a cluster together, including this one. Give "+
+			"each of them the same list")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
 		"`number` of nodes that create a new cluster: 1, or the number of addresses in --peers. Only the first "+
 			"start needs it")
@@ -168,6 +169,6 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the CAs that sign the bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local",
-		"`fallback` for policies that set none: open (allow), closed (deny), local (allow a part of the limit) or "+
+		"`fallback` if no policy sets one: open (allow), closed (deny), local (allow a part of the limit) or "+
 			"error (reply with an error)")
 }
