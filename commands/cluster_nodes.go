@@ -8,15 +8,18 @@ func nodeListCommand() Command {
 		Summary:    "Lists the nodes of the cluster, sorted by name.",
 		Complexity: "O(n) in the members",
 		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
-		Reply: "array of maps: name, id, addr, bus_addr, role, state, slots, epoch",
+		Reply: "an array with one map for each node",
 		Help: []string{
-			"`role` is leader, voter or nonvoter. `state` is alive, draining or unreachable, as this node sees " +
-				"it.",
+			"`name` and `id` identify the node. `addr` and `bus_addr` are the addresses of its Redis port and bus " +
+				"port.",
+			"`role` is leader, voter or nonvoter. `state` is alive, draining (giving up its slots) or unreachable.",
 			"`slots` is the number of slots that the node owns.",
-			"`epoch` is a number that grows when the node restarts. It is 0 while the node is down.",
+			"`epoch` identifies the node's current run, and grows with each restart.",
 		},
 		details: []string{
 			"`epoch` is the index in the Raft log at which the node's process registered.",
+			"`epoch` is 0 while the node is down.",
+			"`state` is what the node that you asked sees.",
 		},
 		Run: runNodeList,
 	}
@@ -44,10 +47,12 @@ func nodeChangeCommands() []Command {
 		nodeChangeCommand("add", NodeAdd, "Allows a node with this name to join, even if it was removed before."),
 		nodeChangeCommand("remove", NodeRemove, "Moves a node's slots to other nodes, and then removes the node."),
 		nodeChangeCommand("promote", NodePromote, "Makes a node a voter."),
-		nodeChangeCommand("drain", NodeDrain, "Moves a node's slots to other nodes, and gives it no new slots."),
+		nodeChangeCommand("drain", NodeDrain, "Moves a node's slots to other nodes, and gives the drained node no "+
+			"new slots."),
 		nodeChangeCommand("undrain", NodeUndrain, "Allows a drained node to own slots again."),
 		nodeChangeCommand("forcewithdraw", NodeForceWithdraw, "Makes other nodes take over a node's slots.",
-			"Use the command only if the node has certainly stopped. A running node would decide for the same keys as the new owners."),
+			"Use the command only if the node has certainly stopped. Otherwise, two nodes would decide for the same "+
+				"buckets."),
 	}
 }
 

@@ -8,7 +8,8 @@ func slotListCommand() Command {
 		Summary:    "Lists the owner and the replica of each range of slots.",
 		Complexity: "O(n) in the ranges",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
-		Reply: "array of [first, last, owner, replica, version]. A missing owner or replica is null",
+		Reply: "an array of [first slot, last slot, owner, replica, version]. A range's version grows when its owner " +
+			"changes. A missing owner or replica is null",
 		Run: func(c *Call) error {
 			ranges := c.d.cfg.Cluster.Slots()
 			c.W.Array(len(ranges))
@@ -29,7 +30,7 @@ func slotListCommand() Command {
 func slotMoveCommand() Command {
 	return Command{
 		Name: "rl.slot.move", Aliases: []string{"rl.slotmove"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Moves a range of slots and their buckets to a node.",
+		Summary:    "Moves the slots from `first` to `last`, with their buckets, to a node.",
 		Complexity: "O(n) in the keys of the slots",
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args: []Arg{
@@ -39,8 +40,9 @@ func slotMoveCommand() Command {
 		},
 		Reply: "OK",
 		Help: []string{
-			"The server replies when that node owns all these slots, or returns an error.",
-			"The slots stay there until any node joins, stops, drains or dies. Then the cluster rebalances all slots, unless RL.SLOT.REBALANCE is OFF.",
+			"OK means that the move is complete.",
+			"The slots stay there until any node joins, stops, drains or dies. Then the cluster spreads all slots " +
+				"evenly again, unless RL.SLOT.REBALANCE is OFF.",
 		},
 		Run: runSlotMove,
 	}
@@ -54,7 +56,8 @@ func slotRebalanceCommand() Command {
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args:  []Arg{{Name: "what", Type: TypeOneOf, Choices: []string{"ON", "OFF"}}},
 		Reply: "OK",
-		Help:  []string{"A node that drains, stops or dies loses its slots even with OFF. RL.CLUSTER.STATUS shows the setting."},
+		Help: []string{"Even with OFF, other nodes take over the slots of a node that drains, stops or dies. " +
+			"RL.CLUSTER.STATUS shows the setting."},
 		Run: func(c *Call) error {
 			r := c.reader()
 			on := r.option("ON", "OFF") == "ON"

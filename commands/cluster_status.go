@@ -6,7 +6,7 @@ func clusterStatusCommand() Command {
 		Summary:    "Shows the state of the cluster as this node sees it.",
 		Complexity: "O(n) in the members",
 		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.cluster.status"),
-		Reply: "map of field names to strings",
+		Reply: "a map of field names to strings",
 		Run: func(c *Call) error {
 			fields := c.d.cfg.Cluster.Status()
 			c.W.Map(len(fields))

@@ -25,7 +25,7 @@ type Command struct {
 	Keys       Keys
 	Category   Category
 	Args       []Arg    // the arguments, from which arity and syntax are derived
-	Reply      string   // the shape of the reply
+	Reply      string   // the shape of the reply; for rlserver's own commands, it completes "The reply is"
 	Help       []string // further lines for RL.HELP and docs/reference/commands.md
 	Sub        []Command
 	Run        func(*Call) error

@@ -14,20 +14,20 @@ func allowCommand() Command {
 		Complexity: "O(log n) in the keys of one slot; sliding-log: also O(log m) in its entries",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: CategoryDecide,
 		Args:  allowForm.declare(),
-		Reply: "array of 5 integers: allowed, limit, remaining, wait_ms, reset_ms",
+		Reply: "an array of five integers: `allowed`, `limit`, `remaining`, `wait_ms` and `reset_ms`",
 		Help: append(fieldHelp(decide.FieldsOf(decide.InAllow)),
-			"`allowed` is 1 or 0. A denial is a normal reply, and charges nothing.",
-			"In the reply, `limit` is the most units that the bucket holds, and `remaining` is the whole units "+
-				"that it has now.",
-			"After a denial, `wait_ms` is the time until the same request would be allowed, or -1 if the bucket "+
-				"can never hold its cost.",
-			"For an allowed request, `wait_ms` is 0. With leaky-bucket, it is the time that the caller must wait "+
+			"`allowed` is 1 if the request may pass, and 0 for a denial, which charges nothing.",
+			"In the reply, `limit` is the most units that the bucket holds, and `remaining` is how many it has now, "+
+				"rounded down.",
+			"After a denial, `wait_ms` is the time until the same request would be allowed. It is -1 if the cost "+
+				"exceeds what the bucket can hold.",
+			"For an allowed request, `wait_ms` is 0, except with leaky-bucket. There, the caller must wait `wait_ms` "+
 				"before it proceeds.",
 			"`reset_ms` is the time until the bucket is full.",
 			"Give each limit its own key, such as login:192.0.2.7 and api:192.0.2.7. If you use one key with two "+
-				"limits, neither limit holds.",
-			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID, and holds "+
-				"its units until its END, or for one `window` after its last call.",
+				"limits, neither is enforced correctly.",
+			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. Its units "+
+				"return when you send END, or one `window` after the last call with that ID.",
 		),
 		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",

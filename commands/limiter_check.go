@@ -10,38 +10,46 @@ import (
 func checkCommand() Command {
 	return Command{
 		Name: "rl.check", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Decides by the policies whether a client's request is allowed, and charges its cost.",
+		Summary:    "Uses the policies to decide whether a client's request is allowed, and charges its cost.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope",
 		Flags:      FlagWrite | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
-		Args:  decideForm.declare(),
-		Reply: "array: allowed, limit, remaining, wait_ms, reset_ms, policy, version, per_window, window_ms, source",
+		Args: decideForm.declare(),
+		Reply: "an array of ten values: `allowed`, `limit`, `remaining`, `wait_ms`, `reset_ms`, `policy`, `version`, " +
+			"`per_window`, `window_ms` and `source`",
 		Help: slices.Concat([]string{
-			"COST, ATMOST, PEEK, ID, END, ONCE and the first five fields of the reply work as in RL.ALLOW.",
+			"The section on RL.ALLOW explains the values from `allowed` to `reset_ms`, and the options from COST to " +
+				"ONCE.",
 			"In each scope, the most specific matching policy decides. If one scope denies the request, no scope " +
 				"is charged.",
-			"The reply describes the policy that denies with the longest wait. If no policy denies, it describes " +
-				"the one with the smallest share of its units left.",
-			"`policy`, `version`, `per_window` and `window_ms` are that policy's name, version, LIMIT and WINDOW.",
-			"`source` is 0 if the bucket's owner decided, 1 if the node that you asked repeated the owner's " +
-				"recent denial, and 2 for a fallback. With several scopes, it is the highest of their values.",
-			"If no policy matches, the request is allowed, `policy` is null, and the other numbers are 0. If only " +
-				"an exemption applies, `policy` and `version` name the exemption.",
+			"The reply describes one policy. After a denial, that is the denying policy with the longest wait. " +
+				"Otherwise, it is the policy whose bucket is emptiest, in percent.",
+			"`policy`, `version`, `per_window` and `window_ms` are the described policy's name, version, LIMIT and " +
+				"WINDOW.",
+			"`source` says who decided. It is 0 for the bucket's owner, 1 for another node that repeated the owner's " +
+				"recent denial, and 2 for the fallback.",
+			"If no policy matches, the request is allowed, `policy` is null, and all numbers except `allowed` are 0.",
 			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
 				"it never does.",
 		}, fieldHelp(decide.FieldsOf(decide.InCheck)&^decide.FieldsOf(decide.InAllow)), []string{
-			"ATTR takes at most 16 different names. The client's record overrides TIER and ATTR.",
+			"TIER names the client's tier. ATTR sets an attribute, up to 16 in all. The client's record overrides " +
+				"both options.",
 			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
-			"ATMOST is an error if more than one scope applies.",
-			"All calls with the same ID must match the same policies.",
-			"WITHALGO adds the policy's ALGO to the reply, or null if no limit applies.",
-			"With WITHALGO, the reply ends in the word `busy` if a policy with FAIR denies the request for now, " +
-				"unless that policy's PER includes the client.",
+			"ATMOST causes an error if policies of several scopes apply.",
+			"Repeat the request options in each call with the same ID, so that the same policies match.",
+			"WITHALGO adds the policy's algorithm to the reply, or null if no limit applies.",
 		}),
 		details: []string{
 			"With ATMOST, `allowed` is the whole cost if no policy matches.",
 			"A block does not deny a call with END.",
 			"A policy with COST takes its cost from the ATTR of that name.",
 			"Shadow policies are evaluated too, but never change the reply.",
+			"With several scopes, `source` is the highest of their values.",
+			"If only an exemption applies, `policy` and `version` name the exemption.",
+			"A whole URL in ENDPOINT counts as its path.",
+			"Conditions see the whole ADDRESS. If `client` is the same IPv6 address, the client is its /64 network.",
+			"An APIKEY may have the key as any of its words. Keys of two different clients are an error.",
+			"With WITHALGO, the reply ends in the word `busy` if a policy with FAIR denies the request for now, " +
+				"unless that policy's PER includes the client.",
 		},
 		Run: runCheck,
 	}

@@ -17,16 +17,16 @@ func explainCommand() Command {
 		Complexity: "O(n) in the policies; at most 10000 are searched for near misses",
 		Flags:      FlagReadOnly | FlagScopes, Keys: oneKey(), Category: sharedCategory("rl.explain"),
 		Args:  slices.DeleteFunc(checkForm.declare(), func(a Arg) bool { return a.Token == "END" }),
-		Reply: "array with one map per scope: scope, policy, why, candidates, decision, shadow, warnings, near_misses",
+		Reply: "an array with one map for each scope, whose name is in `scope`",
 		Help: []string{
 			"The command charges nothing.",
-			"`policy` is the policy that decides in the scope, or null. `why` says why it was chosen.",
-			"`candidates` lists the matching policies, the most specific first. In each, `lost` says why another " +
-				"policy won.",
-			"`decision` has the five integers of RL.ALLOW for the deciding policy alone.",
+			"`policy` is the policy that decides in the scope, or null. `why` gives the reason for that choice.",
+			"`candidates` lists the matching policies, the most specific first. A candidate's field `lost` says why " +
+				"another policy won.",
+			"`decision` is the deciding policy's answer, in the format of RL.ALLOW's reply.",
 			"`shadow` is the shadow policy that also counts the request, or null.",
 			"`warnings` lists likely mistakes in the policies.",
-			"`near_misses` lists up to 10 policies of which the request fails only one condition.",
+			"`near_misses` lists up to 10 policies that would match except for one condition.",
 		},
 		details: []string{
 			"`why` also names the policies that would decide if the request had an attribute that it lacks.",

@@ -13,7 +13,7 @@ func helpCommand() Command {
 		Complexity: "O(1)",
 		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: CategoryConnection,
 		Args:  []Arg{{Name: "command", Type: TypeString, Optional: true}},
-		Reply: "array of lines",
+		Reply: "an array of lines",
 		Run:   runHelp,
 	}
 }

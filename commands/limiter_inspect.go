@@ -12,19 +12,23 @@ func inspectCommand() Command {
 		Summary:    "Describes a key's bucket without changing it.",
 		Complexity: "O(log n) in the keys of one slot",
 		Flags:      FlagReadOnly | FlagFast, Keys: oneKey(), Category: CategoryRead,
-		Args: append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
-		Reply: "map: key, slot, owner, algorithm, limit, window_ms, burst, remaining, reset_ms, idle_ms, bytes. For an " +
-			"unknown key or a full bucket, the reply is null",
+		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
+		Reply: "a map, or null for an unknown key or a full bucket",
 		Help: []string{
+			"`key` is the bucket's name, `slot` its slot, and `owner` the node that stores it. `algorithm`, `limit`, " +
+				"`window_ms` and `burst` are the bucket's settings.",
+			"`remaining` is the units left, and `reset_ms` the time until the bucket is full.",
 			"`idle_ms` is the time since the last allowed request.",
-			"`bytes` is the memory that the bucket counts towards --max-memory.",
-			"POLICY and the other options select a bucket as in RL.RESET. The map then begins with `policy` and " +
-				"`version`.",
+			"`bytes` is the bucket's size in memory.",
+			"With POLICY, `key` is a client, and the map describes its bucket under that policy.",
 			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
 		},
 		details: []string{
 			"During a penalty, the other fields describe the bucket without the penalty, even if the bucket is " +
 				"full.",
+			"POLICY and the other options select a bucket as in RL.RESET. The map then begins with `policy` and " +
+				"`version`.",
+			"`bytes` is what the bucket counts towards --max-memory.",
 		},
 		Run: runInspect,
 	}

@@ -12,20 +12,23 @@ func refundCommand() Command {
 			{Name: "key", Type: TypeKey},
 			{Name: "n", Type: TypeInteger},
 		}, policyArgs()...),
-		Reply: "array: refunded, remaining. For an unknown key or a full bucket, these are 0 and null",
+		Reply: "an array of the units refunded and the units now available. For an unknown key or a full bucket, it " +
+			"is [0, null]",
 		Help: []string{
-			"POLICY and the other options select a bucket as in RL.RESET.",
-			"sliding-window and fixed-window refund only units of the current window.",
-			"leaky-bucket and concurrency refuse refunds. With concurrency, release units with END.",
-			"If a refund comes late, the bucket may have earned the units back already, and then gets them twice. " +
-				"RL.ALLOW with ID and END avoids that.",
-			"While both the bucket's owner and its replica have failed, the reply is the error TRYAGAIN, and " +
-				"nothing changes.",
+			"With POLICY, `key` is a client, and the units go to its bucket under that policy.",
+			"The algorithms sliding-window and fixed-window refund only units used in the current window.",
+			"The algorithms leaky-bucket and concurrency refuse refunds.",
+			"Used units also return with time, so a late refund can return them twice. To avoid that, use a " +
+				"reservation instead.",
 		},
 		details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",
 			"sliding-log refunds the newest units first.",
 			"leaky-bucket refuses refunds because later requests are already scheduled.",
+			"POLICY and the other options select a bucket as in RL.RESET.",
+			"With concurrency, release units with END.",
+			"While both the bucket's owner and its replica have failed, the reply is the error TRYAGAIN, and nothing " +
+				"changes.",
 		},
 		Run: runRefund,
 	}

@@ -15,19 +15,20 @@ func resetKeyCommand() Command {
 		Complexity: "O(log n) in the keys of one slot, for each bucket",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: sharedCategory("rl.reset"),
 		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
-		Reply: "integer: the number of buckets that were not full or had a penalty",
+		Reply: "the number of buckets in which the command erased a count or a penalty",
 		Help: []string{
-			"Without POLICY, the command resets only a key of RL.ALLOW.",
+			"Without POLICY, `key` names a bucket that RL.ALLOW charges.",
 			"With POLICY, `key` is a client, and the command resets its bucket and ends its penalty under that " +
-				"policy. If the policy counts by more than the client, add those request options as in RL.CHECK.",
-			"`POLICY *` resets the client's own buckets under all policies. It skips buckets that clients share, " +
-				"and those whose PER needs a value that you did not give.",
-			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that domain, as RL.TOP lists it.",
+				"policy. If the policy's option PER names other values, such as the endpoint, pass them as request " +
+				"options.",
+			"`POLICY *` resets the client's buckets under all policies. It skips buckets that clients share, and " +
+				"policies whose PER names a value that you omitted.",
+			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that Envoy domain. RL.TOP lists such names.",
 			"No reset lifts a block. Delete the block with RL.POLICY.DEL.",
-			"Other nodes may still deny the client for up to one second.",
+			"Other nodes remember a denial, so they may deny the client for one more second.",
 			"If the error says \"outcome unknown\", repeat the reset.",
-			"The user's key patterns must match the bucket's client. For a bucket without a client, or a domain's bucket, " +
-				"the user needs the pattern `~*`.",
+			"The user's key patterns must match the bucket's client. A bucket without a client needs `~*`, which " +
+				"matches everything.",
 		},
 		details: []string{
 			"APIKEY selects the client as in RL.CHECK.",
@@ -38,6 +39,7 @@ func resetKeyCommand() Command {
 			"The reply also counts a full bucket if an undo or a failed node might have brought used units back " +
 				"to it. The reset prevents that.",
 			"In a cluster, the reset of a quota replies when the owner and the replica have saved it.",
+			"For a domain's bucket, the user needs the key pattern `~*`.",
 		},
 		Run: runResetKey,
 	}

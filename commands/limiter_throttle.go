@@ -10,7 +10,7 @@ import (
 func throttleCommand() Command {
 	return Command{
 		Name: "cl.throttle", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Decides with a token bucket, using the arguments and the reply of redis-cell.",
+		Summary:    "Decides whether a request is allowed, for callers written for the Redis module redis-cell.",
 		Complexity: "O(log n) in the keys of one slot",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: CategoryDecide,
 		Args: []Arg{
@@ -20,13 +20,18 @@ func throttleCommand() Command {
 			{Name: "period", Type: TypeInteger},
 			{Name: "quantity", Type: TypeInteger, Optional: true},
 		},
-		Reply: "array of 5 integers: limited, max_burst + 1, remaining, retry_after, reset",
+		Reply: "an array of five integers: `limited`, the bucket's size, the units left, `retry_after` and `reset`",
 		Help: []string{
-			"The command uses the same bucket as `RL.ALLOW key count period max_burst+1`.",
+			"The bucket regains `count` units in `period` seconds, and holds at most `max_burst` + 1 units.",
 			"`quantity` is the request's cost, 1 by default. A quantity of 0 only reads the bucket.",
 			"`limited` is 1 for a denial, and otherwise 0.",
-			"`retry_after` and `reset` are seconds, rounded up. `retry_after` is -1 if the request is allowed, or " +
-				"can never be allowed.",
+			"`retry_after` is the seconds until a denied request would pass. It is -1 if the request is allowed, or " +
+				"can never pass.",
+			"`reset` is the seconds until the bucket is full.",
+		},
+		details: []string{
+			"The command uses the same token bucket as `RL.ALLOW key count period max_burst+1`.",
+			"`retry_after` and `reset` are rounded up.",
 		},
 		Run: runThrottle,
 	}

@@ -20,16 +20,17 @@ func topCommand() Command {
 			{Name: "name", Type: TypeString, Token: "POLICY", Optional: true},
 			{Name: "withnodes", Type: TypeToken, Token: "WITHNODES", Optional: true},
 		},
-		Reply: "array of [key, count], or with POLICY of [policy, bucket, count]. The highest count comes first",
+		Reply: "an array of [key, count] entries, with the highest count first. With POLICY, each entry is [policy, " +
+			"bucket, count]",
 		Help: []string{
-			"`n` is the number of buckets, from 1 to 100. The defaults are 10 and DENIED.",
+			"`n` is the number of buckets, from 1 to 100. By default, the command lists the 10 most denied.",
 			"The counts cover the last one to two minutes. They are estimates, which may be too low but never too " +
 				"high.",
 			"Without POLICY, the command lists the keys of RL.ALLOW that this node owns.",
-			"With POLICY, it lists that policy's buckets in the whole cluster. `POLICY *` covers all policies and " +
-				"domains, and `POLICY envoy:DOMAIN` one domain.",
-			"Nodes that do not answer within 500 ms are left out. With WITHNODES, the reply is [buckets, included " +
-				"nodes, missing nodes].",
+			"With POLICY, the command lists that policy's buckets in the whole cluster. `POLICY *` covers all " +
+				"policies and domains, and `POLICY envoy:DOMAIN` covers one Envoy domain.",
+			"The counts omit nodes that do not answer within 500 ms. With POLICY and WITHNODES, the reply is three " +
+				"lists: the entries, the nodes that answered, and those that did not.",
 		},
 		details: []string{
 			"With POLICY, the counts are summed over all nodes and gateways. A shadow policy shows whom it would " +

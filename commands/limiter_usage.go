@@ -15,19 +15,20 @@ func usageCommand() Command {
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope; with ALL, O(n) in the policies without another CLIENT",
 		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
 		Args:  usageForm.declare(),
-		Reply: "array with one map per policy: policy, limit, used, remaining, reset_ms, granted",
+		Reply: "an array with one map for each policy, whose name is in `policy`",
 		Help: []string{
 			"The command charges nothing, so COST, ATMOST, PEEK, ID and END have no effect.",
-			"`limit` is the most units that the bucket holds, or 0 for a block. It includes the `granted` units, " +
-				"but not the overage.",
-			"`used` can exceed `limit`, for example with an overage or after a change to a smaller plan.",
+			"`limit` is the most units that the bucket holds, or 0 for a block. It includes a grant, whose units are " +
+				"in `granted`, but no overage.",
+			"`used` is the client's count. An overage or a change to a smaller plan can make it exceed `limit`.",
 			"`remaining` is the part of `limit` that is available now. It is 0 during a penalty.",
 			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
-			"A fixed window also has `start_ms` and `end_ms` in Unix time. Its `over` is the units used beyond " +
-				"the limit, and `overage` is the policy's OVERAGE, or -1 for unlimited.",
-			"ALL lists the client's own buckets for all endpoints, and the blocks that match the request. It " +
-				"leaves out buckets that clients share.",
-			"PREVIOUS adds the map `previous`, which describes a quota's previous window. It is null if the " +
+			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is the " +
+				"units used beyond the limit. `overage` is how many such units the policy allows, or -1 for " +
+				"unlimited.",
+			"ALL lists the client's buckets for every endpoint, except those that clients share. It also lists the " +
+				"blocks that match the request.",
+			"PREVIOUS adds the map `previous`, which describes a quota's previous window. The map is null if the " +
 				"client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
 			"The reply leaves out shadow policies, exemptions, and the policies that an exemption lifts.",

@@ -33,10 +33,9 @@ func pageArgs() []Arg {
 // pageHelp explains pageArgs.
 func pageHelp() []string {
 	return []string{
-		"Start without CURSOR, or with CURSOR 0. Pass each reply's cursor to the next call, until that cursor is 0.",
-		"A policy that exists during the whole listing is listed exactly once.",
-		"COUNT is how many policies the call examines, from 1 to 1000. The default is 100. " +
-			"With MATCH, a page may be shorter than that, or empty.",
+		"Start without CURSOR. Pass each reply's cursor to the next call, until that cursor is 0.",
+		"COUNT is how many policies the call examines, from 1 to 1000. The default is 100. MATCH keeps only the " +
+			"names that fit a pattern such as `api-*`, so a page may be empty.",
 	}
 }
 

@@ -9,11 +9,11 @@ func policyDelCommand() Command {
 		Complexity: "O(log n) in the policies, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.del"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
-		Reply: "integer: 1, or 0 if the policy did not exist",
+		Reply: "1, or 0 if the policy did not exist",
 		Help: []string{
-			"IFVERSION deletes the policy only if it has this version.",
-			"The policy's buckets are not deleted with it. A new policy with the same name and PER continues " +
-				"their counts.",
+			"IFVERSION deletes the policy only if its current version is `version`.",
+			"The policy's buckets are not deleted with it. A new policy with the same name and the same option PER " +
+				"continues their counts.",
 		},
 		Run: runPolicyDel,
 	}

@@ -10,18 +10,18 @@ import (
 func policyGetCommand() Command {
 	return Command{
 		Name: "rl.policy.get", Aliases: []string{"rl.policyget"}, Group: GroupPolicies, Since: "0.1.0",
-		Summary:    "Shows a policy as this node knows it.",
+		Summary:    "Shows a policy from this node's copy.",
 		Complexity: "O(log n) in the policies",
 		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.get"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}, {Name: "brief", Type: TypeToken, Token: "BRIEF", Optional: true}},
-		Reply: "map, or null if the policy does not exist",
+		Reply: "a map, or null if the policy does not exist",
 		Help: []string{
-			"The map always has `name` and `version`. Each option of RL.POLICY.SET appears in lower case, unless " +
-				"it has its default.",
-			"Most values are strings. `force`, `exempt` and `prefetch` are 1, `attr` is an array of [name, " +
-				"pattern], and `expires` is a time in UTC.",
+			"The map always has `name` and `version`. It also has each option that differs from its default, named " +
+				"in lower case.",
+			"Most values are strings. An option without a value, such as `exempt`, appears as 1. `attr` is an array " +
+				"of [name, pattern], and `expires` is a time in UTC.",
 			"`client`, `tier` and `endpoint` are arrays if they have several values.",
-			"With BRIEF, the reply may show only the first ranges of a long list of addresses.",
+			"BRIEF lets the server shorten a long list of addresses.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()

@@ -7,9 +7,13 @@ func policyListCommand() Command {
 		Complexity: "O(count) per call",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
 		Args:  pageArgs(),
-		Reply: "array: the next cursor, and an array of maps as in RL.POLICY.GET",
+		Reply: "an array of the next page's cursor and this page's policies, each in the format of RL.POLICY.GET",
 		Help:  pageHelp(),
-		Run:   runPolicyList,
+		details: []string{
+			"CURSOR 0 also starts a listing.",
+			"A policy that exists during the whole listing is listed exactly once.",
+		},
+		Run: runPolicyList,
 	}
 }
 

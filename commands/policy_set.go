@@ -15,9 +15,17 @@ func policySetCommand() Command {
 		Complexity: "O(log n) in the policies, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.set"),
 		Args:  policySetArgs(),
-		Reply: "integer: the policy's version, which changes only if the content changes",
+		Reply: "the policy's version, which changes only if the content changes",
 		Help:  policySetHelp(),
-		Run:   runPolicySet,
+		details: []string{
+			"Options may come in any order.",
+			"In ENDPOINT, a `*` may also match the rest of a segment, as in /login*.",
+			"LIMIT plus OVERAGE must not exceed 1000000000000.",
+			"The server replies when a majority of the voters has the policy on disk.",
+			"PER also takes api_key, tier, query.NAME, and path.1, which is the text that the first `*` of ENDPOINT " +
+				"matches.",
+		},
+		Run: runPolicySet,
 	}
 }
 
@@ -42,18 +50,19 @@ func ifVersionArg() Arg {
 
 func policySetHelp() []string {
 	help := []string{
-		"Options may come in any order, and an omitted option gets its default. ATTR takes two values, FORCE, " +
-			"EXEMPT and PREFETCH take none, and the others take one.",
-		"LIMIT and WINDOW are required. A block needs no WINDOW, and an exemption or a price takes neither.",
+		"An omitted option gets its default. Each option takes one value, except that ATTR takes two, and FORCE, " +
+			"EXEMPT and PREFETCH take none.",
+		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. An exemption or a price takes neither option.",
+		"Repeat CLIENT, TIER, ENDPOINT or ATTR to match any of several values.",
 	}
 	for _, word := range policy.Words() {
-		help = append(help, word.Name+": "+word.Help+".")
+		help = append(help, word.Name+" "+word.Help+".")
 	}
 	return append(help,
-		"IFVERSION: sets the policy only if it has this version. IFVERSION 0 means that the policy must not exist "+
-			"yet.",
-		"The server replies when a majority of the voters has the policy on disk. After an error nothing has changed, unless the error says that the outcome is unknown.",
-		"Units that clients have used still count under the new limits.",
+		"IFVERSION sets the policy only if it currently has the given version. IFVERSION 0 means that the policy "+
+			"must not exist yet.",
+		"After an error, nothing has changed, unless the error says that the outcome is unknown.",
+		"When you replace a policy, the units already used still count.",
 	)
 }
 

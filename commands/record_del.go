@@ -12,9 +12,9 @@ func recordDelCommand() Command {
 		Complexity: "O(log n) in the records, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.del"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
-		Reply: "integer: 1, or 0 if the client had no record",
+		Reply: "1, or 0 if the client had no record",
 		Help: []string{
-			"IFVERSION deletes the record only if it has this version.",
+			"IFVERSION deletes the record only if its current version is `version`.",
 			"The client's buckets and grants remain.",
 		},
 		Run: runRecordDel,

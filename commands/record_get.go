@@ -10,16 +10,18 @@ import (
 func recordGetCommand() Command {
 	return Command{
 		Name: "rl.client.get", Aliases: []string{"rl.clientget"}, Group: groupRecords, Since: "0.3.0",
-		Summary:    "Shows a client's record as this node knows it.",
+		Summary:    "Shows a client's record from this node's copy.",
 		Complexity: "O(log n) in the records",
 		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.get"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}},
-		Reply: "map, or null if the client has no record",
+		Reply: "a map, or null if the client has no record",
 		Help: []string{
-			"The map always has `name` and `version`. The fields `tier`, `attr`, `api_key_hash`, `anchor` and " +
-				"`grants` appear only if they are set.",
-			"`attr` is an array of [name, value], and `api_key_hash` is an array of SHA-256 hashes in hex.",
-			"`grants` has a map for each current grant, with `bucket`, `units` and `end_ms` in Unix time.",
+			"The map always has `name` and `version`. The fields `tier`, `attr`, `api_key_hash`, `anchor` (the " +
+				"billing date) and `grants` appear only if they are set.",
+			"`attr` is an array of [name, value], and `api_key_hash` is an array of the API keys' SHA-256 hashes in " +
+				"hex.",
+			"`grants` has a map for each current grant, with the policy's `bucket` name, the extra `units`, and the " +
+				"end in Unix milliseconds (`end_ms`).",
 		},
 		Run: runRecordGet,
 	}

@@ -9,7 +9,7 @@ import (
 func grantCommand() Command {
 	return Command{
 		Name: "rl.grant", Group: groupRecords, Since: "0.3.0",
-		Summary:    "Raises a client's limit by some units until its current window ends.",
+		Summary:    "Raises a client's limit by `units` until the current window ends.",
 		Complexity: "O(log n) in the grants, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.grant"),
 		Args: []Arg{
@@ -17,16 +17,17 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "array: the units of the previous grant, and the end of the window in Unix milliseconds",
+		Reply: "an array of the previous grant's units and the window's end in Unix milliseconds",
 		Help: []string{
-			"A grant replaces the previous one, so a retry is safe. A grant of 0 units removes it. The client " +
+			"A grant replaces the previous one, so a retry is safe. Granting 0 units removes the grant. The client " +
 				"needs no record.",
-			"POLICY names a fixed-window policy with PER client, or the BUCKET of such policies. The grant " +
-				"applies to all policies with that BUCKET.",
+			"POLICY names a fixed-window policy that has one bucket for each client. The grant also applies to the " +
+				"policies that share its buckets.",
 		},
 		details: []string{
 			"The server logs a warning if the client has no record, or if none of its requests can match such a " +
 				"policy.",
+			"POLICY may also name the BUCKET of such policies.",
 		},
 		Run: runGrant,
 	}

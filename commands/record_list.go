@@ -14,9 +14,9 @@ func recordListCommand() Command {
 		Complexity: "O(count) per call, plus the skipped records that begin like one of the user's key patterns",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.client.list"),
 		Args:  pageArgs(),
-		Reply: "array: the next cursor, and an array of maps as in RL.CLIENT.GET",
+		Reply: "an array of the next page's cursor and this page's records, each in the format of RL.CLIENT.GET",
 		Help: []string{
-			"CURSOR, MATCH and COUNT work as in RL.POLICY.LIST.",
+			"The section on RL.POLICY.LIST explains CURSOR, MATCH and COUNT.",
 			"A user with key patterns sees only the records that match a pattern.",
 		},
 		Run: runRecordList,

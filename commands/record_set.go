@@ -23,21 +23,23 @@ func recordSetCommand() Command {
 			{Name: "replace", Type: TypeToken, Token: "REPLACE", Optional: true},
 			ifVersionArg(),
 		},
-		Reply: "integer: the record's version, which changes only if the content changes",
+		Reply: "the record's version, which changes only if the content changes",
 		Help: []string{
-			"TIER and ATTR override what the client's checks say. A record cannot set the attributes `address` " +
-				"and `host`.",
-			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds a key by " +
-				"that hash, and DELKEY revokes one. Adding another client's key is an error.",
-			"ANCHOR is the billing date, read in each policy's time zone. It applies to policies that count by " +
-				"client in windows of months or years.",
+			"TIER and ATTR override the tier and attributes that a check reports. A record cannot set the attributes " +
+				"`address` and `host`.",
+			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds a key by its " +
+				"hash, and DELKEY revokes a key by its hash. Adding another client's key is an error.",
+			"ANCHOR is the billing date, read in each policy's time zone. The client's monthly and yearly windows " +
+				"begin on that date.",
 			"To remove the tier, the billing date or an attribute, give it an empty value.",
 			"REPLACE removes everything that the command does not name, including API keys.",
-			"IFVERSION and errors work as in RL.POLICY.SET.",
+			"IFVERSION changes the record only if its current version is `version`.",
 		},
 		details: []string{
 			"The server replies when a majority of the voters has the record on disk. After an error nothing has " +
 				"changed, unless the error says that the outcome is unknown.",
+			"ANCHOR applies only to policies that count by client.",
+			"IFVERSION 0 means that the record must not exist yet.",
 		},
 		Run: runRecordSet,
 	}

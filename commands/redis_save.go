@@ -38,9 +38,9 @@ func saveCommand() Command {
 		Summary:    "Writes a snapshot of this node's buckets to disk.",
 		Complexity: "O(n) in the keys; other clients are served meanwhile",
 		Flags:      FlagAdmin, Keys: noKeys(), Category: CategoryAdmin,
-		Reply: "OK, when the snapshot is on disk",
+		Reply: "OK, once the snapshot is on disk",
 		Help: []string{
-			"A node saves its changes without this command. Use RL.SAVE before you copy the data directory.",
+			"A node also saves automatically. Use RL.SAVE before you copy the data directory.",
 		},
 		Run: func(c *Call) error {
 			if c.d.cfg.Persistence == nil {

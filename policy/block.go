@@ -34,7 +34,8 @@ func (r *Rule) blockWarnings() (all []Warning) {
 
 // limitWord is LIMIT. It sets Block for 0, so that Compile can distinguish 0 from an omitted LIMIT.
 func limitWord() Word {
-	w := numberWord("LIMIT", "the units that a bucket earns in each WINDOW, from 1 to 1000000000000. LIMIT 0 makes the policy a block", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
+	w := numberWord("LIMIT", "is the units that a bucket regains in each WINDOW, from 1 to 1000000000000. LIMIT 0 "+
+		"makes the policy a block", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
 	setNumber := w.Set
 	w.Set = func(p *Policy, values [][]byte) error {
 		err := setNumber(p, values)

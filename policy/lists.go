@@ -33,7 +33,7 @@ func endpointFields(p *Policy) (*string, *[]string) { return &p.Endpoint, &p.End
 
 // listWord is like textWord, for an option that may be repeated.
 func listWord(name, help string, fields listFields) Word {
-	w := textWord(name, help+". Repeat "+name+" to match any of several values", func(p *Policy) *string {
+	w := textWord(name, help, func(p *Policy) *string {
 		one, more := fields(p)
 		if *one == "" {
 			return one

@@ -13,8 +13,8 @@ const unlimited = "unlimited"
 func overageWord() Word {
 	return Word{
 		Name: "OVERAGE", Field: "overage", Values: 1, Number: true,
-		Help: "the units that may pass beyond LIMIT, or `" + unlimited + "`. It needs fixed-window and a WINDOW of 1d or more. " +
-			"LIMIT plus OVERAGE must not exceed 1000000000000",
+		Help: "is the units that a client may use beyond LIMIT, or `" + unlimited + "`. It needs ALGO fixed-window " +
+			"and a WINDOW of 1d or more",
 		Set: func(p *Policy, values [][]byte) error {
 			if strings.EqualFold(string(values[0]), unlimited) {
 				p.Overage = limit.UnlimitedOverage

@@ -5,7 +5,8 @@ import "github.com/rlserver/rlserver/limit"
 func penaltyWord() Word {
 	return Word{
 		Name: "PENALTY", Field: "penalty", Values: 1,
-		Help: "how long a bucket denies all requests after one has exceeded the limit, from 1ms to 366d",
+		Help: "is a duration from 1ms to 366d. Once a request exceeds the limit, the bucket denies all requests for " +
+			"that long",
 		Set: func(p *Policy, values [][]byte) error {
 			d, ok := parseDuration(values[0])
 			if !ok {

@@ -120,7 +120,7 @@ func (v *View) Applicable(set []*Rule, now int64) (current []*Rule, notes []stri
 func expiresWord() Word {
 	return Word{
 		Name: "EXPIRES", Field: "expires", Values: 1,
-		Help: "when the policy ends, as a duration from 1ms to 366d, or as an RFC 3339 time such as " +
+		Help: "says when the policy ends, as a duration from 1ms to 366d, or as an RFC 3339 time such as " +
 			"2030-01-31T09:00:00Z",
 		Set: func(p *Policy, values [][]byte) error {
 			if d, ok := parseDuration(values[0]); ok {

@@ -20,7 +20,7 @@ type Word struct {
 	Repeat bool   // the option may be given more than once
 	Number bool   // the value is a number in YAML and JSON, except for OVERAGE unlimited
 	List   bool   // the value may be a list in YAML and JSON
-	Help   string // meaning and allowed values, for errors and documentation
+	Help   string // meaning and allowed values; completes a sentence that begins with Name
 	// Set parses the option's arguments into p. Errors name the option and its allowed values.
 	Set func(p *Policy, values [][]byte) error
 	// Get formats the option's arguments from p, one slice per occurrence of the option. It returns
@@ -33,36 +33,45 @@ func Words() []Word {
 	return []Word{
 		limitWord(),
 		windowWord(),
-		numberWord("BURST", "the most units that a bucket holds, from 1 to 1000000000000. The default, 0, means the same as LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
+		numberWord("BURST", "is the most units that a bucket holds, from 1 to 1000000000000. If BURST is 0 or "+
+			"omitted, it equals LIMIT", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Burst }),
 		respelled(usualAlgorithm,
-			choiceWord("ALGO", "algo", "the algorithm", algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm })),
-		listWord("CLIENT", "the policy matches only this client, IP address or CIDR range", clientFields),
-		listWord("TIER", "the policy matches only this tier", tierFields),
-		listWord("ENDPOINT", "the policy matches only this `/path` or `METHOD /path`. A `*` matches one segment of the path, or the "+
-			"rest of one. A final `**` matches any number of segments", endpointFields),
+			choiceWord("ALGO", "algo", "selects the algorithm: "+joinChoices(algorithmNames()), algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm })),
+		listWord("CLIENT", "restricts the policy to one client, IP address or CIDR range", clientFields),
+		listWord("TIER", "restricts the policy to one tier", tierFields),
+		listWord("ENDPOINT", "restricts the policy to one `/path` or `METHOD /path`. A `*` matches one segment of "+
+			"the path, and a final `**` matches any number", endpointFields),
 		attrWord(),
 		perWord(),
-		textWord("SCOPE", "the name of the policy's scope. The default is the scope `"+DefaultScope+"`", func(p *Policy) *string { return &p.Scope }),
-		numberWord("PRIORITY", "within a scope, the matching policy with the highest priority wins. The range is -1000000000 to "+
-			"1000000000, and the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
+		textWord("SCOPE", "names the policy's scope. The default is the scope `"+DefaultScope+"`", func(p *Policy) *string { return &p.Scope }),
+		numberWord("PRIORITY", "ranks the matching policies of a scope, and the highest wins. The range is "+
+			"-1000000000 to 1000000000, and the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
 		respelled(input.UsualFallback,
-			choiceWord("ONERROR", "on_error", "the fallback when the bucket's owner does not answer", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
-		choiceWord("ONLOSS", "on_loss", "how a bucket goes on after a failure that may have lost its count", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		flagWord("FORCE", "allows ONLOSS empty even if a refill takes more than an hour", func(p *Policy) *bool { return &p.Force }),
-		choiceWord("MODE", "mode", "whether the policy decides, only counts, or is ignored", modes(), func(p *Policy) *Mode { return &p.Mode }),
-		textWord("COST", "the attribute that holds a request's cost under this policy. Without that attribute, the check's COST "+
-			"counts. With `COST price`, a check that names no cost pays its matching price", func(p *Policy) *string { return &p.Cost }),
-		textWord("ANCHOR", "a local time at which a fixed window begins, such as 2026-01-31 or 2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
-		textWord("ZONE", "the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
+			choiceWord("ONERROR", "on_error", "selects the fallback for when the bucket's owner does not answer. "+
+				"`open` allows the request, `closed` denies it, and `error` returns an error. `local` lets each node "+
+				"allow a part of the limit. The flag --on-error sets the default", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
+		choiceWord("ONLOSS", "on_loss", "applies after a failure that may have lost counts. With `keep`, a bucket "+
+			"continues from its surviving count. With `empty`, it has no units left", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
+		flagWord("FORCE", "confirms `ONLOSS empty` for a bucket that takes over an hour to refill. Without FORCE, "+
+			"such a policy is refused", func(p *Policy) *bool { return &p.Force }),
+		choiceWord("MODE", "mode", "says whether the policy decides (`enforce`), only counts (`shadow`), or is "+
+			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
+		textWord("COST", "names the attribute from which this policy reads a request's cost. If a check lacks that "+
+			"attribute, the policy charges the check's own COST. With `COST price`, a check without any cost is "+
+			"charged the price that matches it", func(p *Policy) *string { return &p.Cost }),
+		textWord("ANCHOR", "is a time in ZONE at which one fixed window begins, such as 2026-01-31 or "+
+			"2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
+		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
-		flagWord("EXEMPT", "makes the policy an exemption, which lifts every limit but no block. With SCOPE, it lifts only that "+
-			"scope, including its blocks", func(p *Policy) *bool { return &p.Exempt }),
+		flagWord("EXEMPT", "makes the policy an exemption, which lifts every limit but no block. An exemption with "+
+			"SCOPE instead lifts that scope's limits and blocks", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
-		textWord("BUCKET", "policies with the same BUCKET name share their counts. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
-		flagWord("PREFETCH", "nodes and gateways take units from a busy bucket in advance, so that few requests reach its owner. It "+
-			"needs token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
+		textWord("BUCKET", "names the policy's buckets. Policies with the same BUCKET share their counts. The "+
+			"default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
+		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely ask "+
+			"its owner. PREFETCH needs token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
 		priceWord(),
 		fairWord(),
@@ -129,7 +138,8 @@ func numberWord(name, help string, lo, hi int64, field func(*Policy) *int64) Wor
 func windowWord() Word {
 	return Word{
 		Name: "WINDOW", Field: "window", Values: 1,
-		Help: "a duration as in RL.ALLOW, from 1ms to 366d. With fixed-window, it may also be 1mo to 12mo, or 1y",
+		Help: "is a duration from 1ms to 366d. With ALGO fixed-window, it may also be months (1mo to 12mo) or a year " +
+			"(1y)",
 		Set: func(p *Policy, values [][]byte) error {
 			text := string(values[0])
 			period, ok := calendar.ParsePeriod(text)
@@ -165,7 +175,6 @@ func textWord(name, help string, field func(*Policy) *string) Word {
 
 func choiceWord[T ~uint8](name, field, help string, choices []string, target func(*Policy) *T) Word {
 	allowed := joinChoices(choices)
-	help += ". The choices are " + allowed
 	if choices[0] != "" {
 		help += ". The default is " + choices[0]
 	}
@@ -187,9 +196,10 @@ func choiceWord[T ~uint8](name, field, help string, choices []string, target fun
 func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
-		Help: fmt.Sprintf("the policy matches only if the named attribute fits the pattern. In a pattern, `*` matches any bytes, "+
-			"and `?` one byte. A pattern may also be a CIDR range. The name query.NAME means a parameter of the URI. "+
-			"A policy takes at most %d names, and each may be repeated", MaxAttrs),
+		Help: fmt.Sprintf("takes a name and a pattern, and restricts the policy to requests whose attribute fits the "+
+			"pattern. In a pattern, `*` matches any bytes, and `?` one byte. A pattern may also be a range such as "+
+			"192.0.2.0/24. The attribute query.NAME is the URI's parameter NAME. A policy can name %d different "+
+			"attributes", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
@@ -215,8 +225,8 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "the attributes that select the bucket, separated by commas, such as client, api_key, tier, endpoint, " +
-			"path.1 or query.NAME. The default is client. With `PER -`, all requests share one bucket",
+		Help: "lists attributes, separated by commas, such as `client,endpoint`. Each combination of their values " +
+			"gets its own bucket. The default is `client`. With `PER -`, all requests share one bucket",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Per = splitNames(values[0])
 			return nil

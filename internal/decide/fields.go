@@ -101,7 +101,7 @@ func makeFields() []Field {
 		{
 			Word: "limit", Name: "limit", In: InAllow, Place: Required, Min: 1, Max: limit.MaxUnits,
 			Number: func(r *Request) *int64 { return &r.Spec.Limit },
-			Help: "The bucket earns `limit` units in each `window`, and holds at most `burst` units. By default, " +
+			Help: "The bucket regains `limit` units in each `window`, and holds at most `burst` units. By default, " +
 				"`burst` equals `limit`.",
 		},
 		{
@@ -119,8 +119,8 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ALGO", Name: "algo", In: InAllow, Value: "name", Parse: parseAlgorithm,
-			Help: "ALGO is token-bucket (the default), leaky-bucket, sliding-log, sliding-window, fixed-window or " +
-				"concurrency.",
+			Help: "ALGO selects the algorithm: token-bucket (the default), leaky-bucket, sliding-log, " +
+				"sliding-window, fixed-window or concurrency.",
 		},
 		{Word: "POLICY", Name: "policy", In: InRefund, Value: "name", Parse: parsePolicy},
 		{
@@ -130,30 +130,28 @@ func makeFields() []Field {
 		{
 			Word: "ENDPOINT", Name: "endpoint", In: InCheck | InRefund, Max: maxEndpoint, normalize: policy.RequestEndpoint,
 			Text: func(about *policy.Request) *[]byte { return &about.Endpoint },
-			Help: "ENDPOINT is `METHOD /path` or `/path`. The method HEAD counts as GET, and a whole URL counts as its " +
-				"path.",
+			Help: "ENDPOINT is the request's `METHOD /path` or `/path`. The method HEAD counts as GET.",
 		},
 		{
 			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
-			Help: "URI is an alternative to ENDPOINT that takes the path and query as the visitor sent them, with or " +
-				"without a method. Other spellings of a path match too, so /LOGIN/ counts as /login.",
+			Help: "URI is the path and query as the visitor sent them, optionally after a method. Use it instead of " +
+				"ENDPOINT, so that /LOGIN/ also matches a policy for /login.",
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS lists up to 16 other paths for the same URI, separated by spaces, such as the path without the " +
-				"application's prefix. A policy that matches only an alias applies as well.",
+			Help: "ALIAS lists up to 16 other paths for the URI, separated by spaces, such as /login for /api/login. " +
+				"The policies for those paths apply as well.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
-			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. Conditions see the whole " +
-				"address, but the IPv6 addresses of one /64 share a bucket. That also holds for `client`, if you pass " +
-				"the same address there.",
+			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. All IPv6 addresses of one " +
+				"/64 network share a bucket.",
 		},
 		{
 			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
 			Text: func(about *policy.Request) *[]byte { return &about.APIKey },
-			Help: "APIKEY is an API key, or a header's value that has the key among its words. If a record has the key, " +
-				"the request counts for that record's client. Keys of two different clients are an error.",
+			Help: "APIKEY is an API key, or a header's value such as `Bearer KEY`. If a record has that API key, the " +
+				"request counts for the record's client.",
 		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
@@ -165,8 +163,8 @@ func makeFields() []Field {
 		{
 			Word: "ATMOST", Name: "at_most", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.AtMost },
-			Help: "ATMOST takes as many units as are available, up to the cost. `allowed` is then the number of units " +
-				"taken.",
+			Help: "ATMOST takes as many units as are available, up to the cost. The reply's `allowed` is then the " +
+				"number of units taken.",
 		},
 		{
 			Word: "PEEK", Name: "peek", In: InAllow | InCheck,
@@ -175,14 +173,14 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID names the request with 1 to 64 bytes. A later call with the same ID corrects the request's total " +
-				"cost, and is always allowed, even into debt.",
+			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID corrects the request's " +
+				"total cost. Such a correction is always allowed, even if it causes debt.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
-			Help: "END settles the request with its final cost. For 10 seconds afterwards, the same ID gets the same " +
-				"reply. Without END, an ID expires 10 minutes after its last call.",
+			Help: "END settles the request that ID names, with COST as its final cost. A retry within 10 seconds " +
+				"gets the same reply. Without END, an ID expires 10 minutes after its last call.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
@@ -192,8 +190,8 @@ func makeFields() []Field {
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE lets no request start for that duration, and charges nothing. Only RL.RESET ends a pause " +
-				"early. PAUSE needs token-bucket or leaky-bucket, and takes no other option than ALGO.",
+			Help: "PAUSE makes the bucket hold back all requests for `duration`, and charges nothing. Only RL.RESET " +
+				"ends a pause early. PAUSE needs token-bucket or leaky-bucket, and allows no option except ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
