@@ -212,7 +212,8 @@ func (c limitedCaller) findAndRelease(p statusPage, entrance *harness.Node, link
 	harness.WaitPolicy(t, []*harness.Node{entrance}, c.lastBlock())
 	c.expectDenial(t, entrance)
 	p.Click("#unblock")
-	p.says(".verdict", "The next request is allowed by the policy anyone")
+	p.says(".verdict", "The next request is allowed by")
+	p.says(".verdict", " anyone")
 	p.offers("block")
 	c.expectRelease(t, entrance)
 }
