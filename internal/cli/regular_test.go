@@ -96,6 +96,19 @@ func TestAddressFlag(t *testing.T) {
 	o.run("explain", "alice", "--address", "192.0.2.7").has(t, 0, "The next request is allowed")
 }
 
+// An organization's quota for one endpoint denies only those members whose requests can meet it.
+func TestExplainFindsASharedQuotaOfAnEndpoint(t *testing.T) {
+	o := newOperator(t)
+	o.send("RL.POLICY.SET seat LIMIT 99 WINDOW 1h", "RL.POLICY.SET exports SCOPE e PER org TIER pro ENDPOINT /export LIMIT 1 WINDOW 1h",
+		"RL.CLIENT.SET ann TIER pro ATTR org big", "RL.CLIENT.SET bob TIER pro ATTR org big",
+		"RL.CLIENT.SET cy TIER free ATTR org big", "RL.CLIENT.SET dan TIER pro ATTR org small", "RL.CHECK ann ENDPOINT /export")
+	o.says("explain bob", "Denied for some requests, by the policy exports.", "org=big")
+	o.says("explain cy", "The next request is allowed by the policy seat.")
+	o.says("explain dan", "The next request is allowed by the policy seat.")
+	o.run("reset", "bob")
+	o.expectDecision(false, "RL.CHECK", "ann", "ENDPOINT", "/export")
+}
+
 // explain names the wait of the next request, and not the time until the bucket is full.
 func TestExplainHasTheWaitOfAKey(t *testing.T) {
 	o := newOperator(t)

@@ -54,10 +54,10 @@ func expectPage(t *testing.T, n *Node, path string, texts ...string) {
 
 func TestPageExplainsAddresses(t *testing.T) {
 	n := startPageNode(t)
-	expectPage(t, n, "/?client=198.51.100.7", "Exempt. The next request passes what was checked", `exempt</td><td class="number" data-label="left">–<`)
+	expectPage(t, n, "/?client=198.51.100.7", "Exempt. The next request is allowed by", `exempt</td><td class="number" data-label="left">–<`)
 	expectPage(t, n, "/?client=203.0.113.7", "Blocked until")
 	expectPage(t, n, "/?client=2001:DB8:2::7", "Blocked until", "counts as the client 2001:db8:2::/64")
-	expectPage(t, n, "/?client=2001:db8:2::/64", "The next request passes what was checked", "search for a full address")
+	expectPage(t, n, "/?client=2001:db8:2::/64", "The next request is allowed by", "search for a full address")
 
 	expectReply(t, n, "RL.CHECK 2001:db8:3::/64", "*")
 	expectReply(t, n, "RL.CHECK 2001:db8:3::1 COST 5", "*")
@@ -88,7 +88,7 @@ func TestPageLinksABucketOfPerAddress(t *testing.T) {
 	expectPage(t, n, "/clients", `href="`+link)
 	expectPage(t, n, link, "Denied.", "0 of 1")
 	expectReply(t, n, "RL.RESET carl POLICY nets ATTR address 2001:db8:5::1", ":1")
-	expectPage(t, n, link, "The next request passes what was checked")
+	expectPage(t, n, link, "The next request is allowed by")
 }
 
 func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
@@ -97,14 +97,14 @@ func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
 	expectReply(t, n, "RL.POLICY.SET probes EXEMPT ENDPOINT /health", ":")
 	expectPage(t, n, "/?client=carl&endpoint=/health", "Denied for some requests")
 	expectReply(t, n, "RL.POLICY.SET pause EXEMPT EXPIRES 1h", ":")
-	expectPage(t, n, "/?client=carl", "Exempt. The next request passes what was checked")
+	expectPage(t, n, "/?client=carl", "Exempt. The next request is allowed by")
 	expectReply(t, n, "RL.POLICY.SET ban LIMIT 0 CLIENT carl ENDPOINT /shop", ":")
 	expectPage(t, n, "/?client=carl", "Denied for some requests")
 }
 
 func TestPageSaysWhatBlockAndUnblockLeave(t *testing.T) {
 	n := startPageNode(t)
-	expectPage(t, n, "/client/block?client=ann", "the exemption partners lifts its scope", "The next request passes what was checked")
+	expectPage(t, n, "/client/block?client=ann", "the exemption partners lifts its scope", "The next request is allowed by")
 	expectPage(t, n, "/client/block?client=198.51.100.7", "The block was stored.", "Blocked.")
 	for client, policy := range map[string]string{"eve": "banned", "192.0.2.7": "network", "203.0.113.7": "abuse"} {
 		expectPage(t, n, "/client/block?client="+client, "The block was stored.")
@@ -114,7 +114,7 @@ func TestPageSaysWhatBlockAndUnblockLeave(t *testing.T) {
 
 	expectPage(t, n, "/client/block?client=2001:db8:3::1", "Blocked.", "block:2001:db8:3::/64")
 	expectReply(t, n, "RL.POLICY.SET one LIMIT 0 CLIENT 2001:DB8:3:0::2", ":")
-	expectPage(t, n, "/client/unblock?client=2001:db8:3::2", "Blocks removed: 3.", "The next request passes what was checked")
+	expectPage(t, n, "/client/unblock?client=2001:db8:3::2", "Blocks removed: 3.", "The next request is allowed by")
 }
 
 func TestExemptRequestsAreCounted(t *testing.T) {
@@ -146,7 +146,7 @@ func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {
 	expectReply(t, n, "RL.GRANT acme 50 POLICY yearly", "*2")
 	expectReply(t, n, "RL.CHECK acme COST 29", "*10\r\n:1")
 	// The policy free is used up, but the record keeps it from applying.
-	expectPage(t, n, "/?client=acme&tier=free", "The next request passes what was checked", "120 of 150", ">pro<", "note=<b>", "2024-01-05",
+	expectPage(t, n, "/?client=acme&tier=free", "The next request is allowed by", "120 of 150", ">pro<", "note=<b>", "2024-01-05",
 		"1, with SHA-256 2bb80d53…", "50 more units of yearly until", "per client, bucket yearly; for TIER pro")
 	expectPage(t, n, "/metrics", "\nrlserver_client_records 1\n")
 
@@ -164,5 +164,5 @@ func TestPageSelectsThePlanOfOtherEndpoints(t *testing.T) {
 	expectReply(t, n, "RL.POLICY.SET pro TIER pro LIMIT 100"+search, ":")
 	expectReply(t, n, "RL.CLIENT.SET acme TIER pro", ":")
 	expectReply(t, n, "RL.CHECK acme ENDPOINT /search/a COST 30", "*10\r\n:1")
-	expectPage(t, n, "/?client=acme", "passes what was checked: pro.", "70 of 100")
+	expectPage(t, n, "/?client=acme", "is allowed by the policy pro.", "70 of 100")
 }

@@ -311,7 +311,7 @@ func (q *inquiry) guesses(recent []bucketname.Name) []bucketname.Name {
 			add(name)
 		}
 	}
-	for _, name := range slices.Concat(q.guessesOfDomains(q.word), q.guessesOfPolicies(q.word)) {
+	for _, name := range slices.Concat(q.guessesOfDomains(q.word), q.guessesOfPolicies(q.word), q.guessesOfRecord()) {
 		add(name)
 	}
 	for _, alias := range q.aliases {
@@ -342,6 +342,24 @@ func (q *inquiry) guessesOfPolicies(value string) (names []bucketname.Name) {
 			continue
 		}
 		if rule.Lacks(about) == "" {
+			names = append(names, bucketname.Of(rule, about))
+		}
+	}
+	return names
+}
+
+// guessesOfRecord returns the buckets that the client shares by attributes of its record, as with PER org. The
+// client's own explanation lacks those whose policy needs an endpoint.
+func (q *inquiry) guessesOfRecord() (names []bucketname.Name) {
+	record, _ := q.view.Records().Get(q.client())
+	if len(record.Attrs) == 0 {
+		return nil
+	}
+	about := q.identified(nil)
+	notInRecord := func(per string) bool { return record.Attrs[per] == "" }
+	for rule := range q.view.From("") {
+		byRecord := len(rule.Per) > 0 && !slices.ContainsFunc(rule.Per, notInRecord)
+		if byRecord && rule.HasBuckets() && inForce(rule, q.now) && q.canMeet(rule, nil) {
 			names = append(names, bucketname.Of(rule, about))
 		}
 	}

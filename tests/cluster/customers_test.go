@@ -57,6 +57,7 @@ func TestClientsShowWhatDenies(t *testing.T) {
 		want                  []string
 	}{
 		{"organization", "PER org LIMIT 10" + daily, "", []string{"other shared", "denies, 0 of 10 left"}},
+		{"organization on one endpoint", "PER org ENDPOINT /export LIMIT 10" + daily, " ENDPOINT /export", []string{"other some requests shared", "denies, 0 of 10 left"}},
 		{"everybody", "PER - LIMIT 10" + daily, "", []string{"other shared", "denies, 0 of 10 left"}},
 		{"client and attribute", "PER client,org LIMIT 10" + daily, "", []string{"denies, 0 of 10 left"}},
 		{"API key", "PER api_key LIMIT 10" + daily, " APIKEY sk-canary", []string{"other some requests", "denies, 0 of 10 left"}},
