@@ -284,7 +284,7 @@ func TestRestoreMergesOrForces(t *testing.T) {
 		expect(15, 1, map[string]int{"api": 6, "ban": 0, "newer": 0}, "pro")
 		expectRun(t, n, "restore "+file, 0, careful...)
 		expect(15, 10, map[string]int{"api": 6, "ban": 0, "gone": 0, "newer": 0}, "pro")
-		expectRun(t, n, "restore --force "+file, 0, `policy "ban" differs, and the backup's version wins: no EXPIRES`)
+		expectRun(t, n, "restore --force "+file, 0, `policy "ban" differs, and the backup's version wins: EXPIRES `)
 		expect(10, 10, map[string]int{"api": 5, "ban": 0, "gone": 0, "newer": 0}, "free")
 		expectRun(t, n, "restore "+file, 0, "policies 0 0 3 0 0 0", "buckets 0 0 2 0 0 0")
 		if log := n.Log.String(); !strings.Contains(log, `"action":"restore","user":"default"`) {
