@@ -155,7 +155,7 @@ func (n *Node) logPanic(from bus.Hello, kind byte, value any, stack []byte) {
 }
 
 // controlTimeout is serveTimeout, and more for a large request. If the undo of an import timed out while the
-// leader applies it, each retry would append it to the Raft log again.
+// leader applies it, each retry would append it to the Raft log again. A large change delays other changes.
 func (n *Node) controlTimeout(request []byte) time.Duration {
 	const bytesPerSecond = 256 << 10
 	return n.scaled(serveTimeout + time.Duration(len(request)/bytesPerSecond)*time.Second)

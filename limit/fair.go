@@ -32,6 +32,7 @@ const (
 
 // Given is what a client was lately given from a fair bucket. It fades evenly to nothing within the time in which
 // the whole burst refills, and each charge starts that time anew. The zero value is nothing.
+// Only the bucket's owner knows it, so margins start at 0 after a restart or a change of the owner.
 type Given struct {
 	Part  int64 // of the burst, after the last charge; 2^60 is all of it, and the maximum
 	Until int64 // when it has faded, in Unix nanoseconds

@@ -27,7 +27,7 @@ const (
 // stocks holds the units that this node has charged in advance to other nodes' buckets. No request waits for a
 // prefetch: while a stock is empty, requests go to the owner. The units of an evicted stock stay charged.
 // So do those of a node that crashes, until the bucket refills. A node goes on using its stock if the bucket is
-// reset or its owner is down.
+// reset or its owner is down. Under steady traffic, all stocks of a bucket together would last less than 250 ms.
 type stocks struct {
 	e     *Engine
 	table *bucketTable[bucketStock]

@@ -86,7 +86,8 @@ func (s *schedule) start(n int64) int64 {
 
 // reached converts a local time to Unix milliseconds: it returns the first moment at which the
 // zone's clocks show local or a later time. Unlike time.Date, it has a defined result for local
-// times that a clock change skips or repeats.
+// times that a clock change skips or repeats. A window with a skipped start begins when the clocks jump, and one
+// with a repeated start begins at its first occurrence.
 func (s *schedule) reached(local int64) int64 {
 	before, after := s.offset(local-day), s.offset(local+day)
 	for _, offset := range [...]int64{before, after} {
