@@ -16,6 +16,9 @@ func fullRows(memory string) []row {
 
 // full measures new keys in servers that have reached their memory limit. A turn also pays for the
 // time since the server's last turn, in which it may have finished a snapshot.
+//
+// A flood needs more CPU and memory than this shows if its keys differ in length, all fall into one slot, or have a
+// limit of 1.
 func (b *bench) full(ctx context.Context, rows []row) (string, error) {
 	var targets []*target
 	paid := map[*target]float64{} // CPU seconds
