@@ -126,8 +126,8 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("one of the first %d policies in use, sorted by name. "+
-		"Policies for a single client are left out", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("the policy's name. Only the first %d policies in use appear, in "+
+		"alphabetical order. Policies for a single client are left out", maxLabelled)}
 	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
@@ -146,10 +146,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Requests allowed or denied, on all ports. Checks with the option PEEK charge nothing, and are " +
-				"left out.",
+			help: "Requests allowed or denied, on all ports. Checks with the option PEEK are left out.",
 			labels: []label{
-				{"algorithm", "the limit's algorithm. Blocks and exemptions have none, and are reported as `token-bucket`"},
+				{"algorithm", "the limit's algorithm. Blocks and exemptions are reported as `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -161,18 +160,20 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. Pipelined requests each report the time of " +
-				"their whole batch.",
+			help: "Time from reading a request until its reply is ready. Requests that arrive in one batch each " +
+				"report the whole batch's time.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Decisions that this node discarded because it stopped owning the bucket before it could reply.",
+			help: "Decisions that may or may not have charged a bucket, because its owner did not reply or has " +
+				"changed.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
 			name: "rlserver_remembered_denials_total", kind: counter,
-			help: "Requests that this node denied by repeating a recent denial of the bucket's owner.",
+			help: "Requests that this node denied by itself, because the bucket's owner had just denied a " +
+				"request for that bucket.",
 			read: scalar(func(r *reading) uint64 { return r.Remembered }),
 		},
 		{
@@ -183,40 +184,41 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that the fallback allowed, and that the owner should charge afterwards.",
-			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` (left to a " +
-				"reservation's settlement), `unknown` (the owner did not confirm) or `waived` (the bucket had refilled or " +
-				"was reset)"}},
+			help: "Units that the fallback allowed, and that the bucket's owner should charge afterwards.",
+			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` " +
+				"(a reservation's settlement charges them), `unknown` (the owner did not confirm) or `waived` " +
+				"(the bucket had refilled or was reset)"}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units that this node should refund, because an owner may have charged them for a request that was " +
-				"finally denied.",
+			help: "Units to refund because a denied request may have been charged, as when one scope allowed it " +
+				"and another denied it.",
 			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill anyway), `lost` (the units " +
 				"stay charged) or `unknown` (the owner did not reply)"}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
 			name: "rlserver_lost_give_backs_total", kind: counter,
-			help: "Times that a bucket may have stayed charged for a denied request.",
+			help: "Times that this node could not confirm the refund of a denied request's units.",
 			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
 		},
 		{
 			name: "rlserver_stock_units_total", kind: counter,
 			// Units that are neither used nor returned are in stock, or stay charged.
-			help:   "Units that this node took from owners in advance, for policies with the option PREFETCH.",
+			help: "Units that this node took in advance from other nodes' buckets, for policies with the " +
+				"option PREFETCH.",
 			labels: []label{{"event", "`prefetched` (taken), `used` or `returned` (given back)"}},
 			read:   byName(func(r *reading) []Count { return r.StockUnits }),
 		},
 		{
 			name: "rlserver_keys_too_long_total", kind: counter,
-			help: "Requests refused because their key was longer than --max-key.",
+			help: "Requests that got an error because a key or client name exceeded --max-key.",
 			read: scalar(func(r *reading) uint64 { return r.KeysTooLong }),
 		},
 		{
 			name: "rlserver_logs_too_large_total", kind: counter,
-			help: "Requests refused because their sliding-log bucket would exceed --max-log units.",
+			help: "Requests that got an error because their sliding-log limit exceeded --max-log.",
 			read: scalar(func(r *reading) uint64 { return r.LogsTooLarge }),
 		},
 		{
@@ -257,17 +259,19 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_abandoned_requests_total", kind: counter,
-			help:   "Requests whose callers gave up before the answer. A proxy usually lets such a request pass unchecked.",
+			help: "Checks whose caller stopped waiting for the reply. A proxy then usually passes the " +
+				"visitor's request.",
 			labels: []label{{"door", "the port: `http-addr` or `grpc-addr`"}},
 			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy. The metric rises by one for each descriptor, and by one if policies decide the request.",
+			help: "Answers to Envoy: one for each descriptor, and one for each request that policies decide.",
 			labels: []label{
 				{"domain", "empty for an unknown domain"},
-				{"rule", fmt.Sprintf("the limit's name or position in the domain's file, or `(policies)` if policies decided. "+
-					"Only the first %d rules in use appear, sorted by domain and name", maxLabelled)},
+				// The rules in use are sorted by domain and name, and the first ones appear.
+				{"rule", fmt.Sprintf("the limit's name or position in the domain's file, or `(policies)` if "+
+					"policies decided. At most %d rules appear", maxLabelled)},
 				{"answer", "`allowed`, `denied`, `shadow_allowed` or `shadow_denied` (the rule only observes), " +
 					"`replaced` (another rule overrode this one) or `unmatched` (no rule matched)"},
 			},
@@ -302,13 +306,13 @@ func metrics() []metric {
 		{
 			name: "rlserver_connections_closed_total", kind: counter,
 			labels: []label{{"reason", "the cause on the Redis port, such as `peer` (the caller disconnected) or " +
-				"`idle`. The HTTP and gRPC ports report only `http` or `grpc`"}},
+				"`idle`. On the other ports, it is `http` or `grpc`"}},
 			help: "Connections that have ended.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
 		{
 			name: "rlserver_accept_errors_total", kind: counter,
-			help: "Connections that could not be accepted, usually for lack of file descriptors.",
+			help: "Connections that the node could not accept, usually for lack of file descriptors.",
 			read: scalar(func(r *reading) uint64 { return r.AcceptErrors }),
 		},
 		{
@@ -359,7 +363,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_specs", kind: gauge,
-			help: "How many different combinations of algorithm, limit, window and burst the buckets have.",
+			help: "Different combinations of algorithm, limit, window and burst among this node's buckets.",
 			read: scalar(func(r *reading) int64 { return r.Specs }),
 		},
 		{
@@ -379,8 +383,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_evictions_total", kind: counter,
-			help:   "Buckets deleted because memory was full.",
-			labels: []label{{"kind", "`full` (no count was lost), `used` (the count was erased) or `copy` (a replica)"}},
+			help: "Buckets deleted because memory was full.",
+			labels: []label{{"kind", "`full` (the count was zero), `used` (the count was erased) or `copy` (a " +
+				"replica)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
 				yield(float64(r.EvictedNotFull), "used")
@@ -395,23 +400,23 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_no_room_total", kind: counter,
-			help: "Decisions that failed for lack of memory.",
+			help: "Times that a check could not be counted, because memory was full even after evictions.",
 			read: scalar(func(r *reading) uint64 { return r.NoRoom }),
 		},
 		{
 			name: "rlserver_swept_total", kind: counter,
-			help: "Buckets deleted because they had all their units, and were idle for longer than --sweep-idle.",
+			help: "Buckets deleted because their count was zero, and they were unused for the time --sweep-idle.",
 			read: scalar(func(r *reading) uint64 { return r.Swept }),
 		},
 		{
 			name: "rlserver_sweeps_total", kind: counter,
-			help: "Times that this node searched all its buckets for idle ones.",
+			help: "Times that this node searched for unused buckets to delete.",
 			read: scalar(func(r *reading) uint64 { return r.Sweeps }),
 		},
 		{
 			name: "rlserver_conversions_total", kind: counter,
-			help: "Times that a bucket got another algorithm, limit, window or burst. Either you changed a limit, or " +
-				"callers send different limits for one key.",
+			help: "Times that a bucket's algorithm, limit, window or burst changed. Either you changed a limit, " +
+				"or callers send different limits for one key.",
 			read: scalar(func(r *reading) uint64 { return r.Conversions }),
 		},
 		{
@@ -426,7 +431,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_policy_decisions_total", kind: counter,
-			help:   "Decisions of policies. A request counts once in each scope.",
+			help:   "Decisions of all policies. A request to which two policies apply counts twice.",
 			labels: []label{{"outcome", "`allowed`, `denied` or `exempt` (an exemption matched)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Decisions, c.Denied })(r, yield)
@@ -498,8 +503,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "How close this node's lease came to expiring in the last 10 to 20 seconds. A cluster's only " +
-				"voter needs no lease, and omits this metric.",
+			help: "The least time that was left on this node's lease in the last 10 to 20 seconds. A lease is a " +
+				"short, renewable permission to decide requests. A cluster's only voter omits this metric.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -508,7 +513,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_lapses_total", kind: counter,
-			help: "Times that this node stopped deciding for its slots because its lease expired.",
+			help: "Times that this node's permission to decide requests (its lease) expired before the voters " +
+				"renewed it.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Lapses }),
 		},
 		{
@@ -519,7 +525,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_to_move", kind: gauge,
-			help: "Slots in the cluster that wait for a handover.",
+			help: "Slots that wait to move to another node.",
 			read: scalar(func(r *reading) (n int64) {
 				for _, m := range r.Cluster.Moves {
 					n += m.Slots
@@ -529,7 +535,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_unowned", kind: gauge,
-			help: "Slots without an owner. Their requests get fallbacks.",
+			help: "Slots without an owner. Requests for their buckets get the fallback.",
 			read: scalar(func(r *reading) int64 { return r.Cluster.unownedSlots() }),
 		},
 		{
@@ -539,17 +545,17 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_handover_duration_seconds", kind: histogram,
-			help:  "How long requests had to wait while their slots were handed over.",
+			help:  "How long requests had to wait while their slots moved to another node.",
 			times: func(r *reading) *Histogram { return &r.Handovers.Waited },
 		},
 		{
 			name: "rlserver_handover_slots_total", kind: counter,
-			help: "Slots handed over to other nodes.",
+			help: "Slots that this node has moved to other nodes.",
 			read: scalar(func(r *reading) uint64 { return r.Handovers.Slots }),
 		},
 		{
 			name: "rlserver_handover_failures_total", kind: counter,
-			help: "Failed handovers, which the cluster retries.",
+			help: "Failed attempts to move slots. The cluster retries them.",
 			read: scalar(func(r *reading) uint64 { return r.Handovers.Failed }),
 		},
 		{
@@ -588,14 +594,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes that disagree with this node about policies, records or owners. The value stays 0 while a " +
-				"majority agrees with this node.",
+			help: "Nodes whose policies, records or slot owners differ from this node's, unless a majority " +
+				"agrees with this node.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "How many seconds the replicas on the named node are behind this node, usually below 0.1. If this " +
-				"node fails, the changes of those seconds are lost.",
+			help: "Seconds by which the named node's replicas of this node's slots are out of date, usually " +
+				"below 0.1. If this node fails, the cluster forgets the requests of those seconds.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
@@ -625,8 +631,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lost_units_total", kind: counter,
-			help: "Estimated units that failed nodes had charged, but not yet sent to a replica. Clients can use these " +
-				"units again, unless the failed node returns.",
+			help: "Estimated units that a node charged just before it failed, and that its replicas lack. " +
+				"Clients can use these units again, unless the failed node returns.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
 		},
 		{
@@ -645,7 +651,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_given_up_total", kind: counter,
-			help: "Slots whose counts were permanently lost, since the cluster was created.",
+			help: "Slots whose counts were permanently lost during the cluster's lifetime.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
 		},
 		{
@@ -660,7 +666,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_zone_holds_majority", kind: gauge,
-			help:   "1 if losing all nodes of one --failure-zone would leave no majority of voters.",
+			help:   "1 if losing all nodes in this --failure-zone would leave no majority of voters.",
 			labels: []label{{"zone", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
@@ -675,8 +681,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
-			help: "Unix time of the last complete backup that this node served, or 0. For the cluster's last backup, " +
-				"take the maximum over all nodes.",
+			help: "Unix time of the last complete backup taken through this node, or 0. For the cluster's last " +
+				"backup, take the maximum over all nodes.",
 			labels: []label{{"cluster_id", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
@@ -698,12 +704,12 @@ func metrics() []metric {
 		{
 			name: "rlserver_disk_written_buckets_total", kind: counter,
 			// A busy bucket is written once a second, or up to 20 times a second with --sync always.
-			help: "Changed buckets written to the journal.",
+			help: "Changed buckets appended to the node's journal file.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBuckets }),
 		},
 		{
 			name: "rlserver_disk_written_bytes_total", kind: counter,
-			help: "Bytes written to the journal.",
+			help: "Bytes of changed buckets appended to the node's journal file.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBytes }),
 		},
 		{
@@ -714,12 +720,12 @@ func metrics() []metric {
 		{
 			name: "rlserver_disk_saves_total", kind: counter,
 			// It does so after startup, to shorten the journal, and for RL.SAVE.
-			help: "Times that the node wrote a snapshot, which holds all its buckets.",
+			help: "Times that the node wrote all its buckets to disk.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Saves }),
 		},
 		{
 			name: "rlserver_disk_failures_total", kind: counter,
-			help: "Failed writes of the journal or a snapshot. The node retries every 10 seconds.",
+			help: "Failed attempts to write buckets to disk. The node retries every 10 seconds.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Failures }),
 		},
 		{

@@ -37,7 +37,7 @@ func (c *Config) flags() *flag.FlagSet {
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
 	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, with --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
-		"comma-separated host `names` under which you reach the admin port, which refuses unknown names")
+		"comma-separated host `names` that the admin port accepts in URLs, besides localhost and its own address")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
 	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, with --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
@@ -47,16 +47,17 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.Var(&c.password, "password",
 		"`password` of the user named default, who may send checks and read data. Prefer --password-file, because "+
 			"local users can see command lines")
-	fs.StringVar(&c.passwordFile, "password-file", "", "`file` whose first line is the default user's password")
+	fs.StringVar(&c.passwordFile, "password-file", "", "`file` whose first line is the password of the user "+
+		"named default")
 	fs.Var(&c.adminPassword, "admin-password", "`password` of the admin user, who may run every command; prefer "+
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
 	fs.StringVar(&c.aclFile, "acl-file", "",
-		"`file` with users and their rights. If a flag sets the password of the user named default or admin, "+
-			"leave that user out of this file")
+		"`file` with users and their rights. Leave out the user default or admin if a flag sets that user's "+
+			"password")
 	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
-		"let callers without a password send checks to --http-addr and --grpc-addr. They can use up anybody's "+
-			"quota, so let only your proxies reach these ports")
+		"let callers without a password send checks to --http-addr and --grpc-addr. Such callers can use up "+
+			"anybody's quota, so let only your proxies reach these ports")
 
 	fs.StringVar(&c.tlsCert, "tls-cert", "", "PEM `file` with the server certificate and its intermediates")
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
@@ -69,24 +70,24 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.Var((*syncValue)(&c.Sync), "sync", "`when` changed buckets reach the disk: within a time such as 1s, "+
 		"always (before the reply), or off (when the operating system chooses)")
 	fs.Var(&c.DiskReserve, "disk-reserve",
-		"`bytes` of disk space to keep free for changes of policies and the cluster. With less free space, the "+
-			"node stops saving buckets")
+		"free `bytes` on disk below which the node stops saving buckets, so that it can still save policies")
 
 	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. Beyond that, the node evicts buckets")
 	fs.Var((*Bool)(&c.HugePages), "huge-pages",
-		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but raises tail latency on "+
-			"some virtual machines")
-	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "idle `time` after which a bucket with all units available is deleted")
+		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but delays the slowest "+
+			"replies on some virtual machines")
+	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "`time` after which an unused bucket is deleted, if its "+
+		"count is zero")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
-		"maximum `number` of units in a bucket with the algorithm sliding-log, and of unsettled reservations in "+
-			"any bucket")
+		"highest `number` allowed as a limit with the algorithm sliding-log. It also caps each bucket's "+
+			"unsettled reservations")
 
 	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients,
 		"maximum `number` of Redis, HTTP and gRPC connections together. The system's limit on open files may "+
 			"lower it")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
-		"maximum `number` of connections from one address that have not logged in; 0 means unlimited")
+		"maximum `number` of connections that one address may hold without logging in; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
 	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command or request")
 	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
@@ -99,15 +100,16 @@ func (c *Config) flags() *flag.FlagSet {
 		"returns 503, so that load balancers can react")
 	IntVar(fs, &c.maxArgs, "max-args", limits.MaxArgs, "maximum `number` of arguments per command")
 	fs.Var(&c.maxBulk, "max-bulk", "maximum argument length in `bytes`")
-	fs.Var(&c.maxQuery, "max-query", "maximum `bytes` buffered for an incomplete command")
+	fs.Var(&c.maxQuery, "max-query", "maximum `bytes` of one Redis command or transaction")
 	fs.Var(&c.maxOutput, "max-output",
 		"`bytes` of replies that the node collects for one connection before it must send them")
-	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "maximum `number` of replies that the node sends at once")
+	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "`number` of replies that the node collects for one "+
+		"connection before it must send them")
 
 	fs.Var(&c.loops, "loops",
 		"`number` of threads that serve Redis connections. The value auto means one for every two usable cores. "+
-			"The value 0 gives each connection its own goroutine, which always happens with TLS, with --sync always "+
-			"and outside Linux")
+			"With 0, each connection gets its own Go thread (goroutine). TLS connections, --sync always and "+
+			"systems other than Linux behave as with 0")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -130,45 +132,45 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"comma-separated bus `addresses` of all nodes that create a cluster together, including this one. Give "+
 			"each of them the same list")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
-		"`number` of nodes that create a new cluster: 1, or the number of addresses in --peers. Only the first "+
-			"start needs it")
+		"`number` of nodes that create a new cluster: 1, or the number of addresses in --peers. Only a node's "+
+			"first start needs this flag")
 	IntVar(fs, &c.Voters, "voters", 3,
-		"`number` of voters. If a voter stops or fails, a node without a vote replaces it")
+		"`number` of voters. If a voter stops or fails, another node becomes a voter")
 	fs.StringVar(&c.FailureZone, "failure-zone", "",
-		"`name` shared by nodes that may fail together. The cluster puts a slot's owner and replica into "+
-			"different zones, and spreads the voters over the zones")
+		"`name` of this node's zone, a group of nodes that may fail together. The cluster puts a slot's owner "+
+			"and replica into different zones, and spreads the voters over the zones")
 	fs.Var((*Bool)(&c.TrustClock), "trust-clock",
-		"trust the system clock, even if the times in --dir or on other nodes contradict it. Use it for one start "+
-			"only, because a wrong clock can erase counts")
+		"trust the system clock, even if saved data or other nodes show another date. Remove the flag after one "+
+			"start, because a wrong clock can erase counts")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
-		"let a node with an empty --dir replace the stopped node of the same name. A node that --peers omits then "+
-			"waits for the cluster, instead of failing")
+		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
+		"let a node with an empty --dir replace the stopped node of the same name")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
-		"`time` after which the leader removes a stopped node; 0 means never. The leader keeps a node that still "+
-			"owns slots, is a voter, or has the only copy of a slot")
+		"`time` after which the leader removes a stopped node that the cluster no longer needs; 0 means never")
 	c.AutoDrain = true
 	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
-		"let the leader move the slots away from a node that stays slow. If any node sets false, the whole "+
-			"cluster stops doing so")
+		"let the leader move the slots away from a node that stays slow. Setting false on one node turns this "+
+			"off for the whole cluster")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
-		"`file` whose first line is the secret that all nodes share, at least 16 bytes long. Without this flag or "+
-			"--bus-cert, the node runs alone")
+		"`file` whose first line is the secret that all nodes share, at least 16 bytes long. Without this flag "+
+			"or --bus-cert, the node cannot connect to other nodes")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1,
-		"`factor` that lengthens the timeouts between nodes, for slow networks")
+		"`factor` from 1 to 10 that lengthens the timeouts between nodes, for slow networks")
 	fs.Var((*Bool)(&c.Redirect), "redirect",
-		"reply with the owner's address (MOVED), instead of forwarding a request to the owner. Callers then need "+
-			"a library for Redis Cluster")
+		"reply with the address of the bucket's owner (MOVED), instead of forwarding the check. Callers then "+
+			"need a library for Redis Cluster")
 	fs.StringVar(&c.role, "role", "server", "`role` of this process: server, or gateway (owns no slots and "+
 		"forwards requests to a cluster)")
 	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "",
 		"`file` whose first line is the secret that admits gateways, at least 16 bytes long. Set it on gateways "+
 			"and nodes")
 	fs.StringVar(&c.busCert, "bus-cert", "",
-		"PEM `file` with a certificate for the bus, in place of the secrets. Its organizational unit or URI must "+
-			"be rlserver:member on a node, and rlserver:gateway on a gateway")
+		"PEM `file` with a certificate for the bus, in place of the cluster and gateway secrets. The "+
+			"certificate's organizational unit or URI must be rlserver:member on a node, and rlserver:gateway on "+
+			"a gateway")
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the CAs that sign the bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local",
-		"`fallback` if no policy sets one: open (allow), closed (deny), local (allow a part of the limit) or "+
-			"error (reply with an error)")
+		"`fallback` when a bucket's owner does not answer, unless the policy sets another: open (allow), closed "+
+			"(deny), local (allow a part of the limit) or error (reply with an error)")
 }
