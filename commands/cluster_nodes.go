@@ -14,10 +14,10 @@ func nodeListCommand() Command {
 				"port.",
 			"`role` is leader, voter or nonvoter. `state` is alive, draining (giving up its slots) or unreachable.",
 			"`slots` is the number of slots that the node owns.",
-			"`epoch` identifies the node's current run, and grows with each restart.",
 		},
 		details: []string{
-			"`epoch` is the index in the Raft log at which the node's process registered.",
+			"`epoch` identifies the node's current run, and grows with each restart. It is the index in the Raft log " +
+				"at which the node's process registered.",
 			"`epoch` is 0 while the node is down.",
 			"`state` is what the node that you asked sees.",
 		},

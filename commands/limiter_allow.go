@@ -21,13 +21,13 @@ func allowCommand() Command {
 				"rounded down.",
 			"After a denial, `wait_ms` is the time until the same request would be allowed. It is -1 if the cost "+
 				"exceeds what the bucket can hold.",
-			"For an allowed request, `wait_ms` is 0, except with leaky-bucket. There, the caller must wait `wait_ms` "+
-				"before it proceeds.",
+			"For an allowed request, `wait_ms` is normally 0. With ALGO leaky-bucket, the caller must delay the "+
+				"request by `wait_ms`.",
 			"`reset_ms` is the time until the bucket is full.",
 			"Give each limit its own key, such as login:192.0.2.7 and api:192.0.2.7. If you use one key with two "+
 				"limits, neither is enforced correctly.",
-			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. Its units "+
-				"return when you send END, or one `window` after the last call with that ID.",
+			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. The "+
+				"request's units return when you send END, or one `window` after the last call with that ID.",
 		),
 		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",

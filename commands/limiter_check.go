@@ -19,23 +19,24 @@ func checkCommand() Command {
 		Help: slices.Concat([]string{
 			"The section on RL.ALLOW explains the values from `allowed` to `reset_ms`, and the options from COST to " +
 				"ONCE.",
-			"In each scope, the most specific matching policy decides. If one scope denies the request, no scope " +
-				"is charged.",
+			"In each scope, the most specific matching policy decides. If any of these policies denies the request, " +
+				"no bucket is charged.",
 			"The reply describes one policy. After a denial, that is the denying policy with the longest wait. " +
-				"Otherwise, it is the policy whose bucket is emptiest, in percent.",
-			"`policy`, `version`, `per_window` and `window_ms` are the described policy's name, version, LIMIT and " +
-				"WINDOW.",
+				"Otherwise, it is the policy with the lowest percentage of units left.",
+			"`policy`, `version`, `per_window` and `window_ms` are the name, version, limit and window of the policy " +
+				"that the reply describes.",
 			"`source` says who decided. It is 0 for the bucket's owner, 1 for another node that repeated the owner's " +
 				"recent denial, and 2 for the fallback.",
 			"If no policy matches, the request is allowed, `policy` is null, and all numbers except `allowed` are 0.",
 			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
 				"it never does.",
 		}, fieldHelp(decide.FieldsOf(decide.InCheck)&^decide.FieldsOf(decide.InAllow)), []string{
-			"TIER names the client's tier. ATTR sets an attribute, up to 16 in all. The client's record overrides " +
-				"both options.",
+			"TIER names the client's tier. Each ATTR sets one of at most 16 attributes. Values in the client's " +
+				"record override both options.",
 			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
 			"ATMOST causes an error if policies of several scopes apply.",
-			"Repeat the request options in each call with the same ID, so that the same policies match.",
+			"In all calls with one ID, send the same TIER, ENDPOINT and other request options, so that the same " +
+				"policies match.",
 			"WITHALGO adds the policy's algorithm to the reply, or null if no limit applies.",
 		}),
 		details: []string{

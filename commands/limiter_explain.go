@@ -17,7 +17,7 @@ func explainCommand() Command {
 		Complexity: "O(n) in the policies; at most 10000 are searched for near misses",
 		Flags:      FlagReadOnly | FlagScopes, Keys: oneKey(), Category: sharedCategory("rl.explain"),
 		Args:  slices.DeleteFunc(checkForm.declare(), func(a Arg) bool { return a.Token == "END" }),
-		Reply: "an array with one map for each scope, whose name is in `scope`",
+		Reply: "an array with one map for each scope. The field `scope` names the scope",
 		Help: []string{
 			"The command charges nothing.",
 			"`policy` is the policy that decides in the scope, or null. `why` gives the reason for that choice.",

@@ -15,12 +15,11 @@ func inspectCommand() Command {
 		Args:  append([]Arg{{Name: "key", Type: TypeKey}}, policyArgs()...),
 		Reply: "a map, or null for an unknown key or a full bucket",
 		Help: []string{
-			"`key` is the bucket's name, `slot` its slot, and `owner` the node that stores it. `algorithm`, `limit`, " +
-				"`window_ms` and `burst` are the bucket's settings.",
+			"In the reply, `key` is the bucket's name, `slot` its slot, and `owner` the node that stores it. " +
+				"`algorithm`, `limit`, `window_ms` and `burst` are the bucket's settings.",
 			"`remaining` is the units left, and `reset_ms` the time until the bucket is full.",
 			"`idle_ms` is the time since the last allowed request.",
-			"`bytes` is the bucket's size in memory.",
-			"With POLICY, `key` is a client, and the map describes its bucket under that policy.",
+			"With POLICY, the argument `key` is a client, and the reply describes its bucket under that policy.",
 			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
 		},
 		details: []string{
@@ -28,7 +27,7 @@ func inspectCommand() Command {
 				"full.",
 			"POLICY and the other options select a bucket as in RL.RESET. The map then begins with `policy` and " +
 				"`version`.",
-			"`bytes` is what the bucket counts towards --max-memory.",
+			"`bytes` is the bucket's size in memory, which counts towards --max-memory.",
 		},
 		Run: runInspect,
 	}

@@ -18,8 +18,7 @@ func refundCommand() Command {
 			"With POLICY, `key` is a client, and the units go to its bucket under that policy.",
 			"The algorithms sliding-window and fixed-window refund only units used in the current window.",
 			"The algorithms leaky-bucket and concurrency refuse refunds.",
-			"Used units also return with time, so a late refund can return them twice. To avoid that, use a " +
-				"reservation instead.",
+			"A late refund can return units that time has already returned. To avoid that, use a reservation instead.",
 		},
 		details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",

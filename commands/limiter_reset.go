@@ -18,17 +18,15 @@ func resetKeyCommand() Command {
 		Reply: "the number of buckets in which the command erased a count or a penalty",
 		Help: []string{
 			"Without POLICY, `key` names a bucket that RL.ALLOW charges.",
-			"With POLICY, `key` is a client, and the command resets its bucket and ends its penalty under that " +
-				"policy. If the policy's option PER names other values, such as the endpoint, pass them as request " +
-				"options.",
+			"With POLICY, `key` is a client, and the command resets the client's bucket and penalty under that " +
+				"policy. If the policy has a bucket for each endpoint or attribute, select one with ENDPOINT or ATTR.",
 			"`POLICY *` resets the client's buckets under all policies. It skips buckets that clients share, and " +
-				"policies whose PER names a value that you omitted.",
+				"policies that count by an endpoint or attribute that you did not pass.",
 			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that Envoy domain. RL.TOP lists such names.",
 			"No reset lifts a block. Delete the block with RL.POLICY.DEL.",
-			"Other nodes remember a denial, so they may deny the client for one more second.",
+			"After a reset, other nodes may repeat an earlier denial for up to one second.",
 			"If the error says \"outcome unknown\", repeat the reset.",
-			"The user's key patterns must match the bucket's client. A bucket without a client needs `~*`, which " +
-				"matches everything.",
+			"To reset a bucket that clients share, a user needs access to all keys (`~*`).",
 		},
 		details: []string{
 			"APIKEY selects the client as in RL.CHECK.",
@@ -40,6 +38,7 @@ func resetKeyCommand() Command {
 				"to it. The reset prevents that.",
 			"In a cluster, the reset of a quota replies when the owner and the replica have saved it.",
 			"For a domain's bucket, the user needs the key pattern `~*`.",
+			"The user's key patterns must match the bucket's client. A bucket without a client needs `~*`.",
 		},
 		Run: runResetKey,
 	}

@@ -24,9 +24,9 @@ func topCommand() Command {
 			"bucket, count]",
 		Help: []string{
 			"`n` is the number of buckets, from 1 to 100. By default, the command lists the 10 most denied.",
-			"The counts cover the last one to two minutes. They are estimates, which may be too low but never too " +
-				"high.",
-			"Without POLICY, the command lists the keys of RL.ALLOW that this node owns.",
+			"The counts of denials or requests cover the last one to two minutes. They are estimates, which may be " +
+				"too low but never too high.",
+			"Without POLICY, the command lists only this node's buckets that RL.ALLOW charges.",
 			"With POLICY, the command lists that policy's buckets in the whole cluster. `POLICY *` covers all " +
 				"policies and domains, and `POLICY envoy:DOMAIN` covers one Envoy domain.",
 			"The counts omit nodes that do not answer within 500 ms. With POLICY and WITHNODES, the reply is three " +

@@ -11,23 +11,23 @@ var usageForm = newForm(decide.FieldsOf(decide.InCheck | decide.InUsage)) //noli
 func usageCommand() Command {
 	return Command{
 		Name: "rl.usage", Group: GroupDecision, Since: "0.3.0",
-		Summary:    "Shows how much a client has used of each policy that applies to a request.",
+		Summary:    "Shows a client's count under each policy that RL.CHECK would apply with the same arguments.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope; with ALL, O(n) in the policies without another CLIENT",
 		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
 		Args:  usageForm.declare(),
-		Reply: "an array with one map for each policy, whose name is in `policy`",
+		Reply: "an array with one map for each policy. The field `policy` names the policy",
 		Help: []string{
 			"The command charges nothing, so COST, ATMOST, PEEK, ID and END have no effect.",
-			"`limit` is the most units that the bucket holds, or 0 for a block. It includes a grant, whose units are " +
-				"in `granted`, but no overage.",
+			"`limit` is the most units that the bucket holds, or 0 for a block. `limit` includes any grant, but no " +
+				"overage. `granted` is the grant's units.",
 			"`used` is the client's count. An overage or a change to a smaller plan can make it exceed `limit`.",
 			"`remaining` is the part of `limit` that is available now. It is 0 during a penalty.",
 			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
 			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is the " +
 				"units used beyond the limit. `overage` is how many such units the policy allows, or -1 for " +
 				"unlimited.",
-			"ALL lists the client's buckets for every endpoint, except those that clients share. It also lists the " +
-				"blocks that match the request.",
+			"ALL also lists the client's buckets under policies for other endpoints, but omits buckets that clients " +
+				"share.",
 			"PREVIOUS adds the map `previous`, which describes a quota's previous window. The map is null if the " +
 				"client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
@@ -40,6 +40,7 @@ func usageCommand() Command {
 			"With ALL, `per` appears if more than the client selects the bucket, and is for example model=small.",
 			"`previous` has limit, used, start_ms, end_ms, over and overage. It is null unless the policy has a " +
 				"fixed window of a day or more.",
+			"With ALL, the reply still lists only the blocks that match the request options.",
 		},
 		Run: runUsage,
 	}

@@ -10,7 +10,7 @@ import (
 func policyGetCommand() Command {
 	return Command{
 		Name: "rl.policy.get", Aliases: []string{"rl.policyget"}, Group: GroupPolicies, Since: "0.1.0",
-		Summary:    "Shows a policy from this node's copy.",
+		Summary:    "Shows a policy as this node knows it.",
 		Complexity: "O(log n) in the policies",
 		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.get"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}, {Name: "brief", Type: TypeToken, Token: "BRIEF", Optional: true}},
@@ -21,7 +21,7 @@ func policyGetCommand() Command {
 			"Most values are strings. An option without a value, such as `exempt`, appears as 1. `attr` is an array " +
 				"of [name, pattern], and `expires` is a time in UTC.",
 			"`client`, `tier` and `endpoint` are arrays if they have several values.",
-			"BRIEF lets the server shorten a long list of addresses.",
+			"With BRIEF, the reply may show only the first addresses of a long list.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()

@@ -24,6 +24,7 @@ func policySetCommand() Command {
 			"The server replies when a majority of the voters has the policy on disk.",
 			"PER also takes api_key, tier, query.NAME, and path.1, which is the text that the first `*` of ENDPOINT " +
 				"matches.",
+			"In ATTR, the attribute query.NAME is the parameter NAME in the query of the request's URI.",
 		},
 		Run: runPolicySet,
 	}
@@ -52,7 +53,8 @@ func policySetHelp() []string {
 	help := []string{
 		"An omitted option gets its default. Each option takes one value, except that ATTR takes two, and FORCE, " +
 			"EXEMPT and PREFETCH take none.",
-		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. An exemption or a price takes neither option.",
+		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. An exemption or a price takes neither " +
+			"option.",
 		"Repeat CLIENT, TIER, ENDPOINT or ATTR to match any of several values.",
 	}
 	for _, word := range policy.Words() {

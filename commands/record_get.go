@@ -10,7 +10,7 @@ import (
 func recordGetCommand() Command {
 	return Command{
 		Name: "rl.client.get", Aliases: []string{"rl.clientget"}, Group: groupRecords, Since: "0.3.0",
-		Summary:    "Shows a client's record from this node's copy.",
+		Summary:    "Shows a client's record as this node knows it.",
 		Complexity: "O(log n) in the records",
 		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.get"),
 		Args:  []Arg{{Name: "name", Type: TypeKey}},
@@ -20,8 +20,8 @@ func recordGetCommand() Command {
 				"billing date) and `grants` appear only if they are set.",
 			"`attr` is an array of [name, value], and `api_key_hash` is an array of the API keys' SHA-256 hashes in " +
 				"hex.",
-			"`grants` has a map for each current grant, with the policy's `bucket` name, the extra `units`, and the " +
-				"end in Unix milliseconds (`end_ms`).",
+			"`grants` has a map for each current grant, with the fields `bucket` (by default the policy's name), " +
+				"`units` and `end_ms` (in Unix milliseconds).",
 		},
 		Run: runRecordGet,
 	}

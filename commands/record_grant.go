@@ -17,12 +17,12 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "an array of the previous grant's units and the window's end in Unix milliseconds",
+		Reply: "two numbers: the units of the grant that this one replaces, and the window's end in Unix milliseconds",
 		Help: []string{
 			"A grant replaces the previous one, so a retry is safe. Granting 0 units removes the grant. The client " +
 				"needs no record.",
-			"POLICY names a fixed-window policy that has one bucket for each client. The grant also applies to the " +
-				"policies that share its buckets.",
+			"POLICY names a fixed-window policy that has one bucket for each client. The grant also applies to " +
+				"policies that share this policy's counts (option BUCKET).",
 		},
 		details: []string{
 			"The server logs a warning if the client has no record, or if none of its requests can match such a " +

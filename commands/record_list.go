@@ -17,7 +17,7 @@ func recordListCommand() Command {
 		Reply: "an array of the next page's cursor and this page's records, each in the format of RL.CLIENT.GET",
 		Help: []string{
 			"The section on RL.POLICY.LIST explains CURSOR, MATCH and COUNT.",
-			"A user with key patterns sees only the records that match a pattern.",
+			"A user who is restricted to certain clients sees only those clients' records.",
 		},
 		Run: runRecordList,
 	}

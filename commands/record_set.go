@@ -29,8 +29,8 @@ func recordSetCommand() Command {
 				"`address` and `host`.",
 			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds a key by its " +
 				"hash, and DELKEY revokes a key by its hash. Adding another client's key is an error.",
-			"ANCHOR is the billing date, read in each policy's time zone. The client's monthly and yearly windows " +
-				"begin on that date.",
+			"ANCHOR is the billing date, such as 2026-01-05. The client's monthly and yearly windows begin on that " +
+				"date, in each policy's time zone.",
 			"To remove the tier, the billing date or an attribute, give it an empty value.",
 			"REPLACE removes everything that the command does not name, including API keys.",
 			"IFVERSION changes the record only if its current version is `version`.",

@@ -4,7 +4,7 @@ package commands
 // in order while the slots of their keys are locked; see Call.isolate.
 
 func multiCommand() Command {
-	return transactionCommand("multi", "Begins a transaction, which queues commands until EXEC.", "OK",
+	cmd := transactionCommand("multi", "Begins a transaction, which queues commands until EXEC.", "OK",
 		func(c *Call) error {
 			if !c.S.InMulti() {
 				c.tx.slots, c.tx.writes = nil, false
@@ -12,6 +12,15 @@ func multiCommand() Command {
 			c.S.Multi(c.W)
 			return nil
 		})
+	cmd.details = []string{
+		"Other connections' commands can run in the middle of a transaction in four cases:",
+		"The transaction's keys belong to another node.",
+		"The transaction's replies exceed --max-output or --max-batch.",
+		"The transaction has a slow command without a key, such as SCAN, INFO or CONFIG.",
+		"A check in the transaction charges a bucket outside the slots of the transaction's keys.",
+		"Even in these cases, each RL.CHECK charges all of its buckets or none.",
+	}
+	return cmd
 }
 
 func execCommand() Command {

@@ -21,19 +21,21 @@ func pageSections() []pageSection {
 		{GroupPolicies, "Policies", "Any node accepts these commands for [policies](policies.md). A user's key patterns do not restrict them."},
 		{groupRecords, "Client records", "Any node accepts these commands for [records and grants](records.md). " +
 			"A gateway only reads records.\nThe client's name must match the user's key patterns."},
-		{GroupNodes, "Nodes and slots", "A server without a [cluster](cluster.md) lists only itself, and refuses changes to the cluster."},
-		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which `RL.HELP command` explains. " +
-			"Some subcommands exist\nonly for compatibility, and do nothing. An unlisted subcommand has its command's category."},
-		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and uses one timestamp for all of them. " +
-			"There is no rollback, and WATCH has no effect.\n\n" +
-			"Other connections' commands can interrupt a transaction whose keys belong to another node, so send it to their owner.\n" +
-			"Interruptions are also possible if the replies exceed `--max-output` or `--max-batch`, during slow commands without a key\n" +
-			"(SCAN, INFO, CONFIG), or if a check charges a bucket outside the slots of the transaction's keys. Each RL.CHECK still charges all of\n" +
-			"its buckets or none."},
-		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the time until a bucket is full, and DEL refills it.\n" +
-			"DBSIZE and FLUSHALL cover only the buckets of RL.ALLOW that this node owns."},
+		{GroupNodes, "Nodes and slots", "A server without a [cluster](cluster.md) reports itself as the only node, " +
+			"and refuses changes to the cluster."},
+		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which `RL.HELP " +
+			"command` explains. Some subcommands exist\nonly for compatibility, and do nothing. A subcommand that is " +
+			"not listed needs the same category as its command."},
+		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and uses one timestamp for " +
+			"all of them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that owns " +
+			"its keys. Otherwise, other connections' commands can run in the middle of it.\n`RL.HELP MULTI` lists " +
+			"the other cases in which that can happen."},
+		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the time " +
+			"until a bucket is full, and DEL refills it.\nDBSIZE and FLUSHALL cover only this node's buckets that " +
+			"RL.ALLOW charges."},
 		{GroupServer, "Server", "The server identifies itself as Redis " + RedisVersion + "."},
-		{GroupCluster, "Cluster", "A gateway, or a server without a cluster, answers these commands with an error."},
+		{GroupCluster, "Cluster", "A gateway, or a server without a cluster, answers the following commands with an " +
+			"error."},
 		{GroupPubSub, "Publish and subscribe", "Callers cannot publish. The server sends only Redis Sentinel's messages `+sdown` and\n" +
 			"`+switch-master`, which tell subscribers to switch to another node."},
 	}
@@ -50,10 +52,10 @@ These commands work on the Redis port. ` + "`RL.HELP command`" + ` also explains
 
 Command names are case-insensitive. Keys and values may hold any bytes. In protocol version 2 (RESP2), a map arrives as an
 array of alternating names and values. An invalid argument causes an error that names it, and changes nothing.
-If your library cannot send a name with two dots, omit the second dot, as in RL.POLICYSET.
+If your library cannot send a command name with two dots, omit the second dot, as in RL.POLICYSET.
 
 A command's [category](../operating/security.md#the-acl-file), such as @admin, determines which users may run it.
-Every user may run those of @connection. A user's *key patterns* restrict which keys and clients that user may name.
+Every user may run the @connection commands. A user's *key patterns* restrict which keys and clients that user may name.
 `)
 	table := Table()
 	for _, section := range pageSections() {

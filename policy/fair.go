@@ -19,8 +19,8 @@ const minFairBurst = 10
 func fairWord() Word {
 	return Word{
 		Name: "FAIR", Field: "fair", Values: 1, List: true,
-		Help: "makes a shared token bucket deny its busiest clients first when it runs low. Its value lists the " +
-			"attributes that identify a client, separated by commas",
+		Help: "makes a shared token bucket deny its busiest clients first when it runs low. Its value is `client`, " +
+			"or comma-separated attributes that tell clients apart",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Fair = splitNames(values[0])
 			return nil

@@ -39,8 +39,8 @@ func Words() []Word {
 			choiceWord("ALGO", "algo", "selects the algorithm: "+joinChoices(algorithmNames()), algorithmNames(), func(p *Policy) *limit.Algorithm { return &p.Algorithm })),
 		listWord("CLIENT", "restricts the policy to one client, IP address or CIDR range", clientFields),
 		listWord("TIER", "restricts the policy to one tier", tierFields),
-		listWord("ENDPOINT", "restricts the policy to one `/path` or `METHOD /path`. A `*` matches one segment of "+
-			"the path, and a final `**` matches any number", endpointFields),
+		listWord("ENDPOINT", "restricts the policy to one `/path` or `METHOD /path`. `/users/*` matches /users/7, "+
+			"and `/users/**` also matches deeper paths such as /users/7/posts", endpointFields),
 		attrWord(),
 		perWord(),
 		textWord("SCOPE", "names the policy's scope. The default is the scope `"+DefaultScope+"`", func(p *Policy) *string { return &p.Scope }),
@@ -49,18 +49,18 @@ func Words() []Word {
 		respelled(input.UsualFallback,
 			choiceWord("ONERROR", "on_error", "selects the fallback for when the bucket's owner does not answer. "+
 				"`open` allows the request, `closed` denies it, and `error` returns an error. `local` lets each node "+
-				"allow a part of the limit. The flag --on-error sets the default", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
-		choiceWord("ONLOSS", "on_loss", "applies after a failure that may have lost counts. With `keep`, a bucket "+
-			"continues from its surviving count. With `empty`, it has no units left", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		flagWord("FORCE", "confirms `ONLOSS empty` for a bucket that takes over an hour to refill. Without FORCE, "+
-			"such a policy is refused", func(p *Policy) *bool { return &p.Force }),
+				"allow a part of the limit. The server's flag --on-error sets the default", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
+		choiceWord("ONLOSS", "on_loss", "says what happens if a node's failure may have lost counts. With `keep`, a "+
+			"bucket continues from its last known count. With `empty`, the bucket loses all its units", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
+		flagWord("FORCE", "is required with `ONLOSS empty` (which empties buckets after a failure) if a bucket takes "+
+			"over an hour to refill", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "says whether the policy decides (`enforce`), only counts (`shadow`), or is "+
 			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
 		textWord("COST", "names the attribute from which this policy reads a request's cost. If a check lacks that "+
-			"attribute, the policy charges the check's own COST. With `COST price`, a check without any cost is "+
-			"charged the price that matches it", func(p *Policy) *string { return &p.Cost }),
-		textWord("ANCHOR", "is a time in ZONE at which one fixed window begins, such as 2026-01-31 or "+
-			"2026-01-31T09:00", func(p *Policy) *string { return &p.Anchor }),
+			"attribute, the policy charges the check's own COST. With `COST price`, a check that names no cost is "+
+			"charged the PRICE of a matching policy", func(p *Policy) *string { return &p.Cost }),
+		textWord("ANCHOR", "aligns fixed windows to a time in the policy's time zone. With 2026-01-05 or "+
+			"2026-01-05T09:00, monthly windows begin on every 5th", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
@@ -68,10 +68,10 @@ func Words() []Word {
 			"SCOPE instead lifts that scope's limits and blocks", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
-		textWord("BUCKET", "names the policy's buckets. Policies with the same BUCKET share their counts. The "+
-			"default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
+		textWord("BUCKET", "is the name under which the policy keeps its counts. Policies with the same BUCKET share "+
+			"their counts. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
 		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely ask "+
-			"its owner. PREFETCH needs token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
+			"its owner. PREFETCH needs ALGO token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
 		priceWord(),
 		fairWord(),
@@ -198,8 +198,7 @@ func attrWord() Word {
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
 		Help: fmt.Sprintf("takes a name and a pattern, and restricts the policy to requests whose attribute fits the "+
 			"pattern. In a pattern, `*` matches any bytes, and `?` one byte. A pattern may also be a range such as "+
-			"192.0.2.0/24. The attribute query.NAME is the URI's parameter NAME. A policy can name %d different "+
-			"attributes", MaxAttrs),
+			"192.0.2.0/24. A policy can name %d different attributes", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
@@ -225,8 +224,9 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "lists attributes, separated by commas, such as `client,endpoint`. Each combination of their values " +
-			"gets its own bucket. The default is `client`. With `PER -`, all requests share one bucket",
+		Help: "lists what the policy counts by. `PER client,endpoint` gives each client one bucket for each " +
+			"endpoint. PER also takes attributes. The default is `client`. With `PER -`, all requests share one " +
+			"bucket",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Per = splitNames(values[0])
 			return nil

@@ -134,18 +134,18 @@ func makeFields() []Field {
 		},
 		{
 			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
-			Help: "URI is the path and query as the visitor sent them, optionally after a method. Use it instead of " +
-				"ENDPOINT, so that /LOGIN/ also matches a policy for /login.",
+			Help: "URI is the path and query as the visitor sent them, optionally after a method. Unlike ENDPOINT, " +
+				"URI also matches other spellings, so a policy for /login covers /LOGIN/.",
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS lists up to 16 other paths for the URI, separated by spaces, such as /login for /api/login. " +
-				"The policies for those paths apply as well.",
+			Help: "ALIAS lists up to 16 further paths, separated by spaces, whose policies also apply. With `URI " +
+				"/api/login ALIAS /login`, the policies for both paths apply.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
-			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. All IPv6 addresses of one " +
-				"/64 network share a bucket.",
+			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. By default, each IPv6 /64 " +
+				"network counts as one address.",
 		},
 		{
 			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
@@ -173,8 +173,9 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID corrects the request's " +
-				"total cost. Such a correction is always allowed, even if it causes debt.",
+			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID replaces the request's " +
+				"cost: COST 5 and then COST 8 charge 8 in all. The later call is always allowed, even if it causes " +
+				"debt.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
@@ -190,8 +191,9 @@ func makeFields() []Field {
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE makes the bucket hold back all requests for `duration`, and charges nothing. Only RL.RESET " +
-				"ends a pause early. PAUSE needs token-bucket or leaky-bucket, and allows no option except ALGO.",
+			Help: "PAUSE lets no request of this key start for `duration`, and charges nothing. Only RL.RESET ends a " +
+				"pause early. PAUSE needs the algorithm token-bucket or leaky-bucket, and allows no other option " +
+				"except ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
