@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -221,9 +222,8 @@ func (q *quotas) checkAndUndo(t *testing.T, bin binaries, members []*node) {
 	}
 	settle(t, members)
 	last, _, _ := strings.Cut(q.history, " ")
-	exact := strings.NewReplacer("units erased: at least ", "units erased: ") // release 0.4.0 does not say it
 	for _, n := range members {
-		if diff := cmp.Diff(exact.Replace(q.history), exact.Replace(printHistory(t, bin, n, last))); diff != "" {
+		if diff := cmp.Diff(sameWords(q.history), sameWords(printHistory(t, bin, n, last))); diff != "" {
 			t.Errorf("history of %s (-want +got):\n%s", n.name, diff)
 		}
 	}
@@ -241,6 +241,14 @@ func (q *quotas) checkAndUndo(t *testing.T, bin binaries, members []*node) {
 		q.check(t, n)
 	}
 	q.bills.checkNextReport(t, members)
+}
+
+// sameWords rewrites the phrases of a history that differ between releases.
+func sameWords(history string) string {
+	history = strings.ReplaceAll(history, "units erased: at least ", "units erased: ") // 0.4.0 does not say it
+
+	// Before 0.7.0, "MODE shadow removed" was "no MODE shadow".
+	return regexp.MustCompile(`( {2}|, )no ([A-Z][^,\n]*)`).ReplaceAllString(history, "$1$2 removed")
 }
 
 // printHistory returns the change with the ID last, and all before it.
