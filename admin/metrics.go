@@ -126,8 +126,8 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the policy's name. Only the first %d policies in use appear, in "+
-		"alphabetical order. Policies for a single client are left out", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("the name of a policy that is not for a single client. Of the "+
+		"policies in use, only the alphabetically first %d appear", maxLabelled)}
 	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
@@ -146,9 +146,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Requests allowed or denied, on all ports. Checks with the option PEEK are left out.",
+			help: "Requests allowed or denied, on all ports. Checks that only look (PEEK) are left out.",
 			labels: []label{
-				{"algorithm", "the limit's algorithm. Blocks and exemptions are reported as `token-bucket`"},
+				{"algorithm", "the limit's algorithm. For blocks and exemptions, it is always `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -160,20 +160,20 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. Requests that arrive in one batch each " +
-				"report the whole batch's time.",
+			help: "Time from reading a request until its reply is ready. If several requests arrive together, " +
+				"each is recorded with their total time.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Decisions that may or may not have charged a bucket, because its owner did not reply or has " +
-				"changed.",
+			help: "Requests for which this node cannot tell whether they were charged, because the bucket's " +
+				"owner changed or did not reply.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
 			name: "rlserver_remembered_denials_total", kind: counter,
-			help: "Requests that this node denied by itself, because the bucket's owner had just denied a " +
-				"request for that bucket.",
+			help: "Requests that this node denied without asking the bucket's owner, because it remembered a " +
+				"recent denial for that bucket.",
 			read: scalar(func(r *reading) uint64 { return r.Remembered }),
 		},
 		{
@@ -184,23 +184,25 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that the fallback allowed, and that the bucket's owner should charge afterwards.",
+			help: "Units that the fallback allowed while a bucket's owner did not answer. The node asks the " +
+				"owner to charge them later.",
 			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` " +
-				"(a reservation's settlement charges them), `unknown` (the owner did not confirm) or `waived` " +
+				"(charged when their reservation is settled), `unknown` (the owner did not confirm) or `waived` " +
 				"(the bucket had refilled or was reset)"}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units to refund because a denied request may have been charged, as when one scope allowed it " +
-				"and another denied it.",
+			help: "Units that this node tried to refund for denied requests. For example, one policy charged a " +
+				"request that another policy denied.",
 			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill anyway), `lost` (the units " +
 				"stay charged) or `unknown` (the owner did not reply)"}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
 			name: "rlserver_lost_give_backs_total", kind: counter,
-			help: "Times that this node could not confirm the refund of a denied request's units.",
+			help: "Times that a denied request may have stayed charged, because its automatic refund was not " +
+				"confirmed.",
 			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
 		},
 		{
@@ -266,14 +268,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy: one for each descriptor, and one for each request that policies decide.",
+			help: "Answers to Envoy. Each descriptor counts once, and so does each request that policies decide.",
 			labels: []label{
-				{"domain", "empty for an unknown domain"},
+				{"domain", "empty if Envoy names an unknown domain"},
 				// The rules in use are sorted by domain and name, and the first ones appear.
-				{"rule", fmt.Sprintf("the limit's name or position in the domain's file, or `(policies)` if "+
+				{"rule", fmt.Sprintf("the name or position of a rule in the domain's file, or `(policies)` if "+
 					"policies decided. At most %d rules appear", maxLabelled)},
-				{"answer", "`allowed`, `denied`, `shadow_allowed` or `shadow_denied` (the rule only observes), " +
-					"`replaced` (another rule overrode this one) or `unmatched` (no rule matched)"},
+				{"answer", "`allowed`, `denied`, `shadow_allowed` or `shadow_denied` (from a shadow rule), " +
+					"`replaced` (overridden by another rule) or `unmatched` (no rule matched)"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range labelledRules(r.Proxies.Envoy) {
@@ -305,8 +307,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections_closed_total", kind: counter,
-			labels: []label{{"reason", "the cause on the Redis port, such as `peer` (the caller disconnected) or " +
-				"`idle`. On the other ports, it is `http` or `grpc`"}},
+			labels: []label{{"reason", "`http` or `grpc` for those ports. For the Redis port, `reason` is a " +
+				"cause, such as `peer` (the caller disconnected) or `idle`"}},
 			help: "Connections that have ended.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
@@ -322,7 +324,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_auth_failures_total", kind: counter,
-			help:   "Failed logins. The log names each user and address.",
+			help:   "Failed logins. The log shows the user and the caller's address.",
 			labels: door,
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.AuthFailures), "redis")
@@ -384,7 +386,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_evictions_total", kind: counter,
 			help: "Buckets deleted because memory was full.",
-			labels: []label{{"kind", "`full` (the count was zero), `used` (the count was erased) or `copy` (a " +
+			labels: []label{{"kind", "`full` (no units were used), `used` (a count was lost) or `copy` (a " +
 				"replica)"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
@@ -405,7 +407,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_swept_total", kind: counter,
-			help: "Buckets deleted because their count was zero, and they were unused for the time --sweep-idle.",
+			help: "Buckets with a count of zero that were deleted as unused (see --sweep-idle).",
 			read: scalar(func(r *reading) uint64 { return r.Swept }),
 		},
 		{
@@ -415,8 +417,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_conversions_total", kind: counter,
-			help: "Times that a bucket's algorithm, limit, window or burst changed. Either you changed a limit, " +
-				"or callers send different limits for one key.",
+			help: "Times that a bucket's algorithm, limit, window or burst changed. This happens when you change " +
+				"a limit, or when callers send different limits for one key.",
 			read: scalar(func(r *reading) uint64 { return r.Conversions }),
 		},
 		{
@@ -503,8 +505,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "The least time that was left on this node's lease in the last 10 to 20 seconds. A lease is a " +
-				"short, renewable permission to decide requests. A cluster's only voter omits this metric.",
+			help: "How close this node's lease came to expiring in the last 10 to 20 seconds. A node may decide " +
+				"requests only while the voters keep renewing its lease. The metric is absent if this node is " +
+				"the only voter.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -561,7 +564,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_unfit", kind: gauge,
 			// Findings that are only notes are left out.
-			help:   "1 for each problem that this node sees on a node or gateway.",
+			help:   "1 for each problem that this node has detected in any node or gateway.",
 			labels: []label{{"node", selfEvident}, {"cause", "the problem, such as `slow_disk`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, v := range r.Cluster.Verdicts {
@@ -594,14 +597,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes whose policies, records or slot owners differ from this node's, unless a majority " +
-				"agrees with this node.",
+			help: "Nodes whose policies, records or slot owners differ from this node's. The value is 0 if a " +
+				"majority agrees with this node.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "Seconds by which the named node's replicas of this node's slots are out of date, usually " +
-				"below 0.1. If this node fails, the cluster forgets the requests of those seconds.",
+			help: "How far the replicas on `node` lag behind this node's buckets, usually under 0.1 seconds. If " +
+				"this node fails, its replicas lack the requests of that time.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
@@ -622,8 +625,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_taken_over_total", kind: counter,
-			help:   "Slots taken over from failed nodes.",
-			labels: []label{{"counts", "`replica` if a replica had the slot's counts, and otherwise `lost`"}},
+			help: "Slots that this node took over from failed nodes.",
+			labels: []label{{"counts", "`replica` if this node got the slot's buckets from a replica, and " +
+				"otherwise `lost`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.Cluster.Forgotten), "lost")
 				yield(float64(r.Cluster.TakenOver), "replica")
@@ -631,16 +635,16 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lost_units_total", kind: counter,
-			help: "Estimated units that a node charged just before it failed, and that its replicas lack. " +
+			help: "An estimate of the units that failed nodes had charged, but not yet copied to their replicas. " +
 				"Clients can use these units again, unless the failed node returns.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
 		},
 		{
 			name: "rlserver_slots_awaiting_counts", kind: gauge,
-			help: "Slots in the cluster whose counts are incomplete until a failed node returns.",
+			help: "Slots that lack some counts, because only a failed node has them.",
 			labels: []label{
 				{"node", "the failed node"},
-				{"counts", "`all` if all counts are missing, and `last` if only the latest requests may be missing"},
+				{"counts", "`all` if the slots lack everything, and `last` if they may lack only the latest requests"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
@@ -651,7 +655,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_slots_given_up_total", kind: counter,
-			help: "Slots whose counts were permanently lost during the cluster's lifetime.",
+			help: "Slots whose counts were permanently lost, since the cluster was created.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
 		},
 		{
@@ -666,7 +670,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_zone_holds_majority", kind: gauge,
-			help:   "1 if losing all nodes in this --failure-zone would leave no majority of voters.",
+			help:   "1 if losing all nodes in `zone` (see --failure-zone) would leave no majority of voters.",
 			labels: []label{{"zone", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
@@ -681,7 +685,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
-			help: "Unix time of the last complete backup taken through this node, or 0. For the cluster's last " +
+			help: "Unix time of the last complete backup requested from this node, or 0. For the cluster's last " +
 				"backup, take the maximum over all nodes.",
 			labels: []label{{"cluster_id", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -703,13 +707,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_written_buckets_total", kind: counter,
+			// Only writes to the journal count, here and in the next metric.
 			// A busy bucket is written once a second, or up to 20 times a second with --sync always.
-			help: "Changed buckets appended to the node's journal file.",
+			help: "Changed buckets that the node wrote to disk.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBuckets }),
 		},
 		{
 			name: "rlserver_disk_written_bytes_total", kind: counter,
-			help: "Bytes of changed buckets appended to the node's journal file.",
+			help: "Bytes that the node wrote to disk for changed buckets.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBytes }),
 		},
 		{
@@ -720,7 +725,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_disk_saves_total", kind: counter,
 			// It does so after startup, to shorten the journal, and for RL.SAVE.
-			help: "Times that the node wrote all its buckets to disk.",
+			help: "Times that the node saved all its buckets at once.",
 			read: scalar(func(r *reading) uint64 { return r.Disk.Saves }),
 		},
 		{

@@ -37,7 +37,7 @@ func (c *Config) flags() *flag.FlagSet {
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
 	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, with --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
-		"comma-separated host `names` that the admin port accepts in URLs, besides localhost and its own address")
+		"comma-separated host `names` by which you may reach the admin port, besides localhost and the port's address")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
 	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, with --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
@@ -53,8 +53,8 @@ func (c *Config) flags() *flag.FlagSet {
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
 	fs.StringVar(&c.aclFile, "acl-file", "",
-		"`file` with users and their rights. Leave out the user default or admin if a flag sets that user's "+
-			"password")
+		"`file` with users and their rights. If a flag sets the password of the user default or admin, the file "+
+			"must not list that user")
 	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
 		"let callers without a password send checks to --http-addr and --grpc-addr. Such callers can use up "+
 			"anybody's quota, so let only your proxies reach these ports")
@@ -62,7 +62,7 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.StringVar(&c.tlsCert, "tls-cert", "", "PEM `file` with the server certificate and its intermediates")
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
 	fs.StringVar(&c.tlsCA, "tls-ca", "",
-		"PEM `file` with certificate authorities. If it is set, callers need a certificate from one of them")
+		"PEM `file` with certificate authorities. Callers must then show a certificate signed by one of them")
 	fs.Var((*Duration)(&c.HandshakeTimeout), "handshake-timeout", "`time` limit for a caller's TLS handshake")
 
 	c.Cluster.flags(fs)
@@ -70,26 +70,28 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.Var((*syncValue)(&c.Sync), "sync", "`when` changed buckets reach the disk: within a time such as 1s, "+
 		"always (before the reply), or off (when the operating system chooses)")
 	fs.Var(&c.DiskReserve, "disk-reserve",
-		"free `bytes` on disk below which the node stops saving buckets, so that it can still save policies")
+		"`bytes` of disk space kept for saving policies. With less free space, the node stops saving buckets")
 
-	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. Beyond that, the node evicts buckets")
+	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. When this memory is full, the "+
+		"node evicts buckets")
 	fs.Var((*Bool)(&c.HugePages), "huge-pages",
-		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but delays the slowest "+
-			"replies on some virtual machines")
+		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but some virtual machines "+
+			"then delay occasional replies")
 	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "`time` after which an unused bucket is deleted, if its "+
 		"count is zero")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
-		"highest `number` allowed as a limit with the algorithm sliding-log. It also caps each bucket's "+
-			"unsettled reservations")
+		"highest limit that the algorithm sliding-log accepts, and the highest `number` of unsettled "+
+			"reservations in one bucket")
 
 	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients,
-		"maximum `number` of Redis, HTTP and gRPC connections together. The system's limit on open files may "+
-			"lower it")
+		"maximum `number` of Redis, HTTP and gRPC connections together. rlserver lowers this number if the "+
+			"system allows too few open files")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
-		"maximum `number` of connections that one address may hold without logging in; 0 means unlimited")
+		"maximum `number` of connections from one IP address that have not logged in; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
-	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for receiving the rest of a partial command or request")
+	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for a caller to finish sending a "+
+		"command or request")
 	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
 	fs.Var((*Duration)(&c.GRPCMaxAge), "grpc-max-connection-age",
 		"`time` after which the node asks a gRPC caller to reconnect, so that callers find new nodes; 0 means "+
@@ -106,10 +108,11 @@ func (c *Config) flags() *flag.FlagSet {
 	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "`number` of replies that the node collects for one "+
 		"connection before it must send them")
 
+	// Where this flag has no effect, connections are served as with 0.
 	fs.Var(&c.loops, "loops",
 		"`number` of threads that serve Redis connections. The value auto means one for every two usable cores. "+
-			"With 0, each connection gets its own Go thread (goroutine). TLS connections, --sync always and "+
-			"systems other than Linux behave as with 0")
+			"With 0, each connection gets its own goroutine. The flag has no effect on TLS connections, with "+
+			"--sync always, or outside Linux")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -129,19 +132,19 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.join, "join", "",
 		"comma-separated bus `addresses` of nodes in the cluster to join. One address is enough")
 	fs.StringVar(&c.peers, "peers", "",
-		"comma-separated bus `addresses` of all nodes that create a cluster together, including this one. Give "+
-			"each of them the same list")
+		"comma-separated bus `addresses` of all nodes that create a cluster together, including this node. Give "+
+			"all these nodes the same list")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
-		"`number` of nodes that create a new cluster: 1, or the number of addresses in --peers. Only a node's "+
-			"first start needs this flag")
+		"`number` of nodes that create a new cluster. Use the number of addresses in --peers, or 1 without "+
+			"--peers. Only a node's first start needs this flag")
 	IntVar(fs, &c.Voters, "voters", 3,
-		"`number` of voters. If a voter stops or fails, another node becomes a voter")
+		"`number` of voters, the nodes that elect the leader")
 	fs.StringVar(&c.FailureZone, "failure-zone", "",
 		"`name` of this node's zone, a group of nodes that may fail together. The cluster puts a slot's owner "+
-			"and replica into different zones, and spreads the voters over the zones")
+			"and replica into different zones")
 	fs.Var((*Bool)(&c.TrustClock), "trust-clock",
-		"trust the system clock, even if saved data or other nodes show another date. Remove the flag after one "+
-			"start, because a wrong clock can erase counts")
+		"accept this machine's date, even if saved data or other nodes disagree. Use the flag for one start "+
+			"only, because a wrong clock can erase counts")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
 		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
 		"let a node with an empty --dir replace the stopped node of the same name")
@@ -149,27 +152,25 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"`time` after which the leader removes a stopped node that the cluster no longer needs; 0 means never")
 	c.AutoDrain = true
 	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
-		"let the leader move the slots away from a node that stays slow. Setting false on one node turns this "+
-			"off for the whole cluster")
+		"let the leader move the slots away from a node that stays slow. If you set false on any node, the "+
+			"leader never does this")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
-		"`file` whose first line is the secret that all nodes share, at least 16 bytes long. Without this flag "+
+		"`file` whose first line is the nodes' shared secret (at least 16 bytes). Without this flag "+
 			"or --bus-cert, the node cannot connect to other nodes")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1,
 		"`factor` from 1 to 10 that lengthens the timeouts between nodes, for slow networks")
 	fs.Var((*Bool)(&c.Redirect), "redirect",
-		"reply with the address of the bucket's owner (MOVED), instead of forwarding the check. Callers then "+
+		"when another node owns a bucket, reply with that node's address (MOVED) instead of forwarding the "+
+			"check. Callers then "+
 			"need a library for Redis Cluster")
 	fs.StringVar(&c.role, "role", "server", "`role` of this process: server, or gateway (owns no slots and "+
 		"forwards requests to a cluster)")
 	fs.StringVar(&c.gatewayFile, "gateway-secret-file", "",
-		"`file` whose first line is the secret that admits gateways, at least 16 bytes long. Set it on gateways "+
-			"and nodes")
+		"`file` whose first line is the gateways' secret (at least 16 bytes). Gateways and nodes both need this flag")
 	fs.StringVar(&c.busCert, "bus-cert", "",
-		"PEM `file` with a certificate for the bus, in place of the cluster and gateway secrets. The "+
-			"certificate's organizational unit or URI must be rlserver:member on a node, and rlserver:gateway on "+
-			"a gateway")
+		"PEM `file` with a certificate that identifies this node or gateway on the bus, instead of a shared secret")
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
-	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the CAs that sign the bus certificates")
+	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the authorities that sign bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local",
 		"`fallback` when a bucket's owner does not answer, unless the policy sets another: open (allow), closed "+
 			"(deny), local (allow a part of the limit) or error (reply with an error)")
