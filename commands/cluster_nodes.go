@@ -10,8 +10,7 @@ func nodeListCommand() Command {
 		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
 		Reply: "an array with one map for each node",
 		Help: []string{
-			"`name` and `id` identify the node. `addr` and `bus_addr` are the addresses of its Redis port and bus " +
-				"port.",
+			"`name` and `id` identify the node. `addr` is its Redis address, and `bus_addr` its bus address.",
 			"`role` is leader, voter or nonvoter. `state` is alive, draining (giving up its slots) or unreachable.",
 			"`slots` is the number of slots that the node owns.",
 		},

@@ -8,8 +8,8 @@ func slotListCommand() Command {
 		Summary:    "Lists the owner and the replica of each range of slots.",
 		Complexity: "O(n) in the ranges",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
-		Reply: "an array of [first slot, last slot, owner, replica, version]. A range's version grows when its owner " +
-			"changes. A missing owner or replica is null",
+		Reply: "an array of [first slot, last slot, owner, replica, version]. The version grows whenever these " +
+			"slots get a new owner. A missing owner or replica is null",
 		Run: func(c *Call) error {
 			ranges := c.d.cfg.Cluster.Slots()
 			c.W.Array(len(ranges))
@@ -56,8 +56,8 @@ func slotRebalanceCommand() Command {
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args:  []Arg{{Name: "what", Type: TypeOneOf, Choices: []string{"ON", "OFF"}}},
 		Reply: "OK",
-		Help: []string{"Even with OFF, other nodes take over the slots of a node that drains, stops or dies. " +
-			"RL.CLUSTER.STATUS shows the setting."},
+		Help: []string{"Even with OFF, other nodes take over the slots of a node that stops, dies or is emptied " +
+			"with RL.NODE.DRAIN. RL.CLUSTER.STATUS shows the setting."},
 		Run: func(c *Call) error {
 			r := c.reader()
 			on := r.option("ON", "OFF") == "ON"

@@ -19,15 +19,16 @@ func allowCommand() Command {
 			"`allowed` is 1 if the request may pass, and 0 for a denial, which charges nothing.",
 			"In the reply, `limit` is the most units that the bucket holds, and `remaining` is how many it has now, "+
 				"rounded down.",
-			"After a denial, `wait_ms` is the time until the same request would be allowed. It is -1 if the cost "+
-				"exceeds what the bucket can hold.",
+			"After a denial, `wait_ms` is the time until the same request would be allowed. `wait_ms` is -1 if "+
+				"the cost exceeds what the bucket can hold.",
 			"For an allowed request, `wait_ms` is normally 0. With ALGO leaky-bucket, the caller must delay the "+
 				"request by `wait_ms`.",
 			"`reset_ms` is the time until the bucket is full.",
 			"Give each limit its own key, such as login:192.0.2.7 and api:192.0.2.7. If you use one key with two "+
 				"limits, neither is enforced correctly.",
-			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. The "+
-				"request's units return when you send END, or one `window` after the last call with that ID.",
+			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. To "+
+				"release its units, send that ID with END. Otherwise, the units return one `window` after the "+
+				"ID's last call.",
 		),
 		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",

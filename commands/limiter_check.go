@@ -17,16 +17,17 @@ func checkCommand() Command {
 		Reply: "an array of ten values: `allowed`, `limit`, `remaining`, `wait_ms`, `reset_ms`, `policy`, `version`, " +
 			"`per_window`, `window_ms` and `source`",
 		Help: slices.Concat([]string{
-			"The section on RL.ALLOW explains the values from `allowed` to `reset_ms`, and the options from COST to " +
-				"ONCE.",
+			"The section on RL.ALLOW explains the reply's first five values, and the options COST, ATMOST, PEEK, " +
+				"ID, END and ONCE.",
 			"In each scope, the most specific matching policy decides. If any of these policies denies the request, " +
 				"no bucket is charged.",
-			"The reply describes one policy. After a denial, that is the denying policy with the longest wait. " +
-				"Otherwise, it is the policy with the lowest percentage of units left.",
-			"`policy`, `version`, `per_window` and `window_ms` are the name, version, limit and window of the policy " +
-				"that the reply describes.",
-			"`source` says who decided. It is 0 for the bucket's owner, 1 for another node that repeated the owner's " +
-				"recent denial, and 2 for the fallback.",
+			"If several policies apply, the reply describes only one. A denial describes the denying policy with " +
+				"the longest wait. An allowed request's reply describes the policy with the lowest percentage of " +
+				"units left.",
+			"In the reply, `policy` and `version` identify a policy. That policy allows `per_window` units in " +
+				"`window_ms` milliseconds.",
+			"`source` says who decided. 0 means the bucket's owner, and 2 means the fallback. 1 means a node " +
+				"that remembered a recent denial, and repeated it without asking the owner.",
 			"If no policy matches, the request is allowed, `policy` is null, and all numbers except `allowed` are 0.",
 			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
 				"it never does.",
@@ -35,11 +36,12 @@ func checkCommand() Command {
 				"record override both options.",
 			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
 			"ATMOST causes an error if policies of several scopes apply.",
-			"In all calls with one ID, send the same TIER, ENDPOINT and other request options, so that the same " +
-				"policies match.",
-			"WITHALGO adds the policy's algorithm to the reply, or null if no limit applies.",
+			"When you settle a reservation, repeat the first call's TIER, ENDPOINT and other request options, so " +
+				"that the same policies match.",
+			"WITHALGO adds the policy's algorithm to the reply.",
 		}),
 		details: []string{
+			"With WITHALGO, the algorithm is null if no limit applies.",
 			"With ATMOST, `allowed` is the whole cost if no policy matches.",
 			"A block does not deny a call with END.",
 			"A policy with COST takes its cost from the ATTR of that name.",

@@ -20,15 +20,16 @@ func explainCommand() Command {
 		Reply: "an array with one map for each scope. The field `scope` names the scope",
 		Help: []string{
 			"The command charges nothing.",
-			"`policy` is the policy that decides in the scope, or null. `why` gives the reason for that choice.",
+			"In each scope's map, `policy` names the policy that would decide, or is null. `why` gives the " +
+				"reason for that choice.",
 			"`candidates` lists the matching policies, the most specific first. A candidate's field `lost` says why " +
 				"another policy won.",
-			"`decision` is the deciding policy's answer, in the format of RL.ALLOW's reply.",
-			"`shadow` is the shadow policy that also counts the request, or null.",
+			"`decision` is the scope's decision, in the format of RL.ALLOW's reply.",
 			"`warnings` lists likely mistakes in the policies.",
-			"`near_misses` lists up to 10 policies that would match except for one condition.",
+			"`near_misses` lists up to 10 policies that almost match: the request fails only one condition.",
 		},
 		details: []string{
+			"`shadow` names the shadow policy that would count the request, or is null.",
 			"`why` also names the policies that would decide if the request had an attribute that it lacks.",
 			"A candidate is a map of `policy`, `version` and `lost`, which is null for the winner. A candidate " +
 				"with a list or a range also has `matched`, the values that match.",

@@ -18,11 +18,12 @@ func inspectCommand() Command {
 			"In the reply, `key` is the bucket's name, `slot` its slot, and `owner` the node that stores it. " +
 				"`algorithm`, `limit`, `window_ms` and `burst` are the bucket's settings.",
 			"`remaining` is the units left, and `reset_ms` the time until the bucket is full.",
-			"`idle_ms` is the time since the last allowed request.",
-			"With POLICY, the argument `key` is a client, and the reply describes its bucket under that policy.",
-			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
+			"With POLICY, the argument `key` is a client, and the reply describes that client's bucket under the " +
+				"named policy.",
 		},
 		details: []string{
+			"During a penalty, the map also has `penalty_ms`, the time until the penalty ends.",
+			"`idle_ms` is the time since the last allowed request.",
 			"During a penalty, the other fields describe the bucket without the penalty, even if the bucket is " +
 				"full.",
 			"POLICY and the other options select a bucket as in RL.RESET. The map then begins with `policy` and " +

@@ -12,13 +12,14 @@ func refundCommand() Command {
 			{Name: "key", Type: TypeKey},
 			{Name: "n", Type: TypeInteger},
 		}, policyArgs()...),
-		Reply: "an array of the units refunded and the units now available. For an unknown key or a full bucket, it " +
+		Reply: "the array [units refunded, units now available]. For an unknown key or a full bucket, the reply " +
 			"is [0, null]",
 		Help: []string{
-			"With POLICY, `key` is a client, and the units go to its bucket under that policy.",
+			"With POLICY, `key` is a client, and the units go to that client's bucket under the named policy.",
 			"The algorithms sliding-window and fixed-window refund only units used in the current window.",
 			"The algorithms leaky-bucket and concurrency refuse refunds.",
-			"A late refund can return units that time has already returned. To avoid that, use a reservation instead.",
+			"Buckets refill over time, so a late refund can give a request's units back a second time. A " +
+				"reservation avoids this.",
 		},
 		details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",

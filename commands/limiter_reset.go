@@ -20,13 +20,14 @@ func resetKeyCommand() Command {
 			"Without POLICY, `key` names a bucket that RL.ALLOW charges.",
 			"With POLICY, `key` is a client, and the command resets the client's bucket and penalty under that " +
 				"policy. If the policy has a bucket for each endpoint or attribute, select one with ENDPOINT or ATTR.",
-			"`POLICY *` resets the client's buckets under all policies. It skips buckets that clients share, and " +
-				"policies that count by an endpoint or attribute that you did not pass.",
+			"`POLICY *` resets the client's buckets under all policies. Buckets that several clients share are " +
+				"skipped. A bucket for one endpoint or attribute is reset only if you pass that ENDPOINT or ATTR.",
 			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that Envoy domain. RL.TOP lists such names.",
-			"No reset lifts a block. Delete the block with RL.POLICY.DEL.",
-			"After a reset, other nodes may repeat an earlier denial for up to one second.",
+			"A blocked client stays blocked until you delete the block with RL.POLICY.DEL or the block expires.",
+			"In a cluster, nodes remember a denial for up to one second. So a client may still be denied for " +
+				"that long after a reset.",
 			"If the error says \"outcome unknown\", repeat the reset.",
-			"To reset a bucket that clients share, a user needs access to all keys (`~*`).",
+			"A user who is restricted to certain keys cannot reset a bucket that clients share.",
 		},
 		details: []string{
 			"APIKEY selects the client as in RL.CHECK.",

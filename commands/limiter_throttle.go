@@ -20,16 +20,18 @@ func throttleCommand() Command {
 			{Name: "period", Type: TypeInteger},
 			{Name: "quantity", Type: TypeInteger, Optional: true},
 		},
-		Reply: "an array of five integers: `limited`, the bucket's size, the units left, `retry_after` and `reset`",
+		Reply: "an array of five integers: `limited`, `limit`, `remaining`, `retry_after` and `reset`",
 		Help: []string{
 			"The bucket regains `count` units in `period` seconds, and holds at most `max_burst` + 1 units.",
-			"`quantity` is the request's cost, 1 by default. A quantity of 0 only reads the bucket.",
-			"`limited` is 1 for a denial, and otherwise 0.",
+			"`quantity` is the request's cost, 1 by default.",
+			"`limited` is 1 for a denial, and otherwise 0. `limit` is the bucket's size, and `remaining` is the " +
+				"units left.",
 			"`retry_after` is the seconds until a denied request would pass. It is -1 if the request is allowed, or " +
 				"can never pass.",
 			"`reset` is the seconds until the bucket is full.",
 		},
 		details: []string{
+			"A quantity of 0 only reads the bucket.",
 			"The command uses the same token bucket as `RL.ALLOW key count period max_burst+1`.",
 			"`retry_after` and `reset` are rounded up.",
 		},

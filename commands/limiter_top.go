@@ -26,13 +26,15 @@ func topCommand() Command {
 			"`n` is the number of buckets, from 1 to 100. By default, the command lists the 10 most denied.",
 			"The counts of denials or requests cover the last one to two minutes. They are estimates, which may be " +
 				"too low but never too high.",
-			"Without POLICY, the command lists only this node's buckets that RL.ALLOW charges.",
+			"Without POLICY, the command lists only the buckets that RL.ALLOW has created on this node.",
 			"With POLICY, the command lists that policy's buckets in the whole cluster. `POLICY *` covers all " +
 				"policies and domains, and `POLICY envoy:DOMAIN` covers one Envoy domain.",
-			"The counts omit nodes that do not answer within 500 ms. With POLICY and WITHNODES, the reply is three " +
-				"lists: the entries, the nodes that answered, and those that did not.",
+			"With POLICY, this node collects counts from the other nodes, and skips those that do not answer " +
+				"within 500 ms.",
 		},
 		details: []string{
+			"With POLICY and WITHNODES, the reply is three lists: the entries, the nodes that answered, and " +
+				"those that did not.",
 			"With POLICY, the counts are summed over all nodes and gateways. A shadow policy shows whom it would " +
 				"deny.",
 			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. A value in a " +

@@ -17,23 +17,25 @@ func usageCommand() Command {
 		Args:  usageForm.declare(),
 		Reply: "an array with one map for each policy. The field `policy` names the policy",
 		Help: []string{
-			"The command charges nothing, so COST, ATMOST, PEEK, ID and END have no effect.",
-			"`limit` is the most units that the bucket holds, or 0 for a block. `limit` includes any grant, but no " +
-				"overage. `granted` is the grant's units.",
-			"`used` is the client's count. An overage or a change to a smaller plan can make it exceed `limit`.",
-			"`remaining` is the part of `limit` that is available now. It is 0 during a penalty.",
+			"The command charges nothing.",
+			"`limit` is the most units that the bucket holds, or 0 for a block. `limit` includes the units of a " +
+				"grant, which `granted` shows separately. `limit` does not include an overage.",
+			"`used` is the client's count. `used` can exceed `limit`, for example after a change to a smaller " +
+				"plan, or with an overage.",
+			"`remaining` is the units left in the bucket, or 0 during a penalty.",
 			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
-			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is the " +
-				"units used beyond the limit. `overage` is how many such units the policy allows, or -1 for " +
-				"unlimited.",
-			"ALL also lists the client's buckets under policies for other endpoints, but omits buckets that clients " +
-				"share.",
+			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is " +
+				"the units used beyond the limit. `overage` is the most that the policy permits beyond the " +
+				"limit, or -1 for unlimited.",
+			"With ALL, the reply lists the client's buckets for every endpoint, but no bucket that several " +
+				"clients share.",
 			"PREVIOUS adds the map `previous`, which describes a quota's previous window. The map is null if the " +
 				"client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
-			"The reply leaves out shadow policies, exemptions, and the policies that an exemption lifts.",
+			"The reply omits shadow policies, exemptions, and limits from which the client is exempt.",
 		},
 		details: []string{
+			"COST, ATMOST, PEEK, ID and END have no effect.",
 			"For a block, `reset_ms` is the time until the block expires, or -1.",
 			"Without ALL, `price` appears if the policy has COST price and a price matches the request. It is the " +
 				"price's units.",

@@ -21,7 +21,9 @@ func policyGetCommand() Command {
 			"Most values are strings. An option without a value, such as `exempt`, appears as 1. `attr` is an array " +
 				"of [name, pattern], and `expires` is a time in UTC.",
 			"`client`, `tier` and `endpoint` are arrays if they have several values.",
-			"With BRIEF, the reply may show only the first addresses of a long list.",
+		},
+		details: []string{
+			"With BRIEF, a block or an exemption with a long list of addresses may show only the first ones.",
 		},
 		Run: func(c *Call) error {
 			view, err := c.d.engine.Policies()

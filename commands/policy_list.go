@@ -7,7 +7,7 @@ func policyListCommand() Command {
 		Complexity: "O(count) per call",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
 		Args:  pageArgs(),
-		Reply: "an array of the next page's cursor and this page's policies, each in the format of RL.POLICY.GET",
+		Reply: "the array [next cursor, policies]. Each policy has the format of RL.POLICY.GET",
 		Help:  pageHelp(),
 		details: []string{
 			"CURSOR 0 also starts a listing.",

@@ -18,6 +18,9 @@ func policySetCommand() Command {
 		Reply: "the policy's version, which changes only if the content changes",
 		Help:  policySetHelp(),
 		details: []string{
+			"With `COST price`, a cost that the check names replaces the price.",
+			"OVERAGE needs ALGO fixed-window and a WINDOW of 1d or more.",
+			"PREFETCH needs ALGO token-bucket and a WINDOW of at most 1m.",
 			"Options may come in any order.",
 			"In ENDPOINT, a `*` may also match the rest of a segment, as in /login*.",
 			"LIMIT plus OVERAGE must not exceed 1000000000000.",
@@ -53,8 +56,8 @@ func policySetHelp() []string {
 	help := []string{
 		"An omitted option gets its default. Each option takes one value, except that ATTR takes two, and FORCE, " +
 			"EXEMPT and PREFETCH take none.",
-		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. An exemption or a price takes neither " +
-			"option.",
+		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. Exemptions and prices take neither LIMIT " +
+			"nor WINDOW.",
 		"Repeat CLIENT, TIER, ENDPOINT or ATTR to match any of several values.",
 	}
 	for _, word := range policy.Words() {

@@ -20,8 +20,8 @@ func recordGetCommand() Command {
 				"billing date) and `grants` appear only if they are set.",
 			"`attr` is an array of [name, value], and `api_key_hash` is an array of the API keys' SHA-256 hashes in " +
 				"hex.",
-			"`grants` has a map for each current grant, with the fields `bucket` (by default the policy's name), " +
-				"`units` and `end_ms` (in Unix milliseconds).",
+			"`grants` has a map for each current grant. `units` is the grant's size, and `end_ms` its end in " +
+				"Unix milliseconds. `bucket` is the policy's name, or its option BUCKET if set.",
 		},
 		Run: runRecordGet,
 	}

@@ -17,14 +17,15 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "two numbers: the units of the grant that this one replaces, and the window's end in Unix milliseconds",
+		Reply: "two numbers. The first is the units of the client's earlier grant in this window, or 0. The " +
+			"second is the window's end in Unix milliseconds",
 		Help: []string{
-			"A grant replaces the previous one, so a retry is safe. Granting 0 units removes the grant. The client " +
-				"needs no record.",
-			"POLICY names a fixed-window policy that has one bucket for each client. The grant also applies to " +
-				"policies that share this policy's counts (option BUCKET).",
+			"A new grant replaces the client's earlier grant, so a retry is safe. Granting 0 units removes the " +
+				"grant. The client needs no record.",
+			"POLICY names a fixed-window policy that has one bucket for each client.",
 		},
 		details: []string{
+			"The grant also applies to policies that share their counts with the named policy (option BUCKET).",
 			"The server logs a warning if the client has no record, or if none of its requests can match such a " +
 				"policy.",
 			"POLICY may also name the BUCKET of such policies.",

@@ -14,7 +14,7 @@ func recordListCommand() Command {
 		Complexity: "O(count) per call, plus the skipped records that begin like one of the user's key patterns",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.client.list"),
 		Args:  pageArgs(),
-		Reply: "an array of the next page's cursor and this page's records, each in the format of RL.CLIENT.GET",
+		Reply: "the array [next cursor, records]. Each record has the format of RL.CLIENT.GET",
 		Help: []string{
 			"The section on RL.POLICY.LIST explains CURSOR, MATCH and COUNT.",
 			"A user who is restricted to certain clients sees only those clients' records.",

@@ -27,15 +27,16 @@ func recordSetCommand() Command {
 		Help: []string{
 			"TIER and ATTR override the tier and attributes that a check reports. A record cannot set the attributes " +
 				"`address` and `host`.",
-			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds a key by its " +
-				"hash, and DELKEY revokes a key by its hash. Adding another client's key is an error.",
-			"ANCHOR is the billing date, such as 2026-01-05. The client's monthly and yearly windows begin on that " +
-				"date, in each policy's time zone.",
+			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds an API key " +
+				"by its hash, and DELKEY revokes one by its hash. Adding another client's API key is an error.",
+			"ANCHOR is the billing date, such as 2026-01-05. The client's monthly windows then begin on every " +
+				"5th, and yearly windows on January 5.",
 			"To remove the tier, the billing date or an attribute, give it an empty value.",
 			"REPLACE removes everything that the command does not name, including API keys.",
 			"IFVERSION changes the record only if its current version is `version`.",
 		},
 		details: []string{
+			"The windows follow each policy's time zone.",
 			"The server replies when a majority of the voters has the record on disk. After an error nothing has " +
 				"changed, unless the error says that the outcome is unknown.",
 			"ANCHOR applies only to policies that count by client.",

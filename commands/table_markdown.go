@@ -18,26 +18,29 @@ func pageSections() []pageSection {
 	return []pageSection{
 		{GroupDecision, "Decisions", "In this section, `[request options]` stands for these options of [RL.CHECK](#rlcheck):\n\n" +
 			"    " + requestOptions()},
-		{GroupPolicies, "Policies", "Any node accepts these commands for [policies](policies.md). A user's key patterns do not restrict them."},
-		{groupRecords, "Client records", "Any node accepts these commands for [records and grants](records.md). " +
-			"A gateway only reads records.\nThe client's name must match the user's key patterns."},
+		{GroupPolicies, "Policies", "You can send the commands for [policies](policies.md) to any node. They " +
+			"work on all policies, even for a user who is restricted to certain keys."},
+		{groupRecords, "Client records", "You can send the commands for [records and grants](records.md) to any " +
+			"node. A gateway only reads records.\nA user who is restricted to certain clients can name only " +
+			"those clients."},
 		{GroupNodes, "Nodes and slots", "A server without a [cluster](cluster.md) reports itself as the only node, " +
 			"and refuses changes to the cluster."},
-		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which `RL.HELP " +
-			"command` explains. Some subcommands exist\nonly for compatibility, and do nothing. A subcommand that is " +
-			"not listed needs the same category as its command."},
+		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which " +
+			"`RL.HELP command` explains. Some subcommands exist\nonly for compatibility, and do nothing. A " +
+			"subcommand has its command's permission category, such as @connection, unless it is listed " +
+			"separately."},
 		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and uses one timestamp for " +
 			"all of them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that owns " +
 			"its keys. Otherwise, other connections' commands can run in the middle of it.\n`RL.HELP MULTI` lists " +
 			"the other cases in which that can happen."},
-		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the time " +
-			"until a bucket is full, and DEL refills it.\nDBSIZE and FLUSHALL cover only this node's buckets that " +
-			"RL.ALLOW charges."},
+		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the " +
+			"time until a bucket is full, and DEL refills it.\nDBSIZE counts, and FLUSHALL resets, only the " +
+			"buckets that RL.ALLOW has created on this node."},
 		{GroupServer, "Server", "The server identifies itself as Redis " + RedisVersion + "."},
 		{GroupCluster, "Cluster", "A gateway, or a server without a cluster, answers the following commands with an " +
 			"error."},
-		{GroupPubSub, "Publish and subscribe", "Callers cannot publish. The server sends only Redis Sentinel's messages `+sdown` and\n" +
-			"`+switch-master`, which tell subscribers to switch to another node."},
+		{GroupPubSub, "Publish and subscribe", "Callers cannot publish. The server publishes only `+sdown` and " +
+			"`+switch-master`.\nAs in Redis Sentinel, these messages tell subscribers to switch to another node."},
 	}
 }
 
@@ -51,7 +54,7 @@ func Markdown(w io.Writer) error {
 These commands work on the Redis port. ` + "`RL.HELP command`" + ` also explains rare cases and further fields.
 
 Command names are case-insensitive. Keys and values may hold any bytes. In protocol version 2 (RESP2), a map arrives as an
-array of alternating names and values. An invalid argument causes an error that names it, and changes nothing.
+array of alternating names and values. A command with an invalid argument changes nothing, and the error names that argument.
 If your library cannot send a command name with two dots, omit the second dot, as in RL.POLICYSET.
 
 A command's [category](../operating/security.md#the-acl-file), such as @admin, determines which users may run it.

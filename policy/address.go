@@ -54,8 +54,8 @@ func (r *Rule) needsAddress() bool {
 }
 
 func prefixWord(name, version string, bits int64, field func(*Policy) *int64) Word {
-	help := fmt.Sprintf("is a prefix length from 1 to %[2]d. The policy counts each %[1]s network of that size as "+
-		"one address", version, bits)
+	help := fmt.Sprintf("is a prefix length from 1 to %[2]d. %[1]s addresses that share that many leading bits "+
+		"count as one address", version, bits)
 	return numberWord(name, help, 1, bits, field)
 }
 

@@ -19,8 +19,9 @@ const minFairBurst = 10
 func fairWord() Word {
 	return Word{
 		Name: "FAIR", Field: "fair", Values: 1, List: true,
-		Help: "makes a shared token bucket deny its busiest clients first when it runs low. Its value is `client`, " +
-			"or comma-separated attributes that tell clients apart",
+		Help: "is for a token bucket that many clients share. When few units are left, `FAIR client` denies the " +
+			"busiest clients first. To compare teams instead, name attributes, as in `FAIR team` or `FAIR " +
+			"org,team`",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Fair = splitNames(values[0])
 			return nil

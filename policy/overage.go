@@ -13,8 +13,7 @@ const unlimited = "unlimited"
 func overageWord() Word {
 	return Word{
 		Name: "OVERAGE", Field: "overage", Values: 1, Number: true,
-		Help: "is the units that a client may use beyond LIMIT, or `" + unlimited + "`. It needs ALGO fixed-window " +
-			"and a WINDOW of 1d or more",
+		Help: "is how many units a client may use beyond a quota's LIMIT. The value is a number or `" + unlimited + "`",
 		Set: func(p *Policy, values [][]byte) error {
 			if strings.EqualFold(string(values[0]), unlimited) {
 				p.Overage = limit.UnlimitedOverage

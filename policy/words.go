@@ -50,28 +50,29 @@ func Words() []Word {
 			choiceWord("ONERROR", "on_error", "selects the fallback for when the bucket's owner does not answer. "+
 				"`open` allows the request, `closed` denies it, and `error` returns an error. `local` lets each node "+
 				"allow a part of the limit. The server's flag --on-error sets the default", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
-		choiceWord("ONLOSS", "on_loss", "says what happens if a node's failure may have lost counts. With `keep`, a "+
-			"bucket continues from its last known count. With `empty`, the bucket loses all its units", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		flagWord("FORCE", "is required with `ONLOSS empty` (which empties buckets after a failure) if a bucket takes "+
-			"over an hour to refill", func(p *Policy) *bool { return &p.Force }),
+		choiceWord("ONLOSS", "on_loss", "says how a bucket continues after a node fails, when recent counts may "+
+			"be lost. With `keep`, a bucket continues from its last known count. With `empty`, the bucket loses "+
+			"all its units", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
+		flagWord("FORCE", "confirms that you want `ONLOSS empty`, which empties buckets after a failure. FORCE "+
+			"is required if a bucket takes over an hour to refill", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "says whether the policy decides (`enforce`), only counts (`shadow`), or is "+
 			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
-		textWord("COST", "names the attribute from which this policy reads a request's cost. If a check lacks that "+
-			"attribute, the policy charges the check's own COST. With `COST price`, a check that names no cost is "+
-			"charged the PRICE of a matching policy", func(p *Policy) *string { return &p.Cost }),
-		textWord("ANCHOR", "aligns fixed windows to a time in the policy's time zone. With 2026-01-05 or "+
-			"2026-01-05T09:00, monthly windows begin on every 5th", func(p *Policy) *string { return &p.Anchor }),
+		textWord("COST", "names the attribute from which this policy reads a request's cost. With `COST tokens`, "+
+			"a check with `ATTR tokens 50` costs 50 units. A check without that attribute has its usual cost. "+
+			"`COST price` makes the policy charge the costs that other policies set with PRICE", func(p *Policy) *string { return &p.Cost }),
+		textWord("ANCHOR", "sets when fixed windows begin, in the policy's time zone. With `ANCHOR "+
+			"2026-01-05T09:00`, monthly windows begin on every 5th at 09:00. The time is optional", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
-		flagWord("EXEMPT", "makes the policy an exemption, which lifts every limit but no block. An exemption with "+
-			"SCOPE instead lifts that scope's limits and blocks", func(p *Policy) *bool { return &p.Exempt }),
+		flagWord("EXEMPT", "frees the matching requests from all limits, but not from blocks. With SCOPE, EXEMPT "+
+			"frees them from both limits and blocks, but only in that scope", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
 		textWord("BUCKET", "is the name under which the policy keeps its counts. Policies with the same BUCKET share "+
 			"their counts. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
-		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely ask "+
-			"its owner. PREFETCH needs ALGO token-bucket and a WINDOW of at most 1m", func(p *Policy) *bool { return &p.Prefetch }),
+		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely "+
+			"need to ask the bucket's owner", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),
 		priceWord(),
 		fairWord(),
@@ -196,9 +197,9 @@ func choiceWord[T ~uint8](name, field, help string, choices []string, target fun
 func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
-		Help: fmt.Sprintf("takes a name and a pattern, and restricts the policy to requests whose attribute fits the "+
-			"pattern. In a pattern, `*` matches any bytes, and `?` one byte. A pattern may also be a range such as "+
-			"192.0.2.0/24. A policy can name %d different attributes", MaxAttrs),
+		Help: fmt.Sprintf("takes a name and a pattern, and restricts the policy to requests whose attribute fits "+
+			"the pattern. In a pattern, `*` matches any bytes, and `?` one byte. A pattern may also be an "+
+			"address range such as 192.0.2.0/24. A policy can name at most %d different attributes", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil

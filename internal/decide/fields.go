@@ -134,13 +134,14 @@ func makeFields() []Field {
 		},
 		{
 			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
-			Help: "URI is the path and query as the visitor sent them, optionally after a method. Unlike ENDPOINT, " +
-				"URI also matches other spellings, so a policy for /login covers /LOGIN/.",
+			Help: "URI is the path and query as the visitor sent them, optionally after a method. rlserver " +
+				"matches a URI loosely: a policy for /login applies to `URI /LOGIN/`, but not to `ENDPOINT " +
+				"/LOGIN/`.",
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS lists up to 16 further paths, separated by spaces, whose policies also apply. With `URI " +
-				"/api/login ALIAS /login`, the policies for both paths apply.",
+			Help: "ALIAS gives the request up to 16 additional paths, separated by spaces. With `URI /api/login " +
+				"ALIAS /login`, the policies for both paths apply.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
@@ -173,15 +174,16 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID replaces the request's " +
-				"cost: COST 5 and then COST 8 charge 8 in all. The later call is always allowed, even if it causes " +
-				"debt.",
+			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID corrects the cost. " +
+				"For example, COST 5 followed by COST 8 charges 8 units in total. The later call is always " +
+				"allowed, even if it causes debt.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
-			Help: "END settles the request that ID names, with COST as its final cost. A retry within 10 seconds " +
-				"gets the same reply. Without END, an ID expires 10 minutes after its last call.",
+			Help: "END marks the last call with an ID, and that call's COST is the request's final cost. " +
+				"Repeating that call within 10 seconds returns the same reply. Without END, rlserver forgets an " +
+				"ID 10 minutes after its last use.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
@@ -191,9 +193,9 @@ func makeFields() []Field {
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE lets no request of this key start for `duration`, and charges nothing. Only RL.RESET ends a " +
-				"pause early. PAUSE needs the algorithm token-bucket or leaky-bucket, and allows no other option " +
-				"except ALGO.",
+			Help: "PAUSE holds back all of the key's requests for `duration`, and charges nothing. Only RL.RESET " +
+				"ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket, and can be combined " +
+				"only with the option ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
