@@ -126,8 +126,8 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the name of a policy that is not for a single client. Of the "+
-		"policies in use, only the alphabetically first %d appear", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("the policy's name. Policies that name one client are left out. Of the "+
+		"others in use, only the alphabetically first %d appear", maxLabelled)}
 	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
@@ -193,10 +193,10 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units that this node tried to refund for denied requests. For example, one policy charged a " +
-				"request that another policy denied.",
-			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill anyway), `lost` (the units " +
-				"stay charged) or `unknown` (the owner did not reply)"}},
+			help: "Units that this node tried to refund for denied requests. A refund is due if one policy has charged a " +
+				"request, and another policy then denies it.",
+			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill, so no refund was sent), `lost` (the refund " +
+				"failed) or `unknown` (the owner did not reply)"}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
@@ -644,7 +644,7 @@ func metrics() []metric {
 			help: "Slots that lack some counts, because only a failed node has them.",
 			labels: []label{
 				{"node", "the failed node"},
-				{"counts", "`all` if the slots lack everything, and `last` if they may lack only the latest requests"},
+				{"counts", "`all` if no count has survived, and `last` if only the latest charges may be missing"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {

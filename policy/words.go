@@ -65,8 +65,8 @@ func Words() []Word {
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
-		flagWord("EXEMPT", "frees the matching requests from all limits, but not from blocks. With SCOPE, EXEMPT "+
-			"frees them from both limits and blocks, but only in that scope", func(p *Policy) *bool { return &p.Exempt }),
+		flagWord("EXEMPT", "frees the matching requests from all limits, but not from blocks. If you also set SCOPE, "+
+			"EXEMPT instead lifts the limits and blocks of that one scope", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
 		textWord("BUCKET", "is the name under which the policy keeps its counts. Policies with the same BUCKET share "+

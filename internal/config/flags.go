@@ -35,13 +35,13 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.StringVar(&c.TLSAddr, "tls-addr", "", "`address` of a second Redis port, which uses TLS")
 	fs.StringVar(&c.AdminAddr, "admin-addr", "127.0.0.1:8379",
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
-	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, with --tls-cert")
+	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
 		"comma-separated host `names` by which you may reach the admin port, besides localhost and the port's address")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
-	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, with --tls-cert")
+	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
-	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "use TLS on the gRPC port, with --tls-cert")
+	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "use TLS on the gRPC port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.NodeName, "node-name", "", "`name` of this node in replies and logs (default: the host name)")
 
 	fs.Var(&c.password, "password",
@@ -135,7 +135,7 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"comma-separated bus `addresses` of all nodes that create a cluster together, including this node. Give "+
 			"all these nodes the same list")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
-		"`number` of nodes that create a new cluster. Use the number of addresses in --peers, or 1 without "+
+		"`number` of nodes to wait for before a new cluster forms. Use the number of addresses in --peers, or 1 without "+
 			"--peers. Only a node's first start needs this flag")
 	IntVar(fs, &c.Voters, "voters", 3,
 		"`number` of voters, the nodes that elect the leader")

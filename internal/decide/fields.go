@@ -140,7 +140,7 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS gives the request up to 16 additional paths, separated by spaces. With `URI /api/login " +
+			Help: "ALIAS lists up to 16 further paths whose policies also apply, separated by spaces. With `URI /api/login " +
 				"ALIAS /login`, the policies for both paths apply.",
 		},
 		{
@@ -188,7 +188,7 @@ func makeFields() []Field {
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.Once },
-			Help: "ONCE makes a request with an ID safe to retry, and needs no END. If the request is allowed, a retry " +
+			Help: "With ONCE and an ID, you can safely retry a request, and need not send END. If the request is allowed, a retry " +
 				"within 10 seconds gets the same reply, and is not charged.",
 		},
 		{
