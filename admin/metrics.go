@@ -126,8 +126,8 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the policy's name. Policies that name one client are left out. Of the "+
-		"others in use, only the alphabetically first %d appear", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("the policy's name. Policies that name one client are left out. At most %d "+
+		"policies that have decided requests appear, in alphabetical order", maxLabelled)}
 	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
@@ -146,7 +146,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Requests allowed or denied, on all ports. Checks that only look (PEEK) are left out.",
+			help: "Requests allowed or denied, on all ports. Checks with the option PEEK, which charges nothing, are left out.",
 			labels: []label{
 				{"algorithm", "the limit's algorithm. For blocks and exemptions, it is always `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
@@ -195,8 +195,8 @@ func metrics() []metric {
 			name: "rlserver_give_back_units_total", kind: counter,
 			help: "Units that this node tried to refund for denied requests. A refund is due if one policy has charged a " +
 				"request, and another policy then denies it.",
-			labels: []label{{"outcome", "`returned`, `expired` (the bucket was about to refill, so no refund was sent), `lost` (the refund " +
-				"failed) or `unknown` (the owner did not reply)"}},
+			labels: []label{{"outcome", "`returned`, `expired` (no refund was needed, because the units were about to " +
+				"return), `lost` (the refund failed) or `unknown` (the owner did not reply)"}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
@@ -249,8 +249,8 @@ func metrics() []metric {
 			help: "Replies on the HTTP and gRPC ports. A denial has status 200 in the JSON API, and 429 or 403 in " +
 				"forward-auth.",
 			labels: []label{
-				{"route", "`allow`, `check`, `refund` or `usage` for the JSON API, `forward-auth` for proxies, " +
-					"`envoy-json`, `envoy-grpc` or `ext-authz` for Envoy, or `other`"},
+				{"route", "what the caller used. The JSON API has `allow`, `check`, `refund` and `usage`. Envoy has " +
+					"`envoy-json`, `envoy-grpc` and `ext-authz`. The rest are `forward-auth` and `other`"},
 				{"status", "the HTTP status, or its equivalent for gRPC"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {

@@ -8,7 +8,7 @@ func slotListCommand() Command {
 		Summary:    "Lists the owner and the replica of each range of slots.",
 		Complexity: "O(n) in the ranges",
 		Flags:      FlagReadOnly, Keys: noKeys(), Category: CategoryRead,
-		Reply: "an array of [first slot, last slot, owner, replica, version]. The version grows whenever these " +
+		Reply: "one array for each range: [first slot, last slot, owner, replica, version]. The version grows whenever these " +
 			"slots get a new owner. A missing owner or replica is null",
 		Run: func(c *Call) error {
 			ranges := c.d.cfg.Cluster.Slots()

@@ -28,7 +28,7 @@ func allowCommand() Command {
 				"limits, neither is enforced correctly.",
 			"With ALGO concurrency, at most `limit` units are in use at once. Each request needs an ID. To "+
 				"release its units, send that ID with END. Otherwise, the units return one `window` after the "+
-				"ID's last call.",
+				"ID was last sent.",
 		),
 		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",

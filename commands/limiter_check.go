@@ -24,7 +24,7 @@ func checkCommand() Command {
 			"If several policies apply, the reply describes only one. A denial describes the denying policy with " +
 				"the longest wait. An allowed request's reply describes the policy with the lowest percentage of " +
 				"units left.",
-			"In the reply, `policy` and `version` identify a policy. That policy allows `per_window` units in " +
+			"`policy` and `version` are the described policy's name and version. That policy allows `per_window` units in " +
 				"`window_ms` milliseconds.",
 			"`source` says who decided. 0 means the bucket's owner, and 2 means the fallback. 1 means a node " +
 				"that remembered a recent denial, and repeated it without asking the owner.",

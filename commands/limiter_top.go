@@ -20,8 +20,8 @@ func topCommand() Command {
 			{Name: "name", Type: TypeString, Token: "POLICY", Optional: true},
 			{Name: "withnodes", Type: TypeToken, Token: "WITHNODES", Optional: true},
 		},
-		Reply: "an array of [key, count] entries, with the highest count first. With POLICY, each entry is [policy, " +
-			"bucket, count]",
+		Reply: "an array of [key, requests] entries, with the most requests first. If you list the buckets of policies, " +
+			"each entry is [policy, bucket, requests]",
 		Help: []string{
 			"`n` is the number of buckets, from 1 to 100. By default, the command lists the 10 most denied.",
 			"The counts of denials or requests cover the last one to two minutes. They are estimates, which may be " +

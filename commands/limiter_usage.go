@@ -27,7 +27,7 @@ func usageCommand() Command {
 			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is " +
 				"the units used beyond the limit. `overage` is the most that the policy permits beyond the " +
 				"limit, or -1 for unlimited.",
-			"With ALL, the reply lists the client's buckets for every endpoint, but no bucket that several " +
+			"ALL lists every bucket that any request of the client would charge, except buckets that several " +
 				"clients share.",
 			"PREVIOUS adds the map `previous`, which describes a quota's previous window. The map is null if the " +
 				"client used nothing in that window.",

@@ -26,11 +26,10 @@ func pageSections() []pageSection {
 		{GroupNodes, "Nodes and slots", "A server without a [cluster](cluster.md) reports itself as the only node, " +
 			"and refuses changes to the cluster."},
 		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which " +
-			"`RL.HELP command` explains. Some subcommands exist\nonly for compatibility, and do nothing. A " +
-			"subcommand has its command's permission category, such as @connection, unless it is listed " +
-			"separately."},
-		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and uses one timestamp for " +
-			"all of them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that owns " +
+			"`RL.HELP command` explains. Some subcommands exist\nonly for compatibility, and do nothing. " +
+			"The permission for CLIENT also covers CLIENT ID and its other subcommands, except those that a list names."},
+		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and no bucket refills " +
+			"between them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that owns " +
 			"its keys. Otherwise, other connections' commands can run in the middle of it.\n`RL.HELP MULTI` lists " +
 			"the other cases in which that can happen."},
 		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the " +
@@ -57,8 +56,8 @@ Command names are case-insensitive. Keys and values may hold any bytes. In proto
 array of alternating names and values. A command with an invalid argument changes nothing, and the error names that argument.
 If your library cannot send a command name with two dots, omit the second dot, as in RL.POLICYSET.
 
-A command's [category](../operating/security.md#the-acl-file), such as @admin, determines which users may run it.
-Every user may run the @connection commands. A user's *key patterns* restrict which keys and clients that user may name.
+Each command needs a [permission](../operating/security.md#the-acl-file), such as @admin. Every user has @connection.
+A user's *key patterns* restrict which keys and clients that user may name.
 `)
 	table := Table()
 	for _, section := range pageSections() {
@@ -84,14 +83,14 @@ func markdownCommands(b *strings.Builder, group []Command) {
 			continue
 		}
 		fmt.Fprintf(b, "\n### %s\n\n    %s\n\n", strings.ToUpper(c.Name), pageSyntax(c))
-		fmt.Fprintf(b, "%s %s (%s)\n\nThe reply is %s.\n",
+		fmt.Fprintf(b, "%s %s It needs the permission %s.\n\nThe reply is %s.\n",
 			strings.ToUpper(c.Name), predicate(c), strings.Join(c.aclNames(), " or "), c.Reply)
 		if len(c.Help) > 0 {
 			fmt.Fprintf(b, "\n- %s\n", strings.Join(c.Help, "\n- "))
 		}
 	}
 	if list != "" {
-		b.WriteString("\n### Changing the cluster\n\nThese commands have the category @admin, and reply OK.\n\n" + list)
+		b.WriteString("\n### Changing the cluster\n\nThese commands need the permission @admin, and reply OK.\n\n" + list)
 	}
 }
 

@@ -59,7 +59,7 @@ func Words() []Word {
 			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
 		textWord("COST", "names the attribute from which this policy reads a request's cost. With `COST tokens`, "+
 			"a check with `ATTR tokens 50` costs 50 units. A check without that attribute has its usual cost. "+
-			"`COST price` makes the policy charge the costs that other policies set with PRICE", func(p *Policy) *string { return &p.Cost }),
+			"The special name `price` makes the policy charge each request's price", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "sets when fixed windows begin, in the policy's time zone. With `ANCHOR "+
 			"2026-01-05T09:00`, monthly windows begin on every 5th at 09:00. The time is optional", func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
