@@ -55,6 +55,9 @@ func (v *View) appendExemptions(p *lookup, picks []Pick) []Pick {
 
 // exempt removes what exemptions lift from the picks after first, and appends those exemptions. The
 // winners are already chosen, so a policy that has lost does not take the place of a lifted one.
+//
+// If a client becomes exempt between a reservation and its settlement, the settlement has no effect, because its
+// policy is lifted too. The estimated cost stays charged.
 func (v *View) exempt(p *lookup, picks []Pick, first int) []Pick {
 	end := len(picks)
 	if picks = v.appendExemptions(p, picks); len(picks) == end {
