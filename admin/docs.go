@@ -57,7 +57,11 @@ func (m *metric) listItem() string {
 	text := m.help
 	for _, l := range m.labels {
 		names = append(names, l.name)
-		if l.values != selfEvident {
+		switch {
+		case l.values == selfEvident:
+		case strings.Contains(l.values, "\n"):
+			text += fmt.Sprintf(" `%s` is %s", l.name, strings.ReplaceAll(l.values, "\n", "\n  - "))
+		default:
 			text += fmt.Sprintf(" `%s` is %s.", l.name, l.values)
 		}
 	}

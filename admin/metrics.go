@@ -22,7 +22,7 @@ const (
 )
 
 // label names a metric label and describes its bounded set of values, in words that follow "NAME is". A label must
-// never contain a rate limit key.
+// never contain a rate limit key. In a metric's last label, further lines of values become a list on the page.
 type label struct{ name, values string }
 
 // selfEvident stands for the values of a label whose name says what they are. The page does not explain such a label.
@@ -126,8 +126,8 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the policy's name. Policies that name one client are left out. At most %d "+
-		"policies that have decided requests appear, in alphabetical order", maxLabelled)}
+	policies := label{"policy", fmt.Sprintf("the policy's name. Policies for a single client, or without "+
+		"decisions, are left out. Of the rest, the alphabetically first %d appear", maxLabelled)}
 	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
@@ -146,7 +146,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decisions_total", kind: counter,
-			help: "Requests allowed or denied, on all ports. Checks with the option PEEK, which charges nothing, are left out.",
+			help: "Requests allowed or denied, on all ports. Checks that only read a bucket (option PEEK) are " +
+				"left out.",
 			labels: []label{
 				{"algorithm", "the limit's algorithm. For blocks and exemptions, it is always `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
@@ -160,14 +161,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. If several requests arrive together, " +
-				"each is recorded with their total time.",
+			help: "Time from reading a request until its reply is ready. If three requests arrive together and " +
+				"take 1 ms in total, each is recorded as 1 ms.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Requests for which this node cannot tell whether they were charged, because the bucket's " +
-				"owner changed or did not reply.",
+			help: "Requests that may or may not have been charged, because the bucket's owner changed or did " +
+				"not reply.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
@@ -186,17 +187,23 @@ func metrics() []metric {
 			name: "rlserver_fallback_units_total", kind: counter,
 			help: "Units that the fallback allowed while a bucket's owner did not answer. The node asks the " +
 				"owner to charge them later.",
-			labels: []label{{"outcome", "`charged`, `dropped` (memory was full, or the node stopped), `reserved` " +
-				"(charged when their reservation is settled), `unknown` (the owner did not confirm) or `waived` " +
-				"(the bucket had refilled or was reset)"}},
+			labels: []label{{"outcome", "one of:" +
+				"\n`charged`: the owner charged them." +
+				"\n`dropped`: memory was full, or this node stopped." +
+				"\n`reserved`: settling their reservation will charge them." +
+				"\n`unknown`: the owner did not confirm." +
+				"\n`waived`: the bucket had refilled or was reset."}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
 			name: "rlserver_give_back_units_total", kind: counter,
 			help: "Units that this node tried to refund for denied requests. A refund is due if one policy has charged a " +
 				"request, and another policy then denies it.",
-			labels: []label{{"outcome", "`returned`, `expired` (no refund was needed, because the units were about to " +
-				"return), `lost` (the refund failed) or `unknown` (the owner did not reply)"}},
+			labels: []label{{"outcome", "one of:" +
+				"\n`returned`: the refund succeeded." +
+				"\n`expired`: the units were about to return anyway." +
+				"\n`lost`: the refund failed." +
+				"\n`unknown`: the bucket's owner did not reply."}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
@@ -208,8 +215,8 @@ func metrics() []metric {
 		{
 			name: "rlserver_stock_units_total", kind: counter,
 			// Units that are neither used nor returned are in stock, or stay charged.
-			help: "Units that this node took in advance from other nodes' buckets, for policies with the " +
-				"option PREFETCH.",
+			help: "Units that this node took in advance from other nodes' buckets, to decide requests locally. " +
+				"The policy option PREFETCH enables this.",
 			labels: []label{{"event", "`prefetched` (taken), `used` or `returned` (given back)"}},
 			read:   byName(func(r *reading) []Count { return r.StockUnits }),
 		},
@@ -220,7 +227,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_logs_too_large_total", kind: counter,
-			help: "Requests that got an error because their sliding-log limit exceeded --max-log.",
+			help: "Requests that got an error because their limit exceeded --max-log, the maximum for the " +
+				"algorithm sliding-log.",
 			read: scalar(func(r *reading) uint64 { return r.LogsTooLarge }),
 		},
 		{
@@ -246,12 +254,12 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_replies_total", kind: counter,
-			help: "Replies on the HTTP and gRPC ports. A denial has status 200 in the JSON API, and 429 or 403 in " +
-				"forward-auth.",
+			help: "Replies on the HTTP and gRPC ports.",
 			labels: []label{
-				{"route", "what the caller used. The JSON API has `allow`, `check`, `refund` and `usage`. Envoy has " +
-					"`envoy-json`, `envoy-grpc` and `ext-authz`. The rest are `forward-auth` and `other`"},
-				{"status", "the HTTP status, or its equivalent for gRPC"},
+				{"route", "`allow`, `check`, `refund` or `usage` for the JSON API. For Envoy, it is " +
+					"`envoy-json`, `envoy-grpc` or `ext-authz`. Otherwise it is `forward-auth` or `other`"},
+				{"status", "the HTTP status, or its equivalent for gRPC. A denial has status 200 in the JSON " +
+					"API, and 429 or 403 in forward-auth"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.Proxies.Replies {
@@ -268,14 +276,17 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy. Each descriptor counts once, and so does each request that policies decide.",
+			help: "Answers to Envoy: one for each descriptor, and one for each request that policies decide.",
 			labels: []label{
-				{"domain", "empty if Envoy names an unknown domain"},
+				{"domain", "the domain's name, or empty for an unknown domain"},
 				// The rules in use are sorted by domain and name, and the first ones appear.
 				{"rule", fmt.Sprintf("the name or position of a rule in the domain's file, or `(policies)` if "+
 					"policies decided. At most %d rules appear", maxLabelled)},
-				{"answer", "`allowed`, `denied`, `shadow_allowed` or `shadow_denied` (from a shadow rule), " +
-					"`replaced` (overridden by another rule) or `unmatched` (no rule matched)"},
+				{"answer", "one of:" +
+					"\n`allowed`, `denied`: the rule's decision." +
+					"\n`shadow_allowed`, `shadow_denied`: a shadow rule's decision." +
+					"\n`replaced`: another rule overrode this one." +
+					"\n`unmatched`: no rule matched."},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range labelledRules(r.Proxies.Envoy) {
@@ -307,8 +318,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections_closed_total", kind: counter,
-			labels: []label{{"reason", "`http` or `grpc` for those ports. For the Redis port, `reason` is a " +
-				"cause, such as `peer` (the caller disconnected) or `idle`"}},
+			labels: []label{{"reason", "always `http` on the HTTP port, and `grpc` on the gRPC port. On the " +
+				"Redis port, it is a cause, such as `peer` (the caller disconnected) or `idle`"}},
 			help: "Connections that have ended.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
@@ -343,7 +354,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_certificate_not_after_seconds", kind: gauge,
 			// A failed reload leaves the value unchanged.
-			help:   "Unix time when the certificate in use expires.",
+			help:   "Unix time when this node's loaded certificate expires.",
 			labels: []label{{"shown_to", "`clients` for --tls-cert, and `nodes` for --bus-cert"}},
 			read:   byName(func(r *reading) []Count { return r.CertificatesEnd }),
 		},
@@ -386,8 +397,10 @@ func metrics() []metric {
 		{
 			name: "rlserver_evictions_total", kind: counter,
 			help: "Buckets deleted because memory was full.",
-			labels: []label{{"kind", "`full` (no units were used), `used` (a count was lost) or `copy` (a " +
-				"replica)"}},
+			labels: []label{{"kind", "one of:" +
+				"\n`full`: the bucket's count was zero." +
+				"\n`used`: the bucket's count was lost." +
+				"\n`copy`: the bucket was a replica."}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
 				yield(float64(r.EvictedNotFull), "used")
@@ -407,7 +420,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_swept_total", kind: counter,
-			help: "Buckets with a count of zero that were deleted as unused (see --sweep-idle).",
+			help: "Buckets deleted because their count was zero and they were idle for --sweep-idle.",
 			read: scalar(func(r *reading) uint64 { return r.Swept }),
 		},
 		{
@@ -448,8 +461,8 @@ func metrics() []metric {
 		{
 			name: "rlserver_policy_answers_total", kind: counter,
 			help: "Decisions of each policy.",
-			labels: []label{policies, {"answer", "`allowed`, `denied`, `exempt` for an exemption, or `shadow_allowed` " +
-				"and `shadow_denied` for what a shadow policy would have decided"}},
+			labels: []label{policies, {"answer", "`allowed`, `denied` or `exempt` (an exemption matched). A " +
+				"shadow policy reports `shadow_allowed` or `shadow_denied`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
@@ -505,9 +518,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "How close this node's lease came to expiring in the last 10 to 20 seconds. A node may decide " +
-				"requests only while the voters keep renewing its lease. The metric is absent if this node is " +
-				"the only voter.",
+			help: "A node needs a lease, which the voters keep renewing, to decide requests. This is the least " +
+				"time that remained on the lease in the last 10 to 20 seconds. A cluster's only voter omits " +
+				"this metric.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -597,14 +610,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes whose policies, records or slot owners differ from this node's. The value is 0 if a " +
-				"majority agrees with this node.",
+			help: "Nodes whose policies, records or slot owners differ from this node's. If a majority agrees " +
+				"with this node, it reports 0.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "How far the replicas on `node` lag behind this node's buckets, usually under 0.1 seconds. If " +
-				"this node fails, its replicas lack the requests of that time.",
+			help: "How long this node's charges take to reach their replicas on `node`, usually under 0.1 " +
+				"seconds. If this node fails, the replicas lack those latest charges.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
@@ -644,7 +657,7 @@ func metrics() []metric {
 			help: "Slots that lack some counts, because only a failed node has them.",
 			labels: []label{
 				{"node", "the failed node"},
-				{"counts", "`all` if no count has survived, and `last` if only the latest charges may be missing"},
+				{"counts", "`all` if the slot lacks all its counts, or `last` if it may lack only the latest charges"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
@@ -660,7 +673,7 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_zone_slots_with_both_copies", kind: gauge,
-			help:   "Slots whose owner and replica are in the same --failure-zone.",
+			help:   "Slots whose owner and replica are both in `zone` (see --failure-zone).",
 			labels: []label{{"zone", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, z := range r.Cluster.Risks.Zones {
@@ -701,8 +714,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_disk_stopped", kind: gauge,
-			help: "1 while the node decides requests without saving its buckets. The command INFO persistence has the " +
-				"details.",
+			help: "1 while the node decides requests without saving its buckets. The command INFO persistence " +
+				"shows the details.",
 			read: boolean(func(r *reading) bool { return r.Disk.Stopped }),
 		},
 		{
@@ -741,8 +754,10 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_http_refused_total", kind: counter,
-			labels: []label{{"reason", "`host` (unknown host name), `origin` (sent by another website) or `auth` (login or " +
-				"permission missing)"}},
+			labels: []label{{"reason", "one of:" +
+				"\n`host`: --admin-host does not list the request's host name." +
+				"\n`origin`: another website sent the request." +
+				"\n`auth`: a login or permission was missing."}},
 			help: "Requests that the admin port refused.",
 			read: byName(func(r *reading) []Count { return r.refused }),
 		},

@@ -37,7 +37,7 @@ func (c *Config) flags() *flag.FlagSet {
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
 	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
-		"comma-separated host `names` by which you may reach the admin port, besides localhost and the port's address")
+		"comma-separated host `names` by which you may reach the admin port, besides localhost and --admin-addr")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
 	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
@@ -53,8 +53,8 @@ func (c *Config) flags() *flag.FlagSet {
 		"--admin-password-file")
 	fs.StringVar(&c.adminPasswordFile, "admin-password-file", "", "`file` whose first line is the admin user's password")
 	fs.StringVar(&c.aclFile, "acl-file", "",
-		"`file` with users and their rights. If a flag sets the password of the user default or admin, the file "+
-			"must not list that user")
+		"`file` with users and their rights. Do not list the user default or admin there if a flag sets that "+
+			"user's password")
 	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
 		"let callers without a password send checks to --http-addr and --grpc-addr. Such callers can use up "+
 			"anybody's quota, so let only your proxies reach these ports")
@@ -67,8 +67,8 @@ func (c *Config) flags() *flag.FlagSet {
 
 	c.Cluster.flags(fs)
 
-	fs.Var((*syncValue)(&c.Sync), "sync", "`when` changed buckets reach the disk: within a time such as 1s, "+
-		"always (before the reply), or off (when the operating system chooses)")
+	fs.Var((*syncValue)(&c.Sync), "sync", "`when` the node flushes changed buckets to disk. A duration such as "+
+		"1s sets the longest delay. always flushes before each reply. off lets the operating system choose")
 	fs.Var(&c.DiskReserve, "disk-reserve",
 		"`bytes` of disk space kept for saving policies. With less free space, the node stops saving buckets")
 
@@ -88,13 +88,14 @@ func (c *Config) flags() *flag.FlagSet {
 		"maximum `number` of Redis, HTTP and gRPC connections together. rlserver lowers this number if the "+
 			"system allows too few open files")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
-		"maximum `number` of connections from one IP address that have not logged in; 0 means unlimited")
+		"maximum `number` of connections, per IP address, that have not logged in; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
 	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for a caller to finish sending a "+
 		"command or request")
 	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
 	fs.Var((*Duration)(&c.GRPCMaxAge), "grpc-max-connection-age",
-		"`time` after which the node asks a gRPC caller to reconnect, so that callers find new nodes; 0 means "+
+		"`time` after which the node asks a gRPC caller to reconnect, so that callers spread to newly added "+
+			"nodes; 0 means "+
 			"never")
 	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout",
 		"`time` that a node gets after SIGTERM to finish commands and move its slots away")
@@ -110,9 +111,8 @@ func (c *Config) flags() *flag.FlagSet {
 
 	// Where this flag has no effect, connections are served as with 0.
 	fs.Var(&c.loops, "loops",
-		"`number` of threads that serve Redis connections. The value auto means one for every two usable cores. "+
-			"With 0, each connection gets its own goroutine. The flag has no effect on TLS connections, with "+
-			"--sync always, or outside Linux")
+		"`number` of threads that serve Redis connections. auto starts one for every two usable cores. 0 gives "+
+			"each connection its own goroutine. So do TLS, --sync always, and systems other than Linux")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -135,8 +135,8 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		"comma-separated bus `addresses` of all nodes that create a cluster together, including this node. Give "+
 			"all these nodes the same list")
 	IntVar(fs, &c.bootstrapExpect, "bootstrap-expect", 0,
-		"`number` of nodes to wait for before a new cluster forms. Use the number of addresses in --peers, or 1 without "+
-			"--peers. Only a node's first start needs this flag")
+		"`number` of nodes to wait for before a new cluster forms. With three addresses in --peers, use 3. "+
+			"Without --peers, use 1. Only a node's first start needs this flag")
 	IntVar(fs, &c.Voters, "voters", 3,
 		"`number` of voters, the nodes that elect the leader")
 	fs.StringVar(&c.FailureZone, "failure-zone", "",
@@ -147,18 +147,18 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 			"only, because a wrong clock can erase counts")
 	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
 		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
-		"let a node with an empty --dir replace the stopped node of the same name")
+		"if this node starts without saved data, let it replace the stopped node with the same --node-name")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
-		"`time` after which the leader removes a stopped node that the cluster no longer needs; 0 means never")
+		"`time` after which the leader removes a stopped node that has neither slots nor a vote; 0 means never")
 	c.AutoDrain = true
 	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
-		"let the leader move the slots away from a node that stays slow. If you set false on any node, the "+
-			"leader never does this")
+		"let the leader move the slots away from a node that stays slow. Setting false on one node disables "+
+			"this for the whole cluster")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
 		"`file` whose first line is the nodes' shared secret (at least 16 bytes). Without this flag "+
 			"or --bus-cert, the node cannot connect to other nodes")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1,
-		"`factor` from 1 to 10 that lengthens the timeouts between nodes, for slow networks")
+		"`factor` from 1 to 10 that multiplies the timeouts between nodes. Raise it on slow networks")
 	fs.Var((*Bool)(&c.Redirect), "redirect",
 		"when another node owns a bucket, reply with that node's address (MOVED) instead of forwarding the "+
 			"check. Callers then "+
@@ -172,6 +172,6 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the authorities that sign bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local",
-		"`fallback` when a bucket's owner does not answer, unless the policy sets another: open (allow), closed "+
-			"(deny), local (allow a part of the limit) or error (reply with an error)")
+		"`fallback` when a bucket's owner does not answer: open (allow), closed (deny), local (allow a part of "+
+			"the limit) or error. A policy can override this")
 }
