@@ -50,8 +50,8 @@ func nodeChangeCommands() []Command {
 			"new slots."),
 		nodeChangeCommand("undrain", NodeUndrain, "Allows a drained node to own slots again."),
 		nodeChangeCommand("forcewithdraw", NodeForceWithdraw, "Makes other nodes take over a node's slots.",
-			"Use the command only if the node has certainly stopped. Otherwise, two nodes would decide for the same "+
-				"buckets."),
+			"Use the command only if the node has certainly stopped. If it still runs, two nodes decide for the "+
+				"same buckets."),
 	}
 }
 

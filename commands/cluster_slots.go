@@ -30,7 +30,7 @@ func slotListCommand() Command {
 func slotMoveCommand() Command {
 	return Command{
 		Name: "rl.slot.move", Aliases: []string{"rl.slotmove"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Moves the slots from `first` to `last`, with their buckets, to a node.",
+		Summary:    "Moves the slots from `first` to `last`, with their buckets, to the node `name`.",
 		Complexity: "O(n) in the keys of the slots",
 		Flags:      FlagWrite, Keys: noKeys(), Category: CategoryAdmin,
 		Args: []Arg{
@@ -41,8 +41,9 @@ func slotMoveCommand() Command {
 		Reply: "OK",
 		Help: []string{
 			"OK means that the move is complete.",
-			"The slots stay there until any node joins, stops, drains or dies. Then the cluster spreads all slots " +
-				"evenly again, unless RL.SLOT.REBALANCE is OFF.",
+			"The cluster spreads all slots evenly again the next time that a node joins, stops, dies or is " +
+				"drained. " +
+				"To prevent that, send `RL.SLOT.REBALANCE OFF`.",
 		},
 		Run: runSlotMove,
 	}

@@ -21,24 +21,24 @@ func checkCommand() Command {
 				"ID, END and ONCE.",
 			"In each scope, the most specific matching policy decides. If any of these policies denies the request, " +
 				"no bucket is charged.",
-			"If several policies apply, the reply describes only one. A denial describes the denying policy with " +
-				"the longest wait. An allowed request's reply describes the policy with the lowest percentage of " +
+			"If several policies apply, the reply describes only one. After a denial, it describes the denying " +
+				"policy with the longest wait. Otherwise, it describes the policy with the lowest percentage of " +
 				"units left.",
 			"`policy` and `version` are the described policy's name and version. That policy allows `per_window` units in " +
 				"`window_ms` milliseconds.",
-			"`source` says who decided. 0 means the bucket's owner, and 2 means the fallback. 1 means a node " +
-				"that remembered a recent denial, and repeated it without asking the owner.",
+			"`source` says who decided. 0 means the bucket's owner. 1 means another node, which repeated the " +
+				"owner's recent denial. 2 means the fallback.",
 			"If no policy matches, the request is allowed, `policy` is null, and all numbers except `allowed` are 0.",
 			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
 				"it never does.",
 		}, fieldHelp(decide.FieldsOf(decide.InCheck)&^decide.FieldsOf(decide.InAllow)), []string{
-			"TIER names the client's tier. Each ATTR sets one of at most 16 attributes. Values in the client's " +
-				"record override both options.",
+			"TIER names the client's tier. Each ATTR sets one of at most 16 attributes. If the client's record " +
+				"sets a tier or the same attribute, the record wins.",
 			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
 			"ATMOST causes an error if policies of several scopes apply.",
 			"When you settle a reservation, repeat the first call's TIER, ENDPOINT and other request options, so " +
 				"that the same policies match.",
-			"WITHALGO adds the policy's algorithm to the reply.",
+			"WITHALGO adds the policy's algorithm as the reply's eleventh value.",
 		}),
 		details: []string{
 			"With WITHALGO, the algorithm is null if no limit applies.",

@@ -20,13 +20,13 @@ func explainCommand() Command {
 		Reply: "an array with one map for each scope. The field `scope` names the scope",
 		Help: []string{
 			"The command charges nothing.",
-			"In each scope's map, `policy` names the policy that would decide, or is null. `why` gives the " +
-				"reason for that choice.",
+			"In each scope's map, `policy` names the policy that would decide, or is null if none would. `why` " +
+				"gives the reason for that choice.",
 			"`candidates` lists the matching policies, the most specific first. A candidate's field `lost` says why " +
 				"another policy won.",
 			"`decision` is the scope's decision, in the format of RL.ALLOW's reply.",
 			"`warnings` lists likely mistakes in the policies.",
-			"`near_misses` lists up to 10 policies that almost match: the request fails only one condition.",
+			"`near_misses` lists up to 10 policies whose conditions the request meets, except for one.",
 		},
 		details: []string{
 			"`shadow` names the shadow policy that would count the request, or is null.",

@@ -18,8 +18,8 @@ func refundCommand() Command {
 			"With POLICY, `key` is a client, and the units go to that client's bucket under the named policy.",
 			"The algorithms sliding-window and fixed-window refund only units used in the current window.",
 			"The algorithms leaky-bucket and concurrency refuse refunds.",
-			"Buckets refill over time, so a late refund can give a request's units back a second time. A " +
-				"reservation avoids this.",
+			"If a request's units have already returned over time, a refund can return them a second time. To " +
+				"avoid that, use a reservation (RL.ALLOW's options ID and END).",
 		},
 		details: []string{
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",

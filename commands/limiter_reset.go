@@ -21,12 +21,12 @@ func resetKeyCommand() Command {
 			"With POLICY, `key` is a client, and the command resets the client's bucket and penalty under that " +
 				"policy. If the policy has a bucket for each endpoint or attribute, select one with ENDPOINT or ATTR.",
 			"`POLICY *` resets the client's buckets under all policies. Buckets that several clients share are " +
-				"skipped. A bucket for one endpoint or attribute is reset only if you pass that ENDPOINT or ATTR.",
+				"skipped. Here too, you must select a bucket for an endpoint or attribute with ENDPOINT or ATTR.",
 			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that Envoy domain. RL.TOP lists such names.",
 			"A blocked client stays blocked until you delete the block with RL.POLICY.DEL or the block expires.",
 			"In a cluster, nodes remember a denial for up to one second. So a client may still be denied for " +
 				"that long after a reset.",
-			"If the error says \"outcome unknown\", repeat the reset.",
+			"If the command fails with \"outcome unknown\", send it again.",
 			"A user who is restricted to certain keys cannot reset a bucket that clients share.",
 		},
 		details: []string{

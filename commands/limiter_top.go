@@ -20,22 +20,22 @@ func topCommand() Command {
 			{Name: "name", Type: TypeString, Token: "POLICY", Optional: true},
 			{Name: "withnodes", Type: TypeToken, Token: "WITHNODES", Optional: true},
 		},
-		Reply: "an array of [key, requests] entries, with the most requests first. If you list the buckets of policies, " +
-			"each entry is [policy, bucket, requests]",
+		Reply: "an array of [key, total] entries, with the highest total of denials or requests first. With the " +
+			"option POLICY, each entry is [policy, bucket, total]",
 		Help: []string{
 			"`n` is the number of buckets, from 1 to 100. By default, the command lists the 10 most denied.",
-			"The counts of denials or requests cover the last one to two minutes. They are estimates, which may be " +
-				"too low but never too high.",
+			"The totals cover the last one to two minutes. They are estimates, which may be too low but never " +
+				"too high.",
 			"Without POLICY, the command lists only the buckets that RL.ALLOW has created on this node.",
 			"With POLICY, the command lists that policy's buckets in the whole cluster. `POLICY *` covers all " +
 				"policies and domains, and `POLICY envoy:DOMAIN` covers one Envoy domain.",
-			"With POLICY, this node collects counts from the other nodes, and skips those that do not answer " +
+			"With POLICY, this node asks the other nodes for their totals, and skips nodes that do not answer " +
 				"within 500 ms.",
 		},
 		details: []string{
 			"With POLICY and WITHNODES, the reply is three lists: the entries, the nodes that answered, and " +
 				"those that did not.",
-			"With POLICY, the counts are summed over all nodes and gateways. A shadow policy shows whom it would " +
+			"With POLICY, the totals are summed over all nodes and gateways. A shadow policy shows whom it would " +
 				"deny.",
 			"A bucket is shown as the client, as name=value pairs of PER, or as (all) for PER -. A value in a " +
 				"pair is quoted if it has a space or a quote. A bucket longer than about 1,000 bytes is cut and ends " +

@@ -25,12 +25,12 @@ func usageCommand() Command {
 			"`remaining` is the units left in the bucket, or 0 during a penalty.",
 			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
 			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is " +
-				"the units used beyond the limit. `overage` is the most that the policy permits beyond the " +
-				"limit, or -1 for unlimited.",
-			"ALL lists every bucket that any request of the client would charge, except buckets that several " +
+				"the units used beyond the limit. `overage` is the highest `over` that the policy permits, or -1 " +
+				"for unlimited.",
+			"With ALL, the reply covers every request that the client could send, but omits buckets that several " +
 				"clients share.",
-			"PREVIOUS adds the map `previous`, which describes a quota's previous window. The map is null if the " +
-				"client used nothing in that window.",
+			"PREVIOUS adds the map `previous`, which describes a quota's previous window. `previous` is null if " +
+				"the client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",
 			"The reply omits shadow policies, exemptions, and limits from which the client is exempt.",
 		},

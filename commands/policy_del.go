@@ -12,8 +12,8 @@ func policyDelCommand() Command {
 		Reply: "1, or 0 if the policy did not exist",
 		Help: []string{
 			"IFVERSION deletes the policy only if its current version is `version`.",
-			"The policy's counts remain. A later policy continues from these counts if it has the same name and " +
-				"the same option PER.",
+			"The policy's counts remain. If you create the policy again, it continues from these counts, unless " +
+				"you change its option PER.",
 		},
 		Run: runPolicyDel,
 	}

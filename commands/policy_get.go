@@ -18,8 +18,8 @@ func policyGetCommand() Command {
 		Help: []string{
 			"The map always has `name` and `version`. It also has each option that differs from its default, named " +
 				"in lower case.",
-			"Most values are strings. An option without a value, such as `exempt`, appears as 1. `attr` is an array " +
-				"of [name, pattern], and `expires` is a time in UTC.",
+			"Most values are strings. An option without a value, such as `exempt`, appears as 1. `attr` is an " +
+				"array of [name, pattern] pairs, and `expires` is a time in UTC.",
 			"`client`, `tier` and `endpoint` are arrays if they have several values.",
 		},
 		details: []string{

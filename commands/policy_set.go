@@ -54,16 +54,16 @@ func ifVersionArg() Arg {
 
 func policySetHelp() []string {
 	help := []string{
-		"An omitted option gets its default. Each option takes one value, except that ATTR takes two, and FORCE, " +
-			"EXEMPT and PREFETCH take none.",
-		"A limit needs LIMIT and WINDOW. A block needs only LIMIT 0. Exemptions and prices take neither LIMIT " +
-			"nor WINDOW.",
-		"Repeat CLIENT, TIER, ENDPOINT or ATTR to match any of several values.",
+		"`RL.POLICY.SET api LIMIT 100 WINDOW 1m` allows each client 100 requests a minute. An omitted option " +
+			"gets its default.",
 	}
 	for _, word := range policy.Words() {
 		help = append(help, word.Name+" "+word.Help+".")
 	}
 	return append(help,
+		"FORCE, EXEMPT and PREFETCH take no value.",
+		"A limit needs both LIMIT and WINDOW. A block needs no WINDOW. With EXEMPT or PRICE, omit LIMIT and WINDOW.",
+		"You can repeat CLIENT, TIER, ENDPOINT and ATTR. `TIER pro TIER team` matches either tier.",
 		"IFVERSION sets the policy only if it currently has the given version. IFVERSION 0 means that the policy "+
 			"must not exist yet.",
 		"After an error, nothing has changed, unless the error says that the outcome is unknown.",

@@ -18,10 +18,11 @@ func recordGetCommand() Command {
 		Help: []string{
 			"The map always has `name` and `version`. The fields `tier`, `attr`, `api_key_hash`, `anchor` (the " +
 				"billing date) and `grants` appear only if they are set.",
-			"`attr` is an array of [name, value], and `api_key_hash` is an array of the API keys' SHA-256 hashes in " +
-				"hex.",
-			"`grants` has a map for each current grant. `units` is the grant's size, and `end_ms` its end in " +
-				"Unix milliseconds. `bucket` is the policy's name, or its option BUCKET if set.",
+			"`attr` is an array of [name, value] pairs, and `api_key_hash` is an array of the API keys' SHA-256 " +
+				"hashes in hex.",
+			"`grants` has a map for each current grant. In that map, `units` is the grant's size, and `end_ms` " +
+				"its end in Unix milliseconds. `bucket` names the grant's policy. If that policy sets the option " +
+				"BUCKET, `bucket` has that value instead.",
 		},
 		Run: runRecordGet,
 	}

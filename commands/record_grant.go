@@ -9,7 +9,7 @@ import (
 func grantCommand() Command {
 	return Command{
 		Name: "rl.grant", Group: groupRecords, Since: "0.3.0",
-		Summary:    "Raises a client's limit by `units` until the current window ends.",
+		Summary:    "Raises a client's limit in one policy by `units`, until the current window ends.",
 		Complexity: "O(log n) in the grants, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.grant"),
 		Args: []Arg{
@@ -17,11 +17,11 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "two numbers. The first is the units of the client's earlier grant in this window, or 0. The " +
-			"second is the window's end in Unix milliseconds",
+		Reply: "two numbers. The first is the size of the grant that the command replaces, or 0. The second is " +
+			"the window's end in Unix milliseconds",
 		Help: []string{
-			"A new grant replaces the client's earlier grant, so a retry is safe. Granting 0 units removes the " +
-				"grant. The client needs no record.",
+			"A new grant replaces the client's earlier grant for that policy, so a retry is safe. Granting 0 " +
+				"units removes the grant. The client needs no record.",
 			"POLICY names a fixed-window policy that has one bucket for each client.",
 		},
 		details: []string{

@@ -9,7 +9,7 @@ import (
 func recordSetCommand() Command {
 	return Command{
 		Name: "rl.client.set", Aliases: []string{"rl.clientset"}, Group: groupRecords, Since: "0.3.0",
-		Summary:    "Creates a client's record, or changes the parts that the command names.",
+		Summary:    "Creates a client's record, or changes only the fields that you pass.",
 		Complexity: "O(log n) in the records, plus a Raft commit",
 		Flags:      FlagWrite | FlagNames | FlagSecret, Keys: oneKey(), Category: sharedCategory("rl.client.set"),
 		Args: []Arg{
@@ -25,14 +25,14 @@ func recordSetCommand() Command {
 		},
 		Reply: "the record's version, which changes only if the content changes",
 		Help: []string{
-			"TIER and ATTR override the tier and attributes that a check reports. A record cannot set the attributes " +
-				"`address` and `host`.",
+			"TIER and ATTR set the client's tier and attributes. If a check reports other values, the record " +
+				"wins. A record cannot set the attributes `address` and `host`.",
 			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds an API key " +
 				"by its hash, and DELKEY revokes one by its hash. Adding another client's API key is an error.",
 			"ANCHOR is the billing date, such as 2026-01-05. The client's monthly windows then begin on every " +
 				"5th, and yearly windows on January 5.",
 			"To remove the tier, the billing date or an attribute, give it an empty value.",
-			"REPLACE removes everything that the command does not name, including API keys.",
+			"With REPLACE, the record keeps only the fields and API keys that you pass in this command.",
 			"IFVERSION changes the record only if its current version is `version`.",
 		},
 		details: []string{

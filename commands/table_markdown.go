@@ -18,23 +18,23 @@ func pageSections() []pageSection {
 	return []pageSection{
 		{GroupDecision, "Decisions", "In this section, `[request options]` stands for these options of [RL.CHECK](#rlcheck):\n\n" +
 			"    " + requestOptions()},
-		{GroupPolicies, "Policies", "You can send the commands for [policies](policies.md) to any node. They " +
-			"work on all policies, even for a user who is restricted to certain keys."},
+		{GroupPolicies, "Policies", "You can send the commands for [policies](policies.md) to any node. A user's " +
+			"[key patterns](../operating/security.md#the-acl-file) do not restrict these commands."},
 		{groupRecords, "Client records", "You can send the commands for [records and grants](records.md) to any " +
-			"node. A gateway only reads records.\nA user who is restricted to certain clients can name only " +
-			"those clients."},
+			"node. A gateway cannot change records.\nA user can name only the clients that match the user's [key " +
+			"patterns](../operating/security.md#the-acl-file)."},
 		{GroupNodes, "Nodes and slots", "A server without a [cluster](cluster.md) reports itself as the only node, " +
 			"and refuses changes to the cluster."},
 		{GroupConnection, "Connections", "The remaining sections list the supported Redis commands, which " +
-			"`RL.HELP command` explains. Some subcommands exist\nonly for compatibility, and do nothing. " +
-			"The permission for CLIENT also covers CLIENT ID and its other subcommands, except those that a list names."},
+			"`RL.HELP command` explains. Some subcommands exist\nonly for compatibility, and do nothing. A " +
+			"subcommand that is not listed, such as CLIENT ID, needs the same permission as its command."},
 		{GroupTransactions, "Transactions", "A transaction runs its commands in order, and no bucket refills " +
-			"between them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that owns " +
-			"its keys. Otherwise, other connections' commands can run in the middle of it.\n`RL.HELP MULTI` lists " +
-			"the other cases in which that can happen."},
+			"between them. There is no rollback, and WATCH has no effect.\n\nSend a transaction to the node that " +
+			"owns all its keys. On another node, other connections' commands can run in the middle of the " +
+			"transaction.\n`RL.HELP MULTI` lists the other cases in which that can happen."},
 		{GroupGeneric, "Keys", "Commands such as EXISTS treat a full bucket as a missing key. TTL returns the " +
-			"time until a bucket is full, and DEL refills it.\nDBSIZE counts, and FLUSHALL resets, only the " +
-			"buckets that RL.ALLOW has created on this node."},
+			"time until a bucket is full, and DEL makes a bucket full.\nDBSIZE counts only the buckets that " +
+			"RL.ALLOW has created on this node. FLUSHALL resets those buckets."},
 		{GroupServer, "Server", "The server identifies itself as Redis " + RedisVersion + "."},
 		{GroupCluster, "Cluster", "A gateway, or a server without a cluster, answers the following commands with an " +
 			"error."},

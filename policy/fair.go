@@ -20,8 +20,8 @@ func fairWord() Word {
 	return Word{
 		Name: "FAIR", Field: "fair", Values: 1, List: true,
 		Help: "is for a token bucket that many clients share. When few units are left, `FAIR client` denies the " +
-			"busiest clients first. To compare teams instead, name attributes, as in `FAIR team` or `FAIR " +
-			"org,team`",
+			"busiest clients first. `FAIR team` denies the busiest teams first, where `team` is an attribute. " +
+			"Separate several attributes with commas",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Fair = splitNames(values[0])
 			return nil

@@ -14,8 +14,9 @@ const PriceAttr = "price"
 
 // priceWord is PRICE. It sets HasPrice, so that a price of 0 differs from an omitted PRICE.
 func priceWord() Word {
-	w := numberWord("PRICE", "is what each matching request costs, at most a trillion units. Only policies "+
-		"with `COST price` charge that cost", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Price })
+	w := numberWord("PRICE", "sets the cost of each matching request, up to a trillion units. Only other "+
+		"policies that have `COST price` charge that cost",
+		0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Price })
 	setNumber := w.Set
 	w.Set = func(p *Policy, values [][]byte) error {
 		err := setNumber(p, values)

@@ -50,18 +50,20 @@ func Words() []Word {
 			choiceWord("ONERROR", "on_error", "selects the fallback for when the bucket's owner does not answer. "+
 				"`open` allows the request, `closed` denies it, and `error` returns an error. `local` lets each node "+
 				"allow a part of the limit. The server's flag --on-error sets the default", onErrors(), func(p *Policy) *OnError { return &p.OnError })),
-		choiceWord("ONLOSS", "on_loss", "says how a bucket continues after a node fails, when recent counts may "+
-			"be lost. With `keep`, a bucket continues from its last known count. With `empty`, the bucket loses "+
-			"all its units", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		flagWord("FORCE", "confirms that you want `ONLOSS empty`, which empties buckets after a failure. FORCE "+
-			"is required if a bucket takes over an hour to refill", func(p *Policy) *bool { return &p.Force }),
+		choiceWord("ONLOSS", "on_loss", "applies when a node's failure may have lost a bucket's latest count. "+
+			"With `keep`, the bucket continues from its last known count. With `empty`, the bucket restarts with "+
+			"no units left", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
+		flagWord("FORCE", "confirms `ONLOSS empty` for a policy whose buckets take over an hour to refill. "+
+			"Without FORCE, rlserver refuses such a policy", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "says whether the policy decides (`enforce`), only counts (`shadow`), or is "+
 			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
 		textWord("COST", "names the attribute from which this policy reads a request's cost. With `COST tokens`, "+
-			"a check with `ATTR tokens 50` costs 50 units. A check without that attribute has its usual cost. "+
-			"The special name `price` makes the policy charge each request's price", func(p *Policy) *string { return &p.Cost }),
+			"a check with `ATTR tokens 50` costs 50 units. A check without that attribute keeps its own cost, 1 "+
+			"by default. With `COST price`, the cost instead comes from another policy's option PRICE, described "+
+			"below", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "sets when fixed windows begin, in the policy's time zone. With `ANCHOR "+
-			"2026-01-05T09:00`, monthly windows begin on every 5th at 09:00. The time is optional", func(p *Policy) *string { return &p.Anchor }),
+			"2026-01-05T09:00`, monthly windows begin on every 5th at 09:00. You may omit the time of day",
+			func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
@@ -197,9 +199,10 @@ func choiceWord[T ~uint8](name, field, help string, choices []string, target fun
 func attrWord() Word {
 	return Word{
 		Name: "ATTR", Field: "attr", Values: 2, Repeat: true,
-		Help: fmt.Sprintf("takes a name and a pattern, and restricts the policy to requests whose attribute fits "+
-			"the pattern. In a pattern, `*` matches any bytes, and `?` one byte. A pattern may also be an "+
-			"address range such as 192.0.2.0/24. A policy can name at most %d different attributes", MaxAttrs),
+		Help: fmt.Sprintf("takes an attribute's name and a pattern. `ATTR plan trial*` restricts the policy to "+
+			"requests whose attribute `plan` begins with `trial`. In a pattern, `*` matches any bytes, and `?` "+
+			"one byte. A pattern may also be an address range such as 192.0.2.0/24. A policy can name at most %d "+
+			"different attributes", MaxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil
@@ -225,9 +228,9 @@ const sharedBucket = "-"
 func perWord() Word {
 	return Word{
 		Name: "PER", Field: "per", Values: 1, List: true,
-		Help: "lists what the policy counts by. `PER client,endpoint` gives each client one bucket for each " +
-			"endpoint. PER also takes attributes. The default is `client`. With `PER -`, all requests share one " +
-			"bucket",
+		Help: "says which requests share a bucket. By default, each client has one bucket. `PER client,endpoint` " +
+			"gives each client one bucket for each endpoint. `PER team` gives each value of the attribute `team` " +
+			"one bucket. With `PER -`, all requests share one bucket",
 		Set: func(p *Policy, values [][]byte) error {
 			p.Per = splitNames(values[0])
 			return nil

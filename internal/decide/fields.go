@@ -140,19 +140,19 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS lists up to 16 further paths whose policies also apply, separated by spaces. With `URI /api/login " +
-				"ALIAS /login`, the policies for both paths apply.",
+			Help: "ALIAS lists up to 16 other paths for the same request, separated by spaces. With `URI " +
+				"/api/login ALIAS /login`, the policies for both paths apply.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
-			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. By default, each IPv6 /64 " +
-				"network counts as one address.",
+			Help: "ADDRESS is the visitor's IP address, and sets the attribute `address`. By default, all IPv6 " +
+				"addresses in one /64 network count as one.",
 		},
 		{
 			Word: "APIKEY", Name: "api_key", In: InCheck | InRefund, Value: "secret", Max: policy.MaxAPIKey,
 			Text: func(about *policy.Request) *[]byte { return &about.APIKey },
-			Help: "APIKEY is an API key, or a header's value such as `Bearer KEY`. If a record has that API key, the " +
-				"request counts for the record's client.",
+			Help: "APIKEY is an API key, or text that contains one, such as `Bearer KEY`. If a record has that " +
+				"API key, the request counts for the record's client.",
 		},
 		{Word: "ATTR", Name: "attrs", In: InCheck | InRefund, Value: "name value", Attrs: true},
 		{
@@ -164,8 +164,8 @@ func makeFields() []Field {
 		{
 			Word: "ATMOST", Name: "at_most", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.AtMost },
-			Help: "ATMOST takes as many units as are available, up to the cost. The reply's `allowed` is then the " +
-				"number of units taken.",
+			Help: "ATMOST takes as many units as are available, up to the cost. The reply's first value, " +
+				"`allowed`, is then the number of units taken.",
 		},
 		{
 			Word: "PEEK", Name: "peek", In: InAllow | InCheck,
@@ -174,16 +174,16 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID corrects the cost. " +
-				"For example, COST 5 followed by COST 8 charges 8 units in total. The later call is always " +
-				"allowed, even if it causes debt.",
+			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID replaces the " +
+				"request's cost. For example, COST 5 followed by COST 8 charges 8 units in total. The later call " +
+				"is always allowed, even if the bucket has too few units.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
-			Help: "END marks the last call with an ID, and that call's COST is the request's final cost. " +
-				"Repeating that call within 10 seconds returns the same reply. Without END, rlserver forgets an " +
-				"ID 10 minutes after its last use.",
+			Help: "END marks the last call for an ID, and makes that call's COST final. Repeating that call " +
+				"within 10 seconds returns the same reply. Without END, rlserver forgets an ID 10 minutes after " +
+				"its last use.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
@@ -194,8 +194,8 @@ func makeFields() []Field {
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
 			Help: "PAUSE holds back all of the key's requests for `duration`, and charges nothing. Only RL.RESET " +
-				"ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket, and can be combined " +
-				"only with the option ALGO.",
+				"ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket. The only other " +
+				"option allowed with PAUSE is ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
