@@ -234,6 +234,10 @@ func (c *idCaller) call(words string) idReply {
 		if n, _ := fmt.Sscanf(reply, "[:%d :%d :%d ", &allowed, &capacity, &remaining); n == 3 && strings.HasSuffix(reply, " :0]") {
 			return idReply{allowed: allowed == 1, used: capacity - remaining, sent: sent}
 		}
+		if isRefusal(reply) { // the ledger allows no charge for it
+			c.disconnect()
+			continue
+		}
 		// Without the bucket's owner, the valid reply is a denial by the fallback (source 2), or
 		// "outcome unknown" for a call with END.
 		valid := allowed == 0 && strings.HasSuffix(reply, " :2]")

@@ -75,6 +75,17 @@ func (c *callers) run(nodes []*harness.Node, i int, command string) {
 	}
 }
 
+// isRefusal reports whether a node has executed nothing, because the leader cannot call it and it has missed a change.
+func isRefusal(reply string) bool {
+	return strings.HasPrefix(reply, "-LOADING this node refuses its callers")
+}
+
+// excuseRefusals stops the clients, and forgets the refusals. It is for a test that changes policies while links are cut.
+func (c *callers) excuseRefusals() {
+	c.end()
+	maps.DeleteFunc(c.wrong, func(reply string, _ int) bool { return isRefusal(reply) })
+}
+
 // sendOne sends one request, and reports whether the node answered.
 func (c *callers) sendOne(conn *harness.Client, command string) bool {
 	sent := time.Now()

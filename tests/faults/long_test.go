@@ -429,6 +429,7 @@ func (s *testCluster) disturb(t *testing.T, p *powerCluster) {
 		n.ExpectReady(t)
 	}
 	harness.WaitBalanced(t, s.Nodes)
+	load.excuseRefusals()
 	load.stopAndCheck(t, true)
 	ids.stopAndCheck(t)
 	written()

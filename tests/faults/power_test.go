@@ -114,10 +114,13 @@ func (p *powerCluster) raise(t *testing.T, c *harness.Client, name string, rando
 		}
 		r.open = true
 		reply, err := c.Try(fmt.Sprintf("RL.POLICY.SET %s LIMIT %d WINDOW 1s CLIENT %s", name, r.limit+1, name))
-		if _, failed := fmt.Sscanf(reply, ":%d", &r.version); failed == nil {
+		switch _, failed := fmt.Sscanf(reply, ":%d", &r.version); {
+		case failed == nil:
 			r.limit++
 			r.open = false
-		} else if err == nil && !harness.IsDocumentedWriteError(reply) {
+		case isRefusal(reply):
+			r.open = false // the policy must be unchanged
+		case err == nil && !harness.IsDocumentedWriteError(reply):
 			t.Errorf("%s: %s", name, reply)
 		}
 		for range 20 {
