@@ -134,7 +134,6 @@ func (s *Server) view(r *http.Request) *view {
 	v := &view{Status: newStatus(&snapshot, &report, limits, now)}
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
-	v.LiveURL = "/live?view=" + name
 	if s.managesClients() {
 		s.addIncident(v, r, q, &report)
 	}
@@ -154,7 +153,8 @@ func (s *Server) view(r *http.Request) *view {
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
-		v.LiveURL = q.Subject.URL("/live")
+		// The path may be that of a failed form.
+		name = ""
 		if v.Client != nil { // it has the page to itself
 			break
 		}
@@ -166,7 +166,21 @@ func (s *Server) view(r *http.Request) *view {
 	if !live {
 		v.History = s.newHistoryView(r, q.Subject)
 	}
+	v.LiveURL = liveURL(name, q, v.Client)
 	return v
+}
+
+// liveURL returns the URL that refreshes a view. It must have every parameter that changes an element with data-live.
+func liveURL(name string, q ops.Question, client *clientPanel) string {
+	query := q.Subject.Query()
+	query.Set("view", name)
+	if q.TypedKey {
+		query.Set(typedKeyParameter, "1")
+	}
+	if client != nil && client.Resets.Confirmation != nil {
+		query.Set("confirm", "reset")
+	}
+	return "/live?" + query.Encode()
 }
 
 // addIncident adds to v the search box, and the client that r searches for.

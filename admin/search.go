@@ -28,12 +28,16 @@ func searchOf(r *http.Request) adminapi.Subject {
 	return s
 }
 
+// typedKeyParameter tells a refresh that the client was found by a typed API key, which no URL may repeat.
+const typedKeyParameter = "typed_key"
+
 // pageSearch is searchOf for the status page, whose search box takes any word. A range stays a client in the
 // forms of a client that has such a name, and in their results.
 func (s *Server) pageSearch(r *http.Request) ops.Question {
 	typed := r.Method != http.MethodPost && r.URL.Path == "/" && !r.URL.Query().Has("done")
 	subject, typedKey := s.ops.ReadTyped(s.caller(r), searchOf(r), typed)
-	return ops.Question{Subject: subject, TypedKey: typedKey, ByForm: true}
+	refreshesKey := r.URL.Path == "/live" && r.URL.Query().Has(typedKeyParameter)
+	return ops.Question{Subject: subject, TypedKey: typedKey || refreshesKey, ByForm: true}
 }
 
 // editable returns the search without the values that a text field cannot hold. A browser would
