@@ -160,10 +160,7 @@ func (s *Server) denialOf(ctx context.Context, caller ops.Caller, client string,
 	if !s.managesClients() {
 		return nil
 	}
-	core := *s.ops // a list cannot ask all nodes for their reports and past denials once for each client
-	core.Activity = func(done func(activity.Report)) { done(*report) }
-	core.Denials = nil
-	explanation, err := core.Explain(ctx, caller, ops.Question{Subject: adminapi.Subject{Client: client}})
+	explanation, err := s.ops.Explain(ctx, caller, ops.Question{Subject: adminapi.Subject{Client: client}, ListReport: report})
 	denying := slices.DeleteFunc(explanation.Rows, func(r adminapi.ExplainedRow) bool { return !r.Denies })
 	if err != nil || len(denying) == 0 {
 		return nil

@@ -20,11 +20,19 @@ type Question struct {
 	ByForm    bool   // the status page asks, and not a command
 	TypedKey  bool   // the page has put the client in place of a typed API key
 	Confirmed string // the used units that the form's confirmation has shown
+
+	// ListReport is set by a list, which cannot ask all nodes once for each row. Explain then uses this
+	// report, and leaves out past denials.
+	ListReport *activity.Report
 }
 
 // Explain says what limits a subject.
 func (c *Core) Explain(ctx context.Context, caller Caller, question Question) (adminapi.Explanation, error) {
-	q, err := c.explain(ctx, caller, question, new(c.Report(ctx)))
+	report := question.ListReport
+	if report == nil {
+		report = new(c.Report(ctx))
+	}
+	q, err := c.explain(ctx, caller, question, report)
 	if err != nil {
 		return adminapi.Explanation{}, err
 	}
@@ -39,7 +47,9 @@ func (c *Core) explain(ctx context.Context, caller Caller, question Question, r 
 	if err := q.findNow(ctx, r); err != nil {
 		return nil, err
 	}
-	q.findDenials(r)
+	if question.ListReport == nil {
+		q.findDenials(r)
+	}
 	return q, nil
 }
 
