@@ -147,7 +147,9 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 			usage, err := s.cfg.ClientUsage(ctx, record.Name)
 			row.Usage, row.Unknown = mostUsed(s.withAllowedOverage(usage)), err != nil
 		}
-		if denial := s.denialOf(ctx, caller, record.Name, report); denial != nil && !row.showsUsedUp(denial.Policy) {
+		denial, unknown := s.denialOf(ctx, caller, record.Name, report)
+		row.Unknown = row.Unknown || unknown
+		if denial != nil && !row.showsUsedUp(denial.Policy) {
 			row.Denial = denial
 		}
 		v.Rows = append(v.Rows, row)
@@ -155,15 +157,18 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 }
 
 // denialOf returns the row of a client's own view that denies it, or nil, also if the caller may not see that view.
-// A denial of all requests comes first, then a block, and then the longest wait.
-func (s *Server) denialOf(ctx context.Context, caller ops.Caller, client string, report *activity.Report) *adminapi.ExplainedRow {
+// A denial of all requests comes first, then a block, and then the longest wait. unknown means that an owner
+// did not answer in time, so a limit may deny the client after all.
+func (s *Server) denialOf(
+	ctx context.Context, caller ops.Caller, client string, report *activity.Report,
+) (_ *adminapi.ExplainedRow, unknown bool) {
 	if !s.managesClients() {
-		return nil
+		return nil, false
 	}
 	explanation, err := s.ops.Explain(ctx, caller, ops.Question{Subject: adminapi.Subject{Client: client}, ListReport: report})
 	denying := slices.DeleteFunc(explanation.Rows, func(r adminapi.ExplainedRow) bool { return !r.Denies })
 	if err != nil || len(denying) == 0 {
-		return nil
+		return nil, explanation.Outcome == adminapi.OutcomeUnknown || ctx.Err() != nil
 	}
 	return new(slices.MaxFunc(denying, func(a, b adminapi.ExplainedRow) int {
 		return cmp.Or(
@@ -171,7 +176,7 @@ func (s *Server) denialOf(ctx context.Context, caller ops.Caller, client string,
 			cmp.Compare(oneIf(a.Limit == 0), oneIf(b.Limit == 0)),
 			cmp.Compare(a.WaitMS, b.WaitMS),
 		)
-	}))
+	})), false
 }
 
 // usageURL returns the link to a page of a policy's buckets.
