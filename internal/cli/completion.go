@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"flag"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,16 +21,33 @@ Examples:
   rlserver completion fish | source
 `
 
-func printCompletion(_ context.Context, c *call) error {
-	switch tree := completionTree(); strings.Join(c.words, " ") {
-	case "bash":
-		return tree.GenBashCompletionV2(c.Stdout, true)
-	case "zsh":
-		return tree.GenZshCompletion(c.Stdout)
-	case "fish":
-		return tree.GenFishCompletion(c.Stdout, true)
+type shell struct {
+	name        string
+	writeScript func(*cobra.Command, io.Writer) error
+}
+
+func shells() []shell {
+	return []shell{
+		{"bash", func(tree *cobra.Command, w io.Writer) error { return tree.GenBashCompletionV2(w, true) }},
+		{"zsh", (*cobra.Command).GenZshCompletion},
+		{"fish", func(tree *cobra.Command, w io.Writer) error { return tree.GenFishCompletion(w, true) }},
 	}
-	return c.wrongArguments("bash, zsh or fish")
+}
+
+func shellNames() (names []string) {
+	for _, s := range shells() {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+func printCompletion(_ context.Context, c *call) error {
+	for _, s := range shells() {
+		if s.name == strings.Join(c.words, " ") {
+			return s.writeScript(completionTree(), c.Stdout)
+		}
+	}
+	return c.wrongArguments(oneOf(shellNames()))
 }
 
 // complete answers the question that a script of rlserver completion asks at each Tab.
@@ -52,15 +70,12 @@ func completionTree() *cobra.Command {
 
 func addMembers(parent *cobra.Command, prefix string) {
 	for _, cmd := range commandsIn(prefix) {
-		if cmd.name == "help" { // cobra's own also completes the name of a command
+		if cmd.inCobra {
 			continue
 		}
 		member := &cobra.Command{
-			Use: strings.TrimPrefix(cmd.name, prefix), Short: cmd.summary,
+			Use: strings.TrimPrefix(cmd.name, prefix), Short: cmd.summary, ValidArgs: cmd.choices,
 			Run: func(*cobra.Command, []string) {}, // cobra hides a command without it
-		}
-		if cmd.name == "completion" {
-			member.ValidArgs = []string{"bash", "zsh", "fish"}
 		}
 		addFlags(member, cmd.allFlags())
 		if cmd.settings {

@@ -24,6 +24,9 @@ type command struct {
 	rights    string
 	ifUnknown string // the advice after an unknown outcome; by default, to check with explain
 
+	choices []string // the arguments that the Tab key offers; by default, files
+	inCobra bool     // cobra adds a command of this name, and completes its arguments
+
 	json        bool // it has --json, for call.show
 	asks        bool // it has --yes, for call.confirm
 	exact       bool // it has --incomplete, because it cannot be exact while slots have no copy
@@ -208,13 +211,13 @@ func commands() []*command { //nolint:funlen // a table
 		rawArgs: true, plainErrors: true,
 	}, {
 		name: "help", args: "[COMMAND]", summary: "list the commands, or explain one",
-		help: helpHelp, define: withoutFlags(showHelp), plainErrors: true,
+		help: helpHelp, define: withoutFlags(showHelp), plainErrors: true, inCobra: true,
 	}, {
 		name: "version", summary: "print the version",
 		help: versionHelp, define: withoutFlags(printVersion), check: noArguments,
 	}, {
-		name: "completion", args: "SHELL", summary: "print the completion script for bash, zsh or fish",
-		help: completionHelp, define: withoutFlags(printCompletion),
+		name: "completion", args: "SHELL", summary: "print the completion script for " + oneOf(shellNames()),
+		help: completionHelp, define: withoutFlags(printCompletion), choices: shellNames(),
 	}}
 }
 
