@@ -60,9 +60,9 @@ func (m *metric) listItem() string {
 		switch {
 		case l.values == selfEvident:
 		case strings.Contains(l.values, "\n"):
-			text += fmt.Sprintf(" `%s` is %s", l.name, strings.ReplaceAll(l.values, "\n", "\n  - "))
+			text += fmt.Sprintf(" The label `%s` is %s", l.name, strings.ReplaceAll(l.values, "\n", "\n  - "))
 		default:
-			text += fmt.Sprintf(" `%s` is %s.", l.name, l.values)
+			text += fmt.Sprintf(" The label `%s` is %s.", l.name, l.values)
 		}
 	}
 	return fmt.Sprintf("- `%s{%s}`: %s\n", m.name, strings.Join(names, ","), text)

@@ -126,9 +126,6 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 // metrics returns the definitions of all rlserver_* metrics.
 func metrics() []metric {
 	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	policies := label{"policy", fmt.Sprintf("the policy's name. Policies for a single client, or without "+
-		"decisions, are left out. Of the rest, the alphabetically first %d appear", maxLabelled)}
-	door := []label{{"door", "the port: `redis`, `http` (the admin port), `http-addr` or `grpc-addr`"}}
 	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
 	return []metric{
 		{
@@ -149,7 +146,8 @@ func metrics() []metric {
 			help: "Requests allowed or denied, on all ports. Checks that only read a bucket (option PEEK) are " +
 				"left out.",
 			labels: []label{
-				{"algorithm", "the limit's algorithm. For blocks and exemptions, it is always `token-bucket`"},
+				{"algorithm", "the limit's algorithm. Blocks and exemptions have no algorithm, and are counted " +
+					"under `token-bucket`"},
 				{"outcome", "`allowed` or `denied`"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -161,14 +159,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. If three requests arrive together and " +
-				"take 1 ms in total, each is recorded as 1 ms.",
+			help: "Time from reading a request until its reply is ready. If a caller pipelines several requests, " +
+				"each is recorded with the time of the whole batch.",
 			times: func(r *reading) *Histogram { return &r.Latency },
 		},
 		{
 			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Requests that may or may not have been charged, because the bucket's owner changed or did " +
-				"not reply.",
+			help: "Requests that got a fallback or an error, although the bucket's owner may have charged them. " +
+				"This happens if the owner changes, or does not reply in time.",
 			read: scalar(func(r *reading) uint64 { return r.Replaced }),
 		},
 		{
@@ -189,10 +187,10 @@ func metrics() []metric {
 				"owner to charge them later.",
 			labels: []label{{"outcome", "one of:" +
 				"\n`charged`: the owner charged them." +
-				"\n`dropped`: memory was full, or this node stopped." +
-				"\n`reserved`: settling their reservation will charge them." +
+				"\n`dropped`: they were never charged, because memory was full or this node stopped." +
+				"\n`reserved`: they belong to a reservation, and are charged when the caller settles it." +
 				"\n`unknown`: the owner did not confirm." +
-				"\n`waived`: the bucket had refilled or was reset."}},
+				"\n`waived`: they are no longer owed, because the bucket has refilled or was reset."}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
@@ -201,22 +199,22 @@ func metrics() []metric {
 				"request, and another policy then denies it.",
 			labels: []label{{"outcome", "one of:" +
 				"\n`returned`: the refund succeeded." +
-				"\n`expired`: the units were about to return anyway." +
+				"\n`expired`: the node skipped the refund, because the bucket was about to refill." +
 				"\n`lost`: the refund failed." +
 				"\n`unknown`: the bucket's owner did not reply."}},
 			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
 		},
 		{
 			name: "rlserver_lost_give_backs_total", kind: counter,
-			help: "Times that a denied request may have stayed charged, because its automatic refund was not " +
-				"confirmed.",
+			help: "Refunds for denied requests that the bucket's owner did not confirm. These requests may still " +
+				"be in the client's count.",
 			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
 		},
 		{
 			name: "rlserver_stock_units_total", kind: counter,
 			// Units that are neither used nor returned are in stock, or stay charged.
-			help: "Units that this node took in advance from other nodes' buckets, to decide requests locally. " +
-				"The policy option PREFETCH enables this.",
+			help: "Prefetched units. For a policy with PREFETCH, a node fetches a batch of units from the " +
+				"bucket's owner, and spends them without asking again.",
 			labels: []label{{"event", "`prefetched` (taken), `used` or `returned` (given back)"}},
 			read:   byName(func(r *reading) []Count { return r.StockUnits }),
 		},
@@ -257,7 +255,8 @@ func metrics() []metric {
 			help: "Replies on the HTTP and gRPC ports.",
 			labels: []label{
 				{"route", "`allow`, `check`, `refund` or `usage` for the JSON API. For Envoy, it is " +
-					"`envoy-json`, `envoy-grpc` or `ext-authz`. Otherwise it is `forward-auth` or `other`"},
+					"`envoy-json`, `envoy-grpc` or `ext-authz`. Checks from other proxies have the route " +
+					"`forward-auth`, and all remaining requests have `other`"},
 				{"status", "the HTTP status, or its equivalent for gRPC. A denial has status 200 in the JSON " +
 					"API, and 429 or 403 in forward-auth"},
 			},
@@ -271,21 +270,23 @@ func metrics() []metric {
 			name: "rlserver_abandoned_requests_total", kind: counter,
 			help: "Checks whose caller stopped waiting for the reply. A proxy then usually passes the " +
 				"visitor's request.",
-			labels: []label{{"door", "the port: `http-addr` or `grpc-addr`"}},
+			labels: []label{{"door", "`http-addr` for the HTTP port, or `grpc-addr` for the gRPC port"}},
 			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
 		},
 		{
 			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Answers to Envoy: one for each descriptor, and one for each request that policies decide.",
+			help: "Decisions for Envoy's rate limit filter. Each descriptor counts once. If your policies also " +
+				"decide the request, it counts once more.",
 			labels: []label{
 				{"domain", "the domain's name, or empty for an unknown domain"},
 				// The rules in use are sorted by domain and name, and the first ones appear.
-				{"rule", fmt.Sprintf("the name or position of a rule in the domain's file, or `(policies)` if "+
-					"policies decided. At most %d rules appear", maxLabelled)},
+				{"rule", fmt.Sprintf("the name of the limit that matched in the domain's file. A limit without a "+
+					"name is shown by its descriptors, such as `plan=free,user`. For a decision of your "+
+					"policies, the label is `(policies)`. At most %d rules appear", maxLabelled)},
 				{"answer", "one of:" +
 					"\n`allowed`, `denied`: the rule's decision." +
-					"\n`shadow_allowed`, `shadow_denied`: a shadow rule's decision." +
-					"\n`replaced`: another rule overrode this one." +
+					"\n`shadow_allowed`, `shadow_denied`: what a rule with `shadow_mode` would have decided." +
+					"\n`replaced`: another matching rule lists this one under `replaces`." +
 					"\n`unmatched`: no rule matched."},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
@@ -318,8 +319,8 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_connections_closed_total", kind: counter,
-			labels: []label{{"reason", "always `http` on the HTTP port, and `grpc` on the gRPC port. On the " +
-				"Redis port, it is a cause, such as `peer` (the caller disconnected) or `idle`"}},
+			labels: []label{{"reason", "the cause, such as `peer` (the caller disconnected) or `idle`. " +
+				"Connections of the HTTP and gRPC ports show no cause, and are counted under `http` and `grpc`"}},
 			help: "Connections that have ended.",
 			read: byName(func(r *reading) []Count { return r.Closed }),
 		},
@@ -335,8 +336,9 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_auth_failures_total", kind: counter,
-			help:   "Failed logins. The log shows the user and the caller's address.",
-			labels: door,
+			help: "Failed logins. The log shows the user and the caller's address.",
+			labels: []label{{"door", "`redis` for the Redis port, `http-addr` for the HTTP port, or `grpc-addr` for the " +
+				"gRPC port. For the admin port, it is `http`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.AuthFailures), "redis")
 				yield(float64(r.authFailures), "http")
@@ -348,7 +350,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_tls_handshake_failures_total", kind: counter,
 			help:   "TLS handshakes that failed or timed out. The log says why.",
-			labels: door,
+			labels: []label{{"door", "the port, as for failed logins"}},
 			read:   byName(func(r *reading) []Count { return r.HandshakeFailures }),
 		},
 		{
@@ -398,8 +400,8 @@ func metrics() []metric {
 			name: "rlserver_evictions_total", kind: counter,
 			help: "Buckets deleted because memory was full.",
 			labels: []label{{"kind", "one of:" +
-				"\n`full`: the bucket's count was zero." +
-				"\n`used`: the bucket's count was lost." +
+				"\n`full`: the bucket had all its units, so nothing was lost." +
+				"\n`used`: the bucket had a count, which is now lost." +
 				"\n`copy`: the bucket was a replica."}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.EvictedFull), "full")
@@ -461,8 +463,12 @@ func metrics() []metric {
 		{
 			name: "rlserver_policy_answers_total", kind: counter,
 			help: "Decisions of each policy.",
-			labels: []label{policies, {"answer", "`allowed`, `denied` or `exempt` (an exemption matched). A " +
-				"shadow policy reports `shadow_allowed` or `shadow_denied`"}},
+			labels: []label{
+				{"policy", fmt.Sprintf("the policy's name. A policy appears once it has decided a request, "+
+					"unless it names a single client. Only the first %d policies in alphabetical order appear", maxLabelled)},
+				{"answer", "`allowed`, `denied` or `exempt` (an exemption matched). A " +
+					"shadow policy reports `shadow_allowed` or `shadow_denied`"},
+			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
@@ -478,7 +484,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_policy_fallbacks_total", kind: counter,
 			help:   "Requests that got the fallback, counted for each policy.",
-			labels: []label{policies},
+			labels: []label{{"policy", "the same as in rlserver_policy_answers_total"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, c := range r.byPolicy {
 					yield(float64(c.Fallbacks), c.Name)
@@ -518,9 +524,10 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "A node needs a lease, which the voters keep renewing, to decide requests. This is the least " +
-				"time that remained on the lease in the last 10 to 20 seconds. A cluster's only voter omits " +
-				"this metric.",
+			help: "How close this node came to losing its permission to decide requests. That permission, the " +
+				"lease, expires unless the voters renew it. The metric is the shortest time that the lease had " +
+				"left. It covers the last 10 to 20 seconds. If the cluster has just one voter, that node omits " +
+				"the metric.",
 			read: func(r *reading, yield func(float64, ...string)) {
 				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
 					yield(m.Lease.Least)
@@ -577,7 +584,7 @@ func metrics() []metric {
 		{
 			name: "rlserver_unfit", kind: gauge,
 			// Findings that are only notes are left out.
-			help:   "1 for each problem that this node has detected in any node or gateway.",
+			help:   "1 while this node sees a health problem in a node or gateway.",
 			labels: []label{{"node", selfEvident}, {"cause", "the problem, such as `slow_disk`"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, v := range r.Cluster.Verdicts {
@@ -610,14 +617,14 @@ func metrics() []metric {
 		},
 		{
 			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes whose policies, records or slot owners differ from this node's. If a majority agrees " +
-				"with this node, it reports 0.",
+			help: "Nodes whose policies, records or slot owners differ from this node's. The value is always 0 " +
+				"on a node that agrees with the majority.",
 			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
 		},
 		{
 			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "How long this node's charges take to reach their replicas on `node`, usually under 0.1 " +
-				"seconds. If this node fails, the replicas lack those latest charges.",
+			help: "How far the replicas on another node lag behind this node's buckets, usually under 0.1 " +
+				"seconds. If this node fails, the counts of that time are missing.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, f := range r.Cluster.Followers {
@@ -639,8 +646,8 @@ func metrics() []metric {
 		{
 			name: "rlserver_slots_taken_over_total", kind: counter,
 			help: "Slots that this node took over from failed nodes.",
-			labels: []label{{"counts", "`replica` if this node got the slot's buckets from a replica, and " +
-				"otherwise `lost`"}},
+			labels: []label{{"counts", "`replica` if a replica supplied the slot's buckets, and `lost` if there " +
+				"was no replica"}},
 			read: func(r *reading, yield func(float64, ...string)) {
 				yield(float64(r.Cluster.Forgotten), "lost")
 				yield(float64(r.Cluster.TakenOver), "replica")
@@ -649,15 +656,16 @@ func metrics() []metric {
 		{
 			name: "rlserver_lost_units_total", kind: counter,
 			help: "An estimate of the units that failed nodes had charged, but not yet copied to their replicas. " +
-				"Clients can use these units again, unless the failed node returns.",
+				"Clients can exceed their limits by this much, unless the failed node returns with its counts.",
 			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
 		},
 		{
 			name: "rlserver_slots_awaiting_counts", kind: gauge,
-			help: "Slots that lack some counts, because only a failed node has them.",
+			help: "Slots whose counts are incomplete until a failed node returns.",
 			labels: []label{
 				{"node", "the failed node"},
-				{"counts", "`all` if the slot lacks all its counts, or `last` if it may lack only the latest charges"},
+				{"counts", "`all` if the slot's counts are missing entirely, or `last` if they lack only the " +
+					"last requests before the failure"},
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range r.Cluster.Risks.Awaited {
@@ -756,7 +764,7 @@ func metrics() []metric {
 			name: "rlserver_http_refused_total", kind: counter,
 			labels: []label{{"reason", "one of:" +
 				"\n`host`: --admin-host does not list the request's host name." +
-				"\n`origin`: another website sent the request." +
+				"\n`origin`: a browser sent the request from another site's page." +
 				"\n`auth`: a login or permission was missing."}},
 			help: "Requests that the admin port refused.",
 			read: byName(func(r *reading) []Count { return r.refused }),

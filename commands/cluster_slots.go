@@ -41,9 +41,8 @@ func slotMoveCommand() Command {
 		Reply: "OK",
 		Help: []string{
 			"OK means that the move is complete.",
-			"The cluster spreads all slots evenly again the next time that a node joins, stops, dies or is " +
-				"drained. " +
-				"To prevent that, send `RL.SLOT.REBALANCE OFF`.",
+			"The move may not last, because the cluster spreads the slots evenly whenever a node joins, stops, " +
+				"fails or is emptied with RL.NODE.DRAIN. To prevent that, send `RL.SLOT.REBALANCE OFF`.",
 		},
 		Run: runSlotMove,
 	}

@@ -26,9 +26,9 @@ func allowCommand() Command {
 			"`reset_ms` is the time until the bucket is full.",
 			"Give each limit its own key, such as login:192.0.2.7 and api:192.0.2.7. If you use one key with two "+
 				"limits, neither is enforced correctly.",
-			"With ALGO concurrency, running requests hold at most `limit` units together. Each request needs an "+
-				"ID. When the request finishes, send its ID with END to return its units. Otherwise, the units "+
-				"return one `window` after the ID was last sent.",
+			"With ALGO concurrency, at most `limit` requests of cost 1 may run at once. Each request needs an "+
+				"ID. When the request finishes, send its ID with END. If END never comes, the request times out "+
+				"one `window` after its last call.",
 		),
 		details: []string{
 			"`wait_ms`, `reset_ms` and the duration of a PAUSE are rounded up to milliseconds. PAUSE 0 is a PEEK.",

@@ -26,8 +26,8 @@ func checkCommand() Command {
 				"units left.",
 			"`policy` and `version` are the described policy's name and version. That policy allows `per_window` units in " +
 				"`window_ms` milliseconds.",
-			"`source` says who decided. 0 means the bucket's owner. 1 means another node, which repeated the " +
-				"owner's recent denial. 2 means the fallback.",
+			"`source` says who decided. It is 0 for the bucket's owner, and 2 for the fallback. It is 1 if " +
+				"another node denied the request, because the owner had just denied a similar one.",
 			"If no policy matches, the request is allowed, `policy` is null, and all numbers except `allowed` are 0.",
 			"After a denial by a block, `wait_ms` and `reset_ms` are the time until the block expires, or -1 if " +
 				"it never does.",
@@ -35,7 +35,8 @@ func checkCommand() Command {
 			"TIER names the client's tier. Each ATTR sets one of at most 16 attributes. If the client's record " +
 				"sets a tier or the same attribute, the record wins.",
 			"An empty TIER, ENDPOINT, URI, ADDRESS or APIKEY is ignored.",
-			"ATMOST causes an error if policies of several scopes apply.",
+			"ATMOST, which takes whatever units are left, works only if a single policy applies. Otherwise the " +
+				"reply is an error.",
 			"When you settle a reservation, repeat the first call's TIER, ENDPOINT and other request options, so " +
 				"that the same policies match.",
 			"WITHALGO adds the policy's algorithm as the reply's eleventh value.",

@@ -26,7 +26,7 @@ func explainCommand() Command {
 				"another policy won.",
 			"`decision` is the scope's decision, in the format of RL.ALLOW's reply.",
 			"`warnings` lists likely mistakes in the policies.",
-			"`near_misses` lists up to 10 policies whose conditions the request meets, except for one.",
+			"`near_misses` lists up to 10 policies that failed to match because of a single condition.",
 		},
 		details: []string{
 			"`shadow` names the shadow policy that would count the request, or is null.",

@@ -18,10 +18,10 @@ func refundCommand() Command {
 			"With POLICY, `key` is a client, and the units go to that client's bucket under the named policy.",
 			"The algorithms sliding-window and fixed-window refund only units used in the current window.",
 			"The algorithms leaky-bucket and concurrency refuse refunds.",
-			"If a request's units have already returned over time, a refund can return them a second time. To " +
-				"avoid that, use a reservation (RL.ALLOW's options ID and END).",
 		},
 		details: []string{
+			"A bucket also refills by itself, so a late refund can give a client the same units twice. To avoid " +
+				"that, make the request a reservation, and settle it with the true cost.",
 			"The refund is at most the used units, rounded up, and never overfills the bucket.",
 			"sliding-log refunds the newest units first.",
 			"leaky-bucket refuses refunds because later requests are already scheduled.",

@@ -21,15 +21,17 @@ func resetKeyCommand() Command {
 			"With POLICY, `key` is a client, and the command resets the client's bucket and penalty under that " +
 				"policy. If the policy has a bucket for each endpoint or attribute, select one with ENDPOINT or ATTR.",
 			"`POLICY *` resets the client's buckets under all policies. Buckets that several clients share are " +
-				"skipped. Here too, you must select a bucket for an endpoint or attribute with ENDPOINT or ATTR.",
+				"skipped. A bucket for one endpoint or attribute is reset only if you name it with ENDPOINT or " +
+				"ATTR.",
 			"With `POLICY envoy:DOMAIN`, `key` names a bucket of that Envoy domain. RL.TOP lists such names.",
 			"A blocked client stays blocked until you delete the block with RL.POLICY.DEL or the block expires.",
-			"In a cluster, nodes remember a denial for up to one second. So a client may still be denied for " +
-				"that long after a reset.",
 			"If the command fails with \"outcome unknown\", send it again.",
-			"A user who is restricted to certain keys cannot reset a bucket that clients share.",
 		},
 		details: []string{
+			"In a cluster, nodes remember a denial for up to one second. So a client may still be denied for " +
+				"that long after a reset.",
+			"If the ACL file restricts a user to certain clients, that user cannot reset a bucket that several " +
+				"clients share.",
 			"APIKEY selects the client as in RL.CHECK.",
 			"`POLICY *` includes the policies for other tiers, endpoints and attributes, and searches at most " +
 				"10000 of those. A policy's own conditions can supply a value that its PER needs. If a policy is " +

@@ -10,7 +10,8 @@ import (
 func throttleCommand() Command {
 	return Command{
 		Name: "cl.throttle", Group: GroupDecision, Since: "0.1.0",
-		Summary:    "Decides whether a request is allowed, as the same command of the Redis module redis-cell does.",
+		Summary: "Decides whether a request is allowed. The command is compatible with the Redis module " +
+			"redis-cell.",
 		Complexity: "O(log n) in the keys of one slot",
 		Flags:      FlagWrite | FlagFast, Keys: oneKey(), Category: CategoryDecide,
 		Args: []Arg{

@@ -11,11 +11,12 @@ var usageForm = newForm(decide.FieldsOf(decide.InCheck | decide.InUsage)) //noli
 func usageCommand() Command {
 	return Command{
 		Name: "rl.usage", Group: GroupDecision, Since: "0.3.0",
-		Summary:    "Shows a client's count under each policy that RL.CHECK would apply with the same arguments.",
+		Summary:    "Shows how much of each limit a client has used.",
 		Complexity: "O(log n) in the policies and in the keys of one slot, for each scope; with ALL, O(n) in the policies without another CLIENT",
 		Flags:      FlagReadOnly | FlagFast | FlagScopes, Keys: oneKey(), Category: CategoryDecide,
-		Args:  usageForm.declare(),
-		Reply: "an array with one map for each policy. The field `policy` names the policy",
+		Args: usageForm.declare(),
+		Reply: "an array with one map for each policy that RL.CHECK would apply to the request. The field " +
+			"`policy` names the policy",
 		Help: []string{
 			"The command charges nothing.",
 			"`limit` is the most units that the bucket holds, or 0 for a block. `limit` includes the units of a " +
@@ -25,10 +26,10 @@ func usageCommand() Command {
 			"`remaining` is the units left in the bucket, or 0 during a penalty.",
 			"`reset_ms` is the time until the bucket is full, or until its fixed window ends.",
 			"For a fixed window, `start_ms` and `end_ms` are its start and end in Unix milliseconds. `over` is " +
-				"the units used beyond the limit. `overage` is the highest `over` that the policy permits, or -1 " +
-				"for unlimited.",
-			"With ALL, the reply covers every request that the client could send, but omits buckets that several " +
-				"clients share.",
+				"the units used beyond the limit. `overage` is how many units the policy allows beyond the " +
+				"limit, or -1 for unlimited.",
+			"ALL lists the client's buckets for all endpoints, and not only for one request. Buckets that " +
+				"several clients share are left out.",
 			"PREVIOUS adds the map `previous`, which describes a quota's previous window. `previous` is null if " +
 				"the client used nothing in that window.",
 			"If a bucket's owner does not answer, the reply is the error TRYAGAIN.",

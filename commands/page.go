@@ -34,8 +34,8 @@ func pageArgs() []Arg {
 func pageHelp() []string {
 	return []string{
 		"Start without CURSOR. Pass each reply's cursor to the next call, until that cursor is 0.",
-		"COUNT is the page size, from 1 to 1000. The default is 100. MATCH keeps only the page's names that fit " +
-			"a pattern such as `api-*`. So a page may be empty although more pages follow.",
+		"COUNT is the page size, from 1 to 1000. The default is 100. MATCH filters the entries by name, with a " +
+			"pattern such as `api-*`. A filtered page may be empty although more pages follow.",
 	}
 }
 

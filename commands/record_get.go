@@ -21,8 +21,8 @@ func recordGetCommand() Command {
 			"`attr` is an array of [name, value] pairs, and `api_key_hash` is an array of the API keys' SHA-256 " +
 				"hashes in hex.",
 			"`grants` has a map for each current grant. In that map, `units` is the grant's size, and `end_ms` " +
-				"its end in Unix milliseconds. `bucket` names the grant's policy. If that policy sets the option " +
-				"BUCKET, `bucket` has that value instead.",
+				"its end in Unix milliseconds. `bucket` names the grant's policy. If several policies share " +
+				"their counts (option BUCKET), the field has their common name.",
 		},
 		Run: runRecordGet,
 	}

@@ -17,8 +17,8 @@ func grantCommand() Command {
 			{Name: "units", Type: TypeInteger},
 			{Name: "name", Type: TypeString, Token: "POLICY"},
 		},
-		Reply: "two numbers. The first is the size of the grant that the command replaces, or 0. The second is " +
-			"the window's end in Unix milliseconds",
+		Reply: "two numbers. The first is the size of the client's previous grant, or 0 if there was none. The " +
+			"second is the window's end in Unix milliseconds",
 		Help: []string{
 			"A new grant replaces the client's earlier grant for that policy, so a retry is safe. Granting 0 " +
 				"units removes the grant. The client needs no record.",

@@ -91,7 +91,7 @@ type RunTimeSetting struct{ Name, Default, Meaning string }
 func RunTimeSettings() []RunTimeSetting {
 	return []RunTimeSetting{
 		{settingSlow, strconv.Itoa(DefaultSlow / 1000), "SLOWLOG records commands that take at least this many " +
-			"microseconds. It never records commands with the flag `fast`, such as RL.CHECK. -1 turns SLOWLOG off"},
+			"microseconds. It never records quick commands such as RL.CHECK. -1 turns SLOWLOG off"},
 		{settingSlowKept, strconv.Itoa(DefaultSlowKept), "number of entries that SLOWLOG keeps"},
 		{settingLatency, "0", "LATENCY records events that take at least this many milliseconds. 0 turns LATENCY off"},
 	}

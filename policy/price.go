@@ -14,8 +14,8 @@ const PriceAttr = "price"
 
 // priceWord is PRICE. It sets HasPrice, so that a price of 0 differs from an omitted PRICE.
 func priceWord() Word {
-	w := numberWord("PRICE", "sets the cost of each matching request, up to a trillion units. Only other "+
-		"policies that have `COST price` charge that cost",
+	w := numberWord("PRICE", "sets the cost of each matching request, up to a trillion units. A policy with "+
+		"PRICE charges nothing itself. To make a limit charge the price, give that limit `COST price`",
 		0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Price })
 	setNumber := w.Set
 	w.Set = func(p *Policy, values [][]byte) error {

@@ -53,26 +53,27 @@ func Words() []Word {
 		choiceWord("ONLOSS", "on_loss", "applies when a node's failure may have lost a bucket's latest count. "+
 			"With `keep`, the bucket continues from its last known count. With `empty`, the bucket restarts with "+
 			"no units left", onLosses(), func(p *Policy) *OnLoss { return &p.OnLoss }),
-		flagWord("FORCE", "confirms `ONLOSS empty` for a policy whose buckets take over an hour to refill. "+
-			"Without FORCE, rlserver refuses such a policy", func(p *Policy) *bool { return &p.Force }),
+		flagWord("FORCE", "lets you set `ONLOSS empty` even if the bucket needs more than an hour to refill. "+
+			"Without FORCE, rlserver refuses such a policy, because a crash could lock clients out for a long "+
+			"time", func(p *Policy) *bool { return &p.Force }),
 		choiceWord("MODE", "mode", "says whether the policy decides (`enforce`), only counts (`shadow`), or is "+
 			"ignored (`off`)", modes(), func(p *Policy) *Mode { return &p.Mode }),
 		textWord("COST", "names the attribute from which this policy reads a request's cost. With `COST tokens`, "+
-			"a check with `ATTR tokens 50` costs 50 units. A check without that attribute keeps its own cost, 1 "+
-			"by default. With `COST price`, the cost instead comes from another policy's option PRICE, described "+
-			"below", func(p *Policy) *string { return &p.Cost }),
+			"a check with `ATTR tokens 50` costs 50 units. If the attribute is missing, the policy charges the "+
+			"COST given in RL.CHECK, or else 1. `COST price` is special: it charges the request's price (see "+
+			"PRICE)", func(p *Policy) *string { return &p.Cost }),
 		textWord("ANCHOR", "sets when fixed windows begin, in the policy's time zone. With `ANCHOR "+
 			"2026-01-05T09:00`, monthly windows begin on every 5th at 09:00. You may omit the time of day",
 			func(p *Policy) *string { return &p.Anchor }),
 		textWord("ZONE", "is the IANA time zone that fixed windows follow, such as Europe/Berlin. The default is UTC", func(p *Policy) *string { return &p.Zone }),
 		expiresWord(),
 		penaltyWord(),
-		flagWord("EXEMPT", "frees the matching requests from all limits, but not from blocks. If you also set SCOPE, "+
-			"EXEMPT instead lifts the limits and blocks of that one scope", func(p *Policy) *bool { return &p.Exempt }),
+		flagWord("EXEMPT", "frees the matching requests from all limits, but not from blocks. With SCOPE, the "+
+			"exemption covers only that scope. Within that scope, it also overrides blocks", func(p *Policy) *bool { return &p.Exempt }),
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
-		textWord("BUCKET", "is the name under which the policy keeps its counts. Policies with the same BUCKET share "+
-			"their counts. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
+		textWord("BUCKET", "lets policies share their counts. If you give two policies the same value of BUCKET, "+
+			"each client has one count for both. The default is the policy's name", func(p *Policy) *string { return &p.Bucket }),
 		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely "+
 			"need to ask the bucket's owner", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),

@@ -37,7 +37,8 @@ func (c *Config) flags() *flag.FlagSet {
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
 	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
-		"comma-separated host `names` by which you may reach the admin port, besides localhost and --admin-addr")
+		"comma-separated host `names` that the admin port accepts in a request's Host header. It always accepts "+
+			"localhost and the host in --admin-addr")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
 	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
@@ -81,14 +82,14 @@ func (c *Config) flags() *flag.FlagSet {
 		"count is zero")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
-		"highest limit that the algorithm sliding-log accepts, and the highest `number` of unsettled "+
-			"reservations in one bucket")
+		"highest limit that you may set with the algorithm sliding-log. This `number` also caps the unsettled "+
+			"reservations in each bucket")
 
 	IntVar(fs, &c.maxClients, "max-clients", sockets.MaxClients,
 		"maximum `number` of Redis, HTTP and gRPC connections together. rlserver lowers this number if the "+
 			"system allows too few open files")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
-		"maximum `number` of connections, per IP address, that have not logged in; 0 means unlimited")
+		"maximum `number` of connections that one IP address may have open without logging in; 0 means unlimited")
 	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
 	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for a caller to finish sending a "+
 		"command or request")
@@ -112,7 +113,8 @@ func (c *Config) flags() *flag.FlagSet {
 	// Where this flag has no effect, connections are served as with 0.
 	fs.Var(&c.loops, "loops",
 		"`number` of threads that serve Redis connections. auto starts one for every two usable cores. 0 gives "+
-			"each connection its own goroutine. So do TLS, --sync always, and systems other than Linux")
+			"each connection its own goroutine. The setting does not apply to TLS connections. It has no effect "+
+			"at all outside Linux, or if you set --sync=always")
 
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log `format`: text or json")
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
@@ -149,7 +151,8 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
 		"if this node starts without saved data, let it replace the stopped node with the same --node-name")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
-		"`time` after which the leader removes a stopped node that has neither slots nor a vote; 0 means never")
+		"`time` for which a node must be down before the leader removes it; 0 means never. The leader removes no "+
+			"voter, and no node that owns slots")
 	c.AutoDrain = true
 	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
 		"let the leader move the slots away from a node that stays slow. Setting false on one node disables "+
@@ -172,6 +175,7 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.busKey, "bus-key", "", "PEM `file` with the private key of --bus-cert")
 	fs.StringVar(&c.busCA, "bus-ca", "", "PEM `file` with the authorities that sign bus certificates")
 	fs.StringVar(&c.onError, "on-error", "local",
-		"`fallback` when a bucket's owner does not answer: open (allow), closed (deny), local (allow a part of "+
-			"the limit) or error. A policy can override this")
+		"`fallback` for when a bucket's owner does not answer. With open, the node allows the request. With "+
+			"closed, it denies the request. With local, it allows a part of the limit. With error, it replies "+
+			"with an error. A policy can override this setting")
 }

@@ -134,14 +134,15 @@ func makeFields() []Field {
 		},
 		{
 			Word: "URI", Name: "uri", In: InCheck | InRefund, Parse: storeURI,
-			Help: "URI is the path and query as the visitor sent them, optionally after a method. rlserver " +
-				"matches a URI loosely: a policy for /login applies to `URI /LOGIN/`, but not to `ENDPOINT " +
-				"/LOGIN/`.",
+			Help: "URI is the path and query exactly as the visitor sent them, such as `POST /login?x=1`. The " +
+				"method is optional. Unlike ENDPOINT, a URI also matches in other spellings: a policy for /login " +
+				"applies to `URI /LOGIN/`.",
 		},
 		{
 			Word: "ALIAS", Name: "alias", In: InCheck | InRefund, Value: "paths", Parse: storeAlias,
-			Help: "ALIAS lists up to 16 other paths for the same request, separated by spaces. With `URI " +
-				"/api/login ALIAS /login`, the policies for both paths apply.",
+			Help: "ALIAS gives the request a second path, for an application that is served below a prefix. With " +
+				"`URI /api/login ALIAS /login`, the policies for both paths apply. You can pass up to 16 paths, " +
+				"separated by spaces.",
 		},
 		{
 			Word: "ADDRESS", Name: "address", In: InCheck | InRefund, Parse: storeAddress,
@@ -174,9 +175,9 @@ func makeFields() []Field {
 		},
 		{
 			Word: "ID", Name: "id", In: InAllow | InCheck, Parse: parseID,
-			Help: "ID gives the request a name of 1 to 64 bytes. A later call with that ID replaces the " +
-				"request's cost. For example, COST 5 followed by COST 8 charges 8 units in total. The later call " +
-				"is always allowed, even if the bucket has too few units.",
+			Help: "ID gives the request a name of 1 to 64 bytes. To correct the request's cost, call again with " +
+				"the same ID and the new COST. For example, COST 5 followed by COST 8 charges 8 units in total. " +
+				"The later call is always allowed, even if the bucket has too few units.",
 		},
 		{
 			Word: "END", Name: "end", In: InAllow | InCheck,
@@ -188,14 +189,14 @@ func makeFields() []Field {
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.Once },
-			Help: "With ONCE and an ID, you can safely retry a request, and need not send END. If the request is allowed, a retry " +
-				"within 10 seconds gets the same reply, and is not charged.",
+			Help: "ONCE keeps a retry from being charged twice. Send ONCE and the same ID with every attempt. " +
+				"For 10 seconds after an allowed request, its retries get the same reply. You need no END.",
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE holds back all of the key's requests for `duration`, and charges nothing. Only RL.RESET " +
-				"ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket. The only other " +
-				"option allowed with PAUSE is ALGO.",
+			Help: "PAUSE lets no new request for this key start for `duration`. The call itself charges nothing. " +
+				"Only RL.RESET ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket. The " +
+				"only other option allowed with PAUSE is ALGO.",
 		},
 		{Word: "PREVIOUS", Name: "previous", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.Previous }},
 		{Word: "ALL", Name: "all", In: InUsage, Flag: func(r *Request) *bool { return &r.Usage.All }},
