@@ -75,12 +75,12 @@ func (c *callers) run(nodes []*harness.Node, i int, command string) {
 	}
 }
 
-// isRefusal reports whether a node has executed nothing, because the leader cannot call it and it has missed a change.
-func isRefusal(reply string) bool {
-	return strings.HasPrefix(reply, "-LOADING this node refuses its callers")
-}
+// isRefusal reports whether a node has executed nothing, because it is not ready. Either its start has taken over a
+// second, as during an election, or the leader cannot call it and it has missed a change.
+func isRefusal(reply string) bool { return strings.HasPrefix(reply, "-LOADING ") }
 
-// excuseRefusals stops the clients, and forgets the refusals. It is for a test that changes policies while links are cut.
+// excuseRefusals stops the clients, and forgets the refusals. It is for a test that starts nodes
+// without a majority, or changes policies while links are cut.
 func (c *callers) excuseRefusals() {
 	c.end()
 	maps.DeleteFunc(c.wrong, func(reply string, _ int) bool { return isRefusal(reply) })

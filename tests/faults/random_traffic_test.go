@@ -106,7 +106,7 @@ func (tr *traffic) askThrough(n *harness.Node) {
 			switch check := tr.checks[i]; {
 			case strings.HasPrefix(reply, "[:1 "):
 				tr.passed[check] = append(tr.passed[check], harness.Admission{Sent: sent, Answered: time.Now()})
-			case !strings.HasPrefix(reply, "[:0 ") && !strings.HasPrefix(reply, "-LOADING "):
+			case !strings.HasPrefix(reply, "[:0 ") && !isRefusal(reply):
 				tr.t.Errorf("%s: %s: %s", n.Name, check, reply)
 			}
 		}

@@ -78,7 +78,7 @@ func expectWaiting(t *testing.T, n *harness.Node, why string) {
 	t.Helper()
 	n.ExpectUnready(t)
 	servertest.Eventually(t, n.Name+" says "+why, func() bool { return strings.Contains(n.Status(t)["ready"], why) })
-	if reply, err := n.Try("RL.CHECK bob"); err != nil || !strings.HasPrefix(reply, "-LOADING ") {
+	if reply, err := n.Try("RL.CHECK bob"); err != nil || !isRefusal(reply) {
 		t.Errorf("%s answers %s %v", n.Name, reply, err)
 	}
 }
@@ -276,7 +276,7 @@ func TestFaultScaleCutOff(t *testing.T) {
 		expectEmpty(away)
 		load.end()
 		for reply := range load.wrong {
-			if strings.HasPrefix(reply, "-LOADING ") { // the restarted leader
+			if isRefusal(reply) { // the restarted leader
 				delete(load.wrong, reply)
 			}
 		}
