@@ -64,6 +64,7 @@ func TestForwardAuthKeys(t *testing.T) {
 		{address, []string{key + longest + "x"}, "429 2 0"},
 		{"client=address", []string{key + "s3cret"}, "429 2 0"},
 		{address, []string{key + "s3cret", key + "s3cret"}, "400"},
+		{address, []string{key + threeLongWords()}, "400"},
 		{byName, []string{"U: acme"}, "200 2 1"},
 		{byName, []string{"U: acme", key + "s3cret-invented"}, "200 2 0"},
 	} {
@@ -104,17 +105,24 @@ func TestKeyParameter(t *testing.T) {
 	}
 }
 
-// FuzzForwardAuthKey checks that no unknown key gets a visitor without units past the limit.
+// FuzzForwardAuthKey checks that no unknown key gets a visitor without units past the limit. A value that is
+// too long may be refused instead, because a key could be anywhere in it.
 func FuzzForwardAuthKey(f *testing.F) {
-	for _, value := range []string{"", "Bearer", "bearer\t\tx", "\xff", strings.Repeat("k", 5000)} {
+	for _, value := range []string{"", "Bearer", "bearer\t\tx", "\xff", strings.Repeat("k", 5000), threeLongWords()} {
 		f.Add(value)
 	}
 	s := withCustomer(f, "s3cret")
 	s.do(forwardRequest("client=address&cost=2", visitor("POST", "/login")...))
 	f.Fuzz(func(t *testing.T, value string) {
 		w := s.do(forwardRequest("client=address"+keyParameter, visitor("POST", "/login", "X-Api-Key: "+value)...))
-		if w.Code != http.StatusTooManyRequests && !strings.Contains(value, "s3cret") {
+		refused := w.Code == http.StatusBadRequest && len(value) > policy.MaxAPIKey
+		if w.Code != http.StatusTooManyRequests && !refused && !strings.Contains(value, "s3cret") {
 			t.Fatal(summary(w))
 		}
 	})
+}
+
+// threeLongWords returns words that could each be an API key, but are too long together.
+func threeLongWords() string {
+	return strings.Repeat("a", 2000) + "," + strings.Repeat("b", 2000) + "," + strings.Repeat("c", 2000)
 }
