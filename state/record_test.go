@@ -70,7 +70,9 @@ func content(s *Store, slots []uint16, now int64) map[string]string {
 			state := bucketText(spec, sl.bucket(e), now)
 			isNew := s.fullIn(sl, e, now) == 0
 			if e.strict() && sl.lossAt != 0 {
-				isNew = state == bucketText(spec, limit.Spent(spec, sl.lossAt), now)
+				missing := limit.Spent(spec, sl.lossAt)
+				bothFull := isNew && limit.FullIn(spec, &missing, now) == 0
+				isNew = bothFull || state == bucketText(spec, missing, now)
 			}
 			if !isNew {
 				all[fmt.Sprintf("%d %q %t %t", i, e.key(), e.policy(), e.strict())] = state
